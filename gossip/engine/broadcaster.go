@@ -53,7 +53,7 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 	e.broadcast.stale = true
 	p := e.peers.byName[peer]
 	if l := e.broadcast.links.To(peer); l != nil {
-		l.Aside, l.Mute = p != nil && p.isStreamPeer() || e.peers.followers[peer], p != nil && p.isUpstream()
+		l.Background, l.Muted = p != nil && p.isStreamPeer() || e.peers.followers[peer], p != nil && p.isUpstream()
 	}
 	e.broadcast.updateRoom(now)
 	switch {
@@ -78,7 +78,7 @@ func (bc *broadcaster) resetLink(peer string) {
 
 // markFresh records that the next updates of r are to be sent over links.
 func (bc *broadcaster) markFresh(r *replica, out *Output) {
-	if bc.links.Freshen(r) {
+	if bc.links.MarkFresh(r) {
 		out.Fresh = true
 	}
 }
@@ -110,7 +110,7 @@ func (bc *broadcaster) recordSent(out *Output) {
 		for j := range env.Message.Batches {
 			b := &env.Message.Batches[j]
 			if r := bc.state.lookup(b.Replica); r != nil {
-				l.Knows(r, b.Through)
+				l.Advance(r, b.Through)
 			}
 		}
 	}
@@ -139,11 +139,11 @@ func (bc *broadcaster) recordKnown(m *Message) {
 		return
 	}
 	for _, r := range bc.links.Fresh() {
-		l.Knows(r, vector.VersionIn(m.Digest.Entries, r.id))
+		l.Advance(r, vector.VersionIn(m.Digest.Entries, r.id))
 	}
 	for i := range m.Batches {
 		if r := bc.state.lookup(m.Batches[i].Replica); r != nil {
-			l.Knows(r, m.Batches[i].Through)
+			l.Advance(r, m.Batches[i].Through)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func (bc *broadcaster) updateRoom(now time.Time) {
 	if self != nil {
 		retained = self.log.Len()
 	}
-	bc.links.Measure(now, self, retained)
+	bc.links.UpdateRoom(now, self, retained)
 }
 
 // Room returns how much more this node can write before more than a third of its links have more to

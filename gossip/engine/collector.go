@@ -120,15 +120,15 @@ func (e *Engine) runCollection(now time.Time) {
 		e.state.collectable.Pop()
 	}
 	if e.peers.counts.legacy == 0 {
-		e.changeSeats(now, e.roster.view(now).BeginMoves(e.time.now(now)))
+		e.changeSeats(now, e.roster.view(now).BeginSeatChanges(e.time.now(now)))
 	}
 	v := e.roster.view(now)
 	if e.collector.reportDue(now, v) {
-		e.changeSeats(now, v.EndMoves())
+		e.changeSeats(now, v.EndSeatChanges())
 		e.writeReport(now, e.roster.view(now))
 		v = e.roster.view(now)
 	}
-	waits := e.state.countDead() > 0 || v.Has(members.Former)
+	waits := e.state.countDead() > 0 || v.Has(members.PrunableFormer)
 	if e.collector.stableAt = 0; waits && e.Clean() && !e.state.tooManyHeads {
 		e.collector.stableAt = v.Stable(e.time.hlc.Last())
 	}
@@ -277,16 +277,16 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 // interval, if it has work or another node has asked for reports. A dirty node reports only so that
 // seats can change.
 func (gc *collector) reportDue(now time.Time, v members.View) bool {
-	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsToMove() || now.Sub(gc.reportedAt) < gc.roster.reportInterval {
+	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsSeatChange() || now.Sub(gc.reportedAt) < gc.roster.reportInterval {
 		return false
 	}
-	return gc.hasWork(v) || v.Waits(gc.state.self)
+	return gc.hasWork(v) || v.ReportRequested(gc.state.self)
 }
 
 // hasWork reports whether this node needs reports: to collect tombstones, to prune replicas, to
 // announce a collection, or to change a seat.
 func (gc *collector) hasWork(v members.View) bool {
-	return v.Has(members.Former) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsToMove()
+	return v.Has(members.PrunableFormer) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsSeatChange()
 }
 
 // mustAnnounce reports whether this node has collected beyond the safe time in its own report. The

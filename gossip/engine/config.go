@@ -296,8 +296,8 @@ func (c Config) Validate() error {
 		return bad("MaxSpaces", "got %d, must not be negative", c.MaxSpaces)
 	case c.Sketches.From < -1:
 		return bad("Sketches.From", "got %d, must be at least -1", c.Sketches.From)
-	case c.Sketches.Cells < 0 || c.Sketches.Cells > sketch.Most:
-		return bad("Sketches.Cells", "got %d, must be between 0 and %d", c.Sketches.Cells, sketch.Most)
+	case c.Sketches.Cells < 0 || c.Sketches.Cells > sketch.MaxCells:
+		return bad("Sketches.Cells", "got %d, must be between 0 and %d", c.Sketches.Cells, sketch.MaxCells)
 	case c.Sketches.IDBits < 0 || c.Sketches.IDBits > 60:
 		return bad("Sketches.IDBits", "got %d, must be between 0 and 60", c.Sketches.IDBits)
 	case c.Sketches.SumBits < 0 || c.Sketches.SumBits > 60:

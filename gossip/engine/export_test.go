@@ -34,7 +34,7 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 	u.Value = []byte(value)
 	var out Output
 	e.state.discard(r, en, &out)
-	e.state.integrate(r, e.state.spaces[u.Space], e.hasher.Own(&u), &out)
+	e.state.integrate(r, e.state.spaces[u.Space], e.hasher.Hash(&u), &out)
 }
 
 // RequireResync marks the engine as needing a resync.
@@ -62,7 +62,7 @@ func (e *Engine) Retained(id clock.Replica) []*model.Update {
 func (e *Engine) Break(id clock.Replica, invariant string) {
 	r := e.state.lookup(id)
 	first, last := r.log.Next(0), r.log.Latest()
-	change := func(version clock.Version, how func(*updates.Owned)) {
+	change := func(version clock.Version, how func(*updates.Hashed)) {
 		o, _ := r.log.Remove(version, e.hasher)
 		how(&o)
 		r.log.Insert(o, e.hasher)
@@ -78,7 +78,7 @@ func (e *Engine) Break(id clock.Replica, invariant string) {
 	case "behind":
 		e.state.behind++
 	case "superseded":
-		change(last.Version, func(o *updates.Owned) {
+		change(last.Version, func(o *updates.Hashed) {
 			u := *o.Update
 			u.Key = first.Key
 			o.Update = &u
@@ -92,9 +92,9 @@ func (e *Engine) Break(id clock.Replica, invariant string) {
 	case "hash":
 		s.hash.Lo ^= 1
 	case "content":
-		change(first.Version, func(o *updates.Owned) { o.Content ^= 1 })
+		change(first.Version, func(o *updates.Hashed) { o.Content ^= 1 })
 	case "sum":
-		change(first.Version, func(o *updates.Owned) { o.Member.Lo ^= 1 })
+		change(first.Version, func(o *updates.Hashed) { o.Member.Lo ^= 1 })
 	default:
 		panic("engine: nothing to break: " + invariant)
 	}

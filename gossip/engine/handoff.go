@@ -197,7 +197,7 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 		}
 		e.broadcast.markFresh(r, out)
 		e.state.advance(r, u.Version)
-		e.state.integrate(r, s, e.hasher.Own(u), out)
+		e.state.integrate(r, s, e.hasher.Hash(u), out)
 		b.last = u.Dot
 		e.announce(now)
 	}

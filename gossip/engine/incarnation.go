@@ -240,7 +240,7 @@ func (e *Engine) renewIfRetired(now time.Time, out *Output) {
 	}
 	t := e.state.retired.Of(e.state.self.Node)
 	old, known := e.state.self, e.keptThrough()
-	e.renewIncarnation(now, clock.Replica{Node: old.Node, Epoch: members.Latest(t)}, out)
+	e.renewIncarnation(now, clock.Replica{Node: old.Node, Epoch: members.LastEpoch(t)}, out)
 	if e.state.self == old {
 		return // too soon
 	}
@@ -389,6 +389,6 @@ func (e *Engine) resolveFork(now time.Time, r *replica, have updates.Entry, u *m
 	e.state.withdraw(r, have, out)
 	e.state.forgetSuccessors()
 	if s := e.state.getOrAddSpace(u.Space); s != nil {
-		e.state.integrate(r, s, e.hasher.OfEntry(updates.Entry{Update: copyUpdate(r, s, u), Content: content}), out)
+		e.state.integrate(r, s, e.hasher.HashEntry(updates.Entry{Update: copyUpdate(r, s, u), Content: content}), out)
 	}
 }

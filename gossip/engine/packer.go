@@ -157,7 +157,7 @@ func (c candidate) toPack() pack.Candidate {
 	r := c.replica
 	return pack.Candidate{
 		Replica: r.id, From: c.from, Version: r.version, Floor: r.floor, Log: &r.log, Arrivals: r.arrivals,
-		Elsewhere: r.supersededElsewhere,
+		SupersededElsewhere: r.supersededElsewhere,
 	}
 }
 

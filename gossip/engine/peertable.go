@@ -22,7 +22,7 @@ type peerTable struct {
 	followers   map[string]bool     // nodes that only receive updates from this one; they need not be peers
 	conflicts   map[string]peerList // by space, the peers that were seen with a model of another type
 	counts      peerCounts
-	neighbors   *schedule.Neighbours
+	neighbors   *schedule.Neighbors
 	selfName    string
 	selfIndex   int // the index that this node would have in alive
 }
@@ -30,7 +30,7 @@ type peerTable struct {
 func newPeerTable(self string, hash schedule.Hash) peerTable {
 	return peerTable{
 		selfName: self, byName: map[string]*peer{}, followers: map[string]bool{},
-		conflicts: map[string]peerList{}, neighbors: schedule.NewNeighbours(self, hash),
+		conflicts: map[string]peerList{}, neighbors: schedule.NewNeighbors(self, hash),
 	}
 }
 

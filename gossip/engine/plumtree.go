@@ -55,11 +55,11 @@ func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []Digest
 				e.broadcast.borrowTrees(r)
 			}
 			e.broadcast.writers.add(r, e.time.hlc.Last())
-			e.broadcast.links.First(r, p.name)
+			e.broadcast.links.RecordFirst(r, p.name)
 		case b.Through > d.Version || len(b.Updates) == 0:
 		case r.id.Node == p.name:
-			e.broadcast.links.Direct(r, p.name)
-		case e.broadcast.links.Again(r, p.name):
+			e.broadcast.links.RecordDirect(r, p.name)
+		case e.broadcast.links.RecordDuplicate(r, p.name):
 			refused = append(refused, d)
 		}
 	}
@@ -108,19 +108,19 @@ func (bc *broadcaster) borrowTrees(r *replica) {
 			others = append(others, o)
 		}
 	}
-	bc.links.Follow(r, others...)
+	bc.links.BorrowTrees(r, others...)
 }
 
 // graftAround finds other routes for the writers whose updates came over a broken link.
 func (e *Engine) graftAround(now time.Time, peer string, out *Output) {
-	e.graft(now, peer, e.broadcast.links.Brings(peer), out)
+	e.graft(now, peer, e.broadcast.links.DeliveredBy(peer), out)
 }
 
 // onMissedLive handles new updates of r that arrived in an exchange. A recent update should have
 // come over a link, so this node may be outside the trees that a new writer has borrowed.
 func (e *Engine) onMissedLive(now time.Time, r *replica, b *Batch, out *Output) {
 	fresh := len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(recentWindow) > e.time.hlc.Last()
-	if e.broadcast.links.Missed(r, fresh) {
+	if e.broadcast.links.RecordMiss(r, fresh) {
 		e.graft(now, "", []*replica{r}, out)
 	}
 }
@@ -132,7 +132,7 @@ func (e *Engine) graft(now time.Time, except string, lost []*replica, out *Outpu
 	}
 	ask := map[string][]DigestEntry{}
 	for _, r := range lost {
-		for _, l := range e.broadcast.links.Lose(r) {
+		for _, l := range e.broadcast.links.ResetRoute(r) {
 			ask[l.Peer] = append(ask[l.Peer], e.state.entryOf(r.id))
 		}
 	}
@@ -165,7 +165,7 @@ func (e *Engine) onPrune(p *peer, m *Message) {
 	}
 	for _, d := range m.Digest.Entries {
 		if r := e.state.lookup(d.Replica); r != nil {
-			l.Refuse(r)
+			l.Prune(r)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (e *Engine) onGraft(now time.Time, p *peer, m *Message, out *Output) {
 		if r == nil {
 			continue
 		}
-		if l.Resume(r, d.Version) {
+		if l.Graft(r, d.Version) {
 			out.Fresh = true
 		}
 		if e.broadcast.links.Source(r) == p.name {

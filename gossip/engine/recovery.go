@@ -47,7 +47,7 @@ type resync struct {
 	grade    grade
 
 	spaces      []*space // still to be compared; the first is in progress
-	union       repair.Union
+	union       repair.Progress
 	floors      map[clock.Replica]clock.Version // the peer's floors
 	dead        []clock.Dot                     // retained here, and dead according to the peer
 	recovering  bool                            // this node was not clean at the start

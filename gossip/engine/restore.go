@@ -52,7 +52,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.state.spaces))
 		}
 		if _, ok := r.log.Get(u.Version); !ok {
-			o := e.hasher.Own(u)
+			o := e.hasher.Hash(u)
 			r.log.Insert(o, e.hasher)
 			countUpdate(s, o, +1)
 			e.state.relayed++
@@ -154,7 +154,7 @@ func (e *Engine) Restored(now time.Time) {
 	}
 	e.roster.absent.since = now
 	e.state.collected, e.roster.maxSafe = life.Collected, life.Safe
-	e.state.collecting = e.state.collecting || life.Collected > 0 || life.Safe > 0 || e.state.retired.HasVanished()
+	e.state.collecting = e.state.collecting || life.Collected > 0 || life.Safe > 0 || e.state.retired.AnyPruned()
 	if life.Unsure {
 		e.state.suspectAllHoles()
 	}

@@ -95,7 +95,7 @@ func TestAccountsSurviveRestart(t *testing.T) {
 			r := n.state.lookup(n.other)
 			n.state.liftFloor(r, 1)
 			u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 4}, Space: "s", Key: []byte("k"), Time: 1}
-			n.state.integrate(r, n.state.spaces["s"], n.hasher.Own(u), new(Output))
+			n.state.integrate(r, n.state.spaces["s"], n.hasher.Hash(u), new(Output))
 			n.state.advanceAccounted()
 			en, _ := r.log.Get(4)
 			n.state.withdraw(r, en, new(Output))

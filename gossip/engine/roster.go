@@ -45,7 +45,7 @@ func (ro *roster) isMember(now time.Time, p *peer) bool {
 func (ro *roster) initCensus() {
 	ro.state.census = members.Census{
 		Self: ro.state.self.Node, RemoveAfter: ro.cfg.RemoveAfter, Minority: ro.cfg.Unsafe.Minority,
-		Heads: ro.state.heads, Reports: &ro.reports, Retired: &ro.state.retired, Seats: &ro.seats, Hasher: ro.hasher, Describe: ro.describe,
+		Heads: ro.state.heads, Reports: &ro.reports, Retirements: &ro.state.retired, Seats: &ro.seats, Hasher: ro.hasher, Describe: ro.describe,
 		Counted: func(node string, steady clock.Replica) {
 			for _, r := range ro.state.order.ofNode(node) {
 				r.watched = r.id != steady
@@ -58,7 +58,7 @@ func (ro *roster) initCensus() {
 // describe returns the census's input for a node. Code that changes any of it must touch the node
 // in the census.
 func (ro *roster) describe(now time.Time, node string) members.Node {
-	n := members.Node{Elsewhere: max(ro.remote[node], ro.former[node]), Stored: ro.absent.epochs[node]}
+	n := members.Node{RemoteEpoch: max(ro.remote[node], ro.former[node]), StoredEpoch: ro.absent.epochs[node]}
 	if node == ro.state.self.Node {
 		n.Epoch = ro.state.self.Epoch
 	} else if p := ro.peers.byName[node]; p != nil {
@@ -69,7 +69,7 @@ func (ro *roster) describe(now time.Time, node string) members.Node {
 	}
 	for _, r := range ro.state.order.ofNode(node) {
 		n.Replicas = append(n.Replicas, members.Replica{
-			ID: r.id, Version: r.version, Horizon: r.horizon, Head: r.head, Empty: r.log.Len() == 0, Vanished: r.pruned,
+			ID: r.id, Version: r.version, Horizon: r.horizon, Head: r.head, Empty: r.log.Len() == 0, Pruned: r.pruned,
 		})
 	}
 	return n
@@ -82,7 +82,7 @@ const overdueReports = 3
 // since the last call.
 func (ro *roster) view(now time.Time) members.View {
 	ago := func(d time.Duration) clock.Timestamp { return clock.TimestampOf(ro.time.clusterTime(now).Add(-d)) }
-	v := ro.state.census.Look(members.Moment{Now: now, Since: ago(ro.cfg.RemoveAfter), Fresh: ago(overdueReports * ro.reportInterval)})
+	v := ro.state.census.View(members.Moment{Now: now, RemoveBefore: ago(ro.cfg.RemoveAfter), OverdueBefore: ago(overdueReports * ro.reportInterval)})
 	ro.reportInterval = max(ro.cfg.ReportInterval, time.Duration(v.Others)*reportIntervalPerNode)
 	return v
 }
@@ -110,7 +110,7 @@ func (ro *roster) mergeReport(now time.Time, r *Report) {
 		}
 		ro.state.census.Touch(node)
 	}
-	if !ro.reports.Take(ro.hasher, now, r) {
+	if !ro.reports.Merge(ro.hasher, now, r) {
 		return
 	}
 	ro.state.census.Touch(r.Member.Node)
@@ -161,7 +161,7 @@ func (ro *roster) mergeSeats(all []message.Seat) {
 
 func (ro *roster) mergeSeat(seat message.Seat) {
 	pinned := ro.seats.Pinned()
-	if !ro.seats.Take(ro.hasher, seat, ro.cfg.MaxReplicas) {
+	if !ro.seats.Merge(ro.hasher, seat, ro.cfg.MaxReplicas) {
 		return
 	}
 	ro.state.journal.seat(seat.Node)

@@ -106,7 +106,7 @@ func (sk *sketcher) cellsFor(p *peer, replicas int) int {
 	if n == 0 {
 		n = sketch.Cells(sk.differing)
 	}
-	if n > sketch.Most || n >= replicas && n > cfg.Cells { // an entry takes about as many bytes as a cell
+	if n > sketch.MaxCells || n >= replicas && n > cfg.Cells { // an entry takes about as many bytes as a cell
 		return 0
 	}
 	return n
@@ -196,7 +196,7 @@ func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Diffe
 	for i, d := range syn.Digest.Entries {
 		listed[i] = d.Entry
 	}
-	return v.Read(s.Cells, s.Sum, listed)
+	return v.Decode(s.Cells, s.Sum, listed)
 }
 
 // withoutHeld returns own, the latest snapshot, without its Held flags.
@@ -233,7 +233,7 @@ func (sk *sketcher) decodeAck(x *exchange, d *Digest) (theirs *vector.Vector, ok
 	read := x.sum
 	unknown := make([]DigestEntry, len(d.Sketch.Unknown))
 	for i, id := range d.Sketch.Unknown {
-		r, ok := v.Named(id)
+		r, ok := v.Lookup(id)
 		version := x.sketched.Version(r)
 		if !ok || version == 0 {
 			return nil, false
@@ -293,7 +293,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 			whole.Digest = Digest{Full: true, Base: m.Digest.Base, Entries: vector.Compact(m.Digest.Entries)}
 			return &whole
 		}
-		x.cells = sketch.Most // the retry sends the full vector
+		x.cells = sketch.MaxCells // the retry sends the full vector
 	}
 	e.recordReply(now, p, m.Exchange)
 	p.cells, p.outgoing = int32(max(4*x.cells, minRetryCells)), nil

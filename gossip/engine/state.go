@@ -44,7 +44,7 @@ type state struct {
 	heads        map[clock.Replica]clock.Version // the highest known versions of replicas that are not in replicas
 	tooManyHeads bool                            // heads has reached MaxReplicas
 	refused      map[clock.Replica]clock.Version // the latest rejected update of some replicas
-	retired      members.Retired
+	retired      members.Retirements
 	census       members.Census // a component that changes the state of a node must touch it here
 
 	spaces       map[string]*space
@@ -159,7 +159,7 @@ func (st *state) touch(r *replica) {
 
 // integrate applies an update of r to its model. Unless the update is redundant or unauthorized, it
 // is retained, and the updates that it supersedes are dropped.
-func (st *state) integrate(r *replica, s *space, o updates.Owned, out *Output) {
+func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) {
 	u := o.Update
 	if st.cfg.Rights != nil && st.cfg.Rights.Refuses(u) {
 		st.stats.Unauthorized++
@@ -262,7 +262,7 @@ func (st *state) removeFromLog(s *space, r *replica, u *model.Update) {
 
 // countUpdate adds an update to the counters and hashes of its space (sign +1), or subtracts it
 // (-1).
-func countUpdate(s *space, o updates.Owned, sign int) {
+func countUpdate(s *space, o updates.Hashed, sign int) {
 	u := o.Update
 	bytes := int64(sign) * bytesOf(u)
 	s.updates += sign
@@ -348,7 +348,7 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 			continue // it was released and added again
 		}
 		if r = st.replicas[r.id]; r != nil && !r.pruned {
-			r.arrivals.Note(r.version, at)
+			r.arrivals.Record(r.version, at)
 			if d.Version, d.Held = r.version, st.isHeld(now, r); d.Held {
 				held = append(held, d)
 			}

@@ -349,7 +349,7 @@ func (in *Intake) Own(m *Message) {
 		b := &m.Batches[i]
 		begin := len(in.all)
 		for _, u := range b.Updates {
-			o := in.hasher.Own(u)
+			o := in.hasher.Hash(u)
 			in.all = append(in.all, message.Hashed{Update: u, Content: o.Content, Member: o.Member})
 		}
 		b.Hashed = in.all[begin:len(in.all):len(in.all)]

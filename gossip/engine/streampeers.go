@@ -27,10 +27,10 @@ const (
 
 // streamState is the state of a peer at the other end of a stream. The peer can have any role.
 type streamState struct {
-	goal      *goal              // what the peer had when the stream began, or nil if no caller waits for that
-	reachedAt time.Time          // since when this node has reached the goal without being clean, or zero
-	collected upstreamCollection // what an upstream's cluster has collected
-	retired   members.Retired    // the retirements that an upstream has sent
+	goal      *goal               // what the peer had when the stream began, or nil if no caller waits for that
+	reachedAt time.Time           // since when this node has reached the goal without being clean, or zero
+	collected upstreamCollection  // what an upstream's cluster has collected
+	retired   members.Retirements // the retirements that an upstream has sent
 }
 
 func (p *peer) isStreamPeer() bool { return p.role != ordinary }
@@ -119,7 +119,7 @@ func (e *Engine) Wait(now time.Time, name string) {
 		rs.deadline = now.Add(e.cfg.Timeout)
 	}
 	if l := e.broadcast.links.To(name); l != nil {
-		l.Wait(now)
+		l.KeepAlive(now)
 	}
 }
 

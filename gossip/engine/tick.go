@@ -19,7 +19,7 @@ func (e *Engine) Next() time.Time {
 	if len(e.serveQueue) > 0 && e.serveAt.Before(next) {
 		next = e.serveAt
 	}
-	if rest := e.broadcast.links.Rest(); !rest.IsZero() && rest.Before(next) {
+	if rest := e.broadcast.links.ResumeAt(); !rest.IsZero() && rest.Before(next) {
 		next = rest
 	}
 	if again := e.acks.Next(); !again.IsZero() && again.Before(next) {
@@ -36,7 +36,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.time.read(now)
 	e.state.expireDue(now, &out)
 	e.serveNext(now, &out)
-	if rest := e.broadcast.links.Rest(); !rest.IsZero() && !now.Before(rest) {
+	if rest := e.broadcast.links.ResumeAt(); !rest.IsZero() && !now.Before(rest) {
 		e.broadcast.links.Wake()
 		out.Fresh = true
 	}

@@ -55,7 +55,7 @@ func (e *Engine) Follow(now time.Time, name string) {
 		e.Await(now)
 	}
 	if l := e.broadcast.links.To(name); l != nil { // from an earlier two-way stream
-		l.Mute = true
+		l.Muted = true
 	}
 }
 
@@ -166,7 +166,7 @@ func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 	known := &p.stream.edit().retired
 	for _, t := range all {
 		if known.Len() < up.cfg.MaxReplicas {
-			known.Take(up.hasher, t)
+			known.Merge(up.hasher, t)
 		}
 	}
 }

@@ -120,8 +120,8 @@ func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Ou
 	unchanged := e.state.changes == e.state.restoredAt
 	for _, u := range updates {
 		e.state.advance(self, u.Version)
-		e.state.integrate(self, s, e.hasher.Own(u), out)
-		e.broadcast.links.Wrote(u)
+		e.state.integrate(self, s, e.hasher.Hash(u), out)
+		e.broadcast.links.RecordWrite(u)
 		e.state.recordWrite(u)
 	}
 	e.time.cluster.Begin()

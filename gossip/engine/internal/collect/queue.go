@@ -28,7 +28,7 @@ func (i Item[R]) IsRetained() bool { return i.Replica.Retains(i.Version) }
 
 // Queue is a priority queue of items, ordered by time. Duplicate items are adjacent. The zero value
 // is empty. It is not safe for concurrent use.
-type Queue[R Replica] struct{ items pieces[R] }
+type Queue[R Replica] struct{ items chunkedHeap[R] }
 
 // Len returns the number of items.
 func (q *Queue[R]) Len() int { return q.items.count }
@@ -38,81 +38,81 @@ func (q *Queue[R]) First() Item[R] { return *q.items.at(0) }
 
 // Add adds an item. retained returns how many of the queued updates are still retained. If most are
 // not, Add removes their items.
-func (q *Queue[R]) Add(one Item[R], waiting func() int) {
-	if n := q.Len(); n >= 1024 && n >= 2*waiting() {
-		q.Keep(Item[R].IsRetained)
+func (q *Queue[R]) Add(item Item[R], retained func() int) {
+	if n := q.Len(); n >= 1024 && n >= 2*retained() {
+		q.Filter(Item[R].IsRetained)
 	}
-	p := &q.items
-	if p.count == len(p.all)*pieceLen {
-		p.all = append(p.all, make([]Item[R], pieceLen))
+	h := &q.items
+	if h.count == len(h.chunks)*chunkLen {
+		h.chunks = append(h.chunks, make([]Item[R], chunkLen))
 	}
-	p.count++
-	*p.at(p.count - 1) = one
-	heap.Fix(p, p.count-1)
+	h.count++
+	*h.at(h.count - 1) = item
+	heap.Fix(h, h.count-1)
 }
 
 // Pop removes and returns the earliest item. The queue must not be empty.
 func (q *Queue[R]) Pop() Item[R] {
-	p, first := &q.items, q.First()
-	*p.at(0) = *p.at(p.count - 1)
-	p.truncate(p.count - 1)
-	if p.count > 1 {
-		heap.Fix(p, 0)
+	h, first := &q.items, q.First()
+	*h.at(0) = *h.at(h.count - 1)
+	h.truncate(h.count - 1)
+	if h.count > 1 {
+		heap.Fix(h, 0)
 	}
 	return first
 }
 
 // Filter removes the items for which keep returns false.
-func (q *Queue[R]) Keep(which func(Item[R]) bool) {
-	p, n := &q.items, 0
-	for i := range p.count {
-		if one := *p.at(i); which(one) {
-			*p.at(n) = one
+func (q *Queue[R]) Filter(keep func(Item[R]) bool) {
+	h, n := &q.items, 0
+	for i := range h.count {
+		if item := *h.at(i); keep(item) {
+			*h.at(n) = item
 			n++
 		}
 	}
-	p.truncate(n)
-	heap.Init(p)
+	h.truncate(n)
+	heap.Init(h)
 }
 
 // chunkLen is the number of items in a chunk.
-const pieceLen = 512
+const chunkLen = 512
 
 // chunkedHeap is a heap stored in fixed-size chunks, so that growing or shrinking it never copies
 // all items.
-type pieces[R Replica] struct {
-	all   [][]Item[R] // at most one more than needed
-	count int
+type chunkedHeap[R Replica] struct {
+	chunks [][]Item[R] // at most one more than needed
+	count  int
 }
 
-func (p *pieces[R]) at(i int) *Item[R] { return &p.all[i/pieceLen][i%pieceLen] }
+func (h *chunkedHeap[R]) at(i int) *Item[R] { return &h.chunks[i/chunkLen][i%chunkLen] }
 
 // Len, Less and Swap implement heap.Interface.
-func (p *pieces[R]) Len() int { return p.count }
-func (p *pieces[R]) Less(i, j int) bool {
-	a, b := p.at(i), p.at(j)
+func (h *chunkedHeap[R]) Len() int { return h.count }
+func (h *chunkedHeap[R]) Less(i, j int) bool {
+	a, b := h.at(i), h.at(j)
 	if a.Time != b.Time {
 		return a.Time < b.Time
 	}
 	return cmp.Or(a.Replica.ID().Compare(b.Replica.ID()), cmp.Compare(a.Version, b.Version)) < 0
 }
-func (p *pieces[R]) Swap(i, j int) {
-	a, b := p.at(i), p.at(j)
+func (h *chunkedHeap[R]) Swap(i, j int) {
+	a, b := h.at(i), h.at(j)
 	*a, *b = *b, *a
 }
 
 // Push and Pop are unused, because passing an item as an interface value would allocate.
-func (p *pieces[R]) Push(any) {}
-func (p *pieces[R]) Pop() any { return nil }
+func (h *chunkedHeap[R]) Push(any) {}
+func (h *chunkedHeap[R]) Pop() any { return nil }
 
 // truncate keeps only the first n items, in storage order.
-func (p *pieces[R]) truncate(n int) {
-	need := (n + pieceLen - 1) / pieceLen
-	for i := n; i < min(p.count, (need+1)*pieceLen); i++ {
-		*p.at(i) = Item[R]{} // let the garbage collector free the replica
+func (h *chunkedHeap[R]) truncate(n int) {
+	need := (n + chunkLen - 1) / chunkLen
+	for i := n; i < min(h.count, (need+1)*chunkLen); i++ {
+		*h.at(i) = Item[R]{} // let the garbage collector free the replica
 	}
-	if p.count = n; len(p.all) > need+1 {
-		clear(p.all[need+1:])
-		p.all = updates.Fit(p.all[:need+1])
+	if h.count = n; len(h.chunks) > need+1 {
+		clear(h.chunks[need+1:])
+		h.chunks = updates.Shrink(h.chunks[:need+1])
 	}
 }

@@ -9,78 +9,78 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-type kept struct {
-	node string
-	all  map[clock.Version]bool
+type fakeReplica struct {
+	node     string
+	retained map[clock.Version]bool
 }
 
-func (k *kept) ID() clock.Replica            { return clock.Replica{Node: k.node, Epoch: 1} }
-func (k *kept) Retains(v clock.Version) bool { return k.all[v] }
+func (k *fakeReplica) ID() clock.Replica            { return clock.Replica{Node: k.node, Epoch: 1} }
+func (k *fakeReplica) Retains(v clock.Version) bool { return k.retained[v] }
 
 // Items are popped in order of time, and the queue releases memory as it empties.
 func TestQueueShrinks(t *testing.T) {
 	t.Parallel()
-	var q Queue[*kept]
-	r := &kept{}
+	var q Queue[*fakeReplica]
+	r := &fakeReplica{}
 	const n = 10_000
 	for v := clock.Version(1); v <= n; v++ {
-		q.Add(Item[*kept]{clock.Timestamp(v * 7919 % n), r, v}, func() int { return n })
+		q.Add(Item[*fakeReplica]{clock.Timestamp(v * 7919 % n), r, v}, func() int { return n })
 	}
 	for i := range n {
 		if got := q.Pop(); got.Time != clock.Timestamp(i) {
 			t.Fatalf("item %d has time %d", i, got.Time)
 		}
-		if room, most := len(q.items.all)*pieceLen, q.Len()+2*pieceLen; room > most {
-			t.Fatalf("room for %d with %d items, at most %d", room, q.Len(), most)
+		if room, limit := len(q.items.chunks)*chunkLen, q.Len()+2*chunkLen; room > limit {
+			t.Fatalf("room for %d with %d items, at most %d", room, q.Len(), limit)
 		}
 	}
 }
 
 // A queue behaves like a sorted slice under random operations.
-func TestQueueAgainstObvious(t *testing.T) {
+func TestQueueMatchesSortedSlice(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
-	replicas := []*kept{{node: "a"}, {node: "b"}}
-	var q Queue[*kept]
-	var slow []Item[*kept]
+	replicas := []*fakeReplica{{node: "a"}, {node: "b"}}
+	var q Queue[*fakeReplica]
+	var want []Item[*fakeReplica]
 	for range 5000 {
 		switch rng.Intn(8) {
 		default:
-			one := Item[*kept]{clock.Timestamp(rng.Intn(50)), replicas[rng.Intn(2)], clock.Version(rng.Intn(1000))}
-			q.Add(one, func() int { return len(slow) + 1 })
-			slow = append(slow, one)
-			slices.SortStableFunc(slow, func(a, b Item[*kept]) int {
+			item := Item[*fakeReplica]{clock.Timestamp(rng.Intn(50)), replicas[rng.Intn(2)], clock.Version(rng.Intn(1000))}
+			q.Add(item, func() int { return len(want) + 1 })
+			want = append(want, item)
+			slices.SortStableFunc(want, func(a, b Item[*fakeReplica]) int {
 				return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Replica.node, b.Replica.node), cmp.Compare(a.Version, b.Version))
 			})
 		case 0, 1:
-			if len(slow) == 0 {
+			if len(want) == 0 {
 				continue
 			}
-			if got := q.Pop(); got != slow[0] {
-				t.Fatalf("first %+v, want %+v", got, slow[0])
+			if got := q.Pop(); got != want[0] {
+				t.Fatalf("first %+v, want %+v", got, want[0])
 			}
-			slow = slow[1:]
+			want = want[1:]
 		case 2:
-			odd := func(i Item[*kept]) bool { return i.Version%7 != 0 }
-			q.Keep(odd)
-			slow = slices.DeleteFunc(slow, func(i Item[*kept]) bool { return !odd(i) })
+			keep := func(i Item[*fakeReplica]) bool { return i.Version%7 != 0 }
+			q.Filter(keep)
+			want = slices.DeleteFunc(want, func(i Item[*fakeReplica]) bool { return !keep(i) })
 		}
-		if q.Len() != len(slow) {
-			t.Fatalf("%d items, want %d", q.Len(), len(slow))
+		if q.Len() != len(want) {
+			t.Fatalf("%d items, want %d", q.Len(), len(want))
 		}
 	}
 }
 
 // The items of superseded updates are removed once they are the majority.
-func TestSupersededAreForgotten(t *testing.T) {
+func TestQueueDropsSuperseded(t *testing.T) {
 	t.Parallel()
-	var q Queue[*kept]
-	r := &kept{all: map[clock.Version]bool{}}
+	var q Queue[*fakeReplica]
+	r := &fakeReplica{retained: map[clock.Version]bool{}}
 	const retained = 100
 	for v := clock.Version(1); v <= 100_000; v++ {
-		r.all[v] = true
-		delete(r.all, v-retained)
-		q.Add(Item[*kept]{clock.Timestamp(v), r, v}, func() int { return retained })
+		r.retained[v] = true
+		delete(r.retained, v-retained)
+		q.Add(Item[*fakeReplica]{clock.Timestamp(v), r, v}, func() int { return retained })
 		if q.Len() > 1025 {
 			t.Fatalf("%d items after %d updates of which %d are retained", q.Len(), v, retained)
 		}

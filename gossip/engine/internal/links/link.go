@@ -9,16 +9,16 @@ import (
 // Link is the state of the link to one peer. The caller maintains its exported fields, except for
 // Peer.
 type Link[R Replica] struct {
-	Peer   string
-	Talked time.Time // when a live message was last sent or received
-	Aside  bool      // local writes never wait for this link
-	Mute   bool      // the link carries no updates
+	Peer       string
+	LastActive time.Time // when a live message was last sent or received
+	Background bool      // local writes never wait for this link
+	Muted      bool      // the link carries no updates
 
-	all    *Links[R]
-	sent   map[R]clock.Version
-	brings map[R]bool // the replicas whose source is this link
-	sign   sign
-	since  uint32 // Links.generation at the last reset
+	owner    *Links[R]
+	sent     map[R]clock.Version
+	delivers map[R]bool // the replicas whose source is this link
+	bit      linkSet
+	resetAt  uint32 // Links.generation at the last reset
 	window
 }
 
@@ -29,9 +29,9 @@ type Cursor[R Replica] struct {
 }
 
 // Missing returns a cursor for each fresh replica of which the link has updates to send.
-func (l *Link[R]) Lacks() []Cursor[R] {
+func (l *Link[R]) Missing() []Cursor[R] {
 	var all []Cursor[R]
-	for _, r := range l.all.fresh {
+	for _, r := range l.owner.fresh {
 		if from := l.cursor(r); from < r.Known() && l.carries(r) {
 			all = append(all, Cursor[R]{r, from})
 		}
@@ -41,7 +41,7 @@ func (l *Link[R]) Lacks() []Cursor[R] {
 
 // carries reports whether updates of r are sent over the link.
 func (l *Link[R]) carries(r R) bool {
-	return !l.Mute && r.IsFor(l.Peer) && !(l.all.Sparse && l.all.route(r).refused.has(l.sign))
+	return !l.Muted && r.IsFor(l.Peer) && !(l.owner.Sparse && l.owner.route(r).prunedOut.has(l.bit))
 }
 
 // cursor returns the version up to which the peer has r, or was sent it. For a fresh replica
@@ -51,21 +51,21 @@ func (l *Link[R]) cursor(r R) clock.Version {
 	if v, ok := l.sent[r]; ok {
 		return v
 	}
-	if base, ok := l.all.base[r]; ok {
+	if base, ok := l.owner.base[r]; ok {
 		return base
 	}
 	return r.Known()
 }
 
 // Advance records that the peer has, or was sent, the updates of r up to a version.
-func (l *Link[R]) Knows(r R, version clock.Version) {
-	if _, ok := l.all.base[r]; ok && version > l.cursor(r) {
+func (l *Link[R]) Advance(r R, version clock.Version) {
+	if _, ok := l.owner.base[r]; ok && version > l.cursor(r) {
 		l.sent[r] = version
 	}
 }
 
 // RecordSent records an outgoing live message, and whether it requests a receipt.
-func (l *Link[R]) Send(f Flight, asks bool) {
-	l.note(f, asks)
-	l.Talked = f.At
+func (l *Link[R]) RecordSent(f Flight, wantsReceipt bool) {
+	l.add(f, wantsReceipt)
+	l.LastActive = f.At
 }

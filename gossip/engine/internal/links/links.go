@@ -24,14 +24,14 @@ type Links[R Replica] struct {
 	// links are skipped.
 	Sparse bool
 
-	links   map[string]*Link[R]
-	order   []*Link[R] // sorted by peer
-	fresh   []R
-	base    map[R]clock.Version // the version at which each fresh replica became fresh
-	rest    time.Time           // see ResumeAt
-	routes  map[R]route
-	signs   sign   // the bits of all links
-	changes uint32 // grows when a link is added, reset, or removed
+	links      map[string]*Link[R]
+	sorted     []*Link[R] // sorted by peer
+	fresh      []R
+	base       map[R]clock.Version // the version at which each fresh replica became fresh
+	resumeAt   time.Time           // see ResumeAt
+	routes     map[R]route
+	usedBits   linkSet // the bits of all links
+	generation uint32  // grows when a link is added, reset, or removed
 	room
 }
 
@@ -39,30 +39,30 @@ type Links[R Replica] struct {
 func (ls *Links[R]) To(peer string) *Link[R] { return ls.links[peer] }
 
 // All returns all links, sorted by peer. The caller must not modify the slice.
-func (ls *Links[R]) All() []*Link[R] { return ls.order }
+func (ls *Links[R]) All() []*Link[R] { return ls.sorted }
 
 // Set records that the link to a peer is up or down. In both cases, an existing link has broken.
 // Set reports whether that link had unacknowledged or unsent updates.
 func (ls *Links[R]) Set(peer string, up bool) (lost bool) {
-	i, ok := slices.BinarySearchFunc(ls.order, peer, func(l *Link[R], n string) int { return strings.Compare(l.Peer, n) })
-	lost = ok && (ls.order[i].weight > 0 || len(ls.order[i].Lacks()) > 0)
+	i, ok := slices.BinarySearchFunc(ls.sorted, peer, func(l *Link[R], n string) int { return strings.Compare(l.Peer, n) })
+	lost = ok && (ls.sorted[i].weight > 0 || len(ls.sorted[i].Missing()) > 0)
 	switch {
 	case !up && ok:
-		for r := range ls.order[i].brings { // order: the routes are independent
-			way := ls.route(r)
-			ls.lead(r, &way, "")
-			ls.note(r, way)
+		for r := range ls.sorted[i].delivers { // order: the routes are independent
+			rt := ls.route(r)
+			ls.setSource(r, &rt, "")
+			ls.setRoute(r, rt)
 		}
-		ls.take(ls.order[i])
+		ls.unregister(ls.sorted[i])
 		delete(ls.links, peer)
-		ls.order = slices.Delete(ls.order, i, i+1)
+		ls.sorted = slices.Delete(ls.sorted, i, i+1)
 	case up && !ok:
 		if ls.links == nil {
 			ls.links, ls.base = map[string]*Link[R]{}, map[R]clock.Version{}
 		}
-		l := &Link[R]{Peer: peer, brings: map[R]bool{}}
+		l := &Link[R]{Peer: peer, delivers: map[R]bool{}}
 		ls.links[peer] = l
-		ls.order = slices.Insert(ls.order, i, l)
+		ls.sorted = slices.Insert(ls.sorted, i, l)
 	}
 	ls.Reset(peer)
 	return lost
@@ -76,10 +76,10 @@ func (ls *Links[R]) Reset(peer string) {
 		return
 	}
 	*l = Link[R]{
-		Peer: peer, Aside: l.Aside, Mute: l.Mute, all: ls, window: window{size: firstWindow},
-		sent: map[R]clock.Version{}, brings: l.brings, sign: l.sign,
+		Peer: peer, Background: l.Background, Muted: l.Muted, owner: ls, window: window{size: initialWindow},
+		sent: map[R]clock.Version{}, delivers: l.delivers, bit: l.bit,
 	}
-	ls.give(l)
+	ls.register(l)
 	for _, r := range ls.fresh {
 		l.sent[r] = r.Known()
 	}
@@ -87,8 +87,8 @@ func (ls *Links[R]) Reset(peer string) {
 
 // MarkFresh records that the next updates of r are to be sent over links. It reports whether there
 // are any links.
-func (ls *Links[R]) Freshen(r R) bool {
-	if len(ls.order) == 0 {
+func (ls *Links[R]) MarkFresh(r R) bool {
+	if len(ls.sorted) == 0 {
 		return false
 	}
 	if _, ok := ls.base[r]; !ok {
@@ -104,13 +104,13 @@ func (ls *Links[R]) Fresh() []R { return ls.fresh }
 
 // Skip records that links need not carry the updates of r that are known so far. With
 // exceptBackground, background links still carry them.
-func (ls *Links[R]) Skip(r R, aside bool) {
+func (ls *Links[R]) Skip(r R, exceptBackground bool) {
 	if _, ok := ls.base[r]; !ok {
 		return
 	}
-	for _, l := range ls.order {
-		if !aside || !l.Aside {
-			l.Knows(r, r.Known())
+	for _, l := range ls.sorted {
+		if !exceptBackground || !l.Background {
+			l.Advance(r, r.Known())
 		}
 	}
 }
@@ -121,10 +121,10 @@ func (ls *Links[R]) Forget(r R) {
 		delete(ls.base, r)
 		ls.fresh = slices.DeleteFunc(ls.fresh, func(o R) bool { return o == r })
 	}
-	way := ls.route(r)
-	ls.lead(r, &way, "")
+	rt := ls.route(r)
+	ls.setSource(r, &rt, "")
 	delete(ls.routes, r)
-	for _, l := range ls.order {
+	for _, l := range ls.sorted {
 		delete(l.sent, r)
 	}
 }
@@ -136,34 +136,34 @@ func (ls *Links[R]) Next(now time.Time, peer string) []Cursor[R] {
 	if l == nil || l.IsFull() {
 		return nil
 	}
-	l.moved = now
-	lacked := l.Lacks()
-	if len(lacked) > 0 && now.Before(l.rest) {
-		if ls.rest.IsZero() || l.rest.Before(ls.rest) {
-			ls.rest = l.rest
+	l.progressAt = now
+	missing := l.Missing()
+	if len(missing) > 0 && now.Before(l.pausedUntil) {
+		if ls.resumeAt.IsZero() || l.pausedUntil.Before(ls.resumeAt) {
+			ls.resumeAt = l.pausedUntil
 		}
 		return nil
 	}
-	return lacked
+	return missing
 }
 
 // ResumeAt returns when the first paused link with updates to send may resume, or zero if there is
 // no such link.
-func (ls *Links[R]) Rest() time.Time { return ls.rest }
+func (ls *Links[R]) ResumeAt() time.Time { return ls.resumeAt }
 
 // Wake clears the result of ResumeAt. The caller must then call Next for the paused links.
-func (ls *Links[R]) Wake() { ls.rest = time.Time{} }
+func (ls *Links[R]) Wake() { ls.resumeAt = time.Time{} }
 
 // DropSettled removes the fresh replicas of which no link has updates to send. It rotates the
 // others, so that they take turns going first.
-func (ls *Links[R]) Settle() {
+func (ls *Links[R]) DropSettled() {
 	ls.fresh = slices.DeleteFunc(ls.fresh, func(r R) bool {
-		for _, l := range ls.order {
+		for _, l := range ls.sorted {
 			if l.cursor(r) < r.Known() && l.carries(r) {
 				return false
 			}
 		}
-		for _, l := range ls.order {
+		for _, l := range ls.sorted {
 			delete(l.sent, r)
 		}
 		delete(ls.base, r)
@@ -177,7 +177,7 @@ func (ls *Links[R]) Settle() {
 // Expire empties the windows that have been full for the timeout, because their receipts were
 // probably lost.
 func (ls *Links[R]) Expire(now time.Time, timeout time.Duration) {
-	for _, l := range ls.order {
+	for _, l := range ls.sorted {
 		l.expire(now, timeout)
 	}
 }
@@ -193,19 +193,19 @@ func (ls *Links[R]) Check(exists func(R) bool) error {
 			return fmt.Errorf("links: %v is listed as fresh, and is not", r)
 		}
 	}
-	led := 0
-	for r, way := range ls.routes { // order: each is checked independently
+	sourced := 0
+	for r, rt := range ls.routes { // order: each is checked independently
 		if !exists(r) {
 			return fmt.Errorf("links: the route of %v is known, which is forgotten", r)
 		}
-		if l := ls.links[way.peer]; l != nil && l.brings[r] {
-			led++
-		} else if way.peer != "" {
-			return fmt.Errorf("links: %v comes over the link to %s, which does not know of that", r, way.peer)
+		if l := ls.links[rt.source]; l != nil && l.delivers[r] {
+			sourced++
+		} else if rt.source != "" {
+			return fmt.Errorf("links: %v comes over the link to %s, which does not know of that", r, rt.source)
 		}
 	}
-	for _, l := range ls.order {
-		led -= len(l.brings)
+	for _, l := range ls.sorted {
+		sourced -= len(l.delivers)
 		if err := l.check(); err != nil {
 			return fmt.Errorf("links: to %s: %w", l.Peer, err)
 		}
@@ -215,8 +215,8 @@ func (ls *Links[R]) Check(exists func(R) bool) error {
 			}
 		}
 	}
-	if led != 0 {
-		return fmt.Errorf("links: they bring %d replicas that have other routes", -led)
+	if sourced != 0 {
+		return fmt.Errorf("links: they bring %d replicas that have other routes", -sourced)
 	}
 	return nil
 }

@@ -12,25 +12,25 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-type known struct {
+type fakeReplica struct {
 	writer  string
 	version clock.Version
 }
 
-func (k *known) Known() clock.Version   { return k.version }
-func (k *known) IsFor(peer string) bool { return k.writer != peer }
+func (k *fakeReplica) Known() clock.Version   { return k.version }
+func (k *fakeReplica) IsFor(peer string) bool { return k.writer != peer }
 
 // Under random operations, Missing agrees with a table of each peer's versions, and all invariants
 // hold.
-func TestLacksAgainstObvious(t *testing.T) {
+func TestMissingMatchesModel(t *testing.T) {
 	t.Parallel()
 	peers := []string{"a", "b", "c"}
 	rapid.Check(t, func(t *rapid.T) {
-		ls := &Links[*known]{Sparse: rapid.Bool().Draw(t, "sparse")}
-		all := []*known{{writer: "a"}, {writer: "b"}, {writer: "x"}, {writer: "self"}}
+		ls := &Links[*fakeReplica]{Sparse: rapid.Bool().Draw(t, "sparse")}
+		all := []*fakeReplica{{writer: "a"}, {writer: "b"}, {writer: "x"}, {writer: "self"}}
 		type end struct {
 			peer string
-			r    *known
+			r    *fakeReplica
 		}
 		has, refused := map[end]clock.Version{}, map[end]bool{}
 		begin := func(peer string) { // existing updates are left to exchanges
@@ -42,53 +42,53 @@ func TestLacksAgainstObvious(t *testing.T) {
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			r, peer := rapid.SampledFrom(all).Draw(t, "replica"), rapid.SampledFrom(peers).Draw(t, "peer")
 			l, at := ls.To(peer), end{peer, r}
-			what := rapid.SampledFrom([]string{"set", "break", "write", "write", "write", "apply", "knows", "settle", "refuse", "resume"}).Draw(t, "what")
+			op := rapid.SampledFrom([]string{"set", "break", "write", "write", "write", "apply", "knows", "settle", "refuse", "resume"}).Draw(t, "what")
 			switch {
-			case what == "set":
+			case op == "set":
 				ls.Set(peer, true)
 				begin(peer)
-			case what == "break":
+			case op == "break":
 				ls.Set(peer, false)
-			case what == "write":
-				ls.Freshen(r)
+			case op == "write":
+				ls.MarkFresh(r)
 				r.version++
-			case what == "apply": // an update that this node does not relay
+			case op == "apply": // an update that this node does not relay
 				r.version++
 				ls.Skip(r, false)
 				for _, p := range peers {
 					has[end{p, r}] = r.version
 				}
-			case what == "settle":
-				ls.Settle()
+			case op == "settle":
+				ls.DropSettled()
 			case l == nil:
-			case what == "knows":
+			case op == "knows":
 				v := clock.Version(rapid.IntRange(0, int(r.version)).Draw(t, "version"))
-				l.Knows(r, v)
+				l.Advance(r, v)
 				has[at] = max(has[at], v)
-			case what == "refuse" && ls.Sparse:
-				l.Refuse(r)
+			case op == "refuse" && ls.Sparse:
+				l.Prune(r)
 				refused[at] = true
-			case what == "resume" && refused[at]:
+			case op == "resume" && refused[at]:
 				v := clock.Version(rapid.IntRange(0, int(r.version)).Draw(t, "version"))
-				if more := l.Resume(r, v); more != (v < r.version) {
+				if more := l.Graft(r, v); more != (v < r.version) {
 					t.Fatalf("there is more after %d of %d: %t", v, r.version, more)
 				}
 				delete(refused, at)
 				has[at] = v
 			}
-			if err := ls.Check(func(*known) bool { return true }); err != nil {
+			if err := ls.Check(func(*fakeReplica) bool { return true }); err != nil {
 				t.Fatal(err)
 			}
 			for _, l := range ls.All() {
-				got := map[*known]clock.Version{}
-				for _, c := range l.Lacks() {
+				got := map[*fakeReplica]clock.Version{}
+				for _, c := range l.Missing() {
 					got[c.Replica] = c.From
 				}
 				for _, r := range all {
 					at := end{l.Peer, r}
 					from, lacks := got[r]
 					if want := has[at] < r.version && r.writer != l.Peer && !refused[at]; lacks != want || lacks && from != has[at] {
-						t.Fatalf("after %s: %s has %d of %d of %s, refused %t; it lacks it: %t, from %d on", what, l.Peer, has[at], r.version, r.writer, refused[at], lacks, from)
+						t.Fatalf("after %s: %s has %d of %d of %s, refused %t; it lacks it: %t, from %d on", op, l.Peer, has[at], r.version, r.writer, refused[at], lacks, from)
 					}
 				}
 			}
@@ -97,20 +97,20 @@ func TestLacksAgainstObvious(t *testing.T) {
 }
 
 // A replica leaves no state once all peers have its updates.
-func TestSettle(t *testing.T) {
+func TestDropSettled(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*known]{}, &known{writer: "self"}
+	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
 	ls.Set("a", true)
 	ls.Set("b", true)
-	ls.Freshen(r)
+	ls.MarkFresh(r)
 	r.version = 5
 	for _, l := range ls.All() {
-		if ls.Settle(); len(ls.Fresh()) != 1 {
+		if ls.DropSettled(); len(ls.Fresh()) != 1 {
 			t.Fatalf("nothing is fresh, and %s lacks something", l.Peer)
 		}
-		l.Knows(r, 5)
+		l.Advance(r, 5)
 	}
-	if ls.Settle(); len(ls.Fresh()) != 0 || len(ls.base) != 0 || len(ls.To("a").sent) != 0 {
+	if ls.DropSettled(); len(ls.Fresh()) != 0 || len(ls.base) != 0 || len(ls.To("a").sent) != 0 {
 		t.Errorf("%d replicas are fresh, with %d bases and %d cursors, want none", len(ls.Fresh()), len(ls.base), len(ls.To("a").sent))
 	}
 }
@@ -119,87 +119,87 @@ func TestSettle(t *testing.T) {
 // a row, the other links are grafted again.
 func TestTree(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*known]{}, &known{writer: "x"}
+	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "x"}
 	for _, peer := range []string{"a", "b", "c"} {
 		ls.Set(peer, true)
 	}
-	ls.First(r, "b")
-	if ls.Again(r, "b") {
+	ls.RecordFirst(r, "b")
+	if ls.RecordDuplicate(r, "b") {
 		t.Error("what the first link repeats is refused")
 	}
-	if !ls.Again(r, "a") || ls.Again(r, "a") {
+	if !ls.RecordDuplicate(r, "a") || ls.RecordDuplicate(r, "a") {
 		t.Error("want another link's refused, once")
 	}
 	if got := ls.Source(r); got != "b" {
 		t.Errorf("the source is %q, want b", got)
 	}
 	for i, want := range []bool{false, false, true} {
-		if got := ls.Missed(r, true); got != want {
+		if got := ls.RecordMiss(r, true); got != want {
 			t.Errorf("after %d exchanges that were ahead, ask again: %t, want %t", i+1, got, want)
 		}
 	}
-	asked := func() (peers []string) {
-		for _, l := range ls.Lose(r) {
+	grafted := func() (peers []string) {
+		for _, l := range ls.ResetRoute(r) {
 			peers = append(peers, l.Peer)
 		}
 		return peers
 	}
-	ls.To("c").Refuse(r)
-	if got := asked(); !slices.Equal(got, []string{"a", "c"}) || ls.Source(r) != "" || ls.Again(r, "a") {
+	ls.To("c").Prune(r)
+	if got := grafted(); !slices.Equal(got, []string{"a", "c"}) || ls.Source(r) != "" || ls.RecordDuplicate(r, "a") {
 		t.Errorf("when the way is lost, %v are asked, want those over which it does not come: a, c", got)
 	}
-	if ls.Missed(r, false) || !ls.Missed(r, true) {
+	if ls.RecordMiss(r, false) || !ls.RecordMiss(r, true) {
 		t.Error("without a way, what is new is not asked for at once, or what is old is")
 	}
-	ls.To("c").Resume(r, 0)
-	if got := asked(); !slices.Equal(got, []string{"a", "b", "c"}) {
+	ls.To("c").Graft(r, 0)
+	if got := grafted(); !slices.Equal(got, []string{"a", "b", "c"}) {
 		t.Errorf("without others %v are asked, want all", got)
 	}
 }
 
 // A new replica skips the links that are pruned for all borrowed trees, except for their sources.
 // If the source of one tree is unknown, it uses all links.
-func TestFollow(t *testing.T) {
+func TestBorrowTrees(t *testing.T) {
 	t.Parallel()
-	ls, one, two := &Links[*known]{Sparse: true}, &known{writer: "x"}, &known{writer: "y"}
+	ls, one, two := &Links[*fakeReplica]{Sparse: true}, &fakeReplica{writer: "x"}, &fakeReplica{writer: "y"}
 	for _, peer := range []string{"a", "b", "c", "d"} {
 		ls.Set(peer, true)
 	}
-	takers := func(others ...*known) (all []string) {
-		r := &known{writer: "z"}
-		ls.Follow(r, others...)
-		ls.Freshen(r)
+	receivers := func(others ...*fakeReplica) (all []string) {
+		r := &fakeReplica{writer: "z"}
+		ls.BorrowTrees(r, others...)
+		ls.MarkFresh(r)
 		r.version = 1
 		for _, l := range ls.All() {
-			if len(l.Lacks()) > 0 {
+			if len(l.Missing()) > 0 {
 				all = append(all, l.Peer)
 			}
 		}
 		ls.Forget(r)
 		return all
 	}
-	ls.First(one, "a")
-	ls.First(two, "b")
+	ls.RecordFirst(one, "a")
+	ls.RecordFirst(two, "b")
 	for _, peer := range []string{"a", "c", "d"} {
-		ls.To(peer).Refuse(one)
-		ls.To(peer).Refuse(two)
+		ls.To(peer).Prune(one)
+		ls.To(peer).Prune(two)
 	}
-	ls.To("d").Resume(two, 0)
+	ls.To("d").Graft(two, 0)
 	for _, tt := range []struct {
-		others []*known
+		others []*fakeReplica
 		want   []string
 	}{
 		{nil, []string{"a", "b", "c", "d"}},
-		{[]*known{one}, []string{"a", "b"}},
-		{[]*known{two}, []string{"b", "d"}},
-		{[]*known{one, two}, []string{"a", "b", "d"}},
+		{[]*fakeReplica{one}, []string{"a", "b"}},
+		{[]*fakeReplica{two}, []string{"b", "d"}},
+		{[]*fakeReplica{one, two}, []string{"a", "b", "d"}},
 	} {
-		if got := takers(tt.others...); !slices.Equal(got, tt.want) {
+		if got := receivers(tt.others...); !slices.Equal(got, tt.want) {
 			t.Errorf("who follows %d replicas sends to %v, want %v", len(tt.others), got, tt.want)
 		}
 	}
 	ls.Set("b", false)
-	if got, want := takers(one, two), []string{"a", "c", "d"}; !slices.Equal(got, want) {
+	if got, want := receivers(one, two), []string{"a", "c", "d"}; !slices.Equal(got, want) {
 		t.Errorf("%v get it, want all: over which link y's updates come is not known any more", got)
 	}
 }
@@ -207,23 +207,23 @@ func TestFollow(t *testing.T) {
 // Only 64 links can be pruned. Removing one of them frees its bit for a new link.
 func TestManyLinks(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*known]{}, &known{writer: "x"}
+	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "x"}
 	for i := range 65 {
 		ls.Set(fmt.Sprintf("%02d", i), true)
 	}
-	ls.First(r, "00")
+	ls.RecordFirst(r, "00")
 	refused := 0
 	for _, l := range ls.All() {
-		if ls.Again(r, l.Peer) {
+		if ls.RecordDuplicate(r, l.Peer) {
 			refused++
 		}
 	}
-	if refused != 63 || ls.Again(r, "64") {
+	if refused != 63 || ls.RecordDuplicate(r, "64") {
 		t.Errorf("%d links are refused, want 63: all that have a sign but the first", refused)
 	}
 	ls.Set("05", false)
 	ls.Set("65", true)
-	if !ls.Again(r, "65") || ls.Again(r, "06") {
+	if !ls.RecordDuplicate(r, "65") || ls.RecordDuplicate(r, "06") {
 		t.Error("a new link has what was refused on the one before, or others have lost it")
 	}
 }
@@ -232,7 +232,7 @@ func TestManyLinks(t *testing.T) {
 func TestRoom(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_700_000_000_000)
-	ls, own := &Links[*known]{}, &known{writer: "self"}
+	ls, own := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
 	for _, peer := range []string{"a", "b", "c"} {
 		ls.Set(peer, true)
 		ls.Next(now, peer)
@@ -240,7 +240,7 @@ func TestRoom(t *testing.T) {
 	full := func(peers ...string) {
 		for _, peer := range peers {
 			l := ls.To(peer)
-			l.Send(Flight{Number: 1, Weight: l.Size(), At: now}, true)
+			l.RecordSent(Flight{Number: 1, Weight: l.Size(), At: now}, true)
 		}
 	}
 	for _, tt := range []struct {
@@ -251,41 +251,41 @@ func TestRoom(t *testing.T) {
 		if !ls.To(tt.peer).IsFull() {
 			full(tt.peer)
 		}
-		if ls.Measure(now.Add(tt.after), own, 0); (ls.Room() > 0) != tt.want {
+		if ls.UpdateRoom(now.Add(tt.after), own, 0); (ls.Room() > 0) != tt.want {
 			t.Errorf("%s is full, too, for %v: room for %d, want some: %t", tt.peer, tt.after, ls.Room(), tt.want)
 		}
 	}
-	ls.To("a").Aside, ls.To("b").Aside = true, true
-	if ls.Measure(now, own, 0); ls.Room() <= 0 {
+	ls.To("a").Background, ls.To("b").Background = true, true
+	if ls.UpdateRoom(now, own, 0); ls.Room() <= 0 {
 		t.Error("writers wait for a link that is aside")
 	}
 	ls.Set("a", true)
-	if !ls.To("a").Aside {
+	if !ls.To("a").Background {
 		t.Error("a link is not aside any more when it has broken")
 	}
 }
 
 // Check detects each broken invariant.
-func TestCheckSees(t *testing.T) {
+func TestCheck(t *testing.T) {
 	t.Parallel()
-	fresh, other := &known{writer: "x"}, &known{writer: "y"}
-	for want, spoil := range map[string]func(*Links[*known]){
-		"2 replicas are fresh, 1": func(ls *Links[*known]) { ls.fresh = append(ls.fresh, other) },
-		"is listed as fresh":      func(ls *Links[*known]) { ls.fresh[0] = other },
-		"the route of":            func(ls *Links[*known]) { ls.First(other, "a") },
-		"counted 1":               func(ls *Links[*known]) { ls.order[0].weight++ },
-		"does not know of that":   func(ls *Links[*known]) { ls.routes = map[*known]route{fresh: {peer: "a"}} },
-		"they bring 1 replica":    func(ls *Links[*known]) { ls.order[0].brings[fresh] = true },
-		"there is a cursor of":    func(ls *Links[*known]) { ls.order[0].sent[other] = 1 },
+	fresh, other := &fakeReplica{writer: "x"}, &fakeReplica{writer: "y"}
+	for want, corrupt := range map[string]func(*Links[*fakeReplica]){
+		"2 replicas are fresh, 1": func(ls *Links[*fakeReplica]) { ls.fresh = append(ls.fresh, other) },
+		"is listed as fresh":      func(ls *Links[*fakeReplica]) { ls.fresh[0] = other },
+		"the route of":            func(ls *Links[*fakeReplica]) { ls.RecordFirst(other, "a") },
+		"counted 1":               func(ls *Links[*fakeReplica]) { ls.sorted[0].weight++ },
+		"does not know of that":   func(ls *Links[*fakeReplica]) { ls.routes = map[*fakeReplica]route{fresh: {source: "a"}} },
+		"they bring 1 replica":    func(ls *Links[*fakeReplica]) { ls.sorted[0].delivers[fresh] = true },
+		"there is a cursor of":    func(ls *Links[*fakeReplica]) { ls.sorted[0].sent[other] = 1 },
 	} {
-		ls := &Links[*known]{}
+		ls := &Links[*fakeReplica]{}
 		ls.Set("a", true)
-		ls.Freshen(fresh)
-		exists := func(r *known) bool { return r == fresh }
+		ls.MarkFresh(fresh)
+		exists := func(r *fakeReplica) bool { return r == fresh }
 		if err := ls.Check(exists); err != nil {
 			t.Fatal(err)
 		}
-		spoil(ls)
+		corrupt(ls)
 		if err := ls.Check(exists); err == nil || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("Check returns %v, want %q", err, want)
 		}
@@ -293,13 +293,13 @@ func TestCheckSees(t *testing.T) {
 }
 
 // Set reports a loss if the broken link had unsent updates.
-func TestBreakingLosesWhatWaits(t *testing.T) {
+func TestSetReportsLoss(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*known]{}, &known{writer: "self"}
+	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
 	if ls.Set("a", true) {
 		t.Error("a new link has lost something")
 	}
-	ls.Freshen(r)
+	ls.MarkFresh(r)
 	r.version = 1
 	if !ls.Set("a", true) {
 		t.Error("the link broke before an update was sent, and nothing is lost")
@@ -314,21 +314,21 @@ func TestBreakingLosesWhatWaits(t *testing.T) {
 func BenchmarkBreak(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			ls := &Links[*known]{}
+			ls := &Links[*fakeReplica]{}
 			ls.Set("a", true)
 			ls.Set("b", true)
-			all := make([]*known, n)
+			all := make([]*fakeReplica, n)
 			for i := range all {
-				all[i] = &known{writer: fmt.Sprint(i)}
-				ls.First(all[i], "b")
-				ls.Again(all[i], "a")
+				all[i] = &fakeReplica{writer: fmt.Sprint(i)}
+				ls.RecordFirst(all[i], "b")
+				ls.RecordDuplicate(all[i], "a")
 			}
 			for b.Loop() {
 				for _, r := range all[:10] {
-					ls.First(r, "a")
+					ls.RecordFirst(r, "a")
 				}
-				for _, r := range ls.Brings("a") {
-					ls.Lose(r)
+				for _, r := range ls.DeliveredBy("a") {
+					ls.ResetRoute(r)
 				}
 				ls.Set("a", false)
 				ls.Set("a", true)
@@ -339,22 +339,22 @@ func BenchmarkBreak(b *testing.B) {
 
 // A child in the tree sometimes gets an update from an exchange, and relays it before the parent
 // does. That must not prune the link to the parent, unless the parent is always late.
-func TestOvertakenFromBelow(t *testing.T) {
+func TestChildDoesNotReplaceSource(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*known]{Sparse: true}, &known{writer: "x"}
+	ls, r := &Links[*fakeReplica]{Sparse: true}, &fakeReplica{writer: "x"}
 	ls.Set("above", true)
 	ls.Set("below", true)
-	for i := range 2 * missedMost {
-		ls.First(r, "above")
-		if ls.First(r, "below"); ls.Again(r, "above") {
+	for i := range 2 * maxMisses {
+		ls.RecordFirst(r, "above")
+		if ls.RecordFirst(r, "below"); ls.RecordDuplicate(r, "above") {
 			t.Fatalf("time %d: the only link to the writer is refused", i)
 		}
 	}
-	ls.First(r, "above")
-	for range missedMost {
-		ls.First(r, "below")
+	ls.RecordFirst(r, "above")
+	for range maxMisses {
+		ls.RecordFirst(r, "below")
 	}
 	if got := ls.Source(r); got != "below" {
-		t.Errorf("the source is %q, though another link was first %d times in a row", got, missedMost)
+		t.Errorf("the source is %q, though another link was first %d times in a row", got, maxMisses)
 	}
 }

@@ -13,9 +13,9 @@ import (
 const (
 	// minWeight is the weight of an update beyond its key and value, and the minimum weight of a
 	// live message.
-	lightest = 64
+	minWeight = 64
 	// negligibleWeight is a backlog that any link can tolerate.
-	little = 4 * firstWindow
+	negligibleWeight = 4 * initialWindow
 	// stuckAfter is how long a link may be full before it stops limiting writes. Its peer may be
 	// dead.
 	stuckAfter = time.Second
@@ -29,16 +29,16 @@ func Weight(m *message.Message) int {
 			n += weigh(u)
 		}
 	}
-	return max(n, lightest)
+	return max(n, minWeight)
 }
 
-func weigh(u *model.Update) int { return lightest + len(u.Key) + len(u.Value) }
+func weigh(u *model.Update) int { return minWeight + len(u.Key) + len(u.Value) }
 
 // writeRoom tracks how much this node may write.
 type room struct {
-	left   int           // see Room
-	spread clock.Version // see Spread
-	each   float64       // the moving average of the weight of a local update
+	left      int           // see Room
+	spread    clock.Version // see Spread
+	avgWeight float64       // the moving average of the weight of a local update
 
 	rooms   []int           // reused by UpdateRoom
 	cursors []clock.Version // reused by UpdateRoom
@@ -54,33 +54,33 @@ func (m *room) Room() int { return m.left }
 func (m *room) Spread() clock.Version { return m.spread }
 
 // RecordWrite subtracts a new local update from the room.
-func (m *room) Wrote(u *model.Update) {
+func (m *room) RecordWrite(u *model.Update) {
 	weight := weigh(u)
 	m.left -= weight
-	if m.each += (float64(weight) - m.each) / 64; m.each < lightest {
-		m.each = float64(weight) // the first write
+	if m.avgWeight += (float64(weight) - m.avgWeight) / 64; m.avgWeight < minWeight {
+		m.avgWeight = float64(weight) // the first write
 	}
 }
 
 // UpdateRoom recomputes Room and Spread. own is the replica under which this node writes, or the
 // zero R if there is none, and retained is the number of its retained updates.
-func (ls *Links[R]) Measure(now time.Time, own R, retained int) {
+func (ls *Links[R]) UpdateRoom(now time.Time, own R, retained int) {
 	m := &ls.room
 	if own == *new(R) {
 		m.left, m.spread = math.MaxInt, math.MaxUint64
 		return
 	}
 	weigh := func(updates clock.Version) int {
-		return int(min(float64(min(updates, clock.Version(retained)))*m.each, math.MaxInt32))
+		return int(min(float64(min(updates, clock.Version(retained)))*m.avgWeight, math.MaxInt32))
 	}
 	rooms, cursors := m.rooms[:0], m.cursors[:0]
-	for _, l := range ls.order {
-		if l.Aside {
+	for _, l := range ls.sorted {
+		if l.Background {
 			continue
 		}
 		at := l.cursor(own)
 		room := l.size - l.weight - weigh(own.Known()-at)
-		if room <= 0 && now.Sub(l.moved) >= stuckAfter {
+		if room <= 0 && now.Sub(l.progressAt) >= stuckAfter {
 			room = math.MaxInt
 		}
 		rooms, cursors = append(rooms, room), append(cursors, at)
@@ -94,7 +94,7 @@ func (ls *Links[R]) Measure(now time.Time, own R, retained int) {
 	slices.Sort(rooms)
 	slices.Sort(cursors)
 	m.left, m.spread = rooms[n/3], cursors[n/2]
-	if weigh(own.Known()) <= little {
+	if weigh(own.Known()) <= negligibleWeight {
 		m.spread = 0
 	}
 }

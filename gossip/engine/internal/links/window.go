@@ -18,53 +18,53 @@ import (
 
 const (
 	// initialWindow is the window of a new link, as a weight.
-	firstWindow = 64 << 10
+	initialWindow = 64 << 10
 	// minWindow and maxWindow bound the window.
-	leastWindow = 16 << 10
-	mostWindow  = 1 << 20
+	minWindow = 16 << 10
+	maxWindow = 1 << 20
 	// windowStep is the minimum growth for each acknowledged window.
 	windowStep = 4 << 10
 	// A receipt is late if its RTT exceeds the minimum by both maxQueueDelay and the minimum
 	// divided by queueDelayDivisor. Allowing more delay raises throughput, but updates arrive later
 	// and fewer are superseded before they are sent (BenchmarkOverwrite).
-	queueing     = 5 * time.Millisecond
-	queueingPart = 4
+	maxQueueDelay     = 5 * time.Millisecond
+	queueDelayDivisor = 4
 	// minRTTPeriod is roughly how long a link remembers its minimum RTT.
-	bestFor = time.Minute
+	minRTTPeriod = time.Minute
 	// A link pauses for pauseFactor times the delay of its receipts, and for at most maxPause.
 	// Shorter pauses send more updates that are soon superseded, and longer ones add latency
 	// (BenchmarkOverwrite).
-	restTimes = 20
-	restMost  = 350 * time.Millisecond
+	pauseFactor = 20
+	maxPause    = 350 * time.Millisecond
 	// delaySmoothing is the inverse of the weight of a new sample in the average delay. Samples
 	// vary so much that using only the last one would make pauses too rare and too long.
-	delayParts = 8
+	delaySmoothing = 8
 	// receiptsPerWindow is the number of receipts requested for each window.
-	receiptParts = 4
+	receiptsPerWindow = 4
 )
 
 // Flight describes a live message in flight.
 type Flight struct {
-	Number uint64 // increases with each message
-	Weight int
-	At     time.Time
-	Thin   bool // most of the versions that it covers were superseded
+	Number           uint64 // increases with each message
+	Weight           int
+	At               time.Time
+	MostlySuperseded bool // most of the versions that it covers were superseded
 }
 
 // window is the congestion window of a link.
 type window struct {
-	size    int           // the limit on weight
-	flight  []Flight      // live messages without a receipt, oldest first
-	weight  int           // the total weight of inFlight
-	unasked int           // the weight sent since the last request for a receipt
-	filled  bool          // the window has been full since the last receipt
-	shrunk  uint64        // messages up to this number predate the last shrinking, and don't affect size
-	moved   time.Time     // when the window last had room, or a receipt arrived
-	delay   time.Duration // the average delay of receipts for mostly superseded messages
-	rest    time.Time
+	size          int           // the limit on weight
+	inFlight      []Flight      // live messages without a receipt, oldest first
+	weight        int           // the total weight of inFlight
+	sinceRequest  int           // the weight sent since the last request for a receipt
+	filled        bool          // the window has been full since the last receipt
+	shrunkThrough uint64        // messages up to this number predate the last shrinking, and don't affect size
+	progressAt    time.Time     // when the window last had room, or a receipt arrived
+	delay         time.Duration // the average delay of receipts for mostly superseded messages
+	pausedUntil   time.Time
 
-	best, was time.Duration // in the current and the previous period; 0 if unknown
-	since     time.Time
+	minRTT, prevMinRTT time.Duration // in the current and the previous period; 0 if unknown
+	periodStart        time.Time
 }
 
 // Size returns the weight that may be in flight.
@@ -75,83 +75,83 @@ func (w *window) IsFull() bool { return w.weight >= w.size }
 
 // WantsReceipt reports whether a message of this weight should request a receipt.
 func (w *window) WantsReceipt(weight int) bool {
-	return (w.unasked+weight)*receiptParts >= w.size
+	return (w.sinceRequest+weight)*receiptsPerWindow >= w.size
 }
 
 // add records an outgoing message, and whether it requests a receipt.
-func (w *window) note(f Flight, asks bool) {
-	w.flight = append(w.flight, f)
+func (w *window) add(f Flight, wantsReceipt bool) {
+	w.inFlight = append(w.inFlight, f)
 	w.weight += f.Weight
 	w.filled = w.filled || w.IsFull()
-	if w.unasked += f.Weight; asks {
-		w.unasked = 0
+	if w.sinceRequest += f.Weight; wantsReceipt {
+		w.sinceRequest = 0
 	}
 }
 
 // Acknowledge handles a receipt for all messages up to number, and reports whether it freed any
 // room.
-func (w *window) Receive(now time.Time, number uint64) bool {
+func (w *window) Acknowledge(now time.Time, number uint64) bool {
 	n, weight := 0, 0
-	for n < len(w.flight) && w.flight[n].Number <= number {
-		weight += w.flight[n].Weight
+	for n < len(w.inFlight) && w.inFlight[n].Number <= number {
+		weight += w.inFlight[n].Weight
 		n++
 	}
 	if n == 0 {
 		return false
 	}
-	last := w.flight[n-1]
-	w.flight = slices.Delete(w.flight, 0, n)
+	last := w.inFlight[n-1]
+	w.inFlight = slices.Delete(w.inFlight, 0, n)
 	w.weight -= weight
-	w.moved = now
+	w.progressAt = now
 	w.adapt(now, last, weight)
 	return true
 }
 
 // adapt adjusts the size to the RTT of m, whose receipt acknowledged the given weight.
 func (w *window) adapt(now time.Time, m Flight, weight int) {
-	took := max(now.Sub(m.At), 1)
-	if w.since.IsZero() || now.Sub(w.since) >= bestFor {
-		w.was, w.best, w.since = w.best, took, now
+	rtt := max(now.Sub(m.At), 1)
+	if w.periodStart.IsZero() || now.Sub(w.periodStart) >= minRTTPeriod {
+		w.prevMinRTT, w.minRTT, w.periodStart = w.minRTT, rtt, now
 	}
-	w.best = min(w.best, took)
-	best := w.best
-	if w.was > 0 {
-		best = min(best, w.was)
+	w.minRTT = min(w.minRTT, rtt)
+	minRTT := w.minRTT
+	if w.prevMinRTT > 0 {
+		minRTT = min(minRTT, w.prevMinRTT)
 	}
-	late := max(queueing, best/queueingPart)
-	if m.Thin {
-		w.relax(now, took-best, late)
+	late := max(maxQueueDelay, minRTT/queueDelayDivisor)
+	if m.MostlySuperseded {
+		w.pauseIfLate(now, rtt-minRTT, late)
 	}
 	switch {
-	case m.Number <= w.shrunk:
-	case took > best+late:
-		w.size = max(w.size*3/4, leastWindow)
-		w.shrunk = m.Number
-		if n := len(w.flight); n > 0 {
-			w.shrunk = w.flight[n-1].Number
+	case m.Number <= w.shrunkThrough:
+	case rtt > minRTT+late:
+		w.size = max(w.size*3/4, minWindow)
+		w.shrunkThrough = m.Number
+		if n := len(w.inFlight); n > 0 {
+			w.shrunkThrough = w.inFlight[n-1].Number
 		}
-	case w.filled && took <= best+late/2:
-		w.size = min(w.size+weight*max(windowStep, w.size/8)/w.size, mostWindow)
+	case w.filled && rtt <= minRTT+late/2:
+		w.size = min(w.size+weight*max(windowStep, w.size/8)/w.size, maxWindow)
 	}
 	w.filled = w.IsFull()
 }
 
 // pauseIfLate adds the delay of a mostly superseded message to the average, and pauses the link if
 // that exceeds late. The average restarts if the last pause ended more than maxPause ago.
-func (w *window) relax(now time.Time, delay, late time.Duration) {
-	if now.Sub(w.rest) > restMost {
+func (w *window) pauseIfLate(now time.Time, delay, late time.Duration) {
+	if now.Sub(w.pausedUntil) > maxPause {
 		w.delay = delay
 	}
-	w.delay += (delay - w.delay) / delayParts
+	w.delay += (delay - w.delay) / delaySmoothing
 	if w.delay > late {
-		w.rest = now.Add(min(restTimes*w.delay, restMost))
+		w.pausedUntil = now.Add(min(pauseFactor*w.delay, maxPause))
 	}
 }
 
 // check returns an error if weight does not match inFlight.
 func (w *window) check() error {
 	weight := 0
-	for _, f := range w.flight {
+	for _, f := range w.inFlight {
 		weight += f.Weight
 	}
 	if weight != w.weight {
@@ -161,11 +161,11 @@ func (w *window) check() error {
 }
 
 // KeepAlive restarts the timeout after which a full window counts as lost.
-func (w *window) Wait(now time.Time) { w.moved = now }
+func (w *window) KeepAlive(now time.Time) { w.progressAt = now }
 
 // expire empties a window that has been full for the timeout.
 func (w *window) expire(now time.Time, timeout time.Duration) {
-	if w.IsFull() && now.Sub(w.moved) >= timeout {
-		w.flight, w.weight, w.moved = nil, 0, now
+	if w.IsFull() && now.Sub(w.progressAt) >= timeout {
+		w.inFlight, w.weight, w.progressAt = nil, 0, now
 	}
 }

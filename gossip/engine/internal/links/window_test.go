@@ -9,7 +9,7 @@ import (
 // within its bounds.
 func TestWindowFollowsReceipts(t *testing.T) {
 	t.Parallel()
-	w := window{size: firstWindow}
+	w := window{size: initialWindow}
 	now, number := time.UnixMilli(1_700_000_000_000), uint64(0)
 	for _, step := range []struct {
 		receipts int
@@ -30,12 +30,12 @@ func TestWindowFollowsReceipts(t *testing.T) {
 				weight /= 3
 			}
 			number++
-			w.note(Flight{Number: number, Weight: weight, At: now}, true)
+			w.add(Flight{Number: number, Weight: weight, At: now}, true)
 			now = now.Add(step.after)
-			if !w.Receive(now, number) || w.IsFull() {
+			if !w.Acknowledge(now, number) || w.IsFull() {
 				t.Fatalf("%+v: a receipt makes no room", step)
 			}
-			if w.Size() < leastWindow || w.Size() > mostWindow {
+			if w.Size() < minWindow || w.Size() > maxWindow {
 				t.Fatalf("%+v: a window of %d", step, w.Size())
 			}
 		}
@@ -49,19 +49,19 @@ func TestWindowFollowsReceipts(t *testing.T) {
 }
 
 // Late receipts pause a link only if its messages are mostly superseded.
-func TestLinkRests(t *testing.T) {
+func TestLinkPauses(t *testing.T) {
 	t.Parallel()
-	for _, thin := range []bool{false, true} {
-		w := window{size: firstWindow}
+	for _, superseded := range []bool{false, true} {
+		w := window{size: initialWindow}
 		now := time.UnixMilli(1_700_000_000_000)
 		for number := range uint64(20) {
-			w.note(Flight{Number: number + 1, Weight: 100, At: now, Thin: thin}, true)
+			w.add(Flight{Number: number + 1, Weight: 100, At: now, MostlySuperseded: superseded}, true)
 			late := time.Duration(number%2) * 50 * time.Millisecond
 			now = now.Add(time.Millisecond + late)
-			w.Receive(now, number+1)
+			w.Acknowledge(now, number+1)
 		}
-		if rests := now.Before(w.rest); rests != thin || w.rest.Sub(now) > restMost {
-			t.Errorf("most was superseded: %t; rests %t, for %v", thin, rests, w.rest.Sub(now))
+		if paused := now.Before(w.pausedUntil); paused != superseded || w.pausedUntil.Sub(now) > maxPause {
+			t.Errorf("most was superseded: %t; rests %t, for %v", superseded, paused, w.pausedUntil.Sub(now))
 		}
 	}
 }
@@ -69,10 +69,10 @@ func TestLinkRests(t *testing.T) {
 // A full window is emptied if no receipt arrives within the timeout.
 func TestLostReceipts(t *testing.T) {
 	t.Parallel()
-	w := window{size: firstWindow}
+	w := window{size: initialWindow}
 	now := time.UnixMilli(1_700_000_000_000)
-	w.moved = now
-	w.note(Flight{Number: 1, Weight: firstWindow, At: now}, true)
+	w.progressAt = now
+	w.add(Flight{Number: 1, Weight: initialWindow, At: now}, true)
 	for _, tt := range []struct {
 		after time.Duration
 		full  bool

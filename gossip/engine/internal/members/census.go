@@ -20,7 +20,7 @@ type Census struct {
 	Minority    bool                            // no majority is needed
 	Heads       map[clock.Replica]clock.Version // the highest versions of replicas that are known only to exist
 	Reports     *Reports
-	Retired     *Retired
+	Retirements *Retirements
 	Seats       *Seats
 	Hasher      *updates.Hasher
 
@@ -39,9 +39,9 @@ type Census struct {
 
 // A Moment is the time at which a view is computed.
 type Moment struct {
-	Now   time.Time       // by the local timers
-	Since clock.Timestamp // RemoveAfter ago, in cluster time
-	Fresh clock.Timestamp // a member whose last report is older is listed as an obstacle
+	Now           time.Time       // by the local timers
+	RemoveBefore  clock.Timestamp // RemoveAfter ago, in cluster time
+	OverdueBefore clock.Timestamp // a member whose last report is older is listed as an obstacle
 }
 
 // A branch covers a range of node names. It has either names or branches.
@@ -54,7 +54,7 @@ type branch struct {
 }
 
 // maxWidth is the largest number of names or branches in a branch.
-const width = 16
+const maxWidth = 16
 
 // Touch records that a node's state, report, seat, or retirement is changing. It takes O(log
 // nodes).
@@ -70,7 +70,7 @@ func (c *Census) Touch(node string) {
 func (b *branch) touch(name string) *branch {
 	b.stale = true
 	if len(b.branches) > 0 {
-		i := b.place(name)
+		i := b.indexFor(name)
 		if upper := b.branches[i].touch(name); upper != nil {
 			b.branches = slices.Insert(b.branches, i+1, upper)
 		}
@@ -78,10 +78,10 @@ func (b *branch) touch(name string) *branch {
 		b.names = slices.Insert(b.names, i, name)
 	}
 	switch {
-	case len(b.names) > width:
+	case len(b.names) > maxWidth:
 		upper := halve(&b.names)
 		return &branch{from: upper[0], names: upper, stale: true}
-	case len(b.branches) > width:
+	case len(b.branches) > maxWidth:
 		upper := halve(&b.branches)
 		return &branch{from: upper[0].from, branches: upper, stale: true}
 	}
@@ -89,7 +89,7 @@ func (b *branch) touch(name string) *branch {
 }
 
 // indexFor returns the index of the branch that covers a name.
-func (b *branch) place(name string) int {
+func (b *branch) indexFor(name string) int {
 	return sort.Search(len(b.branches)-1, func(i int) bool { return b.branches[i+1].from > name })
 }
 
@@ -102,7 +102,7 @@ func halve[T any](all *[]T) (upper []T) {
 
 // View returns the view at a moment. It takes O(log nodes) for each node that has changed since the
 // last call.
-func (c *Census) Look(at Moment) View {
+func (c *Census) View(at Moment) View {
 	if c.origin.IsZero() {
 		c.origin = at.Now
 	}
@@ -113,15 +113,15 @@ func (c *Census) Look(at Moment) View {
 
 // recount updates the tally of a branch, and removes the nodes that contribute nothing to it.
 func (c *Census) recount(b *branch) {
-	if !b.stale && b.tally.local.hold(c.cutoff) && b.tally.reports.hold(c.at.Since) {
+	if !b.stale && b.tally.local.validFor(c.cutoff) && b.tally.reports.validFor(c.at.RemoveBefore) {
 		return
 	}
 	b.tally, b.stale = tally{}, false
 	b.names = slices.DeleteFunc(b.names, func(name string) bool {
-		s := c.standing(name)
+		s := c.statusOf(name)
 		t := c.tallyOf(&s, c.Hasher)
 		b.tally.add(&t)
-		c.Counted(name, s.steady(c.Retired))
+		c.Counted(name, s.steady(c.Retirements))
 		return t == tally{}
 	})
 	b.branches = slices.DeleteFunc(b.branches, func(o *branch) bool {
@@ -133,12 +133,12 @@ func (c *Census) recount(b *branch) {
 
 // walk visits, in order of name, the nodes of each branch in which some node has the trait. A trait
 // of 0 visits all nodes.
-func (c *Census) walk(b *branch, trait Trait, visit func(*standing)) {
+func (c *Census) walk(b *branch, trait Trait, visit func(*status)) {
 	if b.tally.traits&trait != trait {
 		return
 	}
 	for _, name := range b.names {
-		s := c.standing(name)
+		s := c.statusOf(name)
 		visit(&s)
 	}
 	for _, o := range b.branches {
@@ -152,12 +152,12 @@ func (c *Census) Check(h *updates.Hasher, nodes iter.Seq[string]) error {
 	for name := range nodes {
 		b := &c.root
 		for len(b.branches) > 0 {
-			b = b.branches[b.place(name)]
+			b = b.branches[b.indexFor(name)]
 		}
 		if slices.Contains(b.names, name) {
 			continue
 		}
-		if s := c.standing(name); c.tallyOf(&s, h) != (tally{}) {
+		if s := c.statusOf(name); c.tallyOf(&s, h) != (tally{}) {
 			return fmt.Errorf("members: %s is not counted", name)
 		}
 	}
@@ -176,7 +176,7 @@ func (c *Census) check(b *branch, h *updates.Hasher) error {
 		return nil
 	}
 	for _, name := range b.names {
-		s := c.standing(name)
+		s := c.statusOf(name)
 		t := c.tallyOf(&s, h)
 		sum.add(&t)
 	}

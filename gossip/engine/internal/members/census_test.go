@@ -13,16 +13,16 @@ import (
 )
 
 // testCensus is a census whose nodes a test defines.
-type crowd struct {
+type testCensus struct {
 	*Census
 	nodes     map[string]Node
 	described int // the number of calls to Describe
 }
 
-func newCrowd() *crowd {
-	c := &crowd{nodes: map[string]Node{}}
+func newTestCensus() *testCensus {
+	c := &testCensus{nodes: map[string]Node{}}
 	c.Census = &Census{
-		Self: "self", RemoveAfter: time.Minute, Reports: new(Reports), Retired: new(Retired), Seats: new(Seats), Hasher: hasher,
+		Self: "self", RemoveAfter: time.Minute, Reports: new(Reports), Retirements: new(Retirements), Seats: new(Seats), Hasher: hasher,
 		Counted: func(string, clock.Replica) {},
 		Describe: func(now time.Time, name string) Node {
 			c.described++
@@ -35,58 +35,58 @@ func newCrowd() *crowd {
 	return c
 }
 
-func (c *crowd) set(name string, n Node) {
+func (c *testCensus) set(name string, n Node) {
 	c.nodes[name] = n
 	c.Touch(name)
 }
 
 func second(s int) Moment {
-	return Moment{Now: time.Unix(int64(s), 0), Since: clock.Timestamp(s - 60)}
+	return Moment{Now: time.Unix(int64(s), 0), RemoveBefore: clock.Timestamp(s - 60)}
 }
 
 // change makes a random change to a node.
-func (c *crowd) change(rng *rand.Rand, name string, now int) {
-	n, life, version := c.nodes[name], id(name, uint64(1+rng.Intn(2))), clock.Version(rng.Intn(3))
+func (c *testCensus) change(rng *rand.Rand, name string, now int) {
+	n, replica, version := c.nodes[name], id(name, uint64(1+rng.Intn(2))), clock.Version(rng.Intn(3))
 	switch rng.Intn(7) {
 	case 0:
 		n = Node{}
 	case 1:
-		n.Peer, n.Confirms, n.Epoch, n.Failed = true, true, life.Epoch, time.Time{}
+		n.Peer, n.Confirms, n.Epoch, n.Failed = true, true, replica.Epoch, time.Time{}
 	case 2:
 		n.Failed = second(now).Now
 	case 3:
-		n.Replicas = []Replica{{ID: life, Version: version, Head: 2, Empty: rng.Intn(2) == 0}}
+		n.Replicas = []Replica{{ID: replica, Version: version, Head: 2, Empty: rng.Intn(2) == 0}}
 	case 4:
-		c.Reports.Take(hasher, second(now-rng.Intn(50)).Now, &message.Report{Member: life, Head: version, HLC: clock.Timestamp(now), Safe: clock.Timestamp(rng.Intn(now)), Waits: version == 0})
+		c.Reports.Merge(hasher, second(now-rng.Intn(50)).Now, &message.Report{Member: replica, Head: version, HLC: clock.Timestamp(now), Safe: clock.Timestamp(rng.Intn(now)), Waits: version == 0})
 	case 5:
-		c.Retired.Take(hasher, message.Retirement{Node: name, Gone: 1})
+		c.Retirements.Merge(hasher, message.Retirement{Node: name, Gone: 1})
 	case 6:
-		c.Seats.Take(hasher, message.Seat{Node: name, Turn: c.Seats.Of(name).Turn + 1}, 1000)
+		c.Seats.Merge(hasher, message.Seat{Node: name, Turn: c.Seats.Of(name).Turn + 1}, 1000)
 	}
 	c.set(name, n)
 }
 
 // Under random changes and clock steps in both directions, a view agrees with a scan of all nodes.
-func TestCensusAgainstObvious(t *testing.T) {
+func TestCensusMatchesScan(t *testing.T) {
 	for _, size := range []int{3, 40, 700} {
-		c, rng, now := newCrowd(), rand.New(rand.NewSource(int64(size))), 10_000
+		c, rng, now := newTestCensus(), rand.New(rand.NewSource(int64(size))), 10_000
 		for step := range 300 {
 			for range rng.Intn(2 + size/20) {
 				c.change(rng, fmt.Sprint(rng.Intn(size)), now)
 			}
 			now += rng.Intn(50) - 20
-			v := c.Look(second(now))
+			v := c.View(second(now))
 			var want tally
 			var idle []string
 			for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
-				s := c.standing(name)
+				s := c.statusOf(name)
 				one := c.tallyOf(&s, hasher)
-				if want.add(&one); len(v.IdleOf(name)) > 0 {
+				if want.add(&one); len(v.PrunableEpochs(name)) > 0 {
 					idle = append(idle, name)
 				}
 			}
-			if *v.tally != want || !slices.Equal(v.With(Idle), idle) {
-				t.Fatalf("%d nodes, step %d: %+v, idle %v\nwant %+v, %v", size, step, *v.tally, v.With(Idle), want, idle)
+			if *v.tally != want || !slices.Equal(v.With(Prunable), idle) {
+				t.Fatalf("%d nodes, step %d: %+v, idle %v\nwant %+v, %v", size, step, *v.tally, v.With(Prunable), want, idle)
 			}
 			if err := c.Check(hasher, maps.Keys(c.nodes)); err != nil {
 				t.Fatal(err)
@@ -99,32 +99,32 @@ func TestCensusAgainstObvious(t *testing.T) {
 // Departed nodes leave no state.
 func TestCensusFollowsChanges(t *testing.T) {
 	const size = 10_000
-	c := newCrowd()
+	c := newTestCensus()
 	for i := range size {
 		c.set(fmt.Sprint(i), Node{Peer: true, Epoch: 1})
 	}
-	v := c.Look(second(100))
+	v := c.View(second(100))
 	for i := range size {
 		if got := v.Stable(100); got != 0 {
 			t.Fatalf("stable up to %d after %d reports", got, i)
 		}
-		c.Reports.Take(hasher, second(90).Now, &message.Report{Member: id(fmt.Sprint(i), 1), HLC: 90, Safe: clock.Timestamp(80 - count(i == 4711)), View: v.Hash})
+		c.Reports.Merge(hasher, second(90).Now, &message.Report{Member: id(fmt.Sprint(i), 1), HLC: 90, Safe: clock.Timestamp(80 - oneIf(i == 4711)), View: v.Hash})
 		c.Touch(fmt.Sprint(i))
 		c.described = 0
-		if v = c.Look(second(100)); c.described > width {
-			t.Fatalf("%d nodes were counted after one report, want %d at most", c.described, width)
+		if v = c.View(second(100)); c.described > maxWidth {
+			t.Fatalf("%d nodes were counted after one report, want %d at most", c.described, maxWidth)
 		}
 	}
 	if got := v.Stable(100); got != 79 {
 		t.Errorf("stable up to %d, want 79: %q", got, c.Obstacles(hasher))
 	}
 	for i := range size {
-		c.Reports.Leave(fmt.Sprint(i), 100)
+		c.Reports.MarkGone(fmt.Sprint(i), 100)
 		c.set(fmt.Sprint(i), Node{})
 	}
-	c.Look(second(100))
+	c.View(second(100))
 	left := 0
-	if c.walk(&c.root, 0, func(*standing) { left++ }); left != 1 {
+	if c.walk(&c.root, 0, func(*status) { left++ }); left != 1 {
 		t.Errorf("%d nodes are left, want this one", left)
 	}
 }
@@ -132,20 +132,20 @@ func TestCensusFollowsChanges(t *testing.T) {
 // A node that is known only by its report stops being a member RemoveAfter after that report arrived,
 // even if the report's timestamp is far in the future.
 func TestReportFromTheFutureExpires(t *testing.T) {
-	c := newCrowd()
-	c.Reports.Take(hasher, second(100).Now, &message.Report{Member: id("gone", 1), HLC: 1 << 40})
+	c := newTestCensus()
+	c.Reports.Merge(hasher, second(100).Now, &message.Report{Member: id("gone", 1), HLC: 1 << 40})
 	c.Touch("gone")
-	if v := c.Look(second(159)); !v.Has(Distant) {
+	if v := c.View(second(159)); !v.Has(Distant) {
 		t.Error("after 59 s, the node is not a member")
 	}
-	if v := c.Look(second(160)); v.Has(Distant | Absent) {
+	if v := c.View(second(160)); v.Has(Distant | Absent) {
 		t.Errorf("after 60 s, the node still counts: %q", c.Obstacles(hasher))
 	}
 }
 
 // A node whose timestamps are far ahead still answers a request for reports, and only once.
-func TestWaitsIgnoresTimestamps(t *testing.T) {
-	c, self := newCrowd(), id("self", 1)
+func TestReportRequestedIgnoresTimestamps(t *testing.T) {
+	c, self := newTestCensus(), id("self", 1)
 	for i, step := range []struct {
 		report message.Report
 		want   bool
@@ -155,20 +155,20 @@ func TestWaitsIgnoresTimestamps(t *testing.T) {
 		{message.Report{Member: id("peer", 1), HLC: 1 << 50, Waits: true}, true},
 		{message.Report{Member: self, HLC: 1<<40 + 1}, false},
 	} {
-		c.Reports.Take(hasher, second(100+i).Now, &step.report)
+		c.Reports.Merge(hasher, second(100+i).Now, &step.report)
 		c.Touch(step.report.Member.Node)
-		if got := c.Look(second(100 + i)).Waits(self); got != step.want {
+		if got := c.View(second(100 + i)).ReportRequested(self); got != step.want {
 			t.Errorf("step %d: Waits is %t, want %t", i, got, step.want)
 		}
 	}
 }
 
 // Check detects a node that was changed or added without a Touch.
-func TestCensusCheckSees(t *testing.T) {
+func TestCensusCheck(t *testing.T) {
 	for _, name := range []string{"known", "new"} {
-		c := newCrowd()
+		c := newTestCensus()
 		c.set("known", Node{Peer: true, Epoch: 1})
-		c.Look(second(100))
+		c.View(second(100))
 		c.nodes[name] = Node{Peer: true, Epoch: 2}
 		if c.Check(hasher, maps.Keys(c.nodes)) == nil {
 			t.Errorf("a %s node has changed, and Check finds nothing", name)

@@ -17,26 +17,26 @@ type Obstacle struct {
 // O(nodes).
 func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 	var sum tally
-	c.walk(&c.root, 0, func(s *standing) {
+	c.walk(&c.root, 0, func(s *status) {
 		t := c.tallyOf(s, h)
 		sum.add(&t)
 	})
 	v := c.viewOf(&sum)
-	against := func(node, format string, args ...any) {
+	add := func(node, format string, args ...any) {
 		all = append(all, Obstacle{node, fmt.Sprintf(format, args...)})
 	}
 	for i, voters := range sum.voters {
 		if !v.HasMajority() && !v.isMajorityOf(i) {
-			against("", "%d of %d known nodes are members: no majority", sum.votes[i], voters)
+			add("", "%d of %d known nodes are members: no majority", sum.votes[i], voters)
 			break
 		}
 	}
 	if id := v.awaited(); id != (clock.Replica{}) {
-		against(id.Node, "updates of %v, no member's, are known to exist and not here", id)
+		add(id.Node, "updates of %v, no member's, are known to exist and not here", id)
 	}
-	c.walk(&c.root, 0, func(s *standing) {
+	c.walk(&c.root, 0, func(s *status) {
 		if why := v.objection(s, h); why != "" {
-			against(s.life.Node, why, s.life.Node)
+			add(s.id.Node, why, s.id.Node)
 		}
 	})
 	return all
@@ -44,7 +44,7 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 
 // objection returns why collection is waiting for a node, or "" if it is not. The result is a
 // format string that takes the node's name.
-func (v View) objection(s *standing, h *updates.Hasher) string {
+func (v View) objection(s *status, h *updates.Hasher) string {
 	switch {
 	case s.self:
 	case s.absent:
@@ -63,7 +63,7 @@ func (v View) objection(s *standing, h *updates.Hasher) string {
 		return "%s reported with other updates of former members"
 	case s.report.Safe == 0:
 		return "%s had not heard from all others when it reported"
-	case s.report.HLC <= v.census.at.Fresh:
+	case s.report.HLC <= v.census.at.OverdueBefore:
 		return "%s has not reported recently"
 	}
 	return ""

@@ -15,10 +15,10 @@ func (v View) isMajorityOf(electorate int) bool {
 }
 
 // AgreesOnSeats reports whether all reported seats match this node's.
-func (v View) AgreesOnSeats() bool { return v.tally.seats.is(v.census.Seats.Stamp()) }
+func (v View) AgreesOnSeats() bool { return v.tally.seats.allEqual(v.census.Seats.Stamp()) }
 
 // WantsSeatChange reports whether the members should write reports so that a seat can change.
-func (v View) WantsToMove() bool {
+func (v View) WantsSeatChange() bool {
 	return v.Has(failed|returned|changing) && v.HasMajority() && !v.Has(legacy)
 }
 
@@ -26,7 +26,7 @@ func (v View) WantsToMove() bool {
 // excluded members start to return. Only a majority begins a change, and only after the previous
 // one has ended. A voter that membership has never reported may just be starting, so it leaves only
 // if all members miss it.
-func (v View) BeginMoves(now clock.Timestamp) (moved []message.Seat) {
+func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
 	if v.Has(changing|legacy) || !v.HasMajority() {
 		return nil
 	}
@@ -37,25 +37,25 @@ func (v View) BeginMoves(now clock.Timestamp) (moved []message.Seat) {
 	for _, node := range v.With(leaves) {
 		seat := v.census.Seats.advanced(node, 1)
 		seat.Failed = now
-		moved = append(moved, seat)
+		changed = append(changed, seat)
 	}
 	for _, node := range v.With(returned) {
-		moved = append(moved, v.census.Seats.advanced(node, 1))
+		changed = append(changed, v.census.Seats.advanced(node, 1))
 	}
-	return moved
+	return changed
 }
 
 // EndSeatChanges returns the seats whose change ends. It ends when a majority of both electorates
 // has reported these seats, because then no majority of the old one can act without knowing of
 // them. The change is undone for a node whose state has reverted. While a change is in progress,
 // this takes O(nodes).
-func (v View) EndMoves() (moved []message.Seat) {
+func (v View) EndSeatChanges() (changed []message.Seat) {
 	if !v.Has(changing) {
 		return nil
 	}
 	c, informed := v.census, tally{voters: v.tally.voters}
-	c.walk(&c.root, 0, func(s *standing) {
-		p := c.Seats.phaseOf(s.life.Node)
+	c.walk(&c.root, 0, func(s *status) {
+		p := c.Seats.phaseOf(s.id.Node)
 		if s.self || s.report != nil && s.report.Seats == c.Seats.Stamp() {
 			for i, n := range p.electorates() {
 				informed.votes[i] += n
@@ -63,13 +63,13 @@ func (v View) EndMoves() (moved []message.Seat) {
 		}
 		switch {
 		case p == leaving && !s.member, p == returning && s.member:
-			moved = append(moved, c.Seats.advanced(s.life.Node, 1))
+			changed = append(changed, c.Seats.advanced(s.id.Node, 1))
 		case p == leaving, p == returning:
-			moved = append(moved, c.Seats.advanced(s.life.Node, uint64(phases)-1))
+			changed = append(changed, c.Seats.advanced(s.id.Node, uint64(phases)-1))
 		}
 	})
 	if !c.viewOf(&informed).HasMajority() {
 		return nil
 	}
-	return moved
+	return changed
 }

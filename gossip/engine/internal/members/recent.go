@@ -3,22 +3,22 @@ package members
 import "container/list"
 
 // recencyList orders slots by the time of their last change. The zero value is empty.
-type recent[T any] struct{ order *list.List }
+type recencyList[T any] struct{ order *list.List }
 
 // touch moves a slot to the front, and returns its element. For a new slot, element is nil.
-func (r *recent[T]) note(slot *T, place *list.Element) *list.Element {
+func (r *recencyList[T]) touch(slot *T, element *list.Element) *list.Element {
 	if r.order == nil {
 		r.order = list.New()
 	}
-	if place == nil {
+	if element == nil {
 		return r.order.PushFront(slot)
 	}
-	r.order.MoveToFront(place)
-	return place
+	r.order.MoveToFront(element)
+	return element
 }
 
 // latest returns up to n slots, starting with the most recently changed.
-func (r *recent[T]) latest(n int) []*T {
+func (r *recencyList[T]) latest(n int) []*T {
 	if r.order == nil {
 		return nil
 	}

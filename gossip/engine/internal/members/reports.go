@@ -19,16 +19,16 @@ const reportsPerMessage = 32
 
 // Reports holds the newest report of each member (R6). The zero value is empty.
 type Reports struct {
-	slots  []*report // sorted by node
+	slots  []*reportSlot // sorted by node
 	sum    uint64
-	recent recent[report]
+	recent recencyList[reportSlot]
 }
 
-type report struct {
+type reportSlot struct {
 	message.Report
-	place   *list.Element   // in Reports.recent
+	element *list.Element   // in Reports.recent
 	arrived time.Time       // when this node received it, by the local clock
-	left    clock.Timestamp // when membership last said that the node is gone
+	goneAt  clock.Timestamp // when membership last said that the node is gone
 }
 
 // Len returns the number of reports.
@@ -45,7 +45,7 @@ func (rs *Reports) Of(node string) *message.Report {
 	return nil
 }
 
-func (rs *Reports) slot(node string) *report {
+func (rs *Reports) slot(node string) *reportSlot {
 	if i, ok := rs.find(node); ok {
 		return rs.slots[i]
 	}
@@ -53,15 +53,15 @@ func (rs *Reports) slot(node string) *report {
 }
 
 func (rs *Reports) find(node string) (int, bool) {
-	return slices.BinarySearchFunc(rs.slots, node, func(s *report, n string) int { return strings.Compare(s.Member.Node, n) })
+	return slices.BinarySearchFunc(rs.slots, node, func(s *reportSlot, n string) int { return strings.Compare(s.Member.Node, n) })
 }
 
 // Merge stores a report that arrived at the given time, unless the stored one is at least as new.
 // It reports whether it stored r.
-func (rs *Reports) Take(h *updates.Hasher, now time.Time, r *message.Report) bool {
+func (rs *Reports) Merge(h *updates.Hasher, now time.Time, r *message.Report) bool {
 	i, ok := rs.find(r.Member.Node)
 	if !ok {
-		rs.slots = slices.Insert(rs.slots, i, &report{})
+		rs.slots = slices.Insert(rs.slots, i, &reportSlot{})
 	} else {
 		s := rs.slots[i]
 		if cmp.Or(cmp.Compare(s.Member.Epoch, r.Member.Epoch), cmp.Compare(s.HLC, r.HLC)) >= 0 {
@@ -70,7 +70,7 @@ func (rs *Reports) Take(h *updates.Hasher, now time.Time, r *message.Report) boo
 		rs.sum -= h.Report(&s.Report)
 	}
 	s := rs.slots[i]
-	s.Report, s.arrived, s.place = *r, now, rs.recent.note(s, s.place)
+	s.Report, s.arrived, s.element = *r, now, rs.recent.touch(s, s.element)
 	rs.sum += h.Report(r)
 	return true
 }
@@ -78,20 +78,20 @@ func (rs *Reports) Take(h *updates.Hasher, now time.Time, r *message.Report) boo
 // Evict removes the oldest report if it was written before the given time, and returns its node.
 // The reports of long-gone nodes thus make room for those of new nodes. rs must not be empty.
 func (rs *Reports) Evict(h *updates.Hasher, before clock.Timestamp) (node string, ok bool) {
-	oldest := slices.MinFunc(rs.slots, func(a, b *report) int { return cmp.Compare(a.HLC, b.HLC) })
+	oldest := slices.MinFunc(rs.slots, func(a, b *reportSlot) int { return cmp.Compare(a.HLC, b.HLC) })
 	if oldest.HLC >= before {
 		return "", false
 	}
-	rs.slots = slices.DeleteFunc(rs.slots, func(s *report) bool { return s == oldest })
-	rs.recent.order.Remove(oldest.place)
+	rs.slots = slices.DeleteFunc(rs.slots, func(s *reportSlot) bool { return s == oldest })
+	rs.recent.order.Remove(oldest.element)
 	rs.sum -= h.Report(&oldest.Report)
 	return oldest.Member.Node, true
 }
 
 // MarkGone records the time at which membership reported that a node failed or left.
-func (rs *Reports) Leave(node string, at clock.Timestamp) {
+func (rs *Reports) MarkGone(node string, at clock.Timestamp) {
 	if i, ok := rs.find(node); ok {
-		rs.slots[i].left = at
+		rs.slots[i].goneAt = at
 	}
 }
 

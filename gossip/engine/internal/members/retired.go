@@ -15,43 +15,43 @@ import (
 const (
 	// retirementsPerMessage is the initial number of retirements that a message carries. It doubles
 	// with each exchange after which the peer's retirements still differ.
-	retireFirst = 32
+	retirementsPerMessage = 32
 	// maxListedEpochs limits the pruned epochs that a retirement lists. Beyond that, the older half
 	// is replaced with the bound Before.
-	vanishedMost = 64
+	maxListedEpochs = 64
 	// maxAgreements is the number of recent proofs that a node remembers having agreed to.
-	proofsLen = 64
+	maxAgreements = 64
 )
 
 // Retirements holds the retirement records of all nodes. The zero value is empty.
-type Retired struct {
-	slots  []*retirement // sorted by node
-	sum    uint64
-	gone   message.Hash
-	recent recent[retirement]
-	proofs []agreed // from this node's latest reports, oldest first
+type Retirements struct {
+	slots      []*retirementSlot // sorted by node
+	sum        uint64
+	finals     message.Hash
+	recent     recencyList[retirementSlot]
+	agreements []agreement // from this node's latest reports, oldest first
 }
 
-type retirement struct {
+type retirementSlot struct {
 	message.Retirement
-	place *list.Element // in Retirements.recent
+	element *list.Element // in Retirements.recent
 }
 
 // An agreement is a proof, and the engine's change counter when this node last agreed to it.
-type agreed struct{ proof, at uint64 }
+type agreement struct{ proof, at uint64 }
 
 // Len returns the number of nodes with a retirement.
-func (rt *Retired) Len() int { return len(rt.slots) }
+func (rt *Retirements) Len() int { return len(rt.slots) }
 
 // Sum returns a hash of all retirements.
-func (rt *Retired) Sum() uint64 { return rt.sum }
+func (rt *Retirements) Sum() uint64 { return rt.sum }
 
 // FinalsHash returns a hash of the retired incarnations and their final versions, on which all
 // members must agree (R7).
-func (rt *Retired) Gone() message.Hash { return rt.gone }
+func (rt *Retirements) FinalsHash() message.Hash { return rt.finals }
 
 // All returns all retirements, sorted by node. The caller may modify the slice.
-func (rt *Retired) All() []message.Retirement {
+func (rt *Retirements) All() []message.Retirement {
 	all := make([]message.Retirement, len(rt.slots))
 	for i, s := range rt.slots {
 		all[i] = s.Retirement
@@ -60,7 +60,7 @@ func (rt *Retired) All() []message.Retirement {
 }
 
 // Of returns the retirement of a node, or nil. The caller must not modify it.
-func (rt *Retired) Of(node string) *message.Retirement {
+func (rt *Retirements) Of(node string) *message.Retirement {
 	i, ok := rt.find(node)
 	if !ok {
 		return nil
@@ -68,13 +68,13 @@ func (rt *Retired) Of(node string) *message.Retirement {
 	return &rt.slots[i].Retirement
 }
 
-func (rt *Retired) find(node string) (int, bool) {
-	return slices.BinarySearchFunc(rt.slots, node, func(s *retirement, n string) int { return strings.Compare(s.Node, n) })
+func (rt *Retirements) find(node string) (int, bool) {
+	return slices.BinarySearchFunc(rt.slots, node, func(s *retirementSlot, n string) int { return strings.Compare(s.Node, n) })
 }
 
 // Merge merges t into the retirement of its node. It returns the old and the new record, and
 // whether they differ.
-func (rt *Retired) Take(h *updates.Hasher, t message.Retirement) (before, after message.Retirement, changed bool) {
+func (rt *Retirements) Merge(h *updates.Hasher, t message.Retirement) (before, after message.Retirement, changed bool) {
 	before = message.Retirement{Node: t.Node}
 	known := rt.Of(t.Node)
 	if known != nil {
@@ -89,25 +89,25 @@ func (rt *Retired) Take(h *updates.Hasher, t message.Retirement) (before, after 
 }
 
 // Set replaces the retirement of a node.
-func (rt *Retired) Set(h *updates.Hasher, t message.Retirement) {
+func (rt *Retirements) Set(h *updates.Hasher, t message.Retirement) {
 	i, ok := rt.find(t.Node)
 	if ok {
 		rt.sum -= h.Retirement(&rt.slots[i].Retirement)
-		rt.gone = rt.gone.Minus(h.Gone(&rt.slots[i].Retirement))
+		rt.finals = rt.finals.Minus(h.Final(&rt.slots[i].Retirement))
 	} else {
-		rt.slots = slices.Insert(rt.slots, i, &retirement{})
+		rt.slots = slices.Insert(rt.slots, i, &retirementSlot{})
 	}
 	s := rt.slots[i]
-	s.Retirement, s.place = t, rt.recent.note(s, s.place)
+	s.Retirement, s.element = t, rt.recent.touch(s, s.element)
 	rt.sum += h.Retirement(&t)
-	rt.gone = rt.gone.Plus(h.Gone(&t))
+	rt.finals = rt.finals.Plus(h.Final(&t))
 }
 
 // Choose returns retirements for a peer whose retirements differ, starting with the most recently
 // changed. tries is the number of consecutive exchanges in which they have differed. With
 // everything set, it returns all retirements.
-func (rt *Retired) Choose(tries int, everything bool, rng *rand.Rand) []message.Retirement {
-	n := retireFirst << min(tries, 16)
+func (rt *Retirements) Choose(tries int, everything bool, rng *rand.Rand) []message.Retirement {
+	n := retirementsPerMessage << min(tries, 16)
 	if everything {
 		n = len(rt.slots)
 	}
@@ -124,30 +124,30 @@ func (rt *Retired) Choose(tries int, everything bool, rng *rand.Rand) []message.
 
 // Compact sets the bound Before of t, a new pruning, if merging t would list too many epochs.
 // others are the node's incarnations that are not pruned.
-func (rt *Retired) Shorten(t *message.Retirement, others []uint64) {
+func (rt *Retirements) Compact(t *message.Retirement, others []uint64) {
 	known := message.Retirement{Node: t.Node}
 	if s := rt.Of(t.Node); s != nil {
 		known = *s
 	}
-	if len(known.Vanished)+len(t.Vanished) > vanishedMost {
+	if len(known.Vanished)+len(t.Vanished) > maxListedEpochs {
 		all := Merge(known, *t).Vanished
-		t.Before = all[len(all)-vanishedMost/2]
+		t.Before = all[len(all)-maxListedEpochs/2]
 		t.Kept = union(known.Kept, others, func(epoch uint64) bool { return epoch <= t.Before })
 	}
 }
 
 // Agree records that this node agrees to the view with this proof. at is the engine's change
 // counter, which grows with every update that the node learns of.
-func (rt *Retired) Agree(proof, at uint64) {
-	if n := len(rt.proofs); n == 0 || rt.proofs[n-1].proof != proof {
-		rt.proofs = append(rt.proofs[max(0, n+1-proofsLen):], agreed{proof: proof})
+func (rt *Retirements) Agree(proof, at uint64) {
+	if n := len(rt.agreements); n == 0 || rt.agreements[n-1].proof != proof {
+		rt.agreements = append(rt.agreements[max(0, n+1-maxAgreements):], agreement{proof: proof})
 	}
-	rt.proofs[len(rt.proofs)-1].at = at
+	rt.agreements[len(rt.agreements)-1].at = at
 }
 
 // Agreed returns the change counter at which this node last agreed to a proof, if it did.
-func (rt *Retired) Agreed(proof uint64) (at uint64, ok bool) {
-	for _, w := range slices.Backward(rt.proofs) {
+func (rt *Retirements) Agreed(proof uint64) (at uint64, ok bool) {
+	for _, w := range slices.Backward(rt.agreements) {
 		if w.proof == proof {
 			return w.at, true
 		}
@@ -159,41 +159,41 @@ func (rt *Retired) Agreed(proof uint64) (at uint64, ok bool) {
 type Stage uint8
 
 const (
-	Living   Stage = iota // it may write
-	Over                  // it never writes again, because its node has left or was declared lost
-	Vanished              // it is also left out of version vectors
+	Running Stage = iota // it may write
+	Retired              // it never writes again, because its node has left or was declared lost
+	Pruned               // it is also left out of version vectors
 )
 
 // Stage returns the stage of an incarnation.
-func (rt *Retired) Stage(id clock.Replica) Stage {
+func (rt *Retirements) Stage(id clock.Replica) Stage {
 	if len(rt.slots) == 0 { // a fast path, because this runs for each batch
-		return Living
+		return Running
 	}
 	switch t := rt.Of(id.Node); {
 	case t == nil:
-		return Living
-	case HasVanished(t, id.Epoch):
-		return Vanished
+		return Running
+	case IsPruned(t, id.Epoch):
+		return Pruned
 	case id.Epoch <= t.Gone:
-		return Over
+		return Retired
 	}
-	return Living
+	return Running
 }
 
 // AnyPruned reports whether any incarnation has been pruned.
-func (rt *Retired) HasVanished() bool {
-	return slices.ContainsFunc(rt.slots, func(s *retirement) bool { return s.Before > 0 || len(s.Vanished) > 0 })
+func (rt *Retirements) AnyPruned() bool {
+	return slices.ContainsFunc(rt.slots, func(s *retirementSlot) bool { return s.Before > 0 || len(s.Vanished) > 0 })
 }
 
 // HasLeft reports whether a replica's node has left or was declared lost, in that incarnation or a
 // later one.
-func (rt *Retired) HasLeft(id clock.Replica) bool {
+func (rt *Retirements) HasLeft(id clock.Replica) bool {
 	t := rt.Of(id.Node)
 	return t != nil && id.Epoch <= t.Gone
 }
 
 // Final returns the final version of a retired replica, if that is known.
-func (rt *Retired) Final(id clock.Replica) (clock.Version, bool) {
+func (rt *Retirements) Final(id clock.Replica) (clock.Version, bool) {
 	if t := rt.Of(id.Node); t != nil && t.Gone == id.Epoch {
 		return t.Final, true
 	}
@@ -201,7 +201,7 @@ func (rt *Retired) Final(id clock.Replica) (clock.Version, bool) {
 }
 
 // Check returns an error for the first broken invariant, or nil.
-func (rt *Retired) Check(h *updates.Hasher) error {
+func (rt *Retirements) Check(h *updates.Hasher) error {
 	var sum uint64
 	var gone message.Hash
 	for i, s := range rt.slots {
@@ -209,9 +209,9 @@ func (rt *Retired) Check(h *updates.Hasher) error {
 			return errors.New("members: retirements are out of order")
 		}
 		sum += h.Retirement(&s.Retirement)
-		gone = gone.Plus(h.Gone(&s.Retirement))
+		gone = gone.Plus(h.Final(&s.Retirement))
 	}
-	if sum != rt.sum || gone != rt.gone {
+	if sum != rt.sum || gone != rt.finals {
 		return errors.New("members: retirements have another sum")
 	}
 	return nil

@@ -25,7 +25,7 @@ const (
 
 // electorates returns 1 for each electorate, old and new, in which a node of this phase counts.
 func (p phase) electorates() [2]int {
-	return [2]int{count(p == voter || p == leaving), count(p == voter || p == returning)}
+	return [2]int{oneIf(p == voter || p == leaving), oneIf(p == voter || p == returning)}
 }
 
 // seatsPerMessage is the number of recently changed seats that a message usually carries.
@@ -33,15 +33,15 @@ const seatsPerMessage = 32
 
 // Seats holds the seats of all nodes that have one. The zero value is empty.
 type Seats struct {
-	slots  map[string]*seat
+	slots  map[string]*seatSlot
 	sum    uint64
 	pinned uint64
-	recent recent[seat]
+	recent recencyList[seatSlot]
 }
 
-type seat struct {
+type seatSlot struct {
 	message.Seat
-	place *list.Element // in Seats.recent
+	element *list.Element // in Seats.recent
 }
 
 // Len returns the number of seats.
@@ -92,7 +92,7 @@ func (s *Seats) latest(n int) (all []message.Seat) {
 
 // Merge merges a seat, and reports whether anything changed. It ignores a new node if there are
 // already limit seats.
-func (s *Seats) Take(h *updates.Hasher, t message.Seat, limit int) bool {
+func (s *Seats) Merge(h *updates.Hasher, t message.Seat, limit int) bool {
 	before, slot := s.Of(t.Node), s.slots[t.Node]
 	t.Turn, t.Failed, t.Pinned = max(t.Turn, before.Turn), max(t.Failed, before.Failed), max(t.Pinned, before.Pinned)
 	switch {
@@ -101,13 +101,13 @@ func (s *Seats) Take(h *updates.Hasher, t message.Seat, limit int) bool {
 	case slot != nil:
 		s.sum -= hashOfSeat(h, before)
 	case s.slots == nil:
-		s.slots = map[string]*seat{}
+		s.slots = map[string]*seatSlot{}
 		fallthrough
 	default:
-		slot = new(seat)
+		slot = new(seatSlot)
 		s.slots[t.Node] = slot
 	}
-	slot.Seat, slot.place = t, s.recent.note(slot, slot.place)
+	slot.Seat, slot.element = t, s.recent.touch(slot, slot.element)
 	s.sum += hashOfSeat(h, t)
 	s.pinned = max(s.pinned, t.Pinned)
 	return true

@@ -29,7 +29,7 @@ func TestNewestReportStays(t *testing.T) {
 			newest[node] = one
 		}
 		r := &message.Report{Member: id(node, one.epoch), HLC: one.hlc}
-		if got := rs.Take(hasher, time.Time{}, r); got != newer {
+		if got := rs.Merge(hasher, time.Time{}, r); got != newer {
 			t.Fatalf("%+v after %+v: taken %t, want %t", one, old, got, newer)
 		}
 		if err := rs.Check(hasher); err != nil {
@@ -49,20 +49,20 @@ func TestNewestReportStays(t *testing.T) {
 // A node that has reported is a member until the report is too old, or membership says that the
 // node is gone.
 func TestDistant(t *testing.T) {
-	k := newKnown()
+	k := newCluster()
 	c := k.census()
 	for i, node := range []string{"x", "y", "z"} {
-		k.reports.Take(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(10 + i)})
+		k.reports.Merge(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(10 + i)})
 		c.Touch(node)
 	}
-	k.reports.Leave("z", 20)
-	k.reports.Leave("nobody", 20)
-	if got := c.Look(Moment{Since: 10}).With(Distant); !slices.Equal(got, []string{"y"}) {
+	k.reports.MarkGone("z", 20)
+	k.reports.MarkGone("nobody", 20)
+	if got := c.View(Moment{RemoveBefore: 10}).With(Distant); !slices.Equal(got, []string{"y"}) {
 		t.Errorf("got %v, want y", got)
 	}
-	k.reports.Take(hasher, time.Time{}, &message.Report{Member: id("z", 1), HLC: 21})
+	k.reports.Merge(hasher, time.Time{}, &message.Report{Member: id("z", 1), HLC: 21})
 	c.Touch("z")
-	if got := c.Look(Moment{Since: 20}).With(Distant); !slices.Equal(got, []string{"z"}) {
+	if got := c.View(Moment{RemoveBefore: 20}).With(Distant); !slices.Equal(got, []string{"z"}) {
 		t.Errorf("after another report: %v, want z", got)
 	}
 }
@@ -71,12 +71,12 @@ func TestDistant(t *testing.T) {
 func TestChoose(t *testing.T) {
 	var rs Reports
 	for i := range 301 {
-		rs.Take(hasher, time.Time{}, &message.Report{Member: id(fmt.Sprint(i%200), 1), HLC: clock.Timestamp(i)})
+		rs.Merge(hasher, time.Time{}, &message.Report{Member: id(fmt.Sprint(i%200), 1), HLC: clock.Timestamp(i)})
 	}
 	rng, latest, seen := rand.New(rand.NewSource(1)), 0, map[string]bool{}
 	for range 400 {
 		all := rs.Choose(rng)
-		latest += count(all[0].HLC == 300 && all[reportsPerMessage-1].HLC == 301-reportsPerMessage)
+		latest += oneIf(all[0].HLC == 300 && all[reportsPerMessage-1].HLC == 301-reportsPerMessage)
 		for _, r := range all {
 			seen[r.Member.Node] = true
 		}
@@ -88,21 +88,21 @@ func TestChoose(t *testing.T) {
 
 // However many incarnations of a node are pruned, its retirement lists few of them and still covers
 // them all.
-func TestShorten(t *testing.T) {
-	var rt Retired
+func TestCompact(t *testing.T) {
+	var rt Retirements
 	const kept = 7 // this incarnation retains updates
 	for epoch := uint64(1); epoch < 500; epoch++ {
 		if epoch == kept {
 			continue
 		}
 		one := message.Retirement{Node: "n", Vanished: []uint64{epoch}}
-		rt.Shorten(&one, []uint64{kept, epoch + 1})
-		rt.Take(hasher, one)
-		if got := len(rt.Of("n").Vanished) + len(rt.Of("n").Kept); got > vanishedMost+1 {
-			t.Fatalf("%d lives are named, at most %d", got, vanishedMost+1)
+		rt.Compact(&one, []uint64{kept, epoch + 1})
+		rt.Merge(hasher, one)
+		if got := len(rt.Of("n").Vanished) + len(rt.Of("n").Kept); got > maxListedEpochs+1 {
+			t.Fatalf("%d lives are named, at most %d", got, maxListedEpochs+1)
 		}
 		for e := uint64(1); e <= epoch+1; e++ {
-			if got, want := rt.Stage(id("n", e)) == Vanished, e <= epoch && e != kept; got != want {
+			if got, want := rt.Stage(id("n", e)) == Pruned, e <= epoch && e != kept; got != want {
 				t.Fatalf("after %d lives: %d has vanished: %t, want %t", epoch, e, got, want)
 			}
 		}
@@ -110,23 +110,23 @@ func TestShorten(t *testing.T) {
 }
 
 // Check detects each broken invariant.
-func TestCheckSees(t *testing.T) {
-	for want, spoil := range map[string]func(*Reports, *Retired){
-		"reports are out of order":     func(rs *Reports, _ *Retired) { rs.slots[0].Member.Node = "z" },
-		"reports have another sum":     func(rs *Reports, _ *Retired) { rs.slots[0].HLC++ },
-		"retirements are out of order": func(_ *Reports, rt *Retired) { rt.slots[0].Node = "z" },
-		"retirements have another sum": func(_ *Reports, rt *Retired) { rt.slots[0].Final++ },
+func TestCheck(t *testing.T) {
+	for want, edit := range map[string]func(*Reports, *Retirements){
+		"reports are out of order":     func(rs *Reports, _ *Retirements) { rs.slots[0].Member.Node = "z" },
+		"reports have another sum":     func(rs *Reports, _ *Retirements) { rs.slots[0].HLC++ },
+		"retirements are out of order": func(_ *Reports, rt *Retirements) { rt.slots[0].Node = "z" },
+		"retirements have another sum": func(_ *Reports, rt *Retirements) { rt.slots[0].Final++ },
 	} {
 		var rs Reports
-		var rt Retired
+		var rt Retirements
 		for _, node := range []string{"b", "a"} {
-			rs.Take(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: 1})
-			rt.Take(hasher, message.Retirement{Node: node, Gone: 1, Final: 1})
+			rs.Merge(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: 1})
+			rt.Merge(hasher, message.Retirement{Node: node, Gone: 1, Final: 1})
 		}
 		if a, b := rs.Check(hasher), rt.Check(hasher); a != nil || b != nil {
 			t.Fatal(a, b)
 		}
-		spoil(&rs, &rt)
+		edit(&rs, &rt)
 		if got := fmt.Sprint(rs.Check(hasher), rt.Check(hasher)); !strings.Contains(got, want) {
 			t.Errorf("Check returns %v, want %q", got, want)
 		}

@@ -19,15 +19,15 @@ type tally struct {
 	votes      [2]int // the members in each
 	traits     Trait
 
-	members message.Hash  // the hash of the members' names and epochs
-	outside message.Hash  // the hash of the vector, without the members' current incarnations
-	lacking clock.Replica // the first replica in outside of which updates are missing
+	members    message.Hash  // the hash of the members' names and epochs
+	outside    message.Hash  // the hash of the vector, without the members' current incarnations
+	incomplete clock.Replica // the first replica in outside of which updates are missing
 
-	reported clock.Timestamp         // the time of the earliest complete report
-	safe     clock.Timestamp         // the lowest Safe of the complete reports
-	views    common[[2]message.Hash] // their View and Outside
-	waits    time.Time               // the arrival of the latest report in which another node asks for reports
-	seats    common[uint64]          // their Seats, unless that is 0
+	reported    clock.Timestamp         // the time of the earliest complete report
+	safe        clock.Timestamp         // the lowest Safe of the complete reports
+	views       common[[2]message.Hash] // their View and Outside
+	requestedAt time.Time               // the arrival of the latest report in which another node asks for reports
+	seats       common[uint64]          // their Seats, unless that is 0
 
 	// A tally also changes with time, when a failure or a report becomes older than RemoveAfter. If
 	// a clock is set back, one may become younger again.
@@ -40,37 +40,37 @@ type Trait uint16
 
 // Values of [Trait].
 const (
-	Idle     Trait = 1 << iota // one of its incarnations may be pruned
-	Former                     // the same, for an incarnation that is not a member's current one
-	Missing                    // updates of one of its incarnations are known to be missing; a steady one does not count
-	Distant                    // it is a member with which this node does not gossip
-	Absent                     // it was a member less than RemoveAfter ago
-	away                       // it is a voter, and not a member
-	failed                     // it is away, and was seen to fail or to be removed
-	returned                   // it is excluded, and a member
-	changing                   // it is leaving or returning
-	legacy                     // it is a member whose report says nothing about seats
+	Prunable       Trait = 1 << iota // one of its incarnations may be pruned
+	PrunableFormer                   // the same, for an incarnation that is not a member's current one
+	Missing                          // updates of one of its incarnations are known to be missing; a steady one does not count
+	Distant                          // it is a member with which this node does not gossip
+	Absent                           // it was a member less than RemoveAfter ago
+	away                             // it is a voter, and not a member
+	failed                           // it is away, and was seen to fail or to be removed
+	returned                         // it is excluded, and a member
+	changing                         // it is leaving or returning
+	legacy                           // it is a member whose report says nothing about seats
 )
 
 // common tracks whether a set of values are all equal.
 type common[T comparable] struct {
-	value T
-	some  bool
-	mixed bool // the values differ
+	value    T
+	nonEmpty bool
+	mixed    bool // the values differ
 }
 
-func only[T comparable](v T) common[T] { return common[T]{value: v, some: true} }
+func only[T comparable](v T) common[T] { return common[T]{value: v, nonEmpty: true} }
 
 func (c *common[T]) add(o common[T]) {
-	if !c.some {
+	if !c.nonEmpty {
 		*c = o
-	} else if o.some {
+	} else if o.nonEmpty {
 		c.mixed = c.mixed || o.mixed || c.value != o.value
 	}
 }
 
-// is reports whether all values equal v. That is true of an empty set.
-func (c common[T]) is(v T) bool { return !c.some || !c.mixed && c.value == v }
+// allEqual reports whether all values equal v. That is true of an empty set.
+func (c common[T]) allEqual(v T) bool { return !c.nonEmpty || !c.mixed && c.value == v }
 
 // ages holds the two events that are nearest to an age limit, one on each side of it.
 type ages[T cmp.Ordered] struct {
@@ -96,7 +96,7 @@ func (a *ages[T]) add(o ages[T]) {
 }
 
 // validFor reports whether a new limit leaves every event on the same side.
-func (a ages[T]) hold(limit T) bool {
+func (a ages[T]) validFor(limit T) bool {
 	return (!a.hasYoung || a.young > limit) && (!a.hasOld || a.old <= limit)
 }
 
@@ -116,9 +116,9 @@ func (t *tally) add(o *tally) {
 	}
 	t.traits |= o.traits
 	t.members, t.outside = t.members.Plus(o.members), t.outside.Plus(o.outside)
-	t.lacking = cmp.Or(t.lacking, o.lacking)
-	if o.waits.After(t.waits) {
-		t.waits = o.waits
+	t.incomplete = cmp.Or(t.incomplete, o.incomplete)
+	if o.requestedAt.After(t.requestedAt) {
+		t.requestedAt = o.requestedAt
 	}
 	t.views.add(o.views)
 	t.seats.add(o.seats)
@@ -127,32 +127,32 @@ func (t *tally) add(o *tally) {
 }
 
 // addTrait adds a trait if holds is true.
-func (t *tally) note(trait Trait, holds bool) {
+func (t *tally) addTrait(trait Trait, holds bool) {
 	if holds {
 		t.traits |= trait
 	}
 }
 
 // tallyOf returns the tally of one node.
-func (c *Census) tallyOf(s *standing, h *updates.Hasher) tally {
-	t := c.tallyOfLives(s, h)
+func (c *Census) tallyOf(s *status, h *updates.Hasher) tally {
+	t := c.tallyOfReplicas(s, h)
 	if s.member {
-		t.others, t.members = count(!s.self), h.Member(clock.Dot{Replica: s.life}, 0)
+		t.others, t.members = oneIf(!s.self), h.Member(clock.Dot{Replica: s.id}, 0)
 	}
 	if r := s.report; r != nil && !s.behind {
 		t.complete, t.reported, t.safe, t.views = 1, r.HLC, r.Safe, only([2]message.Hash{r.View, r.Outside})
-		if t.note(legacy, r.Seats == 0); r.Seats != 0 {
+		if t.addTrait(legacy, r.Seats == 0); r.Seats != 0 {
 			t.seats = only(r.Seats)
 		}
 	}
 	if s.slot != nil && s.slot.Waits && !s.self {
-		t.waits = s.slot.arrived
+		t.requestedAt = s.slot.arrived
 	}
-	t.confirming = count(s.Peer && s.Confirms)
-	t.note(Absent, s.absent)
+	t.confirming = oneIf(s.Peer && s.Confirms)
+	t.addTrait(Absent, s.absent)
 	if s.remote {
-		t.note(Distant, s.member)
-		t.reports, t.local = ageOf(s.slot.HLC, c.at.Since), ageOf(c.elapsed(s.slot.arrived), c.cutoff)
+		t.addTrait(Distant, s.member)
+		t.reports, t.local = ageOf(s.slot.HLC, c.at.RemoveBefore), ageOf(c.elapsed(s.slot.arrived), c.cutoff)
 	}
 	if !s.Failed.IsZero() {
 		t.local.add(ageOf(c.elapsed(s.Failed), c.cutoff))
@@ -162,51 +162,51 @@ func (c *Census) tallyOf(s *standing, h *updates.Hasher) tally {
 }
 
 // countSeat adds a node to the electorates in which it counts.
-func (c *Census) countSeat(t *tally, s *standing) {
-	p := c.Seats.phaseOf(s.life.Node)
-	t.note(changing, p == leaving || p == returning)
+func (c *Census) countSeat(t *tally, s *status) {
+	p := c.Seats.phaseOf(s.id.Node)
+	t.addTrait(changing, p == leaving || p == returning)
 	if !s.member && !c.mayBeAlive(s) {
 		return
 	}
 	if t.voters = p.electorates(); s.member {
 		t.votes = t.voters
 	}
-	t.note(returned, s.member && p == excluded)
-	t.note(away, !s.member && p == voter)
-	t.note(failed, !s.member && p == voter && (!s.Failed.IsZero() || s.Elsewhere > 0))
+	t.addTrait(returned, s.member && p == excluded)
+	t.addTrait(away, !s.member && p == voter)
+	t.addTrait(failed, !s.member && p == voter && (!s.Failed.IsZero() || s.RemoteEpoch > 0))
 }
 
 // mayBeAlive reports whether a node that is not a member may be running behind a partition: there
 // is evidence of it, and it has neither left nor been declared lost since.
-func (c *Census) mayBeAlive(s *standing) bool {
-	latest := clock.Replica{Node: s.life.Node, Epoch: max(s.Elsewhere, s.Stored)}
-	if !s.Failed.IsZero() || s.absent || c.Seats.Of(s.life.Node).Turn > 0 {
+func (c *Census) mayBeAlive(s *status) bool {
+	latest := clock.Replica{Node: s.id.Node, Epoch: max(s.RemoteEpoch, s.StoredEpoch)}
+	if !s.Failed.IsZero() || s.absent || c.Seats.Of(s.id.Node).Turn > 0 {
 		latest.Epoch = max(latest.Epoch, s.Epoch, 1) // 1 stands for an unknown epoch
 	}
 	for _, r := range s.Replicas {
-		if (r.Head > 0 || r.Version > 0) && !r.Vanished {
+		if (r.Head > 0 || r.Version > 0) && !r.Pruned {
 			latest.Epoch = max(latest.Epoch, r.ID.Epoch)
 		}
 	}
-	return latest.Epoch > 0 && !c.Retired.HasLeft(latest)
+	return latest.Epoch > 0 && !c.Retirements.HasLeft(latest)
 }
 
 // tallyOfReplicas returns the part of a node's tally that depends on its replicas.
-func (c *Census) tallyOfLives(s *standing, h *updates.Hasher) (t tally) {
-	steady := s.steady(c.Retired)
+func (c *Census) tallyOfReplicas(s *status, h *updates.Hasher) (t tally) {
+	steady := s.steady(c.Retirements)
 	for _, r := range s.Replicas {
-		idle := s.isIdle(r, c)
-		t.note(Idle, idle)
-		t.note(Missing, r.Head != r.Version && r.ID != steady)
-		if s.member && r.ID == s.life || r.Head == 0 && r.Version == 0 || r.Vanished {
+		idle := s.isPrunable(r, c)
+		t.addTrait(Prunable, idle)
+		t.addTrait(Missing, r.Head != r.Version && r.ID != steady)
+		if s.member && r.ID == s.id || r.Head == 0 && r.Version == 0 || r.Pruned {
 			continue
 		}
-		t.note(Former, idle)
+		t.addTrait(PrunableFormer, idle)
 		if r.Version > 0 {
 			t.outside = t.outside.Plus(h.Member(clock.Dot{Replica: r.ID, Version: r.Version}, 0))
 		}
-		if r.lacks() {
-			t.lacking = cmp.Or(t.lacking, r.ID)
+		if r.isIncomplete() {
+			t.incomplete = cmp.Or(t.incomplete, r.ID)
 		}
 	}
 	return t
@@ -214,7 +214,7 @@ func (c *Census) tallyOfLives(s *standing, h *updates.Hasher) (t tally) {
 
 func (c *Census) elapsed(t time.Time) int64 { return int64(t.Sub(c.origin)) }
 
-func count(yes bool) int {
+func oneIf(yes bool) int {
 	if yes {
 		return 1
 	}

@@ -19,7 +19,7 @@ type View struct {
 
 func (c *Census) viewOf(t *tally) View {
 	return View{
-		Hash: t.members.Plus(c.Retired.Gone()), Outside: t.outside, Others: t.others, Confirming: t.confirming,
+		Hash: t.members.Plus(c.Retirements.FinalsHash()), Outside: t.outside, Others: t.others, Confirming: t.confirming,
 		census: c, tally: t,
 	}
 }
@@ -34,9 +34,9 @@ func (v View) Has(trait Trait) bool { return v.tally.traits&trait != 0 }
 // the view was computed.
 func (v View) With(trait Trait) (names []string) {
 	c := v.census
-	c.walk(&c.root, trait, func(s *standing) {
+	c.walk(&c.root, trait, func(s *status) {
 		if c.tallyOf(s, c.Hasher).traits&trait != 0 {
-			names = append(names, s.life.Node)
+			names = append(names, s.id.Node)
 		}
 	})
 	return names
@@ -44,10 +44,10 @@ func (v View) With(trait Trait) (names []string) {
 
 // PrunableEpochs returns the epochs of a node that may be pruned once all members agree on their
 // versions.
-func (v View) IdleOf(node string) (epochs []uint64) {
-	s := v.census.standing(node)
+func (v View) PrunableEpochs(node string) (epochs []uint64) {
+	s := v.census.statusOf(node)
 	for _, r := range s.Replicas {
-		if s.isIdle(r, v.census) {
+		if s.isPrunable(r, v.census) {
 			epochs = append(epochs, r.ID.Epoch)
 		}
 	}
@@ -56,12 +56,12 @@ func (v View) IdleOf(node string) (epochs []uint64) {
 
 // ReportRequested reports whether another node has asked for reports since self wrote its last one.
 // It compares arrival times, because one node's timestamps can be far ahead of the others'.
-func (v View) Waits(self clock.Replica) bool {
-	if v.tally.waits.IsZero() {
+func (v View) ReportRequested(self clock.Replica) bool {
+	if v.tally.requestedAt.IsZero() {
 		return false
 	}
 	own := v.census.Reports.slot(self.Node)
-	return own == nil || own.Member != self || v.tally.waits.After(own.arrived)
+	return own == nil || own.Member != self || v.tally.requestedAt.After(own.arrived)
 }
 
 // Safe returns the safe time for a clean node's report: a time up to which it has everything that
@@ -89,14 +89,14 @@ func (v View) Stable(now clock.Timestamp) clock.Timestamp {
 		stable = min(stable, v.tally.safe)
 	}
 	if v.Has(Absent) {
-		return min(stable, v.census.at.Since)
+		return min(stable, v.census.at.RemoveBefore)
 	}
 	return stable
 }
 
 // isShared reports whether every other member has reported this view.
 func (v View) isShared() bool {
-	return v.tally.complete == v.Others && v.tally.views.is([2]message.Hash{v.Hash, v.Outside})
+	return v.tally.complete == v.Others && v.tally.views.allEqual([2]message.Hash{v.Hash, v.Outside})
 }
 
 // awaited returns a replica of which updates must arrive before anything is collected, or zero if
@@ -106,18 +106,18 @@ func (v View) awaited() clock.Replica {
 	if v.tally.votes == v.tally.voters {
 		return clock.Replica{}
 	}
-	return v.lacking()
+	return v.firstIncomplete()
 }
 
 // firstIncomplete returns the first replica that is not a member's current incarnation, and of
 // which updates are known to be missing. It returns zero if there is none.
-func (v View) lacking() clock.Replica {
-	first := v.tally.lacking
+func (v View) firstIncomplete() clock.Replica {
+	first := v.tally.incomplete
 	for id := range v.census.Heads { // order: the first by name is taken
 		if first != (clock.Replica{}) && first.Compare(id) < 0 {
 			continue
 		}
-		if s := v.census.standing(id.Node); !s.member || s.life != id {
+		if s := v.census.statusOf(id.Node); !s.member || s.id != id {
 			first = id
 		}
 	}

@@ -12,20 +12,20 @@ import (
 )
 
 // cluster is node a's state for a cluster of a, b, and c. Node c has an earlier incarnation.
-type known struct {
+type cluster struct {
 	members  []clock.Replica
 	replicas []Replica
 	heads    map[clock.Replica]clock.Version
-	abroad   map[string]uint64
+	remote   map[string]uint64
 	reports  Reports
-	retired  Retired
+	retired  Retirements
 	seats    Seats
 }
 
 func id(node string, epoch uint64) clock.Replica { return clock.Replica{Node: node, Epoch: epoch} }
 
-func newKnown() *known {
-	k := &known{members: []clock.Replica{id("b", 1), id("c", 2)}, heads: map[clock.Replica]clock.Version{}}
+func newCluster() *cluster {
+	k := &cluster{members: []clock.Replica{id("b", 1), id("c", 2)}, heads: map[clock.Replica]clock.Version{}}
 	for _, r := range []clock.Replica{id("a", 1), id("b", 1), id("c", 1), id("c", 2)} {
 		k.replicas = append(k.replicas, Replica{ID: r, Version: 4, Horizon: 4, Head: 4})
 	}
@@ -34,14 +34,14 @@ func newKnown() *known {
 
 // report stores a report from each member, written at 10 with a safe time of 5 and the current
 // view. If edit is not nil, it modifies each report first.
-func (k *known) report(spoil func(*message.Report)) {
-	v := k.look()
+func (k *cluster) report(edit func(*message.Report)) {
+	v := k.view()
 	for _, m := range k.members {
 		r := message.Report{Member: m, Head: 4, HLC: 10, Safe: 5, View: v.Hash, Outside: v.Outside, Seats: k.seats.Stamp()}
-		if spoil != nil {
-			spoil(&r)
+		if edit != nil {
+			edit(&r)
 		}
-		k.reports.Take(hasher, time.Time{}, &r)
+		k.reports.Merge(hasher, time.Time{}, &r)
 	}
 }
 
@@ -49,7 +49,7 @@ func (k *known) report(spoil func(*message.Report)) {
 var hasher = updates.NewHasher("test")
 
 // census returns a census in which every node has been touched.
-func (k *known) census() *Census {
+func (k *cluster) census() *Census {
 	nodes := map[string]Node{"a": {Epoch: 1}}
 	for _, m := range k.members {
 		nodes[m.Node] = Node{Epoch: m.Epoch, Peer: true}
@@ -59,13 +59,13 @@ func (k *known) census() *Census {
 		n.Replicas = append(n.Replicas, r)
 		nodes[r.ID.Node] = n
 	}
-	for name, epoch := range k.abroad {
+	for name, epoch := range k.remote {
 		n := nodes[name]
-		n.Elsewhere = epoch
+		n.RemoteEpoch = epoch
 		nodes[name] = n
 	}
 	c := &Census{
-		Self: "a", RemoveAfter: time.Minute, Heads: k.heads, Reports: &k.reports, Retired: &k.retired, Seats: &k.seats, Hasher: hasher,
+		Self: "a", RemoveAfter: time.Minute, Heads: k.heads, Reports: &k.reports, Retirements: &k.retired, Seats: &k.seats, Hasher: hasher,
 		Describe: func(_ time.Time, name string) Node { return nodes[name] }, Counted: func(string, clock.Replica) {},
 	}
 	for name := range nodes {
@@ -74,56 +74,56 @@ func (k *known) census() *Census {
 	return c
 }
 
-func (k *known) look() View { return k.census().Look(Moment{}) }
+func (k *cluster) view() View { return k.census().View(Moment{}) }
 
 // A time is stable if all members have reported it as safe, with the same view, and no update is
 // missing.
 func TestStable(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		before func(*known) // runs before the members report
+		before func(*cluster) // runs before the members report
 		report func(*message.Report)
-		after  func(*known)
+		after  func(*cluster)
 		why    string // the expected obstacle, or "" if 5 is stable
 	}{
 		{name: "all agree"},
-		{name: "silent", after: func(k *known) { k.members = append(k.members, id("d", 1)) }, why: "d has not reported"},
-		{name: "new life", after: func(k *known) { k.members[1].Epoch++ }, why: "c has not reported"},
+		{name: "silent", after: func(k *cluster) { k.members = append(k.members, id("d", 1)) }, why: "d has not reported"},
+		{name: "new life", after: func(k *cluster) { k.members[1].Epoch++ }, why: "c has not reported"},
 		{name: "other view", report: func(r *message.Report) { r.View.Lo++ }, why: "b reported with other members"},
 		{name: "other past", report: func(r *message.Report) { r.Outside.Lo++ }, why: "b reported with other updates of former members"},
 		{name: "unsafe", report: func(r *message.Report) { r.Safe = 0 }, why: "b had not heard from all others"},
 		{name: "behind", report: func(r *message.Report) { r.Head = 5 }, why: "not all of b is known here"},
-		{name: "lost", before: func(k *known) { k.replicas[2].Head, k.abroad = 5, map[string]uint64{"d": 1} }, why: "updates of c/1, no member's"},
-		{name: "heard of", before: func(k *known) { k.heads[id("x", 1)], k.abroad = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, no member's"},
-		{name: "lost, and no voter is away", before: func(k *known) { k.replicas[2].Head = 5 }},
-		{name: "others excluded", before: func(k *known) {
-			k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
-			k.seats.Take(hasher, message.Seat{Node: "f", Turn: uint64(excluded)}, 9)
+		{name: "lost", before: func(k *cluster) { k.replicas[2].Head, k.remote = 5, map[string]uint64{"d": 1} }, why: "updates of c/1, no member's"},
+		{name: "heard of", before: func(k *cluster) { k.heads[id("x", 1)], k.remote = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, no member's"},
+		{name: "lost, and no voter is away", before: func(k *cluster) { k.replicas[2].Head = 5 }},
+		{name: "others excluded", before: func(k *cluster) {
+			k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
+			k.seats.Merge(hasher, message.Seat{Node: "f", Turn: uint64(excluded)}, 9)
 		}},
-		{name: "others leaving", before: func(k *known) {
-			k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
-			k.seats.Take(hasher, message.Seat{Node: "f", Turn: uint64(leaving)}, 9)
+		{name: "others leaving", before: func(k *cluster) {
+			k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
+			k.seats.Merge(hasher, message.Seat{Node: "f", Turn: uint64(leaving)}, 9)
 		}, why: "d is unreachable"},
-		{name: "members returning", before: func(k *known) {
-			k.abroad = map[string]uint64{"d": 1}
-			k.seats.Take(hasher, message.Seat{Node: "b", Turn: uint64(returning)}, 9)
-			k.seats.Take(hasher, message.Seat{Node: "c", Turn: uint64(returning)}, 9)
+		{name: "members returning", before: func(k *cluster) {
+			k.remote = map[string]uint64{"d": 1}
+			k.seats.Merge(hasher, message.Seat{Node: "b", Turn: uint64(returning)}, 9)
+			k.seats.Merge(hasher, message.Seat{Node: "c", Turn: uint64(returning)}, 9)
 		}, why: "1 of 2 known nodes are members"},
-		{name: "left", before: func(k *known) { k.retired.Take(hasher, message.Retirement{Node: "c", Gone: 1, Final: 4}) }},
-		{name: "minority", before: func(k *known) {
+		{name: "left", before: func(k *cluster) { k.retired.Merge(hasher, message.Retirement{Node: "c", Gone: 1, Final: 4}) }},
+		{name: "minority", before: func(k *cluster) {
 			for _, node := range []string{"d", "e", "f"} {
 				k.replicas = append(k.replicas, Replica{ID: id(node, 1), Version: 1, Horizon: 1, Head: 1})
 			}
 		}, why: "3 of 6 known nodes are members"},
-		{name: "others abroad", before: func(k *known) {
-			k.abroad = map[string]uint64{"b": 1, "c": 1, "d": 1, "e": 1, "f": 1}
+		{name: "others abroad", before: func(k *cluster) {
+			k.remote = map[string]uint64{"b": 1, "c": 1, "d": 1, "e": 1, "f": 1}
 		}, why: "3 of 6 known nodes are members"},
-		{name: "one abroad is gone", before: func(k *known) {
-			k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
-			k.retired.Take(hasher, message.Retirement{Node: "f", Gone: 1})
+		{name: "one abroad is gone", before: func(k *cluster) {
+			k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
+			k.retired.Merge(hasher, message.Retirement{Node: "f", Gone: 1})
 		}},
 	} {
-		k := newKnown()
+		k := newCluster()
 		if tt.before != nil {
 			tt.before(k)
 		}
@@ -132,7 +132,7 @@ func TestStable(t *testing.T) {
 			tt.after(k)
 		}
 		c := k.census()
-		through, why := c.Look(Moment{}).Stable(20), c.Obstacles(hasher)
+		through, why := c.View(Moment{}).Stable(20), c.Obstacles(hasher)
 		switch {
 		case tt.why == "" && (through != 5 || len(why) > 0):
 			t.Errorf("%s: stable up to %d, against it %q; want 5", tt.name, through, why)
@@ -146,24 +146,24 @@ func TestStable(t *testing.T) {
 func TestSafe(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
-		spoil func(*known)
+		spoil func(*cluster)
 		want  clock.Timestamp
 	}{
-		{"all agree", func(*known) {}, 10},
-		{"minority", func(k *known) { k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1} }, 0},
-		{"something is missing", func(k *known) { k.heads[id("x", 1)], k.abroad = 1, map[string]uint64{"x": 1} }, 0},
+		{"all agree", func(*cluster) {}, 10},
+		{"minority", func(k *cluster) { k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1} }, 0},
+		{"something is missing", func(k *cluster) { k.heads[id("x", 1)], k.remote = 1, map[string]uint64{"x": 1} }, 0},
 	} {
-		k := newKnown()
+		k := newCluster()
 		k.report(nil)
 		tt.spoil(k)
-		if got := k.look().Safe(20); got != tt.want {
+		if got := k.view().Safe(20); got != tt.want {
 			t.Errorf("%s: %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }
 
 // An incarnation is prunable if it retains nothing, lacks nothing, and never writes again.
-func TestIsIdle(t *testing.T) {
+func TestPrunableEpochs(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		r    Replica
@@ -177,46 +177,46 @@ func TestIsIdle(t *testing.T) {
 		{"left", Replica{ID: id("x", 1), Version: 4, Head: 4, Empty: true}, true},
 		{"only failed", Replica{ID: id("y", 1), Version: 4, Head: 4, Empty: true}, false},
 	} {
-		k := newKnown()
-		k.retired.Take(hasher, message.Retirement{Node: "x", Gone: 1, Final: 4})
+		k := newCluster()
+		k.retired.Merge(hasher, message.Retirement{Node: "x", Gone: 1, Final: 4})
 		k.replicas = []Replica{tt.r}
-		if got := slices.Contains(k.look().IdleOf(tt.r.ID.Node), tt.r.ID.Epoch); got != tt.want {
+		if got := slices.Contains(k.view().PrunableEpochs(tt.r.ID.Node), tt.r.ID.Epoch); got != tt.want {
 			t.Errorf("%s: %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }
 
 // A failed voter is excluded in two steps. The second needs the reports of a majority.
-func TestSeatsMove(t *testing.T) {
-	k := newKnown()
-	k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
+func TestSeatChanges(t *testing.T) {
+	k := newCluster()
+	k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
 	move := func(what string, got []message.Seat, want ...message.Seat) {
 		t.Helper()
 		if !slices.Equal(got, want) {
 			t.Fatalf("%s: got %v, want %v", what, got, want)
 		}
 		for _, seat := range got {
-			k.seats.Take(hasher, seat, 9)
+			k.seats.Merge(hasher, seat, 9)
 		}
 	}
-	move("three of six begin", k.look().BeginMoves(0))
-	k.abroad = map[string]uint64{"d": 1, "e": 1}
-	move("three of five begin", k.look().BeginMoves(0), message.Seat{Node: "d", Turn: 1}, message.Seat{Node: "e", Turn: 1})
-	move("a second change begins", k.look().BeginMoves(0))
-	k.report(func(r *message.Report) { r.Seats += uint64(count(r.Member.Node == "c")) })
-	move("two of five know", k.look().EndMoves())
+	move("three of six begin", k.view().BeginSeatChanges(0))
+	k.remote = map[string]uint64{"d": 1, "e": 1}
+	move("three of five begin", k.view().BeginSeatChanges(0), message.Seat{Node: "d", Turn: 1}, message.Seat{Node: "e", Turn: 1})
+	move("a second change begins", k.view().BeginSeatChanges(0))
+	k.report(func(r *message.Report) { r.Seats += uint64(oneIf(r.Member.Node == "c")) })
+	move("two of five know", k.view().EndSeatChanges())
 	k.members = append(k.members, id("e", 1))
 	k.report(func(r *message.Report) { r.HLC++ })
-	move("a majority knows, and e is back", k.look().EndMoves(), message.Seat{Node: "d", Turn: 2}, message.Seat{Node: "e", Turn: 4})
+	move("a majority knows, and e is back", k.view().EndSeatChanges(), message.Seat{Node: "d", Turn: 2}, message.Seat{Node: "e", Turn: 4})
 	k.members = append(k.members, id("d", 1))
-	move("d is back", k.look().BeginMoves(0), message.Seat{Node: "d", Turn: 3})
+	move("d is back", k.view().BeginSeatChanges(0), message.Seat{Node: "d", Turn: 3})
 }
 
 // The oldest report is evicted only for a newer one.
 func TestEvict(t *testing.T) {
 	var rs Reports
 	for i, node := range []string{"b", "a", "c"} {
-		rs.Take(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(5 + i)})
+		rs.Merge(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(5 + i)})
 	}
 	if node, ok := rs.Evict(hasher, 5); ok {
 		t.Errorf("evicted %s for a report that is no newer", node)

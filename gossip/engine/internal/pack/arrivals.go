@@ -23,7 +23,7 @@ const maxArrivals = 16
 
 // Record records that all updates up to version have arrived by now. It is called before every
 // exchange, so that every update that is sent has an arrival time.
-func (a *Arrivals) Note(version clock.Version, now time.Time) {
+func (a *Arrivals) Record(version clock.Version, now time.Time) {
 	n := len(*a)
 	if n > 0 && (*a)[n-1].through == version || version == 0 {
 		return

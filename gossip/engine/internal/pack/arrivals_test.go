@@ -21,7 +21,7 @@ func TestArrivals(t *testing.T) {
 			for range rapid.IntRange(0, 4).Draw(t, "updates") {
 				at = append(at, clock.TimestampOf(now))
 			}
-			a.Note(clock.Version(len(at)), now)
+			a.Record(clock.Version(len(at)), now)
 			if len(a) > maxArrivals {
 				t.Fatalf("%d runs", len(a))
 			}
@@ -36,13 +36,13 @@ func TestArrivals(t *testing.T) {
 }
 
 // With an update every second, no range spans much more time than its age.
-func TestArrivalsStayFine(t *testing.T) {
+func TestArrivalsPrecision(t *testing.T) {
 	t.Parallel()
 	var a Arrivals
 	now := time.UnixMilli(1_700_000_000_000)
 	for v := range clock.Version(3600) {
 		now = now.Add(time.Second)
-		a.Note(v+1, now)
+		a.Record(v+1, now)
 		if v < 100 {
 			continue
 		}
@@ -61,13 +61,13 @@ func TestArrivalsClamp(t *testing.T) {
 		return clock.TimestampOf(start.Add(time.Duration(s * float64(time.Second))))
 	}
 	var a Arrivals
-	if got := a.clamp(1, at(-99), believed); got != at(-99) {
+	if got := a.clamp(1, at(-99), maxBackdating); got != at(-99) {
 		t.Errorf("nothing noted: %v", got)
 	}
-	a.Note(0, start) // version 0 is ignored
-	a.Note(3, start)
-	a.Note(3, start.Add(time.Minute))
-	a.Note(5, start.Add(2*time.Minute))
+	a.Record(0, start) // version 0 is ignored
+	a.Record(3, start)
+	a.Record(3, start.Add(time.Minute))
+	a.Record(5, start.Add(2*time.Minute))
 	for _, tt := range []struct {
 		version  clock.Version
 		at, want clock.Timestamp
@@ -83,15 +83,15 @@ func TestArrivalsClamp(t *testing.T) {
 		{5, at(3600), at(120)},
 		{6, at(-3600), at(-3600)}, // not recorded yet
 	} {
-		if got := a.clamp(tt.version, tt.at, believed); got != tt.want {
+		if got := a.clamp(tt.version, tt.at, maxBackdating); got != tt.want {
 			t.Errorf("version %d of %v counts as of %v, want %v", tt.version, tt.at, got, tt.want)
 		}
 	}
-	a.Note(6, start.Add(time.Minute)) // the clock was set back
-	if got, want := a.clamp(5, at(3600), believed), at(60); got != want {
+	a.Record(6, start.Add(time.Minute)) // the clock was set back
+	if got, want := a.clamp(5, at(3600), maxBackdating), at(60); got != want {
 		t.Errorf("after the clock was set back: %v, want %v", got, want)
 	}
-	a.Note(2, start.Add(time.Minute)) // the replica was reset
+	a.Record(2, start.Add(time.Minute)) // the replica was reset
 	if len(a) != 1 || a.clamp(1, 0, 0) != at(60) {
 		t.Errorf("after a new start: %v", a)
 	}

@@ -17,14 +17,14 @@ type Candidate struct {
 
 	// SupersededElsewhere is the highest version that was dropped for any reason but a later update
 	// of the same replica. Only Gapless uses it.
-	Elsewhere clock.Version
+	SupersededElsewhere clock.Version
 }
 
 // FirstTime returns the clamped timestamp of the first retained update that the peer lacks. If
 // there is none, it returns the arrival time of the first missing version.
 func (c *Candidate) FirstTime() clock.Timestamp {
 	if u := c.Log.Next(c.From); u != nil {
-		return c.Arrivals.clamp(u.Version, u.Time, believed)
+		return c.Arrivals.clamp(u.Version, u.Time, maxBackdating)
 	}
 	return c.Arrivals.clamp(c.From+1, 0, 0)
 }
@@ -32,14 +32,14 @@ func (c *Candidate) FirstTime() clock.Timestamp {
 // newestTime is like FirstTime, for the last update.
 func (c *Candidate) newestTime() clock.Timestamp {
 	if u := c.Log.Latest(); u != nil && u.Version > c.From {
-		return c.Arrivals.clamp(u.Version, u.Time, believed)
+		return c.Arrivals.clamp(u.Version, u.Time, maxBackdating)
 	}
 	return c.Arrivals.clamp(c.Version, 0, 0)
 }
 
 // maxBackdating is how long before its arrival an update may claim to have been written. It limits
 // the priority that a wrong clock can gain.
-const believed = clock.Timestamp(30_000) << 16
+const maxBackdating = clock.Timestamp(30_000) << 16
 
 // span returns how many versions the peer is behind.
 func (c *Candidate) span() uint64 { return uint64(c.Version - c.From) }

@@ -10,10 +10,10 @@ import (
 
 // Room holds the limits for a batch from [Packer.Gapless].
 type Room struct {
-	Bytes   int  // the limit for a batch without holes, which can be cut
-	Whole   int  // the limit for a batch that cannot be cut, because its later updates close its holes
-	First   bool // the first write may exceed Bytes, up to MaxBytes
-	Closing bool // the batch may have closed holes
+	Bytes           int  // the limit for a batch without holes, which can be cut
+	MaxBytes        int  // the limit for a batch that cannot be cut, because its later updates close its holes
+	AtLeastOneWrite bool // the first write may exceed Bytes, up to MaxBytes
+	AllowClosed     bool // the batch may have closed holes
 }
 
 // Gapless returns a batch that starts at c.From and has no open holes, and an upper bound on its
@@ -24,13 +24,13 @@ type Room struct {
 // has that update. Gapless adds those updates to needs, which is sorted by replica, and returns the
 // result.
 func (p *Packer) Gapless(c *Candidate, room Room, needs []message.DigestEntry) (b message.Batch, size int, _ []message.DigestEntry) {
-	g := gatherer{packer: p, Candidate: c, room: room}
+	g := batchBuilder{packer: p, Candidate: c, room: room}
 	b = message.Batch{Replica: c.Replica, From: c.From, Through: c.From, Floor: c.Floor}
-	next := g.take(&b, room.Bytes, true)
-	hole := g.hole(&b)
-	prefix, size := g.before(b, next)
-	if hole && room.Closing && c.Version-c.From <= message.MaxSpan {
-		if more, ok := g.needs(needs); ok && g.take(&b, room.Whole, false) == nil {
+	next := g.fill(&b, room.Bytes, true)
+	hole := g.endsAtHole(&b)
+	prefix, size := g.trimWrite(b, next)
+	if hole && room.AllowClosed && c.Version-c.From <= message.MaxSpan {
+		if more, ok := g.addNeeds(needs); ok && g.fill(&b, room.MaxBytes, false) == nil {
 			b.Through, b.Closed = c.Version, true
 			return b, g.size, more
 		}
@@ -39,7 +39,7 @@ func (p *Packer) Gapless(c *Candidate, room Room, needs []message.DigestEntry) (
 }
 
 // batchBuilder builds one batch for Gapless.
-type gatherer struct {
+type batchBuilder struct {
 	packer *Packer
 	*Candidate
 	room Room
@@ -48,15 +48,15 @@ type gatherer struct {
 
 // fill appends the next updates of the log to b while they fit in room. With gapless set, it stops
 // at the first hole. It returns the first update that it left out, or nil.
-func (g *gatherer) take(b *message.Batch, room int, gapless bool) *model.Update {
+func (g *batchBuilder) fill(b *message.Batch, room int, gapless bool) *model.Update {
 	for en := range g.Log.After(b.Through) {
 		u := en.Update
 		if gapless && u.Version != b.Through+1 {
 			return u
 		}
 		n := g.size + g.packer.Codec.UpdateSize(u)
-		first := g.room.First && (len(b.Updates) == 0 || !g.packer.Parts && IsJoined(b.Updates[0], u))
-		if n > room && !(first && n <= g.room.Whole) || len(b.Updates) == message.MaxBatch {
+		first := g.room.AtLeastOneWrite && (len(b.Updates) == 0 || !g.packer.SplitWrites && IsJoined(b.Updates[0], u))
+		if n > room && !(first && n <= g.room.MaxBytes) || len(b.Updates) == message.MaxBatch {
 			return u
 		}
 		g.size = n
@@ -68,8 +68,8 @@ func (g *gatherer) take(b *message.Batch, room int, gapless bool) *model.Update 
 
 // trimWrite removes the updates that belong to the same write as next, which was left out. It
 // returns the shorter batch and its size.
-func (g *gatherer) before(b message.Batch, next *model.Update) (message.Batch, int) {
-	if next == nil || g.packer.Parts {
+func (g *batchBuilder) trimWrite(b message.Batch, next *model.Update) (message.Batch, int) {
+	if next == nil || g.packer.SplitWrites {
 		return b, g.size
 	}
 	size, n := g.size, WholeBefore(b.Updates, next)
@@ -82,21 +82,21 @@ func (g *gatherer) before(b message.Batch, next *model.Update) (message.Batch, i
 }
 
 // endsAtHole reports whether the version after a batch is a hole.
-func (g *gatherer) hole(b *message.Batch) bool {
+func (g *batchBuilder) endsAtHole(b *message.Batch) bool {
 	return !g.Log.Has(b.Through+1) && b.Through < g.Version
 }
 
 // addNeeds adds the updates of other replicas that close the candidate's holes. It returns false if
 // one of them is unknown.
-func (g *gatherer) needs(needs []message.DigestEntry) ([]message.DigestEntry, bool) {
-	if g.From >= g.Elsewhere {
+func (g *batchBuilder) addNeeds(needs []message.DigestEntry) ([]message.DigestEntry, bool) {
+	if g.From >= g.SupersededElsewhere {
 		return needs, true
 	}
-	if g.Elsewhere-g.From > MaxHoles {
+	if g.SupersededElsewhere-g.From > MaxHoles {
 		return nil, false
 	}
 	needs = slices.Clone(needs)
-	for v := g.From + 1; v <= min(g.Elsewhere, g.Version); v++ {
+	for v := g.From + 1; v <= min(g.SupersededElsewhere, g.Version); v++ {
 		if g.Log.Has(v) {
 			continue
 		}

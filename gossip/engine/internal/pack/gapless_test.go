@@ -17,15 +17,15 @@ func TestGapless(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawStock(t)
-		for i := range s.lacked {
-			c := &s.lacked[i]
+		s := drawFixture(t)
+		for i := range s.candidates {
+			c := &s.candidates[i]
 			room := pack.Room{
-				Bytes: rapid.IntRange(1, 2000).Draw(t, "bytes"), Whole: rapid.IntRange(2000, 9000).Draw(t, "whole"),
-				First: rapid.Bool().Draw(t, "first"), Closing: rapid.Bool().Draw(t, "closing"),
+				Bytes: rapid.IntRange(1, 2000).Draw(t, "bytes"), MaxBytes: rapid.IntRange(2000, 9000).Draw(t, "whole"),
+				AtLeastOneWrite: rapid.Bool().Draw(t, "first"), AllowClosed: rapid.Bool().Draw(t, "closing"),
 			}
 			b, size, needs := s.Gapless(c, room, nil)
-			if size > room.Whole || !b.Closed && len(b.Updates) > 1 && size > room.Bytes {
+			if size > room.MaxBytes || !b.Closed && len(b.Updates) > 1 && size > room.Bytes {
 				t.Fatalf("%d updates in %d bytes, room for %+v", len(b.Updates), size, room)
 			}
 			next := b.Updates
@@ -67,7 +67,7 @@ func TestGapless(t *testing.T) {
 func TestClosedHoles(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawStock(t)
+		s := drawFixture(t)
 		s.Order = rapid.SampledFrom(orders).Draw(t, "order")
 		m := newMessage()
 		s.pack(1, m, rapid.IntRange(1, 5000).Draw(t, "room"))

@@ -42,18 +42,18 @@ func (o Order) String() string {
 // A turn is the state of one candidate while a message is packed.
 type turn struct {
 	*Candidate
-	most int           // the limit for its batch
-	sent clock.Version // the last version that is in the message
-	open bool          // the message has a batch of it that can be extended
-	done bool          // nothing more of it is added
+	maxUpdates int           // the limit for its batch
+	sent       clock.Version // the last version that is in the message
+	open       bool          // the message has a batch of it that can be extended
+	done       bool          // nothing more of it is added
 }
 
 // A phase packs its turns in order, each to completion. It ends at the first update that would make
 // the message exceed limit.
 type phase struct {
-	turns []*turn
-	limit int  // for the whole message, in bytes
-	fresh bool // skip the turns that an earlier phase has started
+	turns    []*turn
+	limit    int  // for the whole message, in bytes
+	skipOpen bool // skip the turns that an earlier phase has started
 }
 
 // plan orders the candidates for a message whose size is base bytes without batches, and at most
@@ -61,7 +61,7 @@ type phase struct {
 func (p *Packer) plan(m *message.Message, all []Candidate, base, limit int) []phase {
 	turns := make([]*turn, len(all))
 	for i := range all {
-		turns[i] = &turn{Candidate: &all[i], most: message.MaxBatch, sent: all[i].From}
+		turns[i] = &turn{Candidate: &all[i], maxUpdates: message.MaxBatch, sent: all[i].From}
 	}
 	p.Rand.Shuffle(len(turns), func(i, j int) { turns[i], turns[j] = turns[j], turns[i] })
 	switch p.Order {
@@ -79,7 +79,7 @@ func (p *Packer) plan(m *message.Message, all []Candidate, base, limit int) []ph
 		newest := descending(turns, (*Candidate).newestTime)
 		return []phase{
 			{turns: oldest, limit: base + (limit-base)/2},
-			{turns: newest, limit: limit, fresh: true},
+			{turns: newest, limit: limit, skipOpen: true},
 			{turns: oldest, limit: limit}, // uses the leftover room
 		}
 	}
@@ -119,9 +119,9 @@ func (p *Packer) allot(m *message.Message, turns []*turn, limit int) {
 	size := func(n int) int { // of the message with the first n updates, taken round-robin
 		trial.Batches = trial.Batches[:0]
 		for i, t := range turns {
-			if t.allow(n, i, len(turns)); t.most > 0 {
-				peeked[i] = t.Log.Peek(t.From, t.most, peeked[i])
-				us := peeked[i][:min(t.most, len(peeked[i]))]
+			if t.allow(n, i, len(turns)); t.maxUpdates > 0 {
+				peeked[i] = t.Log.Peek(t.From, t.maxUpdates, peeked[i])
+				us := peeked[i][:min(t.maxUpdates, len(peeked[i]))]
 				trial.Batches = append(trial.Batches, message.Batch{Replica: t.Replica, From: t.From, Floor: t.Floor, Updates: us})
 			}
 		}
@@ -135,9 +135,9 @@ func (p *Packer) allot(m *message.Message, turns []*turn, limit int) {
 
 // allow gives the turn, which has index i among all, its round-robin share of n updates.
 func (t *turn) allow(n, i, all int) {
-	t.most = n / all
+	t.maxUpdates = n / all
 	if i < n%all {
-		t.most++
+		t.maxUpdates++
 	}
 }
 

@@ -37,7 +37,7 @@ type arrived struct {
 
 // naiveCandidate is a replica of which a peer lacks updates, described without the types under
 // test.
-type behind struct {
+type naiveCandidate struct {
 	id       clock.Replica
 	from     clock.Version
 	version  clock.Version
@@ -47,7 +47,7 @@ type behind struct {
 
 // time returns an update's timestamp, clamped to the 30 s before its arrival. If u is nil, it
 // returns the arrival time.
-func (b behind) time(u *model.Update, version clock.Version) clock.Timestamp {
+func (b naiveCandidate) time(u *model.Update, version clock.Version) clock.Timestamp {
 	i := slices.IndexFunc(b.arrivals, func(a arrived) bool { return a.through >= version })
 	at := b.arrivals[i].at
 	if u == nil {
@@ -56,14 +56,14 @@ func (b behind) time(u *model.Update, version clock.Version) clock.Timestamp {
 	return min(max(u.Time, clock.TimestampOf(at.Time().Add(-30*time.Second))), at)
 }
 
-func (b behind) oldest() clock.Timestamp {
+func (b naiveCandidate) oldest() clock.Timestamp {
 	if len(b.updates) == 0 {
 		return b.time(nil, b.from+1)
 	}
 	return b.time(b.updates[0], b.updates[0].Version)
 }
 
-func (b behind) newest() clock.Timestamp {
+func (b naiveCandidate) newest() clock.Timestamp {
 	if len(b.updates) == 0 {
 		return b.time(nil, b.version)
 	}
@@ -72,7 +72,7 @@ func (b behind) newest() clock.Timestamp {
 }
 
 // naivePacker adds one update at a time, and encodes the whole message each time.
-type slowly struct {
+type naivePacker struct {
 	codec     *wire.Codec
 	base      message.Message
 	max       int
@@ -84,7 +84,7 @@ type slowly struct {
 
 // try adds the next update of b if it fits within limit, and reports whether it did. A replica
 // without retained updates gets one empty batch instead.
-func (s *slowly) try(b behind, limit int) bool {
+func (s *naivePacker) try(b naiveCandidate, limit int) bool {
 	next := slices.Clone(s.batches)
 	i := slices.IndexFunc(next, func(o message.Batch) bool { return o.Replica == b.id })
 	var batch message.Batch
@@ -122,7 +122,7 @@ func (s *slowly) try(b behind, limit int) bool {
 }
 
 // run packs the replicas in order until an update does not fit.
-func (s *slowly) run(all []behind, limit int) {
+func (s *naivePacker) run(all []naiveCandidate, limit int) {
 	for _, b := range all {
 		done := 0
 		if i := slices.IndexFunc(s.batches, func(o message.Batch) bool { return o.Replica == b.id }); i >= 0 {
@@ -140,15 +140,15 @@ func (s *slowly) run(all []behind, limit int) {
 }
 
 // begun reports whether the message has a batch of b.
-func (s *slowly) begun(b behind) bool {
+func (s *naivePacker) begun(b naiveCandidate) bool {
 	return slices.ContainsFunc(s.batches, func(o message.Batch) bool { return o.Replica == b.id })
 }
 
 // pack packs in the given order. The order of all breaks ties.
-func (s *slowly) pack(o pack.Order, all []behind, room int) []message.Batch {
+func (s *naivePacker) pack(o pack.Order, all []naiveCandidate, room int) []message.Batch {
 	base := s.codec.Size(&s.base)
 	limit := min(base+room, s.max)
-	by := func(less func(a, b behind) int) []behind {
+	by := func(less func(a, b naiveCandidate) int) []naiveCandidate {
 		all := slices.Clone(all)
 		slices.SortStableFunc(all, less)
 		return all
@@ -156,17 +156,17 @@ func (s *slowly) pack(o pack.Order, all []behind, room int) []message.Batch {
 	s.unordered = o == pack.Hybrid
 	switch o {
 	case pack.Span:
-		s.run(by(func(a, b behind) int { return cmp.Compare(b.version-b.from, a.version-a.from) }), limit)
+		s.run(by(func(a, b naiveCandidate) int { return cmp.Compare(b.version-b.from, a.version-a.from) }), limit)
 	case pack.Depth:
-		s.run(by(func(a, b behind) int { return len(b.updates) - len(a.updates) }), limit)
+		s.run(by(func(a, b naiveCandidate) int { return len(b.updates) - len(a.updates) }), limit)
 	case pack.Hybrid:
-		oldest := by(func(a, b behind) int { return cmp.Compare(a.oldest(), b.oldest()) })
-		newest := by(func(a, b behind) int { return cmp.Compare(b.newest(), a.newest()) })
+		oldest := by(func(a, b naiveCandidate) int { return cmp.Compare(a.oldest(), b.oldest()) })
+		newest := by(func(a, b naiveCandidate) int { return cmp.Compare(b.newest(), a.newest()) })
 		s.run(oldest, base+(limit-base)/2)
 		s.run(slices.DeleteFunc(newest, s.begun), limit)
 		s.run(oldest, limit)
 	case pack.Breadth:
-		all = by(func(a, b behind) int { return min(1, len(b.updates)) - min(1, len(a.updates)) })
+		all = by(func(a, b naiveCandidate) int { return min(1, len(b.updates)) - min(1, len(a.updates)) })
 		for rank := 1; ; rank++ {
 			some := false
 			for _, b := range all {
@@ -186,14 +186,14 @@ func (s *slowly) pack(o pack.Order, all []behind, room int) []message.Batch {
 }
 
 // check packs one message, and compares it with the result of naivePacker.
-func (s *stock) check(t rapid.TB, o pack.Order, room int) {
+func (s *fixture) check(t rapid.TB, o pack.Order, room int) {
 	m := newMessage()
 	base := s.codec.Size(m)
-	slow := slowly{codec: s.codec, base: *m, max: s.Most}
-	all := slices.Clone(s.behind)
+	naive := naivePacker{codec: s.codec, base: *m, max: s.MaxMessage}
+	all := slices.Clone(s.naive)
 	const seed = 5
 	ties(seed).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	want := slow.pack(o, all, room)
+	want := naive.pack(o, all, room)
 
 	s.Order = o
 	size := s.pack(seed, m, room)
@@ -207,16 +207,16 @@ func (s *stock) check(t rapid.TB, o pack.Order, room int) {
 	for _, b := range m.Batches {
 		updates += len(b.Updates)
 	}
-	if size > s.Most || size > base+room && updates > 1 {
-		t.Fatalf("%v, room %d: %d updates in %d bytes of %d (I11)", o, room, updates, size, s.Most)
+	if size > s.MaxMessage || size > base+room && updates > 1 {
+		t.Fatalf("%v, room %d: %d updates in %d bytes of %d (I11)", o, room, updates, size, s.MaxMessage)
 	}
 }
 
 // For any backlog and room, each order packs the same batches as naivePacker.
-func TestOrdersAgainstObvious(t *testing.T) {
+func TestOrdersMatchNaive(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		s := drawStock(rt)
+		s := drawFixture(rt)
 		for _, o := range orders {
 			for range 2 {
 				s.check(rt, o, rapid.IntRange(1, 1500).Draw(rt, "room"))
@@ -229,9 +229,9 @@ func TestOrdersAgainstObvious(t *testing.T) {
 // The same holds on a few backlogs for every room up to 100 bytes, and in steps of 1% above that.
 func TestOrdersForEveryRoom(t *testing.T) {
 	t.Parallel()
-	stocks := rapid.Custom(drawStock)
+	fixtures := rapid.Custom(drawFixture)
 	for seed := range *backlogs {
-		s := stocks.Example(seed)
+		s := fixtures.Example(seed)
 		for _, o := range orders {
 			for room := 1; room < 4000; room += 1 + room/100 {
 				s.check(t, o, room)

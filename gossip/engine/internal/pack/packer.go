@@ -11,12 +11,12 @@ import (
 
 // Config configures a [Packer]. All fields except Order and SplitWrites are required.
 type Config struct {
-	Order  Order
-	Codec  message.Codec   // measures messages
-	Hasher *updates.Hasher // detects damaged updates
-	Rand   *rand.Rand      // breaks ties
-	Most   int             // in bytes; a message with a single larger write may exceed it
-	Parts  bool            // disables R15, for tests
+	Order       Order
+	Codec       message.Codec   // measures messages
+	Hasher      *updates.Hasher // detects damaged updates
+	Rand        *rand.Rand      // breaks ties
+	MaxMessage  int             // in bytes; a message with a single larger write may exceed it
+	SplitWrites bool            // disables R15, for tests
 
 	// Successor returns the retained update that superseded a given one, if that is known.
 	Successor func(clock.Dot) (clock.Dot, bool)
@@ -28,13 +28,13 @@ type Config struct {
 type Packer struct {
 	Config
 
-	size   float64 // the moving average of an update's encoded size, or 0 if unknown
-	sent   uint64
-	spares spares
+	avgSize float64 // the moving average of an update's encoded size, or 0 if unknown
+	sent    uint64
+	pool    slicePool
 }
 
 // defaultUpdateSize is the assumed size of an update, in bytes, until one has been measured.
-const usualUpdate = 128
+const defaultUpdateSize = 128
 
 // Packed holds the sizes of a filled message.
 type Packed struct {
@@ -51,17 +51,17 @@ type Fits func(bytes, write int) bool
 // batch (R2). theirs is the receiver's vector, and may be partial.
 func (p *Packer) Fill(m *message.Message, all []Candidate, theirs Known, room int, fits Fits) Packed {
 	pk := p.Begin(m, fits)
-	limit := min(pk.base+room, p.Most)
+	limit := min(pk.base+room, p.MaxMessage)
 	for _, ph := range p.plan(m, all, pk.base, limit) {
-		pk.serve(ph)
+		pk.runPhase(ph)
 	}
 	return pk.Finish(theirs)
 }
 
 // Begin returns a builder that adds batches to m one at a time.
-func (p *Packer) Begin(m *message.Message, fits Fits) *Packing {
+func (p *Packer) Begin(m *message.Message, fits Fits) *Builder {
 	size := p.Codec.Size(m)
-	return &Packing{packer: p, fits: fits, usual: cmp.Or(int(p.size), usualUpdate), m: m, base: size, size: size}
+	return &Builder{packer: p, fits: fits, updateSize: cmp.Or(int(p.avgSize), defaultUpdateSize), m: m, base: size, size: size}
 }
 
 // Sent returns the number of updates that were put into messages, except by Gapless.
@@ -69,24 +69,24 @@ func (p *Packer) Sent() uint64 { return p.sent }
 
 // UpdateSize returns the encoded size of an update in bytes, averaged over the last few hundred, or
 // 0 if it is unknown.
-func (p *Packer) UpdateSize() float64 { return p.size }
+func (p *Packer) UpdateSize() float64 { return p.avgSize }
 
 // Expect sets the initial result of UpdateSize. It has no effect once that is known.
 func (p *Packer) Expect(bytes int) {
-	if p.size == 0 {
-		p.size = float64(bytes)
+	if p.avgSize == 0 {
+		p.avgSize = float64(bytes)
 	}
 }
 
 // recordSize adds the updates of a message to the average size.
-func (p *Packer) weigh(bytes, updates int) {
+func (p *Packer) recordSize(bytes, updates int) {
 	if updates == 0 {
 		return
 	}
 	size := float64(bytes) / float64(updates)
-	if p.size == 0 {
-		p.size = size
+	if p.avgSize == 0 {
+		p.avgSize = size
 		return
 	}
-	p.size += (size - p.size) * min(1, float64(updates)/256)
+	p.avgSize += (size - p.avgSize) * min(1, float64(updates)/256)
 }

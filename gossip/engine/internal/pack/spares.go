@@ -6,20 +6,20 @@ import (
 )
 
 // slicePool holds the update slices of messages that were passed to Reuse. The zero value is empty.
-type spares [][]*model.Update
+type slicePool [][]*model.Update
 
 const (
 	// minPooledCap and maxPooledCap bound the capacity of a pooled slice. They match the messages
 	// of a catch-up.
-	spareLeast = 256
-	spareMost  = 2048
+	minPooledCap = 256
+	maxPooledCap = 2048
 	// maxPooled limits the number of slices to about the messages in flight during a catch-up.
-	sparesKept = 8
+	maxPooled = 8
 )
 
 // get returns an empty slice with a capacity of at least n.
-func (s *spares) take(n int) []*model.Update {
-	if last := len(*s) - 1; n >= spareLeast && last >= 0 {
+func (s *slicePool) get(n int) []*model.Update {
+	if last := len(*s) - 1; n >= minPooledCap && last >= 0 {
 		b := (*s)[last]
 		*s = (*s)[:last]
 		if cap(b) >= n {
@@ -34,9 +34,9 @@ func (s *spares) take(n int) []*model.Update {
 func (p *Packer) Reuse(m *message.Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
-		if cap(b.Updates) >= spareLeast && cap(b.Updates) <= spareMost && len(p.spares) < sparesKept {
+		if cap(b.Updates) >= minPooledCap && cap(b.Updates) <= maxPooledCap && len(p.pool) < maxPooled {
 			clear(b.Updates)
-			p.spares = append(p.spares, b.Updates[:0])
+			p.pool = append(p.pool, b.Updates[:0])
 		}
 		b.Updates = nil
 	}

@@ -27,37 +27,37 @@ type writer struct {
 	last      clock.Timestamp
 }
 
-func (w *writer) lackedFrom(from clock.Version) pack.Candidate {
-	return pack.Candidate{Replica: w.id, From: from, Version: w.version, Log: &w.log, Arrivals: w.arrivals, Elsewhere: w.elsewhere}
+func (w *writer) candidate(from clock.Version) pack.Candidate {
+	return pack.Candidate{Replica: w.id, From: from, Version: w.version, Log: &w.log, Arrivals: w.arrivals, SupersededElsewhere: w.elsewhere}
 }
 
 // fixture is a packer with a backlog, part of which a peer already has.
-type stock struct {
+type fixture struct {
 	pack.Packer
-	codec  *wire.Codec
-	lacked []pack.Candidate
-	theirs []message.DigestEntry
-	behind []behind
+	codec      *wire.Codec
+	candidates []pack.Candidate
+	theirs     []message.DigestEntry
+	naive      []naiveCandidate
 
 	writers map[clock.Replica]*writer
 	latest  map[string]clock.Dot    // by key
 	next    map[clock.Dot]clock.Dot // the superseder of each update
 }
 
-func newStock(most int) *stock {
-	s := &stock{codec: wire.New("test"), writers: map[clock.Replica]*writer{}, latest: map[string]clock.Dot{}, next: map[clock.Dot]clock.Dot{}}
-	s.Config = pack.Config{Codec: s.codec, Hasher: updates.NewHasher("test"), Most: most, Successor: s.successor}
+func newFixture(maxMessage int) *fixture {
+	s := &fixture{codec: wire.New("test"), writers: map[clock.Replica]*writer{}, latest: map[string]clock.Dot{}, next: map[clock.Dot]clock.Dot{}}
+	s.Config = pack.Config{Codec: s.codec, Hasher: updates.NewHasher("test"), MaxMessage: maxMessage, Successor: s.successor}
 	return s
 }
 
-func (s *stock) add(node string) *writer {
+func (s *fixture) add(node string) *writer {
 	w := &writer{id: clock.Replica{Node: node, Epoch: 1_700_000_000_000}}
 	s.writers[w.id] = w
 	return w
 }
 
 // write adds an update, which replaces an earlier one of the same key.
-func (s *stock) write(w *writer, u *model.Update) {
+func (s *fixture) write(w *writer, u *model.Update) {
 	w.version++
 	u.Dot, w.last = clock.Dot{Replica: w.id, Version: w.version}, u.Time
 	if old, ok := s.latest[string(u.Key)]; ok {
@@ -69,10 +69,10 @@ func (s *stock) write(w *writer, u *model.Update) {
 		}
 	}
 	s.latest[string(u.Key)] = u.Dot
-	w.log.Insert(s.Hasher.Own(u), s.Hasher)
+	w.log.Insert(s.Hasher.Hash(u), s.Hasher)
 }
 
-func (s *stock) successor(d clock.Dot) (clock.Dot, bool) {
+func (s *fixture) successor(d clock.Dot) (clock.Dot, bool) {
 	by, ok := s.next[d]
 	for next, more := by, ok; more; next, more = s.next[next] {
 		by = next
@@ -81,7 +81,7 @@ func (s *stock) successor(d clock.Dot) (clock.Dot, bool) {
 }
 
 // pack packs a message and returns its size. The seed breaks ties.
-func (s *stock) pack(seed int64, m *message.Message, room int) int {
+func (s *fixture) pack(seed int64, m *message.Message, room int) int {
 	s.Rand = ties(seed)
 	theirs := func(id clock.Replica) clock.Version {
 		i := slices.IndexFunc(s.theirs, func(d message.DigestEntry) bool { return d.Replica == id })
@@ -90,18 +90,18 @@ func (s *stock) pack(seed int64, m *message.Message, room int) int {
 		}
 		return s.theirs[i].Version
 	}
-	return s.Fill(m, s.lacked, theirs, room, func(n, _ int) bool { return n <= s.Most }).Size
+	return s.Fill(m, s.candidates, theirs, room, func(n, _ int) bool { return n <= s.MaxMessage }).Size
 }
 
 func ties(seed int64) *rand.Rand { return rand.New(rand.NewSource(seed)) }
 
 // drawFixture draws a backlog in which each write has one update.
-func drawStock(t *rapid.T) *stock { return drawWrites(t, rapid.Just(false)) }
+func drawFixture(t *rapid.T) *fixture { return drawWrites(t, rapid.Just(false)) }
 
 // drawWrites draws a backlog. joined decides whether an update belongs to the previous update's
 // write.
-func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *stock {
-	s := newStock(rapid.SampledFrom([]int{2100, 4000, 20000}).Draw(t, "most"))
+func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *fixture {
+	s := newFixture(rapid.SampledFrom([]int{2100, 4000, 20000}).Draw(t, "most"))
 	writers := make([]*writer, rapid.IntRange(1, 7).Draw(t, "replicas"))
 	arrivals := make([][]arrived, len(writers))
 	skew := make([]time.Duration, len(writers))
@@ -128,7 +128,7 @@ func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *stock {
 			}
 			if w.version > before {
 				arrivals[r] = append(arrivals[r], arrived{w.version, clock.TimestampOf(now)})
-				w.arrivals.Note(w.version, now)
+				w.arrivals.Record(w.version, now)
 			}
 		}
 	}
@@ -138,11 +138,11 @@ func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *stock {
 			s.theirs = append(s.theirs, message.DigestEntry{Entry: clock.Entry{Replica: w.id, Version: from}})
 		}
 		if from < w.version {
-			b := behind{id: w.id, from: from, version: w.version, arrivals: arrivals[r]}
+			b := naiveCandidate{id: w.id, from: from, version: w.version, arrivals: arrivals[r]}
 			for en := range w.log.After(from) {
 				b.updates = append(b.updates, en.Update)
 			}
-			s.lacked, s.behind = append(s.lacked, w.lackedFrom(from)), append(s.behind, b)
+			s.candidates, s.naive = append(s.candidates, w.candidate(from)), append(s.naive, b)
 		}
 	}
 	return s
@@ -150,8 +150,8 @@ func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *stock {
 
 // equalBacklogs returns a fixture in which the peer lacks count updates of each replica. Each
 // update has a 20-byte key and a 100-byte value.
-func equalBacklogs(o pack.Order, replicas, count int) *stock {
-	s := newStock(1 << 20)
+func equalBacklogs(o pack.Order, replicas, count int) *fixture {
+	s := newFixture(1 << 20)
 	s.Order = o
 	now := time.UnixMilli(1_700_000_000_000)
 	for r := range replicas {
@@ -162,8 +162,8 @@ func equalBacklogs(o pack.Order, replicas, count int) *stock {
 				Space: "map", Key: fmt.Appendf(nil, "key-%06d-%09d", r, i), Value: make([]byte, 100),
 			})
 		}
-		w.arrivals.Note(w.version, now.Add(time.Minute))
-		s.lacked = append(s.lacked, w.lackedFrom(0))
+		w.arrivals.Record(w.version, now.Add(time.Minute))
+		s.candidates = append(s.candidates, w.candidate(0))
 	}
 	return s
 }

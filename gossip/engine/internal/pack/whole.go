@@ -31,21 +31,21 @@ func WholeBefore(updates []*model.Update, next *model.Update) int {
 }
 
 // continuesWrite reports whether u belongs to the same write as the last update of b.
-func (p *Packing) goesOn(b *message.Batch, u *model.Update) bool {
+func (p *Builder) continuesWrite(b *message.Batch, u *model.Update) bool {
 	n := len(b.Updates)
-	return n > 0 && n < message.MaxBatch && !p.packer.Parts && IsJoined(b.Updates[n-1], u)
+	return n > 0 && n < message.MaxBatch && !p.packer.SplitWrites && IsJoined(b.Updates[n-1], u)
 }
 
 // isAlone reports whether the message holds only the write of u, which is then sent regardless of
 // the budget (R2).
-func (p *Packing) isAlone(b *message.Batch, u *model.Update) bool {
-	return p.updates == 0 || p.updates == len(b.Updates) && !p.packer.Parts && IsJoined(b.Updates[0], u)
+func (p *Builder) isAlone(b *message.Batch, u *model.Update) bool {
+	return p.updates == 0 || p.updates == len(b.Updates) && !p.packer.SplitWrites && IsJoined(b.Updates[0], u)
 }
 
 // removeWrite removes the earlier updates of u's write from b, the last batch, because u does not
 // fit. They stay if the message holds nothing else: a write that fits in no message is split.
-func (p *Packing) withdraw(b *message.Batch, u *model.Update) {
-	if p.packer.Parts || len(p.batches) == 1 && p.isAlone(b, u) {
+func (p *Builder) removeWrite(b *message.Batch, u *model.Update) {
+	if p.packer.SplitWrites || len(p.batches) == 1 && p.isAlone(b, u) {
 		return
 	}
 	n := WholeBefore(b.Updates, u)

@@ -13,7 +13,7 @@ import (
 )
 
 // splitAt returns the first missing update of a write that m contains only in part, or nil.
-func (s *stock) parted(m *message.Message) *model.Update {
+func (s *fixture) splitAt(m *message.Message) *model.Update {
 	for _, b := range m.Batches {
 		if n := len(b.Updates); n > 0 {
 			if next := s.writers[b.Replica].log.Next(b.Through); next != nil && pack.IsJoined(b.Updates[n-1], next) {
@@ -25,7 +25,7 @@ func (s *stock) parted(m *message.Message) *model.Update {
 }
 
 // fitsAlone reports whether the part of u's write that the peer lacks fits in one message.
-func (s *stock) fitsAlone(u *model.Update) bool {
+func (s *fixture) fitsAlone(u *model.Update) bool {
 	m := newMessage()
 	b := message.Batch{Replica: u.Replica, Through: u.Version}
 	for _, d := range s.theirs {
@@ -39,25 +39,25 @@ func (s *stock) fitsAlone(u *model.Update) bool {
 		}
 	}
 	m.Batches = []message.Batch{b}
-	return s.codec.Size(m) <= s.Most
+	return s.codec.Size(m) <= s.MaxMessage
 }
 
 // oftenJoined joins most updates to the previous one.
-var often = rapid.SampledFrom([]bool{true, true, true, true, false})
+var oftenJoined = rapid.SampledFrom([]bool{true, true, true, true, false})
 
 // A message is never empty, and splits a write only if that write fits in no message (R2, R15).
 func TestWritesAreWhole(t *testing.T) {
 	t.Parallel()
 	cut := 0
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawWrites(t, often)
+		s := drawWrites(t, oftenJoined)
 		for range 10 {
 			s.Order = rapid.SampledFrom(orders).Draw(t, "order")
 			room := rapid.IntRange(1, 6000).Draw(t, "room")
 			s.checkWhole(t, room)
 			m := newMessage()
-			s.Parts = true
-			if s.pack(1, m, room); s.parted(m) != nil {
+			s.SplitWrites = true
+			if s.pack(1, m, room); s.splitAt(m) != nil {
 				cut++
 			}
 		}
@@ -68,31 +68,31 @@ func TestWritesAreWhole(t *testing.T) {
 }
 
 // checkWhole packs a message, and fails if it splits a write needlessly.
-func (s *stock) checkWhole(t *rapid.T, room int) {
-	s.Parts = false
+func (s *fixture) checkWhole(t *rapid.T, room int) {
+	s.SplitWrites = false
 	m := newMessage()
 	size := s.pack(1, m, room)
 	if n := len(s.codec.Encode(m)); n != size {
 		t.Fatalf("size %d, encoded to %d", size, n)
 	}
-	if len(s.lacked) > 0 && len(m.Batches) == 0 {
+	if len(s.candidates) > 0 && len(m.Batches) == 0 {
 		t.Fatalf("nothing goes into a message with room for %d bytes", room)
 	}
-	left := s.parted(m)
+	left := s.splitAt(m)
 	if left != nil && s.fitsAlone(left) {
 		t.Fatalf("room %d: %v is left out, and its write begun\n%s", room, left.Dot, describe(m.Batches))
 	}
 	if left == nil && pack.CutHoles(m) {
-		if u := s.parted(m); u != nil {
+		if u := s.splitAt(m); u != nil {
 			t.Fatalf("without holes: %v is left out, and its write begun\n%s", u.Dot, describe(m.Batches))
 		}
 	}
 }
 
 // A write that fits in no message is split, so that it does not block later writes.
-func TestWriteThatFitsNowhere(t *testing.T) {
+func TestOversizedWriteIsSplit(t *testing.T) {
 	t.Parallel()
-	s := newStock(2000)
+	s := newFixture(2000)
 	w := s.add("r")
 	for i := range 4 {
 		s.write(w, &model.Update{Time: 1, Space: "a", Key: []byte{byte(i)}, Value: make([]byte, 900)})
@@ -100,7 +100,7 @@ func TestWriteThatFitsNowhere(t *testing.T) {
 	s.write(w, &model.Update{Time: 2, Space: "a", Key: []byte{9}})
 	var got []int
 	for from := clock.Version(0); from < w.version && len(got) < 9; {
-		s.lacked = []pack.Candidate{w.lackedFrom(from)}
+		s.candidates = []pack.Candidate{w.candidate(from)}
 		m := newMessage()
 		s.pack(1, m, 100)
 		from = m.Batches[0].Through
@@ -116,20 +116,20 @@ func TestGaplessIsWhole(t *testing.T) {
 	t.Parallel()
 	cut := 0
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawWrites(t, often)
-		for i := range s.lacked {
+		s := drawWrites(t, oftenJoined)
+		for i := range s.candidates {
 			room := pack.Room{
-				Bytes: rapid.IntRange(1, 2000).Draw(t, "bytes"), Whole: rapid.IntRange(2000, 9000).Draw(t, "whole"),
-				First: rapid.Bool().Draw(t, "first"), Closing: rapid.Bool().Draw(t, "closing"),
+				Bytes: rapid.IntRange(1, 2000).Draw(t, "bytes"), MaxBytes: rapid.IntRange(2000, 9000).Draw(t, "whole"),
+				AtLeastOneWrite: rapid.Bool().Draw(t, "first"), AllowClosed: rapid.Bool().Draw(t, "closing"),
 			}
-			s.Parts = false
-			b, size, _ := s.Gapless(&s.lacked[i], room, nil)
+			s.SplitWrites = false
+			b, size, _ := s.Gapless(&s.candidates[i], room, nil)
 			m := &message.Message{Batches: []message.Batch{b}}
-			if u := s.parted(m); u != nil || size > room.Whole {
+			if u := s.splitAt(m); u != nil || size > room.MaxBytes {
 				t.Fatalf("%+v: %d bytes without %v\n%s", room, size, u, describe(m.Batches))
 			}
-			s.Parts = true
-			if m.Batches[0], _, _ = s.Gapless(&s.lacked[i], room, nil); s.parted(m) != nil {
+			s.SplitWrites = true
+			if m.Batches[0], _, _ = s.Gapless(&s.candidates[i], room, nil); s.splitAt(m) != nil {
 				cut++
 			}
 		}

@@ -12,9 +12,9 @@ import (
 const (
 	// maxListed is the largest number of updates in a range that is not split. It exceeds the size
 	// of a log's chunk, so that ranges can end where chunks do.
-	fewDots = updates.ChunkLen + 1
+	maxListed = updates.ChunkLen + 1
 	// fanout is the number of roughly equal parts into which a range is split.
-	cuts = 16
+	fanout = 16
 )
 
 // Replica is a node's state for one replica.
@@ -36,7 +36,7 @@ type Comparer struct {
 // hashOf returns the hash of the updates of r in (from, through] that belong to the space. n counts
 // the updates in that range, in all spaces.
 func (c *Comparer) hashOf(r *Replica, from, through clock.Version) (sum message.Hash, n int) {
-	for part := range r.Log.Stretches(from, through, c.Hasher) {
+	for part := range r.Log.Segments(from, through, c.Hasher) {
 		sum = sum.Plus(part.Sums.Of(c.Space))
 		n += len(part.Entries)
 	}
@@ -82,8 +82,8 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []mes
 		}
 		switch sum, n := c.hashOf(&own, h.From, h.Through); {
 		case sum == h.Hash: // they are equal by now
-		case n > fewDots && !whole:
-			parts = c.cut(parts, &own, h.From, h.Through, n)
+		case n > maxListed && !whole:
+			parts = c.split(parts, &own, h.From, h.Through, n)
 		default:
 			short = append(short, message.Range{Replica: h.Replica, From: h.From, Through: h.Through})
 		}
@@ -92,16 +92,16 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []mes
 }
 
 // split appends the hashes of the parts of a range that has n updates.
-func (c *Comparer) cut(parts []message.ReplicaHash, r *Replica, from, through clock.Version, n int) []message.ReplicaHash {
-	part, left := message.ReplicaHash{Replica: r.ID, From: from, Floor: r.Floor}, (n+cuts-1)/cuts
-	for some := range r.Log.Stretches(from, through, c.Hasher) {
+func (c *Comparer) split(parts []message.ReplicaHash, r *Replica, from, through clock.Version, n int) []message.ReplicaHash {
+	part, left := message.ReplicaHash{Replica: r.ID, From: from, Floor: r.Floor}, (n+fanout-1)/fanout
+	for segment := range r.Log.Segments(from, through, c.Hasher) {
 		if left <= 0 {
 			parts = append(parts, part)
-			part, left = message.ReplicaHash{Replica: r.ID, From: part.Through, Floor: r.Floor}, (n+cuts-1)/cuts
+			part, left = message.ReplicaHash{Replica: r.ID, From: part.Through, Floor: r.Floor}, (n+fanout-1)/fanout
 		}
-		part.Hash = part.Hash.Plus(some.Sums.Of(c.Space))
-		part.Through = some.Entries[len(some.Entries)-1].Update.Version
-		left -= len(some.Entries)
+		part.Hash = part.Hash.Plus(segment.Sums.Of(c.Space))
+		part.Through = segment.Entries[len(segment.Entries)-1].Update.Version
+		left -= len(segment.Entries)
 	}
 	part.Through = through
 	return append(parts, part)
@@ -110,22 +110,22 @@ func (c *Comparer) cut(parts []message.ReplicaHash, r *Replica, from, through cl
 // Dots lists the retained updates in a range. It shortens the range to at most limit updates, with
 // about the given bytes of keys and values. Damaged updates are left out, and returned separately.
 // The step is nil if the range is empty or beyond this node's vector.
-func (c *Comparer) Dots(g message.Range, most, bytes int) (step *message.RepairStep, damaged []updates.Entry) {
-	r, ok := c.Lookup(g.Replica)
-	if !ok || r.Version < g.Through || g.From >= g.Through {
+func (c *Comparer) Dots(rng message.Range, limit, bytes int) (step *message.RepairStep, damaged []updates.Entry) {
+	r, ok := c.Lookup(rng.Replica)
+	if !ok || r.Version < rng.Through || rng.From >= rng.Through {
 		return nil, nil
 	}
 	var dots []message.RepairDot
-	for en := range r.Log.After(g.From) {
+	for en := range r.Log.After(rng.From) {
 		u := en.Update
-		if u.Version > g.Through {
+		if u.Version > rng.Through {
 			break
 		}
 		if u.Space != c.Space {
 			continue
 		}
-		if len(dots) == most || bytes < 0 {
-			g.Through = u.Version - 1
+		if len(dots) == limit || bytes < 0 {
+			rng.Through = u.Version - 1
 			break
 		}
 		if bytes -= len(u.Key) + len(u.Value); c.Hasher.IsDamaged(en) {
@@ -134,7 +134,7 @@ func (c *Comparer) Dots(g message.Range, most, bytes int) (step *message.RepairS
 		}
 		dots = append(dots, message.RepairDot{Version: u.Version, Content: en.Content})
 	}
-	step = &message.RepairStep{Phase: message.RepairDots, Space: c.Space, Range: g, Dots: dots}
+	step = &message.RepairStep{Phase: message.RepairDots, Space: c.Space, Range: rng, Dots: dots}
 	if r.Floor > 0 { // it may have risen since the hashes
 		step.Hashes = []message.ReplicaHash{{Replica: r.ID, Floor: r.Floor}}
 	}
@@ -142,10 +142,10 @@ func (c *Comparer) Dots(g message.Range, most, bytes int) (step *message.RepairS
 }
 
 // Damaged returns the updates in a range that no longer match their content hashes.
-func (c *Comparer) Damaged(r *Replica, g message.Range) []updates.Entry {
+func (c *Comparer) Damaged(r *Replica, rng message.Range) []updates.Entry {
 	var damaged []updates.Entry
-	for en := range r.Log.After(g.From) {
-		if en.Update.Version > g.Through {
+	for en := range r.Log.After(rng.From) {
+		if en.Update.Version > rng.Through {
 			break
 		}
 		if c.Hasher.IsDamaged(en) {
@@ -190,13 +190,13 @@ func (c *Comparer) Difference(r *Replica, step *message.RepairStep) (send, only 
 }
 
 // Wanted returns up to limit of the updates that a step requests.
-func (c *Comparer) Wanted(step *message.RepairStep, most int) []*model.Update {
+func (c *Comparer) Wanted(step *message.RepairStep, limit int) []*model.Update {
 	r, ok := c.Lookup(step.Range.Replica)
 	if !ok {
 		return nil
 	}
 	var send []*model.Update
-	for _, d := range step.Dots[:min(len(step.Dots), most)] {
+	for _, d := range step.Dots[:min(len(step.Dots), limit)] {
 		if en, ok := r.Log.Get(d.Version); ok && en.Update.Space == c.Space {
 			send = append(send, en.Update)
 		}

@@ -15,7 +15,7 @@
 // This package removes nothing. The engine decides which updates are dead, using each node's
 // accounted vector. If one version has two contents, the one with the larger hash wins.
 //
-// A [Comparer] performs the steps on one node's logs. A [Union] tracks the driver's progress in one
+// A [Comparer] performs the steps on one node's logs. A [Progress] tracks the driver's work in one
 // space, including the unanswered requests that a retry must repeat. The engine sends the messages,
 // applies the updates, and decides when to resync. See gossip/docs/repair.md.
 package repair

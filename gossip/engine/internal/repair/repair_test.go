@@ -31,7 +31,7 @@ func newSide(space string) *side {
 }
 
 // add retains updates. In a fork, the larger content hash wins.
-func (s *side) take(all ...*model.Update) {
+func (s *side) add(all ...*model.Update) {
 	for _, u := range all {
 		r := s.replicas[u.Replica]
 		if r == nil {
@@ -39,7 +39,7 @@ func (s *side) take(all ...*model.Update) {
 			s.replicas[u.Replica] = r
 		}
 		r.Version = max(r.Version, u.Version)
-		o := s.Hasher.Own(u)
+		o := s.Hasher.Hash(u)
 		if have, ok := r.Log.Get(u.Version); ok {
 			if have.Content >= o.Content {
 				continue
@@ -54,13 +54,13 @@ func (s *side) take(all ...*model.Update) {
 type cost struct{ hashes, dots, updates int }
 
 // runRepair runs a whole repair, which a drives and b serves.
-func mend(a, b *side, whole bool) (c cost) {
-	var u Union
+func runRepair(a, b *side, whole bool) (c cost) {
+	var u Progress
 	var asked []message.RepairStep
 	ask := func(all []message.ReplicaHash) {
 		for part := range slices.Chunk(all, 5) {
 			c.hashes += len(part)
-			asked = append(asked, message.RepairStep{Hashes: part, Range: message.Range{Through: u.Ask(nil)}})
+			asked = append(asked, message.RepairStep{Hashes: part, Range: message.Range{Through: u.Request(nil)}})
 		}
 	}
 	ids := make([]clock.Replica, 0, len(a.replicas))
@@ -83,19 +83,19 @@ func mend(a, b *side, whole bool) (c cost) {
 			ask(parts)
 			u.Add(short)
 		}
-		g, ok := u.Next()
+		rng, ok := u.Next()
 		if !ok {
 			continue
 		}
-		dots, _ := b.Dots(g, 100, 1<<20)
+		dots, _ := b.Dots(rng, 100, 1<<20)
 		c.dots += len(dots.Dots)
-		own := a.replicas[g.Replica]
+		own := a.replicas[rng.Replica]
 		send, only, want := a.Difference(own, dots)
 		u.Compared(dots.Range.Through, want)
 		answer := b.Wanted(&message.RepairStep{Range: dots.Range, Dots: want}, 1000)
-		b.take(append(send, only...)...)
-		a.take(answer...)
-		u.Got(answer)
+		b.add(append(send, only...)...)
+		a.add(answer...)
+		u.Received(answer)
 		c.updates += len(send) + len(only) + len(answer)
 	}
 	return c
@@ -106,7 +106,7 @@ func write(id clock.Replica, version clock.Version, space, value string) *model.
 }
 
 // After a repair, both nodes have the union of their updates, despite losses and forks.
-func TestUnion(t *testing.T) {
+func TestRepairYieldsUnion(t *testing.T) {
 	t.Parallel()
 	for seed := range int64(40) {
 		rng := rand.New(rand.NewSource(seed))
@@ -118,20 +118,20 @@ func TestUnion(t *testing.T) {
 				u := write(id, v, "s", "v")
 				inA, inB := v == n || rng.Intn(100) > 0, v == n || rng.Intn(100) > 0
 				if inA {
-					a.take(u)
-					want.take(u)
+					a.add(u)
+					want.add(u)
 				}
 				if inB && v < n && rng.Intn(200) == 0 {
 					u = write(id, v, "s", "other")
 				}
 				if inB {
-					b.take(u)
-					want.take(u)
+					b.add(u)
+					want.add(u)
 				}
 			}
 		}
 		whole := rng.Intn(3) == 0
-		mend(a, b, whole)
+		runRepair(a, b, whole)
 		for id, r := range want.replicas { // order: each is checked independently
 			for _, s := range []*side{a, b} {
 				if got, should := s.Hash(s.replicas[id], r.Version), want.Hash(r, r.Version); got != should {
@@ -149,21 +149,21 @@ func TestOneLostUpdateIsCheap(t *testing.T) {
 	const n = 100_000
 	for v := clock.Version(1); v <= n; v++ {
 		u := write(id, v, "s", "v")
-		a.take(u)
+		a.add(u)
 		if v != n/3 {
-			b.take(u)
+			b.add(u)
 		}
 	}
-	if c := mend(a, b, false); c.updates != 1 || c.hashes > 100 || c.dots > fewDots {
-		t.Errorf("%+v, want 1 update, at most 100 hashes and %d dots", c, fewDots)
+	if c := runRepair(a, b, false); c.updates != 1 || c.hashes > 100 || c.dots > maxListed {
+		t.Errorf("%+v, want 1 update, at most 100 hashes and %d dots", c, maxListed)
 	}
 }
 
 // Duplicate and unexpected answers are ignored.
 func TestAnswersCountOnce(t *testing.T) {
 	t.Parallel()
-	var u Union
-	first, second := u.Ask(nil), u.Ask(nil)
+	var u Progress
+	first, second := u.Request(nil), u.Request(nil)
 	for _, tt := range []struct {
 		number clock.Version
 		want   bool

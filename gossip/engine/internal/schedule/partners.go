@@ -38,7 +38,7 @@ func newShuffle(n int, key uint64) shuffle {
 }
 
 // at returns the number at a position.
-func (s shuffle) at(place int) int { return s.walk(place, 0, 1) }
+func (s shuffle) at(position int) int { return s.walk(position, 0, 1) }
 
 // find returns the position of a number.
 func (s shuffle) find(number int) int { return s.walk(number, shuffleRounds-1, -1) }

@@ -47,16 +47,16 @@ func TestPartnersSpread(t *testing.T) {
 			knows[name] = map[string]bool{name: true}
 		}
 		for round := range rounds {
-			next, turned := map[string]map[string]bool{}, map[string]bool{}
+			next, contacted := map[string]map[string]bool{}, map[string]bool{}
 			for _, name := range names {
 				next[name] = map[string]bool{}
 			}
 			for i, name := range names {
 				p := names[schedule.Partner(7*rounds+round, 0, i, n, hash)]
-				if p == name || turned[p] {
+				if p == name || contacted[p] {
 					t.Fatalf("%d nodes, round %d: two turn to %s, or it to itself", n, round, p)
 				}
-				turned[p] = true
+				contacted[p] = true
 				for _, of := range []string{name, p} {
 					for _, to := range []string{name, p} {
 						for news := range knows[of] {
@@ -92,7 +92,7 @@ func TestPartnersChange(t *testing.T) {
 }
 
 // naiveNeighbors computes a node's neighbors by sorting all other nodes.
-func obvious(self string, others []string) []string {
+func naiveNeighbors(self string, others []string) []string {
 	by := func(at func(name string) uint64) []string {
 		return slices.SortedFunc(slices.Values(others), func(a, b string) int { return cmp.Compare(at(a), at(b)) })
 	}
@@ -104,43 +104,43 @@ func obvious(self string, others []string) []string {
 }
 
 // Wanted agrees with naiveNeighbors under random membership changes.
-func TestNeighboursAgainstObvious(t *testing.T) {
+func TestNeighborsMatchNaive(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		names := namesOf(rapid.IntRange(2, 120).Draw(t, "nodes"))
-		self, n, there := names[0], schedule.NewNeighbours(names[0], hash), []string{}
+		self, n, members := names[0], schedule.NewNeighbors(names[0], hash), []string{}
 		for range rapid.IntRange(1, 400).Draw(t, "steps") {
 			name := rapid.SampledFrom(names[1:]).Draw(t, "name")
-			if i := slices.Index(there, name); i < 0 {
-				there = append(there, name)
+			if i := slices.Index(members, name); i < 0 {
+				members = append(members, name)
 				n.Add(name)
 			} else {
-				there = slices.Delete(there, i, i+1)
+				members = slices.Delete(members, i, i+1)
 				n.Remove(name)
 			}
-			if len(there) == 0 || rapid.IntRange(0, 9).Draw(t, "look") > 0 {
+			if len(members) == 0 || rapid.IntRange(0, 9).Draw(t, "look") > 0 {
 				continue
 			}
-			if got, want := n.Wanted(), obvious(self, there); !slices.Equal(got, want) {
-				t.Fatalf("%d others: wants %v, not %v", len(there), got, want)
+			if got, want := n.Wanted(), naiveNeighbors(self, members); !slices.Equal(got, want) {
+				t.Fatalf("%d others: wants %v, not %v", len(members), got, want)
 			}
 		}
 	})
 }
 
 // No node has many more links than the average, counting incoming ones.
-func TestMostLinks(t *testing.T) {
+func TestMaxLinks(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{20, 200, 1000} {
 		names, links := namesOf(n), map[[2]string]bool{}
 		for _, name := range names {
-			neighbours := schedule.NewNeighbours(name, hash)
+			neighbors := schedule.NewNeighbors(name, hash)
 			for _, other := range names {
 				if other != name {
-					neighbours.Add(other)
+					neighbors.Add(other)
 				}
 			}
-			for _, other := range neighbours.Wanted() {
+			for _, other := range neighbors.Wanted() {
 				links[[2]string{min(name, other), max(name, other)}] = true
 			}
 		}
@@ -150,15 +150,15 @@ func TestMostLinks(t *testing.T) {
 			count[ends[1]]++
 		}
 		for name, has := range count {
-			if most := 2*math.Log2(float64(n)) + 10; float64(has) >= most {
-				t.Errorf("%d nodes: %s has %d links, want less than %.0f", n, name, has, most)
+			if limit := 2*math.Log2(float64(n)) + 10; float64(has) >= limit {
+				t.Errorf("%d nodes: %s has %d links, want less than %.0f", n, name, has, limit)
 			}
 		}
 	}
 }
 
 // A few links per node connect all nodes, and few links change when a node leaves.
-func TestNeighbours(t *testing.T) {
+func TestNeighborsConnectCluster(t *testing.T) {
 	t.Parallel()
 	names := namesOf(200)
 	links := func(names []string) map[string]map[string]bool {
@@ -167,7 +167,7 @@ func TestNeighbours(t *testing.T) {
 			all[name] = map[string]bool{}
 		}
 		for _, name := range names {
-			n, others := schedule.NewNeighbours(name, hash), without(names, name)
+			n, others := schedule.NewNeighbors(name, hash), without(names, name)
 			for _, other := range others {
 				n.Add(other)
 			}

@@ -10,7 +10,7 @@ const (
 	// CellSize is the encoded size of a cell in bytes.
 	CellSize = 16
 	// MaxCells is the largest number of cells in a sketch.
-	Most = 2048
+	MaxCells = 2048
 	// prime is the modulus for IDs, 2^61 − 1. A prime allows division by versions.
 	prime = 1<<61 - 1
 )
@@ -23,8 +23,8 @@ type cell struct {
 }
 
 // cellOf returns the value that a replica adds to each of its cells.
-func of(id, version uint64) cell {
-	return cell{times(id, version%prime), uint32(version), uint32(version) * uint32(mix(id))}
+func cellOf(id, version uint64) cell {
+	return cell{mulMod(id, version%prime), uint32(version), uint32(version) * uint32(mix(id))}
 }
 
 func (c *cell) add(o cell) {
@@ -37,17 +37,17 @@ func (c *cell) subtract(o cell) { c.add(cell{reduce(prime - o.ids), -o.versions,
 
 // single returns the ID and the version difference of the replica in a cell, if exactly one
 // remains.
-func (c cell) only() (id uint64, by int64, ok bool) {
-	by = int64(int32(c.versions))
-	if by == 0 {
+func (c cell) single() (id uint64, delta int64, ok bool) {
+	delta = int64(int32(c.versions))
+	if delta == 0 {
 		return 0, 0, false
 	}
-	residue := uint64(by)
-	if by < 0 {
+	residue := uint64(delta)
+	if delta < 0 {
 		residue += prime
 	}
-	id = times(c.ids, inverse(residue))
-	return id, by, uint32(by)*uint32(mix(id)) == c.checks
+	id = mulMod(c.ids, inverse(residue))
+	return id, delta, uint32(delta)*uint32(mix(id)) == c.checks
 }
 
 func (c cell) encode(b []byte) []byte {
@@ -56,14 +56,14 @@ func (c cell) encode(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, c.checks)
 }
 
-func decode(b []byte) cell {
+func decodeCell(b []byte) cell {
 	return cell{binary.BigEndian.Uint64(b) % prime, binary.BigEndian.Uint32(b[8:]), binary.BigEndian.Uint32(b[12:])}
 }
 
 // forEachIndex calls yield with each index below n to which a replica maps. All processors must
 // compute the same indexes. So no floating-point product is added to anything here, because some
 // would use a fused multiply-add and round differently.
-func places(id uint64, n int, yield func(i int)) {
+func forEachIndex(id uint64, n int, yield func(i int)) {
 	r := mix(id) | 1
 	for at := 0.0; at < float64(n); {
 		yield(int(at))
@@ -91,7 +91,7 @@ func reduce(a uint64) uint64 {
 }
 
 // mulMod multiplies modulo prime.
-func times(a, b uint64) uint64 {
+func mulMod(a, b uint64) uint64 {
 	hi, lo := bits.Mul64(a, b)
 	return reduce(lo&prime + (hi<<3 | lo>>61))
 }
@@ -101,9 +101,9 @@ func inverse(a uint64) uint64 {
 	r := uint64(1)
 	for e := uint64(prime - 2); e > 0; e >>= 1 {
 		if e&1 == 1 {
-			r = times(r, a)
+			r = mulMod(r, a)
 		}
-		a = times(a, a)
+		a = mulMod(a, a)
 	}
 	return r
 }
@@ -111,5 +111,5 @@ func inverse(a uint64) uint64 {
 // Cells returns a number of cells that is usually enough for the given average number of
 // differences.
 func Cells(differences float64) int {
-	return min(max(2, int(1.5*differences+3*math.Sqrt(differences))), Most)
+	return min(max(2, int(1.5*differences+3*math.Sqrt(differences))), MaxCells)
 }

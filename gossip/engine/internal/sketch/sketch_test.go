@@ -28,7 +28,7 @@ func vectorOf(versions ...clock.Version) *Vector {
 }
 
 // A sketch either decodes to the exact difference between two vectors, or fails to decode.
-func TestReadAgainstObvious(t *testing.T) {
+func TestDecodeMatchesComparison(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		version := rapid.OneOf(rapid.Just(uint64(0)), rapid.Uint64Range(1, 9), rapid.Uint64Range(1, 1<<30))
@@ -55,7 +55,7 @@ func TestReadAgainstObvious(t *testing.T) {
 		slices.SortFunc(want, func(a, b clock.Entry) int { return a.Replica.Compare(b.Replica) })
 		slices.Sort(unknown)
 		n := rapid.IntRange(1, 60).Draw(t, "cells")
-		d, ok := own.Read(other.Sketch(n), other.Sum(), nil)
+		d, ok := own.Decode(other.Sketch(n), other.Sum(), nil)
 		if !ok {
 			if len(want)+len(unknown) <= n/4 {
 				t.Fatalf("%d differences are not read from %d cells", len(want)+len(unknown), n)
@@ -81,20 +81,20 @@ func TestLengthFollowsDifferences(t *testing.T) {
 			own.Set(clock.Entry{Replica: replica(i), Version: 5})
 			other.Set(clock.Entry{Replica: replica(i), Version: 5})
 		}
-		read, tries, n := 0, 40, Cells(float64(differ))
+		decoded, tries, n := 0, 40, Cells(float64(differ))
 		for range tries {
 			for _, i := range rng.Perm(3 * differ)[:differ] {
 				other.Set(clock.Entry{Replica: replica(i), Version: clock.Version(6 + rng.Intn(100))})
 			}
-			if d, ok := own.Read(other.Sketch(n), other.Sum(), nil); ok && d.Len() == differ {
-				read++
+			if d, ok := own.Decode(other.Sketch(n), other.Sum(), nil); ok && d.Len() == differ {
+				decoded++
 			}
 			for i := range 3 * differ {
 				other.Set(clock.Entry{Replica: replica(i), Version: 5})
 			}
 		}
-		if read < tries*8/10 {
-			t.Errorf("%d differences: %d of %d sketches of %d cells are read", differ, read, tries, n)
+		if decoded < tries*8/10 {
+			t.Errorf("%d differences: %d of %d sketches of %d cells are read", differ, decoded, tries, n)
 		}
 	}
 }
@@ -105,7 +105,7 @@ func TestSketchesAreTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	v := vectorOf(1, 1<<40, 3)
 	var at []int
-	places(77, Most, func(i int) { at = append(at, i) })
+	forEachIndex(77, MaxCells, func(i int) { at = append(at, i) })
 	sum := v.Sum().Bytes()
 	got := fmt.Sprintf("%v %x %s", at, sum, hex.EncodeToString(v.Sketch(3)))
 	const want = "[0 1 4 12 14 37 51 55 132 248 344 366 394 400 576 602 1378 1683 1926] 69f6eff9e8706bafec0e1e62198d4e76 " +
@@ -122,7 +122,7 @@ func TestAmbiguousVector(t *testing.T) {
 	for i := range 5 {
 		v.Set(clock.Entry{Replica: replica(i), Version: 1})
 	}
-	if _, ok := v.Read(v.Sketch(2), v.Sum(), nil); ok || !v.IsAmbiguous() {
+	if _, ok := v.Decode(v.Sketch(2), v.Sum(), nil); ok || !v.IsAmbiguous() {
 		t.Errorf("5 replicas with ids of 2 bits: ambiguous %v, read %v", v.IsAmbiguous(), ok)
 	}
 }
@@ -139,7 +139,7 @@ func FuzzRead(f *testing.F) {
 		if !honest {
 			sum.Lo++
 		}
-		d, ok := own.Read(b, sum, nil)
+		d, ok := own.Decode(b, sum, nil)
 		if !ok || len(d.Unknown) > 0 {
 			return
 		}

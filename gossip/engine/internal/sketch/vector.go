@@ -25,7 +25,7 @@ type Bits struct{ ID, Sum int }
 
 // New returns an empty vector.
 func New(h *updates.Hasher, bits Bits) *Vector {
-	return &Vector{hasher: h, bits: bits, cells: make([]cell, Most), known: map[uint64]clock.Entry{}}
+	return &Vector{hasher: h, bits: bits, cells: make([]cell, MaxCells), known: map[uint64]clock.Entry{}}
 }
 
 // id returns the ID of a replica, which is never 0.
@@ -64,13 +64,13 @@ func (v *Vector) Set(e clock.Entry) {
 	}
 	old.Replica = e.Replica
 	v.sum = v.sum.Minus(v.Hash(old)).Plus(v.Hash(e))
-	change := of(id, uint64(e.Version))
-	change.subtract(of(id, uint64(old.Version)))
-	places(id, len(v.cells), func(i int) { v.cells[i].add(change) })
+	change := cellOf(id, uint64(e.Version))
+	change.subtract(cellOf(id, uint64(old.Version)))
+	forEachIndex(id, len(v.cells), func(i int) { v.cells[i].add(change) })
 }
 
 // Lookup returns the replica with an ID.
-func (v *Vector) Named(id uint64) (clock.Replica, bool) {
+func (v *Vector) Lookup(id uint64) (clock.Replica, bool) {
 	e, ok := v.known[id]
 	return e.Replica, ok
 }
@@ -107,14 +107,14 @@ func (d *Difference) Len() int { return len(d.Entries) + len(d.Unknown) }
 //
 // ok is false if the sketch is invalid or too short for the differences. The sum verifies the
 // result, unless there are unknown replicas. In that case, only the peer can verify it.
-func (v *Vector) Read(sketch []byte, sum message.Hash, listed []clock.Entry) (d Difference, ok bool) {
+func (v *Vector) Decode(sketch []byte, sum message.Hash, listed []clock.Entry) (d Difference, ok bool) {
 	n := len(sketch) / CellSize
 	if v.ambiguous || n == 0 || n > len(v.cells) || len(sketch)%CellSize != 0 {
 		return d, false
 	}
 	row := make([]cell, n)
 	for i := range row {
-		row[i] = decode(sketch[i*CellSize:])
+		row[i] = decodeCell(sketch[i*CellSize:])
 		row[i].subtract(v.cells[i])
 	}
 	found, ok := peel(row)
@@ -127,9 +127,9 @@ func (v *Vector) Read(sketch []byte, sum message.Hash, listed []clock.Entry) (d 
 	}
 	d.Sum = v.sum
 	for _, id := range slices.Sorted(maps.Keys(found)) {
-		by := found[id]
+		delta := found[id]
 		own, ok := v.known[id]
-		if !ok && by < 0 {
+		if !ok && delta < 0 {
 			return Difference{}, false
 		}
 		if !ok {
@@ -137,15 +137,15 @@ func (v *Vector) Read(sketch []byte, sum message.Hash, listed []clock.Entry) (d 
 		}
 		if !ok {
 			d.Unknown = append(d.Unknown, id)
-			d.Versions += uint64(by)
+			d.Versions += uint64(delta)
 			continue
 		}
-		there := clock.Entry{Replica: own.Replica, Version: own.Version + clock.Version(by)}
-		if (by < 0) != (there.Version < own.Version) {
+		theirs := clock.Entry{Replica: own.Replica, Version: own.Version + clock.Version(delta)}
+		if (delta < 0) != (theirs.Version < own.Version) {
 			return Difference{}, false
 		}
-		d.Sum = d.Sum.Minus(v.Hash(own)).Plus(v.Hash(there))
-		d.Entries = append(d.Entries, there)
+		d.Sum = d.Sum.Minus(v.Hash(own)).Plus(v.Hash(theirs))
+		d.Entries = append(d.Entries, theirs)
 	}
 	slices.SortFunc(d.Entries, func(a, b clock.Entry) int { return a.Replica.Compare(b.Replica) })
 	return d, len(d.Unknown) > 0 || d.Sum == sum
@@ -161,18 +161,18 @@ func peel(row []cell) (found map[uint64]int64, ok bool) {
 	for n := 0; len(todo) > 0; {
 		i := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		id, by, ok := row[i].only()
+		id, delta, ok := row[i].single()
 		if !ok {
 			continue
 		}
 		if n++; n > len(row) {
 			return nil, false
 		}
-		if found[id] += by; found[id] == 0 {
+		if found[id] += delta; found[id] == 0 {
 			delete(found, id)
 		}
 		change := row[i]
-		places(id, len(row), func(j int) {
+		forEachIndex(id, len(row), func(j int) {
 			row[j].subtract(change)
 			todo = append(todo, j)
 		})

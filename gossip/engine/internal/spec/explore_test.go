@@ -106,8 +106,8 @@ func list(mask uint8, labels string) string {
 
 func (n node) String() string {
 	status := "clean"
-	if n.unsure {
-		status = "unsure"
+	if n.needsResync {
+		status = "resync"
 	} else if !n.clean() {
 		status = "behind"
 	}
@@ -121,14 +121,14 @@ func (st step) String() string {
 		return fmt.Sprintf("%c writes at time %d", n, st.time+1)
 	case remove:
 		return fmt.Sprintf("%c deletes at time %d", n, st.time+1)
-	case take:
-		return fmt.Sprintf("%c takes the batch %v from %c", n, st.batch, p)
+	case applyBatch:
+		return fmt.Sprintf("%c applies the batch %v from %c", n, st.batch, p)
 	case fetch:
 		return fmt.Sprintf("%c fetches from %c", n, p)
 	case join:
 		return fmt.Sprintf("%c joins %c", n, p)
-	case doubt:
-		return fmt.Sprintf("%c becomes unsure", n)
+	case requireResync:
+		return fmt.Sprintf("%c needs a resync", n)
 	case conclude:
 		return fmt.Sprintf("%c concludes a survey of %v", n, st.members)
 	default:

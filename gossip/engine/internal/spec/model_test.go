@@ -31,37 +31,37 @@ func (g group) isMajority() bool { return 2*bits.OnesCount8(uint8(g)) > nodes }
 
 // node is the state of one node, which is also one replica.
 type node struct {
-	wrote      set   // the updates of this replica
-	vector     set   // V
-	accounted  set   // A
-	retained   set   // at most one update, because there is one key
-	floor      set   // a hole in here may be a collected tombstone
-	horizon    set   // the part of H above V
-	replaced   set   // holes above A whose superseder this node can name
-	buried     set   // updates above A that a peer has declared dead
-	surveyed   group // the peers that the current survey has joined
-	overdue    set   // the horizon when that survey began
-	unsure     bool
-	collecting bool // this node has heard that something was collected
+	wrote        set   // the updates of this replica
+	vector       set   // V
+	accounted    set   // A
+	retained     set   // at most one update, because there is one key
+	floor        set   // a hole in here may be a collected tombstone
+	horizon      set   // the part of H above V
+	replaced     set   // holes above A whose superseder this node can name
+	declaredDead set   // updates above A that a peer has declared dead
+	surveyed     group // the peers that the current survey has joined
+	overdue      set   // the horizon when that survey began
+	needsResync  bool
+	collecting   bool // this node has heard that something was collected
 
 	erased set // ghost: the values erased by the deletes that this node has applied
 }
 
-func (n *node) clean() bool { return n.horizon == 0 && !n.unsure }
+func (n *node) clean() bool { return n.horizon == 0 && !n.needsResync }
 
 // dead returns the updates that n can prove to be dead.
 func (n *node) dead() set {
 	if !n.collecting {
 		return 0
 	}
-	return (n.accounted | n.buried) &^ n.retained
+	return (n.accounted | n.declaredDead) &^ n.retained
 }
 
 // requireResync makes n need a resync, and restarts its survey.
-func (n *node) doubt() { n.unsure, n.surveyed, n.overdue = true, 0, 0 }
+func (n *node) requireResync() { n.needsResync, n.surveyed, n.overdue = true, 0, 0 }
 
 // raiseFloor raises the floors of n.
-func (n *node) lift(floor set) {
+func (n *node) raiseFloor(floor set) {
 	n.floor |= floor
 	n.collecting = n.collecting || floor != 0
 }
@@ -118,7 +118,7 @@ func (s *state) write(i, t int, tombstone bool) {
 
 // applyBatch makes node i apply a batch from node j: the given updates that j retains, and a hole
 // for each of the others. All holes are open.
-func (s *state) take(i, j int, batch set) {
+func (s *state) applyBatch(i, j int, batch set) {
 	n, p := &s.node[i], &s.node[j]
 	batch &^= n.vector
 	for r := range s.node {
@@ -129,8 +129,8 @@ func (s *state) take(i, j int, batch set) {
 		}
 		n.horizon |= p.vector | p.horizon
 		if !n.vector.covers(floor) {
-			n.doubt()
-			n.lift(floor)
+			n.requireResync()
+			n.raiseFloor(floor)
 		}
 	}
 	n.vector |= batch
@@ -139,7 +139,7 @@ func (s *state) take(i, j int, batch set) {
 }
 
 // fetch is the first stage of a resync of node i with node j.
-func (s *state) fetch(i, j int) { s.take(i, j, s.node[j].vector) }
+func (s *state) fetch(i, j int) { s.applyBatch(i, j, s.node[j].vector) }
 
 // join is the rest of that resync. Node i must cover the vector of node j.
 func (s *state) join(i, j int) {
@@ -152,18 +152,18 @@ func (s *state) join(i, j int) {
 	// Each node applies the updates that only the other retains, unless it knows that they are
 	// dead.
 	if s.apply(p, mine&^dead) && !wasClean && p.collecting {
-		p.doubt()
+		p.requireResync()
 	}
 	if s.apply(n, theirs&^refused) && !adopts && n.collecting {
-		n.doubt()
+		n.requireResync()
 	}
-	n.lift(p.floor)
+	n.raiseFloor(p.floor)
 
 	// A dead tombstone goes only if A is about to cover what it has superseded.
-	n.unsure = n.unsure || dead != 0
+	n.needsResync = n.needsResync || dead != 0
 	if dead &= n.retained; !adopts {
 		dead &^= s.deletes
-		n.buried |= dead
+		n.declaredDead |= dead
 	}
 	n.retained &^= dead
 	n.collecting = n.collecting || dead != 0
@@ -172,7 +172,7 @@ func (s *state) join(i, j int) {
 		n.accounted |= p.vector
 	}
 	if settles {
-		n.horizon, n.unsure = 0, false
+		n.horizon, n.needsResync = 0, false
 	}
 	if n.surveyed == 0 {
 		n.overdue = n.horizon
@@ -190,7 +190,7 @@ func (s *state) conclude(i int, members group) {
 			n.horizon &^= wrote
 		}
 	}
-	n.unsure, n.surveyed, n.overdue = false, 0, 0
+	n.needsResync, n.surveyed, n.overdue = false, 0, 0
 }
 
 // agree reports whether these members are all clean and have the vector of node i.
@@ -208,7 +208,7 @@ func (s *state) collect(i int) {
 	n := &s.node[i]
 	for r := range s.node {
 		if wrote := s.node[r].wrote; wrote&n.retained != 0 {
-			n.lift(wrote.upTo(n.retained))
+			n.raiseFloor(wrote.upTo(n.retained))
 		}
 	}
 	n.retained = 0
@@ -216,25 +216,25 @@ func (s *state) collect(i int) {
 
 // design selects the bounds of the model, and the safeguards to leave out.
 type design struct {
-	ops        int  // the number of writes and deletes
-	doubts     bool // a node that knows of a collection may need a resync at any time
-	cutBatches bool // a batch may end before the last update that its sender knows of the replica
+	ops          int  // the number of writes and deletes
+	extraResyncs bool // a node that knows of a collection may need a resync at any time
+	cutBatches   bool // a batch may end before the last update that its sender knows of the replica
 
-	noAccounts bool // only a clean node can tell that an update is dead
-	noMajority bool // any group of members may collect
+	noAccounted bool // only a clean node can tell that an update is dead
+	noMajority  bool // any group of members may collect
 }
 
 // advanceAccounted ends each step. It advances A to V on the clean nodes.
-func (d design) closeAccounts(s *state) {
+func (d design) advanceAccounted(s *state) {
 	for i := range s.node {
 		n := &s.node[i]
 		if n.clean() {
 			n.accounted, n.surveyed, n.overdue = n.vector, 0, 0
-		} else if d.noAccounts {
-			n.accounted, n.buried = 0, 0
+		} else if d.noAccounted {
+			n.accounted, n.declaredDead = 0, 0
 		}
 		n.replaced &^= n.accounted
-		n.buried &^= n.accounted
+		n.declaredDead &^= n.accounted
 		n.overdue &= n.horizon
 	}
 }
@@ -254,10 +254,10 @@ type action uint8
 const (
 	write action = iota
 	remove
-	take
+	applyBatch
 	fetch
 	join
-	doubt
+	requireResync
 	conclude
 	collect
 )
@@ -267,20 +267,20 @@ func (d design) do(s state, st step) state {
 	switch st.action {
 	case write, remove:
 		s.write(st.node, st.time, st.action == remove)
-	case take:
-		s.take(st.node, st.peer, st.batch)
+	case applyBatch:
+		s.applyBatch(st.node, st.peer, st.batch)
 	case fetch:
 		s.fetch(st.node, st.peer)
 	case join:
 		s.join(st.node, st.peer)
-	case doubt:
-		s.node[st.node].doubt()
+	case requireResync:
+		s.node[st.node].requireResync()
 	case conclude:
 		s.conclude(st.node, st.members)
 	case collect:
 		s.collect(st.node)
 	}
-	d.closeAccounts(&s)
+	d.advanceAccounted(&s)
 	return s
 }
 
@@ -304,7 +304,7 @@ func (d design) steps(all []step, s *state) []step {
 				all = append(all, step{action: fetch, node: i, peer: j})
 				for r := range s.node {
 					for batch := news & s.node[r].wrote; batch != 0; batch &^= batch.latest() {
-						all = append(all, step{action: take, node: i, peer: j, batch: batch})
+						all = append(all, step{action: applyBatch, node: i, peer: j, batch: batch})
 						if !d.cutBatches {
 							break
 						}
@@ -312,8 +312,8 @@ func (d design) steps(all []step, s *state) []step {
 				}
 			}
 		}
-		if d.doubts && n.collecting {
-			all = append(all, step{action: doubt, node: i})
+		if d.extraResyncs && n.collecting {
+			all = append(all, step{action: requireResync, node: i})
 		}
 		for members := range everyone + 1 {
 			if !members.has(i) {

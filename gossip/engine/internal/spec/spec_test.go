@@ -59,14 +59,14 @@ func (d design) converges(from *state) bool {
 			for j := range s.node {
 				if i != j {
 					s.fetch(i, j)
-					d.closeAccounts(&s)
+					d.advanceAccounted(&s)
 					s.join(i, j)
-					d.closeAccounts(&s)
+					d.advanceAccounted(&s)
 				}
 			}
 			if s.node[i].surveyed|1<<i == everyone {
 				s.conclude(i, everyone)
-				d.closeAccounts(&s)
+				d.advanceAccounted(&s)
 			}
 		}
 		if s == before {
@@ -85,7 +85,7 @@ func TestDesign(t *testing.T) {
 	// multiplies the states, so it is explored with one operation fewer.
 	for name, d := range map[string]design{
 		"exchanges": {ops: *ops, cutBatches: *cut},
-		"doubts":    {ops: *ops - 1, cutBatches: *cut, doubts: true},
+		"resyncs":   {ops: *ops - 1, cutBatches: *cut, extraResyncs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			properties := []*property{staysDeleted, cleanHidesDeleted, keepsWrites, converges}
@@ -103,7 +103,7 @@ func TestDesign(t *testing.T) {
 // Without either safeguard, a deleted value comes back on a node that has applied the delete.
 func TestSafeguardsAreNeeded(t *testing.T) {
 	for name, d := range map[string]design{
-		"accounted vector": {ops: 2, doubts: true, noAccounts: true},
+		"accounted vector": {ops: 2, extraResyncs: true, noAccounted: true},
 		"majority":         {ops: 3, noMajority: true},
 	} {
 		t.Run(name, func(t *testing.T) {

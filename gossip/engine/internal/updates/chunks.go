@@ -52,17 +52,17 @@ func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
 	if i == len(l.list) {
 		return i, 0, false
 	}
-	j, ok = place(l.list[i].entries, version)
+	j, ok = searchChunk(l.list[i].entries, version)
 	return i, j, ok
 }
 
 // interpolationSteps is how many times searchChunk interpolates before it bisects.
-const guesses = 3
+const interpolationSteps = 3
 
 // searchChunk returns the index at which version is in a chunk, or would be inserted. The version
 // must not exceed the chunk's last. Versions are spread fairly evenly, so it starts with
 // interpolation search.
-func place(c []Entry, version clock.Version) (int, bool) {
+func searchChunk(c []Entry, version clock.Version) (int, bool) {
 	low, high := c[0].Update.Version, c[len(c)-1].Update.Version
 	switch {
 	case low >= version:
@@ -73,7 +73,7 @@ func place(c []Entry, version clock.Version) (int, bool) {
 	i, j := 1, len(c)-1 // low is the version at i-1, and high the one at j
 	for try := 0; i < j; try++ {
 		mid := i + (j-i)/2
-		if try < guesses {
+		if try < interpolationSteps {
 			mid = min(i-1+int((version-low)*clock.Version(j-i+1)/(high-low)&(ChunkLen-1)), j-1)
 			mid = max(mid, i)
 		}
@@ -90,7 +90,7 @@ func place(c []Entry, version clock.Version) (int, bool) {
 }
 
 // insert adds an update whose version is not retained.
-func (l *chunks) insert(o Owned) {
+func (l *chunks) insert(o Hashed) {
 	e := o.Entry
 	l.count++
 	if len(l.list) == 0 {
@@ -123,18 +123,18 @@ func (l *chunks) insert(o Owned) {
 }
 
 // remove drops the update with this version and returns it.
-func (l *chunks) remove(version clock.Version, h *Hasher) (Owned, bool) {
+func (l *chunks) remove(version clock.Version, h *Hasher) (Hashed, bool) {
 	i, j, ok := l.find(version)
 	if !ok {
-		return Owned{}, false
+		return Hashed{}, false
 	}
 	c := &l.list[i]
-	o := h.OfEntry(c.entries[j])
+	o := h.HashEntry(c.entries[j])
 	l.count--
-	c.entries = Fit(without(c.entries, j))
-	c.sums.take(o)
+	c.entries = Shrink(without(c.entries, j))
+	c.sums.remove(o)
 	if len(c.entries) == 0 {
-		l.list = Fit(slices.Delete(l.list, i, i+1))
+		l.list = Shrink(slices.Delete(l.list, i, i+1))
 	} else {
 		l.merge(i)
 		l.merge(i - 1)
@@ -157,12 +157,12 @@ func without(c []Entry, j int) []Entry {
 func (l *chunks) merge(i int) {
 	if i >= 0 && i+1 < len(l.list) && len(l.list[i].entries)+len(l.list[i+1].entries) <= ChunkLen/2 {
 		l.list[i] = chunk{entries: append(l.list[i].entries, l.list[i+1].entries...)}
-		l.list = Fit(slices.Delete(l.list, i+1, i+2))
+		l.list = Shrink(slices.Delete(l.list, i+1, i+2))
 	}
 }
 
 // Shrink returns s, or a smaller copy if s uses less than a quarter of its capacity.
-func Fit[S ~[]E, E any](s S) S {
+func Shrink[S ~[]E, E any](s S) S {
 	if cap(s) <= 8 || len(s) >= cap(s)/4 {
 		return s
 	}

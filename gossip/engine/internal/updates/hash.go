@@ -18,10 +18,10 @@ type Hasher struct {
 	buf   []byte
 	fixed [24]byte
 
-	space   string        // from the last call to Content
-	inSpace uint64        // the seed for space, or 0
-	replica clock.Replica // from the last call to Member
-	writes  uint64        // the seed for replica, or 0
+	space       string        // from the last call to Content
+	spaceSeed   uint64        // the seed for space, or 0
+	replica     clock.Replica // from the last call to Member
+	replicaSeed uint64        // the seed for replica, or 0
 }
 
 func NewHasher(cluster string) *Hasher {
@@ -31,14 +31,14 @@ func NewHasher(cluster string) *Hasher {
 // Content returns the hash of everything in u except its dot. Two updates with the same dot and
 // different content are a fork (R1). The hash of each field seeds the next.
 func (h *Hasher) Content(u *model.Update) uint64 {
-	if h.inSpace == 0 || h.space != u.Space {
-		h.space, h.inSpace = u.Space, xxh3.HashStringSeed(u.Space, h.seed)
+	if h.spaceSeed == 0 || h.space != u.Space {
+		h.space, h.spaceSeed = u.Space, xxh3.HashStringSeed(u.Space, h.seed)
 	}
 	b := h.fixed[:]
 	binary.LittleEndian.PutUint64(b, uint64(u.Time))
 	binary.LittleEndian.PutUint64(b[8:], uint64(u.Expires))
 	binary.LittleEndian.PutUint64(b[16:], uint64(u.Kind))
-	sum := xxh3.HashSeed(b, h.inSpace)
+	sum := xxh3.HashSeed(b, h.spaceSeed)
 	sum = xxh3.HashSeed(u.Key, sum)
 	sum = xxh3.HashSeed(u.Value, sum)
 	if u.Context.Len() == 0 && u.Deps.Len() == 0 {
@@ -58,14 +58,14 @@ func (h *Hasher) Content(u *model.Update) uint64 {
 // Member returns the hash of a dot and a content hash. It represents an update as a member of a
 // set, whose hash is the sum.
 func (h *Hasher) Member(d clock.Dot, content uint64) message.Hash {
-	if h.writes == 0 || h.replica != d.Replica {
+	if h.replicaSeed == 0 || h.replica != d.Replica {
 		h.buf = appendDot(h.buf[:0], clock.Dot{Replica: d.Replica})
-		h.replica, h.writes = d.Replica, xxh3.HashSeed(h.buf, h.seed)
+		h.replica, h.replicaSeed = d.Replica, xxh3.HashSeed(h.buf, h.seed)
 	}
 	b := h.fixed[:16]
 	binary.LittleEndian.PutUint64(b, uint64(d.Version))
 	binary.LittleEndian.PutUint64(b[8:], content)
-	sum := xxh3.Hash128Seed(b, h.writes)
+	sum := xxh3.Hash128Seed(b, h.replicaSeed)
 	return message.Hash{Hi: sum.Hi, Lo: sum.Lo}
 }
 
@@ -91,7 +91,7 @@ func (h *Hasher) Retirement(t *message.Retirement) uint64 {
 
 // Final returns the hash of a node's last retired incarnation and its final version, or zero if
 // there is none.
-func (h *Hasher) Gone(t *message.Retirement) message.Hash {
+func (h *Hasher) Final(t *message.Retirement) message.Hash {
 	if t.Gone == 0 {
 		return message.Hash{}
 	}
@@ -123,27 +123,27 @@ func appendSized[T string | []byte](b []byte, s T) []byte {
 }
 
 // Hashed is an update that the engine may retain, with both of its hashes.
-type Owned struct {
+type Hashed struct {
 	Entry
 	Member message.Hash // the value that it adds to sums
 }
 
 // FromBatch returns update i of a batch, with its hashes. It copies the update, unless the batch
 // was hashed in advance and so belongs to the engine.
-func (h *Hasher) Take(b *message.Batch, i int) Owned {
+func (h *Hasher) FromBatch(b *message.Batch, i int) Hashed {
 	u := b.Updates[i]
 	if i < len(b.Hashed) && b.Hashed[i].Update == u {
 		h := &b.Hashed[i]
-		return Owned{Entry{u, h.Content}, h.Member}
+		return Hashed{Entry{u, h.Content}, h.Member}
 	}
-	return h.Own(u.Clone())
+	return h.Hash(u.Clone())
 }
 
 // Hash returns u with its hashes, without copying it.
-func (h *Hasher) Own(u *model.Update) Owned { return h.OfEntry(Entry{u, h.Content(u)}) }
+func (h *Hasher) Hash(u *model.Update) Hashed { return h.HashEntry(Entry{u, h.Content(u)}) }
 
 // HashEntry returns an entry with its member hash.
-func (h *Hasher) OfEntry(en Entry) Owned { return Owned{en, h.Member(en.Update.Dot, en.Content)} }
+func (h *Hasher) HashEntry(en Entry) Hashed { return Hashed{en, h.Member(en.Update.Dot, en.Content)} }
 
 // IsDamaged reports whether an update no longer matches its content hash.
 func (h *Hasher) IsDamaged(en Entry) bool { return h.Content(en.Update) != en.Content }

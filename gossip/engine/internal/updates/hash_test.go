@@ -11,7 +11,7 @@ import (
 )
 
 // The content hash depends on every field except the dot, and on the boundaries between fields.
-func TestContentOfEveryField(t *testing.T) {
+func TestContentCoversEveryField(t *testing.T) {
 	t.Parallel()
 	h := NewHasher("test")
 	a := clock.Replica{Node: "a", Epoch: 1}
@@ -59,7 +59,7 @@ func TestContentOfEveryField(t *testing.T) {
 }
 
 // The member hash depends on the whole dot, the content, and the cluster, but not on earlier calls.
-func TestMemberOfEveryPart(t *testing.T) {
+func TestMemberCoversEveryPart(t *testing.T) {
 	t.Parallel()
 	h := NewHasher("test")
 	dot := func(node string, epoch uint64, version clock.Version) clock.Dot {
@@ -89,7 +89,7 @@ func TestMemberOfEveryPart(t *testing.T) {
 }
 
 // The hash of a set does not depend on the order of additions and removals.
-func TestHashIsOfTheSet(t *testing.T) {
+func TestSetHashIgnoresOrder(t *testing.T) {
 	t.Parallel()
 	member := rapid.Custom(func(t *rapid.T) message.Hash {
 		return message.Hash{Hi: rapid.Uint64().Draw(t, "hi"), Lo: rapid.Uint64().Draw(t, "lo")}

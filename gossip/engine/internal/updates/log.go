@@ -16,21 +16,21 @@ type Entry struct {
 // Log holds one replica's retained updates in version order. The zero value is empty. In a large
 // cluster most logs have one update, which needs no allocation.
 type Log struct {
-	one  Entry   // the only update, or zero; unused if there are chunks
-	many *chunks // nil if the log has had at most one update since it was last empty
+	single Entry   // the only update, or zero; unused if there are chunks
+	chunks *chunks // nil if the log has had at most one update since it was last empty
 }
 
 // Len returns the number of retained updates.
 func (l *Log) Len() int {
-	if l.many != nil {
-		return l.many.count
+	if l.chunks != nil {
+		return l.chunks.count
 	}
-	return l.countOne(0)
+	return l.countSingle(0)
 }
 
 // countSingle is CountAfter for a log without chunks.
-func (l *Log) countOne(version clock.Version) int {
-	if u := l.one.Update; u != nil && (version == 0 || u.Version > version) {
+func (l *Log) countSingle(version clock.Version) int {
+	if u := l.single.Update; u != nil && (version == 0 || u.Version > version) {
 		return 1
 	}
 	return 0
@@ -38,12 +38,12 @@ func (l *Log) countOne(version clock.Version) int {
 
 // Get returns the entry with this version.
 func (l *Log) Get(version clock.Version) (Entry, bool) {
-	if l.many != nil {
-		if i, j, ok := l.many.find(version); ok {
-			return l.many.list[i].entries[j], true
+	if l.chunks != nil {
+		if i, j, ok := l.chunks.find(version); ok {
+			return l.chunks.list[i].entries[j], true
 		}
-	} else if u := l.one.Update; u != nil && u.Version == version {
-		return l.one, true
+	} else if u := l.single.Update; u != nil && u.Version == version {
+		return l.single, true
 	}
 	return Entry{}, false
 }
@@ -55,33 +55,33 @@ func (l *Log) Has(version clock.Version) bool {
 }
 
 // Insert adds an update whose version is not retained.
-func (l *Log) Insert(o Owned, h *Hasher) {
+func (l *Log) Insert(o Hashed, h *Hasher) {
 	switch {
-	case l.many != nil:
-	case l.one.Update == nil:
-		l.one = o.Entry
+	case l.chunks != nil:
+	case l.single.Update == nil:
+		l.single = o.Entry
 		return
 	default:
-		l.many = new(chunks)
-		l.many.insert(h.OfEntry(l.one))
-		l.one = Entry{}
+		l.chunks = new(chunks)
+		l.chunks.insert(h.HashEntry(l.single))
+		l.single = Entry{}
 	}
-	l.many.insert(o)
+	l.chunks.insert(o)
 }
 
 // Remove drops the update with this version and returns it.
-func (l *Log) Remove(version clock.Version, h *Hasher) (Owned, bool) {
-	if l.many == nil {
+func (l *Log) Remove(version clock.Version, h *Hasher) (Hashed, bool) {
+	if l.chunks == nil {
 		en, ok := l.Get(version)
 		if !ok {
-			return Owned{}, false
+			return Hashed{}, false
 		}
-		l.one = Entry{}
-		return h.OfEntry(en), true
+		l.single = Entry{}
+		return h.HashEntry(en), true
 	}
-	o, ok := l.many.remove(version, h)
-	if l.many.count == 0 {
-		l.many = nil
+	o, ok := l.chunks.remove(version, h)
+	if l.chunks.count == 0 {
+		l.chunks = nil
 	}
 	return o, ok
 }
@@ -90,15 +90,15 @@ func (l *Log) Remove(version clock.Version, h *Hasher) (Owned, bool) {
 // must not change meanwhile.
 func (l *Log) After(version clock.Version) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
-		if l.many == nil {
-			if l.countOne(version) > 0 {
-				yield(l.one)
+		if l.chunks == nil {
+			if l.countSingle(version) > 0 {
+				yield(l.single)
 			}
 			return
 		}
-		i, j := l.many.above(version)
-		for ; i < len(l.many.list); i, j = i+1, 0 {
-			for _, e := range l.many.list[i].entries[j:] {
+		i, j := l.chunks.above(version)
+		for ; i < len(l.chunks.list); i, j = i+1, 0 {
+			for _, e := range l.chunks.list[i].entries[j:] {
 				if !yield(e) {
 					return
 				}
@@ -109,46 +109,46 @@ func (l *Log) After(version clock.Version) iter.Seq[Entry] {
 
 // Peek returns up to n updates with a larger version. prefix is nil, or the result of an earlier
 // call with the same version, which Peek extends and never shortens.
-func (l *Log) Peek(version clock.Version, n int, some []*model.Update) []*model.Update {
-	if len(some) >= n {
-		return some
+func (l *Log) Peek(version clock.Version, n int, prefix []*model.Update) []*model.Update {
+	if len(prefix) >= n {
+		return prefix
 	}
-	if len(some) > 0 {
-		version = some[len(some)-1].Version
+	if len(prefix) > 0 {
+		version = prefix[len(prefix)-1].Version
 	}
 	for en := range l.After(version) {
-		if some = append(some, en.Update); len(some) == n {
+		if prefix = append(prefix, en.Update); len(prefix) == n {
 			break
 		}
 	}
-	return some
+	return prefix
 }
 
 // Next returns the first update with a larger version, or nil.
 func (l *Log) Next(version clock.Version) *model.Update {
-	if l.many != nil {
-		if i, j := l.many.above(version); i < len(l.many.list) {
-			return l.many.list[i].entries[j].Update
+	if l.chunks != nil {
+		if i, j := l.chunks.above(version); i < len(l.chunks.list) {
+			return l.chunks.list[i].entries[j].Update
 		}
-	} else if l.countOne(version) > 0 {
-		return l.one.Update
+	} else if l.countSingle(version) > 0 {
+		return l.single.Update
 	}
 	return nil
 }
 
 // CountAfter returns how many updates have a larger version. It takes O(log n + chunks).
 func (l *Log) CountAfter(version clock.Version) int {
-	if l.many != nil {
-		return l.many.countAfter(version)
+	if l.chunks != nil {
+		return l.chunks.countAfter(version)
 	}
-	return l.countOne(version)
+	return l.countSingle(version)
 }
 
 // Latest returns the last update, or nil.
 func (l *Log) Latest() *model.Update {
-	if l.many == nil {
-		return l.one.Update
+	if l.chunks == nil {
+		return l.single.Update
 	}
-	c := l.many.list[len(l.many.list)-1].entries
+	c := l.chunks.list[len(l.chunks.list)-1].entries
 	return c[len(c)-1].Update
 }

@@ -26,7 +26,7 @@ func BenchmarkLogReplace(b *testing.B) {
 					}
 					version++
 					newest[key] = version
-					l.Insert(h.OfEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: version}}}), h)
+					l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: version}}}), h)
 				}
 				for key := range keys {
 					write(key)

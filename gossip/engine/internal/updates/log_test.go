@@ -18,7 +18,7 @@ func TestLogAgainstSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l Log
 		h := NewHasher("test")
-		var slow []clock.Version
+		var versions []clock.Version
 		top := clock.Version(0)
 		at := func(v clock.Version) Entry {
 			return Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}, Content: uint64(v)}
@@ -29,28 +29,28 @@ func TestLogAgainstSlice(t *testing.T) {
 				gap := clock.Version(rapid.IntRange(1, 3).Draw(t, "gap"))
 				for range rapid.IntRange(1, 300).Draw(t, "run") {
 					top += gap
-					l.Insert(h.OfEntry(at(top)), h)
-					slow = append(slow, top)
+					l.Insert(h.HashEntry(at(top)), h)
+					versions = append(versions, top)
 				}
 			case 1: // removals
 				for range rapid.IntRange(1, 200).Draw(t, "removals") {
 					v := clock.Version(rapid.Uint64Range(0, uint64(top)+1).Draw(t, "version"))
-					i, want := slices.BinarySearch(slow, v)
+					i, want := slices.BinarySearch(versions, v)
 					en, ok := l.Remove(v, h)
 					if ok != want || ok && en.Content != uint64(v) {
 						t.Fatalf("remove %d: got %v %t, want %t", v, en, ok, want)
 					}
 					if want {
-						slow = slices.Delete(slow, i, i+1)
+						versions = slices.Delete(versions, i, i+1)
 					}
 				}
 			case 2: // insertions in the middle
 				for range rapid.IntRange(1, 50).Draw(t, "insertions") {
 					v := clock.Version(rapid.Uint64Range(1, uint64(top)+1).Draw(t, "version"))
 					top = max(top, v)
-					if i, have := slices.BinarySearch(slow, v); !have {
-						l.Insert(h.OfEntry(at(v)), h)
-						slow = slices.Insert(slow, i, v)
+					if i, have := slices.BinarySearch(versions, v); !have {
+						l.Insert(h.HashEntry(at(v)), h)
+						versions = slices.Insert(versions, i, v)
 					}
 				}
 			}
@@ -59,19 +59,19 @@ func TestLogAgainstSlice(t *testing.T) {
 			for en := range l.After(from) {
 				got = append(got, en.Update.Version)
 			}
-			i, have := slices.BinarySearch(slow, from)
+			i, have := slices.BinarySearch(versions, from)
 			if have {
 				i++
 			}
-			if !slices.Equal(got, slow[i:]) {
-				t.Fatalf("after %d: got %v, want %v", from, got, slow[i:])
+			if !slices.Equal(got, versions[i:]) {
+				t.Fatalf("after %d: got %v, want %v", from, got, versions[i:])
 			}
-			if _, ok := l.Get(from); ok != have || l.Len() != len(slow) {
-				t.Fatalf("get %d: %t, want %t; len %d, want %d", from, ok, have, l.Len(), len(slow))
+			if _, ok := l.Get(from); ok != have || l.Len() != len(versions) {
+				t.Fatalf("get %d: %t, want %t; len %d, want %d", from, ok, have, l.Len(), len(versions))
 			}
 			var all []chunk
-			if l.many != nil {
-				all = l.many.list
+			if l.chunks != nil {
+				all = l.chunks.list
 			}
 			for i, c := range all {
 				if len(c.entries) == 0 || len(c.entries) > ChunkLen {
@@ -86,53 +86,53 @@ func TestLogAgainstSlice(t *testing.T) {
 }
 
 // Small chunks are merged after removals.
-func TestLogGivesMemoryBack(t *testing.T) {
+func TestLogMergesSmallChunks(t *testing.T) {
 	t.Parallel()
 	var l Log
 	h := NewHasher("test")
 	const n = 100 * ChunkLen
 	for v := clock.Version(1); v <= n; v++ {
-		l.Insert(h.OfEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
 	}
 	for v := clock.Version(1); v <= n; v++ {
 		if v%100 != 0 {
 			l.Remove(v, h)
 		}
 	}
-	if got, most := len(l.many.list), 4*l.Len()/ChunkLen+2; got > most {
+	if got, most := len(l.chunks.list), 4*l.Len()/ChunkLen+2; got > most {
 		t.Errorf("%d updates in %d chunks, at most %d", l.Len(), got, most)
 	}
 }
 
 // The list of chunks and the chunks themselves shrink after removals.
-func TestRoomForChunksIsGivenBack(t *testing.T) {
+func TestLogShrinks(t *testing.T) {
 	t.Parallel()
 	var l Log
 	h := NewHasher("test")
 	const n = 100 * ChunkLen
 	for v := clock.Version(1); v <= n; v++ {
-		l.Insert(h.OfEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
 	}
 	for v := clock.Version(2); v <= n; v++ {
 		l.Remove(v, h)
 	}
-	if len(l.many.list) != 1 || cap(l.many.list) > 8 || cap(l.many.list[0].entries) > 8 {
-		t.Errorf("%d chunks with room for %d, the first one for %d", len(l.many.list), cap(l.many.list), cap(l.many.list[0].entries))
+	if len(l.chunks.list) != 1 || cap(l.chunks.list) > 8 || cap(l.chunks.list[0].entries) > 8 {
+		t.Errorf("%d chunks with room for %d, the first one for %d", len(l.chunks.list), cap(l.chunks.list), cap(l.chunks.list[0].entries))
 	}
 }
 
 // Check detects versions that are out of order, and a wrong count.
-func TestCheckSeesTheLog(t *testing.T) {
+func TestLogCheck(t *testing.T) {
 	t.Parallel()
 	h := NewHasher("test")
 	for want, damage := range map[string]func(*Log){
 		"<nil>":                        func(*Log) {},
-		"follows version":              func(l *Log) { slices.Reverse(l.many.list[0].entries) },
-		"retains 3 updates, counted 4": func(l *Log) { l.many.count++ },
+		"follows version":              func(l *Log) { slices.Reverse(l.chunks.list[0].entries) },
+		"retains 3 updates, counted 4": func(l *Log) { l.chunks.count++ },
 	} {
 		var l Log
 		for v := clock.Version(1); v <= 3; v++ {
-			l.Insert(h.OfEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+			l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
 		}
 		damage(&l)
 		if err := l.Check(clock.Replica{}, 3); !strings.Contains(fmt.Sprint(err), want) {
@@ -148,8 +148,8 @@ func TestLogOfOneUpdateHasNoChunks(t *testing.T) {
 	h := NewHasher("test")
 	for v := clock.Version(1); v <= 3; v++ {
 		l.Remove(v-1, h)
-		l.Insert(h.OfEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
-		if l.many != nil || l.Len() != 1 || l.Latest().Version != v || l.Next(v-1) != l.Latest() || l.Next(v) != nil {
+		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
+		if l.chunks != nil || l.Len() != 1 || l.Latest().Version != v || l.Next(v-1) != l.Latest() || l.Next(v) != nil {
 			t.Errorf("after update %d it has %d, the latest is %v", v, l.Len(), l.Latest())
 		}
 	}
