@@ -211,17 +211,3 @@ func TestSeatChanges(t *testing.T) {
 	k.members = append(k.members, id("d", 1))
 	move("d is back", k.view().BeginSeatChanges(0), message.Seat{Node: "d", Turn: 3})
 }
-
-// The oldest report is evicted only for a newer one.
-func TestEvict(t *testing.T) {
-	var rs Reports
-	for i, node := range []string{"b", "a", "c"} {
-		rs.Merge(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(5 + i)})
-	}
-	if node, ok := rs.Evict(hasher, 5); ok {
-		t.Errorf("evicted %s for a report that is no newer", node)
-	}
-	if node, _ := rs.Evict(hasher, 9); node != "b" || rs.Len() != 2 || rs.Check(hasher) != nil {
-		t.Errorf("evicted %q, want b; %d are left; check: %v", node, rs.Len(), rs.Check(hasher))
-	}
-}

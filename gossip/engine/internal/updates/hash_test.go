@@ -3,11 +3,10 @@ package updates
 import (
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"pgregory.net/rapid"
 )
 
 // The content hash depends on every field except the dot, and on the boundaries between fields.
@@ -101,6 +100,29 @@ func TestSetHashIgnoresOrder(t *testing.T) {
 		}
 		if got := a.Plus(b).Plus(c).Minus(a).Minus(c); got != b {
 			t.Fatalf("what is left of b is %x, want %x", got.Bytes(), b.Bytes())
+		}
+	})
+}
+
+// BenchmarkHash hashes an update with a 20-byte key and a 100-byte value. Each write computes both
+// hashes for the new update, and the member hash for the one that it supersedes.
+func BenchmarkHash(b *testing.B) {
+	h := NewHasher("bench")
+	u := &model.Update{
+		Dot: clock.Dot{Replica: clock.Replica{Node: "node-1", Epoch: 1}}, Time: 1, Space: "bench",
+		Key: make([]byte, 20), Value: make([]byte, 100),
+	}
+	var content uint64
+	b.Run("content", func(b *testing.B) {
+		for b.Loop() {
+			u.Time++
+			content += h.Content(u)
+		}
+	})
+	b.Run("member", func(b *testing.B) {
+		for b.Loop() {
+			u.Version++
+			content += h.Member(u.Dot, content).Lo
 		}
 	})
 }

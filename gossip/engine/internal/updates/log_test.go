@@ -2,14 +2,14 @@ package updates
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"pgregory.net/rapid"
 )
 
 // A log behaves like a sorted slice under random insertions and removals.
@@ -151,6 +151,40 @@ func TestLogOfOneUpdateHasNoChunks(t *testing.T) {
 		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
 		if l.chunks != nil || l.Len() != 1 || l.Latest().Version != v || l.Next(v-1) != l.Latest() || l.Next(v) != nil {
 			t.Errorf("after update %d it has %d, the latest is %v", v, l.Len(), l.Latest())
+		}
+	}
+}
+
+// BenchmarkLogReplace overwrites keys, in turn or at random. Each write removes one update and
+// inserts another.
+func BenchmarkLogReplace(b *testing.B) {
+	for _, keys := range []int{1000, 50_000} {
+		for _, order := range []string{"turn", "random"} {
+			b.Run(fmt.Sprint("keys=", keys, "/", order), func(b *testing.B) {
+				rng := rand.New(rand.NewPCG(1, 1))
+				var l Log
+				h := NewHasher("bench")
+				newest := make([]clock.Version, keys)
+				version := clock.Version(0)
+				write := func(key int) {
+					if newest[key] > 0 {
+						l.Remove(newest[key], h)
+					}
+					version++
+					newest[key] = version
+					l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: version}}}), h)
+				}
+				for key := range keys {
+					write(key)
+				}
+				for i := 0; b.Loop(); i++ {
+					if key := i % keys; order == "turn" {
+						write(key)
+					} else {
+						write(rng.IntN(keys))
+					}
+				}
+			})
 		}
 	}
 }

@@ -1,15 +1,15 @@
 package pack_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
-
-	"pgregory.net/rapid"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"pgregory.net/rapid"
 )
 
 // splitAt returns the first missing update of a write that m contains only in part, or nil.
@@ -136,5 +136,24 @@ func TestGaplessIsWhole(t *testing.T) {
 	})
 	if cut == 0 {
 		t.Error("without the rule no batch would have had a part of a write")
+	}
+}
+
+// BenchmarkPack packs one stream message of 128 KiB.
+func BenchmarkPack(b *testing.B) {
+	for _, backlog := range []struct{ replicas, updates int }{{128, 100}, {1, 100_000}} {
+		s := equalBacklogs(pack.Hybrid, backlog.replicas, backlog.updates)
+		for _, o := range orders {
+			b.Run(fmt.Sprintf("%dx%d/%v", backlog.replicas, backlog.updates, o), func(b *testing.B) {
+				s.Order = o
+				b.ReportAllocs()
+				for seed := int64(0); b.Loop(); seed++ {
+					m := newMessage()
+					if s.pack(seed, m, 128<<10) < 127<<10 {
+						b.Fatal("the message is not full")
+					}
+				}
+			})
+		}
 	}
 }
