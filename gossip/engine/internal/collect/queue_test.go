@@ -28,10 +28,10 @@ func TestQueueShrinks(t *testing.T) {
 	}
 	for i := range n {
 		if got := q.Pop(); got.Time != clock.Timestamp(i) {
-			t.Fatalf("item %d has time %d", i, got.Time)
+			t.Fatalf("Pop %d: time = %d, want %d", i, got.Time, i)
 		}
 		if room, limit := len(q.items.chunks)*chunkLen, q.Len()+2*chunkLen; room > limit {
-			t.Fatalf("room for %d with %d items, at most %d", room, q.Len(), limit)
+			t.Fatalf("capacity = %d with %d items, want at most %d", room, q.Len(), limit)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func TestQueueMatchesSortedSlice(t *testing.T) {
 				continue
 			}
 			if got := q.Pop(); got != want[0] {
-				t.Fatalf("first %+v, want %+v", got, want[0])
+				t.Fatalf("Pop() = %+v, want %+v", got, want[0])
 			}
 			want = want[1:]
 		case 2:
@@ -66,7 +66,7 @@ func TestQueueMatchesSortedSlice(t *testing.T) {
 			want = slices.DeleteFunc(want, func(i Item[*fakeReplica]) bool { return !keep(i) })
 		}
 		if q.Len() != len(want) {
-			t.Fatalf("%d items, want %d", q.Len(), len(want))
+			t.Fatalf("Len() = %d, want %d", q.Len(), len(want))
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestQueueDropsSuperseded(t *testing.T) {
 		delete(r.retained, v-retained)
 		q.Add(Item[*fakeReplica]{clock.Timestamp(v), r, v}, func() int { return retained })
 		if q.Len() > 1025 {
-			t.Fatalf("%d items after %d updates of which %d are retained", q.Len(), v, retained)
+			t.Fatalf("Len() = %d after %d updates of which %d are retained, want at most 1025", q.Len(), v, retained)
 		}
 	}
 }

@@ -32,7 +32,7 @@ type Links[R Replica] struct {
 	routes     map[R]route
 	usedBits   linkSet // the bits of all links
 	generation uint32  // grows when a link is added, reset, or removed
-	room
+	room       writeRoom
 }
 
 // To returns the link to a peer, or nil.

@@ -25,6 +25,7 @@ func (k *fakeReplica) IsFor(peer string) bool { return k.writer != peer }
 func TestMissingMatchesModel(t *testing.T) {
 	t.Parallel()
 	peers := []string{"a", "b", "c"}
+	ops := []string{"set", "break", "write", "write", "write", "apply", "advance", "settle", "prune", "graft"}
 	rapid.Check(t, func(t *rapid.T) {
 		ls := &Links[*fakeReplica]{Sparse: rapid.Bool().Draw(t, "sparse")}
 		all := []*fakeReplica{{writer: "a"}, {writer: "b"}, {writer: "x"}, {writer: "self"}}
@@ -42,7 +43,7 @@ func TestMissingMatchesModel(t *testing.T) {
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			r, peer := rapid.SampledFrom(all).Draw(t, "replica"), rapid.SampledFrom(peers).Draw(t, "peer")
 			l, at := ls.To(peer), end{peer, r}
-			op := rapid.SampledFrom([]string{"set", "break", "write", "write", "write", "apply", "knows", "settle", "refuse", "resume"}).Draw(t, "what")
+			op := rapid.SampledFrom(ops).Draw(t, "op")
 			switch {
 			case op == "set":
 				ls.Set(peer, true)
@@ -61,17 +62,17 @@ func TestMissingMatchesModel(t *testing.T) {
 			case op == "settle":
 				ls.DropSettled()
 			case l == nil:
-			case op == "knows":
+			case op == "advance":
 				v := clock.Version(rapid.IntRange(0, int(r.version)).Draw(t, "version"))
 				l.Advance(r, v)
 				has[at] = max(has[at], v)
-			case op == "refuse" && ls.Sparse:
+			case op == "prune" && ls.Sparse:
 				l.Prune(r)
 				refused[at] = true
-			case op == "resume" && refused[at]:
+			case op == "graft" && refused[at]:
 				v := clock.Version(rapid.IntRange(0, int(r.version)).Draw(t, "version"))
 				if more := l.Graft(r, v); more != (v < r.version) {
-					t.Fatalf("there is more after %d of %d: %t", v, r.version, more)
+					t.Fatalf("Graft from %d of %d versions = %t, want %t", v, r.version, more, !more)
 				}
 				delete(refused, at)
 				has[at] = v
@@ -88,7 +89,8 @@ func TestMissingMatchesModel(t *testing.T) {
 					at := end{l.Peer, r}
 					from, lacks := got[r]
 					if want := has[at] < r.version && r.writer != l.Peer && !refused[at]; lacks != want || lacks && from != has[at] {
-						t.Fatalf("after %s: %s has %d of %d of %s, refused %t; it lacks it: %t, from %d on", op, l.Peer, has[at], r.version, r.writer, refused[at], lacks, from)
+						t.Fatalf("after %s: %s is missing updates of %s: got %t from %d, want %t from %d",
+							op, l.Peer, r.writer, lacks, from, want, has[at])
 					}
 				}
 			}
@@ -106,7 +108,7 @@ func TestDropSettled(t *testing.T) {
 	r.version = 5
 	for _, l := range ls.All() {
 		if ls.DropSettled(); len(ls.Fresh()) != 1 {
-			t.Fatalf("nothing is fresh, and %s lacks something", l.Peer)
+			t.Fatalf("%d fresh replicas while %s lacks updates, want 1", len(ls.Fresh()), l.Peer)
 		}
 		l.Advance(r, 5)
 	}
@@ -125,17 +127,17 @@ func TestTree(t *testing.T) {
 	}
 	ls.RecordFirst(r, "b")
 	if ls.RecordDuplicate(r, "b") {
-		t.Error("what the first link repeats is refused")
+		t.Error("RecordDuplicate from the source = true, want false")
 	}
 	if !ls.RecordDuplicate(r, "a") || ls.RecordDuplicate(r, "a") {
-		t.Error("want another link's refused, once")
+		t.Error("RecordDuplicate from another link: want true, then false")
 	}
 	if got := ls.Source(r); got != "b" {
 		t.Errorf("the source is %q, want b", got)
 	}
 	for i, want := range []bool{false, false, true} {
 		if got := ls.RecordMiss(r, true); got != want {
-			t.Errorf("after %d exchanges that were ahead, ask again: %t, want %t", i+1, got, want)
+			t.Errorf("RecordMiss call %d = %t, want %t", i+1, got, want)
 		}
 	}
 	grafted := func() (peers []string) {
@@ -146,14 +148,14 @@ func TestTree(t *testing.T) {
 	}
 	ls.To("c").Prune(r)
 	if got := grafted(); !slices.Equal(got, []string{"a", "c"}) || ls.Source(r) != "" || ls.RecordDuplicate(r, "a") {
-		t.Errorf("when the way is lost, %v are asked, want those over which it does not come: a, c", got)
+		t.Errorf("ResetRoute = %v, want the pruned links [a c], and no source afterward", got)
 	}
 	if ls.RecordMiss(r, false) || !ls.RecordMiss(r, true) {
-		t.Error("without a way, what is new is not asked for at once, or what is old is")
+		t.Error("RecordMiss without a source: want false for an old update, and true for a recent one")
 	}
 	ls.To("c").Graft(r, 0)
 	if got := grafted(); !slices.Equal(got, []string{"a", "b", "c"}) {
-		t.Errorf("without others %v are asked, want all", got)
+		t.Errorf("ResetRoute without pruned links = %v, want all links", got)
 	}
 }
 
@@ -195,12 +197,12 @@ func TestBorrowTrees(t *testing.T) {
 		{[]*fakeReplica{one, two}, []string{"a", "b", "d"}},
 	} {
 		if got := receivers(tt.others...); !slices.Equal(got, tt.want) {
-			t.Errorf("who follows %d replicas sends to %v, want %v", len(tt.others), got, tt.want)
+			t.Errorf("a replica that borrows %d trees is sent to %v, want %v", len(tt.others), got, tt.want)
 		}
 	}
 	ls.Set("b", false)
 	if got, want := receivers(one, two), []string{"a", "c", "d"}; !slices.Equal(got, want) {
-		t.Errorf("%v get it, want all: over which link y's updates come is not known any more", got)
+		t.Errorf("after the source of y broke, the replica is sent to %v, want %v", got, want)
 	}
 }
 
@@ -219,12 +221,12 @@ func TestManyLinks(t *testing.T) {
 		}
 	}
 	if refused != 63 || ls.RecordDuplicate(r, "64") {
-		t.Errorf("%d links are refused, want 63: all that have a sign but the first", refused)
+		t.Errorf("%d links were pruned, want 63: all that have a bit, except for the source", refused)
 	}
 	ls.Set("05", false)
 	ls.Set("65", true)
 	if !ls.RecordDuplicate(r, "65") || ls.RecordDuplicate(r, "06") {
-		t.Error("a new link has what was refused on the one before, or others have lost it")
+		t.Error("after a bit was reused: want the new link unpruned, and the other links still pruned")
 	}
 }
 
@@ -252,16 +254,16 @@ func TestRoom(t *testing.T) {
 			full(tt.peer)
 		}
 		if ls.UpdateRoom(now.Add(tt.after), own, 0); (ls.Room() > 0) != tt.want {
-			t.Errorf("%s is full, too, for %v: room for %d, want some: %t", tt.peer, tt.after, ls.Room(), tt.want)
+			t.Errorf("with %s also full for %v: Room() = %d, want positive: %t", tt.peer, tt.after, ls.Room(), tt.want)
 		}
 	}
 	ls.To("a").Background, ls.To("b").Background = true, true
 	if ls.UpdateRoom(now, own, 0); ls.Room() <= 0 {
-		t.Error("writers wait for a link that is aside")
+		t.Errorf("Room() = %d with only background links full, want positive", ls.Room())
 	}
 	ls.Set("a", true)
 	if !ls.To("a").Background {
-		t.Error("a link is not aside any more when it has broken")
+		t.Error("Background = false after the link broke, want true")
 	}
 }
 
@@ -297,15 +299,15 @@ func TestSetReportsLoss(t *testing.T) {
 	t.Parallel()
 	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
 	if ls.Set("a", true) {
-		t.Error("a new link has lost something")
+		t.Error("Set of a new link = true, want false")
 	}
 	ls.MarkFresh(r)
 	r.version = 1
 	if !ls.Set("a", true) {
-		t.Error("the link broke before an update was sent, and nothing is lost")
+		t.Error("Set of a link with an unsent update = false, want true")
 	}
 	if ls.Set("a", true) {
-		t.Error("what an exchange is to bring is lost again")
+		t.Error("Set after the update was left to exchanges = true, want false")
 	}
 }
 
@@ -347,7 +349,7 @@ func TestChildDoesNotReplaceSource(t *testing.T) {
 	for i := range 2 * maxMisses {
 		ls.RecordFirst(r, "above")
 		if ls.RecordFirst(r, "below"); ls.RecordDuplicate(r, "above") {
-			t.Fatalf("time %d: the only link to the writer is refused", i)
+			t.Fatalf("iteration %d: the link to the parent was pruned, want it kept", i)
 		}
 	}
 	ls.RecordFirst(r, "above")
@@ -355,6 +357,6 @@ func TestChildDoesNotReplaceSource(t *testing.T) {
 		ls.RecordFirst(r, "below")
 	}
 	if got := ls.Source(r); got != "below" {
-		t.Errorf("the source is %q, though another link was first %d times in a row", got, maxMisses)
+		t.Errorf("Source() = %q after the child was first %d times in a row, want below", got, maxMisses)
 	}
 }

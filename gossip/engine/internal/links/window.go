@@ -200,7 +200,7 @@ func Weight(m *message.Message) int {
 func weigh(u *model.Update) int { return minWeight + len(u.Key) + len(u.Value) }
 
 // writeRoom tracks how much this node may write.
-type room struct {
+type writeRoom struct {
 	left      int           // see Room
 	spread    clock.Version // see Spread
 	avgWeight float64       // the moving average of the weight of a local update
@@ -211,16 +211,16 @@ type room struct {
 
 // Room returns the weight of updates that this node can write before more than a third of the links
 // have more to send than their windows allow. It is negative if they already do.
-func (m *room) Room() int { return m.left }
+func (ls *Links[R]) Room() int { return ls.room.left }
 
 // Spread returns the version up to which this node's updates have been sent over most links, or the
 // largest version if there are no links. It returns 0 while the node retains so little of its own
 // data that overwriting it cannot build a backlog.
-func (m *room) Spread() clock.Version { return m.spread }
+func (ls *Links[R]) Spread() clock.Version { return ls.room.spread }
 
 // RecordWrite subtracts a new local update from the room.
-func (m *room) RecordWrite(u *model.Update) {
-	weight := weigh(u)
+func (ls *Links[R]) RecordWrite(u *model.Update) {
+	m, weight := &ls.room, weigh(u)
 	m.left -= weight
 	if m.avgWeight += (float64(weight) - m.avgWeight) / 64; m.avgWeight < minWeight {
 		m.avgWeight = float64(weight) // the first write

@@ -33,10 +33,10 @@ func TestWindowFollowsReceipts(t *testing.T) {
 			w.add(Flight{Number: number, Weight: weight, At: now}, true)
 			now = now.Add(step.after)
 			if !w.Acknowledge(now, number) || w.IsFull() {
-				t.Fatalf("%+v: a receipt makes no room", step)
+				t.Fatalf("%+v: the receipt freed no room", step)
 			}
 			if w.Size() < minWindow || w.Size() > maxWindow {
-				t.Fatalf("%+v: a window of %d", step, w.Size())
+				t.Fatalf("%+v: Size() = %d, want %d to %d", step, w.Size(), minWindow, maxWindow)
 			}
 		}
 		if got := w.Size() - before; got*step.grows < 0 || (got == 0) != (step.grows == 0) {
@@ -61,7 +61,7 @@ func TestLinkPauses(t *testing.T) {
 			w.Acknowledge(now, number+1)
 		}
 		if paused := now.Before(w.pausedUntil); paused != superseded || w.pausedUntil.Sub(now) > maxPause {
-			t.Errorf("most was superseded: %t; rests %t, for %v", superseded, paused, w.pausedUntil.Sub(now))
+			t.Errorf("paused = %t for %v, want %t for at most %v", paused, w.pausedUntil.Sub(now), superseded, maxPause)
 		}
 	}
 }

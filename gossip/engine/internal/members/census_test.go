@@ -106,7 +106,7 @@ func TestCensusFollowsChanges(t *testing.T) {
 	v := c.View(second(100))
 	for i := range size {
 		if got := v.Stable(100); got != 0 {
-			t.Fatalf("stable up to %d after %d reports", got, i)
+			t.Fatalf("Stable() = %d after %d reports, want 0", got, i)
 		}
 		c.Reports.Merge(hasher, second(90).Now, &message.Report{Member: id(fmt.Sprint(i), 1), HLC: 90, Safe: clock.Timestamp(80 - oneIf(i == 4711)), View: v.Hash})
 		c.Touch(fmt.Sprint(i))
@@ -125,7 +125,7 @@ func TestCensusFollowsChanges(t *testing.T) {
 	c.View(second(100))
 	left := 0
 	if c.walk(&c.root, 0, func(*status) { left++ }); left != 1 {
-		t.Errorf("%d nodes are left, want this one", left)
+		t.Errorf("%d nodes are left, want 1", left)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestReportRequestedIgnoresTimestamps(t *testing.T) {
 		c.Reports.Merge(hasher, second(100+i).Now, &step.report)
 		c.Touch(step.report.Member.Node)
 		if got := c.View(second(100 + i)).ReportRequested(self); got != step.want {
-			t.Errorf("step %d: Waits is %t, want %t", i, got, step.want)
+			t.Errorf("step %d: ReportRequested() = %t, want %t", i, got, step.want)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestCensusCheck(t *testing.T) {
 		c.View(second(100))
 		c.nodes[name] = Node{Peer: true, Epoch: 2}
 		if c.Check(hasher, maps.Keys(c.nodes)) == nil {
-			t.Errorf("a %s node has changed, and Check finds nothing", name)
+			t.Errorf("Check() = nil after a %s node changed, want an error", name)
 		}
 	}
 }

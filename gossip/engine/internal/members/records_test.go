@@ -30,7 +30,7 @@ func TestNewestReportStays(t *testing.T) {
 		}
 		r := &message.Report{Member: id(node, one.epoch), HLC: one.hlc}
 		if got := rs.Merge(hasher, time.Time{}, r); got != newer {
-			t.Fatalf("%+v after %+v: taken %t, want %t", one, old, got, newer)
+			t.Fatalf("%+v after %+v: Merge = %t, want %t", one, old, got, newer)
 		}
 		if err := rs.Check(hasher); err != nil {
 			t.Fatal(err)
@@ -82,7 +82,7 @@ func TestChoose(t *testing.T) {
 		}
 	}
 	if latest < 250 || len(seen) != 200 {
-		t.Errorf("%d of 400 messages had the latest reports, want about 300; %d nodes had their turn, want 200", latest, len(seen))
+		t.Errorf("%d of 400 messages had the latest reports, want about 300; reports of %d nodes were sent, want 200", latest, len(seen))
 	}
 }
 
@@ -99,11 +99,11 @@ func TestCompact(t *testing.T) {
 		rt.Compact(&one, []uint64{kept, epoch + 1})
 		rt.Merge(hasher, one)
 		if got := len(rt.Of("n").Vanished) + len(rt.Of("n").Kept); got > maxListedEpochs+1 {
-			t.Fatalf("%d lives are named, at most %d", got, maxListedEpochs+1)
+			t.Fatalf("%d epochs are listed, want at most %d", got, maxListedEpochs+1)
 		}
 		for e := uint64(1); e <= epoch+1; e++ {
 			if got, want := rt.Stage(id("n", e)) == Pruned, e <= epoch && e != kept; got != want {
-				t.Fatalf("after %d lives: %d has vanished: %t, want %t", epoch, e, got, want)
+				t.Fatalf("after %d incarnations: epoch %d is pruned: %t, want %t", epoch, e, got, want)
 			}
 		}
 	}
@@ -184,17 +184,17 @@ func TestMergeRetirements(t *testing.T) {
 		a, b, c := random(), random(), random()
 		ab, ba := Merge(a, b), Merge(b, a)
 		if summarize(ab) != summarize(ba) || ab.Proof != ba.Proof {
-			t.Fatalf("%+v and %+v: %+v one way, %+v the other", a, b, ab, ba)
+			t.Fatalf("Merge(%+v, %+v) = %+v, but in reverse %+v", a, b, ab, ba)
 		}
 		if l, r := Merge(ab, c), Merge(a, Merge(b, c)); summarize(l) != summarize(r) {
-			t.Fatalf("%+v, %+v, %+v: %+v one way, %+v the other", a, b, c, l, r)
+			t.Fatalf("merging %+v, %+v, %+v gives %+v from the left, but %+v from the right", a, b, c, l, r)
 		}
 		if again := Merge(ab, a); summarize(again) != summarize(ab) || again.Proof != ab.Proof {
-			t.Fatalf("%+v again: %+v, was %+v", a, again, ab)
+			t.Fatalf("merging %+v again gives %+v, want %+v", a, again, ab)
 		}
 		for e := uint64(1); e <= 12; e++ {
 			if want := IsPruned(&a, e) || IsPruned(&b, e); IsPruned(&ab, e) != want {
-				t.Fatalf("epoch %d of %+v and %+v: vanished is %t", e, a, b, !want)
+				t.Fatalf("epoch %d of %+v and %+v: IsPruned = %t, want %t", e, a, b, !want, want)
 			}
 		}
 	}

@@ -88,13 +88,13 @@ func TestStable(t *testing.T) {
 	}{
 		{name: "all agree"},
 		{name: "silent", after: func(k *cluster) { k.members = append(k.members, id("d", 1)) }, why: "d has not reported"},
-		{name: "new life", after: func(k *cluster) { k.members[1].Epoch++ }, why: "c has not reported"},
+		{name: "new incarnation", after: func(k *cluster) { k.members[1].Epoch++ }, why: "c has not reported"},
 		{name: "other view", report: func(r *message.Report) { r.View.Lo++ }, why: "b reported with other members"},
-		{name: "other past", report: func(r *message.Report) { r.Outside.Lo++ }, why: "b reported with other updates of former members"},
+		{name: "other former members", report: func(r *message.Report) { r.Outside.Lo++ }, why: "b reported with other updates of former members"},
 		{name: "unsafe", report: func(r *message.Report) { r.Safe = 0 }, why: "b had not heard from all others"},
 		{name: "behind", report: func(r *message.Report) { r.Head = 5 }, why: "not all of b is known here"},
 		{name: "lost", before: func(k *cluster) { k.replicas[2].Head, k.remote = 5, map[string]uint64{"d": 1} }, why: "updates of c/1, no member's"},
-		{name: "heard of", before: func(k *cluster) { k.heads[id("x", 1)], k.remote = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, no member's"},
+		{name: "known only by its head", before: func(k *cluster) { k.heads[id("x", 1)], k.remote = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, no member's"},
 		{name: "lost, and no voter is away", before: func(k *cluster) { k.replicas[2].Head = 5 }},
 		{name: "others excluded", before: func(k *cluster) {
 			k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
@@ -115,10 +115,10 @@ func TestStable(t *testing.T) {
 				k.replicas = append(k.replicas, Replica{ID: id(node, 1), Version: 1, Horizon: 1, Head: 1})
 			}
 		}, why: "3 of 6 known nodes are members"},
-		{name: "others abroad", before: func(k *cluster) {
+		{name: "remote voters", before: func(k *cluster) {
 			k.remote = map[string]uint64{"b": 1, "c": 1, "d": 1, "e": 1, "f": 1}
 		}, why: "3 of 6 known nodes are members"},
-		{name: "one abroad is gone", before: func(k *cluster) {
+		{name: "a remote voter is retired", before: func(k *cluster) {
 			k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
 			k.retired.Merge(hasher, message.Retirement{Node: "f", Gone: 1})
 		}},
@@ -135,9 +135,9 @@ func TestStable(t *testing.T) {
 		through, why := c.View(Moment{}).Stable(20), c.Obstacles(hasher)
 		switch {
 		case tt.why == "" && (through != 5 || len(why) > 0):
-			t.Errorf("%s: stable up to %d, against it %q; want 5", tt.name, through, why)
+			t.Errorf("%s: Stable() = %d with obstacles %q; want 5", tt.name, through, why)
 		case tt.why != "" && (through != 0 || !slices.ContainsFunc(why, func(o Obstacle) bool { return strings.Contains(o.Reason, tt.why) })):
-			t.Errorf("%s: stable up to %d, against it %q; want %q", tt.name, through, why, tt.why)
+			t.Errorf("%s: Stable() = %d with obstacles %q; want %q", tt.name, through, why, tt.why)
 		}
 	}
 }
@@ -169,10 +169,10 @@ func TestPrunableEpochs(t *testing.T) {
 		r    Replica
 		want bool
 	}{
-		{"earlier life", Replica{ID: id("c", 1), Version: 4, Head: 4, Empty: true}, true},
+		{"earlier incarnation", Replica{ID: id("c", 1), Version: 4, Head: 4, Empty: true}, true},
 		{"something is retained", Replica{ID: id("c", 1), Version: 4, Head: 4}, false},
 		{"something is missing", Replica{ID: id("c", 1), Version: 4, Head: 5, Empty: true}, false},
-		{"present life", Replica{ID: id("c", 2), Version: 4, Head: 4, Empty: true}, false},
+		{"current incarnation", Replica{ID: id("c", 2), Version: 4, Head: 4, Empty: true}, false},
 		{"this node", Replica{ID: id("a", 1), Version: 4, Head: 4, Empty: true}, false},
 		{"left", Replica{ID: id("x", 1), Version: 4, Head: 4, Empty: true}, true},
 		{"only failed", Replica{ID: id("y", 1), Version: 4, Head: 4, Empty: true}, false},

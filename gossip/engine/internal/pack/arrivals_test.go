@@ -23,12 +23,12 @@ func TestArrivals(t *testing.T) {
 			}
 			a.Record(clock.Version(len(at)), now)
 			if len(a) > maxArrivals {
-				t.Fatalf("%d runs", len(a))
+				t.Fatalf("%d ranges, want at most %d", len(a), maxArrivals)
 			}
 			for v, want := range at {
 				early, late := a.clamp(clock.Version(v+1), 0, 0), a.clamp(clock.Version(v+1), ^clock.Timestamp(0), 0)
 				if early > want || want > late {
-					t.Fatalf("version %d arrived at %v, noted from %v to %v in %v", v+1, want, early, late, a)
+					t.Fatalf("version %d arrived at %v, but was recorded from %v to %v in %v", v+1, want, early, late, a)
 				}
 			}
 		}
@@ -62,7 +62,7 @@ func TestArrivalsClamp(t *testing.T) {
 	}
 	var a Arrivals
 	if got := a.clamp(1, at(-99), maxBackdating); got != at(-99) {
-		t.Errorf("nothing noted: %v", got)
+		t.Errorf("clamp without arrivals = %v, want %v", got, at(-99))
 	}
 	a.Record(0, start) // version 0 is ignored
 	a.Record(3, start)
@@ -84,7 +84,7 @@ func TestArrivalsClamp(t *testing.T) {
 		{6, at(-3600), at(-3600)}, // not recorded yet
 	} {
 		if got := a.clamp(tt.version, tt.at, maxBackdating); got != tt.want {
-			t.Errorf("version %d of %v counts as of %v, want %v", tt.version, tt.at, got, tt.want)
+			t.Errorf("clamp(%d, %v) = %v, want %v", tt.version, tt.at, got, tt.want)
 		}
 	}
 	a.Record(6, start.Add(time.Minute)) // the clock was set back
@@ -93,6 +93,6 @@ func TestArrivalsClamp(t *testing.T) {
 	}
 	a.Record(2, start.Add(time.Minute)) // the replica was reset
 	if len(a) != 1 || a.clamp(1, 0, 0) != at(60) {
-		t.Errorf("after a new start: %v", a)
+		t.Errorf("after a reset: got %v, want one range at 60 s", a)
 	}
 }

@@ -40,7 +40,8 @@ func TestGapless(t *testing.T) {
 				by, _ := s.successor(clock.Dot{Replica: c.Replica, Version: v})
 				named := slices.ContainsFunc(needs, func(d message.DigestEntry) bool { return d.Replica == by.Replica && d.Version >= by.Version })
 				if !b.Closed || !named && (by.Replica != c.Replica || by.Version > b.Through) {
-					t.Fatalf("%v was replaced by %v, which is neither in %s, closed %t, nor in %v", v, by, describe([]message.Batch{b}), b.Closed, needs)
+					t.Fatalf("%v was replaced by %v, which is neither in %s, closed %t, nor in %v",
+						v, by, describe([]message.Batch{b}), b.Closed, needs)
 				}
 				seen["closed hole"]++
 			}
@@ -57,7 +58,7 @@ func TestGapless(t *testing.T) {
 	})
 	for _, what := range []string{"closed hole", "named", "empty"} {
 		if seen[what] == 0 {
-			t.Errorf("never happened: %s", what)
+			t.Errorf("no input covered the case %q", what)
 		}
 	}
 }

@@ -256,7 +256,7 @@ func TestBreadthIsFair(t *testing.T) {
 			least = 0
 		}
 		if most > least+1 {
-			t.Fatalf("room %d: from %d to %d updates of a replica", room, least, most)
+			t.Fatalf("room %d: replicas got %d to %d updates, want a difference of at most 1", room, least, most)
 		}
 		if n := len(s.codec.Encode(m)); n != size {
 			t.Fatalf("room %d: size %d, encoded to %d", room, size, n)
@@ -278,7 +278,7 @@ func TestTiesAreRandom(t *testing.T) {
 		}
 		for r, n := range first {
 			if n < 25 {
-				t.Errorf("%v: %v was first %d times of 200", o, r, n)
+				t.Errorf("%v: %v was first %d times of 200, want at least 25", o, r, n)
 			}
 		}
 		if len(first) < 4 {

@@ -63,7 +63,7 @@ func TestWritesAreWhole(t *testing.T) {
 		}
 	})
 	if cut == 0 {
-		t.Error("without the rule no message would have had a part of a write")
+		t.Error("no message split a write with SplitWrites set, so the inputs don't exercise R15")
 	}
 }
 
@@ -76,15 +76,15 @@ func (s *fixture) checkWhole(t *rapid.T, room int) {
 		t.Fatalf("size %d, encoded to %d", size, n)
 	}
 	if len(s.candidates) > 0 && len(m.Batches) == 0 {
-		t.Fatalf("nothing goes into a message with room for %d bytes", room)
+		t.Fatalf("room %d: the message is empty, want at least one batch", room)
 	}
 	left := s.splitAt(m)
 	if left != nil && s.fitsAlone(left) {
-		t.Fatalf("room %d: %v is left out, and its write begun\n%s", room, left.Dot, describe(m.Batches))
+		t.Fatalf("room %d: a write was split before %v\n%s", room, left.Dot, describe(m.Batches))
 	}
 	if left == nil && pack.CutHoles(m) {
 		if u := s.splitAt(m); u != nil {
-			t.Fatalf("without holes: %v is left out, and its write begun\n%s", u.Dot, describe(m.Batches))
+			t.Fatalf("without holes: a write was split before %v\n%s", u.Dot, describe(m.Batches))
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestOversizedWriteIsSplit(t *testing.T) {
 		got = append(got, len(m.Batches[0].Updates))
 	}
 	if want := []int{2, 2, 1}; !slices.Equal(got, want) {
-		t.Errorf("so many updates went with each message: %v, want %v", got, want)
+		t.Errorf("updates per message = %v, want %v", got, want)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestGaplessIsWhole(t *testing.T) {
 			b, size, _ := s.Gapless(&s.candidates[i], room, nil)
 			m := &message.Message{Batches: []message.Batch{b}}
 			if u := s.splitAt(m); u != nil || size > room.MaxBytes {
-				t.Fatalf("%+v: %d bytes without %v\n%s", room, size, u, describe(m.Batches))
+				t.Fatalf("%+v: got %d bytes and a split before %v, want at most MaxBytes and no split\n%s", room, size, u, describe(m.Batches))
 			}
 			s.SplitWrites = true
 			if m.Batches[0], _, _ = s.Gapless(&s.candidates[i], room, nil); s.splitAt(m) != nil {
@@ -135,7 +135,7 @@ func TestGaplessIsWhole(t *testing.T) {
 		}
 	})
 	if cut == 0 {
-		t.Error("without the rule no batch would have had a part of a write")
+		t.Error("no batch split a write with SplitWrites set, so the inputs don't exercise R15")
 	}
 }
 

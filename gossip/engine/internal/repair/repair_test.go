@@ -135,7 +135,8 @@ func TestRepairYieldsUnion(t *testing.T) {
 		for id, r := range want.replicas { // order: each is checked independently
 			for _, s := range []*side{a, b} {
 				if got, should := s.Hash(s.replicas[id], r.Version), want.Hash(r, r.Version); got != should {
-					t.Fatalf("seed %d, whole %t: %v retains %d updates with hash %v, want %d with %v", seed, whole, id, s.replicas[id].Log.Len(), got.Hash, r.Log.Len(), should.Hash)
+					t.Fatalf("seed %d, whole %t: %v retains %d updates with hash %v, want %d with %v",
+						seed, whole, id, s.replicas[id].Log.Len(), got.Hash, r.Log.Len(), should.Hash)
 				}
 			}
 		}
@@ -169,13 +170,13 @@ func TestAnswersCountOnce(t *testing.T) {
 		want   bool
 	}{{first, true}, {first, false}, {7, false}, {second, true}} {
 		if u.IsDone() {
-			t.Fatal("done before all are answered")
+			t.Fatal("IsDone() = true with unanswered requests")
 		}
 		if got := u.Answered(tt.number); got != tt.want {
-			t.Errorf("answer %d counts: %t, want %t", tt.number, got, tt.want)
+			t.Errorf("Answered(%d) = %t, want %t", tt.number, got, tt.want)
 		}
 	}
 	if !u.IsDone() {
-		t.Error("not done")
+		t.Error("IsDone() = false after all answers")
 	}
 }

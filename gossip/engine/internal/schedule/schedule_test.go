@@ -54,7 +54,7 @@ func TestPartnersSpread(t *testing.T) {
 			for i, name := range names {
 				p := names[schedule.Partner(7*rounds+round, 0, i, n, hash)]
 				if p == name || contacted[p] {
-					t.Fatalf("%d nodes, round %d: two turn to %s, or it to itself", n, round, p)
+					t.Fatalf("%d nodes, round %d: %s is contacted twice, or by itself", n, round, p)
 				}
 				contacted[p] = true
 				for _, of := range []string{name, p} {
@@ -69,7 +69,7 @@ func TestPartnersSpread(t *testing.T) {
 		}
 		for name, k := range knows {
 			if len(k) != n {
-				t.Errorf("%d nodes: after %d rounds %s knows of %d", n, rounds, name, len(k))
+				t.Errorf("%d nodes: after %d rounds %s has the updates of %d, want all", n, rounds, name, len(k))
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func TestPartnersChange(t *testing.T) {
 		}
 		for i, times := range met {
 			if mean := rounds / (n - 1); i == n/2 && times > 0 || i != n/2 && (times < mean/2 || times > 2*mean) {
-				t.Errorf("%d nodes: the middle one turns to %d in %d of %d rounds", n, i, times, rounds)
+				t.Errorf("%d nodes: the middle one contacts %d in %d of %d rounds, want an even share for each other node", n, i, times, rounds)
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func TestNeighborsMatchNaive(t *testing.T) {
 				continue
 			}
 			if got, want := n.Wanted(), naiveNeighbors(self, members); !slices.Equal(got, want) {
-				t.Fatalf("%d others: wants %v, not %v", len(members), got, want)
+				t.Fatalf("%d others: Wanted() = %v, want %v", len(members), got, want)
 			}
 		}
 	})
@@ -189,7 +189,7 @@ func TestNeighborsConnectCluster(t *testing.T) {
 		}
 	}
 	if len(reached) != len(names)-1 {
-		t.Errorf("%d of %d nodes are connected", len(reached), len(names)-1)
+		t.Errorf("%d of %d nodes are connected, want all", len(reached), len(names)-1)
 	}
 	for _, name := range names[1:] {
 		total += len(before[name])
@@ -203,6 +203,6 @@ func TestNeighborsConnectCluster(t *testing.T) {
 		t.Errorf("%.1f links each, want about %.0f", each, want)
 	}
 	if changed > 3*len(before[names[0]]) {
-		t.Errorf("%d of %d links are new, because one node with %d has gone", changed, total, len(before[names[0]]))
+		t.Errorf("%d of %d links changed when a node with %d left, want at most 3 times its links", changed, total, len(before[names[0]]))
 	}
 }

@@ -58,15 +58,15 @@ func TestDecodeMatchesComparison(t *testing.T) {
 		d, ok := own.Decode(other.Sketch(n), other.Sum(), nil)
 		if !ok {
 			if len(want)+len(unknown) <= n/4 {
-				t.Fatalf("%d differences are not read from %d cells", len(want)+len(unknown), n)
+				t.Fatalf("Decode failed for %d differences in %d cells", len(want)+len(unknown), n)
 			}
 			return
 		}
 		if !slices.Equal(d.Entries, want) || !slices.Equal(d.Unknown, unknown) {
-			t.Fatalf("read %v, %x, want %v, %x", d.Entries, d.Unknown, want, unknown)
+			t.Fatalf("Decode = %v, %x, want %v, %x", d.Entries, d.Unknown, want, unknown)
 		}
 		if same := slices.Equal(here, there); same != (own.Sum() == other.Sum()) || same != (d.Len() == 0) {
-			t.Fatalf("equal: %v, the sums: %v, differences: %d", same, own.Sum() == other.Sum(), d.Len())
+			t.Fatalf("vectors are equal: %v, but sums are equal: %v, with %d differences", same, own.Sum() == other.Sum(), d.Len())
 		}
 	})
 }
@@ -94,7 +94,7 @@ func TestLengthFollowsDifferences(t *testing.T) {
 			}
 		}
 		if decoded < tries*8/10 {
-			t.Errorf("%d differences: %d of %d sketches of %d cells are read", differ, decoded, tries, n)
+			t.Errorf("%d differences: %d of %d sketches of %d cells were decoded, want at least 80%%", differ, decoded, tries, n)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestAmbiguousVector(t *testing.T) {
 		v.Set(clock.Entry{Replica: replica(i), Version: 1})
 	}
 	if _, ok := v.Decode(v.Sketch(2), v.Sum(), nil); ok || !v.IsAmbiguous() {
-		t.Errorf("5 replicas with ids of 2 bits: ambiguous %v, read %v", v.IsAmbiguous(), ok)
+		t.Errorf("5 replicas with 2-bit IDs: IsAmbiguous = %v, Decode = %v, want true, false", v.IsAmbiguous(), ok)
 	}
 }
 
@@ -149,7 +149,7 @@ func FuzzRead(f *testing.F) {
 			got = got.Minus(own.Hash(all[own.id(e.Replica)])).Plus(own.Hash(e))
 		}
 		if got != sum {
-			t.Errorf("read %v of %x: the sum is %x, want %x", d.Entries, b, got, sum)
+			t.Errorf("decoded %v from %x: the sum is %x, want %x", d.Entries, b, got, sum)
 		}
 	})
 }

@@ -36,14 +36,14 @@ func TestContentCoversEveryField(t *testing.T) {
 		"context":       func(u *model.Update) { u.Context = clock.NewVector([]clock.Entry{{Replica: a, Version: 2}}) },
 		"no dependency": func(u *model.Update) { u.Deps = clock.Dots{} },
 		"dependency":    func(u *model.Update) { u.Deps = clock.NewDots([]clock.Dot{{Replica: a, Version: 3}}) },
-		"a context for what was": func(u *model.Update) {
+		"context as dependency": func(u *model.Update) {
 			u.Context, u.Deps = clock.Vector{}, clock.NewDots([]clock.Dot{{Replica: a, Version: 1}, u.Deps.All()[0]})
 		},
 	} {
 		u := base()
 		change(u)
 		if other, ok := seen[h.Content(u)]; ok {
-			t.Errorf("%s: the hash is that of a change of %s", what, other)
+			t.Errorf("%s: the hash collides with the change of %s", what, other)
 		}
 		seen[h.Content(u)] = what
 	}
@@ -79,7 +79,7 @@ func TestMemberCoversEveryPart(t *testing.T) {
 	} {
 		hash := h.Member(m.dot, m.content)
 		if other, ok := seen[hash]; ok {
-			t.Errorf("%s: the hash is that of %s", m.what, other)
+			t.Errorf("%s: the hash collides with %s", m.what, other)
 		}
 		if seen[hash] = m.what; hash != NewHasher("test").Member(m.dot, m.content) {
 			t.Errorf("%s: the hash depends on what was hashed before", m.what)
@@ -96,10 +96,10 @@ func TestSetHashIgnoresOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b, c := member.Draw(t, "a"), member.Draw(t, "b"), member.Draw(t, "c")
 		if x, y := a.Plus(b).Plus(c), c.Plus(a).Plus(b); x != y {
-			t.Fatalf("in two orders %x and %x", x.Bytes(), y.Bytes())
+			t.Fatalf("a+b+c = %x, but c+a+b = %x", x.Bytes(), y.Bytes())
 		}
 		if got := a.Plus(b).Plus(c).Minus(a).Minus(c); got != b {
-			t.Fatalf("what is left of b is %x, want %x", got.Bytes(), b.Bytes())
+			t.Fatalf("a+b+c-a-c = %x, want %x", got.Bytes(), b.Bytes())
 		}
 	})
 }

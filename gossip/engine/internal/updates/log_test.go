@@ -100,7 +100,7 @@ func TestLogMergesSmallChunks(t *testing.T) {
 		}
 	}
 	if got, most := len(l.chunks.list), 4*l.Len()/ChunkLen+2; got > most {
-		t.Errorf("%d updates in %d chunks, at most %d", l.Len(), got, most)
+		t.Errorf("%d updates in %d chunks, want at most %d", l.Len(), got, most)
 	}
 }
 
@@ -117,7 +117,8 @@ func TestLogShrinks(t *testing.T) {
 		l.Remove(v, h)
 	}
 	if len(l.chunks.list) != 1 || cap(l.chunks.list) > 8 || cap(l.chunks.list[0].entries) > 8 {
-		t.Errorf("%d chunks with room for %d, the first one for %d", len(l.chunks.list), cap(l.chunks.list), cap(l.chunks.list[0].entries))
+		t.Errorf("%d chunks in a list of capacity %d, the first of capacity %d; want 1, and capacities of at most 8",
+			len(l.chunks.list), cap(l.chunks.list), cap(l.chunks.list[0].entries))
 	}
 }
 
@@ -136,7 +137,7 @@ func TestLogCheck(t *testing.T) {
 		}
 		damage(&l)
 		if err := l.Check(clock.Replica{}, 3); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("check returns %v, want %q", err, want)
+			t.Errorf("Check() = %v, want %q", err, want)
 		}
 	}
 }
@@ -150,7 +151,7 @@ func TestLogOfOneUpdateHasNoChunks(t *testing.T) {
 		l.Remove(v-1, h)
 		l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}}), h)
 		if l.chunks != nil || l.Len() != 1 || l.Latest().Version != v || l.Next(v-1) != l.Latest() || l.Next(v) != nil {
-			t.Errorf("after update %d it has %d, the latest is %v", v, l.Len(), l.Latest())
+			t.Errorf("after update %d: Len() = %d, Latest() = %v; want only that update, without chunks", v, l.Len(), l.Latest())
 		}
 	}
 }
