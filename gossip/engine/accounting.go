@@ -29,7 +29,7 @@ func (st *state) isDead(r *replica, version clock.Version, key uint64) bool {
 	dot := clock.Dot{Replica: r.id, Version: version}
 	switch a := &st.accounting; {
 	case !st.collecting || st.cfg.Unsafe.Unaccounted:
-		return false // without collection, only a retained update can supersede it, and the model knows
+		return false // without collection, the model detects every superseded update by itself
 	case r.pruned || r.log.Has(version):
 		return false
 	case a.declaredDead[dot]:

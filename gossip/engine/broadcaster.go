@@ -18,7 +18,7 @@ type broadcaster struct {
 
 	links      links.Links[*replica]
 	lastNumber uint64 // the number of the last live message
-	announced  uint64 // counts the changes of the vector that peers learn of without this node's rounds
+	announced  uint64 // the number of state.changes that links announce, and that so need no extra round
 	relaying   bool   // the updates that are being applied are forwarded over links
 
 	writers recentWriters // the writers whose broadcast trees a new writer may borrow
@@ -41,11 +41,11 @@ type broadcaster struct {
 // waiting for admission.
 func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 	var out Output
-	was := e.broadcast.links.To(peer) != nil
-	if !up && !was {
+	wasUp := e.broadcast.links.To(peer) != nil
+	if !up && !wasUp {
 		return out
 	}
-	if was {
+	if wasUp {
 		e.graftAround(now, peer, &out)
 	}
 	e.broadcast.clearStreamed(peer)
@@ -213,14 +213,15 @@ func (bc *broadcaster) updateNeighbors() {
 }
 
 // A replica is streamed while the link to its writer delivers its updates without gaps. This node
-// then marks it as held in its digests, so that other peers leave it out. Under load, they always
-// have some update that is already on its way here, and would send it again with open holes (R4).
+// then marks it as held in its digests, so that other peers leave it out. Under load, those peers
+// always have some update that is still in flight to this node, and would send it again with open
+// holes (R4).
 //
 // A link that loses an update shows a gap, or breaks. A silent link is trusted for two Intervals. A
-// node that needs a resync, or has been dirty for long, accepts updates from everyone (R5, R9).
+// node that needs a resync, or has been dirty for long, accepts updates from all peers (R5, R9).
 
-// linkTrust returns how long a replica counts as streamed after a live message. The message must
-// not be older than that either.
+// linkTrust returns how long a replica counts as streamed after a live message. That is also the
+// maximum age of such a message when it arrives.
 func (bc *broadcaster) linkTrust() time.Duration { return 2 * bc.cfg.Interval }
 
 // recordStreamed marks the sender's own replica as streamed if its batch in a recent live message

@@ -72,7 +72,7 @@ func (e *Engine) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	if e.IsConfirmed(now, q) {
 		return q, out
 	}
-	wasIdle := e.acks.Start(now, e.roster.copiesNeeded(now, copies)) // the count includes this node, so one peer is a spare
+	wasIdle := e.acks.Start(now, e.roster.copiesNeeded(now, copies)) // the count includes this node, so one extra peer is asked
 	e.requestAcks(now, wasIdle, &out)
 	return q, out
 }

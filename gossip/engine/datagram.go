@@ -20,23 +20,23 @@ type pathState struct {
 
 // isDatagramOnly decides whether the next exchange with a peer is datagram-only, and counts it.
 func (bc *broadcaster) isDatagramOnly(p *peer) bool {
-	w := &p.path
-	if w.unanswered < maxStreamFailures || w.datagramOnly == maxDatagramOnly || bc.links.To(p.name) != nil {
-		w.datagramOnly = 0
+	path := &p.path
+	if path.unanswered < maxStreamFailures || path.datagramOnly == maxDatagramOnly || bc.links.To(p.name) != nil {
+		path.datagramOnly = 0
 		return false
 	}
-	w.datagramOnly++
+	path.datagramOnly++
 	return true
 }
 
 // record records whether an exchange was answered.
-func (w *pathState) record(x *exchange, answered bool) {
+func (ps *pathState) record(x *exchange, answered bool) {
 	switch {
 	case x.datagramOnly:
 	case answered:
-		w.unanswered = 0
+		ps.unanswered = 0
 	default:
-		w.unanswered++
+		ps.unanswered++
 	}
 }
 

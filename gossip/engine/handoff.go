@@ -62,7 +62,8 @@ func (e *Engine) Handoff() Handoff {
 			delete(h.pending, id)
 		}
 	}
-	return Handoff{Done: len(h.pending) == 0, AllLeaving: h.othersLeaving && !slices.ContainsFunc(e.peers.alive, canReceiveHandoff), Progress: h.progress}
+	allLeaving := h.othersLeaving && !slices.ContainsFunc(e.peers.alive, canReceiveHandoff)
+	return Handoff{Done: len(h.pending) == 0, AllLeaving: allLeaving, Progress: h.progress}
 }
 
 // NotHandedOff returns, for each space, the number of retained updates that no remaining member is
@@ -182,11 +183,11 @@ func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
 // publishInherited publishes the inherited updates, up to the first one that is waiting for a
 // dependency.
 func (e *Engine) publishInherited(now time.Time, out *Output) {
-	b := &e.inherited
-	for ; len(b.pending) > 0; b.pending = b.pending[1:] {
-		u := b.pending[0]
+	inh := &e.inherited
+	for ; len(inh.pending) > 0; inh.pending = inh.pending[1:] {
+		u := inh.pending[0]
 		if !e.state.depsKnown(u) {
-			if now.Before(b.deadline) {
+			if now.Before(inh.deadline) {
 				return
 			}
 			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.state.isKnown(d) }))
@@ -198,7 +199,7 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 		e.broadcast.markFresh(r, out)
 		e.state.advance(r, u.Version)
 		e.state.integrate(r, s, e.hasher.Hash(u), out)
-		b.last = u.Dot
+		inh.last = u.Dot
 		e.announce(now)
 	}
 }

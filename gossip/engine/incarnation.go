@@ -87,7 +87,7 @@ func (inc *incarnation) markFork(u *model.Update, limit clock.Timestamp) {
 	}
 }
 
-// renew starts a new incarnation without a conflict, and returns the timestamps for its reissued writes.
+// renew resets the state for a new incarnation, and returns the timestamps for its reissued writes.
 func (inc *incarnation) renew(now time.Time) *restamper {
 	times := cmp.Or(inc.restamper, new(restamper))
 	inc.startedAt, inc.published, inc.conflicted, inc.forkedAt, inc.restamper = now, 0, false, 0, nil
@@ -225,7 +225,7 @@ func (e *Engine) reissue(now time.Time, own []updates.Entry, times *restamper, o
 }
 
 // keptThrough returns the version up to which this node's updates need not be reissued in a new
-// incarnation. Peers have had those updates, and may have dropped them since.
+// incarnation. Peers have received those updates, and may have dropped them since.
 func (e *Engine) keptThrough() clock.Version {
 	if final, ok := e.state.final(e.state.self); ok {
 		return final
@@ -242,7 +242,7 @@ func (e *Engine) renewIfRetired(now time.Time, out *Output) {
 	old, known := e.state.self, e.keptThrough()
 	e.renewIncarnation(now, clock.Replica{Node: old.Node, Epoch: members.LastEpoch(t)}, out)
 	if e.state.self == old {
-		return // too soon
+		return // canRenew forbids it for now, or MaxReplicas has been reached
 	}
 	e.stats.Anew++
 	if r := e.state.lookup(old); r != nil && r.version > known {
@@ -265,8 +265,8 @@ type quarantine struct {
 }
 
 // isOwn reports whether u, a retained update, is one of this node's writes under the conflicted ID.
-func (a *quarantine) isOwn(u *model.Update) bool {
-	return u.Replica == a.replica && u.Version <= a.kept
+func (q *quarantine) isOwn(u *model.Update) bool {
+	return u.Replica == q.replica && u.Version <= q.kept
 }
 
 // startQuarantine quarantines the updates of old after the version known, which peers certainly
@@ -277,7 +277,9 @@ func (e *Engine) startQuarantine(now time.Time, old *replica, known clock.Versio
 	e.incarnation.quarantine = quarantine{replica: old.id, kept: old.version}
 	e.quarantineAfter(now, old, known, out)
 	if own := e.incarnation.quarantine.updates; e.incarnation.forkedAt > 0 {
-		i, _ := slices.BinarySearchFunc(own, e.incarnation.forkedAt, func(en updates.Entry, v clock.Version) int { return cmp.Compare(en.Update.Version, v) })
+		i, _ := slices.BinarySearchFunc(own, e.incarnation.forkedAt, func(en updates.Entry, v clock.Version) int {
+			return cmp.Compare(en.Update.Version, v)
+		})
 		e.incarnation.quarantine.updates, reissue = own[:i:i], append(reissue, own[i:]...)
 	}
 	return reissue
@@ -300,15 +302,15 @@ func (e *Engine) firstRecentWrite(now time.Time, old *replica, known clock.Versi
 // and quarantines those that this node wrote. The node is then dirty until it has the updates that
 // its peers hold there.
 func (e *Engine) quarantineAfter(now time.Time, r *replica, kept clock.Version, out *Output) {
-	a := &e.incarnation.quarantine
+	q := &e.incarnation.quarantine
 	var own []updates.Entry
 	for _, en := range slices.Collect(r.log.After(kept)) {
-		if a.isOwn(en.Update) {
+		if q.isOwn(en.Update) {
 			own = append(own, en)
 		}
 		e.state.withdraw(r, en, out)
 	}
-	a.updates, a.kept, a.since = append(own, a.updates...), kept, now
+	q.updates, q.kept, q.since = append(own, q.updates...), kept, now
 	e.state.forgetSuccessors()
 	e.recovery.endResync()
 	known := r.head
@@ -322,24 +324,24 @@ func (e *Engine) quarantineAfter(now time.Time, r *replica, kept clock.Version, 
 // it that they don't retain is dead. If their sequence has not arrived within a Timeout, all
 // updates are reissued.
 func (e *Engine) resolveQuarantine(now time.Time, out *Output) {
-	a := &e.incarnation.quarantine
-	if len(a.updates) == 0 {
+	q := &e.incarnation.quarantine
+	if len(q.updates) == 0 {
 		return
 	}
-	own := a.updates
-	r, last := e.state.lookup(a.replica), own[len(own)-1].Update.Version
-	final, retired := e.state.final(a.replica)
+	own := q.updates
+	r, last := e.state.lookup(q.replica), own[len(own)-1].Update.Version
+	final, retired := e.state.final(q.replica)
 	switch {
-	case e.IsVanished(a.replica):
+	case e.IsVanished(q.replica):
 		own = nil
 	case r != nil && (r.version >= last || retired && r.version >= final):
 		for len(own) > 0 && !r.surelyLacks(own[0]) {
 			own = own[1:]
 		}
-	case now.Sub(a.since) < e.cfg.Timeout:
+	case now.Sub(q.since) < e.cfg.Timeout:
 		return
 	}
-	a.updates = nil
+	q.updates = nil
 	if len(own) > 0 {
 		e.reissue(now, own, &restamper{last: e.time.hlc.Next(e.Time(now))}, out) // later than all writes of this incarnation
 	}

@@ -216,15 +216,15 @@ func (is *initialSync) isIncomplete(now time.Time) bool {
 // queryMembers starts exchanges with members whose vectors the initial sync still needs. The first
 // exchange with any peer brings most of the state, so the others wait until that has arrived.
 func (e *Engine) queryMembers(now time.Time, out *Output) {
-	s := &e.initialSync
-	if !s.active || s.answers == 0 || s.hasSyncedState && e.initialSync.hasAskedEnough(now) {
+	is := &e.initialSync
+	if !is.active || is.answers == 0 || is.hasSyncedState && is.hasAskedEnough(now) {
 		return
 	}
-	if e.initialSync.dropReached(now); slices.ContainsFunc(e.initialSync.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
+	if is.dropReached(now); slices.ContainsFunc(is.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
 		return
 	}
-	s.asked = true
-	e.querySome(now, e.initialSync.silent, func(p *peer) bool { return !s.hasSyncedState || p.goal.epoch == 0 }, out)
+	is.asked = true
+	e.querySome(now, is.silent, func(p *peer) bool { return !is.hasSyncedState || p.goal.epoch == 0 }, out)
 }
 
 // querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted

@@ -23,7 +23,7 @@ type journal struct {
 	members       []string         // nodes that may have become or ceased to be members
 	exempted      []uint64         // additions to accounting.exempt
 	spaces        []*space         // spaces that are new, or whose model has changed
-	life          record.Life      // the last one that Changes returned
+	life          record.Life      // the last Life that Changes returned
 	ownerRecorded bool             // Changes has returned the owner
 	scan          uint64           // identifies the snapshot being restored; see record.Check
 	changes       record.Changes   // the reused result of Changes
@@ -45,7 +45,7 @@ type bounds struct {
 // be stored. The store may have an outdated head for it.
 var unknownBounds = bounds{horizon: math.MaxUint64}
 
-// include applies what a stored update with this version implies.
+// include raises the bounds to cover a stored update with this version.
 func (b *bounds) include(version clock.Version) {
 	b.version = max(b.version, version)
 	b.head = max(b.head, b.version)

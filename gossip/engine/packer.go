@@ -88,12 +88,12 @@ func (pk *packer) hasRoom(m *Message) bool {
 func (pk *packer) halfMessage() int { return (pk.cfg.MaxStream - pk.cfg.MaxUpdate) / 2 }
 
 // fitEntries gives a message as many of the digest entries as fit within limit bytes.
-func (pk *packer) fitEntries(pull *Message, ask []DigestEntry, limit int) {
-	fit := sort.Search(len(ask), func(i int) bool {
-		pull.Digest.Entries = ask[:i+1]
-		return pk.cfg.Codec.Size(pull) > limit
+func (pk *packer) fitEntries(m *Message, entries []DigestEntry, limit int) {
+	fit := sort.Search(len(entries), func(i int) bool {
+		m.Digest.Entries = entries[:i+1]
+		return pk.cfg.Codec.Size(m) > limit
 	})
-	pull.Digest.Entries = ask[:fit]
+	m.Digest.Entries = entries[:fit]
 }
 
 // fill packs updates that the peer lacks into m, within the exchange's budget and the peer's
@@ -175,11 +175,11 @@ func (st *state) successorOf(d clock.Dot) (clock.Dot, bool) {
 // optional.
 func (e *Engine) Reuse(m *Message) { e.packer.updates.Reuse(m) }
 
-// packNext fills m with the next updates of a catch-up.
-func (pk *packer) packNext(m *Message, x *exchange, smaller int) pack.Packed {
+// packNext fills m with the next updates of a catch-up. Its size limits are divided by divisor.
+func (pk *packer) packNext(m *Message, x *exchange, divisor int) pack.Packed {
 	s := x.serving
 	p := pk.updates.Begin(m, pk.fitsFor(x.peer))
-	room, maxUpdates := min(s.messageSize, chunkSize/smaller), maxUpdatesPerMessage/smaller
+	room, maxUpdates := min(s.messageSize, chunkSize/divisor), maxUpdatesPerMessage/divisor
 	done := 0
 	for i := range s.pending {
 		if p.Updates() == maxUpdates {
@@ -187,8 +187,8 @@ func (pk *packer) packNext(m *Message, x *exchange, smaller int) pack.Packed {
 		}
 		c := &s.pending[i]
 		if !pk.state.isObsolete(*c) {
-			lacks, fits := c.toPack(), false
-			c.from, fits = p.Add(&lacks, maxUpdates-p.Updates(), room)
+			toPack, fits := c.toPack(), false
+			c.from, fits = p.Add(&toPack, maxUpdates-p.Updates(), room)
 			if !fits || c.from < c.replica.version {
 				break // the message is full
 			}
@@ -273,7 +273,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange) int {
 		if n > limit && (len(m.Batches) > 0 || n > pk.cfg.MaxStream) {
 			break
 		}
-		begun, full := n, false
+		fitted, full := n, false
 		for _, en := range r.updates {
 			u := en.Update
 			if u.Version > b.Through {
@@ -296,7 +296,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange) int {
 			if full {
 				break
 			}
-			begun = n
+			fitted = n
 			b.Updates = append(b.Updates, u)
 			sent++
 		}
@@ -306,7 +306,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange) int {
 		if full {
 			b.Through = b.Updates[len(b.Updates)-1].Version
 		}
-		size = begun
+		size = fitted
 		m.Batches = append(m.Batches, b)
 		if full {
 			break

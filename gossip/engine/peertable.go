@@ -38,22 +38,22 @@ func newPeerTable(self string, hash schedule.Hash) peerTable {
 type peerCounts struct{ heard, slowClock, joining, ownClock, legacy int }
 
 // add counts a peer. Call it with sign -1 before changing the peer's flags, and with +1 afterward.
-func (h *peerCounts) add(p *peer, sign int) {
+func (c *peerCounts) add(p *peer, sign int) {
 	if p.state != PeerAlive || p.lastHeard.IsZero() {
 		return
 	}
-	h.heard += sign
+	c.heard += sign
 	if p.slowClock {
-		h.slowClock += sign
+		c.slowClock += sign
 	}
 	if p.joining {
-		h.joining += sign
+		c.joining += sign
 	}
 	if p.ownClock {
-		h.ownClock += sign
+		c.ownClock += sign
 	}
 	if p.legacy {
-		h.legacy += sign
+		c.legacy += sign
 	}
 }
 
@@ -171,8 +171,8 @@ func (pt *peerTable) setRole(p *peer, r role) {
 
 // setGoal makes this node wait for the state that the peer reports next.
 func (pt *peerTable) setGoal(p *peer) {
-	g := p.stream.edit()
-	g.goal, g.reachedAt = &goal{}, time.Time{}
+	s := p.stream.edit()
+	s.goal, s.reachedAt = &goal{}, time.Time{}
 	pt.withGoal.add(p)
 }
 
@@ -186,7 +186,7 @@ func (pt *peerTable) activate(p *peer) {
 
 // check returns an error if an index or a count is wrong.
 func (pt *peerTable) check() error {
-	living, failed, count := 0, 0, peerCounts{}
+	alive, failed, count := 0, 0, peerCounts{}
 	for _, p := range pt.all {
 		count.add(p, +1)
 		l := pt.inState(p.state)
@@ -199,7 +199,7 @@ func (pt *peerTable) check() error {
 		case active != p.active, !active && !p.isIdle():
 			return fmt.Errorf("engine: the activity of %s disagrees with the active list", p.name)
 		case p.state == PeerAlive:
-			living++
+			alive++
 		case p.state == PeerFailed:
 			failed++
 		}
@@ -216,8 +216,8 @@ func (pt *peerTable) check() error {
 	if place, _ := pt.alive.search(pt.selfName); place != pt.selfIndex {
 		return fmt.Errorf("engine: %d live peers come before this node, counted %d", place, pt.selfIndex)
 	}
-	if living != len(pt.alive) || failed != len(pt.failed) {
-		return fmt.Errorf("engine: %d peers are alive and %d failed, listed %d and %d", living, failed, len(pt.alive), len(pt.failed))
+	if alive != len(pt.alive) || failed != len(pt.failed) {
+		return fmt.Errorf("engine: %d peers are alive and %d failed, listed %d and %d", alive, failed, len(pt.alive), len(pt.failed))
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []Digest
 	if e.broadcast.links.To(p.name) == nil {
 		return
 	}
-	var refused []DigestEntry
+	var duplicates []DigestEntry
 	for i, d := range before {
 		b, r := &m.Batches[i], e.state.lookup(d.Replica)
 		switch {
@@ -60,10 +60,10 @@ func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []Digest
 		case r.id.Node == p.name:
 			e.broadcast.links.RecordDirect(r, p.name)
 		case e.broadcast.links.RecordDuplicate(r, p.name):
-			refused = append(refused, d)
+			duplicates = append(duplicates, d)
 		}
 	}
-	e.sendTreeMessages(now, p, Prune, refused, out)
+	e.sendTreeMessages(now, p, Prune, duplicates, out)
 }
 
 // maxBorrowedTrees is how many existing trees a new writer's updates follow. Nodes don't all know
@@ -119,8 +119,8 @@ func (e *Engine) graftAround(now time.Time, peer string, out *Output) {
 // onMissedLive handles new updates of r that arrived in an exchange. A recent update should have
 // come over a link, so this node may be outside the trees that a new writer has borrowed.
 func (e *Engine) onMissedLive(now time.Time, r *replica, b *Batch, out *Output) {
-	fresh := len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(recentWindow) > e.time.hlc.Last()
-	if e.broadcast.links.RecordMiss(r, fresh) {
+	recent := len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(recentWindow) > e.time.hlc.Last()
+	if e.broadcast.links.RecordMiss(r, recent) {
 		e.graft(now, "", []*replica{r}, out)
 	}
 }

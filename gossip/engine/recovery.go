@@ -47,7 +47,7 @@ type resync struct {
 	grade    grade
 
 	spaces      []*space // still to be compared; the first is in progress
-	union       repair.Progress
+	progress    repair.Progress
 	floors      map[clock.Replica]clock.Version // the peer's floors
 	dead        []clock.Dot                     // retained here, and dead according to the peer
 	recovering  bool                            // this node was not clean at the start
@@ -198,9 +198,9 @@ func (rc *recovery) extendFetch(now time.Time, p *peer, exchange uint64) {
 	}
 }
 
-// endFetch ends the fetching stage. all reports whether this node now covers P.
-func (e *Engine) endFetch(now time.Time, p *peer, all bool, out *Output) {
-	if all && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.recovery.mayRepair(now, p) {
+// endFetch ends the fetching stage. covered reports whether this node now covers P.
+func (e *Engine) endFetch(now time.Time, p *peer, covered bool, out *Output) {
+	if covered && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.recovery.mayRepair(now, p) {
 		e.startComparison(now, out)
 		return
 	}
@@ -244,7 +244,7 @@ func (e *Engine) retryResync(now time.Time, out *Output) {
 		e.startExchange(now, rs.peer, out)
 		return
 	}
-	for _, hashes := range rs.union.Retry() {
+	for _, hashes := range rs.progress.Retry() {
 		e.sendHashes(now, hashes, out)
 	}
 	e.requestDots(now, out)
@@ -286,7 +286,7 @@ func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 	}
 	rc.state.raised = nil
 	rc.state.raiseHorizonTo(theirs, nil)
-	rc.state.need.needed = rc.state.need.needed || len(rs.dead) > 0 // until they are dropped; this is not a new reason
+	rc.state.need.needed = rc.state.need.needed || len(rs.dead) > 0 // until the dead updates are dropped; this is not a new reason
 	rc.state.dirtySince = now
 	rc.stats.Rebased++
 	rs.stage, rs.end = waiting, theirs.Entries()
@@ -376,7 +376,8 @@ type survey struct {
 // needsSurvey reports whether ordinary exchanges may never make this node clean. That is so if it
 // needs a resync, or is waiting for updates of an incarnation that is not a member.
 func (rc *recovery) needsSurvey(now time.Time) bool {
-	return rc.state.needsResync() || slices.ContainsFunc(rc.state.lagging, func(r *replica) bool { return r.isBehind() && !rc.roster.isCurrent(now, r) })
+	return rc.state.needsResync() ||
+		slices.ContainsFunc(rc.state.lagging, func(r *replica) bool { return r.isBehind() && !rc.roster.isCurrent(now, r) })
 }
 
 // wantsToSurvey reports whether this node should resync with p even if p is not clean.
@@ -455,9 +456,10 @@ func hasSuspectHole(m *Message, holes *vector.Vector) bool {
 	})
 }
 
-// markSuspectHoles sets Unsure in a packed message to p if it has a suspect hole, so that p needs a
-// resync too. A resync with p may clear the suspicion, so until one has ended, the batches are cut
-// before the hole instead. It reports whether they were cut.
+// markSuspectHoles handles a packed message to p that has a suspect hole. A resync with p may clear
+// the suspicion, so until one has ended, it cuts the batches before their holes. After that, or if
+// p is not a live member, it sets Unsure instead, so that p needs a resync too. It reports whether
+// it cut the batches.
 func (rc *recovery) markSuspectHoles(m *Message, p *peer) (cut bool) {
 	if !hasSuspectHole(m, rc.suspectHolesFor(p)) {
 		return false
@@ -472,8 +474,8 @@ func (rc *recovery) markSuspectHoles(m *Message, p *peer) (cut bool) {
 // only those that the upstream has sent.
 func (rc *recovery) retiredSum(p *peer) uint64 {
 	if p.isUpstream() {
-		g := p.stream.get()
-		return g.retired.Sum()
+		s := p.stream.get()
+		return s.retired.Sum()
 	}
 	return rc.state.retired.Sum()
 }

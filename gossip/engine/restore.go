@@ -18,7 +18,8 @@ import (
 func (e *Engine) Restore(c *record.Changes) error {
 	e.state.journal.on = false
 	if o := c.Owner; o != nil && (o.Cluster != e.cfg.Cluster || o.Node != e.state.self.Node) {
-		return fmt.Errorf("%w: it belongs to node %q in cluster %q, but this is node %q in cluster %q; use the original names or another directory", ErrOwner, o.Node, o.Cluster, e.state.self.Node, e.cfg.Cluster)
+		return fmt.Errorf("%w: it belongs to node %q in cluster %q, but this is node %q in cluster %q; "+
+			"use the original names or another directory", ErrOwner, o.Node, o.Cluster, e.state.self.Node, e.cfg.Cluster)
 	}
 	if c.Life != nil {
 		if c.Life.Accounts != e.state.journal.life.Accounts {
@@ -32,12 +33,12 @@ func (e *Engine) Restore(c *record.Changes) error {
 	}
 	e.roster.mergeSeats(c.Seats)
 	e.roster.restoreMembers(c)
-	for _, was := range c.Spaces {
-		s := e.state.getOrAddSpace(was.Name)
+	for _, stored := range c.Spaces {
+		s := e.state.getOrAddSpace(stored.Name)
 		if s == nil {
 			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.state.spaces))
 		}
-		s.modelType, s.hadModel = was.Type, was.Modelled
+		s.modelType, s.hadModel = stored.Type, stored.Modelled
 	}
 	for _, d := range c.Went {
 		if r := e.state.lookup(d.Replica); r != nil {

@@ -45,7 +45,8 @@ func (ro *roster) isMember(now time.Time, p *peer) bool {
 func (ro *roster) initCensus() {
 	ro.state.census = members.Census{
 		Self: ro.state.self.Node, RemoveAfter: ro.cfg.RemoveAfter, Minority: ro.cfg.Unsafe.Minority,
-		Heads: ro.state.heads, Reports: &ro.reports, Retirements: &ro.state.retired, Seats: &ro.seats, Hasher: ro.hasher, Describe: ro.describe,
+		Heads: ro.state.heads, Reports: &ro.reports, Retirements: &ro.state.retired, Seats: &ro.seats, Hasher: ro.hasher,
+		Describe: ro.describe,
 		Counted: func(node string, steady clock.Replica) {
 			for _, r := range ro.state.order.ofNode(node) {
 				r.watched = r.id != steady
@@ -82,7 +83,9 @@ const overdueReports = 3
 // since the last call.
 func (ro *roster) view(now time.Time) members.View {
 	ago := func(d time.Duration) clock.Timestamp { return clock.TimestampOf(ro.time.clusterTime(now).Add(-d)) }
-	v := ro.state.census.View(members.Moment{Now: now, RemoveBefore: ago(ro.cfg.RemoveAfter), OverdueBefore: ago(overdueReports * ro.reportInterval)})
+	v := ro.state.census.View(members.Moment{
+		Now: now, RemoveBefore: ago(ro.cfg.RemoveAfter), OverdueBefore: ago(overdueReports * ro.reportInterval),
+	})
 	ro.reportInterval = max(ro.cfg.ReportInterval, time.Duration(v.Others)*reportIntervalPerNode)
 	return v
 }

@@ -60,7 +60,7 @@ type decodedSketch struct {
 	sketched *vector.Vector // the vector without unknown replicas, and without Held flags
 	vector   *vector.Vector // sketched with the Held flags
 	sum      Hash           // the hash of sketched
-	unknown  []uint64       // the hashes of the replicas that this node does not know; if there are any, sketched is not verified yet
+	unknown  []uint64       // the IDs of the replicas that this node does not know; if there are any, sketched is unverified
 	missing  uint64         // the total of their versions
 	listed   []DigestEntry  // the entries that the SYN lists beside its sketch
 }
@@ -68,18 +68,19 @@ type decodedSketch struct {
 // encoderFor updates the encoder to a snapshot of this node's vector, and returns it.
 func (sk *sketcher) encoderFor(mine *vector.Vector) *sketch.Vector {
 	if sk.vector == nil {
-		sk.vector, sk.source = sketch.New(sk.hasher, sketch.Bits{ID: sk.cfg.Sketches.IDBits, Sum: sk.cfg.Sketches.SumBits}), new(vector.Vector)
+		sk.vector = sketch.New(sk.hasher, sketch.Bits{ID: sk.cfg.Sketches.IDBits, Sum: sk.cfg.Sketches.SumBits})
+		sk.source = new(vector.Vector)
 	}
 	if sk.source == mine {
 		return sk.vector
 	}
-	news := 0
+	changed := 0
 	for _, d := range vector.Differences(sk.source, mine) {
 		sk.vector.Set(d.Entry)
-		news++
+		changed++
 	}
 	if sk.rounds.IsEager() && sk.source.Len() > 0 { // without links, peers lack these changes
-		sk.differing = max(sk.differing, float64(news))
+		sk.differing = max(sk.differing, float64(changed))
 	}
 	sk.source = mine
 	sk.recent[sk.next] = recentVector{sk.state.withoutHeld(mine), sk.vector.Sum(), sk.vector.Sketch(sketch.Cells(0))}
@@ -127,7 +128,10 @@ func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, st
 	short := *syn
 	short.Format = max(p.format, p.announcedFormat)
 	e.time.stamp(now, &short)
-	short.Digest = Digest{Base: syn.Digest.Base, Entries: vector.Patch(e.state.held, streamed), Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)}}
+	short.Digest = Digest{
+		Base: syn.Digest.Base, Entries: vector.Patch(e.state.held, streamed),
+		Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)},
+	}
 	if !e.packer.hasRoomForSketch(short) {
 		return false
 	}
@@ -145,16 +149,16 @@ func (pk *packer) hasRoomForSketch(m Message) bool {
 }
 
 // decodeSyn decodes the sketch in a SYN. It returns a copy of the SYN whose digest has the entries
-// that differ from this node's. If decoding fails, it tells the peer and returns nil. With all set,
-// an unknown replica counts as a failure.
-func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, all bool, out *Output) (*Message, *decodedSketch) {
+// that differ from this node's. If decoding fails, it tells the peer and returns nil. With
+// requireKnown set, an unknown replica counts as a failure.
+func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, requireKnown bool, out *Output) (*Message, *decodedSketch) {
 	s := syn.Digest.Sketch
 	if s == nil {
 		return syn, nil
 	}
 	own := e.state.snapshot(now)
 	d, ok := e.sketcher.difference(own, syn)
-	if !ok || all && len(d.Unknown) > 0 {
+	if !ok || requireKnown && len(d.Unknown) > 0 {
 		ack := e.newMessage(now, p, Ack, syn.Exchange)
 		ack.To, ack.Format = syn.From.Epoch, min(formatShownBy(syn), e.cfg.newestFormat())
 		ack.Digest.Sketch = &message.Sketch{Unread: true}
@@ -164,18 +168,18 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, all bool, out *
 	if !e.peers.followers[p.name] { // a follower always differs by its own cluster's writes
 		e.sketcher.recordDifferences(d.Len())
 	}
-	r := &decodedSketch{sketched: e.state.withoutHeld(own), sum: d.Sum, unknown: d.Unknown, missing: d.Versions, listed: syn.Digest.Entries}
+	decoded := &decodedSketch{sketched: e.state.withoutHeld(own), sum: d.Sum, unknown: d.Unknown, missing: d.Versions, listed: syn.Digest.Entries}
 	differing := make([]DigestEntry, len(d.Entries))
 	for i := range d.Entries {
 		differing[i].Entry = d.Entries[i]
 	}
-	if r.vector = own; d.Len() > 0 {
-		r.sketched = r.sketched.With(differing)
-		r.vector = r.sketched.With(r.listed)
+	if decoded.vector = own; d.Len() > 0 {
+		decoded.sketched = decoded.sketched.With(differing)
+		decoded.vector = decoded.sketched.With(decoded.listed)
 	}
 	whole := *syn
 	whole.Digest = Digest{Full: true, Base: syn.Digest.Base, Entries: differing}
-	return &whole, r
+	return &whole, decoded
 }
 
 // difference returns how the vector in the sketch of a SYN differs from this node's. The peer often
@@ -183,9 +187,9 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, all bool, out *
 // decode.
 func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Difference, ok bool) {
 	s, v := syn.Digest.Sketch, sk.encoderFor(own)
-	if then := sk.recall(s); then != nil && len(unknownTo(then, own)) == 0 {
+	if past := sk.recall(s); past != nil && len(unknownTo(past, own)) == 0 {
 		d.Sum = s.Sum
-		for here, there := range vector.Differences(own, then) {
+		for here, there := range vector.Differences(own, past) {
 			if here.Version != there.Version {
 				d.Entries = append(d.Entries, there.Entry)
 			}
@@ -272,7 +276,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 	}
 	if m.Kind == Syn {
 		if m.Exchange <= p.lastAnswered {
-			return nil // a duplicate or a late one
+			return nil // a duplicate or late SYN
 		}
 		if m, e.received.decoded = e.decodeSyn(now, p, m, false, out); m != nil {
 			e.received.vector = e.received.decoded.vector
@@ -320,22 +324,22 @@ func (e *Engine) observeHeads(m *Message) *vector.Vector {
 // setReceivedVector sets e.received from a complete SYN or ACK, without pruned replicas. It reports
 // whether the sender's whole vector is known.
 func (e *Engine) setReceivedVector(now time.Time, m *Message) bool {
-	h := &e.received
+	received := &e.received
 	switch {
-	case h.vector == nil:
-		h.vector = vector.Of(m.Digest.Entries)
+	case received.vector == nil:
+		received.vector = vector.Of(m.Digest.Entries)
 	case e.state.isRetired(m.From):
-		h.vector = new(vector.Vector)
+		received.vector = new(vector.Vector)
 	case e.state.retired.Len() > 0:
 		var gone []DigestEntry
-		for d := range vector.Differences(h.vector, e.state.snapshot(now)) {
+		for d := range vector.Differences(received.vector, e.state.snapshot(now)) {
 			if e.IsVanished(d.Replica) {
 				gone = append(gone, DigestEntry{Entry: clock.Entry{Replica: d.Replica}})
 			}
 		}
-		h.vector = h.vector.With(gone)
+		received.vector = received.vector.With(gone)
 	}
-	return m.SaysEqual() || m.Digest.Full && (h.decoded == nil || len(h.decoded.unknown) == 0)
+	return m.SaysEqual() || m.Digest.Full && (received.decoded == nil || len(received.decoded.unknown) == 0)
 }
 
 // stripSketch returns a copy of an ACK whose sketch can no longer be decoded. Only the listed

@@ -35,7 +35,7 @@ type state struct {
 	behind      int                        // the number of replicas whose V is below H (R4)
 	raised      map[*replica]clock.Version // how far open holes have raised H since the resync started; nil without a resync
 	horizonBase *vector.Vector             // a lower bound on H, or nil; see horizonOf
-	era         uint64                     // grows when updates are retracted, which is the only way that V falls
+	era         uint64                     // grows when V falls or a fork replaces an update; see forgetSuccessors
 	changes     uint64                     // grows with every change of the digest
 	digest      *vector.Vector             // the last result of snapshot
 	held        []DigestEntry              // the held entries of digest
@@ -282,7 +282,7 @@ func countUpdate(s *space, o updates.Hashed, sign int) {
 		with = Hash.Minus
 	}
 	s.fullHash = with(s.fullHash, o.Member)
-	if !u.Collectable() { // nodes collect the others at different times
+	if !u.Collectable() { // nodes drop collectable updates at different times
 		s.hash = with(s.hash, o.Member)
 	}
 }

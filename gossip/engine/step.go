@@ -82,7 +82,7 @@ func (e *Engine) checkIncarnations(now time.Time, p *peer, m *Message, out *Outp
 	}
 	if m.From.Epoch < p.epoch {
 		if e.peers.followers[p.name] {
-			return false // the later incarnation is soon forgotten, and then this one counts
+			return false // the later incarnation will be forgotten soon, and this one is then accepted
 		}
 		e.onOldIncarnation(now, p, m, out)
 		e.renewIfRetired(now, out) // the peer ignores this node while it is retired
@@ -274,7 +274,8 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 		e.checkOwnEpochs(now, vector.Of(digest), out)
 	}
 	if m.Kind != Syn {
-		// A message for an earlier incarnation of this node assumes what that one knew.
+		// A message for an earlier incarnation of this node may rely on updates that only that
+		// incarnation had.
 		if m.To == e.state.self.Epoch && !e.state.isRetired(m.From) {
 			e.applyBatches(now, p, m, nil, out)
 		}

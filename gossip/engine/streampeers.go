@@ -42,8 +42,8 @@ func (p *peer) isNewStreamPeer() bool {
 	if !p.isStreamPeer() {
 		return false
 	}
-	g := p.stream.ptr
-	return g == nil || g.goal == nil || g.goal.epoch == 0
+	s := p.stream.ptr
+	return s == nil || s.goal == nil || s.goal.epoch == 0
 }
 
 // SetGuest adds the named node as a stream peer, or removes it if here is false. A stream peer (or
@@ -135,18 +135,18 @@ func (e *Engine) HasMet(now time.Time, name string) bool {
 	if p == nil {
 		return false
 	}
-	g := p.stream.get()
-	if g.goal == nil || g.goal.epoch == 0 || !e.initialSync.reaches(now, g.goal) {
+	s := p.stream.get()
+	if s.goal == nil || s.goal.epoch == 0 || !e.initialSync.reaches(now, s.goal) {
 		return false
 	}
 	if e.Clean() {
 		return true
 	}
-	if g.reachedAt.IsZero() {
-		g.reachedAt = now
+	if s.reachedAt.IsZero() {
+		s.reachedAt = now
 		p.stream.edit().reachedAt = now
 	}
-	return now.Sub(g.reachedAt) >= e.cfg.JoinTimeout
+	return now.Sub(s.reachedAt) >= e.cfg.JoinTimeout
 }
 
 // Lives returns the latest known incarnation of each node. The first result holds this node and its
@@ -177,7 +177,8 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 func (e *Engine) Hear(lives []clock.Replica) {
 	for _, id := range lives {
 		_, known := e.roster.remote[id.Node]
-		if !known && len(e.roster.remote) >= e.cfg.MaxPeers || id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
+		if !known && len(e.roster.remote) >= e.cfg.MaxPeers ||
+			id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
 			continue
 		}
 		if e.roster.remote == nil {

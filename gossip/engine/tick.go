@@ -164,14 +164,15 @@ func (e *Engine) scheduledPartner(now time.Time, ahead uint64) *peer {
 	return e.peers.alive[n]
 }
 
-// One round in failedPeerOdds tries a failed peer, in case a partition has healed.
+// failedPeerOdds makes one round in ten try a failed peer, in case a partition has healed.
 const failedPeerOdds = 10
 
 // chooseRoundPeer returns the peer for the next round, or nil if no peer is idle. It also reports
 // whether this node has no peers at all.
 func (e *Engine) chooseRoundPeer(now time.Time) (p *peer, alone bool) {
 	alone = len(e.peers.alive) == 0 && len(e.peers.failed) == 0
-	if failed, rng := e.idlePeers(now, PeerFailed), e.cfg.Rand; failed.len() > 0 && (e.idlePeers(now, PeerAlive).len() == 0 || rng.Intn(failedPeerOdds) == 0) {
+	failed, rng := e.idlePeers(now, PeerFailed), e.cfg.Rand
+	if failed.len() > 0 && (e.idlePeers(now, PeerAlive).len() == 0 || rng.Intn(failedPeerOdds) == 0) {
 		return failed.at(rng.Intn(failed.len())), alone
 	}
 	return e.choosePartner(now, 0), alone
@@ -180,12 +181,12 @@ func (e *Engine) chooseRoundPeer(now time.Time) (p *peer, alone bool) {
 // choosePartner returns the scheduled partner or, if that one is busy, a random idle live peer. It
 // returns nil if there is none.
 func (e *Engine) choosePartner(now time.Time, ahead uint64) *peer {
-	living := e.idlePeers(now, PeerAlive)
-	if living.len() == 0 {
+	alive := e.idlePeers(now, PeerAlive)
+	if alive.len() == 0 {
 		return nil
 	}
 	if p := e.scheduledPartner(now, ahead); !e.isBusy(now, p) {
 		return p
 	}
-	return living.at(e.cfg.Rand.Intn(living.len()))
+	return alive.at(e.cfg.Rand.Intn(alive.len()))
 }

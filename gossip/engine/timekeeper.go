@@ -45,14 +45,14 @@ type restamper struct {
 
 // restamp sets the timestamp of an update, and preserves its TTL. The updates of one write keep
 // sharing a timestamp (R15).
-func (d *restamper) restamp(u *model.Update) {
-	was := u.Time
-	if was != d.previous {
-		d.previous, d.last = was, max(subtract(was, d.skew), d.last+1)
+func (rs *restamper) restamp(u *model.Update) {
+	old := u.Time
+	if old != rs.previous {
+		rs.previous, rs.last = old, max(subtract(old, rs.skew), rs.last+1)
 	}
-	u.Time = d.last
-	if u.Expires != 0 && was > u.Time {
-		u.Expires = subtract(u.Expires, was.Time().Sub(u.Time.Time()))
+	u.Time = rs.last
+	if u.Expires != 0 && old > u.Time {
+		u.Expires = subtract(u.Expires, old.Time().Sub(u.Time.Time()))
 	}
 }
 
@@ -127,14 +127,15 @@ func (tk *timekeeper) stamp(now time.Time, m *Message) {
 
 // observeClock records the clock in an ACK. Only an answer to a SYN has a known maximum age.
 func (e *Engine) observeClock(now time.Time, p *peer, m *Message) {
-	if !e.time.usesClusterTime() || m.Kind != Ack || m.HLC == 0 || p.outgoing == nil || p.outgoing.id != m.Exchange || p.outgoing.theirs != nil {
+	x := p.outgoing
+	if !e.time.usesClusterTime() || m.Kind != Ack || m.HLC == 0 || x == nil || x.id != m.Exchange || x.theirs != nil {
 		return
 	}
-	took := now.Sub(p.outgoing.lastActive)
-	if took < 0 || took > e.cfg.Timeout {
+	rtt := now.Sub(x.lastActive)
+	if rtt < 0 || rtt > e.cfg.Timeout {
 		return
 	}
-	half := took / 2
+	half := rtt / 2
 	ahead := func(t clock.Timestamp) time.Duration { return t.Time().Sub(e.time.wall(now).Add(-half).Round(0)) }
 	r := clock.Reading{Ahead: ahead(m.Clock), Bound: half + time.Millisecond, Time: ahead(m.Time), Told: m.Time != 0}
 	if m.Clock == 0 { // an earlier release sends only its hybrid clock, which may run ahead
@@ -157,11 +158,11 @@ func (tk *timekeeper) isUnverified(m *Message) bool {
 // updates of other nodes once those have had two Timeouts to do the same. Such a writer is gone, or
 // cannot reissue because its write followed one from the far future.
 func (e *Engine) checkTimestamps(now time.Time, out *Output) {
-	c := &e.time
+	tk := &e.time
 	if !e.time.usesClusterTime() {
 		return
 	}
-	if c.lastWrite.time > e.time.maxPlausible(now) {
+	if tk.lastWrite.time > e.time.maxPlausible(now) {
 		e.retractFutureWrites(now, out)
 	}
 	if e.state.futureSince.IsZero() {
@@ -191,25 +192,25 @@ func (e *Engine) isLegacyWriter(now time.Time, id clock.Replica) bool {
 // so no node collects its tombstones before all members have them. Writes that followed other
 // nodes' updates from the far future stay as they are, because they must remain later than those.
 func (e *Engine) retractFutureWrites(now time.Time, out *Output) {
-	c, limit := &e.time, e.time.maxPlausible(now)
-	if c.latestSeen > limit || c.lastWrite.time <= c.latestSeen.Add(clock.Tolerance) ||
+	tk, limit := &e.time, e.time.maxPlausible(now)
+	if tk.latestSeen > limit || tk.lastWrite.time <= tk.latestSeen.Add(clock.Tolerance) ||
 		e.incarnation.phase != running || e.state.isRetired(e.state.self) || !e.incarnation.canRenew(now) {
 		return
 	}
 	if len(e.state.order) >= e.cfg.MaxReplicas {
 		return // without room for a new replica, the retracted writes could not be reissued
 	}
-	ends, known := Retirement{Node: e.state.self.Node, Gone: e.state.self.Epoch, Retracted: true}, c.lastWrite.latestSeen
+	retirement, known := Retirement{Node: e.state.self.Node, Gone: e.state.self.Epoch, Retracted: true}, tk.lastWrite.latestSeen
 	for en := range e.state.lookup(e.state.self).log.After(0) {
 		if en.Update.Time <= limit {
-			ends.Final, known = en.Update.Version, max(known, en.Update.Time)
+			retirement.Final, known = en.Update.Version, max(known, en.Update.Time)
 		}
 	}
 	e.incarnation.restamper = &restamper{skew: e.time.lastWriteSkew(now), last: known}
-	c.latestSeen, c.lastWrite = max(c.latestSeen, c.lastExpiry, known), writeTime{}
+	tk.latestSeen, tk.lastWrite = max(tk.latestSeen, tk.lastExpiry, known), writeTime{}
 	e.time.hlc = clock.HLC{}
-	e.time.hlc.Observe(c.latestSeen)
-	e.mergeRetirement(ends, out)
+	e.time.hlc.Observe(tk.latestSeen)
+	e.mergeRetirement(retirement, out)
 	e.renewIfRetired(now, out)
 }
 

@@ -131,10 +131,11 @@ func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *v
 		return
 	}
 	for _, upstreamPeer := range up.peers.streamPeers {
-		if g := &upstreamPeer.stream.edit().collected; g.through > g.done && p.state != PeerRemoved && up.state.reachesTarget(now, known, g.target) {
-			g.coveredBy[p] = true
+		c := &upstreamPeer.stream.edit().collected
+		if c.through > c.done && p.state != PeerRemoved && up.state.reachesTarget(now, known, c.target) {
+			c.coveredBy[p] = true
 		} else {
-			delete(g.coveredBy, p)
+			delete(c.coveredBy, p)
 		}
 	}
 }
@@ -143,13 +144,14 @@ func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *v
 // is waiting only for its members, it keeps the current target, because they might never catch up
 // with an upstream that keeps writing.
 func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *vector.Vector) {
-	g := &p.stream.edit().collected
+	c := &p.stream.edit().collected
 	for _, r := range m.Reports {
-		if r.Member != m.From || r.Safe <= g.done {
+		if r.Member != m.From || r.Safe <= c.done {
 			continue
 		}
-		if g.through <= g.done || !up.state.reachesTarget(now, known, g.target) || !up.state.reachesTarget(now, up.state.snapshot(now), g.target) {
-			g.through, g.target, g.coveredBy = r.Safe, up.state.newTarget(now, known), map[*peer]bool{}
+		if c.through <= c.done || !up.state.reachesTarget(now, known, c.target) ||
+			!up.state.reachesTarget(now, up.state.snapshot(now), c.target) {
+			c.through, c.target, c.coveredBy = r.Safe, up.state.newTarget(now, known), map[*peer]bool{}
 		}
 	}
 }
@@ -176,22 +178,22 @@ func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 // hide updates that the upstream retains. It reports whether there is more to do in the next Tick.
 func (up *upstreams) collect(now time.Time) (more bool) {
 	for _, p := range up.peers.streamPeers {
-		g := &p.stream.edit().collected
-		if !p.isUpstream() || g.through <= g.done || !up.isCoveredByAll(now, g) {
+		c := &p.stream.edit().collected
+		if !p.isUpstream() || c.through <= c.done || !up.isCoveredByAll(now, c) {
 			continue
 		}
-		for n := 0; up.state.isDue(g.through); n++ {
+		for n := 0; up.state.isDue(c.through); n++ {
 			if n == maxCollectPerTick {
 				return true
 			}
-			if item := up.state.collectable.Pop(); item.Version <= g.target.want.Version(item.Replica.id) {
-				up.state.collectOne(item, g.through)
+			if item := up.state.collectable.Pop(); item.Version <= c.target.want.Version(item.Replica.id) {
+				up.state.collectOne(item, c.through)
 			} else {
 				up.kept = append(up.kept, item)
 			}
 		}
-		if g.done = g.through; len(up.kept) == 0 {
-			up.collectedThrough = max(up.collectedThrough, g.through)
+		if c.done = c.through; len(up.kept) == 0 {
+			up.collectedThrough = max(up.collectedThrough, c.through)
 		}
 		up.requeueKept()
 	}
@@ -200,18 +202,18 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 }
 
 // isCoveredByAll reports whether this node and all its members cover an upstream's target.
-func (up *upstreams) isCoveredByAll(now time.Time, g *upstreamCollection) bool {
+func (up *upstreams) isCoveredByAll(now time.Time, c *upstreamCollection) bool {
 	// The vectors of distant members are unknown here.
 	if !up.state.isClean() || up.roster.view(now).Has(members.Distant) {
 		return false
 	}
-	unheard := len(up.peers.alive) + len(up.peers.failed) - len(g.coveredBy)
+	unheard := len(up.peers.alive) + len(up.peers.failed) - len(c.coveredBy)
 	for _, p := range slices.Concat(up.peers.streamPeers, up.peers.failed) { // all others are members
-		if !g.coveredBy[p] && !up.roster.isMember(now, p) {
+		if !c.coveredBy[p] && !up.roster.isMember(now, p) {
 			unheard--
 		}
 	}
-	return unheard == 0 && up.state.reachesTarget(now, up.state.snapshot(now), g.target)
+	return unheard == 0 && up.state.reachesTarget(now, up.state.snapshot(now), c.target)
 }
 
 // requeueKept returns the kept updates to the collection queue.
@@ -241,17 +243,17 @@ func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
 	return t
 }
 
-// reachesTarget reports whether the vector has covers a target, except for pruned replicas.
-func (st *state) reachesTarget(now time.Time, has *vector.Vector, t *target) bool {
+// reachesTarget reports whether the vector v covers a target, except for pruned replicas.
+func (st *state) reachesTarget(now time.Time, v *vector.Vector, t *target) bool {
 	if t.era != st.era {
 		*t = *st.newTarget(now, t.want)
 	}
 	for _, d := range t.missing {
-		if has.Version(d.Replica) < d.Version && !st.isPruned(d.Replica) {
+		if v.Version(d.Replica) < d.Version && !st.isPruned(d.Replica) {
 			return false
 		}
 	}
-	for d := range vector.Differences(has, st.snapshot(now)) {
+	for d := range vector.Differences(v, st.snapshot(now)) {
 		if d.Version < t.want.Version(d.Replica) && !st.isPruned(d.Replica) {
 			return false
 		}

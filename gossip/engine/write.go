@@ -29,7 +29,8 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	}
 	self := e.state.getOrAddReplica(e.state.self)
 	if self == nil {
-		return out, fmt.Errorf("engine: cannot write: the limit of %d replicas has been reached; retire nodes that are permanently gone", e.cfg.MaxReplicas)
+		return out, fmt.Errorf("engine: cannot write: the limit of %d replicas has been reached; retire nodes that are permanently gone",
+			e.cfg.MaxReplicas)
 	}
 	var one [1]*model.Update // avoids an allocation for most writes
 	updates := one[:]
@@ -41,7 +42,8 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	for i := range drafts {
 		d := &drafts[i]
 		if d.TTL != 0 && (d.TTL < 0 || s.expirer == nil) {
-			return out, fmt.Errorf("engine: cannot write with a TTL of %v to %q: the TTL must not be negative, and the model must support expiry", d.TTL, space)
+			return out, fmt.Errorf("engine: cannot write with a TTL of %v to %q: "+
+				"the TTL must not be negative, and the model must support expiry", d.TTL, space)
 		}
 		if n := len(d.Key) + len(d.Value); n > e.cfg.MaxUpdate { // reject it before copying
 			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, n, e.cfg.MaxUpdate)
@@ -106,7 +108,8 @@ func (j *joinedGroup) add(isJoined bool, bytes int) error {
 	case j.count > MaxJoined:
 		return fmt.Errorf("%w: an atomic write is limited to %d updates; split it into smaller writes", ErrTooLarge, MaxJoined)
 	case j.bytes > j.maxBytes:
-		return fmt.Errorf("%w: an atomic write of %d updates totals %d bytes, the limit is %d; split it into smaller writes", ErrTooLarge, j.count, j.bytes, j.maxBytes)
+		return fmt.Errorf("%w: an atomic write of %d updates totals %d bytes, the limit is %d; split it into smaller writes",
+			ErrTooLarge, j.count, j.bytes, j.maxBytes)
 	}
 	return nil
 }

@@ -193,7 +193,9 @@ func (g *batchBuilder) addNeeds(needs []message.DigestEntry) ([]message.DigestEn
 		case by.Replica == g.Replica:
 			continue
 		}
-		i, ok := slices.BinarySearchFunc(needs, by.Replica, func(d message.DigestEntry, id clock.Replica) int { return d.Replica.Compare(id) })
+		i, ok := slices.BinarySearchFunc(needs, by.Replica, func(d message.DigestEntry, id clock.Replica) int {
+			return d.Replica.Compare(id)
+		})
 		if !ok {
 			needs = slices.Insert(needs, i, message.DigestEntry{Entry: clock.Entry{Replica: by.Replica}})
 		}
