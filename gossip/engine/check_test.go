@@ -24,7 +24,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 		"bytes":      "5 bytes",
 		"hash":       "hash",
 		"content":    "hash",
-		"sum":        "another sum",
+		"sum":        "wrong checksum",
 	} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]

@@ -17,7 +17,7 @@ import (
 var (
 	// ErrTooLarge is returned by [Engine.Write] if an update, or a group of joined updates, exceeds
 	// Config.MaxUpdate, or if a group has more than [MaxJoined] updates.
-	ErrTooLarge = errors.New("engine: update is larger than MaxUpdate")
+	ErrTooLarge error = tooLargeError{}
 	// ErrAttached is returned by [Engine.Attach] if the space already has a model.
 	ErrAttached = errors.New("engine: space has a model already")
 	// ErrModelType is returned by [Engine.Attach] if the space had a model of a different type on
@@ -42,6 +42,13 @@ var (
 	// cluster.
 	ErrOwner = errors.New("engine: the store is another node's")
 )
+
+type tooLargeError struct{}
+
+func (tooLargeError) Error() string { return "engine: update is larger than MaxUpdate" }
+
+// UpdateTooLarge lets package model, which cannot import this package, recognize ErrTooLarge.
+func (tooLargeError) UpdateTooLarge() {}
 
 // Config configures an [Engine]. Self, Codec, and Rand are required. Other fields take their
 // default when they are zero. References such as R10 are to the rules in gossip/docs/invariants.md.

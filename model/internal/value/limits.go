@@ -17,8 +17,11 @@ type tooLargeError struct{}
 
 func (tooLargeError) Error() string { return "engine: update is larger than MaxUpdate" }
 
-// Is matches gossip.ErrTooLarge, which this package cannot import, by its text.
-func (t tooLargeError) Is(target error) bool { return target.Error() == t.Error() }
+// Is matches gossip.ErrTooLarge, which this package cannot import, by its marker method.
+func (tooLargeError) Is(target error) bool {
+	_, ok := target.(interface{ UpdateTooLarge() })
+	return ok
+}
 
 // limitWriter collects the encoding of a value, and fails once it is too large or nested too deeply
 // to be read back. That also stops the encoding of a cyclic value.

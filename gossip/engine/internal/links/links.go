@@ -190,18 +190,18 @@ func (ls *Links[R]) Check(exists func(R) bool) error {
 	}
 	for _, r := range ls.fresh {
 		if _, ok := ls.base[r]; !ok || !exists(r) {
-			return fmt.Errorf("links: %v is listed as fresh, and is not", r)
+			return fmt.Errorf("links: %v is listed as fresh, but has no base or was forgotten", r)
 		}
 	}
 	sourced := 0
 	for r, rt := range ls.routes { // order: each is checked independently
 		if !exists(r) {
-			return fmt.Errorf("links: the route of %v is known, which is forgotten", r)
+			return fmt.Errorf("links: the route of %v outlived the replica", r)
 		}
 		if l := ls.links[rt.source]; l != nil && l.delivers[r] {
 			sourced++
 		} else if rt.source != "" {
-			return fmt.Errorf("links: %v comes over the link to %s, which does not know of that", r, rt.source)
+			return fmt.Errorf("links: the source of %v is %s, but that link does not list it", r, rt.source)
 		}
 	}
 	for _, l := range ls.sorted {
@@ -216,7 +216,7 @@ func (ls *Links[R]) Check(exists func(R) bool) error {
 		}
 	}
 	if sourced != 0 {
-		return fmt.Errorf("links: they bring %d replicas that have other routes", -sourced)
+		return fmt.Errorf("links: %d replicas are listed by links that are not their source", -sourced)
 	}
 	return nil
 }

@@ -276,8 +276,8 @@ func TestCheck(t *testing.T) {
 		"is listed as fresh":      func(ls *Links[*fakeReplica]) { ls.fresh[0] = other },
 		"the route of":            func(ls *Links[*fakeReplica]) { ls.RecordFirst(other, "a") },
 		"counted 1":               func(ls *Links[*fakeReplica]) { ls.sorted[0].weight++ },
-		"does not know of that":   func(ls *Links[*fakeReplica]) { ls.routes = map[*fakeReplica]route{fresh: {source: "a"}} },
-		"they bring 1 replica":    func(ls *Links[*fakeReplica]) { ls.sorted[0].delivers[fresh] = true },
+		"does not list it":        func(ls *Links[*fakeReplica]) { ls.routes = map[*fakeReplica]route{fresh: {source: "a"}} },
+		"1 replicas are listed":   func(ls *Links[*fakeReplica]) { ls.sorted[0].delivers[fresh] = true },
 		"there is a cursor of":    func(ls *Links[*fakeReplica]) { ls.sorted[0].sent[other] = 1 },
 	} {
 		ls := &Links[*fakeReplica]{}

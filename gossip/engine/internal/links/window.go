@@ -160,7 +160,7 @@ func (w *window) check() error {
 		weight += f.Weight
 	}
 	if weight != w.weight {
-		return fmt.Errorf("%d are under way, counted %d", weight, w.weight)
+		return fmt.Errorf("the weight in flight is %d, counted %d", weight, w.weight)
 	}
 	return nil
 }

@@ -181,7 +181,7 @@ func (c *Census) check(b *branch, h *updates.Hasher) error {
 		sum.add(&t)
 	}
 	if sum != b.tally {
-		return fmt.Errorf("members: the nodes from %q on come to %+v, counted %+v", b.from, sum, b.tally)
+		return fmt.Errorf("members: the tally of the nodes from %q on is %+v, counted %+v", b.from, sum, b.tally)
 	}
 	return nil
 }

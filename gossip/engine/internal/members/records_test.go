@@ -112,10 +112,10 @@ func TestCompact(t *testing.T) {
 // Check detects each broken invariant.
 func TestCheck(t *testing.T) {
 	for want, edit := range map[string]func(*Reports, *Retirements){
-		"reports are out of order":     func(rs *Reports, _ *Retirements) { rs.slots[0].Member.Node = "z" },
-		"reports have another sum":     func(rs *Reports, _ *Retirements) { rs.slots[0].HLC++ },
-		"retirements are out of order": func(_ *Reports, rt *Retirements) { rt.slots[0].Node = "z" },
-		"retirements have another sum": func(_ *Reports, rt *Retirements) { rt.slots[0].Final++ },
+		"reports are out of order":            func(rs *Reports, _ *Retirements) { rs.slots[0].Member.Node = "z" },
+		"reports have the wrong checksum":     func(rs *Reports, _ *Retirements) { rs.slots[0].HLC++ },
+		"retirements are out of order":        func(_ *Reports, rt *Retirements) { rt.slots[0].Node = "z" },
+		"retirements have the wrong checksum": func(_ *Reports, rt *Retirements) { rt.slots[0].Final++ },
 	} {
 		var rs Reports
 		var rt Retirements

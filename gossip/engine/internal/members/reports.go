@@ -125,7 +125,7 @@ func (rs *Reports) Check(h *updates.Hasher) error {
 		sum += h.Report(&s.Report)
 	}
 	if sum != rs.sum {
-		return errors.New("members: reports have another sum")
+		return errors.New("members: reports have the wrong checksum")
 	}
 	return nil
 }

@@ -213,7 +213,7 @@ func (rt *Retirements) Check(h *updates.Hasher) error {
 		gone = gone.Plus(h.Final(&s.Retirement))
 	}
 	if sum != rt.sum || gone != rt.finals {
-		return errors.New("members: retirements have another sum")
+		return errors.New("members: retirements have the wrong checksum")
 	}
 	return nil
 }

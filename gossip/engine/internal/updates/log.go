@@ -184,7 +184,7 @@ func (l *Log) CheckSums(id clock.Replica, h *Hasher) error {
 	}
 	for _, c := range l.chunks.list {
 		if c.sums != nil && !c.sums.equal(h.sumsOf(c.entries)) {
-			return fmt.Errorf("engine: updates of %v from version %d on have another sum than was kept", id, c.entries[0].Update.Version)
+			return fmt.Errorf("engine: updates of %v from version %d on have the wrong checksum", id, c.entries[0].Update.Version)
 		}
 	}
 	return nil
