@@ -37,6 +37,18 @@ type Keyed interface {
 	SetKeys(keys [][]byte) error
 }
 
+// Zoner is a [Transport] that tells the other members which zone its node is in. A node needs a Zoner
+// if gossip.Config.Zone is set.
+type Zoner interface {
+	Transport
+	// SetZone sets [Member.Zone] of the local node in the member lists of all nodes. The zone is at
+	// most [MaxZone] bytes long. A node calls SetZone once, before it sends any message.
+	SetZone(zone string) error
+}
+
+// MaxZone is the maximum length of a zone's name, in bytes.
+const MaxZone = 64
+
 // ReadyMarker is a [Transport] that needs to know when its node is ready, in order to resolve name
 // conflicts in favor of a replacement that clients already use.
 type ReadyMarker interface {

@@ -78,6 +78,8 @@ type Member struct {
 	// Format is the newest message format that the node says it can read. Zero means the oldest
 	// format, or that the node did not say.
 	Format uint8
+	// Zone is the zone that the node announced through [Zoner], or empty if it has none.
+	Zone string
 }
 
 // Packet is a received message.

@@ -9,6 +9,7 @@ import (
 // view is one node's belief about another.
 type view struct {
 	state transport.State
+	zone  string
 	since time.Time // when it became unreachable or left; zero while it is reachable
 }
 
@@ -50,7 +51,7 @@ func (e *Endpoint) refresh(name string, now time.Time) {
 	v := old
 	switch {
 	case e.net.nodes[name] != nil && e.net.connected(e.name, name):
-		v = view{state: transport.Alive}
+		v = view{state: transport.Alive, zone: e.net.nodes[name].zone}
 	case !known:
 		return
 	case v.state == transport.Left:
@@ -73,15 +74,15 @@ func (e *Endpoint) refresh(name string, now time.Time) {
 		}
 	}
 	e.views[name] = v
-	if !known || v.state != old.state {
+	if !known || v.state != old.state || v.zone != old.zone {
 		e.notifyMembers()
 	}
 }
 
 // markLeft records in e's view that a node has left. The caller holds e.net.mu.
 func (e *Endpoint) markLeft(name string, now time.Time) {
-	if _, ok := e.views[name]; ok {
-		e.views[name] = view{state: transport.Left, since: now}
+	if v, ok := e.views[name]; ok {
+		e.views[name] = view{state: transport.Left, zone: v.zone, since: now}
 		e.notifyMembers()
 	}
 }

@@ -36,6 +36,8 @@
 // sequence of sends therefore give the same faults, regardless of other traffic or of when the
 // faults were enabled.
 //
+// [Network.SetBandwidth] puts a node behind a slow line.
+//
 // [Network.Tap] observes every message, and [Network.Inject] delivers a forged or replayed one.
 //
 // # Membership

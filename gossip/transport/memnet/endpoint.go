@@ -10,10 +10,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-var _ transport.Linker = (*Endpoint)(nil)
+var (
+	_ transport.Linker = (*Endpoint)(nil)
+	_ transport.Zoner  = (*Endpoint)(nil)
+)
 
-// Endpoint is one node's connection to a [Network]. It implements [transport.Transport] and
-// [transport.Linker]. All methods are safe for concurrent use.
+// Endpoint is one node's connection to a [Network]. It implements [transport.Linker] and
+// [transport.Zoner]. All methods are safe for concurrent use.
 type Endpoint struct {
 	net  *Network
 	name string
@@ -21,6 +24,7 @@ type Endpoint struct {
 	queue chan transport.Packet // written and closed under net.mu
 
 	// The rest is guarded by net.mu.
+	zone         string
 	wanted       map[string]bool // the peers requested with Link
 	linksChanged chan struct{}   // capacity 1; see Changed
 	views        map[string]view // of all other known nodes
@@ -81,12 +85,26 @@ func (e *Endpoint) Members() ([]transport.Member, <-chan struct{}) {
 		return nil, e.changed
 	}
 	list := make([]transport.Member, 0, len(e.views)+1)
-	list = append(list, transport.Member{Name: e.name, Addr: addr(e.name), State: transport.Alive, Self: true})
+	list = append(list, transport.Member{Name: e.name, Addr: addr(e.name), State: transport.Alive, Self: true, Zone: e.zone})
 	for name, v := range e.views {
-		list = append(list, transport.Member{Name: name, Addr: addr(name), State: v.state})
+		list = append(list, transport.Member{Name: name, Addr: addr(name), State: v.state, Zone: v.zone})
 	}
 	slices.SortFunc(list, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	return list, e.changed
+}
+
+// SetZone sets this endpoint's zone, which the nodes that can reach it see immediately. It does not
+// affect delays; use [Network.SetLink] for those.
+func (e *Endpoint) SetZone(zone string) error {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	if e.closed {
+		return transport.ErrClosed
+	}
+	e.zone = zone
+	e.notifyMembers()
+	e.net.refreshAll([]string{e.name})
+	return nil
 }
 
 // Dropped returns the number of messages dropped because this endpoint's receive queue was full.

@@ -369,3 +369,41 @@ func Example() {
 	// a alive
 	// b left
 }
+
+// Streams from all peers share a node's line, and a datagram overtakes them.
+func TestBandwidth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 10 * time.Millisecond}})
+		n.SetBandwidth("c", 8000) // one byte per millisecond
+		ends, start := join(t, n, "a", "b", "c"), time.Now()
+		for i, size := range []int{1000, 500, 20} {
+			ch := transport.Stream
+			if size == 20 {
+				ch = transport.Datagram
+			}
+			if err := ends[i%2].Send("c", ch, make([]byte, size)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, want := range []struct{ size, ms int }{{20, 30}, {1000, 1010}, {500, 1510}} {
+			p := <-ends[2].Receive()
+			if got := int(time.Since(start).Milliseconds()); len(p.Bytes) != want.size || got != want.ms {
+				t.Errorf("got %d bytes after %d ms, want %d after %d", len(p.Bytes), got, want.size, want.ms)
+			}
+		}
+	})
+}
+
+func TestZone(t *testing.T) {
+	ends := join(t, memnet.New(memnet.Config{}), "a", "b")
+	_, changed := ends[1].Members()
+	if err := ends[0].SetZone("west"); err != nil {
+		t.Fatal(err)
+	}
+	<-changed
+	for _, e := range ends {
+		if all, _ := e.Members(); all[0].Zone != "west" || all[1].Zone != "" {
+			t.Errorf("Members of %s = %+v, want only a in zone west", e.Name(), all)
+		}
+	}
+}

@@ -24,6 +24,7 @@ type Network struct {
 	group      map[string]int             // each node's side of the partition; the default is 0
 	faults     Faults                     // the default faults
 	overrides  map[direction]Faults       // set by SetLink
+	lines      map[string]*line           // set by SetBandwidth
 	rngs       map[lane]*rand.Rand        // created on first use, and kept across restarts
 	linkIDs    map[pair]uint64            // the ID of each open link
 	lastLinkID uint64                     // the latest link ID
@@ -64,6 +65,7 @@ func New(cfg Config) *Network {
 		group:     map[string]int{},
 		faults:    cfg.Faults,
 		overrides: map[direction]Faults{},
+		lines:     map[string]*line{},
 		rngs:      map[lane]*rand.Rand{},
 		linkIDs:   map[pair]uint64{},
 		inFlight:  map[lane][]linkMessage{},
@@ -212,14 +214,15 @@ func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 		}
 		return
 	}
+	wait := n.transmit(from, to, ch, len(msg))
 	if ch == transport.Stream && n.linkIDs[pairOf(from, to)] > 0 {
-		n.sendOnLink(d.delay, l, msg)
+		n.sendOnLink(wait+d.delay, l, msg)
 		return
 	}
-	n.deliverAfter(d.delay, l, msg)
+	n.deliverAfter(wait+d.delay, l, msg)
 	if d.duplicated {
 		n.count.Duplicated++
-		n.deliverAfter(d.delayCopy, l, msg)
+		n.deliverAfter(wait+d.delayCopy, l, msg)
 	}
 }
 
