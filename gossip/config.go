@@ -31,6 +31,12 @@ type Config struct {
 	// never exchange data. The default is "scuttlebutt".
 	Cluster string
 
+	// Zone names the availability zone or region of the node, in at most 64 bytes of valid UTF-8.
+	// Nodes keep their traffic within their zone where they can, and each update enters each other
+	// zone about once. Nodes without a zone count as one more zone. A custom Transport must be a
+	// [transport.Zoner]. The default is no zone. See gossip/docs/zones.md.
+	Zone string
+
 	// Metadata is the node's initial metadata, which other nodes receive as opaque bytes in
 	// [Member]. It must be at least 512 bytes smaller than MaxUpdate. [Node.SetMetadata] changes it
 	// later. The default is no metadata.
@@ -150,8 +156,8 @@ type Config struct {
 	Budget int
 
 	// Window is the maximum number of bytes of updates in flight to this node while it catches up
-	// from a peer. These bytes do not count against Budget. The default is 1 MiB, and the maximum
-	// is 1 GiB.
+	// from a peer. Within this limit, the node adapts to the bandwidth and delay of the path. These
+	// bytes do not count against Budget. The default is 16 MiB, and the maximum is 1 GiB.
 	Window int
 
 	// Flow selects how local writes are throttled when gossip cannot keep up with them. All nodes
@@ -303,6 +309,10 @@ func (c Config) Validate() error {
 		return bad("Name", "%d bytes exceeds the limit of %d", len(c.Name), engine.MaxName)
 	case !utf8.ValidString(c.Name):
 		return bad("Name", "%q is not valid UTF-8", c.Name)
+	case len(c.Zone) > transport.MaxZone:
+		return bad("Zone", "%d bytes exceeds the limit of %d", len(c.Zone), transport.MaxZone)
+	case !utf8.ValidString(c.Zone):
+		return bad("Zone", "%q is not valid UTF-8", c.Zone)
 	case c.Metadata != nil && len(c.Metadata) > c.MaxUpdate-metadataOverhead:
 		return bad("Metadata", "%d bytes exceeds the limit of %d that follows from Config.MaxUpdate (%d)", len(c.Metadata), c.MaxUpdate-metadataOverhead, c.MaxUpdate)
 	case len(c.Cluster) > engine.MaxName:
@@ -404,7 +414,7 @@ func (c Config) withDefaults() Config {
 	c.Interval, c.MinInterval, c.MaxInterval, c.Budget, c.MaxUpdate = e.Interval, e.MinInterval, e.MaxInterval, e.Budget, e.MaxUpdate
 	c.RemoveAfter, c.ReportInterval = e.RemoveAfter, e.ReportInterval
 	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
-	if c.Window = cmp.Or(c.Window, 1<<20); c.RoundsOnly {
+	if c.Window = cmp.Or(c.Window, 16<<20); c.RoundsOnly {
 		c.Window = 0 // catch-ups use rounds, and keep to Budget
 	}
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1200)

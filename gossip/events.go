@@ -89,7 +89,7 @@ func (n *Node) trackMembers() {
 		changes, changed := tracker.Changes()
 		now, members := time.Now(), roster.ChangedPeers(changes)
 		states := peers.Update(now, members)
-		n.setPeers(states, peers.NewFormats(members), peers.Alive())
+		n.setPeers(states, peers.NewDetails(members), peers.Alive())
 
 		timer.Stop()
 		if next, ok := peers.NextRemoval(); ok {
@@ -111,7 +111,7 @@ func (n *Node) trackMembers() {
 }
 
 // setPeers applies one batch of membership changes, after which the given number of peers are alive.
-func (n *Node) setPeers(changes []roster.Change, formats []transport.Member, alive int) {
+func (n *Node) setPeers(changes []roster.Change, details []transport.Member, alive int) {
 	var neighbors []string
 	// The only error is ErrClosed.
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
@@ -120,8 +120,9 @@ func (n *Node) setPeers(changes []roster.Change, formats []transport.Member, ali
 			n.streams.SetMember(now, c.Name, c.State)
 			n.standings.Set(c)
 		}
-		for _, m := range formats {
+		for _, m := range details {
 			e.SetFormat(m.Name, engine.Format(m.Format))
+			e.SetZone(m.Name, m.Zone)
 		}
 		n.startup.SetPeers(now, alive)
 		n.notifyStandings(changes)

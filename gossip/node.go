@@ -128,6 +128,9 @@ func start(ctx context.Context, cfg Config) (n *Node, err error) {
 	if t == nil {
 		t, err = listen(ctx, cfg)
 	}
+	if err == nil && cfg.Transport != nil {
+		err = announceZone(t, cfg.Zone)
+	}
 	if err == nil {
 		err = n.run(t)
 	}
@@ -195,7 +198,7 @@ func (n *Node) engineConfig() engine.Config {
 	cfg := &n.cfg
 	c := engine.Config{
 		Self:    clock.Replica{Node: cfg.Name, Epoch: uint64(max(n.started.UnixMilli(), 1))},
-		Cluster: cfg.Cluster, Codec: n.codec, Rand: rand.New(rand.NewSource(cmp.Or(cfg.Seed, rand.Int63()))),
+		Cluster: cfg.Cluster, Zone: cfg.Zone, Codec: n.codec, Rand: rand.New(rand.NewSource(cmp.Or(cfg.Seed, rand.Int63()))),
 		Interval: cfg.Interval, MinInterval: cfg.MinInterval, MaxInterval: cfg.MaxInterval,
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: startup.AdmissionTimeout,
@@ -223,6 +226,21 @@ func listen(ctx context.Context, cfg Config) (transport.Transport, error) {
 		return nil, fmt.Errorf("gossip: start: %w", err)
 	}
 	return t, nil
+}
+
+// announceZone passes Config.Zone to a transport that the caller has supplied.
+func announceZone(t transport.Transport, zone string) error {
+	if zone == "" {
+		return nil
+	}
+	z, ok := t.(transport.Zoner)
+	if !ok {
+		return fmt.Errorf("gossip: Config.Zone: the transport %T does not implement transport.Zoner", t)
+	}
+	if err := z.SetZone(zone); err != nil {
+		return fmt.Errorf("gossip: Config.Zone: %w", err)
+	}
+	return nil
 }
 
 // connect creates the components that need a transport.

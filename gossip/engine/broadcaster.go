@@ -116,22 +116,6 @@ func (bc *broadcaster) recordSent(out *Output) {
 	}
 }
 
-// preferLinks routes messages over the link to a peer after an unanswered exchange. Datagrams may
-// not be arriving: some firewalls drop them, and a node that restarts at another address gets them
-// at the old one until it is found to have failed. After a second unanswered exchange, messages
-// take the usual route again, because the link may be the broken path.
-func (bc *broadcaster) preferLinks(out *Output) {
-	if bc.cfg.MaxStream < bc.cfg.MaxDatagram {
-		return // a datagram may be too long for a link
-	}
-	for i := range out.Send {
-		env := &out.Send[i]
-		if p := bc.peers.byName[env.To]; p != nil && p.path.unanswered%2 == 1 && bc.links.To(env.To) != nil {
-			env.Stream = true
-		}
-	}
-}
-
 // recordKnown records which updates the sender of a message has, so that its link skips them.
 func (bc *broadcaster) recordKnown(m *Message) {
 	l := bc.links.To(m.From.Node)

@@ -59,6 +59,9 @@ type Config struct {
 	// Cluster is the cluster name, at most [MaxName] bytes. It seeds all hashes, so it must be the
 	// same on every node.
 	Cluster string
+	// Zone is the zone of this node, or empty if it has none. [Engine.SetZone] reports those of its
+	// peers.
+	Zone string
 	// Codec measures the encoded size of messages. It is required.
 	Codec Codec
 	// Rand is used to choose peers, stagger rounds, and break ties. It is required, and nothing
@@ -83,8 +86,8 @@ type Config struct {
 	// is 1 MiB.
 	Budget int
 	// Window limits the bytes of updates in flight to this node during a catch-up, which Budget
-	// does not limit. The maximum is 1 GiB. The default, 0, disables catch-ups, so that Budget
-	// always applies.
+	// does not limit. Within this limit, the window adapts to the path. The maximum is 1 GiB. The
+	// default, 0, disables catch-ups, so that Budget always applies.
 	Window int
 	// MaxDatagram is the largest encoded message, in bytes, that is sent as a datagram. It must be
 	// at least [MinMessage]. The default is 1,400.

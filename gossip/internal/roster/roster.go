@@ -77,11 +77,13 @@ type Roster struct {
 }
 
 type peer struct {
-	name    string
-	element *list.Element // in Roster.failed
-	format  uint8         // the message format that the engine was told
-	state   engine.PeerState
-	failed  time.Time // when the peer was first seen as failed, or zero
+	name      string
+	element   *list.Element // in Roster.failed
+	format    uint8         // the message format that the engine was told
+	zone      string        // the zone that the engine was told
+	staleZone bool          // the engine may have forgotten that zone
+	state     engine.PeerState
+	failed    time.Time // when the peer was first seen as failed, or zero
 }
 
 // A Change is a peer's new state.
@@ -140,16 +142,18 @@ func (r *Roster) setState(p *peer, to engine.PeerState) {
 	}
 }
 
-// NewFormats returns the live members whose message format has changed since it was last returned.
-func (r *Roster) NewFormats(members []transport.Member) (all []transport.Member) {
+// NewDetails returns the live members whose message format or zone has changed since they were last
+// returned.
+func (r *Roster) NewDetails(members []transport.Member) (all []transport.Member) {
 	for _, m := range members {
 		p := r.peers[m.Name]
 		switch {
 		case p == nil:
 		case p.state != engine.PeerAlive:
-			p.format = 0 // the engine forgets the format of a peer that is not alive
-		case p.format != m.Format:
-			p.format = m.Format
+			p.format = 0 // the engine may forget a peer that is not alive
+			p.staleZone = p.staleZone || p.zone != ""
+		case p.format != m.Format || p.zone != m.Zone || p.staleZone:
+			p.format, p.zone, p.staleZone = m.Format, m.Zone, false
 			all = append(all, m)
 		}
 	}

@@ -103,7 +103,7 @@ func TestRosterFormats(t *testing.T) {
 		members = ChangedPeers(last.compare(members))
 		r.Update(time.Unix(int64(i), 0), members)
 		var got []string
-		for _, m := range r.NewFormats(members) {
+		for _, m := range r.NewDetails(members) {
 			got = append(got, m.Name)
 		}
 		if strings.Join(got, " ") != e.want {

@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"slices"
+	"time"
+)
+
+// recordReply updates a peer's round-trip time from the first message of an answer. An answer to an
+// abandoned exchange came too late, so it doubles the reply timeout.
+func (e *Engine) recordReply(now time.Time, p *peer, exchange uint64) {
+	x := p.outgoing
+	isLate := x == nil || x.id != exchange
+	switch {
+	case exchange <= p.lastReplied:
+	case isLate:
+		p.rtt = min(e.replyTimeout(p), e.cfg.Timeout/2)
+	case p.rtt == 0:
+		p.rtt = now.Sub(x.lastActive)
+	default:
+		p.rtt += (now.Sub(x.lastActive) - p.rtt) / 4
+	}
+	p.lastReplied = max(p.lastReplied, exchange)
+	if !isLate {
+		x.lastActive = now // the remaining parts may take as long again
+	}
+}
+
+// replyTimeout returns how long to wait for a peer's answer. That is four round trips, but at most
+// one Interval unless two round trips take longer.
+func (e *Engine) replyTimeout(p *peer) time.Duration {
+	limit := max(e.cfg.Interval, 2*p.rtt)
+	if p.rtt == 0 || p.isStreamPeer() {
+		return limit
+	}
+	return min(limit, max(4*p.rtt, e.cfg.MinInterval))
+}
+
+// stallTimeout returns how long a catch-up with p may make no progress before other peers may send
+// too.
+func (p *peer) stallTimeout() time.Duration { return max(minStallTimeout, 2*p.rtt) }
+
+// isBusy reports whether an exchange with p is in progress, which a new one would abort. That
+// includes a catch-up in either direction, and the wait for the first PULL of a peer that is far
+// behind.
+func (e *Engine) isBusy(now time.Time, p *peer) bool {
+	if c := &e.catchup; c.paced && c.peer == p && c.isActive(now) {
+		return true
+	}
+	x := p.outgoing
+	if x != nil && x.serving != nil && len(x.serving.pending) > 0 && now.Sub(x.lastActive) < p.stallTimeout() {
+		return true
+	}
+	return x != nil && (!x.done || x.expectsPull) && now.Sub(x.lastActive) < e.replyTimeout(p)
+}
+
+// expireExchanges ends the exchanges and digests that have timed out, and drops silent non-members.
+func (e *Engine) expireExchanges(now time.Time, out *Output) {
+	e.broadcast.links.Expire(now, e.cfg.Timeout)
+	e.broadcast.updateRoom(now)
+	for _, p := range slices.Clone(e.peers.active) {
+		if p.outgoing != nil && now.Sub(p.outgoing.lastActive) >= e.cfg.Timeout {
+			e.endExchange(p)
+		}
+		if p.incoming != nil && now.Sub(p.incoming.lastActive) >= e.cfg.Timeout {
+			p.incoming = nil
+		}
+		for i, a := range p.assemblies.get() {
+			if a != nil && now.Sub(a.lastActive) >= e.cfg.Timeout {
+				p.assemblies.edit()[i] = nil
+			}
+		}
+		if p.outgoing == nil && p.incoming == nil {
+			p.pulls = nil
+			if p.state == PeerRemoved && e.recovery.resync.peer != p && now.Sub(p.lastHeard) >= e.cfg.Timeout {
+				e.dropPeer(p.name)
+			}
+		}
+		if p.isIdle() && e.catchup.peer != p {
+			p.active = false
+			p.assemblies.reset()
+			e.peers.active.remove(p)
+		}
+	}
+}
