@@ -28,7 +28,7 @@ func TestPeersAndReplicasAreSmall(t *testing.T) {
 func TestRemovedStreamPeerIsForgotten(t *testing.T) {
 	t.Parallel()
 	p := &peer{name: "a", state: PeerRemoved}
-	c := newPeerTable("b", func(_, _ string) uint64 { return 0 })
+	c := newPeerTable("b", "", func(_, _ string) uint64 { return 0 })
 	c.add(p)
 	c.setRole(p, streamPeer)
 	c.setGoal(p)

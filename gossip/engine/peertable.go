@@ -15,6 +15,7 @@ type peerTable struct {
 	byName      map[string]*peer
 	all         peerList
 	alive       peerList
+	local       peerList // the live peers in this node's zone
 	failed      peerList
 	active      peerList            // peers that may have an exchange in progress, and all non-members
 	withGoal    peerList            // peers whose streamState has a goal
@@ -24,12 +25,13 @@ type peerTable struct {
 	counts      peerCounts
 	neighbors   *schedule.Neighbors
 	selfName    string
+	selfZone    string
 	selfIndex   int // the index that this node would have in alive
 }
 
-func newPeerTable(self string, hash schedule.Hash) peerTable {
+func newPeerTable(self, zone string, hash schedule.Hash) peerTable {
 	return peerTable{
-		selfName: self, byName: map[string]*peer{}, followers: map[string]bool{},
+		selfName: self, selfZone: zone, byName: map[string]*peer{}, followers: map[string]bool{},
 		conflicts: map[string]peerList{}, neighbors: schedule.NewNeighbors(self, hash),
 	}
 }
@@ -154,6 +156,12 @@ func (pt *peerTable) setState(p *peer, s PeerState) {
 	if l := pt.inState(s); l != nil {
 		l.add(p)
 	}
+	pt.local.set(p, s == PeerAlive && !pt.isRemote(p))
+}
+
+// isRemote reports whether p is a member in another zone. Nodes without a zone count as one zone.
+func (pt *peerTable) isRemote(p *peer) bool {
+	return p.state != PeerRemoved && !p.isStreamPeer() && p.zone != pt.selfZone
 }
 
 // isBefore returns 1 if a peer comes before this node by name, else 0.

@@ -5,5 +5,6 @@ package engine
 func (e *Engine) SetZone(name, zone string) {
 	if p := e.peers.byName[name]; p != nil {
 		p.zone = zone
+		e.peers.local.set(p, p.state == PeerAlive && !e.peers.isRemote(p))
 	}
 }
