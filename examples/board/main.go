@@ -69,19 +69,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page string, err error) {
 	var list string
 	fs := flag.NewFlagSet("board", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
 	fs.StringVar(&list, "http", "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082", "comma-separated loopback `addresses` to listen on, one per node; port 0 picks a free port")
 	fs.StringVar(&page, "page", filepath.FromSlash("examples/board/page"), "`directory` that contains the built page")
-	switch err := fs.Parse(args); {
-	case errors.Is(err, flag.ErrHelp):
-		io.WriteString(stdout, help)
-		fs.SetOutput(stdout)
-		fs.PrintDefaults()
+	if err := cmdline.Parse(fs, args, help, stdout); err != nil {
 		return nil, "", err
-	case err != nil:
-		return nil, "", err
-	case fs.NArg() > 0:
-		return nil, "", fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
 	cmdline.Warn(fs, args, stderr)
 	if addrs = cmdline.SplitList(list); len(addrs) == 0 {

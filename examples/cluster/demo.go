@@ -68,8 +68,8 @@ func newDemo(f fleet, p plan, network *faults, out io.Writer) *demo {
 
 // run performs the demo. It returns an error if a step fails or the nodes do not converge.
 func (d *demo) run(ctx context.Context) error {
-	if err := d.waitForMembers(ctx); err != nil {
-		return err
+	if err := poll(ctx, convergeTimeout, func() bool { return d.fleet.seeOnlyOwnSide(nil) }); err != nil {
+		return fmt.Errorf("the nodes did not discover each other: %w", err)
 	}
 	d.begin = time.Now()
 	d.monitor.start(d.begin, fmt.Sprintf("%d nodes, %v", len(d.fleet), d.plan))
@@ -78,22 +78,6 @@ func (d *demo) run(ctx context.Context) error {
 		return err
 	}
 	return d.waitForConvergence(ctx)
-}
-
-// waitForMembers waits until every node sees all others.
-func (d *demo) waitForMembers(ctx context.Context) error {
-	err := poll(ctx, convergeTimeout, func() bool {
-		for _, m := range d.fleet {
-			if m.node.Status().Peers != len(d.fleet)-1 {
-				return false
-			}
-		}
-		return true
-	})
-	if err != nil {
-		return fmt.Errorf("the nodes did not discover each other: %w", err)
-	}
-	return nil
 }
 
 // write performs each write and each step of the script when it is due.
@@ -284,10 +268,8 @@ func poll(ctx context.Context, timeout time.Duration, done func() bool) error {
 
 // sleep waits for d, or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

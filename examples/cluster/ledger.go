@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -51,7 +52,7 @@ func (l *ledger) add(key string, w writeRecord, dot clock.Dot) {
 	}
 	if n := len(c.times); n > maxTimes {
 		c.first += clock.Version(n / 2)
-		c.times = append([]time.Time(nil), c.times[n/2:]...)
+		c.times = slices.Clone(c.times[n/2:])
 	}
 }
 

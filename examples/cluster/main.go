@@ -33,6 +33,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
 )
 
 // maxNodes is the largest value of -n.
@@ -75,7 +76,7 @@ func main() {
 	// The first signal stops the run; a second one ends the process at once.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	os.Exit(run(ctx, os.Args[1:], onTerminal(os.Stdout), os.Stderr))
+	os.Exit(run(ctx, os.Args[1:], terminal.Detect(os.Stdout), os.Stderr))
 }
 
 // run runs the program and returns its exit status.
@@ -116,7 +117,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("cluster", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
 	fs.IntVar(&o.nodes, "n", 5, "number of `nodes`")
 	fs.StringVar(&o.input, "input", "", "`file` whose lines are written (default: the nearest go.sum in this directory or a parent)")
 	fs.Func("for", "`duration` for which to keep writing, such as 30s or 2d (default 10s, or 20s with -chaos)", func(text string) (err error) {
@@ -125,19 +125,12 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	})
 	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second; the input is written once, or repeatedly with new values if -for or -chaos is set")
 	fs.BoolVar(&o.chaos, "chaos", false, "drop packets, and partition the network for a third of the run")
-	err := fs.Parse(args)
+	err := cmdline.Parse(fs, args, help, stdout)
 	set := make(map[string]bool)
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
 	switch {
-	case errors.Is(err, flag.ErrHelp):
-		io.WriteString(stdout, help)
-		fs.SetOutput(stdout)
-		fs.PrintDefaults()
-		return o, err
 	case err != nil:
 		return o, err
-	case fs.NArg() > 0:
-		return o, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	case o.nodes < 2 || o.nodes > maxNodes:
 		return o, fmt.Errorf("-n: %d nodes, want 2 to %d", o.nodes, maxNodes)
 	case o.duration < 0 || o.duration == 0 && set["for"]:

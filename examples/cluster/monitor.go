@@ -254,8 +254,7 @@ func takeSample(m *member) sample {
 
 // minus returns the values that were counted since the earlier reading o.
 func (h histogram) minus(o histogram) histogram {
-	d := histogram{bounds: h.bounds, counts: make([]float64, len(h.counts))}
-	copy(d.counts, h.counts)
+	d := histogram{bounds: h.bounds, counts: slices.Clone(h.counts)}
 	for i := range min(len(d.counts), len(o.counts)) {
 		d.counts[i] -= o.counts[i]
 	}

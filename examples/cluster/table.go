@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -67,7 +68,7 @@ const rowHeader = "node  state "
 
 // newTable drops columns until the graph fits too.
 func newTable(cols int) table {
-	t := table{columns: columns}
+	t := table{columns: slices.Clone(columns)}
 	for level := 1; ; level++ {
 		t.spark = cols - len(rowHeader) - 2
 		droppable := false
@@ -79,13 +80,7 @@ func newTable(cols int) table {
 			t.spark = min(max(t.spark, minSpark), maxSpark)
 			return t
 		}
-		var kept []column
-		for _, c := range t.columns {
-			if c.drop != level {
-				kept = append(kept, c)
-			}
-		}
-		t.columns = kept
+		t.columns = slices.DeleteFunc(t.columns, func(c column) bool { return c.drop == level })
 	}
 }
 
@@ -156,7 +151,7 @@ func frame(b *board, cols, rows int) []line {
 	if spare := rows - len(top) - len(nodes) - len(legend) - 1; spare < len(events) {
 		events = events[len(events)-max(spare, 0):]
 	}
-	all := append(append(top, nodes...), legend...)
+	all := slices.Concat(top, nodes, legend)
 	if len(events) > 0 {
 		all = append(append(all, nil), events...)
 	}
@@ -236,10 +231,7 @@ func mark(d time.Duration) rune {
 	if d == downSecond {
 		return downMark
 	}
-	i := 0
-	for i < len(markBounds) && d > markBounds[i] {
-		i++
-	}
+	i, _ := slices.BinarySearch(markBounds, d)
 	return []rune(marks)[i]
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
@@ -25,7 +26,7 @@ type fakeTerminal struct {
 	writes     int
 }
 
-func (ft *fakeTerminal) size() (cols, rows int, err error) {
+func (ft *fakeTerminal) Size() (cols, rows int, err error) {
 	if ft.cols < 0 {
 		return 0, 0, errors.New("no size")
 	}
@@ -107,7 +108,7 @@ func (ft *fakeTerminal) String() string {
 
 func TestScreen(t *testing.T) {
 	ft := &fakeTerminal{t: t, cols: 120, rows: 40}
-	s := &screen{t: ft, color: true}
+	s := &screen{Screen: terminal.Screen{Terminal: ft}, color: true}
 	b := sampleBoard()
 	s.begin(b)
 	s.show(b)

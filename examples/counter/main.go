@@ -77,7 +77,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 // parseFlags parses the command line. It prints help to stdout and warnings to stderr.
 func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, http string, err error) {
 	fs := flag.NewFlagSet("counter", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
 	fs.StringVar(&cfg.Name, "name", "", "stable server `name`, unique in the cluster (required)")
 	fs.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.Func("join", "comma-separated gossip `addresses` of servers to join; may be repeated", func(list string) error {
@@ -85,17 +84,10 @@ func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, htt
 		return nil
 	})
 	fs.StringVar(&http, "http", "127.0.0.1:8080", "`host:port` to listen on for HTTP; port 0 picks a free port")
-	switch err := fs.Parse(args); {
-	case errors.Is(err, flag.ErrHelp):
-		io.WriteString(stdout, help)
-		fs.SetOutput(stdout)
-		fs.PrintDefaults()
+	if err := cmdline.Parse(fs, args, help, stdout); err != nil {
 		return cfg, http, err
-	case err != nil:
-		return cfg, http, err
-	case fs.NArg() > 0:
-		return cfg, http, fmt.Errorf("unexpected argument %q", fs.Arg(0))
-	case cfg.Name == "":
+	}
+	if cfg.Name == "" {
 		return cfg, http, errors.New("-name is required")
 	}
 	cfg.Cluster = "counter"

@@ -32,8 +32,7 @@ type service struct {
 type agent struct {
 	node         *gossip.Node
 	services     model.Presence[service]
-	reporter     sync.WaitGroup // the goroutine that runs reportLoad
-	stopReporter context.CancelFunc
+	stopReporter func() // ends reportLoad and waits for it
 }
 
 // startAgent starts a node that publishes its role and keeps its load up to date.
@@ -53,8 +52,12 @@ func startAgent(ctx context.Context, cfg gossip.Config, role string) (*agent, er
 		return nil, errors.Join(err, a.node.Close())
 	}
 	reportCtx, stop := context.WithCancel(context.Background())
-	a.stopReporter = stop
-	a.reporter.Go(func() { a.reportLoad(reportCtx, me) })
+	var reporter sync.WaitGroup
+	reporter.Go(func() { a.reportLoad(reportCtx, me) })
+	a.stopReporter = func() {
+		stop()
+		reporter.Wait()
+	}
 	return a, nil
 }
 
@@ -78,7 +81,6 @@ func (a *agent) reportLoad(ctx context.Context, me service) {
 // leave leaves the cluster gracefully.
 func (a *agent) leave() error {
 	a.stopReporter()
-	a.reporter.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	return a.node.Leave(ctx)
@@ -87,7 +89,6 @@ func (a *agent) leave() error {
 // crash stops the node without notifying the cluster.
 func (a *agent) crash() error {
 	a.stopReporter()
-	a.reporter.Wait()
 	return a.node.Close()
 }
 
@@ -115,9 +116,7 @@ func runNode(ctx context.Context, o options, v view) error {
 	v.begin(a.node.Status().Addr)
 	a.watch(ctx, v)
 	if ctx.Err() == nil { // the node stopped itself, for example because its name is taken
-		a.stopReporter()
-		a.reporter.Wait()
-		return cmp.Or(a.node.Err(), a.node.Close())
+		return cmp.Or(a.node.Err(), a.crash())
 	}
 	return a.leave()
 }

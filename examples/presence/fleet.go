@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -37,11 +36,12 @@ func runCluster(ctx context.Context, o options, v view) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	failed := make(chan error, 1)
-	var churning sync.WaitGroup
-	churning.Go(func() { failed <- f.churn(ctx, cancel) })
+	go func() {
+		failed <- f.churn(ctx)
+		cancel()
+	}()
 	f.agents[0].watch(ctx, v)
 	cancel()
-	churning.Wait()
 	return errors.Join(<-failed, f.close())
 }
 
@@ -59,9 +59,8 @@ func (f *fleet) start(ctx context.Context, i int) error {
 	return nil
 }
 
-// churn makes random nodes leave, crash, and restart until ctx is done. If that fails, it calls end
-// and returns the error.
-func (f *fleet) churn(ctx context.Context, end context.CancelFunc) error {
+// churn makes random nodes leave, crash, and restart until ctx is done or one of them fails.
+func (f *fleet) churn(ctx context.Context) error {
 	var down []int
 	for {
 		select {
@@ -83,7 +82,6 @@ func (f *fleet) churn(ctx context.Context, end context.CancelFunc) error {
 			err = a.crash()
 		}
 		if err != nil && ctx.Err() == nil {
-			end()
 			return err
 		}
 	}

@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -56,7 +57,7 @@ func main() {
 	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	os.Exit(run(ctx, os.Args[1:], onTerminal(os.Stdout), os.Stderr))
+	os.Exit(run(ctx, os.Args[1:], terminal.Detect(os.Stdout), os.Stderr))
 }
 
 // run runs the program and returns its exit status.
@@ -89,7 +90,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("presence", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
 	fs.StringVar(&o.config.Name, "name", "", "stable node `name`, unique in the cluster (default: run a whole cluster in this process)")
 	fs.StringVar(&o.role, "role", "web", "the `role` that this node announces; any word")
 	fs.StringVar(&o.config.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
@@ -102,20 +102,13 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		o.duration, err = cmdline.ParseDuration(text)
 		return err
 	})
-	err := fs.Parse(args)
+	err := cmdline.Parse(fs, args, help, stdout)
 	set := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
 	nodeFlags := set["role"] || set["bind"] || set["join"]
 	switch {
-	case errors.Is(err, flag.ErrHelp):
-		io.WriteString(stdout, help)
-		fs.SetOutput(stdout)
-		fs.PrintDefaults()
-		return o, err
 	case err != nil:
 		return o, err
-	case fs.NArg() > 0:
-		return o, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	case o.duration < 0:
 		return o, fmt.Errorf("-for: %v, want more than 0", o.duration)
 	case o.config.Name == "" && nodeFlags:

@@ -183,7 +183,7 @@ least busy:  db c?[2J  web a
 // fakeTerminal is a terminal of a fixed size that sends each write to a channel.
 type fakeTerminal struct{ frames chan string }
 
-func (w fakeTerminal) size() (int, int, error) { return 60, 10, nil }
+func (w fakeTerminal) Size() (int, int, error) { return 60, 10, nil }
 
 func (w fakeTerminal) Write(b []byte) (int, error) {
 	w.frames <- string(b)

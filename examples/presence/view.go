@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -9,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/term"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
 )
 
 // view displays a board and its events.
@@ -19,29 +18,10 @@ type view interface {
 	draw(ctx context.Context, b *board) // runs until ctx is done
 }
 
-// terminal is a writer that draws on a screen.
-type terminal interface {
-	io.Writer
-	size() (cols, rows int, err error)
-}
-
-// tty is a terminal of the operating system.
-type tty struct{ *os.File }
-
-func (t tty) size() (cols, rows int, err error) { return term.GetSize(int(t.Fd())) }
-
-// onTerminal returns f as a terminal if it is one that can move its cursor.
-func onTerminal(f *os.File) io.Writer {
-	if !term.IsTerminal(int(f.Fd())) || os.Getenv("TERM") == "dumb" {
-		return f
-	}
-	return tty{f}
-}
-
 // newView returns a view that suits w.
 func newView(w io.Writer) view {
-	if t, ok := w.(terminal); ok {
-		return &screen{t: t, color: os.Getenv("NO_COLOR") == ""}
+	if t, ok := w.(terminal.Terminal); ok {
+		return &screen{terminal.Screen{Terminal: t}, os.Getenv("NO_COLOR") == ""}
 	}
 	return plainView{w}
 }
@@ -62,10 +42,9 @@ const (
 
 const frameInterval = 250 * time.Millisecond
 
-// screen redraws a board in place. The cursor stays below it, so there is nothing to restore when
-// the program ends.
+// screen redraws a board in place.
 type screen struct {
-	t     terminal
+	terminal.Screen
 	color bool
 }
 
@@ -75,29 +54,13 @@ func (s *screen) event(event)  {}
 func (s *screen) draw(ctx context.Context, b *board) {
 	ticker := time.NewTicker(frameInterval)
 	defer ticker.Stop()
-	drawn, lastSize := 0, [2]int{}
 	for {
-		cols, rows, err := s.t.size()
-		if err != nil || cols <= 0 || rows <= 0 {
-			cols, rows = 80, 24
-		}
-		var out bytes.Buffer // a single write per frame avoids flicker
-		switch size := [2]int{cols, rows}; {
-		case drawn == 0:
-			lastSize = size
-		case lastSize != size: // terminals differ in how they reflow old lines after a resize
-			out.WriteString("\x1b[H\x1b[2J")
-			lastSize = size
-		default:
-			fmt.Fprintf(&out, "\r\x1b[%dA", drawn)
-		}
-		lines := b.frame(time.Now(), cols, rows-1)
-		for _, l := range lines {
-			out.WriteString(s.render(l) + "\x1b[K\n")
-		}
-		out.WriteString("\x1b[J")
-		_, _ = s.t.Write(out.Bytes()) // fails only if the terminal is closed
-		drawn = len(lines)
+		s.Draw(func(cols, rows int) (lines []string) {
+			for _, l := range b.frame(time.Now(), cols, rows-1) {
+				lines = append(lines, s.render(l))
+			}
+			return lines
+		})
 		select {
 		case <-ctx.Done():
 			return

@@ -13,6 +13,22 @@ import (
 	"time"
 )
 
+// Parse parses args, which may hold only flags. With -h, it prints help and the flags to stdout and
+// returns [flag.ErrHelp].
+func Parse(fs *flag.FlagSet, args []string, help string, stdout io.Writer) error {
+	fs.SetOutput(io.Discard)
+	err := fs.Parse(args)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		io.WriteString(stdout, help)
+		fs.SetOutput(stdout)
+		fs.PrintDefaults()
+	case err == nil && fs.NArg() > 0:
+		return fmt.Errorf("unexpected argument %q", fs.Arg(0))
+	}
+	return err
+}
+
 // Warn prints a warning for each flag in args that is empty or, unless it is repeatable, overrides
 // an earlier value. fs must already have parsed args without an error.
 func Warn(fs *flag.FlagSet, args []string, stderr io.Writer, repeatable ...string) {

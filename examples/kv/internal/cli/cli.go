@@ -107,9 +107,8 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 		return 0
 	}
 	status, hint := exitFailed, ""
-	var usageErr usageError
 	switch {
-	case errors.As(err, &usageErr):
+	case errors.As(err, new(usageError)):
 		status, hint = exitUsage, fmt.Sprintf(" (see kv %s -help)", cmd.name)
 	case errors.Is(err, api.ErrNoSuchKey):
 		status = exitNoSuchKey

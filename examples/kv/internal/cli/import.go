@@ -135,8 +135,8 @@ func (c *caller) importKey(ctx context.Context, keys *model.Map[[]byte], key str
 			query.Set("confirm", c.confirm)
 		}
 		err := c.request(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(key)+"?"+query.Encode(), value, nil)
-		var busy *busyError
-		if !errors.As(err, &busy) {
+		busy, ok := errors.AsType[*busyError](err)
+		if !ok {
 			return err
 		}
 		select {

@@ -53,17 +53,14 @@ func (c *caller) writeJSON(text string) error {
 	return err
 }
 
-// writeTable writes rows with aligned columns.
+// writeTable writes rows with aligned columns. It modifies them.
 func writeTable(w io.Writer, rows [][]string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
-			if i > 0 {
-				fmt.Fprint(t, "\t")
-			}
-			fmt.Fprint(t, quoteIfNeeded(cell))
+			row[i] = quoteIfNeeded(cell)
 		}
-		fmt.Fprintln(t)
+		fmt.Fprintln(t, strings.Join(row, "\t"))
 	}
 	return t.Flush()
 }

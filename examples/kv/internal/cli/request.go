@@ -119,18 +119,13 @@ func (c *caller) request(ctx context.Context, method, path string, body []byte, 
 
 // transportError explains why a request got no response, and suggests a remedy.
 func (c *caller) transportError(method string, err error) error {
-	var (
-		urlErr    *url.Error // unwrapped, because it repeats the request
-		op        *net.OpError
-		untrusted x509.UnknownAuthorityError
-	)
-	if errors.As(err, &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok { // it repeats the request
 		err = urlErr.Err
 	}
-	switch {
-	case errors.As(err, &op) && op.Op == "dial":
+	switch op, ok := errors.AsType[*net.OpError](err); {
+	case ok && op.Op == "dial":
 		return fmt.Errorf("no node at %s: %w; start it, or select another with -http or %s", c.addr, op.Err, EnvHTTP)
-	case errors.As(err, &untrusted):
+	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("cannot verify %s: %w; pass its CA certificate with -tls-ca or %s", c.addr, err, envCA)
 	case errors.Is(err, context.Canceled):
 		err = errInterrupted

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -93,12 +94,7 @@ func (t *tagSet) matches(value []byte, ok, weak bool) bool {
 		return ok
 	}
 	tag := etagOf(value)
-	for _, o := range t.list {
-		if o.text == tag && (weak || !o.weak) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.list, func(o entityTag) bool { return o.text == tag && (weak || !o.weak) })
 }
 
 // parseTags parses a header field. It returns nil if the field is absent.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"golang.org/x/time/rate"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
@@ -36,7 +37,7 @@ type handler struct {
 	valueBytes    semaphore     // bytes of values in requests and responses
 	lists         semaphore
 	backups       semaphore
-	clockLog      logLimiter // for writes that are rejected because of the clock
+	clockLog      rate.Sometimes // for writes that are rejected because of the clock
 	streams       *streamTable
 	heartbeat     time.Duration      // interval between keep-alive comments in a watch
 	shutdown      context.Context    // done once shutdown begins, which ends watches and backups
@@ -55,7 +56,7 @@ func newHandler(cfg Config) *handler {
 		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout,
 	}
 	h.valueBytes.limit, h.lists.limit, h.backups.limit = maxBytesInFlight, maxLists, maxBackups
-	h.warner.log = cfg.Log
+	h.warner.log, h.clockLog.Interval = cfg.Log, time.Second
 	h.shutdown, h.beginShutdown = context.WithCancel(context.Background())
 	h.streams = newStreamTable(h.shutdown, cfg.Keys, cfg.Node.Synced)
 	views := http.StripPrefix("/v1", debug.Handler(cfg.Node))

@@ -122,9 +122,8 @@ func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 	}
 	defer h.valueBytes.release(size)
 	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxValue))
-	var tooBig *http.MaxBytesError
 	switch {
-	case errors.As(err, &tooBig):
+	case errors.As(err, new(*http.MaxBytesError)):
 		writeTooLarge(w)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		api.WriteError(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestTimeout.String())
@@ -196,7 +195,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, tag string, f fu
 	case errors.Is(err, errCondition):
 		api.WriteError(w, http.StatusPreconditionFailed, err.Error())
 	case errors.Is(err, gossip.ErrClock):
-		h.clockLog.warn(h.log, "rejecting writes because the clock is too far ahead", "err", err)
+		h.clockLog.Do(func() { h.log.Warn("rejecting writes because the clock is too far ahead", "err", err) })
 		writeUnavailable(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
 	case errors.Is(err, gossip.ErrTooLarge):
 		api.WriteError(w, http.StatusRequestEntityTooLarge, "the key and value together exceed the maximum update size")

@@ -180,9 +180,7 @@ func (s *streamTable) remove(st *stream) {
 	if st.expiry != nil {
 		st.expiry.Stop()
 	}
-	if s.open[st.token] == st {
-		delete(s.open, st.token)
-	}
+	delete(s.open, st.token)
 }
 
 // produce converts changes to events until ctx is done or the node is closed. A stream with a

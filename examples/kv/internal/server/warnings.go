@@ -87,18 +87,3 @@ func (iw *inputWarner) admit(w warning) bool {
 	iw.logged[w] = true
 	return true
 }
-
-// logLimiter logs at most one warning per second. The zero value is ready to use.
-type logLimiter struct {
-	mu   sync.Mutex
-	last time.Time
-}
-
-func (l *logLimiter) warn(log *slog.Logger, message string, args ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now := time.Now(); l.last.IsZero() || now.Sub(l.last) >= time.Second {
-		l.last = now
-		log.Warn(message, args...)
-	}
-}

@@ -125,7 +125,7 @@ var thirdParty = map[string][]string{
 	"github.com/coder/websocket":          {"examples/board"},
 	"golang.org/x/term":                   {"examples/..."},
 	"gonum.org/v1/plot":                   {"bench/internal/paper"},
-	"golang.org/x/time":                   {"gossip/internal/throttle"},
+	"golang.org/x/time":                   {"gossip/internal/throttle", "examples/kv/..."},
 	"github.com/cockroachdb/datadriven":   {},
 	"go.etcd.io/bbolt":                    {"bench/internal/store"},
 	"pgregory.net/rapid":                  {},
