@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
@@ -25,24 +28,44 @@ var Catchup = Command{
 	name: "catchup", help: catchupHelp,
 	defaults: options{n: 100_000, nodes: 2},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU, columnHeap},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
 		if s.Name == o.systems[0].Name {
 			r, err := measureWhole(o.n)
 			if err != nil {
 				return err
 			}
-			r.Case, r.Run, r.Nodes = "catchup", run, o.nodes
+			r.Case, r.Nodes = "catchup", o.nodes
 			emit(r)
 		}
 		r, err := measureCatchup(ctx, o, s)
 		if err != nil {
 			return err
 		}
-		r.Run = run
 		emit(r)
 		return nil
 	},
-	summarize: printRatio("catchup"),
+	summarize: printRatio,
+}
+
+// printRatio prints the median ratio of this library's time to that of memberlist-tuned in the same
+// run, unless there is no run in which both converged.
+func printRatio(w io.Writer, results []result) {
+	took := func(system string, run int) float64 {
+		i := slices.IndexFunc(results, func(r result) bool { return r.System == system && r.Run == run && r.Converged })
+		if i < 0 {
+			return math.NaN()
+		}
+		return float64(results[i].Seconds)
+	}
+	var ratios []float64
+	for run := 1; run <= len(results); run++ {
+		if q := took("scuttlebutt", run) / took("memberlist-tuned", run); !math.IsNaN(q) {
+			ratios = append(ratios, q)
+		}
+	}
+	if len(ratios) > 0 {
+		fmt.Fprintf(w, "catchup: scuttlebutt takes %s of the time of memberlist-tuned (median of runs)\n", report.Fixed(report.Quantile(ratios, 0.5), 2))
+	}
 }
 
 const (
@@ -55,7 +78,7 @@ const (
 // measureCatchup measures one new node. If the system fails to catch up, that is a result that has
 // not converged, and not an error.
 func measureCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
-	r = newResult("catchup", s.Name, 0, o.nodes, o.n)
+	r = newResult("catchup", s.Name, o.nodes, o.n)
 	var nodes cluster.Nodes
 	defer func() { err = errors.Join(err, nodes.Close()) }()
 	// The first node writes while it is still alone, so that it is not throttled.

@@ -9,12 +9,10 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
-	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
 // A Command is a subcommand that runs the same measurement on each system.
@@ -28,7 +26,7 @@ type Command struct {
 	// networkFaults enables the flags -refuse-streams and -loss.
 	networkFaults bool
 	// measure measures one system once, and calls emit with each result.
-	measure func(ctx context.Context, o options, s cluster.System, number int, emit func(result)) error
+	measure func(ctx context.Context, o options, s cluster.System, emit func(result)) error
 	// summarize, if not nil, prints a conclusion below the table.
 	summarize func(w io.Writer, results []result)
 }
@@ -149,16 +147,17 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	}
 	var results []result
 	lines := json.NewEncoder(stdout)
-	emit := func(r result) {
-		results = append(results, r)
-		if o.json && err == nil {
-			err = lines.Encode(r)
-		}
-	}
 	for run := 1; run <= o.runs; run++ {
+		emit := func(r result) {
+			r.Run = run
+			results = append(results, r)
+			if o.json && err == nil {
+				err = lines.Encode(r)
+			}
+		}
 		for _, s := range o.systems {
 			fmt.Fprintf(stderr, "%s: run %d of %d, %s\n", c.name, run, o.runs, s.Name)
-			if err := c.measure(ctx, o, s, run, emit); err != nil {
+			if err := c.measure(ctx, o, s, emit); err != nil {
 				return errors.Join(err, stop())
 			}
 		}
@@ -175,13 +174,4 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 		c.summarize(stdout, results)
 	}
 	return nil
-}
-
-// printRatio returns a function that prints this library's time relative to memberlist-tuned.
-func printRatio(name string) func(io.Writer, []result) {
-	return func(w io.Writer, results []result) {
-		if q := timeRatio(results, name, "scuttlebutt", "memberlist-tuned"); !math.IsNaN(q) {
-			fmt.Fprintf(w, "%s: scuttlebutt takes %s of the time of memberlist-tuned (median of runs)\n", name, report.Fixed(q, 2))
-		}
-	}
 }

@@ -90,7 +90,7 @@ func TestMaxrateSearch(t *testing.T) {
 		tries := 0
 		got, err := o.search(t.Context(), 10, "x", func(rate float64) (result, error) {
 			tries++
-			r := newResult("", "x", 0, 2, 10)
+			r := newResult("", "x", 2, 10)
 			r.Requested, r.Rate = report.Number(rate), report.Number(min(rate, tt.admitted))
 			r.P99 = r.Rate / 1000
 			r.Converged = rate <= tt.limit

@@ -24,12 +24,11 @@ var Idle = Command{
 	name: "idle", help: idleHelp,
 	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second},
 	columns:  []column{columnSeconds, columnNodeWire, columnNodeData, columnNodeCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
 		r, err := o.measureIdle(ctx, s)
 		if err != nil {
 			return err
 		}
-		r.Run = run
 		emit(r)
 		return nil
 	},
@@ -43,7 +42,7 @@ const (
 )
 
 func (o options) measureIdle(ctx context.Context, s cluster.System) (r result, err error) {
-	r = newResult("idle", s.Name, 0, o.nodes, o.n)
+	r = newResult("idle", s.Name, o.nodes, o.n)
 	nodes, err := s.Launch(ctx, o.nodes)
 	defer func() { err = errors.Join(err, nodes.Close()) }()
 	if err != nil {

@@ -25,12 +25,12 @@ var Latency = Command{
 	name: "latency", help: latencyHelp, networkFaults: true,
 	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second},
 	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
 		r, err := o.measureLoad(ctx, s, o.n, o.rate)
 		if err != nil {
 			return err
 		}
-		r.Case, r.Run = "latency", run
+		r.Case = "latency"
 		emit(r)
 		return nil
 	},
@@ -45,7 +45,7 @@ const (
 
 // measureLoad starts a cluster and measures it at one write rate.
 func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, rate float64) (r result, err error) {
-	r = newResult("", s.Name, 0, o.nodes, keys)
+	r = newResult("", s.Name, o.nodes, keys)
 	r.Requested = report.Number(rate)
 	nodes, err := s.Launch(ctx, o.nodes)
 	defer func() { err = errors.Join(err, nodes.Close()) }()
@@ -65,7 +65,8 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 		r.Converged = w.AwaitVisible(ctx, convergeTimeout)
 		err = context.Cause(ctx)
 	}
-	r.setLatencies(sampled.Stop())
+	ms := sampled.Stop()
+	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))
 	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(w.Total()-before)/took.Seconds())
 	return r, err
 }
@@ -87,7 +88,7 @@ var MaxRate = Command{
 	name: "maxrate", help: maxrateHelp, networkFaults: true,
 	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second},
 	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
 		loads := []int{50_000, 1000}
 		if o.n > 0 {
 			loads = []int{o.n}
@@ -99,7 +100,7 @@ var MaxRate = Command{
 			if err != nil {
 				return err
 			}
-			r.Case, r.Run = "maxrate", run
+			r.Case = "maxrate"
 			emit(r)
 		}
 		return nil
@@ -116,7 +117,7 @@ const (
 // is none, the result's rate is 0.
 func (o options) search(ctx context.Context, keys int, system string, try func(rate float64) (result, error)) (best result, err error) {
 	passed, failed := 0.0, 0.0
-	best = newResult("", system, 0, o.nodes, keys)
+	best = newResult("", system, o.nodes, keys)
 	best.Rate = 0
 	for rate, steps := o.rate, 0; ; {
 		r, err := try(rate)

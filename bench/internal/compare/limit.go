@@ -38,7 +38,7 @@ var Limit = Command{
 	name: "limit", help: limitHelp, noSystems: true,
 	defaults: options{n: 100_000},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU},
-	measure: func(ctx context.Context, o options, _ cluster.System, run int, emit func(result)) error {
+	measure: func(ctx context.Context, o options, _ cluster.System, emit func(result)) error {
 		for _, c := range []struct {
 			name, system string
 			measure      func(n int) (result, error)
@@ -57,7 +57,7 @@ var Limit = Command{
 			if err != nil {
 				return fmt.Errorf("limit: %s: %w", c.name, err)
 			}
-			r.Case, r.System, r.Run = "limit/"+c.name, c.system, run
+			r.Case, r.System = "limit/"+c.name, c.system
 			emit(r)
 		}
 		return nil
@@ -66,7 +66,7 @@ var Limit = Command{
 
 // measure times f, which processes n records and returns their size in bytes.
 func measure(n int, f func() (int, error)) (result, error) {
-	r := newResult("", "machine", 1, 1, n)
+	r := newResult("", "machine", 1, n)
 	m := startMeter(nil)
 	begin := time.Now()
 	size, err := f()

@@ -36,9 +36,9 @@ type result struct {
 }
 
 // newResult returns a result in which all measurements are missing.
-func newResult(name, system string, run, nodes, n int) result {
+func newResult(name, system string, nodes, n int) result {
 	return result{
-		Case: name, System: system, Run: run, Nodes: nodes, N: n,
+		Case: name, System: system, Nodes: nodes, N: n,
 		Requested: report.Missing, Rate: report.Missing, Seconds: report.Missing, P50: report.Missing, P99: report.Missing, Bytes: report.Missing, Payload: report.Missing, CPU: report.Missing, Heap: report.Missing,
 	}
 }
@@ -116,27 +116,6 @@ func medianOf(results []result, value func(result) report.Number) float64 {
 	return report.Quantile(values, 0.5)
 }
 
-// timeRatio returns the median ratio of system's time to other's time in the same run, or NaN if
-// they converged together in no run.
-func timeRatio(results []result, name, system, other string) float64 {
-	took := func(system string, run int) float64 {
-		i := slices.IndexFunc(results, func(r result) bool {
-			return r.Case == name && r.System == system && r.Run == run && r.Converged
-		})
-		if i < 0 {
-			return math.NaN()
-		}
-		return float64(results[i].Seconds)
-	}
-	var ratios []float64
-	for run := 1; run <= len(results); run++ {
-		if q := took(system, run) / took(other, run); !math.IsNaN(q) {
-			ratios = append(ratios, q)
-		}
-	}
-	return report.Quantile(ratios, 0.5)
-}
-
 // A meter measures the CPU time, traffic, and heap growth of an interval.
 type meter struct {
 	nodes    cluster.Nodes
@@ -192,9 +171,4 @@ func heapBytes() uint64 {
 		return 0
 	}
 	return s[0].Value.Uint64()
-}
-
-// setLatencies stores the median and the 99th percentile of ms.
-func (r *result) setLatencies(ms []float64) {
-	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))
 }

@@ -51,28 +51,20 @@ func (c curve) between(first, last int) []float64 {
 
 // writeCSV writes a header and one line for each x value.
 func (s dataset) writeCSV(w io.Writer) error {
-	out := csv.NewWriter(w)
-	line := []string{s.xName}
+	lines := [][]string{{s.xName}}
+	for _, x := range s.xs {
+		lines = append(lines, []string{formatDecimal(x)})
+	}
 	for _, c := range s.curves {
 		if len(c.values) != len(s.xs) {
 			return fmt.Errorf("bench: curve %s has %d values for %d points", c.name, len(c.values), len(s.xs))
 		}
-		line = append(line, c.name)
-	}
-	if err := out.Write(line); err != nil {
-		return err
-	}
-	for i, at := range s.xs {
-		line = append(line[:0], formatDecimal(at))
-		for _, c := range s.curves {
-			line = append(line, formatDecimal(c.values[i]))
-		}
-		if err := out.Write(line); err != nil {
-			return err
+		lines[0] = append(lines[0], c.name)
+		for i, v := range c.values {
+			lines[1+i] = append(lines[1+i], formatDecimal(v))
 		}
 	}
-	out.Flush()
-	return out.Error()
+	return csv.NewWriter(w).WriteAll(lines)
 }
 
 // formatDecimal formats a value with at most four decimals. It returns "" for NaN.

@@ -169,18 +169,13 @@ func (p *experiments) jobs() []job {
 }
 
 func (p *experiments) figures() []figure {
-	all := p.reconcileFigures()
-	all = append(all, p.controlFigures()...)
-	return append(all, p.spreadFigure())
+	return slices.Concat(p.reconcileFigures(), p.controlFigures(), []figure{p.spreadFigure()})
 }
 
 // printResults prints all tables, followed by the targets.
 func (p *experiments) printResults(w io.Writer) {
 	fmt.Fprintf(w, "seed %d\n\n", p.seed)
-	var targets []report.Target
-	for _, printSection := range []func(io.Writer) []report.Target{p.printReconcile, p.printSkewed, p.printControl, p.printModest, p.printSpread} {
-		targets = append(targets, printSection(w)...)
-	}
+	targets := slices.Concat(p.printReconcile(w), p.printSkewed(w), p.printControl(w), p.printModest(w), p.printSpread(w))
 	if p.quick {
 		fmt.Fprintln(w, "-quick: the cluster is too small for most targets; the following apply at any size")
 	}

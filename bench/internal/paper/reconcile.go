@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
@@ -52,11 +53,7 @@ func zipfLoad(s *simulation, writes int) {
 	}
 	for range writes * s.nodes {
 		x := s.rng.Float64() * sum
-		i := 0
-		for i < s.nodes-1 && sums[i] <= x {
-			i++
-		}
-		s.scheduleWrite(i)
+		s.scheduleWrite(sort.Search(s.nodes-1, func(i int) bool { return sums[i] > x }))
 	}
 }
 
@@ -79,11 +76,7 @@ func newReconcileResult(name string) reconcileResult {
 func (r *reconcileResult) record(l lag) {
 	r.stale.values = append(r.stale.values, l.stale)
 	r.staleness.values = append(r.staleness.values, l.max())
-	light := 0.0
-	for _, age := range l.staleness[len(l.staleness)/2:] {
-		light = math.Max(light, age)
-	}
-	r.lightStaleness.values = append(r.lightStaleness.values, light)
+	r.lightStaleness.values = append(r.lightStaleness.values, slices.Max(l.staleness[len(l.staleness)/2:]))
 }
 
 // steady returns the mean stale count under the normal load and the limited budget.
@@ -93,12 +86,8 @@ func (r *reconcileResult) steady() float64 {
 
 // peak returns the highest stale count before writes end, and the second in which it occurred.
 func (r *reconcileResult) peak() (value float64, at int) {
-	for t, v := range r.stale.values[:writesEnd] {
-		if v > value {
-			value, at = v, t
-		}
-	}
-	return value, at
+	value = slices.Max(r.stale.values[:writesEnd])
+	return value, slices.Index(r.stale.values, value)
 }
 
 // recoveryTime returns the first second after the load peak in which the stale count has lost 95%
@@ -303,10 +292,6 @@ func (p *experiments) printSkewed(w io.Writer) []report.Target {
 		t.Add(r.stale.name, report.Fixed(r.meanStale(), 0), report.Fixed(peak, 0), report.Fixed(r.maxLightStaleness(), 1)+" s")
 	}
 	t.Print(w)
-	return p.skewedTargets()
-}
-
-func (p *experiments) skewedTargets() []report.Target {
 	depth, hybrid := resultOf(p.skewed, "depth"), resultOf(p.skewed, "hybrid")
 	light := func(fraction float64) report.Target {
 		return report.AtMost("hybrid, skewed: light writers' worst staleness", hybrid.maxLightStaleness(), fraction*depth.maxLightStaleness(), 1, " s")

@@ -3,6 +3,7 @@ package paper
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand"
 	"slices"
@@ -146,10 +147,7 @@ func (l *writeLog) record(i int, now time.Duration, key byte) {
 // version v.
 func (w *writer) stale(v clock.Version) int {
 	if w.sorted == nil {
-		for _, version := range w.latest {
-			w.sorted = append(w.sorted, version)
-		}
-		slices.Sort(w.sorted)
+		w.sorted = slices.Sorted(maps.Values(w.latest))
 	}
 	at, _ := slices.BinarySearch(w.sorted, v+1)
 	return len(w.sorted) - at
@@ -170,7 +168,7 @@ type lag struct {
 }
 
 // max returns the highest staleness of any writer.
-func (l lag) max() float64 { return slices.Max(append([]float64{0}, l.staleness...)) }
+func (l lag) max() float64 { return slices.Max(l.staleness) }
 
 // lag computes the lag, given that participant i has the writes of r up to version known(i, r).
 func (l *writeLog) lag(now time.Duration, known func(i, r int) clock.Version) lag {

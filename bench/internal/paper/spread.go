@@ -1,6 +1,7 @@
 package paper
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -63,14 +64,10 @@ func spreadTime(ctx context.Context, n int, seed int64) (time.Duration, error) {
 	// Write after the first second, in which the nodes start their rounds at random offsets.
 	at := time.Second + time.Duration(s.Rand().Int63n(int64(time.Second)))
 	s.At(at, func() { err = s.Write(s.Nodes()[0], slots.Space, model.Draft{Key: []byte{0}}) })
-	stop := fmt.Errorf("bench: an update did not reach all %d nodes within %v", n, spreadTimeout)
 	if e := s.Until(spreadTimeout, "all nodes have the update", func() bool { return err != nil || count == n || ctx.Err() != nil }); e != nil {
-		return 0, fmt.Errorf("%w: %w", stop, e)
+		return 0, fmt.Errorf("bench: an update did not reach all %d nodes within %v: %w", n, spreadTimeout, e)
 	}
-	if err == nil {
-		err = context.Cause(ctx)
-	}
-	return s.Now().Sub(s.Start()) - at, err
+	return s.Now().Sub(s.Start()) - at, cmp.Or(err, context.Cause(ctx))
 }
 
 const spreadLawName = "0.81·ln N + 0.6"

@@ -271,18 +271,14 @@ func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.JoinTimeout)
 	defer cancel()
-	ticker := time.NewTicker(joinPollInterval)
-	defer ticker.Stop()
 	// Flow control does not limit a node before its first exchange, so wait for that too.
 	notReady := func(n *gossip.Node) bool {
 		s := n.Status()
 		return s.Peers < o.nodes-1 || flow && math.IsInf(s.Rates.Maximum, 1)
 	}
 	for slices.ContainsFunc(c.nodes, notReady) {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return c, fmt.Errorf("throttle: the %d nodes did not all discover each other: %w", o.nodes, context.Cause(ctx))
+		if err := cluster.Sleep(ctx, joinPollInterval); err != nil {
+			return c, fmt.Errorf("throttle: the %d nodes did not all discover each other: %w", o.nodes, err)
 		}
 	}
 	return c, nil
