@@ -274,18 +274,6 @@ func (m *Counter) Bind(h Host) error {
 	return nil
 }
 
-// names returns the sorted names of the counters that start with prefix.
-func (m *Counter) names(prefix string) []string {
-	var names []string
-	for name, c := range m.counters.All() { // order: sorted below
-		if c.exists() && strings.HasPrefix(name, prefix) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // AddTTL is like [Counter.Add], but the amount expires. Use it for short-lived counters, such as
 // one per minute for a rate limit. It returns an error if ttl is not positive.
 //
@@ -386,11 +374,10 @@ type CounterChange struct {
 // latest. The watch keeps one number per counter in memory.
 func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
 	return func(yield func(CounterChange) bool) {
-		if m.host == nil {
-			return
-		}
 		w := &stateWatcher[int64]{
-			keys: func() []string { return m.names(cfg.Prefix) },
+			keys: func() []string {
+				return m.counters.SortedKeys(cfg.Prefix, func(_ string, c *counterState) bool { return c.exists() })
+			},
 			key: func(u *Update) (string, bool) {
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
@@ -398,7 +385,7 @@ func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterCh
 				c := m.counters.Get(name)
 				return m.valueLocked(name), c != nil && c.exists()
 			},
-			equal:    func(_ string, a, b int64) bool { return a == b },
+			equal:    func(a, b int64) bool { return a == b },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),
 		}

@@ -2,6 +2,7 @@ package model
 
 import (
 	"encoding/binary"
+	"strings"
 	"unsafe"
 )
 
@@ -39,12 +40,17 @@ func appendString(b []byte, s string) []byte {
 
 // splitKey splits key into a length-prefixed name and the rest. Both results alias key.
 func splitKey(key []byte) (name string, elem []byte, ok bool) {
-	n, size := binary.Uvarint(key)
-	if size <= 0 || n > uint64(len(key)-size) {
-		return "", nil, false
+	r := reader{key}
+	name = unsafeString(r.readBytes())
+	return name, r.buf, r.buf != nil
+}
+
+// cloneStrings replaces names that alias updates with copies, which do not keep those in memory.
+func cloneStrings(names []string) []string {
+	for i, name := range names {
+		names[i] = strings.Clone(name)
 	}
-	end := size + int(n)
-	return unsafeString(key[size:end]), key[end:], true
+	return names
 }
 
 // unsafeString returns b as a string without copying it. The bytes must never change.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
@@ -35,9 +36,8 @@ type List[T any] struct {
 	// other types are stored as msgpack. Set it before attaching the list.
 	Codec Codec[T]
 
-	author author
-	codec  Codec[T]
-	runs   runStore
+	codec Codec[T]
+	runs  runStore
 }
 
 // Insert inserts elems into the named list before index at. If at equals the length of the list, it
@@ -81,22 +81,18 @@ func (m *List[T]) Delete(ctx context.Context, list string) error {
 // write replaces a range of the list with elems. Given the list's length, where returns the start
 // and size of that range.
 func (m *List[T]) write(ctx context.Context, wait bool, list string, elems []T, where func(length int) (at, n int)) error {
-	if m.author.host == nil {
+	if m.runs.author.host == nil {
 		return ErrDetached
 	}
 	chunks, err := m.chunks(list, elems)
 	if err != nil {
 		return err
 	}
-	return m.author.host.Write(ctx, wait, func(tx *Tx) error {
-		e := m.edit(tx, list)
+	return m.runs.author.host.Write(ctx, wait, func(tx *Tx) error {
+		e := m.runs.edit(tx, list)
 		at, n := where(e.list().Len())
 		return e.replace(at, n, kindOf(m.codec), chunks)
 	})
-}
-
-func (m *List[T]) edit(tx *Tx, list string) edit {
-	return edit{&m.runs, m.author, tx, list, m.runs.byName.Get(list)}
 }
 
 // chunks encodes elems and packs them into as few runs as possible.
@@ -120,20 +116,20 @@ func (m *List[T]) chunks(list string, elems []T) ([]chunk, error) {
 // Move moves the element at index from so that it ends up at index to. It blocks and fails as
 // [List.Insert] does.
 func (m *List[T]) Move(ctx context.Context, list string, from, to int) error {
-	if m.author.host == nil {
+	if m.runs.author.host == nil {
 		return ErrDetached
 	}
-	return m.author.host.Write(ctx, true, func(tx *Tx) error { return m.edit(tx, list).move(from, to) })
+	return m.runs.author.host.Write(ctx, true, func(tx *Tx) error { return m.runs.edit(tx, list).move(from, to) })
 }
 
 // Len returns the number of elements in the named list, including any that cannot be decoded.
-func (m *List[T]) Len(list string) int { return m.runs.length(m.author.host, list) }
+func (m *List[T]) Len(list string) int { return m.runs.length(list) }
 
 // Get returns the element of the named list at index at. The result ok is false if the index is out
 // of range or the element cannot be decoded.
 func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
 	var s sequence.Span[runData]
-	m.runs.view(m.author.host, list, func(l sequence.List[runData]) {
+	m.runs.view(list, func(l sequence.List[runData]) {
 		if at >= 0 && at < l.Len() {
 			s = l.At(at)
 			s.To = s.From + 1
@@ -153,7 +149,7 @@ func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
 func (m *List[T]) All(list string) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		begin := 0
-		for s := range m.snapshot(list).From(0) {
+		for s := range m.runs.snapshot(list).From(0) {
 			for i, elem := range m.elements(s) {
 				if !yield(begin+i, elem) {
 					return
@@ -175,7 +171,7 @@ func (m *List[T]) elements(s sequence.Span[runData]) iter.Seq2[int, T] {
 			u.Value = b
 			elem, err := decodeValue(m.codec, kindOf(m.codec), &u)
 			if err != nil {
-				reportUndecodable(m.author.host, insert, err)
+				reportUndecodable(m.runs.author.host, insert, err)
 			} else if !yield(i, elem) {
 				return
 			}
@@ -184,30 +180,18 @@ func (m *List[T]) elements(s sequence.Span[runData]) iter.Seq2[int, T] {
 	}
 }
 
-func (m *List[T]) snapshot(list string) sequence.List[runData] {
-	return m.runs.snapshot(m.author.host, list)
-}
-
 // Names returns an iterator over the names of the nonempty lists, in sorted order.
 func (m *List[T]) Names() iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, name := range m.runs.names(m.author.host) {
-			if !yield(name) {
-				return
-			}
-		}
-	}
+	return func(yield func(string) bool) { slices.Values(m.runs.names())(yield) }
 }
 
 // Cursor returns a cursor just before index at in the named list. An index that is out of range
 // gives the start or the end of the list.
-func (m *List[T]) Cursor(list string, at int) Cursor {
-	return m.runs.cursor(m.author.host, list, at)
-}
+func (m *List[T]) Cursor(list string, at int) Cursor { return m.runs.cursor(list, at) }
 
 // Index returns the current index of c in the named list, which is the number of elements before
 // it.
-func (m *List[T]) Index(list string, c Cursor) int { return m.runs.index(m.author.host, list, c) }
+func (m *List[T]) Index(list string, c Cursor) int { return m.runs.index(list, c) }
 
 // Type implements [Typed].
 func (m *List[T]) Type() string { return "list" }
@@ -227,18 +211,18 @@ func (m *List[T]) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
 // Tend implements [Tender]. It writes tombstones for updates whose elements have all been removed,
 // so that they can be garbage-collected.
-func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tend(ctx, m.author) }
+func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
 
 // Bind implements [Handle].
 func (m *List[T]) Bind(h Host) error {
-	if m.author.host != nil {
+	if m.runs.author.host != nil {
 		return errBound
 	}
 	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
-	m.author, err = newAuthor(h)
+	m.runs.author, err = newAuthor(h)
 	m.codec = codec
 	return err
 }
@@ -283,7 +267,7 @@ type ListChange[T any] struct {
 func (m *List[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[ListChange[T]] {
 	return func(yield func(ListChange[T]) bool) {
 		end := cfg.stateEndFunc(func() bool { return yield(ListChange[T]{StateEnd: true}) })
-		m.runs.watch(ctx, m.author.host, cfg, end, func(list string, e sequence.Edit[runData], more bool) bool {
+		m.runs.watch(ctx, cfg, end, func(list string, e sequence.Edit[runData], more bool) bool {
 			c := ListChange[T]{List: list, At: e.At, Removed: e.Removed, More: more}
 			for _, s := range e.Added {
 				some := make([]T, s.Len())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -122,23 +123,17 @@ func (m *Log[T]) TruncateBefore(ctx context.Context, since time.Time) error {
 // ones.
 func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Update) bool) error {
 	cuts := map[string]cutoff{}
-	var nodes []string
 	for _, events := range all {
 		for _, e := range events {
 			if !old(e.update) {
 				break
 			}
-			node := e.update.Replica.Node
-			c, known := cuts[node]
-			if !known {
-				nodes = append(nodes, node)
-			}
-			if !c.covers(e.update) {
+			if node := e.update.Replica.Node; !cuts[node].covers(e.update) {
 				cuts[node] = cutoffAt(e.update)
 			}
 		}
 	}
-	slices.Sort(nodes)
+	nodes := slices.Sorted(maps.Keys(cuts))
 	return m.host.Write(ctx, true, func(tx *Tx) error {
 		for _, node := range nodes {
 			if n := m.nodes.Get(node); n != nil && n.cutoff.compare(cuts[node]) < 0 && m.mayTruncate(node, cuts[node].time) {

@@ -65,10 +65,7 @@ func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
 	if err != nil {
 		return fmt.Errorf("model: encode value: %w", err)
 	}
-	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		tx.Put(Draft{Value: b, Kind: kindOf(m.codec)})
-		return nil
-	})
+	return m.host.Write(ctx, wait, putDraft(Draft{Value: b, Kind: kindOf(m.codec)}))
 }
 
 // Delete removes this node's value. It writes nothing if there is none. It blocks and fails as
@@ -231,7 +228,7 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 	}
 	m.nodes.Set(name, u)
 	m.updateAbsent(name)
-	if self := m.selfReplica(); self == u.Replica && self.Node == name {
+	if m.self != nil && m.self.Self() == u.Replica && u.Replica.Node == name {
 		if m.ownValue = u; u.IsTombstone() {
 			m.ownValue = nil
 		}
@@ -282,14 +279,6 @@ func (m *Presence[V]) Bind(h Host) error {
 	return nil
 }
 
-// selfReplica returns the local replica, or zero if the handle is not attached.
-func (m *Presence[V]) selfReplica() clock.Replica {
-	if m.self == nil {
-		return clock.Replica{}
-	}
-	return m.self.Self()
-}
-
 // visible returns the update of node if it is present and has a value, and nil otherwise.
 func (m *Presence[V]) visible(node string) *Update {
 	u := m.nodes.Get(node)
@@ -301,14 +290,7 @@ func (m *Presence[V]) visible(node string) *Update {
 
 // names returns the sorted names of the visible nodes that start with prefix.
 func (m *Presence[V]) names(prefix string) []string {
-	var names []string
-	for name := range m.nodes.All() { // order: sorted below
-		if strings.HasPrefix(name, prefix) && m.visible(name) != nil {
-			names = append(names, strings.Clone(name))
-		}
-	}
-	slices.Sort(names)
-	return names
+	return cloneStrings(m.nodes.SortedKeys(prefix, func(name string, _ *Update) bool { return m.visible(name) != nil }))
 }
 
 // value decodes u's value. It returns false if u is nil or cannot be decoded.
@@ -398,9 +380,6 @@ type PresenceChange[V any] struct {
 // watch keeps one pointer per node in memory.
 func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceChange[V]] {
 	return func(yield func(PresenceChange[V]) bool) {
-		if m.host == nil {
-			return
-		}
 		w := &presenceWatcher{stateWatcher[*Update]{
 			keys: func() []string { return m.names(cfg.Prefix) },
 			key: func(u *Update) (string, bool) {
@@ -410,7 +389,7 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 				u := m.visible(node)
 				return u, u != nil
 			},
-			equal:    func(_ string, a, b *Update) bool { return a == b },
+			equal:    func(a, b *Update) bool { return a == b },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
 		}, cfg.Prefix}

@@ -114,7 +114,7 @@ func (m *Register[V]) Delete(ctx context.Context, name string) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if m.state.newestVisible(m.state.groups.Get(name)) != nil {
+		if m.state.has(name) {
 			tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.state.context(name, stableTime(m.host))})
 		}
 		return nil
@@ -289,11 +289,11 @@ type RegisterChange[V any] struct {
 // register.
 func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[RegisterChange[V]] {
 	return func(yield func(RegisterChange[V]) bool) {
-		if m.host == nil {
-			return
-		}
 		w := &stateWatcher[[]*Update]{
-			keys: func() []string { return m.names(cfg.Prefix) },
+			keys: func() []string {
+				nonempty := func(_ string, group []*Update) bool { return m.state.newestVisible(group) != nil }
+				return cloneStrings(m.state.groups.SortedKeys(cfg.Prefix, nonempty))
+			},
 			key: func(u *Update) (string, bool) {
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
@@ -301,7 +301,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 				shown := distinctValues(m.state.groups.Get(name))
 				return shown, len(shown) > 0
 			},
-			equal:    func(_ string, a, b []*Update) bool { return slices.Equal(a, b) },
+			equal:    slices.Equal[[]*Update],
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
 		}
@@ -312,16 +312,4 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 			return yield(c)
 		})
 	}
-}
-
-// names returns the sorted names of the nonempty registers that start with prefix.
-func (m *Register[V]) names(prefix string) []string {
-	var names []string
-	for name, group := range m.state.groups.All() { // order: sorted below
-		if strings.HasPrefix(name, prefix) && m.state.newestVisible(group) != nil {
-			names = append(names, strings.Clone(name))
-		}
-	}
-	slices.Sort(names)
-	return names
 }

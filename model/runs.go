@@ -30,6 +30,7 @@ import (
 // later insert could bring the removed elements back. Other nodes write a remove of all elements,
 // and tend adds the tombstone when that is safe.
 type runStore struct {
+	author     author // zero until the handle is bound
 	byName     index.Table[*sequenceState]
 	malformed  index.Table[*run]      // updates with malformed keys; retained, but never read
 	lastInsert map[clock.Replica]*run // each replica's latest run, which it may still extend

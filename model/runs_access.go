@@ -54,39 +54,38 @@ func (c *Cursor) UnmarshalText(text []byte) error {
 }
 
 // view calls f with the named sequence while holding the read lock.
-func (r *runStore) view(h Host, name string, f func(list sequence.List[runData])) {
-	if h == nil {
-		f(sequence.List[runData]{})
-		return
+func (r *runStore) view(name string, f func(list sequence.List[runData])) {
+	var list sequence.List[runData]
+	if h := r.author.host; h != nil {
+		defer h.RUnlock(h.RLock())
+		if seq := r.byName.Get(name); seq != nil {
+			list = seq.list
+		}
 	}
-	defer h.RUnlock(h.RLock())
-	if seq := r.byName.Get(name); seq != nil {
-		f(seq.list)
-	} else {
-		f(sequence.List[runData]{})
-	}
+	f(list)
 }
 
-func (r *runStore) length(h Host, name string) (n int) {
-	r.view(h, name, func(list sequence.List[runData]) { n = list.Len() })
+func (r *runStore) length(name string) (n int) {
+	r.view(name, func(list sequence.List[runData]) { n = list.Len() })
 	return n
 }
 
 // cursor returns the cursor before index at, which is clamped to the sequence.
-func (r *runStore) cursor(h Host, name string, at int) (c Cursor) {
-	r.view(h, name, func(list sequence.List[runData]) { c.after = list.Position(min(at, list.Len()) - 1) })
+func (r *runStore) cursor(name string, at int) (c Cursor) {
+	r.view(name, func(list sequence.List[runData]) { c.after = list.Position(min(at, list.Len()) - 1) })
 	return c
 }
 
 // index returns the number of elements before c.
-func (r *runStore) index(h Host, name string, c Cursor) (n int) {
-	r.view(h, name, func(list sequence.List[runData]) { n = list.CountThrough(c.after) })
+func (r *runStore) index(name string, c Cursor) (n int) {
+	r.view(name, func(list sequence.List[runData]) { n = list.CountThrough(c.after) })
 	return n
 }
 
 // snapshot returns a copy of the named sequence. Unlike a view, it may be kept, but the next write
 // has to copy the tree nodes that it changes.
-func (r *runStore) snapshot(h Host, name string) sequence.List[runData] {
+func (r *runStore) snapshot(name string) sequence.List[runData] {
+	h := r.author.host
 	if h == nil {
 		return sequence.List[runData]{}
 	}
@@ -95,7 +94,8 @@ func (r *runStore) snapshot(h Host, name string) sequence.List[runData] {
 }
 
 // names returns the sorted names of the nonempty sequences.
-func (r *runStore) names(h Host) []string {
+func (r *runStore) names() []string {
+	h := r.author.host
 	if h == nil {
 		return nil
 	}
@@ -104,7 +104,8 @@ func (r *runStore) names(h Host) []string {
 }
 
 // tend implements Tender.Tend.
-func (r *runStore) tend(ctx context.Context, a author) error {
+func (r *runStore) tend(ctx context.Context) error {
+	a := r.author
 	if a.host == nil {
 		return ErrDetached
 	}
@@ -115,7 +116,7 @@ func (r *runStore) tend(ctx context.Context, a author) error {
 		return nil
 	}
 	return a.host.Write(ctx, true, func(tx *Tx) error {
-		r.putTombstones(a, tx)
+		r.putTombstones(tx)
 		return nil
 	})
 }
@@ -123,14 +124,7 @@ func (r *runStore) tend(ctx context.Context, a author) error {
 // sortedNames returns the sorted names of the nonempty sequences that start with prefix. The caller
 // holds the lock.
 func (r *runStore) sortedNames(prefix string) []string {
-	var all []string
-	for name, seq := range r.byName.All() { // order: sorted below
-		if seq.list.Len() > 0 && strings.HasPrefix(name, prefix) {
-			all = append(all, name)
-		}
-	}
-	slices.Sort(all)
-	return all
+	return r.byName.SortedKeys(prefix, func(_ string, seq *sequenceState) bool { return seq.list.Len() > 0 })
 }
 
 // runsChange holds the edits to one sequence.
@@ -140,10 +134,7 @@ type runsChange struct {
 }
 
 // watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
-func (r *runStore) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
-	if h == nil {
-		return
-	}
+func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
 	w := &stateWatcher[sequence.List[runData]]{
 		keys: func() []string { return r.sortedNames(cfg.Prefix) },
 		key: func(u *Update) (string, bool) {
@@ -154,11 +145,11 @@ func (r *runStore) watch(ctx context.Context, h Host, cfg WatchConfig, end func(
 			list := r.byName.Get(name).snapshot()
 			return list, list.Len() > 0
 		},
-		equal:    func(_ string, a, b sequence.List[runData]) bool { return a.Identical(b) },
+		equal:    sequence.List[runData].Identical,
 		initial:  cfg.State,
 		yieldEnd: end,
 	}
-	watchStates(ctx, h, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
+	watchStates(ctx, r.author.host, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
 		edits := sequence.Diff(c.old, c.current, sameElements)
 		return runsChange{c.key, edits}, len(edits) > 0
 	}, func(c runsChange, more bool) bool {
@@ -242,12 +233,13 @@ func (a author) id() sequence.Author {
 
 // edit builds the drafts of one write to one sequence.
 type edit struct {
-	runs   *runStore
-	author author
-	tx     *Tx
-	name   string
-	seq    *sequenceState // nil if the sequence is empty
+	runs *runStore
+	tx   *Tx
+	name string
+	seq  *sequenceState // nil if the sequence is empty
 }
+
+func (r *runStore) edit(tx *Tx, name string) edit { return edit{r, tx, name, r.byName.Get(name)} }
 
 // list returns the sequence as it was before the write.
 func (e edit) list() sequence.List[runData] {
@@ -277,8 +269,8 @@ func (e edit) replace(at, n int, kind Kind, chunks []chunk) error {
 // same time, and both copies would stay.
 func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
 	after, before := e.list().Position(at-1), e.list().Position(at)
-	self := e.author.self.Self()
-	next := func() clock.Version { return e.author.version.Next() + clock.Version(len(e.tx.drafts)) }
+	self := e.runs.author.self.Self()
+	next := func() clock.Version { return e.runs.author.version.Next() + clock.Version(len(e.tx.drafts)) }
 	if own := e.extendable(after, before, kind, chunks); mayExtend && own != nil {
 		e.runs.lastDot = clock.Dot{Replica: self, Version: next()}
 		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, chunks[0].value), Kind: kind})
@@ -304,7 +296,7 @@ func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
 // paths do not keep growing in a sequence that is edited for a long time. An insert next to this
 // node's previous one is exempt, because the two must stay together.
 func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slot {
-	author := e.author.id()
+	author := e.runs.author.id()
 	slot := sequence.Between(after, before, author, version)
 	if slot.Len() <= longPath || e.inLastRun(after) || e.inLastRun(before) {
 		return slot
@@ -325,7 +317,7 @@ func (e edit) extendable(after, before sequence.Position, kind Kind, chunks []ch
 		return nil
 	}
 	own := rn.insert
-	if own.Kind != kind || own.Dot != e.runs.lastDot || own.Replica != e.author.self.Self() ||
+	if own.Kind != kind || own.Dot != e.runs.lastDot || own.Replica != e.runs.author.self.Self() ||
 		rn.count+chunks[0].count > sequence.MaxRunLen || len(own.Value)+len(chunks[0].value) > maxExtendBytes {
 		return nil
 	}
@@ -366,7 +358,7 @@ func (e edit) removeFromRun(rn *run, which bitset) {
 		}
 		return
 	}
-	if rn.remaining().without(which) == (bitset{}) && (u.Replica == e.author.self.Self() || e.runs.isSealed(rn)) {
+	if rn.remaining().without(which) == (bitset{}) && (u.Replica == e.runs.author.self.Self() || e.runs.isSealed(rn)) {
 		e.tx.Put(Draft{Key: u.Key, Kind: Tombstone})
 		return
 	}
@@ -430,20 +422,15 @@ func (r *runStore) isSealed(rn *run) bool {
 
 // putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
 // a node does so only if it wrote one of the run's updates or is the first member.
-func (r *runStore) putTombstones(a author, tx *Tx) {
-	members, _ := a.host.(MemberHost)
-	first, self := members == nil || members.First(), a.self.Self().Node
-	keys := make([]string, 0, r.empty.Len())
-	for key := range r.empty.All() { // order: sorted below
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	for _, key := range keys {
-		rn := r.empty.Get(key)
+func (r *runStore) putTombstones(tx *Tx) {
+	members, _ := r.author.host.(MemberHost)
+	first, self := members == nil || members.First(), r.author.self.Self().Node
+	due := func(_ string, rn *run) bool {
 		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
-		if (mine || first) && r.canTombstone(rn, self, members) {
-			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
-		}
+		return (mine || first) && r.canTombstone(rn, self, members)
+	}
+	for _, key := range r.empty.SortedKeys("", due) {
+		tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
 	}
 }
 

@@ -95,7 +95,7 @@ func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
 }
 
 func (m *Set[T]) putTombstone(tx *Tx, s *siblings, key []byte) {
-	if s.newestVisible(s.groups.Get(string(key))) != nil {
+	if s.has(unsafeString(key)) {
 		tx.Put(Draft{Key: key, Kind: Tombstone, Context: s.context(unsafeString(key), stableTime(m.host))})
 	}
 }
@@ -156,14 +156,14 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 	}
 	defer m.host.RUnlock(m.host.RLock())
 	s := m.set(set)
-	return s.newestVisible(s.groups.Get(unsafeString(key))) != nil || len(m.presentKeys(s, key)) > 0
+	return s.has(unsafeString(key)) || len(m.presentKeys(s, key)) > 0
 }
 
 // presentKeys returns the keys under which the element with the given key is visible in s. Besides
 // key itself, an integer may be present in the encodings of programs that use other integer types.
 func (m *Set[T]) presentKeys(s *siblings, key []byte) [][]byte {
 	var keys [][]byte
-	if s.newestVisible(s.groups.Get(unsafeString(key))) != nil {
+	if s.has(unsafeString(key)) {
 		keys = append(keys, key)
 	}
 	if !m.integers {
@@ -172,7 +172,7 @@ func (m *Set[T]) presentKeys(s *siblings, key []byte) [][]byte {
 	_, elem, _ := splitKey(key)
 	for _, form := range value.IntegerForms(elem) {
 		other := slices.Concat(key[:len(key)-len(elem)], form)
-		if !bytes.Equal(form, elem) && s.newestVisible(s.groups.Get(unsafeString(other))) != nil {
+		if !bytes.Equal(form, elem) && s.has(unsafeString(other)) {
 			keys = append(keys, other)
 		}
 	}
@@ -227,19 +227,9 @@ func (m *Set[T]) Names() iter.Seq[string] {
 			return
 		}
 		reader := m.host.RLock()
-		names := make([]string, 0, m.sets.Len())
-		for name, s := range m.sets.All() { // order: sorted below
-			if s.live > 0 {
-				names = append(names, name)
-			}
-		}
+		names := m.sets.SortedKeys("", func(_ string, s *siblings) bool { return s.live > 0 })
 		m.host.RUnlock(reader)
-		slices.Sort(names)
-		for _, name := range names {
-			if !yield(name) {
-				return
-			}
-		}
+		slices.Values(names)(yield)
 	}
 }
 
@@ -369,9 +359,6 @@ type SetChange[T any] struct {
 // but always reaches the current state. The watch keeps the encoding of each element in memory.
 func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[T]] {
 	return func(yield func(SetChange[T]) bool) {
-		if m.host == nil {
-			return
-		}
 		w := &stateWatcher[struct{}]{
 			keys: func() []string { return m.sortedKeys(cfg.Prefix) },
 			key: func(u *Update) (string, bool) {
@@ -380,10 +367,9 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 			},
 			read: func(key string) (struct{}, bool) {
 				name, _, _ := splitKey([]byte(key))
-				s := m.set(name)
-				return struct{}{}, s.newestVisible(s.groups.Get(key)) != nil
+				return struct{}{}, m.set(name).has(key)
 			},
-			equal:    func(string, struct{}, struct{}) bool { return true },
+			equal:    func(_, _ struct{}) bool { return true },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
 		}

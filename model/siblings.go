@@ -115,6 +115,9 @@ func (s *siblings) visibleUpdates() []*Update {
 	return found
 }
 
+// has reports whether key has a visible update.
+func (s *siblings) has(key string) bool { return s.newestVisible(s.groups.Get(key)) != nil }
+
 // newestVisible returns the newest visible update in group, or nil if there is none.
 func (s *siblings) newestVisible(group []*Update) *Update {
 	for _, u := range slices.Backward(group) {

@@ -35,8 +35,7 @@ var (
 // memory is freed only when all of its runes have been removed. See gossip/docs/data-types.md for
 // the cost of deeply nested inserts.
 type Text struct {
-	author author
-	runs   runStore
+	runs runStore
 }
 
 // Insert inserts text into the named text before rune index at. If at equals the length of the
@@ -69,14 +68,14 @@ func (m *Text) Replace(ctx context.Context, name string, at, n int, text string)
 
 func (m *Text) replace(ctx context.Context, wait bool, name string, at, n int, text string) error {
 	switch {
-	case m.author.host == nil:
+	case m.runs.author.host == nil:
 		return ErrDetached
 	case !utf8.ValidString(text):
 		return errNotText
 	}
 	chunks := textChunks(text)
-	return m.author.host.Write(ctx, wait, func(tx *Tx) error {
-		return m.edit(tx, name).replace(at, n, kindText, chunks)
+	return m.runs.author.host.Write(ctx, wait, func(tx *Tx) error {
+		return m.runs.edit(tx, name).replace(at, n, kindText, chunks)
 	})
 }
 
@@ -85,14 +84,10 @@ func (m *Text) replace(ctx context.Context, wait bool, name string, at, n int, t
 // copies are kept, and a concurrent removal does not affect the copy. Move blocks and fails as
 // [Text.Insert] does.
 func (m *Text) Move(ctx context.Context, name string, at, n, to int) error {
-	if m.author.host == nil {
+	if m.runs.author.host == nil {
 		return ErrDetached
 	}
-	return m.author.host.Write(ctx, true, func(tx *Tx) error { return m.edit(tx, name).moveText(at, n, to) })
-}
-
-func (m *Text) edit(tx *Tx, name string) edit {
-	return edit{&m.runs, m.author, tx, name, m.runs.byName.Get(name)}
+	return m.runs.author.host.Write(ctx, true, func(tx *Tx) error { return m.runs.edit(tx, name).moveText(at, n, to) })
 }
 
 // textChunks splits text into chunks that each fit in a run.
@@ -115,21 +110,23 @@ func textChunks(text string) []chunk {
 // Delete removes every rune that this node sees in the named text. It blocks and fails as [Map.Set]
 // does.
 func (m *Text) Delete(ctx context.Context, name string) error {
-	if m.author.host == nil {
+	if m.runs.author.host == nil {
 		return ErrDetached
 	}
-	return m.author.host.Write(ctx, true, func(tx *Tx) error {
-		e := m.edit(tx, name)
+	return m.runs.author.host.Write(ctx, true, func(tx *Tx) error {
+		e := m.runs.edit(tx, name)
 		e.remove(0, e.list().Len())
 		return nil
 	})
 }
 
 // Get returns the contents of the named text.
-func (m *Text) Get(name string) string { return textOf(m.snapshot(name)) }
+func (m *Text) Get(name string) string { return textOf(m.runs.snapshot(name)) }
 
 // Slice returns up to n runes of the named text, starting at index at.
-func (m *Text) Slice(name string, at, n int) string { return sliceOf(m.snapshot(name), max(at, 0), n) }
+func (m *Text) Slice(name string, at, n int) string {
+	return sliceOf(m.runs.snapshot(name), max(at, 0), n)
+}
 
 // sliceOf returns up to n runes of a text, starting at index at.
 func sliceOf(list sequence.List[runData], at, n int) string {
@@ -155,18 +152,14 @@ func textOf(list sequence.List[runData]) string {
 }
 
 // Len returns the number of runes in the named text.
-func (m *Text) Len(name string) int { return m.runs.length(m.author.host, name) }
-
-func (m *Text) snapshot(name string) sequence.List[runData] {
-	return m.runs.snapshot(m.author.host, name)
-}
+func (m *Text) Len(name string) int { return m.runs.length(name) }
 
 // All returns an iterator over the names and contents of the nonempty texts, sorted by name. Each
 // text is read when the iteration reaches it. The loop body may write to m.
 func (m *Text) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
-		for _, name := range m.runs.names(m.author.host) {
-			if list := m.snapshot(name); list.Len() > 0 && !yield(name, textOf(list)) {
+		for _, name := range m.runs.names() {
+			if list := m.runs.snapshot(name); list.Len() > 0 && !yield(name, textOf(list)) {
 				return
 			}
 		}
@@ -175,10 +168,10 @@ func (m *Text) All() iter.Seq2[string, string] {
 
 // Cursor returns a cursor just before rune index at in the named text. An index that is out of
 // range gives the start or the end of the text.
-func (m *Text) Cursor(name string, at int) Cursor { return m.runs.cursor(m.author.host, name, at) }
+func (m *Text) Cursor(name string, at int) Cursor { return m.runs.cursor(name, at) }
 
 // Index returns the current index of c in the named text, which is the number of runes before it.
-func (m *Text) Index(name string, c Cursor) int { return m.runs.index(m.author.host, name, c) }
+func (m *Text) Index(name string, c Cursor) int { return m.runs.index(name, c) }
 
 // Type implements [Typed].
 func (m *Text) Type() string { return "text" }
@@ -198,14 +191,14 @@ func (m *Text) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
 // Tend implements [Tender]. It writes tombstones for updates whose runes have all been removed, so
 // that they can be garbage-collected.
-func (m *Text) Tend(ctx context.Context) error { return m.runs.tend(ctx, m.author) }
+func (m *Text) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
 
 // Bind implements [Handle].
 func (m *Text) Bind(h Host) (err error) {
-	if m.author.host != nil {
+	if m.runs.author.host != nil {
 		return errBound
 	}
-	m.author, err = newAuthor(h)
+	m.runs.author, err = newAuthor(h)
 	return err
 }
 
@@ -237,7 +230,7 @@ type TextChange struct {
 func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] {
 	return func(yield func(TextChange) bool) {
 		end := cfg.stateEndFunc(func() bool { return yield(TextChange{StateEnd: true}) })
-		m.runs.watch(ctx, m.author.host, cfg, end, func(name string, e sequence.Edit[runData], more bool) bool {
+		m.runs.watch(ctx, cfg, end, func(name string, e sequence.Edit[runData], more bool) bool {
 			var b strings.Builder
 			for _, s := range e.Added {
 				b.WriteString(s.Run.Data.text(s.From, s.To))

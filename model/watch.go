@@ -44,7 +44,7 @@ type stateWatcher[S any] struct {
 	keys     func() []string              // returns the sorted keys that have a state; called once, by Start
 	key      func(*Update) (string, bool) // returns an update's key, and whether it is watched
 	read     func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
-	equal    func(key string, a, b S) bool
+	equal    func(a, b S) bool
 	initial  bool        // whether to report the initial state
 	yieldEnd func() bool // yields the StateEnd marker; nil if unwanted or already sent
 
@@ -90,7 +90,7 @@ func (w *stateWatcher[S]) refresh(key string) {
 	c.current, c.exists = w.read(key)
 	c.old, c.existed = w.reported.Lookup(key)
 	i, isPending := w.index[key]
-	if isPending && c.exists == w.pending[i].exists && (!c.exists || w.equal(key, c.current, w.pending[i].current)) {
+	if isPending && c.exists == w.pending[i].exists && (!c.exists || w.equal(c.current, w.pending[i].current)) {
 		w.pending[i].current = c.current
 		return // an equal change is already pending
 	}
@@ -99,7 +99,7 @@ func (w *stateWatcher[S]) refresh(key string) {
 		w.pending[i] = stateChange[S]{}
 		w.gaps++
 	}
-	if c.exists != c.existed || c.exists && !w.equal(key, c.current, c.old) {
+	if c.exists != c.existed || c.exists && !w.equal(c.current, c.old) {
 		w.index[key] = len(w.pending)
 		w.pending = append(w.pending, c)
 	}
@@ -137,9 +137,9 @@ func (w *stateWatcher[S]) compact() {
 
 // watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
 // change through convert to yield, along with whether the batch continues. It skips changes for
-// which convert returns false.
+// which convert returns false. It returns at once if h is nil, because the handle is not attached.
 func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), yield func(c C, more bool) bool) {
-	if w.yieldEnd != nil && !awaitSynced(ctx, h) {
+	if h == nil || w.yieldEnd != nil && !awaitSynced(ctx, h) {
 		return
 	}
 	for range h.Watch(ctx, watcher) {

@@ -90,11 +90,7 @@ func (s *sim[M]) checkLaws() *Failure {
 // checkWriter diagnoses the failure f of a replica's observed value. If a new model with the same
 // calls has a different value, then a write changed the model directly.
 func (s *sim[M]) checkWriter(r observation, f *Failure) *Failure {
-	sub, other := s.replay(r.calls)
-	if other != nil {
-		return other
-	}
-	v, other := s.value(sub)
+	v, other := s.valueAfter(r.calls)
 	if other != nil {
 		return other
 	}
@@ -219,10 +215,8 @@ func (s *sim[M]) checkRemoval() *Failure {
 	if f := s.checkValue(sub, Removal); f != nil {
 		return f
 	}
-	for _, c := range s.shuffled(s.allUpdates()) { // detects state that Discard left behind
-		if f := s.apply(sub, c.id, clone(s.issued[c.id].update), applied); f != nil {
-			return f
-		}
+	if f := s.applyAll(sub, s.shuffled(s.allUpdates())); f != nil { // detects state that Discard left behind
+		return f
 	}
 	return s.checkValue(sub, Removal)
 }
@@ -249,11 +243,7 @@ func (s *sim[M]) checkCalls(calls []call, law Law) *Failure {
 	if f != nil {
 		return f
 	}
-	v, f := s.value(sub)
-	if f != nil {
-		return f
-	}
-	return s.compare(sub.calls, sub.retained, v, law)
+	return s.checkValue(sub, law)
 }
 
 // compare checks value against the value of the retained updates alone. If they differ, it blames
@@ -273,13 +263,11 @@ func (s *sim[M]) compare(calls []call, retained idSet, value any, law Law) *Fail
 		{Idempotence, func(c call) bool { return c.kind == reapplied }},
 		{Supersession, func(c call) bool { return c.kind == reapplied || !retained.has(c.id) }},
 	} {
-		sub, f := s.replay(slices.DeleteFunc(slices.Clone(calls), cause.drop))
+		v, f := s.valueAfter(slices.DeleteFunc(slices.Clone(calls), cause.drop))
 		if f != nil {
 			return f
 		}
-		if v, f := s.value(sub); f != nil {
-			return f
-		} else if reflect.DeepEqual(v, want) {
+		if reflect.DeepEqual(v, want) {
 			fail.Law = cause.law
 			break
 		}
@@ -309,13 +297,20 @@ func (s *sim[M]) expectedValue(ids idSet) (any, *Failure) {
 	if v, ok := s.expected[ids]; ok {
 		return v, nil
 	}
-	sub, f := s.replay(s.inOrder(ids))
+	v, f := s.valueAfter(s.inOrder(ids))
+	if f == nil {
+		s.expected[ids] = v
+	}
+	return v, f
+}
+
+// valueAfter returns the value of a new model to which the updates in calls have been applied.
+func (s *sim[M]) valueAfter(calls []call) (any, *Failure) {
+	sub, f := s.replay(calls)
 	if f != nil {
 		return nil, f
 	}
-	v, f := s.value(sub)
-	s.expected[ids] = v
-	return v, f
+	return s.value(sub)
 }
 
 // replay returns a new model to which the updates in calls have been applied.
@@ -324,12 +319,17 @@ func (s *sim[M]) replay(calls []call) (*subject[M], *Failure) {
 	if f != nil {
 		return nil, f
 	}
+	return sub, s.applyAll(sub, calls)
+}
+
+// applyAll applies a copy of each update in calls.
+func (s *sim[M]) applyAll(sub *subject[M], calls []call) *Failure {
 	for _, c := range calls {
 		if f := s.apply(sub, c.id, clone(s.issued[c.id].update), c.kind); f != nil {
-			return nil, f
+			return f
 		}
 	}
-	return sub, nil
+	return nil
 }
 
 // checkExpiry checks that expired updates are hidden, whether Expire is called before or after
@@ -360,10 +360,8 @@ func (s *sim[M]) checkExpiry() *Failure {
 	if f := s.expireThrough(sub, min(at, s.randomExpiry(ids))); f != nil {
 		return f
 	}
-	for _, c := range calls[n:] {
-		if f := s.apply(sub, c.id, clone(s.issued[c.id].update), applied); f != nil {
-			return f
-		}
+	if f := s.applyAll(sub, calls[n:]); f != nil {
+		return f
 	}
 	if f := s.expireThrough(sub, at); f != nil {
 		return f

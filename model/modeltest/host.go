@@ -1,6 +1,7 @@
 package modeltest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -102,8 +103,4 @@ func (h *host) check() *Failure {
 	return failf(Locking, "the handle breaks the locking rules of model.Host: %s", h.misuse)
 }
 
-func (h *host) recordMisuse(rule string) {
-	if h.misuse == "" {
-		h.misuse = rule
-	}
-}
+func (h *host) recordMisuse(rule string) { h.misuse = cmp.Or(h.misuse, rule) }

@@ -2,6 +2,7 @@ package modeltest
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -85,12 +86,10 @@ func failf(law Law, format string, args ...any) *Failure {
 
 // formatValue formats v for a report.
 func formatValue(v any) string {
-	switch v := v.(type) {
-	case string:
-		return fmt.Sprintf("%q", v)
-	default:
-		return fmt.Sprintf("%+v", v)
+	if s, ok := v.(string); ok {
+		return strconv.Quote(s)
 	}
+	return fmt.Sprintf("%+v", v)
 }
 
 // gotWant formats two unequal values so that the difference is visible.

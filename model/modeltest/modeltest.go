@@ -1,6 +1,7 @@
 package modeltest
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -79,15 +80,9 @@ func (c Config[M]) Validate() error {
 }
 
 func (c Config[M]) withDefaults() Config[M] {
-	if c.Cases == 0 {
-		c.Cases = 1000
-	}
-	if c.Writes == 0 {
-		c.Writes = 10
-	}
-	if c.Replicas == 0 {
-		c.Replicas = 4
-	}
+	c.Cases = cmp.Or(c.Cases, 1000)
+	c.Writes = cmp.Or(c.Writes, 10)
+	c.Replicas = cmp.Or(c.Replicas, 4)
 	return c
 }
 
@@ -108,8 +103,8 @@ func Check[M model.Model](t testing.TB, cfg Config[M]) {
 	if err == nil {
 		return
 	}
-	var failure *Failure
-	if !errors.As(err, &failure) {
+	failure, ok := errors.AsType[*Failure](err)
+	if !ok {
 		t.Error(err)
 		return
 	}

@@ -117,7 +117,7 @@ func (s *sim[M]) run() *Failure {
 		if f != nil {
 			return f
 		}
-		s.observations = append(s.observations, observation{r.subject.calls[:len(r.subject.calls):len(r.subject.calls)], r.subject.retained, v})
+		s.observations = append(s.observations, observation{slices.Clip(r.subject.calls), r.subject.retained, v})
 	}
 	return s.checkLaws()
 }

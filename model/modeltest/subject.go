@@ -108,8 +108,8 @@ func (s *sim[M]) remove(sub *subject[M], id int) *Failure {
 
 // latest returns the copy of update id that the model was given last.
 func (sub *subject[M]) latest(id int) *model.Update {
-	for i := len(sub.given) - 1; i >= 0; i-- {
-		if g := sub.given[i]; g.id == id {
+	for _, g := range slices.Backward(sub.given) {
+		if g.id == id {
 			return g.update
 		}
 	}
@@ -225,9 +225,7 @@ func clone(u *model.Update) *model.Update {
 	n := copy(buf, u.Key)
 	copy(buf[n:], u.Value)
 	c.Key, c.Value = buf[:n:n], buf[n:]
-	if u.Context.Len() > 0 {
-		c.Context = u.Context.Clone()
-	}
+	c.Context = u.Context.Clone()
 	c.Deps = clock.NewDots(slices.Clone(u.Deps.All()))
 	return &c
 }
@@ -236,8 +234,7 @@ func clone(u *model.Update) *model.Update {
 func equalUpdates(a, b *model.Update) bool {
 	return a.Dot == b.Dot && a.Time == b.Time && a.Kind == b.Kind && a.Expires == b.Expires && a.Space == b.Space &&
 		bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) &&
-		(a.Context.Len() == 0 && b.Context.Len() == 0 || a.Context.Compare(b.Context) == clock.Equal) &&
-		slices.Equal(a.Deps.All(), b.Deps.All())
+		a.Context.Compare(b.Context) == clock.Equal && slices.Equal(a.Deps.All(), b.Deps.All())
 }
 
 // describe formats u for a report.

@@ -183,12 +183,7 @@ func isGeneric(v any) bool {
 		time.Time, time.Duration, []string, map[string]string, map[string]bool:
 		return true
 	case []any:
-		for _, in := range v {
-			if !isGeneric(in) {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(v, func(in any) bool { return !isGeneric(in) })
 	case map[string]any:
 		for _, in := range v { // order: the result does not depend on it
 			if !isGeneric(in) {

@@ -304,5 +304,5 @@ func (c *comparer) sameURL(v, back reflect.Value, bare *shape) error {
 // marshal returns the msgpack package's encoding of v. Unlike encode, it can call the methods of a
 // pointer to v.
 func marshal(v reflect.Value) ([]byte, error) {
-	return write(func(_ *limitWriter, enc *msgpack.Encoder) error { return enc.EncodeValue(addressable(v)) })
+	return write(nil, func(_ *limitWriter, enc *msgpack.Encoder) error { return enc.EncodeValue(addressable(v)) })
 }

@@ -37,16 +37,16 @@ func encodeExact(v reflect.Value, s *shape) (b []byte, needsPrefix bool, err err
 }
 
 func (e *exactEncoder) run(v reflect.Value, s *shape) ([]byte, error) {
-	return write(func(w *limitWriter, enc *msgpack.Encoder) error {
+	return write(nil, func(w *limitWriter, enc *msgpack.Encoder) error {
 		e.w, e.enc = w, enc
 		return e.value(v, s)
 	})
 }
 
-// write returns the bytes that f writes, within the limits of a value.
-func write(f func(*limitWriter, *msgpack.Encoder) error) (_ []byte, err error) {
+// write appends to b the bytes that f writes, within the limits of a value.
+func write(b []byte, f func(*limitWriter, *msgpack.Encoder) error) (_ []byte, err error) {
 	defer recoverAsError(&err)
-	w := new(limitWriter)
+	w := &limitWriter{b: b, begin: len(b), pos: len(b)}
 	enc := msgpack.GetEncoder()
 	defer msgpack.PutEncoder(enc)
 	enc.Reset(w)

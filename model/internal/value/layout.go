@@ -1,6 +1,7 @@
 package value
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -63,9 +64,7 @@ func tagOf(f reflect.StructField) fieldTag {
 	tag := fieldTag{name: parts[0], options: parts[1:]}
 	tag.skip = tag.name == "-" || isPrivate(f)
 	tag.unusual = strings.ContainsAny(text, `'\(`) || strings.Contains(tag.name, ":") || tag.has("intern") || tag.has("inline")
-	if tag.name == "" {
-		tag.name = f.Name
-	}
+	tag.name = cmp.Or(tag.name, f.Name)
 	return tag
 }
 

@@ -1,6 +1,7 @@
 package value
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -204,9 +205,7 @@ func (s *shape) addFields(all shapeCache) {
 			maps.Copy(s.names, in.names)
 			continue
 		}
-		if name == "" {
-			name = f.Name
-		}
+		name = cmp.Or(name, f.Name)
 		s.names[name] = in
 		s.fields = append(s.fields, shapeField{name, []int{i}, in})
 		if _, alias, ok := strings.Cut(options, "alias:"); ok {

@@ -112,17 +112,8 @@ func exactForm(v reflect.Value, s *shape) ([]byte, error) {
 }
 
 // encode appends the msgpack package's encoding of v. The keys of maps may be in any order.
-func encode(b []byte, v any) (_ []byte, err error) {
-	defer recoverAsError(&err)
-	w := limitWriter{b: b, begin: len(b), pos: len(b)}
-	enc := msgpack.GetEncoder()
-	defer msgpack.PutEncoder(enc)
-	enc.Reset(&w)
-	enc.SetSortMapKeys(true)
-	if err := enc.Encode(v); err != nil {
-		return nil, err
-	}
-	return w.b, w.finish()
+func encode(b []byte, v any) ([]byte, error) {
+	return write(b, func(_ *limitWriter, enc *msgpack.Encoder) error { return enc.Encode(v) })
 }
 
 // sortAndVerify sorts the maps in b, the output of encode for v, so that equal values have equal
