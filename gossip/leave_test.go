@@ -141,7 +141,7 @@ func TestCloseWaitsForHandler(t *testing.T) {
 		lines      int // that the handler receives
 	}{
 		{10 * time.Millisecond, 200 * time.Millisecond, 20},
-		{time.Hour, logqueue.Patience, 1},
+		{time.Hour, logqueue.CloseTimeout, 1},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			lines := 0

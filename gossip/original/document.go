@@ -278,12 +278,10 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 // lacksAny reports whether any of the updates is new to this node.
 func (d *document) lacksAny(updates []update) bool {
 	defer d.host.RUnlock(d.host.RLock())
-	for _, u := range updates {
-		if l, ok := d.sources[u.source]; !ok || l.time < u.time {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(updates, func(u update) bool {
+		l, ok := d.sources[u.source]
+		return !ok || l.time < u.time
+	})
 }
 
 // accept writes one update from a peer. l is the latest known update of its source.
@@ -405,17 +403,17 @@ func (t *watcher) next() []*entry {
 	return all
 }
 
-// watch returns an iterator that yields the existing updates in timestamp order, and then new ones
-// as they are applied.
-func (d *document) watch(ctx context.Context) iter.Seq[*entry] {
-	return func(yield func(*entry) bool) {
+// watch returns an iterator that yields d's existing updates in timestamp order, and then new ones
+// as they are applied. It passes each through convert.
+func watch[T any](ctx context.Context, d *document, convert func(*entry) T) iter.Seq[T] {
+	return func(yield func(T) bool) {
 		if d.host == nil {
 			return
 		}
 		t := &watcher{doc: d}
 		for range d.host.Watch(ctx, t) {
 			for _, e := range t.next() {
-				if ctx.Err() != nil || !yield(e) {
+				if ctx.Err() != nil || !yield(convert(e)) {
 					return
 				}
 			}

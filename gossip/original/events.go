@@ -89,13 +89,7 @@ func (m *Events) List() iter.Seq2[string, any] {
 // The iteration ends when ctx is done or the node closes, or immediately if the model is not
 // attached.
 func (m *Events) Watch(ctx context.Context) iter.Seq[Event] {
-	return func(yield func(Event) bool) {
-		for e := range m.watch(ctx) {
-			if !yield(eventOf(e)) {
-				return
-			}
-		}
-	}
+	return watch(ctx, &m.document, eventOf)
 }
 
 func eventOf(e *entry) Event {

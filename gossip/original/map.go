@@ -149,14 +149,10 @@ type MapChange[V any] struct {
 // The iteration ends when ctx is done or the node closes, or immediately if the model is not
 // attached.
 func (m *Map[V]) Watch(ctx context.Context) iter.Seq[MapChange[V]] {
-	return func(yield func(MapChange[V]) bool) {
-		for e := range m.watch(ctx) {
-			v, ok, err := decodeKey[V](e.name, []*entry{e})
-			if !yield(MapChange[V]{Key: e.name, Value: v, Deleted: !ok || err != nil, Source: e.source, Time: timeOf(e.time)}) {
-				return
-			}
-		}
-	}
+	return watch(ctx, &m.document, func(e *entry) MapChange[V] {
+		v, ok, err := decodeKey[V](e.name, []*entry{e})
+		return MapChange[V]{Key: e.name, Value: v, Deleted: !ok || err != nil, Source: e.source, Time: timeOf(e.time)}
+	})
 }
 
 // Type returns "original-map". It implements [model.Typed].

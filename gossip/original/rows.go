@@ -115,13 +115,7 @@ func (m *Doc) List() iter.Seq2[string, any] {
 // The iteration ends when ctx is done or the node closes, or immediately if the model is not
 // attached.
 func (m *Doc) Watch(ctx context.Context) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for e := range m.watch(ctx) {
-			if !yield(e.name) {
-				return
-			}
-		}
-	}
+	return watch(ctx, &m.document, func(e *entry) string { return e.name })
 }
 
 // Type returns "original-doc". It implements [model.Typed].

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -95,12 +96,7 @@ func (k *Keys) Verify(node string, message, signature []byte) error {
 }
 
 func (s *snapshot) verifies(node string, message, signature []byte) bool {
-	for _, key := range s.keys[node] {
-		if ed25519.Verify(key, message, signature) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.keys[node], func(key ed25519.PublicKey) bool { return ed25519.Verify(key, message, signature) })
 }
 
 // newerThan returns a snapshot of at most the given age. It blocks only if it needs a new one.

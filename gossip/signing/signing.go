@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Verification errors. They may be wrapped, so test for them with [errors.Is].
@@ -41,12 +42,12 @@ func Vouch(authority ed25519.PrivateKey, node string, key ed25519.PublicKey) []b
 	if signature == nil || len(key) != ed25519.PublicKeySize {
 		return nil
 	}
-	return append(append([]byte{}, key...), signature...)
+	return slices.Concat(key, signature)
 }
 
 // claim returns the message that an authority signs to vouch for a node's key.
 func claim(node string, key ed25519.PublicKey) []byte {
-	return append(append([]byte("scuttlebutt key "), key...), node...)
+	return slices.Concat([]byte("scuttlebutt key "), key, []byte(node))
 }
 
 // Vouched returns a function for gossip.Config.Sign that signs with key and includes the voucher
@@ -58,7 +59,7 @@ func Vouched(key ed25519.PrivateKey, voucher []byte) func(message []byte) []byte
 		if signature == nil || len(voucher) != voucherSize {
 			return nil
 		}
-		return append(append(make([]byte, 0, voucherSize+ed25519.SignatureSize), voucher...), signature...)
+		return slices.Concat(voucher, signature)
 	}
 }
 

@@ -65,7 +65,7 @@ func Restore(files Files, cfg Config, backup io.Reader, change func(records []by
 	if err != nil {
 		return err
 	}
-	s := &Store{files: files, cfg: cfg.withDefaults()}
+	s := &Store{files: files, cfg: cfg}
 	for _, f := range all {
 		if f.kind == snapshotKind && !f.temp {
 			return fmt.Errorf("%w: %v", ErrExists, f)

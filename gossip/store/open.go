@@ -30,7 +30,7 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{files: files, cfg: cfg.withDefaults()}
+	s := &Store{files: files, cfg: cfg}
 	s.resetPending()
 	newest := file{kind: snapshotKind}
 	for _, f := range all {

@@ -93,9 +93,8 @@ func (r *reader) parts(h *header, in io.Reader) error {
 	at := int64(headerLen)
 	for n := uint64(0); ; n++ {
 		part, err := readPart(in, h.tag(), n)
-		var bad badPart
-		switch {
-		case errors.As(err, &bad):
+		switch bad, isBad := errors.AsType[badPart](err); {
+		case isBad:
 			return damaged(h.file, at, string(bad))
 		case isEOF(err):
 			return truncated(h.file, at)

@@ -41,11 +41,6 @@ type Config struct {
 	Loaded func() error
 }
 
-func (c Config) withDefaults() Config {
-	c.MaxWaiting = cmp.Or(c.MaxWaiting, 8<<20)
-	return c
-}
-
 // A Store writes the snapshot and logs of one node. It is not safe for concurrent use.
 type Store struct {
 	files  Files
@@ -151,7 +146,7 @@ func (s *Store) write() error {
 
 // writeFailed keeps the pending records for a retry, unless they exceed MaxWaiting. It returns err.
 func (s *Store) writeFailed(err error) error {
-	if len(s.pending)-frameHeaderLen > s.cfg.MaxWaiting {
+	if len(s.pending)-frameHeaderLen > cmp.Or(s.cfg.MaxWaiting, defaultMaxWaiting) {
 		return s.lose(err)
 	}
 	return err
@@ -283,6 +278,7 @@ const (
 	defaultLogSize       = 16 << 20
 	minLogSize           = 64 << 10
 	defaultSnapshotAfter = 64 << 20
+	defaultMaxWaiting    = 8 << 20
 )
 
 // freeSpace returns the number of bytes by which the files can grow, or math.MaxInt64 if that is
@@ -297,19 +293,13 @@ func freeSpace(files Files) int64 {
 // logSize returns the number of bytes that a new log reserves. By default it leaves most of a
 // nearly full disk for the snapshot that will replace the logs.
 func (c Config) logSize(free int64) int64 {
-	if c.LogSize != 0 {
-		return int64(c.LogSize)
-	}
-	return min(defaultLogSize, max(minLogSize, free/4))
+	return cmp.Or(int64(c.LogSize), min(defaultLogSize, max(minLogSize, free/4)))
 }
 
 // snapshotAfter returns the size of the logs above which a snapshot is due. By default, that is
 // before the logs have taken the space that the snapshot needs.
 func (c Config) snapshotAfter(free int64) int64 {
-	if c.SnapshotAfter != 0 {
-		return int64(c.SnapshotAfter)
-	}
-	return min(defaultSnapshotAfter, free)
+	return cmp.Or(int64(c.SnapshotAfter), min(defaultSnapshotAfter, free))
 }
 
 // trim releases the space that a closed log has reserved beyond its end. If that fails, the space

@@ -16,8 +16,8 @@ const (
 	maxLines = 256
 	// minInterval is the minimum time between two rate-limited lines of the same kind.
 	minInterval = time.Second
-	// Patience is how long Close waits for the handler to process the queued lines.
-	Patience = time.Second
+	// CloseTimeout is how long Close waits for the handler to process the queued lines.
+	CloseTimeout = time.Second
 )
 
 // A Queue holds log lines until the handler can process them. All methods are safe for concurrent
@@ -171,19 +171,17 @@ func (q *Queue) pop() (l line, dropped int, ok bool) {
 }
 
 // Close stops accepting lines, and waits until the handler has processed the queued ones. After
-// Patience, it discards the rest, so a call from the handler itself is slow but does not deadlock.
-// A closed queue keeps no reference to the handler.
+// CloseTimeout, it discards the rest, so a call from the handler itself is slow but does not
+// deadlock. A closed queue keeps no reference to the handler.
 func (q *Queue) Close() {
 	q.mu.Lock()
 	q.closed = true
 	idle := q.idle
 	q.mu.Unlock()
 	if idle != nil {
-		timeout := time.NewTimer(Patience)
-		defer timeout.Stop()
 		select {
 		case <-idle:
-		case <-timeout.C:
+		case <-time.After(CloseTimeout):
 		}
 	}
 	q.mu.Lock()

@@ -104,8 +104,8 @@ func TestCloseInHandler(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(time.Minute) // virtual time
 		synctest.Wait()
-		if took != logqueue.Patience || lines != 1 {
-			t.Errorf("Close took %v, want %v; %d lines, want 1", took, logqueue.Patience, lines)
+		if took != logqueue.CloseTimeout || lines != 1 {
+			t.Errorf("Close took %v, want %v; %d lines, want 1", took, logqueue.CloseTimeout, lines)
 		}
 	})
 }

@@ -127,8 +127,8 @@ func certificate(given *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificat
 // IsAlert reports whether err is a TLS failure that was detected at the given end, which is
 // [LocalAlert] or [RemoteAlert].
 func IsAlert(err error, where string) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == where || where == LocalAlert && errors.As(err, new(tls.RecordHeaderError))
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == where || where == LocalAlert && errors.As(err, new(tls.RecordHeaderError))
 }
 
 // The ends at which TLS can detect a failure.

@@ -104,11 +104,9 @@ func Within(timeout time.Duration, f func()) {
 		defer close(done)
 		f()
 	}()
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-done:
-	case <-timer.C:
+	case <-time.After(timeout):
 	}
 }
 

@@ -1,6 +1,7 @@
 package streamsync
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -49,11 +50,7 @@ func (s *watchedStream) Write(b []byte) (written int, err error) {
 
 // heartbeat returns the interval at which this end wants to receive heartbeats.
 func (s *session) heartbeat() time.Duration {
-	timeout := s.opts.IdleTimeout
-	if timeout == 0 {
-		timeout = defaultIdleTimeout
-	}
-	return max(timeout/heartbeats, minHeartbeat)
+	return max(cmp.Or(s.opts.IdleTimeout, defaultIdleTimeout)/heartbeats, minHeartbeat)
 }
 
 // sendHeartbeats writes a heartbeat at each interval unless other frames are being written. It has

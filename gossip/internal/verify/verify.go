@@ -52,11 +52,7 @@ type Verifier struct {
 // NewVerifier returns a Verifier that requires signatures on all updates since signedFrom, which
 // may be zero. If verify is nil, it accepts all updates.
 func NewVerifier(c *core.Core, log *logqueue.Queue, cluster string, verify Func, signedFrom time.Time) *Verifier {
-	v := &Verifier{core: c, log: log, cluster: cluster, verify: verify, refusals: map[Refusal]uint64{}}
-	if !signedFrom.IsZero() {
-		v.signedFrom = clock.TimestampOf(signedFrom)
-	}
-	return v
+	return &Verifier{core: c, log: log, cluster: cluster, verify: verify, signedFrom: clock.TimestampOf(signedFrom), refusals: map[Refusal]uint64{}}
 }
 
 // NewFilter returns a function that removes the updates without a valid signature from a message,

@@ -129,9 +129,7 @@ func Open(dir string, cfg Config, load func(records []byte) (apply func() error)
 		return nil, errors.New("disk: Config.State is required")
 	}
 	cfg.Interval = cmp.Or(cfg.Interval, time.Second)
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
@@ -212,24 +210,23 @@ func (s *Store) Latest() Position {
 // or ctx ends first, the error wraps [ErrNotDurable] and the cause. The records may still become
 // durable later.
 func (s *Store) Wait(ctx context.Context, p Position) error {
-	if p.group == nil {
-		return nil
-	}
-	if s.cfg.Sync != SyncAlways {
-		if err := s.Err(); err != nil {
-			return fmt.Errorf("%w: %w", ErrNotDurable, err)
+	var err error
+	switch {
+	case p.group == nil:
+	case s.cfg.Sync != SyncAlways:
+		err = s.Err()
+	default:
+		select {
+		case <-p.group.done:
+			err = p.group.err
+		case <-ctx.Done():
+			err = context.Cause(ctx)
 		}
-		return nil
 	}
-	select {
-	case <-p.group.done:
-		if p.group.err != nil {
-			return fmt.Errorf("%w: %w", ErrNotDurable, p.group.err)
-		}
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrNotDurable, context.Cause(ctx))
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNotDurable, err)
 	}
+	return nil
 }
 
 // Err returns the error that currently prevents records from being stored, or nil if the disk is
@@ -375,10 +372,8 @@ func (s *Store) setErr(err error) {
 
 // sleep waits for d. It returns false early if the store is closed.
 func (s *Store) sleep(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	case <-s.closing:
 		return false

@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -33,10 +34,8 @@ func (n *nameTable[T]) reset() {
 }
 
 func (n *nameTable[T]) number(name T) uint64 {
-	for i, o := range n.list[:min(len(n.list), linearNames)] {
-		if o == name {
-			return uint64(i)
-		}
+	if i := slices.Index(n.list[:min(len(n.list), linearNames)], name); i >= 0 {
+		return uint64(i)
 	}
 	if i, ok := n.numbers[name]; ok {
 		return i
