@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -121,7 +122,7 @@ func (m *Text) Delete(ctx context.Context, name string) error {
 }
 
 // Get returns the contents of the named text.
-func (m *Text) Get(name string) string { return textOf(m.runs.snapshot(name)) }
+func (m *Text) Get(name string) string { return m.Slice(name, 0, math.MaxInt) }
 
 // Slice returns up to n runes of the named text, starting at index at.
 func (m *Text) Slice(name string, at, n int) string {
@@ -130,23 +131,15 @@ func (m *Text) Slice(name string, at, n int) string {
 
 // sliceOf returns up to n runes of a text, starting at index at.
 func sliceOf(list sequence.List[runData], at, n int) string {
+	n = max(min(n, list.Len()-at), 0) // so that s.From+n cannot overflow
 	var b strings.Builder
+	b.Grow(n)
 	for s := range list.From(at) {
 		if n <= 0 {
 			break
 		}
 		b.WriteString(s.Run.Data.text(s.From, min(s.To, s.From+n)))
 		n -= s.Len()
-	}
-	return b.String()
-}
-
-// textOf returns all of a text.
-func textOf(list sequence.List[runData]) string {
-	var b strings.Builder
-	b.Grow(list.Len())
-	for s := range list.From(0) {
-		b.WriteString(s.Run.Data.text(s.From, s.To))
 	}
 	return b.String()
 }
@@ -159,7 +152,7 @@ func (m *Text) Len(name string) int { return m.runs.length(name) }
 func (m *Text) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, name := range m.runs.names() {
-			if list := m.runs.snapshot(name); list.Len() > 0 && !yield(name, textOf(list)) {
+			if text := m.Get(name); text != "" && !yield(name, text) {
 				return
 			}
 		}

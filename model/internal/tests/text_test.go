@@ -207,6 +207,21 @@ func TestTextRejectsInvalidEdits(t *testing.T) {
 	}
 }
 
+// A count that would overflow an offset must not bring back removed runes.
+func TestTextSliceToEnd(t *testing.T) {
+	t.Parallel()
+	var m model.Text
+	testhost.Attach(&m)
+	if err := errors.Join(m.Insert(t.Context(), "t", 0, "abcdef"), m.Remove(t.Context(), "t", 2, 2)); err != nil {
+		t.Fatal(err)
+	}
+	for at, want := range map[int]string{0: "abef", 1: "bef", 3: "f", 4: "", math.MaxInt: ""} {
+		if got := m.Slice("t", at, math.MaxInt); got != want {
+			t.Errorf("Slice(%d, math.MaxInt) = %q, want %q", at, got, want)
+		}
+	}
+}
+
 // A cursor stays between its neighbors on every node, even after they are removed.
 func TestTextCursor(t *testing.T) {
 	t.Parallel()
