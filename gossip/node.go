@@ -214,7 +214,7 @@ func (n *Node) engineConfig() engine.Config {
 // listen opens the built-in transport, which joins the cluster.
 func listen(ctx context.Context, cfg Config) (transport.Transport, error) {
 	t, err := swim.Start(ctx, swim.Config{
-		Name: cfg.Name, Cluster: cfg.Cluster, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS,
+		Name: cfg.Name, Cluster: cfg.Cluster, Zone: cfg.Zone, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS,
 		Bind: cfg.Bind, Advertise: cfg.Advertise, Join: cfg.Join,
 		MaxDatagram: cfg.MaxDatagram, MaxStream: pipeline.MaxMessage, CompressAbove: cfg.CompressAbove,
 		RemoveAfter: cfg.RemoveAfter, Logger: cfg.Logger, Format: uint8(message.Formats - 1),

@@ -27,6 +27,11 @@ type Config struct {
 	// is rejected. The name is not encrypted. The default is "scuttlebutt".
 	Cluster string
 
+	// Zone is the node's zone, at most [transport.MaxZone] bytes. Peers see it as Zone in
+	// [transport.Member] as soon as they know of the node. For a gossip.Node, set it to the same
+	// value as gossip.Config.Zone.
+	Zone string
+
 	// Key is a shared secret of 16, 24, or 32 bytes that authenticates and encrypts all traffic. If
 	// Key, Keys, and TLS are all empty, traffic is not encrypted.
 	//
@@ -213,6 +218,9 @@ func (c Config) Validate() error {
 		return fmt.Errorf("swim: MaxDatagram is %d, must be at most 60000", c.MaxDatagram)
 	case c.MaxStream > maxStream:
 		return fmt.Errorf("swim: MaxStream is %d, must be at most %d", c.MaxStream, maxStream)
+	}
+	if err := checkZone(c.Zone); err != nil {
+		return err
 	}
 	if field, err := c.CheckNetwork(); err != nil {
 		return fmt.Errorf("swim: %s: %w", field, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
@@ -65,9 +66,9 @@ var (
 )
 
 // NodeMeta implements memberlist.Delegate.
-func (d *delegate) NodeMeta(int) (meta []byte) {
-	d.do(func(t *Transport) { meta = append(bytes.Clone(t.meta), t.socks.packetKeys.Current()...) })
-	return meta
+func (d *delegate) NodeMeta(int) (b []byte) {
+	d.do(func(t *Transport) { b = meta.Complete(t.meta, t.socks.packetKeys.Current(), t.publisher.current()) })
+	return b
 }
 
 // No application state travels in memberlist's own messages.

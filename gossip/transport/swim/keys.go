@@ -71,7 +71,7 @@ func (t *Transport) rotatePacketKey() {
 		select {
 		case <-due:
 			t.socks.packetKeys.Rotate()
-			_ = t.list.Load().UpdateNode(time.Nanosecond) // the error only says that it did not wait for the broadcast
+			t.publisher.publish()
 		case <-t.ctx.Done():
 			return
 		}

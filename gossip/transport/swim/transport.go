@@ -35,6 +35,7 @@ var (
 	_ transport.Keyed       = (*Transport)(nil)
 	_ transport.Renamer     = (*Transport)(nil)
 	_ transport.ReadyMarker = (*Transport)(nil)
+	_ transport.Zoner       = (*Transport)(nil)
 )
 
 // Transport is a [transport.Transport] that uses UDP and TCP. Create one with [Start]. All methods
@@ -42,13 +43,14 @@ var (
 type Transport struct {
 	cfg         Config
 	incarnation []byte // identifies this process
-	meta        []byte // this node's metadata, without the packet key
+	meta        []byte // the part of this node's metadata that never changes
 	logs        *logqueue.Queue
 	log         *slog.Logger // writes to logs
 	count       *stats.Counters
 
 	list      listRef
 	delegate  *delegate
+	publisher *publisher
 	socks     *sockets
 	roster    *roster.Roster
 	joiner    *joiner
@@ -158,11 +160,12 @@ func (t *Transport) start(ctx context.Context) error {
 // newComponents creates the components that need the advertised address.
 func (t *Transport) newComponents() {
 	cfg := &t.cfg
-	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true}
+	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone}
 	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
 	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, func(nodes int) time.Duration {
 		return mlwire.MaxSuspicion(nodes, mult, interval)
 	})
+	t.publisher = &publisher{list: &t.list, details: meta.Details{Zone: cfg.Zone}}
 	t.inbox = inbox.New(cfg.ReceiveQueue, cfg.ReceiveBytes)
 	t.outbox = &outbox{list: &t.list, count: t.count, datagrams: make(chan datagram, cfg.DatagramQueue), replies: make(chan reply, 1)}
 	t.joiner = &joiner{

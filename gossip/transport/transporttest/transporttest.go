@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -47,6 +49,7 @@ func Run(t *testing.T, newCluster func(t *testing.T) Cluster) {
 		{"close", testClose},
 		{"close while sending", testCloseWhileSending},
 		{"links", testLinks},
+		{"zones", testZones},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, &suite{newCluster(t)}) })
 	}
@@ -303,4 +306,32 @@ func testLinks(t *testing.T, s *suite) {
 	awaitLink(t, b, "a")
 	a.Link(nil)
 	deliver(t, a, b, "b", transport.Stream, []byte("without a requested link"))
+}
+
+// testZones checks that a zone reaches its own node, the existing members, and later ones.
+func testZones(t *testing.T, s *suite) {
+	n := s.start(t, "a", "b")
+	a, ok := n["a"].(transport.Zoner)
+	if !ok {
+		return
+	}
+	zone := strings.Repeat("z", transport.MaxZone)
+	if err := a.SetZone(zone); err != nil {
+		t.Fatalf("SetZone(%q): %v", zone, err)
+	}
+	n["c"] = s.open(t, "c")
+	deadline := time.After(testutil.Timeout)
+	for self, tr := range n {
+		for {
+			list, changed := tr.Members()
+			if slices.ContainsFunc(list, func(m transport.Member) bool { return m.Name == "a" && m.Zone == zone }) {
+				break
+			}
+			select {
+			case <-changed:
+			case <-deadline:
+				t.Fatalf("timed out waiting for %s to list a in zone %q; members are %+v", self, zone, list)
+			}
+		}
+	}
 }

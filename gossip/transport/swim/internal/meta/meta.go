@@ -1,10 +1,14 @@
 // Package meta encodes the metadata that a node publishes through memberlist:
 //
-//	incarnation (16 bytes), version (1), Config.Format (1), packet key (32, only with certificates)
+//	incarnation (16 bytes), version (1), Config.Format (1), packet key (32, only with certificates),
+//	details: flags (1), length of the zone (1), zone
 //
 // An incarnation identifies a process. It consists of the start time and 8 random bytes, so
 // [bytes.Compare] tells which of two processes with the same name started later. Earlier releases
 // publish only a prefix of these fields.
+//
+// Release 81a32fe takes any 32 bytes after the format for a packet key. If a node has no key and its
+// details are that long, random bytes therefore take the key's place, and a flag says so.
 package meta
 
 import (
@@ -12,6 +16,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -40,7 +45,7 @@ func StartTime(incarnation []byte) time.Time {
 	return time.Unix(0, int64(binary.BigEndian.Uint64(incarnation)))
 }
 
-// Encode returns a node's metadata, to which the caller appends the packet key, if any.
+// Encode returns the part of a node's metadata that never changes. [Complete] adds the rest.
 func Encode(incarnation []byte, format uint8) []byte {
 	return append(bytes.Clone(incarnation), version, format)
 }
@@ -64,10 +69,62 @@ func Format(meta []byte) uint8 {
 
 // PacketKey returns the packet key in a node's metadata, or nil.
 func PacketKey(meta []byte) []byte {
-	if len(meta) < baseSize+PacketKeySize {
+	key, details := split(meta)
+	if len(details) > 0 && details[0]&flagFiller != 0 {
 		return nil
 	}
-	return meta[baseSize:][:PacketKeySize]
+	return key
+}
+
+// split returns the field for the packet key, if there is one, and the encoded details.
+func split(meta []byte) (key, details []byte) {
+	rest := meta[min(len(meta), baseSize):]
+	if len(rest) < PacketKeySize {
+		return nil, rest
+	}
+	return rest[:PacketKeySize], rest[PacketKeySize:]
+}
+
+// Details is the part of a node's metadata that earlier releases ignore.
+type Details struct {
+	Zone string
+}
+
+const flagFiller = 1 << 0 // the field for the packet key holds no key
+
+// Encode returns the encoding of d.
+func (d Details) Encode() []byte { return appendString([]byte{0}, d.Zone) }
+
+// Complete returns a node's metadata, given the result of [Encode] and the packet key, which may be
+// nil.
+func Complete(base, key []byte, d Details) []byte {
+	details := d.Encode()
+	if key == nil && len(details) >= PacketKeySize {
+		key = make([]byte, PacketKeySize)
+		_, _ = rand.Read(key) // never fails
+		details[0] |= flagFiller
+	}
+	return slices.Concat(base, key, details)
+}
+
+// DetailsOf returns the details in a node's metadata. Missing and truncated fields are zero.
+func DetailsOf(meta []byte) (d Details) {
+	_, b := split(meta)
+	if len(b) == 0 {
+		return d
+	}
+	d.Zone, _, _ = cutString(b[1:])
+	return d
+}
+
+func appendString(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) }
+
+func cutString(b []byte) (s string, rest []byte, ok bool) {
+	if len(b) == 0 || len(b) <= int(b[0]) {
+		return "", nil, false
+	}
+	end := 1 + int(b[0])
+	return string(b[1:end]), b[end:], true
 }
 
 // A Contact is an address, and optionally the process that is expected there.

@@ -2,6 +2,8 @@ package meta
 
 import (
 	"bytes"
+	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -18,6 +20,25 @@ func TestPrefixes(t *testing.T) {
 		b := full[:tt.size]
 		if !bytes.Equal(Incarnation(b), tt.incarnation) || !bytes.Equal(PacketKey(b), tt.key) || Format(b) != tt.format {
 			t.Errorf("%d bytes: got %v, %v, %d; want %v, %v, %d", tt.size, Incarnation(b), PacketKey(b), Format(b), tt.incarnation, tt.key, tt.format)
+		}
+	}
+}
+
+func TestDetails(t *testing.T) {
+	base := Encode(NewIncarnation(time.Now()), 4)
+	for _, key := range [][]byte{nil, bytes.Repeat([]byte{7}, PacketKeySize)} {
+		for size := range 65 {
+			want := Details{Zone: strings.Repeat("z", size)}
+			b := Complete(base, key, want)
+			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || !bytes.Equal(PacketKey(b), key) || Format(b) != 4 {
+				t.Errorf("got %+v, key %v, format %d; want %+v, %v, 4", got, PacketKey(b), Format(b), want, key)
+			}
+			if key == nil && size < 30 && len(b) >= baseSize+PacketKeySize {
+				t.Errorf("release 81a32fe would find a packet key next to a zone of %d bytes", size)
+			}
+			for n := range b {
+				DetailsOf(b[:n]) // must not panic
+			}
 		}
 	}
 }

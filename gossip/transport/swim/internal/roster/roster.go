@@ -49,7 +49,8 @@ type Roster struct {
 type Peer struct {
 	Node     memberlist.Node // a copy, because memberlist modifies its own
 	Addr     netip.AddrPort
-	addrText string // Addr as a string
+	addrText string       // Addr as a string
+	Details  meta.Details // from Node.Meta
 	State    transport.State
 	since    time.Time     // when State last changed
 	elem     *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
@@ -107,8 +108,22 @@ func (r *Roster) Join(n *memberlist.Node) {
 	if addr := netip.AddrPortFrom(ip.Unmap(), n.Port); addr != p.Addr {
 		p.Addr, p.addrText = addr, addr.String()
 	}
-	p.Node = *n
+	p.Node, p.Details = *n, meta.DetailsOf(n.Meta)
+	if len(p.Details.Zone) > transport.MaxZone {
+		p.Details.Zone = ""
+	}
 	r.index(p, transport.Alive)
+}
+
+// SetZone sets the zone of the local node.
+func (r *Roster) SetZone(zone string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.self.Zone != zone && !r.closed {
+		r.markChanged(r.self.Name)
+		r.self.Zone = zone
+		r.notify()
+	}
 }
 
 // forget removes a peer that has failed or left.
@@ -223,7 +238,7 @@ func (r *Roster) all() []transport.Member {
 }
 
 func (p *Peer) member() transport.Member {
-	return transport.Member{Name: p.Node.Name, Addr: p.addrText, State: p.State, Format: meta.Format(p.Node.Meta)}
+	return transport.Member{Name: p.Node.Name, Addr: p.addrText, State: p.State, Format: meta.Format(p.Node.Meta), Zone: p.Details.Zone}
 }
 
 // Find returns a copy of the named peer, unless it is unknown or has left.

@@ -43,6 +43,8 @@ func (t *tracker) Changes() (c transport.Changes, next <-chan struct{}) {
 	for name, wasListed := range t.changed {
 		if p := r.peers[name]; p != nil && !r.closed {
 			c.Members = append(c.Members, p.member())
+		} else if name == r.self.Name && !r.closed {
+			c.Members = append(c.Members, r.self)
 		} else if wasListed {
 			c.Forgotten = append(c.Forgotten, name)
 		}
