@@ -10,6 +10,7 @@
 //	go run ./bench confirm               # latency of confirmed writes
 //	go run ./bench idle                  # cost of an idle cluster
 //	go run ./bench scale                 # cost per node in a large cluster
+//	go run ./bench wan                   # modeled wide-area paths, compared with plain TCP
 //	go run ./bench limit                 # upper bounds for this machine
 //	go run ./bench paper -h              # the flags of a subcommand
 //
@@ -41,6 +42,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/throttle"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/wan"
 )
 
 // A command is a subcommand. run returns flag.ErrHelp after printing help, and a [cli.UsageError]
@@ -62,6 +64,7 @@ var commands = []command{
 	{"confirm", "time until other nodes confirm a write", store.RunConfirm},
 	{"idle", "cost of an idle cluster, compared with memberlist", compare.Idle.Run},
 	{"scale", "cost per node in a large cluster, simulated and real", scale.Run},
+	{"wan", "catch-up, writes, and zones on modeled wide-area paths, compared with plain TCP", wan.Run},
 }
 
 func main() {

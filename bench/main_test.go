@@ -46,6 +46,10 @@ func TestUsageErrors(t *testing.T) {
 		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "501"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
 		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
 		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
+		{"wan", "more"}, {"wan", "-cases", ""}, {"wan", "-cases", "far,near"}, {"wan", "-nodes", "5"}, {"wan", "-duration", "0s"},
+		{"wan", "-far", "150ms"}, {"wan", "-far", "150,1Mbit"}, {"wan", "-far", "-1s,1Mbit"}, {"wan", "-thin", "50ms,1"}, {"wan", "-thin", "50ms,0Mbit"},
+		{"wan", "-thin", "50ms,NaNMbit"}, {"wan", "-jitter", "120ms-80ms,1Mbit"}, {"wan", "-jitter", "80ms-120ms,100Gbit"},
+		{"wan", "-far-mb", "0"}, {"wan", "-thin-mb", "NaN"}, {"wan", "-zone-rtts", "80ms"}, {"wan", "-zone-rtts", "80ms,0s,80ms"},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(t.Context(), args, &stdout, &stderr)
@@ -71,6 +75,7 @@ func TestHelp(t *testing.T) {
 		{"maxrate -h", []string{"usage: bench maxrate", "-n ", "-nodes", "-rate", "-duration", "-p99", "-runs", "-refuse-streams", "-loss"}},
 		{"idle -h", []string{"usage: bench idle", "-n ", "-nodes", "-duration", "-runs"}},
 		{"scale -h", []string{"usage: bench scale", "-nodes", "-real", "-rest", "-quick", "-json"}},
+		{"wan -h", []string{"usage: bench wan", "-cases", "-far path", "150ms,100Mbit", "-quick", "-json"}},
 	} {
 		var stdout, stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(tt.args), &stdout, &stderr); code != 0 || stderr.Len() > 0 {
@@ -104,6 +109,7 @@ func TestInterrupted(t *testing.T) {
 		{[]string{"latency", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"idle", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"scale"}, "simulated nodes"},
+		{[]string{"wan", "-cases", "zones", "-duration", "10m"}, "wan: zones"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var stdout, stderr bytes.Buffer
