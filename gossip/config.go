@@ -152,7 +152,8 @@ type Config struct {
 	MaxInterval time.Duration
 
 	// Budget is the maximum number of bytes of updates that one exchange carries in each direction.
-	// The remaining updates wait for a later exchange. The default is 1 MiB.
+	// The remaining updates wait for a later exchange, or start a catch-up (see Window). The
+	// default is 1 MiB.
 	Budget int
 
 	// Window is the maximum number of bytes of updates in flight to this node while it catches up

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
@@ -94,6 +93,15 @@ func (pk *packer) fitEntries(m *Message, entries []DigestEntry, limit int) {
 		return pk.cfg.Codec.Size(m) > limit
 	})
 	m.Digest.Entries = entries[:fit]
+}
+
+// fillOrOffer is like [Engine.fill], but makes m an offer if the peer should fetch the updates in a
+// catch-up.
+func (e *Engine) fillOrOffer(m *Message, x *exchange, missing []candidate, credit uint32) int {
+	if credit > 0 && e.packer.hasRoom(m) && x.offer(m, e.packer.sendableTo(x.peer, missing)) {
+		return e.cfg.Codec.Size(m)
+	}
+	return e.fill(m, x, missing, credit)
 }
 
 // fill packs updates that the peer lacks into m, within the exchange's budget and the peer's
@@ -197,122 +205,4 @@ func (pk *packer) packNext(m *Message, x *exchange, divisor int) pack.Packed {
 	}
 	s.pending = s.pending[done:]
 	return p.Finish(x.theirs.Version)
-}
-
-// maxSnapshots limits how many resyncs a node serves snapshots for at a time. Each keeps a pointer
-// and a hash for every update that its peer lacked.
-const maxSnapshots = 2
-
-// A snapshotRange is one replica's part of a resync snapshot.
-type snapshotRange struct {
-	replica clock.Replica
-	from    clock.Version // the peer has everything up to here
-	through clock.Version
-	floor   clock.Version
-	updates []updates.Entry
-	wanted  bool // the peer still lacks some of it
-}
-
-// takeResyncSnapshot captures all updates that a peer lacks, and reports false if this node is
-// already serving too many snapshots. Updates that are superseded later are still sent. The peer
-// thus ends up with exactly this node's current state, without holes that only newer updates
-// explain.
-func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
-	serving := 0
-	for _, p := range e.peers.active {
-		if y := p.incoming; y != nil && y != x && y.snapshot != nil && now.Sub(y.lastActive) < e.cfg.Timeout {
-			serving++
-		}
-	}
-	if serving >= maxSnapshots {
-		return false
-	}
-	x.snapshot, x.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
-	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
-		r := snapshotRange{replica: c.replica.id, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
-		for en := range c.replica.log.After(c.from) {
-			r.updates = append(r.updates, en)
-		}
-		x.snapshot = append(x.snapshot, r)
-	}
-	return true
-}
-
-// advanceSnapshot records which parts of the snapshot the peer still lacks, according to a PULL.
-func (x *exchange) advanceSnapshot(known []DigestEntry) {
-	i := 0
-	for j := range x.snapshot {
-		r := &x.snapshot[j]
-		for i < len(known) && known[i].Replica.Compare(r.replica) < 0 {
-			i++
-		}
-		if r.wanted = i < len(known) && known[i].Replica == r.replica; !r.wanted {
-			continue
-		}
-		r.from = min(max(r.from, known[i].Version), r.through)
-		for len(r.updates) > 0 && r.updates[0].Update.Version <= r.from {
-			r.updates = r.updates[1:]
-		}
-	}
-}
-
-// fillFromSnapshot packs the next part of a snapshot into m, replica by replica, regardless of the
-// budget. It returns an upper bound on the size of m.
-func (pk *packer) fillFromSnapshot(m *Message, x *exchange) int {
-	sizer := pk.cfg.Codec.Sizer(m)
-	size := pk.cfg.Codec.Size(m)
-	limit := min(size+chunkSize, pk.cfg.MaxStream)
-	sent := 0
-	for i := range x.snapshot {
-		r := &x.snapshot[i]
-		if !r.wanted || r.from == r.through {
-			continue
-		}
-		b := Batch{Replica: r.replica, From: r.from, Through: min(r.through, r.from+MaxSpan), Floor: r.floor}
-		n := sizer.Begin(&b)
-		if n > limit && (len(m.Batches) > 0 || n > pk.cfg.MaxStream) {
-			break
-		}
-		fitted, full := n, false
-		for _, en := range r.updates {
-			u := en.Update
-			if u.Version > b.Through {
-				break
-			}
-			if pk.hasher.IsDamaged(en) {
-				m.Unsure = true // the update is left out, and its hole must not count as dead
-				continue
-			}
-			if full = len(b.Updates) == MaxBatch; !full {
-				n = sizer.Add(u)
-				alone := sent == len(b.Updates) && (sent == 0 || pack.IsJoined(b.Updates[0], u)) // R2
-				full = n > limit && !(alone && pk.fits(x.peer, n, pack.WriteSize(pk.cfg.Codec, b.Updates, u)))
-				if full && !alone {
-					whole := pack.WholeBefore(b.Updates, u)
-					sent -= len(b.Updates) - whole
-					b.Updates = b.Updates[:whole]
-				}
-			}
-			if full {
-				break
-			}
-			fitted = n
-			b.Updates = append(b.Updates, u)
-			sent++
-		}
-		if full && len(b.Updates) == 0 {
-			break
-		}
-		if full {
-			b.Through = b.Updates[len(b.Updates)-1].Version
-		}
-		size = fitted
-		m.Batches = append(m.Batches, b)
-		if full {
-			break
-		}
-	}
-	m.Unsure = m.Unsure || hasSuspectHole(m, x.suspectHoles)
-	pk.stats.UpdatesSent += uint64(sent)
-	return size
 }

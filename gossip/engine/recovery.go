@@ -45,13 +45,14 @@ type resync struct {
 	end      []DigestEntry // Q, the peer's vector after the comparison
 	covered  int           // the number of entries of Q that this node is known to cover
 	grade    grade
+	fetched  clock.Version // the number of versions that its own exchange has delivered
 
 	spaces      []*space // still to be compared; the first is in progress
 	progress    repair.Progress
 	floors      map[clock.Replica]clock.Version // the peer's floors
 	dead        []clock.Dot                     // retained here, and dead according to the peer
 	recovering  bool                            // this node was not clean at the start
-	reasons     uint64                          // resyncNeed.reasons when the comparison started
+	reasons     uint64                          // the resyncNeed.reasons that it settles
 	floorRaises uint64                          // state.floorRaises when the comparison started
 }
 
@@ -60,6 +61,7 @@ type resync struct {
 //	idle      -> fetching    startResync, on an ACK with a snapshot
 //	idle      -> comparing   startResync, on an ACK with an equal vector
 //	fetching  -> comparing   startComparison
+//	fetching  -> waiting     endFetch, if this node has only copied the snapshot
 //	comparing -> asking      endComparison
 //	asking    -> waiting     settle
 //	waiting   -> idle        finishResync, which applies the result
@@ -112,7 +114,7 @@ func (e *Engine) wantsResync(now time.Time) bool {
 	case e.IsUnsure() && (rs.stage != waiting || rs.reasons != e.state.need.reasons):
 		return true
 	}
-	return now.Sub(e.state.dirtySince) >= resyncDelay && !(e.catchup.paced && e.catchup.isActive(now))
+	return now.Sub(e.state.dirtySince) >= resyncDelay && e.catchup.exchange == nil
 }
 
 // gradeOf returns what a resync can achieve with a peer that has this vector and has sent this ACK.
@@ -172,6 +174,7 @@ func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vec
 	}
 	rc.resync = resync{
 		stage: first, peer: p, exchange: ack.Exchange, deadline: now.Add(p.stallTimeout()), grade: g, recovering: !rc.state.isClean(),
+		reasons: rc.state.need.reasons,
 	}
 	if g == fetchOnly {
 		return false
@@ -192,19 +195,34 @@ func (rc *recovery) observe(p *peer, m *Message) {
 }
 
 // extendFetch extends the deadline if the resync is fetching in this exchange.
-func (rc *recovery) extendFetch(now time.Time, p *peer, exchange uint64) {
-	if rs := &rc.resync; rs.stage == fetching && rs.peer == p && rs.exchange == exchange {
-		rs.deadline = now.Add(p.stallTimeout())
+func (rc *recovery) extendFetch(p *peer, exchange uint64, deadline time.Time) {
+	if rs := &rc.resync; rs.stage == fetching && rs.peer == p && rs.exchange == exchange && deadline.After(rs.deadline) {
+		rs.deadline = deadline
 	}
 }
 
 // endFetch ends the fetching stage. covered reports whether this node now covers P.
 func (e *Engine) endFetch(now time.Time, p *peer, covered bool, out *Output) {
-	if covered && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.recovery.mayRepair(now, p) {
+	switch rs := &e.recovery.resync; {
+	case !covered || e.Clean() || rs.grade == fetchOnly:
+		e.recovery.endResync()
+	case e.recovery.isCopy():
+		e.recovery.awaitEnd(now, vector.Of(rs.start))
+	case e.recovery.mayRepair(now, p):
 		e.startComparison(now, out)
-		return
+	default:
+		e.recovery.endResync()
 	}
-	e.recovery.endResync()
+}
+
+// isCopy reports whether every update up to P came from a clean peer's snapshot, and nothing else has
+// called for a resync meanwhile. That is the usual case for a new node. A comparison could find nothing.
+func (rc *recovery) isCopy() bool {
+	rs, total := &rc.resync, clock.Version(0)
+	for _, d := range rs.start {
+		total += d.Version
+	}
+	return rs.grade == settles && rs.fetched == total && rs.reasons == rc.state.need.reasons && len(rc.state.pruned) == 0
 }
 
 // startComparison starts the comparing stage. It first drops the updates of pruned replicas, so
@@ -263,16 +281,20 @@ func (rc *recovery) forgetPeer(p *peer) {
 }
 
 // settle starts the waiting stage, if this exchange with p shows Q.
+func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
+	if rs := &rc.resync; rs.stage == asking && rs.peer == p && exchange >= rs.exchange && rc.state.hasRoomFor(theirs, nil, nil) {
+		rc.awaitEnd(now, theirs)
+	}
+}
+
+// awaitEnd starts the waiting stage, with theirs as Q.
 //
 // With the grade settles, the horizon falls to Q, or to where open holes have raised it since P. V
 // ≥ H then still implies an exact state. The peer retained each live update up to P, unless it had
 // seen a superseder, which Q covers. Each hole above P was explained at the start, or has raised
 // the horizon.
-func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
+func (rc *recovery) awaitEnd(now time.Time, theirs *vector.Vector) {
 	rs := &rc.resync
-	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !rc.state.hasRoomFor(theirs, nil, nil) {
-		return
-	}
 	for id, floor := range rs.floors { // order: the replicas are independent
 		if r := rc.state.lookup(id); r != nil {
 			rc.state.liftFloor(r, floor)
@@ -351,17 +373,25 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 // resync is fetching, and the comparison then finds what the tombstone had deleted.
 func (rc *recovery) acceptBelowFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
 	if !rc.cfg.Unsafe.PerReplica {
-		fetches := rc.fetchesIn(now, p, m.Exchange) && rc.resync.grade != fetchOnly
-		// A refused hole changes no state, so it only has to trigger a new resync. If it also voided
-		// the earlier ones, those could be repeated forever, and keep that resync from starting.
-		if fetches || !rc.state.needsResync() || rc.resync.stage == waiting {
-			rc.state.requireResync()
-		}
-		if !fetches {
+		if !rc.fetchesIn(now, p, m.Exchange) || rc.resync.grade == fetchOnly {
+			rc.onRefusedHole()
 			return false
 		}
+		rc.state.requireResync()
+		rc.resync.reasons++
 	}
 	rc.state.liftFloor(r, floor)
+	return true
+}
+
+// onRefusedHole requires a resync because of a hole below a peer's floor, and reports whether that is
+// news. A refused hole changes no state, so it only has to trigger a new resync. If it also voided the
+// earlier ones, those could be repeated forever, and keep that resync from starting.
+func (rc *recovery) onRefusedHole() bool {
+	if rc.state.needsResync() && rc.resync.stage != waiting {
+		return false
+	}
+	rc.state.requireResync()
 	return true
 }
 

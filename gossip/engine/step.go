@@ -21,6 +21,7 @@ import (
 func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.time.read(now)
 	e.rounds.CheckClock(now)
+	e.expireCatchUp(now)
 	clear(e.stepChanges) // let the garbage collector free the updates
 	out := Output{Changed: e.stepChanges[:0]}
 	e.stepChanges = nil
@@ -62,7 +63,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	}
 	e.state.expireDue(now, &out) // some updates had expired before they arrived
 	e.answerAckRequests(now, &out)
-	if e.state.changes-before != e.broadcast.announced-announced && !(e.catchup.paced && e.catchup.isActive(now)) {
+	if e.state.changes-before != e.broadcast.announced-announced && e.catchup.exchange == nil {
 		e.announce(now) // peers may lack the new updates
 	}
 	e.broadcast.recordSent(&out)
@@ -220,7 +221,10 @@ func (e *Engine) validate(m *Message) error {
 func (e *Engine) resetPeer(p *peer) {
 	e.endExchange(p)
 	e.recovery.forgetPeer(p)
-	p.incoming = nil
+	p.incoming, p.serving = nil, nil
+	if e.catchup.peer == p {
+		e.catchup = catchup{}
+	}
 	p.assemblies.reset()
 	e.acks.Forget(p.name)
 	e.ackRequests.Forget(p.name)
@@ -307,10 +311,7 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	entries, isRetired := e.state.withoutPruned(m.Digest.Entries), e.state.isRetired(m.From)
 	unaware := len(entries) != len(m.Digest.Entries) || slices.ContainsFunc(m.Batches, func(b Batch) bool { return e.IsVanished(b.Replica) })
 	if m.Exchange != 0 && m.Kind != Live {
-		if unaware {
-			p.problems.edit().staleExchange = m.Exchange
-		}
-		unaware = p.problems.get().staleExchange == m.Exchange
+		unaware = e.trackPruned(p, m.Exchange, unaware)
 	}
 	if !unaware && !isRetired {
 		return m
@@ -327,6 +328,19 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	rest.Digest.Entries, rest.Exceptions, rest.Batches, rest.Reports, rest.Hashes = nil, nil, nil, nil, nil
 	rest.Credit, rest.Same, rest.Admits, rest.Cleaning = 0, false, false, false
 	return &rest
+}
+
+// trackPruned records whether a message of an exchange names a pruned replica, and reports whether any
+// has. The peer holds the latest such exchange, because a SYN arrives before its exchange exists.
+func (e *Engine) trackPruned(p *peer, id uint64, names bool) bool {
+	if names {
+		if x := e.exchangeWith(p, p.problems.get().staleExchange); x != nil {
+			x.namedPruned = true
+		}
+		p.problems.edit().staleExchange = id
+	}
+	x := e.exchangeWith(p, id)
+	return p.problems.get().staleExchange == id || x != nil && x.namedPruned
 }
 
 // Intake hashes the updates of a message ahead of [Engine.Step], so that the work can be done

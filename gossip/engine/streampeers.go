@@ -102,7 +102,7 @@ func (e *Engine) Wait(now time.Time, name string) {
 	if p == nil || !p.isStreamPeer() && !e.peers.followers[name] {
 		return
 	}
-	for _, x := range []*exchange{p.outgoing, p.incoming} {
+	for _, x := range []*exchange{p.outgoing, p.incoming, p.serving} {
 		if x != nil {
 			x.lastActive = now
 		}
@@ -112,8 +112,8 @@ func (e *Engine) Wait(now time.Time, name string) {
 			a.lastActive = now
 		}
 	}
-	if c := &e.catchup; c.peer == p && c.isActive(now) {
-		c.deadline = now.Add(e.cfg.Timeout)
+	if e.catchup.peer == p {
+		e.catchup.lastActive = now
 	}
 	if rs := &e.recovery.resync; rs.peer == p && e.recovery.isResyncing(now) {
 		rs.deadline = now.Add(e.cfg.Timeout)

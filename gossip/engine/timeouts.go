@@ -35,28 +35,29 @@ func (e *Engine) replyTimeout(p *peer) time.Duration {
 	return min(limit, max(4*p.rtt, e.cfg.MinInterval))
 }
 
-// stallTimeout returns how long a catch-up with p may make no progress before other peers may send
-// too.
+// stallTimeout returns how long a catch-up with p may be silent before it counts as stalled.
 func (p *peer) stallTimeout() time.Duration { return max(minStallTimeout, 2*p.rtt) }
 
 // isBusy reports whether an exchange with p is in progress, which a new one would abort. That
 // includes a catch-up in either direction, and the wait for the first PULL of a peer that is far
 // behind.
 func (e *Engine) isBusy(now time.Time, p *peer) bool {
-	if c := &e.catchup; c.paced && c.peer == p && c.isActive(now) {
+	if c := &e.catchup; c.exchange != nil && c.peer == p && !c.isStalled(now) {
 		return true
 	}
 	x := p.outgoing
-	if x != nil && x.serving != nil && len(x.serving.pending) > 0 && now.Sub(x.lastActive) < p.stallTimeout() {
+	if x != nil && x == p.serving && x.serving.hasMore && now.Sub(x.lastActive) < p.stallTimeout() {
 		return true
 	}
 	return x != nil && (!x.done || x.expectsPull) && now.Sub(x.lastActive) < e.replyTimeout(p)
 }
 
-// expireExchanges ends the exchanges and digests that have timed out, and drops silent non-members.
+// expireExchanges ends the exchanges and digests that have timed out, drops silent non-members, and
+// resumes catch-ups.
 func (e *Engine) expireExchanges(now time.Time, out *Output) {
 	e.broadcast.links.Expire(now, e.cfg.Timeout)
 	e.broadcast.updateRoom(now)
+	e.expireCatchUp(now)
 	for _, p := range slices.Clone(e.peers.active) {
 		if p.outgoing != nil && now.Sub(p.outgoing.lastActive) >= e.cfg.Timeout {
 			e.endExchange(p)
@@ -64,12 +65,15 @@ func (e *Engine) expireExchanges(now time.Time, out *Output) {
 		if p.incoming != nil && now.Sub(p.incoming.lastActive) >= e.cfg.Timeout {
 			p.incoming = nil
 		}
+		if p.serving != nil && now.Sub(p.serving.lastActive) >= e.servingTimeout(p) {
+			p.serving = nil
+		}
 		for i, a := range p.assemblies.get() {
 			if a != nil && now.Sub(a.lastActive) >= e.cfg.Timeout {
 				p.assemblies.edit()[i] = nil
 			}
 		}
-		if p.outgoing == nil && p.incoming == nil {
+		if p.outgoing == nil && p.incoming == nil && p.serving == nil && e.catchup.peer != p {
 			p.pulls = nil
 			if p.state == PeerRemoved && e.recovery.resync.peer != p && now.Sub(p.lastHeard) >= e.cfg.Timeout {
 				e.dropPeer(p.name)
@@ -81,4 +85,14 @@ func (e *Engine) expireExchanges(now time.Time, out *Output) {
 			e.peers.active.remove(p)
 		}
 	}
+	e.probeCatchUp(now, out)
+	e.retryRemoteOffer(now, out)
+}
+
+// servingTimeout returns how long to wait for more credit from a peer that is catching up.
+func (e *Engine) servingTimeout(p *peer) time.Duration {
+	if e.broadcast.links.To(p.name) != nil {
+		return max(e.cfg.Timeout, maxLinkStall)
+	}
+	return e.cfg.Timeout
 }

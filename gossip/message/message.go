@@ -129,6 +129,9 @@ type Message struct {
 	Cleaning bool
 	// CatchUp marks the messages of a catch-up.
 	//
+	// In a SYN or ACK, it means that the sender can pace a catch-up, and so takes offers. See
+	// [Message.IsOffer]. Earlier releases neither set nor read it there.
+	//
 	// In a PULL, it means that only Credit limits what the receiver sends. Credit is then the total
 	// number of bytes granted since the exchange began, modulo 2^32. If the PULL has no digest, the
 	// receiver continues where it left off.
@@ -175,6 +178,16 @@ func (m *Message) SaysEqual() bool { return m.Kind == Ack && m.Same }
 // TakesDirty reports whether m is a SYN whose request for a snapshot (see the Cleaning field) may
 // also be served by a dirty peer.
 func (m *Message) TakesDirty() bool { return m.Kind == Syn && m.Same }
+
+// TakesOffers reports whether m is a SYN or ACK whose sender understands offers.
+func (m *Message) TakesOffers() bool { return (m.Kind == Syn || m.Kind == Ack) && m.CatchUp }
+
+// IsOffer reports whether m is an offer: an ACK, FIN, or PUSH whose only batch covers no versions. Its
+// sender has withheld a large amount of updates, which the receiver can fetch in a catch-up. If the
+// sender's floor for any of them is above the receiver's vector, the batch has such a floor.
+func (m *Message) IsOffer() bool {
+	return (m.Kind == Ack || m.Kind == Fin || m.Kind == Push) && len(m.Batches) == 1 && m.Batches[0].From == m.Batches[0].Through
+}
 
 // WantsReceipt reports whether m is a LIVE whose sender is waiting for a RECEIPT.
 func (m *Message) WantsReceipt() bool { return m.Kind == Live && m.Same }

@@ -1,0 +1,219 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
+)
+
+// This file has the sender's side of a catch-up. See catchup.go.
+
+const (
+	// maxUnpaced is the most bytes of updates that a peer gets without asking for a catch-up, if it can
+	// ask for one. Several nodes may send it the same updates, so a slow line must carry this much quickly.
+	maxUnpaced = 32 << 10
+	// updateOverhead is the approximate encoded size of an update, apart from its key and value.
+	updateOverhead = 16
+	// maxUpdatesPerMessage keeps a message from blocking the receiver's readers for more than about
+	// a millisecond, however small the updates are.
+	maxUpdatesPerMessage = 2048
+	// liveActivityWindow is how long a link counts as busy after a live message.
+	liveActivityWindow = time.Second
+	// While it has busy links, a node pauses for busyPause after each message of a catch-up, and
+	// divides the largest message size by busyDivisor. Live writes then seldom wait for a processor
+	// or the lock, and the catch-up takes longer (BenchmarkBesideCatchUp).
+	busyPause   = time.Millisecond
+	busyDivisor = 2
+)
+
+// countVersions returns the number of versions that a peer lacks of the candidates.
+func countVersions(all []candidate) (n uint64) {
+	for _, c := range all {
+		n += uint64(c.replica.version - c.from)
+	}
+	return n
+}
+
+// offer makes m an offer if the peer can pace a catch-up and lacks more than maxUnpaced bytes, and
+// reports whether it did. The offer names a replica whose floor is above the peer's vector, if any is.
+func (x *exchange) offer(m *Message, missing []candidate) bool {
+	if !x.takesOffers || x.datagramOnly || !exceedsUnpaced(missing) {
+		return false
+	}
+	c := missing[max(0, slices.IndexFunc(missing, func(c candidate) bool { return c.replica.floor > c.from }))]
+	m.Batches = []Batch{{Replica: c.replica.id, From: c.from, Through: c.from, Floor: c.replica.floor}}
+	return true
+}
+
+func exceedsUnpaced(missing []candidate) bool {
+	size := 0
+	for _, c := range missing {
+		for en := range c.replica.log.After(c.from) {
+			if size += updateOverhead + len(en.Update.Key) + len(en.Update.Value); size > maxUnpaced {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// catchUpSource holds what this node has yet to send to a peer that is catching up.
+type catchUpSource struct {
+	credit
+	pending     []candidate // in sending order; unused if the exchange has a snapshot
+	hasMore     bool        // some of the requested updates have not been sent
+	messageSize int         // in bytes
+	queued      bool
+}
+
+// A catchUpTurn is an entry in the queue of peers that are catching up from this node.
+type catchUpTurn struct {
+	peer     *peer
+	exchange *exchange
+}
+
+// onGrant handles a PULL that grants credit. One message is sent immediately, unless this node is
+// pausing. Each Tick then sends another, to the peers in the queue in turn.
+func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *Output) {
+	s := x.serving
+	x.expectsPull = false
+	if s == nil {
+		s = &catchUpSource{messageSize: max(1, min(chunkSize, int(m.Credit/messagesPerWindow)))}
+		x.serving = s
+	}
+	x.lastActive = now
+	switch {
+	case len(m.Digest.Entries) == 0:
+	case x.snapshot != nil:
+		x.seekSnapshot(m.Digest.Entries)
+		s.hasMore = x.hasUnsentSnapshot()
+	default:
+		s.pending = sortByAge(e.packer.sendableTo(p, e.state.requested(m.Digest.Entries)))
+		s.hasMore = len(s.pending) > 0
+	}
+	if s.hasMore {
+		p.serving = x
+	}
+	if more := (credit{m.Credit, s.granted}); more.remaining() > 0 {
+		s.granted = m.Credit
+	}
+	if !s.queued && s.isReady() {
+		s.queued = true
+		e.serveQueue = append(e.serveQueue, catchUpTurn{p, x})
+	}
+	e.serveNext(now, out)
+}
+
+// isReady reports whether there is something to send, and credit for it.
+func (s *catchUpSource) isReady() bool { return s.hasMore && s.credit.remaining() > 0 }
+
+// sortByAge sorts candidates by their first pending update, oldest first, as the first half of
+// [Hybrid] does.
+func sortByAge(all []candidate) []candidate {
+	slices.SortStableFunc(all, func(a, b candidate) int {
+		first, second := a.toPack(), b.toPack()
+		return cmp.Compare(first.FirstTime(), second.FirstTime())
+	})
+	return all
+}
+
+// endServing tells a peer that nothing more will come, so that it need not wait.
+func (e *Engine) endServing(now time.Time, p *peer, exchange uint64, out *Output) {
+	push := e.newMessage(now, p, Push, exchange)
+	out.send(p.name, true, push)
+}
+
+// serveNext sends one message to the first peer in the catch-up queue.
+func (e *Engine) serveNext(now time.Time, out *Output) {
+	if now.Before(e.serveAt) {
+		return
+	}
+	for len(e.serveQueue) > 0 {
+		t := e.serveQueue[0]
+		e.serveQueue = e.serveQueue[1:]
+		x := t.exchange
+		s := x.serving
+		if e.exchangeWith(t.peer, x.id) != x || !s.isReady() {
+			s.queued = false
+			continue
+		}
+		divisor, pause := 1, time.Duration(0)
+		if e.hasLiveTraffic(now) {
+			divisor, pause = busyDivisor, busyPause
+		}
+		e.sendCatchUpPush(now, t.peer, x, divisor, out)
+		if s.queued = s.isReady(); s.queued {
+			e.serveQueue = append(e.serveQueue, t)
+		}
+		e.serveAt = now.Add(pause)
+		return
+	}
+}
+
+// hasLiveTraffic reports whether live messages are flowing on the link to some peer that is not
+// catching up from this node.
+func (e *Engine) hasLiveTraffic(now time.Time) bool {
+	return slices.ContainsFunc(e.broadcast.links.All(), func(l *links.Link[*replica]) bool {
+		return now.Sub(l.LastActive) < liveActivityWindow && !e.isServing(l.Peer)
+	})
+}
+
+// isServing reports whether a peer is catching up from this node.
+func (e *Engine) isServing(name string) bool {
+	p := e.peers.byName[name]
+	return p != nil && p.serving != nil && p.serving.serving.hasMore
+}
+
+// sendCatchUpPush sends the next PUSH of a catch-up, with its maximum size divided by divisor. The
+// last PUSH does not have CatchUp set.
+func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor int, out *Output) {
+	s := x.serving
+	x.lastActive = now
+	push := e.newMessage(now, p, Push, x.id)
+	push.Digest.Base = x.ourBase
+	push.Credit = math.MaxUint32 // reserves the widest encoding
+	size := 0
+	if x.snapshot != nil {
+		s.sent += uint32(e.packer.fillFromSnapshot(push, x, min(s.messageSize, chunkSize/divisor)))
+		x.advanceSnapshot(push.Batches)
+		s.hasMore = len(push.Batches) > 0 && x.hasUnsentSnapshot()
+	} else {
+		size = e.fillFromLogs(now, push, x, divisor)
+		s.hasMore = len(s.pending) > 0
+	}
+	if !s.hasMore && p.serving == x && x.snapshot == nil { // a snapshot may be followed by a comparison
+		p.serving = nil
+	}
+	push.CatchUp, push.Credit = s.hasMore, s.sent
+	out.Send = append(out.Send, Envelope{To: p.name, Stream: true, Size: size, Message: push})
+}
+
+// fillFromLogs packs the next pending updates of a catch-up into push, and returns the size for its
+// [Envelope].
+func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor int) (size int) {
+	s := x.serving
+	push.Digest.Entries = e.vectorChanges(now, x)
+	if gapless, ok := e.packer.prepareForUpdates(push, x); ok && !gapless {
+		done := e.packer.packNext(push, x, divisor)
+		s.sent += uint32(done.Used)
+		if size = done.Size; e.recovery.markSuspectHoles(push, x.peer) {
+			s.pending = nil
+		}
+	} else { // the exceptions don't fit, so answer as for an ordinary PULL
+		size = e.fill(push, x, slices.DeleteFunc(s.pending, e.state.isObsolete), chunkSize)
+		s.pending = nil
+	}
+	if len(push.Batches) == 0 { // an empty PUSH tells the peer not to wait
+		push.Digest.Entries, push.Exceptions, size, s.pending = nil, nil, 0, nil
+	}
+	return size
+}
+
+// isObsolete reports whether a candidate has nothing left to send, because its replica was pruned
+// or retracted in the meantime.
+func (st *state) isObsolete(c candidate) bool {
+	return c.replica.pruned || st.lookup(c.replica.id) != c.replica || c.from >= c.replica.version
+}

@@ -1,0 +1,147 @@
+package engine
+
+import (
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+)
+
+// maxSnapshots limits how many resyncs a node serves snapshots for at a time. Each keeps a pointer
+// and a hash for every update that its peer lacked.
+const maxSnapshots = 2
+
+// A snapshotRange is one replica's part of a resync snapshot.
+type snapshotRange struct {
+	replica clock.Replica
+	start   clock.Version // the peer had everything up to here when the snapshot was taken
+	from    clock.Version // the next batch starts here
+	through clock.Version
+	floor   clock.Version
+	updates []updates.Entry
+	wanted  bool // the peer still lacks some of it
+}
+
+// takeResyncSnapshot captures all updates that a peer lacks, and reports false if this node is
+// already serving too many snapshots. Updates that are superseded later are still sent. The peer
+// thus ends up with exactly this node's current state, without holes that only newer updates
+// explain.
+func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
+	isRecent := func(y *exchange) bool { return y != nil && y.snapshot != nil && now.Sub(y.lastActive) < e.cfg.Timeout }
+	serving := 0
+	for _, p := range e.peers.active {
+		if p != x.peer && (isRecent(p.incoming) || isRecent(p.serving)) {
+			serving++
+		}
+	}
+	if serving >= maxSnapshots {
+		return false
+	}
+	x.snapshot, x.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
+	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
+		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
+		for en := range c.replica.log.After(c.from) {
+			r.updates = append(r.updates, en)
+		}
+		x.snapshot = append(x.snapshot, r)
+	}
+	return true
+}
+
+// seekSnapshot records which parts of the snapshot the peer still lacks, according to a PULL.
+func (x *exchange) seekSnapshot(known []DigestEntry) {
+	i := 0
+	for j := range x.snapshot {
+		r := &x.snapshot[j]
+		for i < len(known) && known[i].Replica.Compare(r.replica) < 0 {
+			i++
+		}
+		if r.wanted = i < len(known) && known[i].Replica == r.replica; !r.wanted {
+			continue
+		}
+		r.from = min(max(r.start, known[i].Version), r.through)
+	}
+}
+
+// advanceSnapshot moves past the batches that fillFromSnapshot has packed.
+func (x *exchange) advanceSnapshot(sent []Batch) {
+	for _, b := range sent {
+		i, _ := slices.BinarySearchFunc(x.snapshot, b.Replica, func(r snapshotRange, id clock.Replica) int { return r.replica.Compare(id) })
+		x.snapshot[i].from = b.Through
+	}
+}
+
+func (x *exchange) hasUnsentSnapshot() bool {
+	return slices.ContainsFunc(x.snapshot, snapshotRange.hasUnsent)
+}
+
+func (r snapshotRange) hasUnsent() bool { return r.wanted && r.from < r.through }
+
+// unsent returns the updates from which the next batch is made.
+func (r snapshotRange) unsent() []updates.Entry {
+	return r.updates[sort.Search(len(r.updates), func(i int) bool { return r.updates[i].Update.Version > r.from }):]
+}
+
+// fillFromSnapshot packs the next room bytes of a snapshot into m, replica by replica, regardless of
+// the budget. It returns an upper bound on the size of m.
+func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
+	sizer := pk.cfg.Codec.Sizer(m)
+	size := pk.cfg.Codec.Size(m)
+	limit := min(size+room, pk.cfg.MaxStream)
+	sent := 0
+	for i := range x.snapshot {
+		r := &x.snapshot[i]
+		if !r.hasUnsent() {
+			continue
+		}
+		b := Batch{Replica: r.replica, From: r.from, Through: min(r.through, r.from+MaxSpan), Floor: r.floor}
+		n := sizer.Begin(&b)
+		if n > limit && (len(m.Batches) > 0 || n > pk.cfg.MaxStream) {
+			break
+		}
+		fitted, full := n, false
+		for _, en := range r.unsent() {
+			u := en.Update
+			if u.Version > b.Through {
+				break
+			}
+			if pk.hasher.IsDamaged(en) {
+				m.Unsure = true // the update is left out, and its hole must not count as dead
+				continue
+			}
+			if full = len(b.Updates) == MaxBatch; !full {
+				n = sizer.Add(u)
+				alone := sent == len(b.Updates) && (sent == 0 || pack.IsJoined(b.Updates[0], u)) // R2
+				full = n > limit && !(alone && pk.fits(x.peer, n, pack.WriteSize(pk.cfg.Codec, b.Updates, u)))
+				if full && !alone {
+					whole := pack.WholeBefore(b.Updates, u)
+					sent -= len(b.Updates) - whole
+					b.Updates = b.Updates[:whole]
+				}
+			}
+			if full {
+				break
+			}
+			fitted = n
+			b.Updates = append(b.Updates, u)
+			sent++
+		}
+		if full && len(b.Updates) == 0 {
+			break
+		}
+		if full {
+			b.Through = b.Updates[len(b.Updates)-1].Version
+		}
+		size = fitted
+		m.Batches = append(m.Batches, b)
+		if full {
+			break
+		}
+	}
+	m.Unsure = m.Unsure || hasSuspectHole(m, x.suspectHoles)
+	pk.stats.UpdatesSent += uint64(sent)
+	return size
+}
