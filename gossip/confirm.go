@@ -69,6 +69,8 @@ func (e *ConfirmError) Unwrap() error { return e.Err }
 // waiting for its seeds confirms neither Majority nor All. If copies exceeds the number of members,
 // Confirm waits for more nodes to join.
 //
+// A member that n cannot reach directly confirms through other nodes, even if n regards it as failed.
+//
 // Confirm is not a quorum write. Its result holds only for the moment at which it returns, and an
 // error does not undo the writes. See gossip/docs/consistency.md.
 //

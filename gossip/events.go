@@ -27,7 +27,7 @@ func (n *Node) handle(out engine.Output, changes *record.Changes) (at disk.Posit
 		if e.Stored && n.store.OnDisk() {
 			n.store.Defer(e)
 		} else {
-			n.sender.Send(e)
+			n.router.Send(e)
 		}
 	}
 	n.watches.Notify(out.Changed)
@@ -49,6 +49,9 @@ func (n *Node) receive() {
 
 // apply handles a decoded message from the transport or a stream.
 func (n *Node) apply(m *engine.Message) error {
+	if handled, err := n.router.Receive(m); handled {
+		return err
+	}
 	if m.Kind == message.Ask || m.Kind == message.Answer {
 		n.queries.Handle(m)
 		return nil
@@ -57,7 +60,21 @@ func (n *Node) apply(m *engine.Message) error {
 		out, err := e.Step(now, m)
 		n.waiters.Check(now, m)
 		n.monitor.CheckConflicts()
+		n.monitor.CompareVectors(now, m)
 		n.throttle.CheckRoom(e)
+		return out, err
+	})
+}
+
+// applyRelayed handles a request or reply that arrived through other nodes.
+func (n *Node) applyRelayed(m *engine.Message) error {
+	if m.Kind == message.Ask || m.Kind == message.Answer {
+		n.queries.Handle(m)
+		return nil
+	}
+	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		out, err := e.StepRelayed(now, m)
+		n.waiters.Check(now, m)
 		return out, err
 	})
 }
@@ -88,6 +105,7 @@ func (n *Node) trackMembers() {
 	for {
 		changes, changed := tracker.Changes()
 		now, members := time.Now(), roster.ChangedPeers(changes)
+		n.counters.SetZones(n.cfg.Zone, members)
 		states := peers.Update(now, members)
 		n.setPeers(states, peers.NewDetails(members), peers.Alive())
 

@@ -27,7 +27,7 @@ type Member struct {
 	Metadata []byte
 }
 
-// A MemberEvent reports a new member, or a change in a member's state, address, or metadata. The
+// A MemberEvent reports a new member, or a change in a member's state, address, zone, or metadata. The
 // embedded [Member] holds the new values.
 type MemberEvent struct {
 	Member
@@ -126,7 +126,7 @@ func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string
 		m := Member{Member: listed, Metadata: s.metadata(listed.Name)}
 		old, ok := s.byName[m.Name]
 		s.byName[m.Name] = m
-		if !ok || old.State != m.State || old.Addr != m.Addr || !bytes.Equal(old.Metadata, m.Metadata) {
+		if !ok || old.State != m.State || old.Addr != m.Addr || old.Zone != m.Zone || !bytes.Equal(old.Metadata, m.Metadata) {
 			events = append(events, MemberEvent{Member: m, Before: old.State, Joined: !ok})
 		}
 	}

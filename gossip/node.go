@@ -72,6 +72,7 @@ type Node struct {
 	sender    *pipeline.Sender
 	feeder    *pipeline.Feeder // nil without live updates
 	streams   *streamsync.Router
+	router    *query.Router // sends messages through sender
 	queries   *query.Service
 	metrics   *metrics.Collector // nil without Config.Metrics
 
@@ -262,7 +263,8 @@ func (n *Node) connect(t transport.Transport) {
 	n.sender = &pipeline.Sender{
 		Transport: t, Streams: n.streams, Codec: n.codec, Counters: n.counters, Log: n.logs, Signs: n.author != nil, Recycle: n.core.Recycle,
 	}
-	n.queries = query.New(n.core, n.sender.Send, n.answer)
+	n.router = query.NewRouter(query.RouterConfig{Core: n.core, Codec: n.codec, Name: cfg.Name, Send: n.sender.Send, Deliver: n.applyRelayed})
+	n.queries = query.New(n.core, n.router, n.answer)
 	if linker, ok := t.(transport.Linker); ok && !cfg.RoundsOnly {
 		n.linker, n.feeder = linker, pipeline.NewFeeder(n.core, linker, n.sender, n.throttle.NoteLive)
 	}
@@ -284,13 +286,17 @@ func (n *Node) run(t transport.Transport) (err error) {
 	n.loops.Go(func() { n.core.RunTimer(n.tick) })
 	n.loops.Go(n.trackMembers)
 	n.loops.Go(n.maintenance.Run)
+	n.loops.Go(n.router.Run)
+	n.loops.Go(func() {
+		n.monitor.WatchPaths(query.ProbeInterval, func() { n.router.Probe(n.unconnected()) }, n.router)
+	})
 	n.loops.Go(func() { n.monitor.WatchCollection(n.cfg.ReportInterval) })
 	n.loops.Go(func() { n.reloads.Run(n.log, n.Done()) })
 	if n.feeder != nil {
 		n.loops.Go(n.feeder.Run)
 	}
 	if n.store.OnDisk() {
-		n.loops.Go(func() { n.store.SendDeferred(n.graceful, n.sender.Send) })
+		n.loops.Go(func() { n.store.SendDeferred(n.graceful, n.router.Send) })
 	}
 	if n.store.NeedsRefill() {
 		n.loops.Go(func() { n.store.RecordRefill(n.startup.Synced()) })

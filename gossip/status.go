@@ -25,6 +25,9 @@ type Status struct {
 	// Addr is the address at which other nodes reach this node.
 	Addr string
 
+	// Zone is the value of [Config.Zone].
+	Zone string
+
 	// Clean reports whether the models reflect exactly the updates that Vector covers. A node is
 	// dirty (not clean) while, for example, it has skipped an overwritten update and has not yet
 	// received the update that replaced it.
@@ -37,11 +40,23 @@ type Status struct {
 	// peers. It excludes versions that are arriving as live updates.
 	Pending uint64
 
+	// Lag is how far this node is behind its live peers, including updates that are on their way. It
+	// keeps growing on a node that receives updates more slowly than the others write them.
+	Lag Lag
+
+	// LaggingPeers lists the live members that were at least five seconds behind this node at their
+	// latest exchange with it, if that was within the last minute. It is sorted by name.
+	LaggingPeers []PeerLag
+
 	// CatchUp is the progress of the current catch-up, or zero if there is none.
 	CatchUp CatchUp
 
 	// Peers is the number of other members that are alive or suspect.
 	Peers int
+
+	// Unreachable lists the members that are running, but that this node reaches only through other
+	// nodes, sorted by name. A member appears 15 to 25 seconds after its first unanswered message.
+	Unreachable []string
 
 	// FailedSeeds lists the seeds that the latest attempt to join tried, and why each one failed.
 	// It is empty if the node has found other members or [Config.Join] is empty.
@@ -103,6 +118,20 @@ type Status struct {
 // overwritten. The zero value means that no catch-up is in progress.
 type CatchUp = engine.CatchUp
 
+// Lag describes how far a node is behind. Versions is the number of versions that it lacks, including
+// overwritten ones. Time estimates how long other nodes have had the oldest of them. The zero value
+// means that the node is not known to lack anything.
+type Lag = engine.Lag
+
+// A PeerLag describes how far another member is behind this node.
+type PeerLag struct {
+	// Name is the member's name.
+	Name string
+
+	// Lag is how far it is behind.
+	Lag Lag
+}
+
 // StoreStatus describes a node's on-disk store. It is zero for a node without [Config.Dir].
 type StoreStatus struct {
 	// Dir is the value of Config.Dir.
@@ -141,6 +170,7 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 	if t, ok := n.transport.(transport.Seeker); ok {
 		s.FailedSeeds = t.FailedSeeds()
 	}
+	s.Zone, s.Unreachable = n.cfg.Zone, n.router.Unreachable()
 	s.Store = StoreStatus(n.store.Status())
 	for source, err := range n.reloads.Results() {
 		if err != nil {
@@ -153,6 +183,11 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 	s.Self = e.Self()
 	s.Clean = e.Clean()
 	s.Pending = e.Pending()
+	s.Lag = n.monitor.Lag(now)
+	lags := n.monitor.LaggingPeers(now)
+	for _, name := range slices.Sorted(maps.Keys(lags)) {
+		s.LaggingPeers = append(s.LaggingPeers, PeerLag{name, lags[name]})
+	}
 	s.Links = e.Links()
 	s.CatchUp = e.CatchUp(now)
 	s.Rates = n.throttle.Stats(now).Rates
@@ -182,6 +217,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Stats: s.Stats, Spaces: s.Spaces, CatchUp: s.CatchUp, Store: persist.Status(s.Store), Clean: s.Clean, Synced: s.Synced,
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
 		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
+		Zone: s.Zone, Unreachable: s.Unreachable, Lag: s.Lag, LaggingPeers: map[string]Lag{},
 
 		Members:     n.members(),
 		Replicas:    replicas,
@@ -190,6 +226,9 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Refusals:    n.verifier.Refusals(),
 		Reloads:     maps.Collect(n.reloads.Results()),
 		Undecodable: n.undecodable.Load(),
+	}
+	for _, p := range s.LaggingPeers {
+		snapshot.LaggingPeers[p.Name] = p.Lag
 	}
 	snapshot.Watches, snapshot.WatchPending = n.watches.Stats()
 	if n.throttle != nil {

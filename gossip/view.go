@@ -14,7 +14,7 @@ import (
 // A View is one member's report of its own health, as returned by [Node.Views]. It can be encoded as
 // JSON, with the field names as keys.
 //
-// Name, Addr, and State come from the node that was passed to Views. The fields after Error come
+// Name, Addr, Zone, and State come from the node that was passed to Views. The fields after Error come
 // from the member, and are zero if it has failed, has left, or did not answer.
 type View struct {
 	// Name is the member's name.
@@ -22,6 +22,9 @@ type View struct {
 
 	// Addr is the member's address.
 	Addr string
+
+	// Zone is the member's [Config.Zone].
+	Zone string
 
 	// State is "alive", "suspect", "failed", or "left".
 	State string
@@ -39,7 +42,7 @@ type View struct {
 	Links []string
 
 	// Unreached lists the nodes that are alive but that the member cannot connect to, for example
-	// because the network between the two is down.
+	// because the network between the two is down. It includes the member's [Status.Unreachable].
 	Unreached []string
 
 	// Written is the number of updates that the member has written since it started.
@@ -55,6 +58,9 @@ type View struct {
 
 	// Lacks is the member's [Status.Pending].
 	Lacks uint64
+
+	// Lag is the member's [Status.Lag].
+	Lag Lag
 
 	// CatchUp is the member's [Status.CatchUp].
 	CatchUp CatchUp
@@ -107,8 +113,8 @@ type ViewMember struct {
 }
 
 // Views returns a [View] of each member of n's cluster, including n, sorted by name. It queries the
-// members concurrently over the cluster's transport, and waits up to two seconds for their answers,
-// or until the context ends.
+// members concurrently over the cluster's transport, through other nodes if necessary, and waits up to
+// two seconds for their answers, or until the context ends.
 func (n *Node) Views(ctx context.Context) []View {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
@@ -120,7 +126,7 @@ func (n *Node) Views(ctx context.Context) []View {
 			if roster.IsLive(m) {
 				views[i] = n.viewOf(ctx, m.Name)
 			}
-			views[i].Name, views[i].Addr, views[i].State = m.Name, m.Addr, m.State.String()
+			views[i].Name, views[i].Addr, views[i].Zone, views[i].State = m.Name, m.Addr, m.Zone, m.State.String()
 		})
 	}
 	wg.Wait()
@@ -150,7 +156,7 @@ func (n *Node) ownView() View {
 	s := n.status(func(*Status, *engine.Engine) { writers = n.throttle.Stats(time.Now()).Waiting })
 	v := View{
 		Started: n.started, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
-		News: n.monitor.Delay(s.ClockAhead), Lacks: s.Pending, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
+		News: n.monitor.Delay(s.ClockAhead), Lacks: s.Pending, Lag: s.Lag, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
 		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, Writers: writers,
 		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: n.strangers(),
 	}
@@ -169,14 +175,21 @@ func (n *Node) ownView() View {
 
 // unreached returns the members that are alive, but that this node cannot connect to.
 func (n *Node) unreached() []string {
-	p, ok := n.transport.(transport.Prober)
-	if !ok {
-		return nil
-	}
 	members := n.members()
-	return slices.DeleteFunc(p.Unreached(), func(name string) bool {
+	names := slices.DeleteFunc(n.unconnected(), func(name string) bool {
 		return !slices.ContainsFunc(members, func(m transport.Member) bool { return m.Name == name && m.State == transport.Alive })
 	})
+	names = append(names, n.router.Unreachable()...)
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// unconnected returns the peers to which the transport has failed to open a link.
+func (n *Node) unconnected() []string {
+	if p, ok := n.transport.(transport.Prober); ok {
+		return p.Unreached()
+	}
+	return nil
 }
 
 // strangers returns the number of messages that were rejected because of their key or cluster name.

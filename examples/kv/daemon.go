@@ -77,6 +77,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	cfg := gossip.Config{
 		Name:           o.name,
 		Cluster:        o.cluster,
+		Zone:           o.zone,
 		Bind:           o.bind,
 		Advertise:      o.advertise,
 		Join:           o.join,

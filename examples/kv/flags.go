@@ -19,6 +19,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyring"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // defaultGossipPort is the port of a gossip address that has none.
@@ -48,6 +49,7 @@ const (
 // options holds the validated flags.
 type options struct {
 	name           string
+	zone           string
 	bind           string
 	advertise      string
 	http           string
@@ -90,6 +92,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // run prints errors itself
 	fs.StringVar(&o.name, "name", "", "stable node `name`, unique in the cluster (default: the host name)")
+	fs.StringVar(&o.zone, "zone", "", "`name` of the availability zone or region; daemons keep their traffic within their zone where they can (default: no zone)")
 	fs.StringVar(&o.bind, "bind", "127.0.0.1:"+defaultGossipPort, "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
 	fs.StringVar(&o.http, "http", api.DefaultAddr, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
@@ -145,6 +148,9 @@ func parseFlags(args []string) (options, error) {
 	}
 	if len(o.cluster) > maxName || o.cluster == "" || !parse.IsPrintable(o.cluster) {
 		return o, fmt.Errorf("-cluster: want 1 to %d printable bytes, got %q", maxName, o.cluster)
+	}
+	if len(o.zone) > transport.MaxZone || !parse.IsPrintable(o.zone) {
+		return o, fmt.Errorf("-zone: want at most %d printable bytes, got %q", transport.MaxZone, o.zone)
 	}
 	if err := o.parseGossipAddrs(raw.join); err != nil {
 		return o, err

@@ -42,6 +42,8 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-bind", "300.0.0.1:7946"}, "-bind"},
 		{[]string{"-http", "8080"}, "-http"},
 		{[]string{"-http", "localhost/path:1"}, "-http"},
+		{[]string{"-zone", strings.Repeat("z", 65)}, "-zone"},
+		{[]string{"-zone", "a\nb"}, "-zone"},
 		{[]string{"-advertise", "127.0.0.1:0"}, "-advertise"},
 		{[]string{"-advertise", "0.0.0.0:7946"}, "-advertise"},
 		{[]string{"-join", "127.0.0.1:1,,127.0.0.1:2"}, "-join"},
@@ -184,7 +186,7 @@ func TestFlagWarnings(t *testing.T) {
 		{[]string{"-join", "http://a:8080"}, "gossip does not use HTTP"},
 		{[]string{"-join", "a", "-bind", ":7947"}, "using 7947"},
 	}
-	for name := range strings.FieldsSeq("-key -key-file -access -data -join -advertise -restore -tls-cert -tls-key -tls-ca -allow-host") {
+	for name := range strings.FieldsSeq("-key -key-file -zone -access -data -join -advertise -restore -tls-cert -tls-key -tls-ca -allow-host") {
 		tests = append(tests, test{[]string{name, ""}, name + " has an empty value"})
 	}
 	for _, tt := range tests {

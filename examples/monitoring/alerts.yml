@@ -30,6 +30,26 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} is missing updates that its peers have"
+      - alert: NodeLagging
+        expr: scuttlebutt_lag_seconds > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} is {{ $value | humanizeDuration }} behind its peers"
+          description: It receives updates more slowly than the cluster writes them, so its reads are stale.
+      - alert: PeerLagging
+        expr: max by (job, peer) (scuttlebutt_peer_lag_seconds) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} is {{ $value | humanizeDuration }} behind, according to its peers"
+      - alert: PeerUnreachable
+        expr: scuttlebutt_peer_unreachable == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} reaches {{ $labels.peer }} only through other nodes"
+          description: Both are running. Check the firewalls and routes between them.
       - alert: NewsIsOld
         expr: histogram_quantile(0.99, sum by (le, node) (rate(scuttlebutt_staleness_seconds_bucket[5m]))) > 5
         for: 10m

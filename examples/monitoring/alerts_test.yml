@@ -18,7 +18,36 @@ tests:
       - {series: 'scuttlebutt_transport_total{node="a",counter="reject_key"}', values: "0+5x30"}
       - {series: 'scuttlebutt_transport_total{node="a",counter="reject_malformed"}', values: "0+5x30"}
       - {series: 'scuttlebutt_reload_failed{node="a",source="access"}', values: "0 1 0 0 1x10"}
+      - {series: 'scuttlebutt_lag_seconds{node="a"}', values: "0 40 0 40 1x20"}
+      - {series: 'scuttlebutt_lag_seconds{node="c"}', values: "0+45x30"}
+      - {series: 'scuttlebutt_peer_lag_seconds{job="kv",node="a",peer="c"}', values: "0+45x30"}
+      - {series: 'scuttlebutt_peer_lag_seconds{job="kv",node="b",peer="c"}', values: "0+40x30"}
+      - {series: 'scuttlebutt_peer_lag_seconds{job="kv",node="c",peer=""}', values: "0x30"}
+      - {series: 'scuttlebutt_peer_unreachable{node="a",peer="c"}', values: "_ _ 1x8 stale"}
+      - {series: 'scuttlebutt_peer_unreachable{node="b",peer=""}', values: "0x30"}
     alert_rule_test:
+      - {eval_time: 5m, alertname: NodeLagging, exp_alerts: []}
+      - eval_time: 8m
+        alertname: NodeLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, node: c}
+            exp_annotations:
+              summary: c is 6m 0s behind its peers
+              description: It receives updates more slowly than the cluster writes them, so its reads are stale.
+      - eval_time: 8m
+        alertname: PeerLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv, peer: c}
+            exp_annotations: {summary: "c is 6m 0s behind, according to its peers"}
+      - {eval_time: 6m, alertname: PeerUnreachable, exp_alerts: []}
+      - eval_time: 8m
+        alertname: PeerUnreachable
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a, peer: c}
+            exp_annotations:
+              summary: a reaches c only through other nodes
+              description: Both are running. Check the firewalls and routes between them.
+      - {eval_time: 12m, alertname: PeerUnreachable, exp_alerts: []}
       - {eval_time: 1m, alertname: ReloadFails, exp_alerts: []}
       - eval_time: 6m
         alertname: ReloadFails

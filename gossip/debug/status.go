@@ -13,6 +13,8 @@ type Member struct {
 	Name string `json:"name"`
 	// Addr is the member's gossip address, as host:port.
 	Addr string `json:"addr"`
+	// Zone is the member's zone, or empty if it has none.
+	Zone string `json:"zone,omitempty"`
 	// State is "alive", "suspect", "failed", or "left".
 	State string `json:"state"`
 	// Self reports whether the member is the node that served the request.
@@ -22,7 +24,7 @@ type Member struct {
 func members(n *gossip.Node) []Member {
 	list := []Member{}
 	for _, m := range n.Members() {
-		list = append(list, Member{m.Name, m.Addr, m.State.String(), m.Self})
+		list = append(list, Member{Name: m.Name, Addr: m.Addr, Zone: m.Zone, State: m.State.String(), Self: m.Self})
 	}
 	return list
 }
@@ -33,6 +35,8 @@ type Status struct {
 	Name string `json:"name"`
 	// Epoch identifies the node's current incarnation. Name and Epoch form its replica ID.
 	Epoch uint64 `json:"epoch"`
+	// Zone is the node's zone, or empty if it has none.
+	Zone string `json:"zone,omitempty"`
 	// Clean reports whether the node's state exactly reflects every update that Vector covers.
 	Clean bool `json:"clean"`
 	// Vector is the node's version vector. It maps each replica ID, as "node/epoch", to a version.
@@ -45,6 +49,12 @@ type Status struct {
 	// Syncing reports whether the node may still be missing updates that its peers had when it
 	// started. See [gossip.Node.Synced].
 	Syncing bool `json:"syncing,omitempty"`
+	// Lag is how far the node is behind its live peers, or nil if it is not known to lack anything.
+	Lag *Lag `json:"lag,omitempty"`
+	// LaggingPeers holds, by name, the live members that are at least five seconds behind the node.
+	LaggingPeers map[string]Lag `json:"lagging_peers,omitempty"`
+	// Unreachable lists the running members that the node reaches only through other nodes.
+	Unreachable []string `json:"unreachable,omitempty"`
 	// FailedSeeds says why each address in Config.Join failed. It is set only while the node has found
 	// no other member.
 	FailedSeeds []string `json:"failed_seeds,omitempty"`
@@ -56,6 +66,18 @@ type Status struct {
 	Collection Collection `json:"collection"`
 	// Store describes the on-disk state. It is nil unless Config.Dir is set.
 	Store *Store `json:"store,omitempty"`
+}
+
+// Lag describes how far a node is behind. See [gossip.Status].
+type Lag struct {
+	// Versions is the number of versions that the node lacks, including overwritten ones.
+	Versions uint64 `json:"versions"`
+	// Seconds estimates how long other nodes have had the oldest of them.
+	Seconds float64 `json:"seconds"`
+}
+
+func lag(l gossip.Lag) Lag {
+	return Lag{Versions: l.Versions, Seconds: l.Time.Round(time.Millisecond).Seconds()}
 }
 
 // Store describes a node's on-disk state.
@@ -120,12 +142,15 @@ func status(n *gossip.Node) Status {
 	out := Status{
 		Name:   s.Self.Node,
 		Epoch:  s.Self.Epoch,
+		Zone:   s.Zone,
 		Clean:  s.Clean,
 		Vector: make(map[string]uint64, s.Vector.Len()),
 		Spaces: make(map[string]Space),
 		Peers:  s.Peers,
 
-		Syncing: !s.Synced,
+		Syncing:      !s.Synced,
+		LaggingPeers: make(map[string]Lag),
+		Unreachable:  s.Unreachable,
 		Collection: Collection{
 			Oldest: rfc3339(s.Oldest), Stable: rfc3339(s.Stable),
 			Waiting: append([]string{}, s.Waiting...), WaitingFor: append([]string{}, s.WaitingFor...),
@@ -134,6 +159,12 @@ func status(n *gossip.Node) Status {
 	}
 	if s.Store.Dir != "" {
 		out.Store = &Store{Dir: s.Store.Dir, Error: s.Store.Failure}
+	}
+	if s.Lag.Versions > 0 {
+		out.Lag = new(lag(s.Lag))
+	}
+	for _, p := range s.LaggingPeers {
+		out.LaggingPeers[p.Name] = lag(p.Lag)
 	}
 	for _, seed := range s.FailedSeeds {
 		out.FailedSeeds = append(out.FailedSeeds, seed.String())

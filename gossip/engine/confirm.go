@@ -67,6 +67,9 @@ const maxWrittenIncarnations = 3
 // Tick, and SetPeer to learn whether enough members have answered.
 func (e *Engine) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	var out Output
+	if !e.acks.Active() {
+		e.acks.ForgetRelayed(now)
+	}
 	q := &Inquiry{copies: copies}
 	e.renewInquiry(q)
 	if e.IsConfirmed(now, q) {
@@ -103,7 +106,16 @@ func (e *Engine) IsConfirmed(now time.Time, q *Inquiry) bool {
 	if len(q.written) == 0 {
 		return e.roster.view(now).Confirming >= others
 	}
-	return e.acks.Reached(q.written, others, func(name string) bool { return e.roster.canConfirm(now, e.peers.byName[name]) })
+	return e.acks.Reached(q.written, others, func(name string) bool {
+		p := e.peers.byName[name]
+		return e.roster.canConfirm(now, p) && !e.hasRestarted(p)
+	})
+}
+
+// hasRestarted reports whether other nodes have revealed that the incarnation of p that this node last
+// heard from has ended. Its acknowledgments say nothing about the next one.
+func (e *Engine) hasRestarted(p *peer) bool {
+	return e.state.lastEpoch(p.name) > p.epoch || e.state.isRetired(clock.Replica{Node: p.name, Epoch: p.epoch})
 }
 
 // copiesNeeded returns how many nodes must have a write, this one included.
@@ -117,7 +129,7 @@ func (e *Engine) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	for _, p := range e.peers.all {
 		switch {
 		case !e.roster.canConfirm(now, p):
-		case e.acks.Acked(p.name, q.written):
+		case len(q.written) == 0, e.acks.Acked(p.name, q.written) && !e.hasRestarted(p):
 			have++
 		default:
 			names = append(names, p.name)
@@ -128,18 +140,19 @@ func (e *Engine) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	return names, have + 1
 }
 
-// requestAcks sends ack requests to the live members that have not confirmed all writes. With
-// repeat, it also repeats unanswered requests. Members with links come first. Within each group, it
-// starts at the name after this node's, so that not all nodes ask the same members.
+// requestAcks sends ack requests to the members that have not confirmed all writes. With repeat, it
+// also repeats unanswered requests. Members with links come first. Failed ones come last, but are asked
+// too, because they count and may be running. Within each group, it starts at the name after this
+// node's, so that not all nodes ask the same members.
 func (e *Engine) requestAcks(now time.Time, repeat bool, out *Output) {
 	left := e.acks.Fanout()
 	linked := make(peerList, 0, 32)
 	for _, l := range e.broadcast.links.All() {
-		if p := e.peers.byName[l.Peer]; p != nil && p.state == PeerAlive {
+		if p := e.peers.byName[l.Peer]; p != nil {
 			linked = append(linked, p)
 		}
 	}
-	for pass, all := range []peerList{linked, e.peers.alive} {
+	for pass, all := range []peerList{linked, e.peers.alive, e.peers.failed} {
 		next, _ := all.search(e.state.self.Node)
 		for i := range all {
 			p := all[(next+i)%len(all)]
@@ -157,6 +170,9 @@ func (e *Engine) requestAcks(now time.Time, repeat bool, out *Output) {
 // requestAck sends an ack request to a member, unless the tracker sees no need. The member answers when
 // it has stored the writes.
 func (e *Engine) requestAck(now time.Time, p *peer, repeat bool, out *Output) {
+	if repeat && e.hasRestarted(p) {
+		e.acks.Forget(p.name)
+	}
 	if e.acks.Ask(p.name, repeat) {
 		m := e.newMessage(now, p, Live, 0)
 		m.Same, m.Digest.Entries = true, e.acks.Wanted()
@@ -172,6 +188,7 @@ func (e *Engine) retryAckRequests(now time.Time, out *Output) {
 	if e.acks.LegacyLacks() {
 		e.Hurry(now)
 	}
+	e.acks.ForgetRelayed(now.Add(-e.cfg.Timeout))
 	e.requestAcks(now, true, out)
 }
 
@@ -179,7 +196,7 @@ func (e *Engine) retryAckRequests(now time.Time, out *Output) {
 // node has written more since.
 func (e *Engine) onWriteAck(now time.Time, p *peer, m *Message, out *Output) {
 	e.acks.Record(p.name, e.Written(), m.Digest.Entries)
-	if e.acks.Answered(p.name, ignoresAckRequests(m)) && e.acks.Active() && p.state == PeerAlive {
+	if e.acks.Answered(p.name, ignoresAckRequests(m)) && e.acks.Active() && p.state != PeerRemoved {
 		e.requestAck(now, p, false, out)
 	}
 }

@@ -90,10 +90,14 @@ func (ro *roster) view(now time.Time) members.View {
 	return v
 }
 
-// canConfirm reports whether a peer counts toward [Copies]: it is a member, and is neither a stream
-// peer nor retired.
+// canConfirm reports whether a peer counts toward [Copies]: it is a member, is not a stream peer, and
+// has not left or been declared lost. A member that has restarted counts even if this node has not heard
+// from its new incarnation.
 func (ro *roster) canConfirm(now time.Time, p *peer) bool {
-	return !p.isStreamPeer() && ro.isMember(now, p) && !ro.state.isRetired(clock.Replica{Node: p.name, Epoch: p.epoch})
+	if p.isStreamPeer() || !ro.isMember(now, p) {
+		return false
+	}
+	return p.epoch == 0 || !ro.state.retired.HasLeft(clock.Replica{Node: p.name, Epoch: max(p.epoch, ro.state.lastEpoch(p.name))})
 }
 
 // isCurrent reports whether r is the current incarnation of this node or of a member.

@@ -154,7 +154,16 @@ type Contact struct {
 	Heard time.Time
 	// Failed is when membership reported the peer as failed, or zero if it is not failed.
 	Failed time.Time
+	// Member reports whether membership lists the peer as alive or failed.
+	Member bool
+	// ReadsAsk reports whether the peer can decode an ASK, according to its messages or membership.
+	ReadsAsk bool
+	// RTT is the round-trip time of exchanges with the peer, or 0 if it is unknown.
+	RTT time.Duration
 }
+
+// LivePeers returns the number of peers that are alive.
+func (e *Engine) LivePeers() int { return len(e.peers.alive) }
 
 // Contact returns the most recent contact with the named peer. If the peer is unknown, ok is false.
 func (e *Engine) Contact(name string) (c Contact, ok bool) {
@@ -162,7 +171,8 @@ func (e *Engine) Contact(name string) (c Contact, ok bool) {
 	if p == nil {
 		return Contact{}, false
 	}
-	c = Contact{Life: clock.Replica{Node: name, Epoch: p.epoch}, Format: p.format, Heard: p.lastHeard}
+	c = Contact{Life: clock.Replica{Node: name, Epoch: p.epoch}, Format: p.format, Heard: p.lastHeard, RTT: p.rtt}
+	c.Member, c.ReadsAsk = p.state != PeerRemoved && !p.isStreamPeer(), max(p.format, p.announcedFormat) >= FormatNotes
 	if p.state == PeerFailed {
 		c.Failed = p.problems.get().failedAt
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -212,6 +213,20 @@ func TestConfirmAndTokens(t *testing.T) {
 		if code, body, _ := kvtest.Do(t, "GET", "http://"+there.http+path, nil, api.TokenHeader, token); code != http.StatusOK {
 			t.Errorf("GET %s at %s, written at %s%s = %d %s, want 200", path, there.name, here.name, confirm, code, body)
 		}
+	}
+}
+
+// The member list and the status show the zone that -zone sets.
+func TestZoneFlag(t *testing.T) {
+	t.Parallel()
+	a := startDaemon(t, "a", "-zone", "east")
+	b := startDaemon(t, "b", "-join", a.gossip)
+	waitForMembers(t, []*process{a, b})
+	if got := strings.Fields(b.mustRun("members")); !slices.Equal(got, []string{"a", a.gossip, "alive", "east", "b", b.gossip, "alive"}) {
+		t.Errorf("members = %q, want a in the zone east, and b without a zone", got)
+	}
+	if got := a.status().Zone; got != "east" {
+		t.Errorf("zone in the status = %q, want east", got)
 	}
 }
 

@@ -60,6 +60,7 @@ function problems (nodes) {
     for (const f of node.FailedReloads || []) say('bad', `${name} cannot reload ${f.Source}: ${f.Cause}`)
     if (node.Strangers) say('bad', `${name} has rejected ${count(node.Strangers, 'message')} from nodes with a different key or cluster name.`)
     if (node.Writers) say('wait', `Writes on ${name} are throttled because replication cannot keep up (${node.Writers} waiting).`)
+    if (node.Lag && milliseconds(node.Lag.Time) >= 5000) say('wait', `${name} is ${span(milliseconds(node.Lag.Time))} behind, and lacks ${count(node.Lag.Versions, 'version')}.`)
     if (node.CatchUp.From) say('wait', `${name} is catching up from ${node.CatchUp.From}.`)
   }
   return all
@@ -129,7 +130,7 @@ function showNodes (nodes) {
   get('nodes').tBodies[0].replaceChildren(...nodes.map(node => {
     const cell = (content, level = '') => make('td', { class: level }, content)
     const state = node.State === 'alive' ? '' : ` (${node.State})`
-    const name = make('td', {}, make('strong', {}, node.Name), state, make('div', { class: 'soft' }, node.Addr))
+    const name = make('td', {}, make('strong', {}, node.Name), state, make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr))
     if (node.Error || !isHere(node)) return make('tr', {}, name, make('td', { colspan: 6, class: 'bad' }, node.Error || ''))
     const clock = milliseconds(node.ClockAhead)
     return make('tr', {}, name,

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -197,6 +198,22 @@ func perSpace(name, help string, value func(*engine.SpaceStatus) float64) metric
 			}
 		}
 		emit(relayed, "")
+	})
+}
+
+// perPeer returns a gauge with one series for each of the first maxPeerSeries peers. Without peers, it
+// reports 0 under the empty name, so that a query can tell a healthy node from one that is not scraped.
+func perPeer(name, help string, peers func(*Snapshot) []string, value func(s *Snapshot, peer string) float64) metric {
+	return family(name, help, []string{"peer"}, func(s *Snapshot, emit emitFunc) {
+		names := peers(s)
+		if len(names) == 0 {
+			emit(0, "")
+		}
+		for _, peer := range names[:min(len(names), maxPeerSeries)] {
+			if utf8.ValidString(peer) { // names come from the network, and an invalid label value panics
+				emit(value(s, peer), peer)
+			}
+		}
 	})
 }
 

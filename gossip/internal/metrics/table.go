@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"maps"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -25,6 +27,10 @@ type Snapshot struct {
 	ClockAhead                  time.Duration
 	Oldest                      time.Time
 	Waiting, WaitingFor         []string
+	Zone                        string
+	Unreachable                 []string
+	Lag                         engine.Lag
+	LaggingPeers                map[string]engine.Lag
 
 	Members               []transport.Member
 	Replicas              int
@@ -37,8 +43,10 @@ type Snapshot struct {
 	Watches, WatchPending int64
 }
 
-// maxWaitingForSeries limits the series of collection_waiting_for on one node.
-const maxWaitingForSeries = 100
+// maxPeerSeries limits the series of a metric that names peers, on one node.
+const maxPeerSeries = 100
+
+func laggingPeers(s *Snapshot) []string { return slices.Sorted(maps.Keys(s.LaggingPeers)) }
 
 // nodeMetrics are reported by every node. To add a metric, add an entry here, and describe it in
 // gossip/docs/monitoring.md. If it needs a new value, add a field to Snapshot, and set it in
@@ -88,6 +96,14 @@ var nodeMetrics = []metric{
 		}),
 	gauge("pending", "Versions that this node was missing when it last compared with its peers.",
 		func(s *Snapshot) float64 { return float64(s.Pending) }),
+	gauge("lag_versions", "Versions that live peers are known to have and this node has not received, including those in flight.",
+		func(s *Snapshot) float64 { return float64(s.Lag.Versions) }),
+	gauge("lag_seconds", "How long this node has known of the oldest of the versions that it has not received.",
+		func(s *Snapshot) float64 { return s.Lag.Time.Seconds() }),
+	perPeer("peer_lag_versions", "Versions that a peer lacked at its latest exchange with this node, for up to 100 peers that are at least 5 seconds behind.",
+		laggingPeers, func(s *Snapshot, peer string) float64 { return float64(s.LaggingPeers[peer].Versions) }),
+	perPeer("peer_lag_seconds", "How long this node had had the oldest version that a peer lacked, for up to 100 peers that are at least 5 seconds behind.",
+		laggingPeers, func(s *Snapshot, peer string) float64 { return s.LaggingPeers[peer].Time.Seconds() }),
 	gauge("clean", "1 while the state reflects exactly the updates in the version vector, 0 while a superseding update is still missing.",
 		func(s *Snapshot) float64 { return oneIf(s.Clean) }),
 	gauge("synced", "1 once this node has received the data that its peers had when it started, otherwise 0.",
@@ -98,6 +114,11 @@ var nodeMetrics = []metric{
 		[]string{"direction", "channel"}, func(s *Snapshot, emit emitFunc) {
 			emit.each(s.Traffic.Sent.Bytes, "sent")
 			emit.each(s.Traffic.Received.Bytes, "received")
+		}),
+	family("cross_zone_bytes_total", "Bytes of encoded messages sent to or received from members in other zones, excluding transport overhead.",
+		[]string{"direction"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.Traffic.Sent.CrossZone), "sent")
+			emit(float64(s.Traffic.Received.CrossZone), "received")
 		}),
 	family("messages_total", "Protocol messages, by direction and kind.",
 		[]string{"direction", "kind"}, func(s *Snapshot, emit emitFunc) {
@@ -128,6 +149,10 @@ var nodeMetrics = []metric{
 				emit(float64(n), transport.State(state).String())
 			}
 		}),
+	perPeer("peer_unreachable", "1 for each live member that this node reaches only through other nodes, up to 100 members.",
+		func(s *Snapshot) []string { return s.Unreachable }, func(*Snapshot, string) float64 { return 1 }),
+	family("zone_info", "Always 1. The label is this node's zone, which is empty if it has none.",
+		[]string{"zone"}, func(s *Snapshot, emit emitFunc) { emit(1, s.Zone) }),
 	gauge("failed_seeds", "Seed addresses through which this node failed to join; 0 when it has other members.",
 		func(s *Snapshot) float64 { return float64(s.FailedSeeds) }),
 	gauge("replicas", "Replicas (node incarnations) that this node tracks.",
@@ -178,7 +203,7 @@ var nodeMetrics = []metric{
 		func(s *Snapshot) float64 { return float64(len(s.Waiting)) }),
 	family("collection_waiting_for", "1 for each node that tombstone collection is waiting for, up to 100 nodes.",
 		[]string{"peer"}, func(s *Snapshot, emit emitFunc) {
-			for _, name := range s.WaitingFor[:min(len(s.WaitingFor), maxWaitingForSeries)] {
+			for _, name := range s.WaitingFor[:min(len(s.WaitingFor), maxPeerSeries)] {
 				if utf8.ValidString(name) { // names come from the network, and an invalid label value panics
 					emit(1, name)
 				}

@@ -1,6 +1,6 @@
 // Package monitor watches a node's engine, and logs what an operator should know: repairs, wrong
-// clocks, long catch-ups, conflicting model types, and blocked tombstone collection. It also
-// measures the replication delay.
+// clocks, long catch-ups, conflicting model types, blocked tombstone collection, and unreachable
+// members. It also measures the replication delay, and how far nodes are behind.
 package monitor
 
 import (
@@ -40,6 +40,8 @@ type Monitor struct {
 	conflicts   uint64          // Stats.TypeConflicts at the last check
 	conflicting map[string]bool // spaces whose conflict was logged
 
+	lag lagTracker // guarded by core.Mu
+
 	// The latest remote update, in Unix milliseconds.
 	arrived atomic.Int64 // by this node's clock
 	written atomic.Int64 // its timestamp
@@ -47,7 +49,7 @@ type Monitor struct {
 
 // New returns a Monitor for the node named self.
 func New(c *core.Core, log *logqueue.Queue, self string) *Monitor {
-	return &Monitor{core: c, log: log, self: self, conflicting: map[string]bool{}}
+	return &Monitor{core: c, log: log, self: self, conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}}}
 }
 
 // Observe examines the engine after a call that made the given changes. The ordering lock must be held.

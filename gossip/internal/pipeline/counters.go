@@ -22,11 +22,13 @@ type Counters struct {
 	log            *logqueue.Queue
 	sent, received directionCounters
 	dropped        [numReasons]atomic.Uint64
+	zones          zoneTable
 }
 
 type directionCounters struct {
-	bytes    [numChannels]atomic.Uint64
-	messages [numKinds]atomic.Uint64
+	bytes     [numChannels]atomic.Uint64
+	messages  [numKinds]atomic.Uint64
+	crossZone atomic.Uint64
 }
 
 func (d *directionCounters) add(ch transport.Channel, k engine.Kind, size int) {
@@ -65,8 +67,9 @@ type Counts struct {
 
 // Volume is the traffic in one direction.
 type Volume struct {
-	Bytes    map[string]uint64 // by channel
-	Messages map[string]uint64 // by kind
+	Bytes     map[string]uint64 // by channel
+	Messages  map[string]uint64 // by kind
+	CrossZone uint64            // the part of Bytes that went to or came from other zones
 }
 
 // Counts returns the current counts.
@@ -79,7 +82,7 @@ func (c *Counters) Counts() Counts {
 }
 
 func (d *directionCounters) volume() Volume {
-	v := Volume{Bytes: map[string]uint64{}, Messages: map[string]uint64{}}
+	v := Volume{Bytes: map[string]uint64{}, Messages: map[string]uint64{}, CrossZone: d.crossZone.Load()}
 	for ch := range d.bytes {
 		v.Bytes[transport.Channel(ch).String()] = d.bytes[ch].Load()
 	}

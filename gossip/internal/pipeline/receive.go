@@ -143,6 +143,7 @@ func (r *Receiver) apply(d decoded) {
 		r.Counters.Drop(d.err)
 	} else {
 		r.Counters.received.add(d.packet.Channel, d.message.Kind, len(d.packet.Bytes))
+		r.Counters.countCrossing(&r.Counters.received, d.message.From.Node, len(d.packet.Bytes))
 		if err := r.Apply(d.message); err != nil && !errors.Is(err, core.ErrClosed) {
 			r.Counters.Drop(err)
 		}

@@ -72,6 +72,7 @@ func (s *Sender) sendLazily(t transport.FuncSender, e engine.Envelope) error {
 	return t.SendFunc(e.To, size, func(b []byte) []byte {
 		extended := s.Codec.Append(b, e.Message)
 		s.Counters.Sent(transport.Stream, e.Message.Kind, len(extended)-len(b))
+		s.Counters.countCrossing(&s.Counters.sent, e.To, len(extended)-len(b))
 		if e.Size > 0 {
 			s.Recycle(e.Message)
 		}
@@ -90,9 +91,17 @@ func (s *Sender) sendLive(to string, msg []byte) error {
 // transmit passes an encoded message to the transport, in fragments if it is too large.
 func (s *Sender) transmit(to string, ch transport.Channel, msg []byte) error {
 	err := s.Transport.Send(to, ch, msg)
-	if !errors.Is(err, transport.ErrTooLarge) {
-		return err
+	if errors.Is(err, transport.ErrTooLarge) {
+		err = s.transmitFragments(to, ch, msg, err)
 	}
+	if err == nil {
+		s.Counters.countCrossing(&s.Counters.sent, to, len(msg))
+	}
+	return err
+}
+
+// transmitFragments sends a message that the transport has refused with err.
+func (s *Sender) transmitFragments(to string, ch transport.Channel, msg []byte, err error) error {
 	s.Log.Limited("fragments", slog.LevelWarn,
 		"message is too large for the transport, so it is sent in fragments: raise the transport's limit, or lower Config.MaxUpdate or Config.MaxDatagram",
 		"peer", to, "channel", ch.String(), "bytes", len(msg), "error", err)

@@ -1,5 +1,8 @@
 // Package query is the RPC mechanism with which nodes ask each other for diagnostics. Requests and
 // responses are opaque bytes. They travel in ASK and ANSWER messages, which bypass the engine.
+//
+// A [Router] relays those messages, and the engine's ack requests, between members that cannot reach
+// each other.
 package query
 
 import (
@@ -20,6 +23,8 @@ const (
 	// retryInterval is the time after which a request is sent again. Any message may be lost, and a
 	// node that is busy with other requests ignores it.
 	retryInterval = time.Second
+	// reminderInterval is the time between two calls of a Sender's KeepWaiting.
+	reminderInterval = 100 * time.Millisecond
 	// maxHandlers is the number of requests that a node answers concurrently.
 	maxHandlers = 4
 )
@@ -27,10 +32,17 @@ const (
 // ErrNoAnswer means that a peer did not answer before the context ended.
 var ErrNoAnswer = errors.New("gossip: no answer")
 
+// A Sender sends the messages of a Service. [Router] implements it.
+type Sender interface {
+	Send(engine.Envelope)
+	// KeepWaiting reports that a request to a peer is still unanswered.
+	KeepWaiting(peer string)
+}
+
 // A Service sends a node's requests and answers those of its peers.
 type Service struct {
 	core   *core.Core
-	send   func(engine.Envelope)
+	sender Sender
 	answer func(request []byte) []byte
 
 	slots    chan struct{} // semaphore for handlers
@@ -41,10 +53,10 @@ type Service struct {
 	pending map[uint64]chan<- []byte // by request ID; each has capacity 1
 }
 
-// New returns a Service that sends messages with send. It calls answer for each incoming request,
+// New returns a Service that sends messages with sender. It calls answer for each incoming request,
 // on a new goroutine and with no locks held.
-func New(c *core.Core, send func(engine.Envelope), answer func(request []byte) []byte) *Service {
-	return &Service{core: c, send: send, answer: answer, slots: make(chan struct{}, maxHandlers), pending: map[uint64]chan<- []byte{}}
+func New(c *core.Core, sender Sender, answer func(request []byte) []byte) *Service {
+	return &Service{core: c, sender: sender, answer: answer, slots: make(chan struct{}, maxHandlers), pending: map[uint64]chan<- []byte{}}
 }
 
 // Ask sends a request to a peer until it responds. If ctx ends first, the error wraps ErrNoAnswer
@@ -52,10 +64,14 @@ func New(c *core.Core, send func(engine.Envelope), answer func(request []byte) [
 func (s *Service) Ask(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	id, response := s.register()
 	defer s.unregister(id)
-	retry := time.NewTicker(retryInterval)
+	retry := time.NewTicker(reminderInterval)
 	defer retry.Stop()
+	var sent time.Time
 	for {
-		if to, ok := s.replicaOf(peer); ok {
+		if time.Since(sent) < retryInterval {
+			s.sender.KeepWaiting(peer)
+		} else if to, ok := s.replicaOf(peer); ok {
+			sent = time.Now()
 			s.sendTo(to, message.Ask, id, request)
 		}
 		select {
@@ -100,7 +116,7 @@ func (s *Service) sendTo(to clock.Replica, kind message.Kind, id uint64, body []
 	reader := s.core.Mu.RLock()
 	self := s.core.Engine.Self()
 	s.core.Mu.RUnlock(reader)
-	s.send(engine.Envelope{To: to.Node, Stream: true, Message: &engine.Message{
+	s.sender.Send(engine.Envelope{To: to.Node, Stream: true, Message: &engine.Message{
 		Format: message.FormatNotes, Kind: kind, From: self, To: to.Epoch, Exchange: id, Note: body,
 	}})
 }

@@ -18,7 +18,8 @@ import (
 // newService returns a service that echoes each request.
 func newService(t *testing.T, name string, opts ...func(*engine.Config)) (*coretest.Engine, *Service) {
 	e := coretest.New(t, name, opts...)
-	s := New(e.Core, e.Send, func(request []byte) []byte { return request })
+	router := NewRouter(RouterConfig{Core: e.Core, Codec: coretest.Codec, Name: name, Send: e.Send})
+	s := New(e.Core, router, func(request []byte) []byte { return request })
 	e.OnQuery = s.Handle
 	return e, s
 }

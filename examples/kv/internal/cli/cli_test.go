@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -40,6 +41,18 @@ func runCommand(t *testing.T, args ...string) (stdout, stderr string, code int) 
 	var out, errs bytes.Buffer
 	code = Run(t.Context(), args, nil, &out, &errs)
 	return out.String(), errs.String(), code
+}
+
+// The status shows the zone, the lag of this daemon and its peers, and the unreachable members.
+func TestStatusRowsNetwork(t *testing.T) {
+	got := fmt.Sprint(statusRows(debug.Status{
+		Zone: "east", Lag: &debug.Lag{Versions: 7, Seconds: 1.5}, Unreachable: []string{"c", "d"},
+		LaggingPeers: map[string]debug.Lag{"b": {Versions: 900, Seconds: 30}},
+	}))
+	want := "[zone east] [behind by 7 versions, 1.5 s] [lagging peer b: 900 versions, 30.0 s] [unreachable c, d]"
+	if !strings.Contains(got, want) {
+		t.Errorf("rows = %s, want them to contain %s", got, want)
+	}
 }
 
 // The status names the nodes that collection waits for, if there is anything to collect.

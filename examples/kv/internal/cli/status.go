@@ -2,7 +2,10 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,7 +17,11 @@ func (c *caller) members(ctx context.Context) error {
 	var list []debug.Member
 	return c.show(ctx, "/v1/members", &list, func() (rows [][]string) {
 		for _, m := range list {
-			rows = append(rows, []string{m.Name, m.Addr, m.State})
+			row := []string{m.Name, m.Addr, m.State}
+			if m.Zone != "" {
+				row = append(row, m.Zone)
+			}
+			rows = append(rows, row)
 		}
 		return rows
 	})
@@ -42,6 +49,7 @@ func statusRows(s debug.Status) [][]string {
 			rows = append(rows, []string{name, text})
 		}
 	}
+	addIfSet("zone", s.Zone)
 	if s.Store != nil {
 		addIfSet("data", s.Store.Dir)
 		addIfSet("disk fails", s.Store.Error)
@@ -49,6 +57,13 @@ func statusRows(s debug.Status) [][]string {
 	if s.Syncing {
 		addIfSet("syncing", "still catching up; reads may miss keys written before this node started")
 	}
+	if s.Lag != nil {
+		addIfSet("behind by", lagText(*s.Lag))
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.LaggingPeers)) {
+		addIfSet("lagging peer", name+": "+lagText(s.LaggingPeers[name]))
+	}
+	addIfSet("unreachable", strings.Join(s.Unreachable, ", "))
 	addIfSet("not joined", strings.Join(s.FailedSeeds, ", "))
 	addIfSet("conflict", keys.Conflict)
 	if keys.Tombstones > 0 || keys.Expired > 0 {
@@ -57,6 +72,8 @@ func statusRows(s debug.Status) [][]string {
 	}
 	return rows
 }
+
+func lagText(l debug.Lag) string { return fmt.Sprintf("%d versions, %.1f s", l.Versions, l.Seconds) }
 
 // explain prints why a daemon does or does not show a key.
 func (c *caller) explain(ctx context.Context) error {

@@ -30,6 +30,8 @@ type Tracker struct {
 	peers  map[string]*peer
 	order  []*peer          // the peers with acknowledgments, by their last acknowledged write and then by name
 	legacy map[string]*peer // the peers of earlier releases whose last answer fell short
+
+	relayed map[string]time.Time // when each peer last answered through other nodes
 }
 
 type peer struct {
@@ -157,6 +159,25 @@ func (t *Tracker) Forget(name string) {
 		t.setAcked(p, nil)
 		delete(t.peers, name)
 		delete(t.legacy, name)
+		delete(t.relayed, name)
+	}
+}
+
+// MarkRelayed records that the latest answer of a peer came through other nodes.
+func (t *Tracker) MarkRelayed(now time.Time, name string) {
+	if t.relayed == nil {
+		t.relayed = map[string]time.Time{}
+	}
+	t.relayed[name] = now
+}
+
+// ForgetRelayed forgets the peers whose latest relayed answer came no later than the given time.
+// Without direct contact, this node would not notice if such a peer restarted and lost the writes.
+func (t *Tracker) ForgetRelayed(until time.Time) {
+	for name, at := range t.relayed { // order: the peers are independent
+		if !at.After(until) {
+			t.Forget(name)
+		}
 	}
 }
 

@@ -57,6 +57,12 @@ func (a *Arrivals) merge(now clock.Timestamp) {
 	*a = append(all[:best], all[best+1:]...)
 }
 
+// Estimate returns when a version arrived. Within the recorded range, it picks the time that is
+// closest to t.
+func (a Arrivals) Estimate(version clock.Version, t clock.Timestamp) clock.Timestamp {
+	return a.clamp(version, t, 0)
+}
+
 // clamp limits t, the timestamp of an update, to between slack before its arrival and its arrival.
 func (a Arrivals) clamp(version clock.Version, t, slack clock.Timestamp) clock.Timestamp {
 	i := sort.Search(len(a), func(i int) bool { return a[i].through >= version })

@@ -1,0 +1,132 @@
+package query
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// A peer is unreachable if it keeps answering through other nodes, but not directly. Silence alone
+// proves nothing, because a node that has crashed, is leaving, or has not started yet is silent too.
+
+const (
+	// ProbeInterval is the time between two calls of [Router.Probe].
+	ProbeInterval = 2 * time.Second
+
+	// probeAfter is how long a peer must be silent before it is pinged, and how long the pings must go
+	// unanswered before a search. It exceeds the round-trip time of any usable path.
+	probeAfter = 4 * time.Second
+	// minProofs is the number of intervals with a relayed reply that make a silent peer unreachable.
+	minProofs = 6
+	// slowProbeInterval is the time between two pings of an unreachable peer.
+	slowProbeInterval = 10 * time.Second
+	// proofLifetime is how long a relayed reply shows that a peer is running.
+	proofLifetime = 30 * time.Second
+	// minUnpinged is the number of unanswered requests after which a node searches for a peer that it
+	// cannot ping. Fewer may just have been lost.
+	minUnpinged = 3
+	// forgetAfter is how long a router remembers a search, and a peer that answers on no path.
+	forgetAfter = time.Minute
+)
+
+// probeState holds the evidence that a silent peer is running.
+type probeState struct {
+	next       time.Time // when the next pings are due
+	unanswered time.Time // the first pings since the last relayed reply, or zero
+	replied    time.Time // the last relayed reply
+	epoch      uint64    // of the incarnation that sent it
+	fresh      bool      // it arrived in the current interval
+	proofs     int       // the number of earlier intervals with a relayed reply
+}
+
+func (s *probeState) isUnreachable() bool { return s.proofs >= minProofs }
+
+func (s *probeState) recordReply(now time.Time, epoch uint64) {
+	if epoch != s.epoch && !s.isUnreachable() {
+		s.proofs = 0 // a node that has just restarted needs time to connect
+	}
+	s.unanswered, s.replied, s.epoch, s.fresh = time.Time{}, now, epoch, true
+}
+
+func (s *probeState) endInterval(now time.Time) {
+	switch {
+	case s.fresh:
+		s.proofs, s.fresh = s.proofs+1, false
+	case now.Sub(s.replied) >= proofLifetime:
+		s.proofs = 0
+	}
+}
+
+// Probe pings the peers that have been silent for a while, directly and through other nodes. It also
+// starts to watch the given peers, to which the transport cannot connect.
+func (r *Router) Probe(unconnected []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(r.seen, func(_ searchID, at time.Time) bool { return now.Sub(at) >= forgetAfter })
+	for _, name := range unconnected {
+		r.expectReply(now, name)
+	}
+	for name, p := range r.peers {
+		if c := r.contact(name); c.Member && now.Sub(p.active) < forgetAfter {
+			r.probe(now, c, p)
+		} else {
+			delete(r.peers, name)
+		}
+	}
+}
+
+// probe continues to probe one peer. r.mu is held.
+func (r *Router) probe(now time.Time, c engine.Contact, p *silentPeer) {
+	s := &p.probes
+	if p.since.IsZero() || now.Sub(p.since) < probeAfter {
+		return
+	}
+	s.endInterval(now)
+	canPing := c.ReadsAsk
+	if p.route == nil && (!c.Failed.IsZero() || !canPing && p.requests < minUnpinged) {
+		return
+	}
+	if !s.unanswered.IsZero() && now.Sub(s.unanswered) >= probeAfter && !now.Before(p.nextSearch) {
+		r.scheduleSearch(now, p)
+	}
+	if now.Before(s.next) {
+		return
+	}
+	if s.isUnreachable() {
+		s.next = now.Add(slowProbeInterval)
+	}
+	if s.unanswered.IsZero() {
+		s.unanswered = now
+	}
+	if canPing {
+		r.ping(c.Life, false)
+		r.ping(c.Life, true)
+	}
+	if p.route != nil {
+		r.sendAlong(p.route, opPing, nil)
+	}
+}
+
+// Unreachable returns the sorted names of the members that answer only through other nodes.
+func (r *Router) Unreachable() (names []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, p := range r.peers {
+		if p.probes.isUnreachable() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Answers reports whether a node is a member that has not ignored direct requests for long.
+func (r *Router) Answers(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peers[name]
+	return r.contact(name).Member && (p == nil || p.since.IsZero() || time.Since(p.since) < probeAfter)
+}
