@@ -20,6 +20,7 @@ type broadcaster struct {
 	lastNumber uint64 // the number of the last live message
 	announced  uint64 // the number of state.changes that links announce, and that so need no extra round
 	relaying   bool   // the updates that are being applied are forwarded over links
+	sender     string // the node that sent those updates
 
 	writers recentWriters // the writers whose broadcast trees a new writer may borrow
 
@@ -29,7 +30,11 @@ type broadcaster struct {
 	sparse     bool     // the cluster is too large for a full mesh
 	hasStreams bool     // there are stream peers or followers, whose updates this node must relay
 	wanted     []string // the peers to which this node wants links
-	linked     bool     // all of them have links
+	linked     bool     // the links that carry new updates are all up
+
+	// In a cluster with zones, the same holds within each zone, and bridges connect the zones.
+	sparseZone bool // this node's zone is too large for a full mesh
+	bridge     bridgeState
 }
 
 // SetLink reports that the link to a peer is up or down. A link is a connection that delivers
@@ -48,12 +53,15 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 	if wasUp {
 		e.graftAround(now, peer, &out)
 	}
+	if !up {
+		delete(e.broadcast.bridge.claims, peer)
+	}
 	e.broadcast.clearStreamed(peer)
 	lost := e.broadcast.links.Set(peer, up)
 	e.broadcast.stale = true
 	p := e.peers.byName[peer]
 	if l := e.broadcast.links.To(peer); l != nil {
-		l.Background, l.Muted = p != nil && p.isStreamPeer() || e.peers.followers[peer], p != nil && p.isUpstream()
+		l.Background, l.Muted = e.peers.sideOf(peer) == sideStream, p != nil && p.isUpstream()
 	}
 	e.broadcast.updateRoom(now)
 	switch {
@@ -63,6 +71,7 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 	case up && (lost || e.state.self.Node < peer || e.IsJoining(now)):
 		e.startExchange(now, p, &out)
 	}
+	e.updateBridge(now, &out)
 	e.broadcast.preferLinks(&out)
 	return out
 }
@@ -88,9 +97,17 @@ func (bc *broadcaster) markFresh(r *replica, out *Output) {
 // link to this node and presumably to all others. Updates that are not relayed are skipped on all
 // links.
 func (bc *broadcaster) recordApplied(r *replica, before uint64) {
-	direct := !bc.isSparse() && bc.isDirect(r)
-	if !bc.relaying || direct {
+	zoned := bc.peers.zones.isZoned()
+	direct := !bc.isSparse() && bc.isDirect(r) && (!zoned || bc.peers.sideOf(r.id.Node) == sideZoneless)
+	switch {
+	case !bc.relaying || direct:
 		bc.links.Skip(r, bc.relaying)
+	case zoned:
+		for _, l := range bc.links.All() {
+			if !bc.forwards(r, l.Peer) {
+				l.Advance(r, r.version)
+			}
+		}
 	}
 	if bc.isLinked() && (bc.relaying || direct && !bc.hasStreams) {
 		bc.announced += bc.state.changes - before
@@ -163,6 +180,9 @@ func (bc *broadcaster) forgetReplica(r *replica) {
 // others, chosen by hashing node names. Each node then has about log2(N) + 3 links, including
 // incoming ones. The links connect all nodes, and few of them change when a node joins or leaves.
 //
+// A node that has a zone applies this rule within its zone. Only the first three nodes of each zone,
+// by hash, want links to other zones.
+//
 // The engine never modifies the returned slice.
 func (e *Engine) Neighbours() []string {
 	e.broadcast.updateNeighbors()
@@ -193,7 +213,20 @@ func (bc *broadcaster) updateNeighbors() {
 	} else {
 		bc.wanted = slices.Collect(bc.peers.alive.names)
 	}
-	bc.linked = len(bc.wanted) > 0 && !slices.ContainsFunc(bc.wanted, func(name string) bool { return bc.links.To(name) == nil })
+	bc.linked, bc.bridge.serves = len(bc.wanted) > 0 && bc.hasLinksTo(bc.wanted), nil
+	zoned := bc.peers.zones.isZoned()
+	if zoned {
+		bc.routeByZone()
+	}
+	for _, l := range bc.links.All() {
+		s := bc.peers.sideOf(l.Peer)
+		l.Fixed = zoned && (s == sideForeign || s == sideLocal && !bc.sparseZone)
+		l.SetStandby(zoned && s == sideForeign && bc.isStandby(bc.peers.byName[l.Peer]))
+	}
+}
+
+func (bc *broadcaster) hasLinksTo(peers []string) bool {
+	return !slices.ContainsFunc(peers, func(name string) bool { return bc.links.To(name) == nil })
 }
 
 // A replica is streamed while the link to its writer delivers its updates without gaps. This node

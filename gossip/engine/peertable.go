@@ -15,7 +15,7 @@ type peerTable struct {
 	byName      map[string]*peer
 	all         peerList
 	alive       peerList
-	local       peerList // the live peers in this node's zone
+	local       peerList // the live peers that are not remote
 	failed      peerList
 	active      peerList            // peers that may have an exchange in progress, and all non-members
 	withGoal    peerList            // peers whose streamState has a goal
@@ -25,13 +25,13 @@ type peerTable struct {
 	counts      peerCounts
 	neighbors   *schedule.Neighbors
 	selfName    string
-	selfZone    string
-	selfIndex   int // the index that this node would have in alive
+	zones       zoneTable
+	crossings   crossings
 }
 
 func newPeerTable(self, zone string, hash schedule.Hash) peerTable {
 	return peerTable{
-		selfName: self, selfZone: zone, byName: map[string]*peer{}, followers: map[string]bool{},
+		selfName: self, zones: newZoneTable(self, zone, hash), byName: map[string]*peer{}, followers: map[string]bool{},
 		conflicts: map[string]peerList{}, neighbors: schedule.NewNeighbors(self, hash),
 	}
 }
@@ -144,37 +144,40 @@ func (pt *peerTable) setState(p *peer, s PeerState) {
 	defer pt.counts.add(p, +1)
 	if p.state == PeerAlive {
 		pt.neighbors.Remove(p.name)
-		pt.selfIndex -= pt.isBefore(p)
 	}
 	if l := pt.inState(p.state); l != nil {
 		l.remove(p)
 	}
 	if p.state = s; s == PeerAlive {
 		pt.neighbors.Add(p.name)
-		pt.selfIndex += pt.isBefore(p)
 	}
 	if l := pt.inState(s); l != nil {
 		l.add(p)
 	}
-	pt.local.set(p, s == PeerAlive && !pt.isRemote(p))
+	pt.indexZone(p)
+}
+
+func (pt *peerTable) setZone(p *peer, zone string) {
+	pt.zones.set(p, false)
+	p.zone = zone
+	pt.indexZone(p)
+}
+
+// indexZone updates the lists that depend on a peer's zone, state, and role.
+func (pt *peerTable) indexZone(p *peer) {
+	pt.local.set(p, p.state == PeerAlive && !pt.isRemote(p))
+	pt.zones.set(p, p.state == PeerAlive && !p.isStreamPeer())
 }
 
 // isRemote reports whether p is a member in another zone. Nodes without a zone count as one zone.
 func (pt *peerTable) isRemote(p *peer) bool {
-	return p.state != PeerRemoved && !p.isStreamPeer() && p.zone != pt.selfZone
-}
-
-// isBefore returns 1 if a peer comes before this node by name, else 0.
-func (pt *peerTable) isBefore(p *peer) int {
-	if p.name < pt.selfName {
-		return 1
-	}
-	return 0
+	return p.state != PeerRemoved && !p.isStreamPeer() && p.zone != pt.zones.self
 }
 
 func (pt *peerTable) setRole(p *peer, r role) {
 	p.role = r
 	pt.streamPeers.set(p, p.isStreamPeer())
+	pt.indexZone(p)
 }
 
 // setGoal makes this node wait for the state that the peer reports next.
@@ -214,6 +217,9 @@ func (pt *peerTable) check() error {
 		if _, here := pt.streamPeers.search(p.name); here != p.isStreamPeer() {
 			return fmt.Errorf("engine: the role of %s disagrees with the list of stream peers", p.name)
 		}
+		if _, local := pt.local.search(p.name); local != (p.state == PeerAlive && !pt.isRemote(p)) {
+			return fmt.Errorf("engine: the zone of %s disagrees with the list of local peers", p.name)
+		}
 		if _, met := pt.withGoal.search(p.name); met != (p.stream.get().goal != nil) {
 			return fmt.Errorf("engine: the goal of %s disagrees with the list of peers with goals", p.name)
 		}
@@ -221,11 +227,8 @@ func (pt *peerTable) check() error {
 	if count != pt.counts {
 		return fmt.Errorf("engine: the live peers are %+v, counted %+v", count, pt.counts)
 	}
-	if place, _ := pt.alive.search(pt.selfName); place != pt.selfIndex {
-		return fmt.Errorf("engine: %d live peers come before this node, counted %d", place, pt.selfIndex)
-	}
 	if alive != len(pt.alive) || failed != len(pt.failed) {
 		return fmt.Errorf("engine: %d peers are alive and %d failed, listed %d and %d", alive, failed, len(pt.alive), len(pt.failed))
 	}
-	return nil
+	return pt.zones.check(pt.alive)
 }

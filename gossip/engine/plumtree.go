@@ -12,6 +12,11 @@ import (
 // that writer's updates there. One tree per writer remains. If the link that delivers a writer
 // breaks, or exchanges repeatedly deliver its updates first, the node sends GRAFT over other links
 // to rebuild the tree. Rounds deliver anything that is missed meanwhile.
+//
+// A node adopts the first link that delivers a writer's update as its source, and prunes the others.
+// That is right only if the update came over links all the way from the writer. So a node that has
+// no source does not pass on what it got from an exchange. Its neighbors would adopt it, and form a
+// branch that nothing feeds.
 
 // maxRelayedUpdates limits how many updates from one message of an exchange are relayed. A larger
 // number means that this node is catching up, and that its peers already have them.
@@ -23,7 +28,8 @@ func (bc *broadcaster) decideRelaying(m *Message) {
 	for i := range m.Batches {
 		n += len(m.Batches[i].Updates)
 	}
-	bc.relaying = (bc.isSparse() || bc.hasStreams) && (m.Kind == Live || n <= maxRelayedUpdates)
+	bc.sender = m.From.Node
+	bc.relaying = (bc.isSparse() || bc.hasStreams || bc.peers.zones.isZoned()) && (m.Kind == Live || n <= maxRelayedUpdates)
 }
 
 // versionsBefore returns this node's entries for the replicas of a message's batches. It returns
@@ -57,6 +63,10 @@ func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []Digest
 			e.broadcast.writers.add(r, e.time.hlc.Last())
 			e.broadcast.links.RecordFirst(r, p.name)
 		case b.Through > d.Version || len(b.Updates) == 0:
+		case e.broadcast.links.IsWithheld(r): // an exchange was faster, but this is the first copy over a link
+			e.broadcast.links.RecordFirst(r, p.name)
+			e.broadcast.links.Resend(r, b.From)
+			out.Fresh = true
 		case r.id.Node == p.name:
 			e.broadcast.links.RecordDirect(r, p.name)
 		case e.broadcast.links.RecordDuplicate(r, p.name):
@@ -118,11 +128,40 @@ func (e *Engine) graftAround(now time.Time, peer string, out *Output) {
 
 // onMissedLive handles new updates of r that arrived in an exchange. A recent update should have
 // come over a link, so this node may be outside the trees that a new writer has borrowed.
+//
+// A node that has no source withholds the updates from its links. Usually a live copy follows at once,
+// and is forwarded in their place. If none is likely to come, rounds must spread them.
 func (e *Engine) onMissedLive(now time.Time, r *replica, b *Batch, out *Output) {
-	recent := len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(recentWindow) > e.time.hlc.Last()
-	if e.broadcast.links.RecordMiss(r, recent) {
+	bc := &e.broadcast
+	isWithin := func(d time.Duration) bool {
+		return len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(d) > e.time.hlc.Last()
+	}
+	expectsCopy := isWithin(bc.linkTrust()) && !bc.links.IsWithheld(r)
+	if bc.links.RecordMiss(r, isWithin(recentWindow)) {
 		e.graft(now, "", []*replica{r}, out)
 	}
+	switch {
+	case !bc.isSparse() || !bc.links.IsWithheld(r):
+	case bc.isRoot(bc.sender, r):
+		bc.links.RecordFirst(r, bc.sender)
+	case !expectsCopy:
+		e.Hurry(now)
+	}
+}
+
+// isRoot reports whether the link to a peer leads to the root of the tree of r: the peer is the
+// writer, or a stream peer through which the writer's updates enter the cluster.
+func (bc *broadcaster) isRoot(peer string, r *replica) bool {
+	if bc.links.To(peer) == nil {
+		return false
+	}
+	switch writer := bc.peers.byName[r.id.Node]; bc.peers.sideOf(peer) {
+	case sideStream:
+		return writer == nil || writer.isStreamPeer()
+	case sideForeign:
+		return !bc.peers.zones.isZoned() && peer == r.id.Node // otherwise the link may be on standby
+	}
+	return peer == r.id.Node
 }
 
 // graft asks linked peers, other than except, to send the updates of the lost replicas.
@@ -173,6 +212,10 @@ func (e *Engine) onPrune(p *peer, m *Message) {
 // onGraft resumes sending the named replicas over the link to a peer, from the peer's versions. If
 // that peer was this node's source for one of them, this node needs a new source too.
 func (e *Engine) onGraft(now time.Time, p *peer, m *Message, out *Output) {
+	if zones, ok := parseClaim(m); ok {
+		e.onClaim(now, p, zones, out)
+		return
+	}
 	l := e.broadcast.links.To(p.name)
 	if l == nil {
 		return

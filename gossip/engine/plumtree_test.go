@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -256,5 +257,46 @@ func TestNodeOutsideTreesGrafts(t *testing.T) {
 	w.advance(100 * time.Millisecond)
 	if !w.equal() || left.e.Stats().LiveApplied == before {
 		t.Errorf("the second update did not arrive over a link; converged: %t", w.equal())
+	}
+}
+
+// A round may deliver a writer's first update before any link does. The node that gets it has no
+// source, so its neighbors must not adopt it as theirs: the next updates would not reach them.
+func TestFirstUpdateFromRound(t *testing.T) {
+	t.Parallel()
+	const nodes, writers = 40, 12
+	w := newLinkedWorld(t, 1, nodes, noRounds)
+	w.skipChecks = true // for speed
+	w.faults.delay = 10 * time.Millisecond
+	for i, writer := range w.nodes[:writers] {
+		if i%2 == 0 {
+			w.advance(time.Minute) // no tree is recent enough to be borrowed
+		}
+		j := slices.IndexFunc(w.nodes[writers+i:], func(n *node) bool { return w.pipe(writer, n) == nil })
+		early := w.nodes[writers+i+j]
+		w.lag = func(from, to string, _ bool) time.Duration {
+			if from == early.name && to == writer.name || from == writer.name && to == early.name {
+				return -time.Second // ahead of all other messages
+			}
+			return 0
+		}
+		w.mustWrite(writer, "s", "first of "+writer.name, "v")
+		w.send(early, early.e.Meet(w.clock(early), writer.name))
+		before := early.e.Stats()
+		w.advance(200 * time.Millisecond)
+		if after := early.e.Stats(); after.UpdatesApplied != before.UpdatesApplied+1 || after.LiveApplied != before.LiveApplied {
+			t.Fatalf("%s did not get the first update of %s from an exchange", early.name, writer.name)
+		}
+		if !w.equal() {
+			t.Errorf("the first update of %s has not reached all nodes", writer.name)
+		}
+		for k := range 3 {
+			live := w.liveApplied()
+			w.mustWrite(writer, "s", fmt.Sprint(k, " of ", writer.name), "v")
+			w.advance(200 * time.Millisecond)
+			if got := w.liveApplied() - live; got != nodes-1 {
+				t.Fatalf("update %d of %s came over links to %d nodes, want %d", k+2, writer.name, got, nodes-1)
+			}
+		}
 	}
 }

@@ -56,6 +56,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.roster.view(now) // even if unused, so that the census drops departed nodes and no work piles up
 	e.runCollection(now)
 	e.answerAckRequests(now, &out)
+	e.updateBridge(now, &out)
 	p, alone := e.chooseRoundPeer(now)
 	e.rounds.Start(now, alone)
 	if p != nil {

@@ -26,6 +26,12 @@
 // beat that link three times in a row ([Links.RecordMiss]). A new writer starts on other writers'
 // trees ([Links.BorrowTrees]), and a node outside those trees grafts after the first miss.
 //
+// A node that has no source for a writer withholds what it gets from exchanges ([Links.IsWithheld]),
+// so that no peer adopts it as a source. It forwards the first live copy instead ([Links.Resend]).
+//
+// In a cluster with zones, the caller routes the updates on some links itself ([Link.Fixed]), and
+// keeps spare links to other zones idle ([Link.SetStandby]).
+//
 // Each link records the replicas that arrive over it first ([Links.DeliveredBy]), so handling a
 // broken link does not scan all replicas.
 //

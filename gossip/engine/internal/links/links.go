@@ -76,7 +76,8 @@ func (ls *Links[R]) Reset(peer string) {
 		return
 	}
 	*l = Link[R]{
-		Peer: peer, Background: l.Background, Muted: l.Muted, owner: ls, window: window{size: initialWindow},
+		Peer: peer, Background: l.Background, Muted: l.Muted, standby: l.standby, Fixed: l.Fixed,
+		owner: ls, window: window{size: initialWindow},
 		sent: map[R]clock.Version{}, delivers: l.delivers, bit: l.bit,
 	}
 	ls.register(l)
@@ -228,13 +229,26 @@ type Link[R Replica] struct {
 	LastActive time.Time // when a live message was last sent or received
 	Background bool      // local writes never wait for this link
 	Muted      bool      // the link carries no updates
+	Fixed      bool      // the link is never pruned or grafted; the caller decides what it skips
 
 	owner    *Links[R]
 	sent     map[R]clock.Version
 	delivers map[R]bool // the replicas whose source is this link
+	standby  bool       // see SetStandby
 	bit      linkSet
 	resetAt  uint32 // Links.generation at the last reset
 	window
+}
+
+// SetStandby suspends or resumes the link. A link on standby carries no updates, and does not catch
+// up on them afterward.
+func (l *Link[R]) SetStandby(standby bool) {
+	if l.standby && !standby {
+		for _, r := range l.owner.fresh {
+			l.sent[r] = r.Known()
+		}
+	}
+	l.standby = standby
 }
 
 // A Cursor is the version after which a link's peer lacks updates of a replica.
@@ -256,13 +270,16 @@ func (l *Link[R]) Missing() []Cursor[R] {
 
 // carries reports whether updates of r are sent over the link.
 func (l *Link[R]) carries(r R) bool {
-	return !l.Muted && r.IsFor(l.Peer) && !(l.owner.Sparse && l.owner.route(r).prunedOut.has(l.bit))
+	return !l.Muted && !l.standby && r.IsFor(l.Peer) && (!l.owner.Sparse || l.Fixed || l.isInTree(r))
 }
 
 // cursor returns the version up to which the peer has r, or was sent it. For a fresh replica
-// without an entry in sent, that is its base. For a replica that is not fresh, it is this node's
-// version.
+// without an entry in sent, that is its base. For a replica that is not fresh, or a link on
+// standby, it is this node's version.
 func (l *Link[R]) cursor(r R) clock.Version {
+	if l.standby {
+		return r.Known()
+	}
 	if v, ok := l.sent[r]; ok {
 		return v
 	}

@@ -16,6 +16,8 @@ type route struct {
 	source    string // the source, whose link delivers the updates first; "" if unknown
 	missed    uint16 // consecutive exchanges that delivered new updates before any link
 	overtaken uint16 // times that other links were first since the source last was
+	offTree   bool   // the newest updates came from an exchange
+	unproven  bool   // the route was reset, and no new source has been first twice yet
 
 	generation uint32  // Links.generation when the sets below were last valid
 	prunedOut  linkSet // links over which this node does not send the replica
@@ -118,10 +120,10 @@ func (ls *Links[R]) BorrowTrees(r R, others ...R) {
 // links. A peer that has pruned r on its link is not a child.
 func (ls *Links[R]) RecordFirst(r R, peer string) {
 	rt := ls.route(r)
-	rt.missed = 0
+	rt.missed, rt.offTree = 0, false
 	switch {
 	case rt.source == peer:
-		rt.overtaken = 0
+		rt.overtaken, rt.unproven = 0, false
 	case ls.links[rt.source] == nil:
 		ls.setSource(r, &rt, peer)
 	case !rt.prunedIn.has(ls.links[peer].bit):
@@ -141,9 +143,12 @@ func (ls *Links[R]) RecordDirect(r R, peer string) {
 
 // RecordDuplicate records that a live message from a peer had only known updates of r. It reports
 // whether to send that peer a PRUNE, because another link is the source.
+//
+// After a reset, one update does not prove the new source. It may have come from an exchange somewhere
+// below this node in the old tree, and the duplicate over the only link that leads to the writer.
 func (ls *Links[R]) RecordDuplicate(r R, peer string) bool {
 	l, rt := ls.links[peer], ls.route(r)
-	if rt.source == peer || ls.links[rt.source] == nil || l.bit == 0 || rt.prunedIn.has(l.bit) {
+	if rt.source == peer || ls.links[rt.source] == nil || l.bit == 0 || l.Fixed || rt.unproven || rt.prunedIn.has(l.bit) {
 		return false
 	}
 	rt.prunedIn |= l.bit
@@ -157,8 +162,33 @@ func (ls *Links[R]) RecordDuplicate(r R, peer string) bool {
 func (ls *Links[R]) RecordMiss(r R, recent bool) bool {
 	rt := ls.route(r)
 	rt.missed++
+	rt.offTree = true
 	ls.setRoute(r, rt)
 	return rt.missed >= maxMisses || recent && ls.links[rt.source] == nil
+}
+
+// isInTree reports whether the link carries r as part of its tree.
+func (l *Link[R]) isInTree(r R) bool {
+	rt := l.owner.route(r)
+	return !rt.prunedOut.has(l.bit) && (l.Background || !rt.isWithheld())
+}
+
+func (rt route) isWithheld() bool { return rt.offTree && rt.source == "" }
+
+// IsWithheld reports whether some links leave out the newest updates of r, because those came from
+// an exchange and r has no source.
+func (ls *Links[R]) IsWithheld(r R) bool {
+	return ls.routes[r].isWithheld() && slices.ContainsFunc(ls.sorted, func(l *Link[R]) bool { return !l.Fixed && !l.Background })
+}
+
+// Resend makes the links that withheld updates of r send those after the version from.
+func (ls *Links[R]) Resend(r R, from clock.Version) {
+	ls.MarkFresh(r)
+	for _, l := range ls.sorted {
+		if !l.Fixed && !l.Background {
+			l.sent[r] = min(l.cursor(r), from)
+		}
+	}
 }
 
 // DeliveredBy returns the replicas whose source is a peer, in no particular order.
@@ -174,18 +204,18 @@ func (ls *Links[R]) Source(r R) string { return ls.routes[r].source }
 
 // ResetRoute forgets the source of r and the links that this node has pruned for it. It returns the
 // links to graft: those that were pruned in either direction. If there are none, it returns all
-// links, because the only other route may lead through a child.
+// links, because the only other route may lead through a child. It never returns a fixed link.
 func (ls *Links[R]) ResetRoute(r R) (graft []*Link[R]) {
 	rt := ls.route(r)
 	for _, l := range ls.sorted {
-		if (rt.prunedOut | rt.prunedIn).has(l.bit) {
+		if !l.Fixed && (rt.prunedOut | rt.prunedIn).has(l.bit) {
 			graft = append(graft, l)
 		}
 	}
 	ls.setSource(r, &rt, "")
-	ls.setRoute(r, route{prunedOut: rt.prunedOut})
+	ls.setRoute(r, route{prunedOut: rt.prunedOut, offTree: rt.offTree, unproven: true})
 	if len(graft) == 0 {
-		return ls.sorted
+		return slices.DeleteFunc(slices.Clone(ls.sorted), func(l *Link[R]) bool { return l.Fixed })
 	}
 	return graft
 }

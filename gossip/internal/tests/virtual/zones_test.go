@@ -1,0 +1,146 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
+)
+
+// regionalName returns the name of the i-th node. Its first letter is its region.
+func regionalName(i int) string { return fmt.Sprintf("%c%d", 'a'+i%3, i/3) }
+
+// newRegions returns a network for n nodes in three distant regions.
+func newRegions(n int) *memnet.Network {
+	rtt := [3][3]time.Duration{{1, 60, 140}, {60, 1, 200}, {140, 200, 1}}
+	net := memnet.New(memnet.Config{Seed: 1})
+	for from := range n {
+		for to := range n {
+			net.SetLink(regionalName(from), regionalName(to), memnet.Faults{MinDelay: rtt[from%3][to%3] * time.Millisecond / 2})
+		}
+	}
+	return net
+}
+
+// startRegional starts the i-th node, with its region as its zone.
+func startRegional(t *testing.T, net *memnet.Network, i int) *fixture.Node {
+	name := regionalName(i)
+	return fixture.Start(t, net, name, func(c *gossip.Config) { c.Zone = name[:1] })
+}
+
+// Counting rounds and each writer's first update, an update crosses between three zones at most
+// three times, and takes about as long as on the direct path.
+func TestZoneCrossings(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		size := fixture.Size(18, 48)
+		net := newRegions(size)
+		var nodes []*fixture.Node
+		for i := range size {
+			nodes = append(nodes, startRegional(t, net, i))
+		}
+		time.Sleep(10 * time.Second)
+		var crossings atomic.Int64
+		codec := wire.New("scuttlebutt")
+		net.Tap(func(from, to string, _ transport.Channel, msg []byte) {
+			if from[0] == to[0] {
+				return
+			}
+			if m, err := codec.Decode(slices.Clone(msg)); err == nil {
+				for _, b := range m.Batches {
+					crossings.Add(int64(len(b.Updates)))
+				}
+			}
+		})
+		const writes, pause, farthest = 150, 20 * time.Millisecond, 6 // in pauses
+		for i := range writes + farthest {
+			writer := nodes[i%size]
+			if i < writes {
+				writer.Set(t, fmt.Sprint(i), "v")
+			}
+			time.Sleep(pause)
+			for _, n := range nodes {
+				if i < writes && n.Name[0] == writer.Name[0] && !n.Has(fmt.Sprint(i), "v")() {
+					t.Fatalf("%s lacks write %d of %s after %v", n.Name, i, writer.Name, pause)
+				}
+				if old := i + 1 - farthest; old >= 0 && old < writes && !n.Has(fmt.Sprint(old), "v")() {
+					t.Fatalf("%s lacks write %d after %v", n.Name, old, farthest*pause)
+				}
+			}
+		}
+		net.Tap(nil)
+		got := float64(crossings.Load()) / writes
+		t.Logf("%.2f crossings per update", got)
+		if got < 2 || got > 3 {
+			t.Errorf("got %.2f crossings per update, want 2 to 3", got)
+		}
+	})
+}
+
+// Confirm, the initial sync, healing, collection, and leaving involve members in other zones, to
+// which most nodes have no link.
+func TestLifecycleAcrossZones(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const size = 13
+		net := newRegions(size)
+		var nodes []*fixture.Node
+		for i := range size - 1 {
+			nodes = append(nodes, startRegional(t, net, i))
+		}
+		time.Sleep(10 * time.Second)
+		within := func(limit time.Duration, what string, do func(context.Context) error) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			if err := do(ctx); err != nil {
+				t.Fatalf("%s within %v: %v", what, limit, err)
+			}
+		}
+		for _, n := range nodes {
+			n.Set(t, n.Name, "v")
+			within(time.Second, n.Name+" confirms a write", func(ctx context.Context) error { return n.Confirm(ctx, gossip.All) })
+		}
+
+		late := startRegional(t, net, size-1)
+		within(3*time.Second, "a new node syncs", late.Synced)
+		if got := late.Map.Len(); got != size-1 {
+			t.Errorf("the new node has %d keys, want %d", got, size-1)
+		}
+		nodes = append(nodes, late)
+
+		net.Partition([]string{"c0", "c1", "c2", "c3"})
+		time.Sleep(10 * time.Second)
+		nodes[0].Set(t, "outside", "v")
+		nodes[2].Set(t, "inside", "v")
+		time.Sleep(10 * time.Second)
+		net.Heal()
+		fixture.Eventually(t, time.Second, "the partition heals", fixture.HaveLen(size+1, nodes...))
+
+		nodes[1].Delete(t, "outside", "inside")
+		fixture.Eventually(t, time.Second, "the deletes spread", fixture.HaveLen(size-1, nodes...))
+		fixture.Eventually(t, time.Minute, "the tombstones are collected", fixture.All(nodes, func(n *fixture.Node) bool {
+			return !slices.ContainsFunc(n.Status().Spaces, func(s engine.SpaceStatus) bool { return s.Tombstones > 0 })
+		}))
+
+		// A whole zone leaves, including its bridges.
+		var rest []*fixture.Node
+		for _, n := range nodes {
+			if n.Name[0] != 'b' {
+				rest = append(rest, n)
+				continue
+			}
+			n.Set(t, "last of "+n.Name, "v")
+			within(2*time.Second, n.Name+" leaves", n.Leave)
+		}
+		fixture.Eventually(t, 2*time.Second, "the last writes spread", fixture.HaveLen(size+3, rest...))
+	})
+}
