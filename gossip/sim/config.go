@@ -43,6 +43,12 @@ type Config struct {
 	// Live, if not nil, gives nodes the links for live updates that [engine.Engine.Neighbours] asks
 	// for. It draws the delay of each message on those links, which deliver in order.
 	Live Delay
+	// ZoneOf, if not nil, returns the zone of a node, or "" if it has none. It replaces the Zone in the
+	// node's engine configuration, and must always give the same answer for the same node.
+	ZoneOf func(node string) string
+	// CrossZone, if not nil, draws an additional delay for each message between two nodes whose zones
+	// differ, including messages on live links.
+	CrossZone Delay
 	// Uniform makes each node know only one peer at a time, drawn uniformly from the live nodes for
 	// each round, as in the paper. Memory and time per node are then independent of the cluster
 	// size. Use it only with delays far below the gossip interval, because the next round aborts an
@@ -128,6 +134,9 @@ func (c Config) engineOf(node string, epoch uint64, src splitMix) engine.Config 
 	e := c.Engine
 	if c.EngineOf != nil {
 		e = c.EngineOf(node)
+	}
+	if c.ZoneOf != nil {
+		e.Zone = c.ZoneOf(node)
 	}
 	e.Self = clock.Replica{Node: node, Epoch: epoch}
 	e.Cluster = clusterName

@@ -45,7 +45,8 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 //     clocks.
 //   - No node has restarted from its disk, which may have lost data and so forced a resync.
 //   - No node lacks an update that has been collected, which forces a resync.
-//   - Messages are neither lost nor late, and every digest fits in one message.
+//   - Messages are neither lost nor late, bandwidth is not limited, and every digest fits in one
+//     message.
 //   - The updates that any node lacks fit in one budget and one catch-up window.
 //
 // Otherwise there is no theoretical bound, and the result is generous: that many rounds again for
@@ -54,7 +55,8 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 func (s *Sim) Bound() time.Duration {
 	interval, budget := time.Duration(0), math.MaxInt
 	restored := s.cfg.Disk != nil && s.counts[countRestartWithState] > 0
-	simple := s.counts[countSkew] == 0 && !restored && s.cfg.LinkOf == nil && s.cfg.Link.Loss == 0 && s.cfg.Link.Late == 0 && s.check != nil
+	simple := s.counts[countSkew] == 0 && !restored && s.cfg.LinkOf == nil && s.cfg.Link.Loss == 0 && s.cfg.Link.Late == 0 &&
+		s.cfg.Link.Bandwidth == 0 && s.check != nil
 	for _, n := range s.upNodes {
 		interval = max(interval, n.interval)
 		budget = min(budget, n.budget)

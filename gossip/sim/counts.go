@@ -23,6 +23,9 @@ const (
 	countLost
 	countDuplicate
 	countLate
+	countQueued
+	countOverflow
+	countCrossing
 	countReplay
 	countUndeliverable
 	countRefused
@@ -98,6 +101,7 @@ var countNames = [numCounters]string{
 	countRestart: "restart without state", countRestartWithState: "restart with state",
 	countPause: "pause", countForget: "false removal", countDetected: "failure detected", countSkew: "clock stepped", countAttach: "late attach",
 	countCutOff: "message cut off", countLost: "message lost", countDuplicate: "message duplicated",
+	countQueued: "message waited for bandwidth", countOverflow: "message dropped from a full queue", countCrossing: "update crossed zones",
 	countLate: "late message", countReplay: "message replayed", countUndeliverable: "message to nobody",
 	countRefused: "message refused", countWrite: "write", countDelete: "delete", countTTL: "write with a TTL", countDependency: "dependency",
 	countDirty: "node became dirty", countClean: "node became clean", countClosedHole: "closed hole",

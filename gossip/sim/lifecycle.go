@@ -78,7 +78,7 @@ func (s *Sim) newIncarnation(n *Node) error {
 	n.models, n.peer, n.leaving, n.backlog = map[string]model.Model{}, nil, false, nil
 	n.clean, n.startedAt, n.peers = true, s.now, map[*Node]peerView{}
 	n.conns = map[*Node]*liveConn{}
-	n.removeAfter = cfg.RemoveAfter
+	n.removeAfter, n.zone = cfg.RemoveAfter, cfg.Zone
 	if s.check != nil {
 		s.check.reset(n)
 	}

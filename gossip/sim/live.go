@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// liveConn is one direction of a live link. It carries one message at a time, in order. A message
-// in flight is lost if the link breaks.
+// liveConn is one direction of a live link. It carries one message at a time, in order, except that
+// any number may be crossing between zones. A message in flight is lost if the link breaks.
 type liveConn struct {
 	id          uint64 // identifies the current link; 0 if there is none
 	knownID     uint64 // the link that the sender believes is current; 0 if none
@@ -119,20 +119,33 @@ func (s *Sim) sendLive(n, to *Node, m *engine.Message) {
 	s.sampleForReplay(pkt)
 	p, from := n.conn(to), n.engine
 	p.busy = true
-	p.lastArrival = max(p.lastArrival, s.now+max(s.cfg.Live(s.liveRand), 0))
+	sending, crossing := s.transmit(pkt, m, s.linkBetween(n, to))
+	idleAt := s.now + sending + max(s.cfg.Live(s.liveRand), 0)
+	p.lastArrival = max(p.lastArrival, idleAt+crossing)
 	id := p.knownID
-	s.At(p.lastArrival, func() {
+	release := func() {
 		if p.knownID == id {
 			p.busy = false
+		}
+	}
+	feedAgain := func() {
+		if n.engine == from {
+			s.feed(n)
+		}
+	}
+	if crossing > 0 {
+		s.At(idleAt, func() { release(); feedAgain() })
+	}
+	s.At(p.lastArrival, func() {
+		if crossing == 0 {
+			release()
+			defer feedAgain()
 		}
 		if p.id == id {
 			s.deliver(pkt)
 		} else {
 			s.counts.add(countLiveLost, 1)
 			s.trace.outcome(s, "lost with its link", pkt)
-		}
-		if n.engine == from {
-			s.feed(n)
 		}
 	})
 }

@@ -35,6 +35,9 @@ func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 		at.peers[peer] = peerView{state, at.Clock()}
 	}
 	at.engine.SetPeer(at.Clock(), peer.name, state)
+	if state == engine.PeerAlive {
+		at.engine.SetZone(peer.name, peer.zone)
+	}
 	at.notifyMemberWatchers(peer.name)
 	at.reschedule()
 	s.updateLinks()

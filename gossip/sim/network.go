@@ -26,6 +26,13 @@ type Link struct {
 	Late float64
 	// MaxLate is the largest extra delay of a late message. The default is 8 seconds.
 	MaxLate time.Duration
+	// Bandwidth limits the messages from one node to another, including those on a live link, to this
+	// many bits per second. They are transmitted one after another, and then delayed. The default is
+	// no limit.
+	Bandwidth int64
+	// MaxQueue is how long a message may wait to be transmitted, with Bandwidth. A message that would
+	// wait longer is lost, unless it is on a live link. The default is 1 second.
+	MaxQueue time.Duration
 }
 
 // Delay draws the latency of one message. A negative result is treated as zero.
@@ -85,6 +92,12 @@ func (l *Link) validate() error {
 	}
 	if l.MaxLate < 0 {
 		return fmt.Errorf("MaxLate is %v, must not be negative", l.MaxLate)
+	}
+	if l.Bandwidth < 0 {
+		return fmt.Errorf("Bandwidth is %d, must not be negative", l.Bandwidth)
+	}
+	if l.MaxQueue < 0 {
+		return fmt.Errorf("MaxQueue is %v, must not be negative", l.MaxQueue)
 	}
 	return nil
 }
@@ -192,11 +205,7 @@ func (s *Sim) send(n *Node, env *engine.Envelope) {
 	}
 	s.trace.packet(s, "send", p)
 	s.sampleForReplay(p)
-	link := &s.cfg.Link
-	if s.cfg.LinkOf != nil {
-		l := s.cfg.LinkOf(n.name, env.To)
-		link = &l
-	}
+	link := s.linkBetween(n, p.to)
 	switch {
 	case len(s.cuts) > 0 && s.isCut(n, p.to):
 		s.counts.add(countCutOff, 1)
@@ -206,12 +215,17 @@ func (s *Sim) send(n *Node, env *engine.Envelope) {
 		s.counts.add(countLost, 1)
 		s.trace.outcome(s, "lost", p)
 		return
+	case s.isQueueFull(p, link):
+		s.counts.add(countOverflow, 1)
+		s.trace.outcome(s, "dropped from a full queue", p)
+		return
 	}
-	s.enqueue(p, link)
+	sending, crossing := s.transmit(p, m, link)
+	s.enqueue(p, link, sending+crossing)
 	if link.Duplicate > 0 && s.netRand.Float64() < link.Duplicate {
 		s.counts.add(countDuplicate, 1)
 		s.trace.outcome(s, "twice", p)
-		s.enqueue(p, link)
+		s.enqueue(p, link, sending+crossing)
 	}
 }
 
@@ -223,14 +237,14 @@ func (s *Sim) Send(from *Node, to string, stream bool, m *engine.Message) {
 	}
 }
 
-// enqueue schedules the delivery of a packet, with a delay drawn from link.
-func (s *Sim) enqueue(p *packet, link *Link) {
+// enqueue schedules the delivery of a packet, after transit and a delay drawn from link.
+func (s *Sim) enqueue(p *packet, link *Link, transit time.Duration) {
 	d, late := link.draw(s.netRand)
 	if late {
 		s.counts.add(countLate, 1)
 	}
 	s.seq++
-	s.queue.push(event{at: s.now + d, seq: s.seq, packet: p})
+	s.queue.push(event{at: s.now + transit + d, seq: s.seq, packet: p})
 }
 
 // sampleForReplay maintains a uniform sample of all packets (reservoir sampling).

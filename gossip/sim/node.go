@@ -15,6 +15,7 @@ import (
 type Node struct {
 	sim      *Sim
 	name     string
+	zone     string
 	index    int // position in Sim.nodes
 	state    state
 	engine   *engine.Engine
@@ -63,6 +64,9 @@ const (
 
 // Name returns the node's name.
 func (n *Node) Name() string { return n.name }
+
+// Zone returns the node's zone, or "" if it has none.
+func (n *Node) Zone() string { return n.zone }
 
 // Up reports whether the node is running or paused.
 func (n *Node) Up() bool { return n.state != down }

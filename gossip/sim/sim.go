@@ -35,7 +35,8 @@ type Sim struct {
 	upNodes        []*Node  // running and paused nodes, in no particular order
 	incarnations   int      // number started so far
 	cuts           []Cut
-	lastMismatch   [2]*Node // the last pair of nodes found to differ
+	idleAt         map[[2]*Node]time.Duration // when each path with limited bandwidth has transmitted its queue
+	lastMismatch   [2]*Node                   // the last pair of nodes found to differ
 	replayable     []*packet
 	sent           uint64 // number of packets from which replayable was sampled
 	counts         counts
@@ -61,7 +62,8 @@ func New(cfg Config) (*Sim, error) {
 	stream := func(i uint64) *rand.Rand { return substream(cfg.Seed, i).rand() }
 	s := &Sim{
 		cfg: cfg.withDefaults(), start: time.UnixMilli(1_700_000_000_000).UTC(), byName: map[string]*Node{}, resyncRequests: map[resyncRequest]bool{}, trace: tracer{w: cfg.Trace},
-		rng: stream(1), netRand: stream(2), peerRand: stream(3), replayRand: stream(4), liveRand: stream(6), seeds: splitMix(stream(5).Uint64()),
+		idleAt: map[[2]*Node]time.Duration{},
+		rng:    stream(1), netRand: stream(2), peerRand: stream(3), replayRand: stream(4), liveRand: stream(6), seeds: splitMix(stream(5).Uint64()),
 	}
 	if cfg.Check != Off {
 		s.check = newChecker(s)

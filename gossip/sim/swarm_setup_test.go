@@ -141,7 +141,9 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	if cfg.Engine.MaxDrift > 0 {
 		s.maxSkew = 4 * time.Second
 	}
+	s.drawZones(&cfg)
 	s.drawFeatures(&cfg)
+	s.drawBandwidth(&cfg)
 	if opts.mainFault == nil { // deleted values may come back in a cluster with earlier releases
 		s.drawReleases(&cfg)
 	}
@@ -188,7 +190,7 @@ func (s *swarm) drawFeatures(cfg *sim.Config) {
 		}
 	}
 	// A mutant's defect shows through late messages, and live links would hide it.
-	if live := rand.New(rand.NewSource(^cfg.Seed)); chance(live, 3) && cfg.Tamper == nil && cfg.Engine.Unsafe == (engine.Unsafe{}) {
+	if live := rand.New(rand.NewSource(^cfg.Seed)); (chance(live, 3) || cfg.ZoneOf != nil && chance(live, 2)) && cfg.Tamper == nil && cfg.Engine.Unsafe == (engine.Unsafe{}) {
 		s.seen["links"]++
 		s.liveRand = live
 		ms := func(n int) time.Duration { return time.Duration(live.Intn(n)) * time.Millisecond }
@@ -206,9 +208,45 @@ func (s *swarm) drawFeatures(cfg *sim.Config) {
 	}
 }
 
+// mayBeMutant reports whether a cluster may have a deliberate defect, in its engines or its stores.
+func mayBeMutant(cfg *sim.Config) bool {
+	return cfg.Tamper != nil || cfg.Engine.Unsafe != (engine.Unsafe{}) || cfg.Disk != nil
+}
+
+// drawZones spreads the nodes of some clusters over zones. Some nodes may have none.
+func (s *swarm) drawZones(cfg *sim.Config) {
+	if cfg.Seed%7 != 5 || mayBeMutant(cfg) {
+		return // chosen from the seed itself, which leaves the random choices of other seeds unchanged
+	}
+	s.seen["zones"]++
+	rng := rand.New(rand.NewSource(cfg.Seed / 7))
+	zones := pick(rng, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"a", "a", "a", "b"}, []string{"a", "b", ""})
+	cfg.ZoneOf = func(node string) string { return zones[int(node[1])%len(zones)] }
+	cfg.CrossZone = pick(rng, nil, sim.Constant(20*time.Millisecond), sim.Uniform(0, 40*time.Millisecond))
+}
+
+// drawBandwidth limits the bandwidth of some clusters for as long as their other network faults last.
+func (s *swarm) drawBandwidth(cfg *sim.Config) {
+	if cfg.Seed%11 != 9 || mayBeMutant(cfg) {
+		return // chosen from the seed itself, which leaves the random choices of other seeds unchanged
+	}
+	s.seen["limited bandwidth"]++
+	rng := rand.New(rand.NewSource(cfg.Seed / 11))
+	bandwidth, queue := pick[int64](rng, 20_000, 100_000, 1_000_000), pick(rng, 0, 100*time.Millisecond)
+	link, linkOf := cfg.Link, cfg.LinkOf
+	cfg.LinkOf = func(from, to string) sim.Link {
+		l := link
+		if linkOf != nil {
+			l = linkOf(from, to)
+		}
+		l.Bandwidth, l.MaxQueue = bandwidth, queue
+		return l
+	}
+}
+
 // drawFar gives some clusters round trips that are always longer than an Interval.
 func (s *swarm) drawFar(cfg *sim.Config) {
-	s.far = cfg.Seed%13 == 6 && cfg.Tamper == nil && cfg.Engine.Unsafe == (engine.Unsafe{}) && cfg.Disk == nil
+	s.far = cfg.Seed%13 == 6 && !mayBeMutant(cfg)
 	if !s.far {
 		return // chosen from the seed itself, which leaves the random choices unchanged
 	}
