@@ -98,7 +98,7 @@ func (pk *packer) fitEntries(m *Message, entries []DigestEntry, limit int) {
 // fillOrOffer is like [Engine.fill], but makes m an offer if the peer should fetch the updates in a
 // catch-up.
 func (e *Engine) fillOrOffer(m *Message, x *exchange, missing []candidate, credit uint32) int {
-	if credit > 0 && e.packer.hasRoom(m) && x.offer(m, e.packer.sendableTo(x.peer, missing)) {
+	if credit > 0 && e.packer.hasRoom(m) && e.packer.offer(m, x, missing) {
 		return e.cfg.Codec.Size(m)
 	}
 	return e.fill(m, x, missing, credit)

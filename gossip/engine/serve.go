@@ -37,10 +37,13 @@ func countVersions(all []candidate) (n uint64) {
 	return n
 }
 
-// offer makes m an offer if the peer can pace a catch-up and lacks more than maxUnpaced bytes, and
+// offer makes m an offer if the peer can pace a catch-up and lacks too much to send at once, and
 // reports whether it did. The offer names a replica whose floor is above the peer's vector, if any is.
-func (x *exchange) offer(m *Message, missing []candidate) bool {
-	if !x.takesOffers || x.datagramOnly || !exceedsUnpaced(missing) {
+func (pk *packer) offer(m *Message, x *exchange, missing []candidate) bool {
+	if !x.takesOffers {
+		return false
+	}
+	if missing = pk.sendableTo(x.peer, missing); !pk.exceedsUnpaced(missing) {
 		return false
 	}
 	c := missing[max(0, slices.IndexFunc(missing, func(c candidate) bool { return c.replica.floor > c.from }))]
@@ -48,11 +51,12 @@ func (x *exchange) offer(m *Message, missing []candidate) bool {
 	return true
 }
 
-func exceedsUnpaced(missing []candidate) bool {
-	size := 0
+// exceedsUnpaced reports whether the updates are larger than maxUnpaced, or than a smaller Config.Window.
+func (pk *packer) exceedsUnpaced(missing []candidate) bool {
+	size, limit := 0, min(maxUnpaced, cmp.Or(pk.cfg.Window, maxUnpaced))
 	for _, c := range missing {
 		for en := range c.replica.log.After(c.from) {
-			if size += updateOverhead + len(en.Update.Key) + len(en.Update.Value); size > maxUnpaced {
+			if size += updateOverhead + len(en.Update.Key) + len(en.Update.Value); size > limit {
 				return true
 			}
 		}
