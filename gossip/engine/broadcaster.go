@@ -158,10 +158,10 @@ func (bc *broadcaster) updateRoom(now time.Time) {
 	bc.links.UpdateRoom(now, self, retained)
 }
 
-// Room returns how much more this node can write before more than a third of its links have more to
-// send than their windows allow. Each update counts as the length of its key and value plus 64
-// bytes. A negative result means that the links are already full. It is up to the caller to
-// throttle writers.
+// Room returns how much more this node can write before too many of its links have more to send
+// than their windows allow. A third of them may be full, or one of two. Each update counts as the
+// length of its key and value plus 64 bytes. A negative result means that the links are already
+// full. It is up to the caller to throttle writers.
 func (e *Engine) Room() int { return e.broadcast.links.Room() }
 
 // Spread returns the version up to which this node's own updates have been sent over most links, or

@@ -264,16 +264,21 @@ func TestNodeOutsideTreesGrafts(t *testing.T) {
 // source, so its neighbors must not adopt it as theirs: the next updates would not reach them.
 func TestFirstUpdateFromRound(t *testing.T) {
 	t.Parallel()
-	const nodes, writers = 40, 12
+	const nodes, writers = 60, 5
 	w := newLinkedWorld(t, 1, nodes, noRounds)
 	w.skipChecks = true // for speed
-	w.faults.delay = 10 * time.Millisecond
 	for i, writer := range w.nodes[:writers] {
 		if i%2 == 0 {
 			w.advance(time.Minute) // no tree is recent enough to be borrowed
 		}
-		j := slices.IndexFunc(w.nodes[writers+i:], func(n *node) bool { return w.pipe(writer, n) == nil })
-		early := w.nodes[writers+i+j]
+		// The node is three hops from the writer, so all its neighbors could get the update from it first.
+		j := slices.IndexFunc(w.nodes, func(n *node) bool {
+			return w.pipe(writer, n) == nil && !slices.ContainsFunc(w.nodes, func(o *node) bool { return w.pipe(writer, o) != nil && w.pipe(o, n) != nil })
+		})
+		if j < 0 {
+			t.Fatalf("no node is three hops from %s", writer.name)
+		}
+		early := w.nodes[j]
 		w.lag = func(from, to string, _ bool) time.Duration {
 			if from == early.name && to == writer.name || from == writer.name && to == early.name {
 				return -time.Second // ahead of all other messages

@@ -12,11 +12,11 @@
 //
 // A receipt acknowledges the live messages that the peer has processed. A link's window limits how
 // much may be in flight without a receipt. Further updates wait in the log, where they may be
-// superseded. The window grows while it is full and receipts arrive as fast as ever, and shrinks
-// when they slow down. A link also pauses if its receipts are late and most of its updates are
-// superseded before they are sent.
+// superseded. The window grows while it is full and receipts are prompt, and shrinks when they
+// stay later than jitter explains. A link also pauses if its receipts are late and most of its
+// updates are superseded before they are sent.
 //
-// [Links.Room] returns how much the node can write before more than a third of its links are full.
+// [Links.Room] returns how much the node can write before too many of its links are full.
 //
 // # Plumtree broadcast
 //
