@@ -5,7 +5,7 @@
 // count as a backlog, because exchanges must carry everything when links break.
 //
 // A write is free if it replaces an update that has not been sent to most peers yet. Writes also
-// wait when the links have been full for some time.
+// wait when the links have been full for some time. A few slow peers don't count for either limit.
 package throttle
 
 import (
@@ -45,8 +45,10 @@ const (
 	burstGrace = 20 * time.Millisecond
 	// burstGap is how long the links must have had room before the next burst gets that grace.
 	burstGap = 100 * time.Millisecond
-	// maxRoomWait is the longest time that one writer waits for room on the links.
-	maxRoomWait = 100 * time.Millisecond
+	// One writer waits for room on the links for at most maxRoomWait for each roomWaitBytes of the
+	// previous write, so that large values cannot outrun a slow line.
+	maxRoomWait   = 100 * time.Millisecond
+	roomWaitBytes = 8 << 10
 )
 
 // Config configures a Throttle.
@@ -64,6 +66,7 @@ type Throttle struct {
 
 	controller  flowcontrol.Controller
 	participant *flowcontrol.Participant
+	laggards    laggards
 	peers       int     // other live members
 	exchanged   bool    // an exchange has finished since the node was last alone
 	budget      float64 // updates in one exchange
@@ -73,9 +76,11 @@ type Throttle struct {
 	refusedAt   time.Time     // when a write last had to wait or was rejected
 	limiter     *rate.Limiter // has its own lock
 
-	full      atomic.Bool // the links have no room; written under the engine's lock
-	fullSince time.Time   // when the current burst first filled the links
-	fullAt    time.Time   // when the links were last found full
+	full      atomic.Bool  // the links have no room; written under the engine's lock
+	lastBytes atomic.Int64 // the size of the latest write that left them without room
+	fullSince time.Time    // when the current burst first filled the links
+	fullAt    time.Time    // when the links were last found full
+	staysFull bool         // they have had no room since fullAt
 
 	written clock.Dot // the newest local update
 	sent    clock.Dot // the newest local update in any message; guarded by the ordering lock
@@ -103,7 +108,7 @@ func New(cfg Config) *Throttle {
 
 // reset discards the rates that were negotiated with peers.
 func (t *Throttle) reset() {
-	t.exchanged = false
+	t.exchanged, t.laggards = false, laggards{}
 	if t.controller = (&flowcontrol.Quota{Rate: t.maxExchanges, Budget: t.budget}); t.aimd {
 		t.controller = &flowcontrol.AIMD{}
 	}
@@ -133,6 +138,7 @@ func (t *Throttle) Exchanged(now time.Time, x engine.Exchanged) {
 	if aimd, ok := t.controller.(*flowcontrol.AIMD); ok {
 		aimd.Increase = aimdIncrease * t.share()
 	}
+	x = t.laggards.filter(now, x)
 	t.participant.Observe(flowcontrol.Exchange{
 		Time: now, Initiated: x.Initiated, Nodes: x.Peers + 1,
 		Pending: float64(x.Pending), Budget: x.Budget, Mine: rates(x.Mine), Theirs: rates(x.Theirs),
@@ -255,14 +261,16 @@ func (t *Throttle) Charge(now time.Time, e *engine.Engine, changed []model.Chang
 	if t == nil {
 		return
 	}
-	cost, self, sent := 0, e.Self(), t.sentVersion(e)
+	cost, bytes, self, sent := 0, 0, e.Self(), t.sentVersion(e)
 	for _, c := range changed {
 		t.written = c.New.Dot
+		bytes += len(c.New.Key) + len(c.New.Value)
 		if c.Old == nil || c.Old.Replica != self || c.Old.Version <= sent {
 			cost++
 		}
 	}
 	if e.Room() <= 0 {
+		t.lastBytes.Store(int64(bytes))
 		t.noteFull(now)
 	}
 	if now.Sub(t.acceptedAt) >= demandStep {
@@ -274,23 +282,27 @@ func (t *Throttle) Charge(now time.Time, e *engine.Engine, changed []model.Chang
 	}
 }
 
-// noteFull records that the links have no room.
+// noteFull records that the links have no room. A gap between writes ends a burst only if the links
+// had room in the meantime.
 func (t *Throttle) noteFull(now time.Time) {
-	if now.Sub(t.fullAt) >= burstGap {
+	if !t.staysFull && now.Sub(t.fullAt) >= burstGap {
 		t.fullSince = now
 	}
-	if t.fullAt = now; now.Sub(t.fullSince) >= burstGrace {
+	t.fullAt, t.staysFull = now, true
+	if now.Sub(t.fullSince) >= burstGrace {
 		t.full.Store(true)
 	}
 }
 
 // CheckRoom releases the writers that wait for room on the links, if there is room now.
 func (t *Throttle) CheckRoom(e *engine.Engine) {
-	if t == nil || !t.full.Load() || e.Room() <= 0 {
+	if t == nil || !t.staysFull || e.Room() <= 0 {
 		return
 	}
-	t.full.Store(false)
-	core.Signal(t.changed)
+	t.staysFull = false
+	if t.full.Swap(false) {
+		core.Signal(t.changed)
+	}
 }
 
 // sentVersion returns the newest local version that has been put into a message and, if there are
@@ -366,7 +378,8 @@ func (t *Throttle) sleep(ctx context.Context, done <-chan struct{}) bool {
 		now := time.Now()
 		d := t.delay(now)
 		if t.full.Load() {
-			d = max(d, start.Add(maxRoomWait).Sub(now))
+			roomWait := maxRoomWait * time.Duration(max(1, t.lastBytes.Load()/roomWaitBytes))
+			d = max(d, start.Add(roomWait).Sub(now))
 		}
 		if d <= 0 {
 			return true
