@@ -15,7 +15,8 @@ const (
 // pathState tracks whether messages on the stream channel reach a peer and come back.
 type pathState struct {
 	unanswered   int32 // consecutive unanswered ordinary exchanges
-	datagramOnly int32 // datagram-only exchanges since the last ordinary one
+	datagramOnly int8  // datagram-only exchanges since the last ordinary one
+	viaLink      bool  // all messages use the link, if there is one; see preferLinks
 }
 
 // isDatagramOnly decides whether the next exchange with a peer is datagram-only, and counts it.
@@ -37,6 +38,7 @@ func (ps *pathState) record(x *exchange, answered bool) {
 		ps.unanswered = 0
 	default:
 		ps.unanswered++
+		ps.viaLink = !ps.viaLink
 	}
 }
 
@@ -51,15 +53,16 @@ func (pk *packer) roomIn(m *Message, x *exchange, left int) int {
 
 // preferLinks routes messages over the link to a peer after an unanswered exchange. Datagrams may
 // not be arriving: some firewalls drop them, and a node that restarts at another address gets them
-// at the old one until it is found to have failed. After a second unanswered exchange, messages
-// take the usual route again, because the link may be the broken path.
+// at the old one until it is found to have failed. Messages stay on the link while exchanges
+// are answered. After another unanswered one, they take the usual route again, because the link may
+// be the broken path.
 func (bc *broadcaster) preferLinks(out *Output) {
 	if bc.cfg.MaxStream < bc.cfg.MaxDatagram {
 		return // a datagram may be too long for a link
 	}
 	for i := range out.Send {
 		env := &out.Send[i]
-		if p := bc.peers.byName[env.To]; p != nil && p.path.unanswered%2 == 1 && bc.links.To(env.To) != nil {
+		if p := bc.peers.byName[env.To]; p != nil && p.path.viaLink && bc.links.To(env.To) != nil {
 			env.Stream = true
 		}
 	}

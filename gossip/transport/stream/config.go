@@ -60,6 +60,10 @@ type Config struct {
 	// from that connection. It must return when the node shuts down, because Close waits for it.
 	Deliver func(msg []byte)
 
+	// DeliverPacket, if set, receives each packet that a peer sent with [Links.SendPacket], under
+	// the same rules as Deliver. Otherwise a packet is a protocol error.
+	DeliverPacket func(peer string, packet []byte)
+
 	// IsMember, if set, reports whether a peer is a known member. When MaxLinks is reached, links
 	// to non-members are evicted first. It is called under a lock from various goroutines, and must
 	// not block or call methods of [Links].

@@ -44,6 +44,10 @@ type conn struct {
 	silentFor   atomic.Int32      // ticks since any data arrived; see tick
 	idleFor     atomic.Int32      // ticks since a message arrived
 
+	onPacket   func(packet []byte) // if nil, a packet is an error
+	hasPackets atomic.Bool         // a packet has arrived
+	revoked    atomic.Bool         // the peer's credentials are no longer valid
+
 	// Guarded by Links.mu.
 	wanted     bool // the peer wants to keep this connection
 	retired    bool // nothing more may be written
@@ -150,13 +154,16 @@ func (c *conn) appendEncoded(encode func(b []byte) []byte) (size int) {
 	return size
 }
 
-// writeAll writes messages together, and returns their total length.
+// writeAll writes messages together, and returns their total length, excluding packets.
 func (c *conn) writeAll(msgs []outgoing) (size int, err error) {
 	for _, m := range msgs {
-		if m.encode == nil {
+		switch {
+		case m.packetFor != nil:
+			c.appendPacket(m)
+		case m.encode == nil:
 			c.appendFrame(m.msg)
 			size += len(m.msg)
-		} else {
+		default:
 			size += c.appendEncoded(m.encode)
 		}
 	}
@@ -171,23 +178,24 @@ func (c *conn) needsRekey(limit uint64) bool {
 // readFrame returns the next message, which may have at most limit bytes. It returns io.EOF if the
 // peer has finished writing. Once a frame has started, it must make progress; see chunkBytes.
 func (c *conn) readFrame(limit int) (msg []byte, err error) {
-	for heartbeat := true; heartbeat && err == nil; {
-		msg, heartbeat, err = c.readAny(limit)
+	for handled := true; handled && err == nil; {
+		msg, handled, err = c.readAny(limit)
 	}
 	return msg, err
 }
 
-// readAny reads the next frame. If that is a heartbeat, it handles it and returns no message.
-func (c *conn) readAny(limit int) (msg []byte, heartbeat bool, err error) {
+// readAny reads the next frame. If that is a heartbeat or a packet, it handles it and returns no
+// message.
+func (c *conn) readAny(limit int) (msg []byte, handled bool, err error) {
 	head := c.head[:]
 	if _, err := io.ReadFull(c.in, head); err != nil {
 		return nil, false, err
 	}
 	c.silentFor.Store(0)
 	length := binary.BigEndian.Uint32(head)
-	n, compressed := int64(length&^(compressedFlag|heartbeatFlag)), length&compressedFlag != 0
-	heartbeat = length&heartbeatFlag != 0
-	if compressed && c.compressor == nil || heartbeat && (compressed || c.onHeartbeat == nil) {
+	n, flags := int64(length&^packetFlags), length&packetFlags
+	compressed, heartbeat, packet := flags == compressedFlag, flags == heartbeatFlag, flags == packetFlags
+	if compressed && c.compressor == nil || heartbeat && c.onHeartbeat == nil || packet && c.onPacket == nil {
 		return nil, false, errMalformed
 	}
 	if n < int64(c.readCipher.overhead()) || n > int64(limit+c.readCipher.overhead()) {
@@ -202,8 +210,13 @@ func (c *conn) readAny(limit int) (msg []byte, heartbeat bool, err error) {
 	}
 	msg, err = c.readCipher.open(head, body)
 	switch {
-	case err != nil || !compressed && !heartbeat:
+	case err != nil || flags == 0:
 		return msg, false, err
+	case packet:
+		c.onPacket(msg)
+		c.pool.put(msg)
+		c.idleFor.Store(0)
+		return nil, true, nil
 	case compressed:
 		expanded, err := c.compressor.expand(msg, limit, c.pool)
 		c.pool.put(msg)

@@ -98,7 +98,8 @@ func (l *Links) tick() {
 		}
 		k.idleFor++
 		k.quietFor++
-		idle := min(k.idleFor, int(c.idleFor.Add(1)))
+		sinceMessage := int(c.idleFor.Add(1))
+		idle := min(k.idleFor, sinceMessage)
 		switch {
 		case c.heartbeats && c.silentFor.Add(1) > timeoutTicks:
 			c.interrupt() // its reader cleans up
@@ -107,6 +108,8 @@ func (l *Links) tick() {
 			l.forget(k)
 		case k.quietFor >= heartbeatTicks:
 			l.sendHeartbeat(k)
+		case sinceMessage <= 1 && c.hasPackets.Load():
+			l.sendHeartbeat(k) // the peer's probes may be stuck behind what it is sending; see IsReceiving
 		}
 	}
 }

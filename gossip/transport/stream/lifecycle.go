@@ -144,6 +144,9 @@ func (l *Links) attach(c *conn) {
 	} else {
 		c.wanted = !c.dialed // a peer without heartbeats may have dialed in order to keep it
 	}
+	if l.cfg.DeliverPacket != nil {
+		c.onPacket = func(packet []byte) { l.handlePacket(c, packet) }
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -272,6 +275,7 @@ func (l *Links) verify(ctx context.Context, c *conn) error {
 // revoke stops writing to a connection. It does not count a rejection: the peer may have renewed its
 // certificate, which the next handshake shows.
 func (l *Links) revoke(c *conn, reason error) {
+	c.revoked.Store(true)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if k := l.links[c.peer]; k != nil && k.conn == c && !l.closed {

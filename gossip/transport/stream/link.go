@@ -39,6 +39,8 @@ type outgoing struct {
 	msg    []byte
 	size   int                   // an upper bound
 	encode func(b []byte) []byte // if not nil, produces the message instead of msg
+
+	packetFor *instance // if not nil, msg is a packet for this process
 }
 
 // maxBatchBytes limits the size of the messages that are written together, unless there is only
@@ -223,7 +225,7 @@ func (l *Links) endWrite(k *link, size int, err error) {
 
 // endWriteLocked is like endWrite, but the caller holds l.mu.
 func (l *Links) endWriteLocked(k *link, size int, err error) {
-	c, messages := k.active, len(k.batch)
+	c, messages := k.active, countMessages(k.batch)
 	clear(k.batch)
 	k.active, k.batch = nil, k.batch[:0]
 	if err != nil {
@@ -261,8 +263,8 @@ func (l *Links) countDropped(k *link, messages int) {
 func (l *Links) dropQueue(k *link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.closed && len(k.queue) > 0 {
-		l.countDropped(k, len(k.queue))
+	if n := countMessages(k.queue); n > 0 && !l.closed {
+		l.countDropped(k, n)
 	}
 	k.queue, k.bytes = nil, 0
 }

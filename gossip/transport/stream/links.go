@@ -90,7 +90,11 @@ func (l *Links) send(peer string, m outgoing) error {
 		return transport.ErrClosed
 	}
 	k := l.link(peer)
-	if k == nil || len(k.queue) >= l.cfg.SendQueue || len(k.queue) > 0 && k.bytes+m.size > l.cfg.SendBytes {
+	if m.packetFor != nil {
+		if err := l.admitPacket(k, peer); err != nil {
+			return err
+		}
+	} else if k == nil || len(k.queue) >= l.cfg.SendQueue || len(k.queue) > 0 && k.bytes+m.size > l.cfg.SendBytes {
 		l.count.inc(dropSendFull)
 		return fmt.Errorf("stream: to %s: %w", peer, transport.ErrQueueFull)
 	}
@@ -101,7 +105,7 @@ func (l *Links) send(peer string, m outgoing) error {
 		return nil
 	}
 	k.writing = true
-	if m.encode == nil && m.size <= maxDirectBytes && k.conn != nil && k.conn.nowWriter != nil {
+	if m.encode == nil && m.packetFor == nil && m.size <= maxDirectBytes && k.conn != nil && k.conn.nowWriter != nil {
 		l.writeNow(k)
 	} else {
 		l.wg.Go(func() { l.runWriter(k) })
@@ -168,7 +172,7 @@ func (l *Links) Flush(ctx context.Context, wanted func(peer string) bool) {
 	l.mu.Lock()
 	var busy []chan struct{}
 	for peer, k := range l.links {
-		if k.writing && wanted(peer) {
+		if k.writing && (k.conn != nil || countMessages(k.queue) > 0) && wanted(peer) {
 			if k.idle == nil {
 				k.idle = make(chan struct{})
 			}

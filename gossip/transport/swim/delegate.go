@@ -53,6 +53,9 @@ func (d *delegate) cut(from, to string, ch transport.Channel) bool {
 	return lost
 }
 
+// withRouter calls f with the router, unless the delegate is detached.
+func (d *delegate) withRouter(f func(*router)) { d.do(func(t *Transport) { f(t.router) }) }
+
 // suspect records that a node did not answer a probe.
 func (d *delegate) suspect(name string) { d.do(func(t *Transport) { t.roster.Suspect(name) }) }
 
@@ -113,6 +116,8 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 		t.roster.Set(n.Name, s)
 		t.socks.dedup.Invalidate() // its address may be taken over now
 		t.links.Drop(n.Name)
+		t.router.paths.forget(n.Name)
+		t.socks.probes.forget(n.Name)
 		if ip, ok := netip.AddrFromSlice(n.Addr); ok {
 			t.socks.sessions.DropLegacy(netip.AddrPortFrom(ip.Unmap(), n.Port))
 		}

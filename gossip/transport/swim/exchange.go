@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
 )
 
 var errCertificate = errors.New("the certificate is refused")
@@ -24,14 +26,13 @@ var errCertificate = errors.New("the certificate is refused")
 // the peer's message only after all of it has arrived and has been decrypted and validated.
 type exchange struct {
 	*conn
-	s           *sockets
-	dialed      bool
-	minDeadline time.Time      // SetDeadline ignores earlier times
-	tls         *tls.Conn      // wraps conn; may be nil
-	target      meta.Contact   // the contact that was dialed
-	session     *certs.Session // waits for the peer's introduction; may be nil
-	received    bool
-	msg         []byte // the unread part of the peer's message
+	s        *sockets
+	dialed   bool
+	tls      *tls.Conn      // wraps conn; may be nil
+	target   meta.Contact   // the contact that was dialed
+	session  *certs.Session // waits for the peer's introduction; may be nil
+	received bool
+	msg      []byte // the unread part of the peer's message
 }
 
 // Read implements net.Conn.
@@ -74,22 +75,16 @@ func (x *exchange) receive() error {
 		msg, err = x.s.envelope.ReadStream(in, x.dialed, x.tls != nil, x.s.incarnation, x.s.maxMembers)
 	}
 	if err != nil {
-		if x.tls == nil || in.Started() || !isHangup(err) { // otherwise the peer only wanted a session, or gave up
+		switch {
+		case x.dialed && errors.Is(err, os.ErrDeadlineExceeded): // the peer is slow or suspended, which probes reveal
+			x.s.count.RejectAt(slog.LevelDebug, stats.RejectStalled, "swim: a peer did not answer in time", "addr", x.RemoteAddr())
+		case x.tls == nil || in.Started() || !isHangup(err): // otherwise the peer only wanted a session, or gave up
 			x.s.reject(x.RemoteAddr(), err)
 		}
 		return fmt.Errorf("swim: from %s: %w", x.RemoteAddr(), err)
 	}
 	x.msg = msg
 	return nil
-}
-
-// SetDeadline implements net.Conn. It ignores memberlist's deadline for a probe if that is too
-// early.
-func (x *exchange) SetDeadline(end time.Time) error {
-	if end.Before(x.minDeadline) {
-		end = x.minDeadline
-	}
-	return x.conn.SetDeadline(end)
 }
 
 // tlsFirst is the first byte of a TLS connection.

@@ -23,7 +23,7 @@ const maxStream = 16 << 20
 func (t *Transport) newLinks() (*stream.Links, error) {
 	return stream.New(stream.Config{
 		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expectedInstance,
-		Dial: t.dialLink, Deliver: t.deliver, IsMember: t.isMember, IsCut: t.isCut,
+		Dial: t.dialLink, Deliver: t.deliver, DeliverPacket: t.deliverPacket, IsMember: t.isMember, IsCut: t.isCut,
 		MaxMessage: maxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
 		MaxLinks: t.cfg.MaxLinks, Timeout: t.cfg.TCPTimeout, Logger: t.cfg.Logger,
 	})
@@ -35,6 +35,7 @@ func (t *Transport) dialLink(ctx context.Context, name string) (net.Conn, error)
 	if !ok {
 		return nil, fmt.Errorf("swim: %q: %w", name, transport.ErrNoPeer)
 	}
+	t.router.call(name) // the address is tried anyway, because it may work from here
 	c, err := t.socks.dial(ctx, p.Addr.String())
 	if err != nil {
 		return nil, err
@@ -57,6 +58,8 @@ func (t *Transport) deliver(msg []byte) {
 		t.count.Add(stats.StreamBytesIn, size)
 	}
 }
+
+func (t *Transport) deliverPacket(from string, packet []byte) { t.router.deliver(from, packet) }
 
 // expectedInstance returns the incarnation that the roster has for a name.
 func (t *Transport) expectedInstance(name string) (incarnation [16]byte, ok bool) {
@@ -106,12 +109,17 @@ func (t *Transport) Unreached() []string { return t.links.Unreached() }
 // [transport.Linker].
 func (t *Transport) Changed() <-chan struct{} { return t.links.Changed() }
 
-// flush waits until the messages queued for live peers are written.
+// flush waits until the messages queued for live peers are written. It does not wait for a link to
+// a peer that cannot be dialed.
 func (t *Transport) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.LeaveTimeout)
 	defer cancel()
+	unreachable := map[string]bool{}
+	for _, p := range t.roster.LivePeers() {
+		unreachable[p.Node.Name] = len(p.Details.Relays) > 0 && !t.router.isLinked(p)
+	}
 	t.links.Flush(ctx, func(name string) bool {
 		p, ok := t.roster.Find(name)
-		return ok && p.State == transport.Alive
+		return ok && p.State == transport.Alive && !unreachable[name]
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -49,12 +48,16 @@ type sockets struct {
 	maxMembers    int
 	timeout       time.Duration // Config.TCPTimeout
 	probeInterval time.Duration
+	probeTimeout  time.Duration
 	legacy        bool // see testhook.Hooks
 
 	count    *stats.Counters
 	roster   *roster.Roster // set by run
 	envelope *mlwire.Envelope
 	dedup    *mlwire.Dedup
+	probes   *probeTable
+
+	withRouter func(f func(*router)) // calls f, unless the transport has stopped; set by run
 
 	// These are nil if the node has no certificate.
 	tls        *tls.Config
@@ -97,6 +100,8 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 		maxMembers:    cfg.MaxMembers,
 		timeout:       cfg.TCPTimeout,
 		probeInterval: cfg.ProbeInterval,
+		probeTimeout:  cfg.ProbeTimeout,
+		probes:        &probeTable{maxAge: cfg.TCPTimeout + cfg.ProbeInterval, pending: map[uint32]*probe{}, peers: map[string]probeHistory{}},
 		count:         count,
 		envelope:      envelope,
 		dedup:         mlwire.NewDedup(),
@@ -143,8 +148,8 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 
 // run starts reading. It passes link connections to serve, and all other connections and packets to
 // memberlist.
-func (s *sockets) run(peers *roster.Roster, serve func(net.Conn)) {
-	s.roster = peers
+func (s *sockets) run(peers *roster.Roster, serve func(net.Conn), withRouter func(func(*router))) {
+	s.roster, s.withRouter = peers, withRouter
 	if s.sessions != nil {
 		s.wg.Go(s.sessions.Run)
 	}
@@ -157,7 +162,6 @@ func (s *sockets) readPackets() {
 	buf := make([]byte, maxPacket)
 	for {
 		n, from, err := s.udp.ReadFromUDPAddrPort(buf)
-		now := time.Now()
 		if s.ctx.Err() != nil {
 			return
 		}
@@ -167,25 +171,33 @@ func (s *sockets) readPackets() {
 		}
 		s.count.Add(stats.UDPBytesIn, n)
 		from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
-		sender := net.UDPAddrFromAddrPort(from)
 		msg, err := s.openPacket(buf[:n], from)
-		if err == nil {
-			if msg = s.dedup.Strip(now, msg); msg == nil {
-				continue
-			}
-			err = mlwire.CheckPacket(msg, s.maxDatagram)
-		}
 		if err != nil {
-			s.reject(sender, err)
-			continue
+			s.reject(net.UDPAddrFromAddrPort(from), err)
+		} else if c, ok := decodeControl(msg, false); ok {
+			s.withRouter(func(r *router) { r.handle(c, false) })
+		} else {
+			s.admit(msg, from)
 		}
-		s.dedup.Add(msg)
-		p := &memberlist.Packet{Buf: msg, From: sender, Timestamp: now}
-		select {
-		case s.packets <- p:
-		case <-s.ctx.Done():
-			return
-		}
+	}
+}
+
+// admit passes the message of a packet to memberlist, if it is valid and not a repetition.
+func (s *sockets) admit(msg []byte, from netip.AddrPort) {
+	now, sender := time.Now(), net.UDPAddrFromAddrPort(from)
+	msg, err := s.dedup.Filter(now, msg, s.maxDatagram)
+	if err != nil {
+		s.reject(sender, err)
+	}
+	if msg == nil {
+		return
+	}
+	if seq, ok := mlwire.AckSeq(msg); ok {
+		s.probes.finish(seq, false)
+	}
+	select {
+	case s.packets <- &memberlist.Packet{Buf: msg, From: sender, Timestamp: now}:
+	case <-s.ctx.Done():
 	}
 }
 
@@ -272,8 +284,15 @@ func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	err := s.sendPacket(b, a)
-	return time.Now(), err
+	if seq, ok := mlwire.PingSeq(b); ok {
+		s.probes.begin(seq, a.Name)
+	}
+	udp := true
+	s.withRouter(func(r *router) { udp = r.route(b, a) })
+	if !udp {
+		return time.Now(), nil
+	}
+	return time.Now(), s.sendUDP(b, a)
 }
 
 // write sends an encoded packet.
@@ -297,24 +316,32 @@ func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport. The timeout covers the whole
 // lifetime of the connection, because memberlist sets no deadline when it writes. Connecting alone
-// is limited by the shorter Config.DialTimeout. A probe may get more time; see minProbeTimeout.
+// is limited by the shorter Config.DialTimeout. For a probe, the result is a [fallback].
 func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	deadline := time.Now().Add(max(timeout, s.minProbeTimeout()))
+	if timeout != s.timeout { // a probe passes the rest of its interval
+		return &fallback{s: s, to: a, timeout: timeout}, nil
+	}
+	deadline := time.Now().Add(timeout)
 	ctx, cancel := context.WithDeadline(s.ctx, deadline)
 	defer cancel()
-	addr, _ := netip.ParseAddrPort(a.Addr) // memberlist has resolved it
-	to := meta.Contact{Addr: addr, Incarnation: s.incarnationOf(a.Name)}
+	to := s.contactOf(a)
 	x, err := s.dialSecure(func() (*exchange, error) {
 		c, err := s.dial(ctx, a.Addr)
 		if err != nil {
 			return nil, err
 		}
-		return &exchange{s: s, conn: c, dialed: true, minDeadline: deadline, target: to}, c.SetDeadline(deadline)
+		return &exchange{s: s, conn: c, dialed: true, target: to}, c.SetDeadline(deadline)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return x, nil
+}
+
+// contactOf returns the process for an address that memberlist has resolved.
+func (s *sockets) contactOf(a memberlist.Address) meta.Contact {
+	addr, _ := netip.ParseAddrPort(a.Addr)
+	return meta.Contact{Addr: addr, Incarnation: s.incarnationOf(a.Name)}
 }
 
 // dial connects within Config.DialTimeout.
@@ -336,19 +363,6 @@ func (s *sockets) Shutdown() error {
 	s.conns.closeAll()
 	s.wg.Wait()
 	return err
-}
-
-// minProbeTimeout returns how long a TCP probe may take at least.
-//
-// A member that misses a UDP probe is probed over TCP. memberlist allows only Config.ProbeInterval
-// for that, which can keep a large cluster busy with false alarms: when many nodes start on one
-// machine they answer late, and each false failure makes work for all others, which then answer
-// later still. The timeout therefore grows with the cluster. This does not delay detecting a
-// crashed process, because its host refuses the connection immediately.
-func (s *sockets) minProbeTimeout() time.Duration {
-	live, _ := s.roster.Counts()
-	scale := max(1, math.Log10(float64(live+1)))
-	return min(time.Duration(scale*scale*float64(s.probeInterval)), s.timeout)
 }
 
 // isCut reports whether Config.Cut blocks traffic to an address.
@@ -378,9 +392,9 @@ func (s *sockets) packetKeyOf(name string) []byte {
 	return s.roster.PacketKey(name)
 }
 
-// sendPacket encrypts a memberlist message and sends it. If the receiver has a certificate, the
+// sendUDP encrypts a message and sends it. If the receiver has a certificate, the
 // message waits for a session, and is lost if none can be established.
-func (s *sockets) sendPacket(msg []byte, to memberlist.Address) error {
+func (s *sockets) sendUDP(msg []byte, to memberlist.Address) error {
 	var incarnation []byte // nil means any process at the address
 	isReply := to.Name == "" || mlwire.IsProbeReply(msg)
 	if !isReply {

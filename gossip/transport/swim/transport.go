@@ -52,6 +52,7 @@ type Transport struct {
 	delegate  *delegate
 	publisher *publisher
 	socks     *sockets
+	router    *router
 	roster    *roster.Roster
 	joiner    *joiner
 	conflicts *conflicts
@@ -126,10 +127,11 @@ func (t *Transport) start(ctx context.Context) error {
 		return err
 	}
 	t.newComponents()
-	t.socks.run(t.roster, t.links.Serve)
+	t.socks.run(t.roster, t.links.Serve, t.delegate.withRouter)
 	list, err := memberlist.Create(t.memberlistConfig())
 	if err != nil {
 		t.inbox.Close()
+		t.socks.cancel() // releases the links that wait for memberlist
 		t.links.Close()
 		_ = t.socks.Shutdown()
 		return fmt.Errorf("swim: %w", err)
@@ -137,6 +139,7 @@ func (t *Transport) start(ctx context.Context) error {
 	t.list.Store(list)
 	t.wg.Go(func() { t.outbox.run(t.stopped) })
 	t.wg.Go(t.sweep)
+	t.wg.Go(t.router.run)
 	if len(t.cfg.Join) > 0 {
 		t.joiner.first(ctx, t.conflicts.hasClaim)
 		if t.conflicts.checkWaiting() {
@@ -165,7 +168,12 @@ func (t *Transport) newComponents() {
 	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, func(nodes int) time.Duration {
 		return mlwire.MaxSuspicion(nodes, mult, interval)
 	})
-	t.publisher = &publisher{list: &t.list, details: meta.Details{Zone: cfg.Zone}}
+	t.publisher = &publisher{list: &t.list, details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy}}
+	t.router = &router{
+		ctx: t.ctx, name: cfg.Name, roster: t.roster, links: t.links, socks: t.socks, publisher: t.publisher,
+		paths: newPathTable(cfg), warnings: &pathWarnings{log: t.log, addr: t.Addr(), delay: cfg.TCPTimeout},
+		wg: &t.wg, tests: make(chan struct{}, maxTests),
+	}
 	t.inbox = inbox.New(cfg.ReceiveQueue, cfg.ReceiveBytes)
 	t.outbox = &outbox{list: &t.list, count: t.count, datagrams: make(chan datagram, cfg.DatagramQueue), replies: make(chan reply, 1)}
 	t.joiner = &joiner{

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -28,11 +29,19 @@ type Network struct {
 	lastPort  uint16
 	listeners map[netip.AddrPort]*listener
 	sockets   map[netip.AddrPort]*PacketConn
+	delays    map[netip.AddrPort]time.Duration
 }
 
 // NewNetwork returns an empty network.
 func NewNetwork() *Network {
-	return &Network{listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*PacketConn{}}
+	return &Network{listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*PacketConn{}, delays: map[netip.AddrPort]time.Duration{}}
+}
+
+// SetDelay adds a one-way delay to the packets and the later connections to and from an address.
+func (n *Network) SetDelay(addr netip.AddrPort, d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.delays[addr] = d
 }
 
 // NewAddr returns an address that the network has not handed out before.
@@ -61,9 +70,23 @@ func (n *Network) Listen(addr netip.AddrPort) (net.Listener, *PacketConn, error)
 	return l, p, nil
 }
 
-// Dial connects to a TCP address. It never blocks.
+// Dial connects to a TCP address. It blocks only if the address has a delay.
 func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return n.DialFrom(ctx, netip.AddrPort{}, addr)
+}
+
+// DialFrom is like Dial, but also applies the delay of the dialer's listening address.
+func (n *Network) DialFrom(ctx context.Context, dialer netip.AddrPort, addr string) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr)
+	n.mu.Lock()
+	delay := n.delays[dialer] + n.delays[to]
+	n.mu.Unlock()
+	if delay > 0 {
+		select {
+		case <-time.After(2 * delay):
+		case <-ctx.Done():
+		}
+	}
 	if err == nil {
 		err = ctx.Err()
 	}
@@ -78,6 +101,7 @@ func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, opError("dial", "tcp", os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
 	there, back := n.newQueue(), n.newQueue()
+	there.delay, back.delay = delay, delay
 	l.backlog = append(l.backlog, &conn{mu: &n.mu, local: to, remote: from, in: there, out: back})
 	l.changed.Broadcast()
 	return &conn{mu: &n.mu, local: from, remote: to, in: back, out: there}, nil
@@ -93,7 +117,8 @@ type queue struct {
 	changed *sync.Cond
 	chunks  []chunk
 	size    int
-	closed  bool // by the reader
+	delay   time.Duration // in addition to Latency
+	closed  bool          // by the reader
 }
 
 // chunk is one write, one packet, or the end of a stream.
@@ -107,8 +132,12 @@ type chunk struct {
 func (n *Network) newQueue() *queue { return &queue{changed: sync.NewCond(&n.mu)} }
 
 func (q *queue) push(c chunk) {
-	c.data, c.arrival = bytes.Clone(c.data), time.Now().Add(Latency)
-	q.chunks = append(q.chunks, c)
+	c.data, c.arrival = bytes.Clone(c.data), time.Now().Add(Latency+q.delay)
+	at := len(q.chunks)
+	for at > 0 && q.chunks[at-1].arrival.After(c.arrival) { // a packet from a distant sender
+		at--
+	}
+	q.chunks = slices.Insert(q.chunks, at, c)
 	q.size += len(c.data)
 	q.changed.Broadcast()
 }
@@ -323,6 +352,7 @@ func (p *PacketConn) WriteToUDPAddrPort(b []byte, addr netip.AddrPort) (int, err
 		return 0, opError("write", "udp", net.ErrClosed)
 	}
 	if to := p.net.sockets[addr]; to != nil && to.in.size < bufferSize {
+		to.in.delay = p.net.delays[p.addr] + p.net.delays[addr]
 		to.in.push(chunk{data: b, from: p.addr})
 	}
 	return len(b), nil

@@ -1,7 +1,7 @@
 // Package meta encodes the metadata that a node publishes through memberlist:
 //
 //	incarnation (16 bytes), version (1), Config.Format (1), packet key (32, only with certificates),
-//	details: flags (1), length of the zone (1), zone
+//	details: flags (1), the zone and each relay after its length (1)
 //
 // An incarnation identifies a process. It consists of the start time and 8 random bytes, so
 // [bytes.Compare] tells which of two processes with the same name started later. Earlier releases
@@ -87,13 +87,36 @@ func split(meta []byte) (key, details []byte) {
 
 // Details is the part of a node's metadata that earlier releases ignore.
 type Details struct {
-	Zone string
+	Zone     string
+	Routes   bool     // the node accepts packets over links, and control packets
+	LacksUDP bool     // others must not assume that UDP reaches the node
+	Relays   []string // if the node cannot be dialed, the peers to which it keeps links
 }
 
-const flagFiller = 1 << 0 // the field for the packet key holds no key
+// MaxRelays is the maximum length of Details.Relays.
+const MaxRelays = 2
+
+const (
+	flagFiller = 1 << iota // the field for the packet key holds no key
+	flagRoutes
+	flagLacksUDP
+)
 
 // Encode returns the encoding of d.
-func (d Details) Encode() []byte { return appendString([]byte{0}, d.Zone) }
+func (d Details) Encode() []byte {
+	flags := byte(0)
+	if d.Routes {
+		flags |= flagRoutes
+	}
+	if d.LacksUDP {
+		flags |= flagLacksUDP
+	}
+	b := appendString([]byte{flags}, d.Zone)
+	for _, name := range d.Relays {
+		b = appendString(b, name)
+	}
+	return b
+}
 
 // Complete returns a node's metadata, given the result of [Encode] and the packet key, which may be
 // nil.
@@ -113,7 +136,15 @@ func DetailsOf(meta []byte) (d Details) {
 	if len(b) == 0 {
 		return d
 	}
-	d.Zone, _, _ = cutString(b[1:])
+	d.Routes, d.LacksUDP = b[0]&flagRoutes != 0, b[0]&flagLacksUDP != 0
+	d.Zone, b, _ = cutString(b[1:])
+	for len(d.Relays) < MaxRelays {
+		name, rest, ok := cutString(b)
+		if !ok {
+			break
+		}
+		d.Relays, b = append(d.Relays, name), rest
+	}
 	return d
 }
 

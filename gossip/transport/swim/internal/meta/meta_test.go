@@ -28,7 +28,10 @@ func TestDetails(t *testing.T) {
 	base := Encode(NewIncarnation(time.Now()), 4)
 	for _, key := range [][]byte{nil, bytes.Repeat([]byte{7}, PacketKeySize)} {
 		for size := range 65 {
-			want := Details{Zone: strings.Repeat("z", size)}
+			want := Details{Zone: strings.Repeat("z", size), Routes: true}
+			if size >= 30 && size%2 == 0 {
+				want.LacksUDP, want.Relays = true, []string{"a", strings.Repeat("b", 128)}
+			}
 			b := Complete(base, key, want)
 			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || !bytes.Equal(PacketKey(b), key) || Format(b) != 4 {
 				t.Errorf("got %+v, key %v, format %d; want %+v, %v, 4", got, PacketKey(b), Format(b), want, key)

@@ -3,6 +3,7 @@ package mlwire
 import (
 	"hash/maphash"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -20,8 +21,9 @@ const (
 // gossips it on, so each node receives it about twenty times but needs it only once. Looking up a
 // hash is much cheaper than having memberlist decode each copy.
 //
-// Only Invalidate is safe for concurrent use.
+// Only Filter and Invalidate are safe for concurrent use.
 type Dedup struct {
+	mu    sync.Mutex // held by Filter
 	seed  maphash.Seed
 	since time.Time // when seen was last cleared
 	seen  [dedupSlots]uint64
@@ -33,6 +35,21 @@ func NewDedup() *Dedup { return &Dedup{seed: maphash.MakeSeed()} }
 
 // Invalidate makes the Dedup forget all messages, because a repetition may now have an effect.
 func (d *Dedup) Invalidate() { d.stale.Store(true) }
+
+// Filter returns the new parts of a packet's message, after [CheckPacket] has accepted them. It
+// returns nil if there are none, or after an error.
+func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int) ([]byte, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if msg = d.Strip(now, msg); msg == nil {
+		return nil, nil
+	}
+	if err := CheckPacket(msg, maxDatagram); err != nil {
+		return nil, err
+	}
+	d.Add(msg)
+	return msg, nil
+}
 
 // Strip returns a packet's message without the parts that were seen recently, or nil if nothing is
 // left.

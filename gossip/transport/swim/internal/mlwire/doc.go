@@ -12,6 +12,8 @@
 //   - envelope.go: the label header, encryption version 1 and its authenticated data, and the bytes
 //     that memberlist adds to a packet beyond UDPBufferSize. No new message type may equal markType.
 //   - reader.go: each side of a connection must still write one message, in one call to Write.
+//   - probe.go: the SeqNo and Node fields of a ping and an ack. Only a TCP probe may dial with a
+//     timeout other than TCPTimeout, and memberlist must wait for its result.
 //   - log.go: the wording of Join's errors and of log lines, especially that for a failed probe.
 //   - node.go: the nodeMap and State fields, the suspicion timeout, and the "name/address" syntax of
 //     Join, whose name must reach the transport unchanged.

@@ -55,7 +55,7 @@ var phrases = []struct {
 	{"failed to join", stats.RejectMalformed, slog.LevelWarn, dialed},
 	{"Failed fallback TCP ping", stats.RejectMalformed, slog.LevelWarn, dialed},
 
-	{"Was able to connect to", none, slog.LevelWarn, noError}, // a slow member, or one that UDP does not reach
+	{"Was able to connect to", none, slog.LevelDebug, noError}, // swim finds out whether UDP is to blame
 	{"Stream connection", none, slog.LevelDebug, noError},
 	{"Err: Could not set the deadline", none, slog.LevelDebug, noError}, // the connection was just closed
 	{"Failed to push local state", none, slog.LevelDebug, accepted},

@@ -37,7 +37,7 @@ func TestLogAdapter(t *testing.T) {
 		{`[ERR] memberlist: Conflicting address for b. Mine: 1.2.3.4:5 Theirs: 1.2.3.4:6 Old state: 0`, "name_conflicts", "", "DEBUG"},
 		{`[WARN] memberlist: Refuting a dead message (from: b)`, "", "", "DEBUG"},
 		{`[WARN] memberlist: Refuting a suspect message (from: a)`, "", "", "INFO"},
-		{`[WARN] memberlist: Was able to connect to b over TCP but UDP probes failed, network may be misconfigured`, "", "", "WARN"},
+		{`[WARN] memberlist: Was able to connect to b over TCP but UDP probes failed, network may be misconfigured`, "", "", "DEBUG"},
 		{`[ERR] memberlist: Something else`, "", "", "ERROR"},
 		{`[INFO] memberlist: Suspect a node has failed, no acks received`, "", "a node", "INFO"},
 		{`[DEBUG] memberlist: Stream connection from=1.2.3.4:5`, "", "", "DEBUG"},

@@ -304,6 +304,18 @@ func (r *Roster) Live() (all []meta.Contact) {
 	return all
 }
 
+// LivePeers returns copies of the peers that are alive or suspect.
+func (r *Roster) LivePeers() (all []Peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.peers {
+		if p.State <= transport.Suspect {
+			all = append(all, *p)
+		}
+	}
+	return all
+}
+
 // Failed returns the peers that have failed.
 func (r *Roster) Failed() (all []meta.Contact) {
 	r.mu.Lock()

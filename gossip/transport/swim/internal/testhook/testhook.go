@@ -29,7 +29,7 @@ type Hooks struct {
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 
 	KeyRotations <-chan time.Time // replaces the ticker that rotates the packet key
-	Legacy       bool             // offer no session keys, like release 81a32fe
+	Legacy       bool             // offer no session keys or detours, like release 81a32fe
 }
 
 // PacketConn is the part of [net.UDPConn] that a transport uses.

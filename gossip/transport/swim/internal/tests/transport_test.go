@@ -229,6 +229,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 			}
 			return addr
 		})
+		b.block(func(addr string) bool { return addr == a.Addr() }) // otherwise b opens the link
 		refused, msg := 0, make([]byte, 16<<20)
 		for range 5 {
 			switch err := a.Send("b", transport.Stream, msg); {

@@ -1,0 +1,187 @@
+package tests
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+)
+
+// sparse is a cluster size at which not all pairs of nodes have a link.
+const sparse = 20
+
+func withSharedKey(c *swim.Config) { c.Key = []byte("0123456789abcdef") }
+
+// joinAndLeave checks the life of a new node in a cluster that has data.
+func (s *site) joinAndLeave(fault func(*host)) {
+	t := s.nw.t
+	const keys = 100
+	for i := range keys {
+		if err := s.hosts[0].data.Set(t.Context(), fmt.Sprint(i), strings.Repeat("x", 2000)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h := s.add(fault)
+	within(t, 3*time.Second, "joining", func(ctx context.Context) error {
+		defer s.awaitAll(h, transport.Alive)
+		return h.node.Synced(ctx)
+	})
+	if n := h.data.Len(); n != keys {
+		t.Errorf("the node is synced with %d keys, want %d", n, keys)
+	}
+	s.staysUp(3*time.Second, transport.Suspect)
+	within(t, time.Second, "confirming the new node's write", h.confirmAll)
+	within(t, time.Second, "confirming an old node's write", s.hosts[1].confirmAll)
+	within(t, 3*time.Second, "leaving", func(ctx context.Context) error {
+		defer s.awaitAll(h, transport.Left)
+		return h.node.Leave(ctx)
+	})
+}
+
+func TestJoinAndLeaveOnFaultyNetworks(t *testing.T) {
+	for _, tt := range []struct {
+		name          string
+		size          int
+		old, newcomer func(*host)
+		secure        func(*swim.Config)
+	}{
+		{"healthy", 12, healthy, healthy, nil},
+		{"no UDP", 3, noUDP, noUDP, nil},
+		{"no UDP, sparse", sparse, noUDP, noUDP, nil},
+		{"no UDP, key", 3, noUDP, noUDP, withSharedKey},
+		{"no UDP, certificates", 3, noUDP, noUDP, withCertificate},
+		{"no UDP in", 3, healthy, noUDPIn, nil},
+		{"no UDP out", 3, healthy, noUDPOut, nil},
+		{"NAT", 3, healthy, behindNAT, nil},
+		{"NAT, certificates", 3, healthy, behindNAT, withCertificate},
+		{"NAT, no UDP", 3, noUDP, behindNAT, nil},
+		{"NAT, sparse", sparse, healthy, behindNAT, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) {
+				s := &site{nw: nw, secure: tt.secure}
+				s.grow(tt.size, tt.old)
+				s.joinAndLeave(tt.newcomer)
+			})
+		})
+	}
+}
+
+func TestUDPStopsAndReturns(t *testing.T) {
+	virtual(t, func(t *testing.T, nw network) {
+		s := &site{nw: nw}
+		s.grow(4, healthy)
+		for _, h := range s.hosts {
+			noUDP(h)
+		}
+		s.staysUp(time.Minute, transport.Alive)
+		s.joinAndLeave(noUDP)
+		a := s.hosts[0]
+		if all, udp := a.logs.lines(""), a.logs.lines("not over UDP"); len(udp) == 0 || len(all) > 4 {
+			t.Errorf("warnings are %q, want 1 to 4 about UDP", all)
+		}
+
+		for _, h := range s.hosts {
+			h.noUDPIn.Store(false)
+			h.noUDPOut.Store(false)
+		}
+		time.Sleep(30 * time.Second)
+		for _, h := range s.hosts[1:4] {
+			if p, _ := partsOf(a).Roster.Find(h.name); p.Details.LacksUDP {
+				t.Errorf("%s still says that it lacks UDP", h.name)
+			}
+		}
+	})
+}
+
+func TestNodesBehindNAT(t *testing.T) {
+	for _, size := range []int{1, sparse} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) {
+				s := &site{nw: nw}
+				s.grow(size, healthy)
+				s.grow(2, behindNAT)
+				s.staysUp(30*time.Second, transport.Alive)
+				x, y := s.hosts[size], s.hosts[size+1]
+				for _, h := range []*host{s.hosts[0], x, y} {
+					within(t, 2*time.Second, "confirming a write of "+h.name, h.confirmAll)
+				}
+				for _, h := range s.hosts {
+					if lines := h.logs.lines(""); len(lines) > 0 {
+						t.Errorf("%s warns: %q", h.name, lines)
+					}
+				}
+				for _, h := range s.hosts[:size] {
+					if names := h.tr.Unreached(); len(names) > 0 {
+						t.Errorf("%s has no link to %q", h.name, names)
+					}
+				}
+
+				// A relay can leave, and then a suspended node is found out although its links are open.
+				if p, _ := partsOf(y).Roster.Find(x.name); size > 1 {
+					for _, h := range s.hosts {
+						if h.name == p.Details.Relays[0] {
+							within(t, 3*time.Second, "leaving", h.node.Leave)
+						}
+					}
+				}
+				x.suspended.Store(true)
+				if took := s.awaitAll(x, transport.Failed); took > 25*time.Second {
+					t.Errorf("detecting the suspended node took %v", took)
+				} else {
+					t.Log(took)
+				}
+				s.awaitAll(y, transport.Alive)
+			})
+		})
+	}
+}
+
+func TestOnlyPeerIsBehindNAT(t *testing.T) {
+	virtual(t, func(t *testing.T, nw network) {
+		s := &site{nw: nw}
+		s.grow(1, healthy)
+		s.grow(1, behindNAT)
+		within(t, 2*time.Second, "leaving", s.hosts[0].node.Leave)
+		s.awaitAll(s.hosts[0], transport.Left)
+	})
+}
+
+func TestDistantNodeCausesNoWarnings(t *testing.T) {
+	for _, rtt := range []time.Duration{600 * time.Millisecond, 1200 * time.Millisecond, 2500 * time.Millisecond} {
+		for name, secure := range map[string]func(*swim.Config){"plain": nil, "certificates": withCertificate} {
+			t.Run(fmt.Sprint(rtt, " ", name), func(t *testing.T) {
+				virtual(t, func(t *testing.T, nw network) {
+					s := &site{nw: nw, secure: secure}
+					s.grow(3, healthy)
+					far := s.add(func(h *host) { nw.SetDelay(h.addr, rtt/2) })
+					s.awaitAll(far, transport.Alive)
+					s.staysUp(30*time.Second, transport.Suspect)
+					s.staysUp(30*time.Second, transport.Alive)
+					for _, h := range s.hosts {
+						if lines := h.logs.lines(""); len(lines) > 0 {
+							t.Errorf("%s warns: %q", h.name, lines)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestReleasedPeerWithoutUDP(t *testing.T) {
+	virtual(t, func(t *testing.T, nw network) {
+		s := &site{nw: nw}
+		s.grow(1, noUDP)
+		s.secure = legacy
+		s.grow(1, noUDP)
+		s.staysUp(time.Minute, transport.Alive)
+		if lines := s.hosts[0].logs.lines("not over UDP"); len(lines) == 0 || len(lines) > 4 {
+			t.Errorf("warnings are %q, want 1 to 4", lines)
+		}
+	})
+}
