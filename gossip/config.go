@@ -33,8 +33,9 @@ type Config struct {
 
 	// Zone names the availability zone or region of the node, in at most 64 bytes of valid UTF-8.
 	// Nodes keep their traffic within their zone where they can, and each update enters each other
-	// zone about once. Nodes without a zone count as one more zone. A custom Transport must be a
-	// [transport.Zoner]. The default is no zone. See gossip/docs/zones.md.
+	// zone about once. A node without a zone may have links to any zone, and works with nodes that
+	// have one. A custom Transport must be a [transport.Zoner]. The default is no zone. See
+	// gossip/docs/zones.md.
 	Zone string
 
 	// Metadata is the node's initial metadata, which other nodes receive as opaque bytes in
