@@ -154,3 +154,13 @@ func TestBulkTransferPrefersLocalZone(t *testing.T) {
 		})
 	}
 }
+
+// A transfer ends even if each update takes longer than a catch-up is willing to wait at first.
+func TestBulkTransferOfVerySlowUpdates(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := bulkPath{1, 3, 400_000, 64e3, 50 * time.Millisecond} // 50 s for each
+		net := p.prepare(t, true, "")
+		n := fixture.Start(t, net, "new")
+		fixture.Eventually(t, 6*time.Minute, "the new node has all keys", fixture.HaveLen(p.keys, n))
+	})
+}
