@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -54,7 +53,7 @@ func (c *faultyNetwork) start(t *testing.T, name string, join ...string) (n *gos
 }
 
 // Updates still arrive when a link is cut, because other nodes forward them. Every node's page
-// reports the cut, and so does Explain if its request would need that link.
+// reports the cut, and Explain goes around it.
 func TestCutLink(t *testing.T) {
 	var network faultyNetwork
 	amy, _, amyPage := network.start(t, "amy")
@@ -74,7 +73,7 @@ func TestCutLink(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	e, err := gossip.Explain(ctx, amy, "settings", "colour", "cid")
-	if want := "cid is alive, but amy cannot connect to it: either the network between them is down"; err != nil || !strings.Contains(e.Text, want) {
-		t.Errorf("Explain = %s, %v; want a text that contains %q", e, err, want)
+	if err != nil || e.Cause != gossip.CauseShown {
+		t.Errorf("Explain = %s, %v; want that cid shows the key", e, err)
 	}
 }
