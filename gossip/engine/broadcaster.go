@@ -19,6 +19,7 @@ type broadcaster struct {
 	links      links.Links[*replica]
 	lastNumber uint64 // the number of the last live message
 	announced  uint64 // the number of state.changes that links announce, and that so need no extra round
+	busy       bool   // see Engine.SetBusy
 	relaying   bool   // the updates that are being applied are forwarded over links
 	sender     string // the node that sent those updates
 

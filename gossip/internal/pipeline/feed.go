@@ -23,6 +23,10 @@ const (
 	// fullBatch is the number of updates that make a message efficient, so that the next one is not
 	// delayed.
 	fullBatch = 200
+	// busyWait is the average wait for a processor from which the node counts as busy.
+	busyWait = 500 * time.Microsecond
+	// waitSmoothing is the inverse of the weight of a new sample in that average.
+	waitSmoothing = 16
 )
 
 // A Feeder pushes new updates over the links as live messages.
@@ -36,6 +40,7 @@ type Feeder struct {
 	links       []transport.Link  // as of the last pass
 	generations map[string]uint64 // each link's Life as the engine knows it, or 0 after a lost message
 	ready       []string          // peers whose links are not busy
+	wait        time.Duration     // the average time that the feeder waits for a processor
 	due         time.Time         // earliest time for the next message
 }
 
@@ -65,7 +70,9 @@ func (f *Feeder) Run() {
 			case <-timer.C:
 			}
 		}
+		yielded := time.Now()
 		runtime.Gosched() // let runnable writers and receivers add to the batch first
+		f.wait += (time.Since(yielded) - f.wait) / waitSmoothing
 		for f.feed() {
 		}
 	}
@@ -85,6 +92,7 @@ func (f *Feeder) feed() (more bool) {
 	var live []engine.LiveEnvelope
 	// The only error is ErrClosed.
 	_ = f.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		e.SetBusy(f.wait >= busyWait)
 		out := f.updateLinks(now, e)
 		fed := e.Feed(now, f.ready)
 		live, more = fed.Live, fed.Fresh

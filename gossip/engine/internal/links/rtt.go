@@ -31,6 +31,7 @@ type rttEstimator struct {
 	drop     time.Duration // the largest recent drop that the load does not explain
 	last     time.Duration // the latest sample
 	lastLoad int           // the load of that sample
+	busy     bool          // this node is short of processor time, which makes RTTs vary on any path
 }
 
 // add records the RTT of a message that was sent under the given load.
@@ -44,6 +45,9 @@ func (r *rttEstimator) add(rtt time.Duration, load int) {
 
 // allowance returns by how much an RTT may exceed the base without indicating congestion.
 func (r *rttEstimator) allowance() time.Duration {
+	if r.busy {
+		return max(minAllowance, r.base/2)
+	}
 	jitter := min(jitterPerDrop*r.drop, maxJitterRatio*r.base, maxJitter)
 	return max(minAllowance, r.base, jitter)
 }

@@ -37,8 +37,8 @@ const (
 	// (BenchmarkOverwrite).
 	pauseFactor = 20
 	maxPause    = 350 * time.Millisecond
-	// pausedBaseAge is how long a link keeps its base RTT while most updates are superseded. Exchanges
-	// with a busy peer are slow too, and adopting their RTT would end the pauses that relieve it.
+	// pausedBaseAge is how long a link keeps its base RTT while most updates are superseded, or this
+	// node is busy. Exchanges are slow too then, and adopting their RTT would let the queues grow.
 	pausedBaseAge = time.Minute
 	// delaySmoothing is the inverse of the weight of a new sample in the average delay. Samples
 	// vary so much that using only the last one would make pauses too rare and too long.
@@ -111,6 +111,10 @@ func (w *window) add(f Flight, wantsReceipt bool) {
 	}
 }
 
+// SetBusy records whether this node is short of processor time. Varying delay then comes from the node
+// itself, and a larger window would only add to it.
+func (w *window) SetBusy(busy bool) { w.rtt.busy = busy }
+
 // Acknowledge handles a receipt for all messages up to number, and reports whether it freed any
 // room. exchangeRTT is the RTT of exchanges with the peer, or 0 if that is unknown.
 func (w *window) Acknowledge(now time.Time, number uint64, exchangeRTT time.Duration) bool {
@@ -131,7 +135,7 @@ func (w *window) Acknowledge(now time.Time, number uint64, exchangeRTT time.Dura
 	// Receipts alone cannot tell a long path from large messages on a slow one. So exchanges supply
 	// the base RTT of a new link. They also correct it when even the smallest window does not make
 	// receipts prompt, because the route may have changed.
-	suspect := w.size == minWindow && w.lateThrough > 0 && (!m.MostlySuperseded || now.Sub(w.baseAt) >= pausedBaseAge)
+	suspect := w.size == minWindow && w.lateThrough > 0 && (!m.MostlySuperseded && !w.rtt.busy || now.Sub(w.baseAt) >= pausedBaseAge)
 	if exchangeRTT > 0 && (w.rtt.base == 0 || suspect) {
 		w.rtt.base, w.baseAt = exchangeRTT, now
 	}

@@ -198,3 +198,13 @@ func TestPathChanges(t *testing.T) {
 		t.Errorf("20s after the line slowed down: the queue is %v, want at most 500ms", queue)
 	}
 }
+
+// A node that is short of processor time does not take widely varying RTTs for jitter.
+func TestBusyNodeKeepsWindowSmall(t *testing.T) {
+	t.Parallel()
+	p := &path{minRTT: 10 * time.Millisecond, maxRTT: 100 * time.Millisecond, value: 100}
+	p.w.SetBusy(true)
+	if p.run(10 * time.Second); p.w.Size() > initialWindow {
+		t.Errorf("Size() = %d, want at most %d", p.w.Size(), initialWindow)
+	}
+}
