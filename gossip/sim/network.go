@@ -94,7 +94,7 @@ func (l *Link) validate() error {
 		return fmt.Errorf("MaxLate is %v, must not be negative", l.MaxLate)
 	}
 	if l.Bandwidth < 0 {
-		return fmt.Errorf("Bandwidth is %d, must not be negative", l.Bandwidth)
+		return fmt.Errorf("the Bandwidth field is %d, must not be negative", l.Bandwidth)
 	}
 	if l.MaxQueue < 0 {
 		return fmt.Errorf("MaxQueue is %v, must not be negative", l.MaxQueue)

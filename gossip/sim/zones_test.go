@@ -194,13 +194,13 @@ func TestZonesWithZonelessNodes(t *testing.T) {
 	for _, c := range []struct {
 		zoneless int
 		sizes    []int
-		hops     time.Duration // the limit, in crossings
+		hops     int // the limit, in crossings
 	}{{1, []int{1}, 1}, {2, []int{2, 2}, 1}, {1, []int{6, 6, 6}, 3}, {10, []int{5, 5}, 4}, {2, []int{17, 1}, 4}} {
 		t.Run(fmt.Sprint(c.zoneless, c.sizes), func(t *testing.T) {
 			t.Parallel()
 			z := startZoned(t, c.zoneless, c.sizes...)
 			nodes := z.Nodes()
-			limit := c.hops*crossDelay + 2*localLimit
+			limit := time.Duration(c.hops)*crossDelay + 2*localLimit
 			for range 2 {
 				t.Log("crossings of writers with a zone:", z.write(nodes[:len(nodes)-c.zoneless], 25, localLimit, limit))
 				t.Log("crossings of writers without one:", z.write(nodes[len(nodes)-c.zoneless:], 25, limit, limit))

@@ -46,11 +46,12 @@ func (l writeLoad) accepted(t *testing.T) (rate int) {
 // A path with jitter accepts nearly as many writes as one that always has the longest RTT.
 func TestJitterDoesNotThrottle(t *testing.T) {
 	t.Parallel()
-	for _, rtt := range [][2]time.Duration{{80, 120}, {20, 30}, {10, 100}} {
-		load := writeLoad{nodes: 2, maxRTT: rtt[1] * time.Millisecond, size: 4000, rate: 1000, duration: 2 * time.Second}
+	const ms = time.Millisecond
+	for _, rtt := range [][2]time.Duration{{80 * ms, 120 * ms}, {20 * ms, 30 * ms}, {10 * ms, 100 * ms}} {
+		load := writeLoad{nodes: 2, maxRTT: rtt[1], size: 4000, rate: 1000, duration: 2 * time.Second}
 		load.minRTT = load.maxRTT
 		constant := load.accepted(t)
-		load.minRTT = rtt[0] * time.Millisecond
+		load.minRTT = rtt[0]
 		if varying := load.accepted(t); varying < constant*8/10 {
 			t.Errorf("RTT %v to %v: %d writes per second, want at least 80%% of the %d without jitter", load.minRTT, load.maxRTT, varying, constant)
 		}

@@ -22,11 +22,12 @@ func regionalName(i int) string { return fmt.Sprintf("%c%d", 'a'+i%3, i/3) }
 
 // newRegions returns a network for n nodes in three distant regions.
 func newRegions(n int) *memnet.Network {
-	rtt := [3][3]time.Duration{{1, 60, 140}, {60, 1, 200}, {140, 200, 1}}
+	rttMillis := [3][3]int{{1, 60, 140}, {60, 1, 200}, {140, 200, 1}}
 	net := memnet.New(memnet.Config{Seed: 1})
 	for from := range n {
 		for to := range n {
-			net.SetLink(regionalName(from), regionalName(to), memnet.Faults{MinDelay: rtt[from%3][to%3] * time.Millisecond / 2})
+			rtt := time.Duration(rttMillis[from%3][to%3]) * time.Millisecond
+			net.SetLink(regionalName(from), regionalName(to), memnet.Faults{MinDelay: rtt / 2})
 		}
 	}
 	return net
