@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -57,15 +58,32 @@ type Config struct {
 
 	// Join lists the seeds: the addresses or DNS names of nodes to contact at startup, such as
 	// "10.0.0.1:7946", "seeds.example", "[::1]", or ":7947" for a port on this host. An entry
-	// without a port uses the port of Bind. The node tries every address that a name resolves to,
-	// and keeps retrying until a seed answers. By default there are no seeds, and the node waits
-	// for other nodes to join it.
+	// without a port uses the port of Bind. An entry such as "srv://_gossip._tcp.example" stands for
+	// the hosts and ports in that name's SRV records. The node tries every address that a name
+	// resolves to, and keeps retrying until a seed answers. By default there are no seeds, and the
+	// node waits for other nodes to join it, or for a call to [Node.Join].
 	Join []string
+
+	// Discover returns further seeds, in the same forms as Join, from the program's own service
+	// discovery. The node calls it during Start and before each later attempt to reach its seeds:
+	// often at first, then about every 15 seconds, or every 30 while it is alone. Each result
+	// replaces the previous one, but never removes a member. The result may be empty, and may include
+	// this node. An error does not stop the node, and appears in [Status.FailedSeeds] while the node
+	// is alone. Any seeds returned along with an error are still used.
+	//
+	// Discover is called with no locks held, one call at a time. A slow call does not delay the
+	// seeds in Join, and its result is used by a later attempt. It must return when its context
+	// ends, which happens after one minute or when the node closes. By default only Join is used.
+	Discover func(context.Context) ([]string, error)
 
 	// JoinTimeout is how long a node waits for its seeds, and for the members stored in Dir, if it
 	// cannot reach them. After that it serves alone: [Node.Synced] returns, although the cluster may
 	// have data that the node lacks. The node keeps trying its seeds. The default is 5 seconds.
 	JoinTimeout time.Duration
+
+	// Detector sets how quickly the node declares an unresponsive member failed. Use [DetectorLAN],
+	// [DetectorWAN], [DetectorFast], or your own settings. The default is DetectorLAN.
+	Detector Detector
 
 	// Key is a secret, shared by all nodes, that encrypts their traffic and prevents non-members
 	// from connecting. It must be an AES key of 16, 24, or 32 bytes. If Key, Keys, and TLS are all
@@ -134,10 +152,10 @@ type Config struct {
 	CompressAbove int
 
 	// Transport replaces the built-in networking and failure detection, for example with the
-	// in-memory network of package memnet. If it is set, Bind, Advertise, Join, Key, Keys, TLS, and
-	// CompressAbove must be unset. Once Start succeeds, the node owns the transport and closes it.
-	// The node calls it while holding locks; see [transport.Transport]. The default is UDP and TCP,
-	// as implemented by package swim.
+	// in-memory network of package memnet. If it is set, Bind, Advertise, Join, Discover, Detector,
+	// Key, Keys, TLS, and CompressAbove must be unset. Once Start succeeds, the node owns the
+	// transport and closes it. The node calls it while holding locks; see [transport.Transport]. The
+	// default is UDP and TCP, as implemented by package swim.
 	Transport transport.Transport
 
 	// Interval is the normal time between gossip rounds. In each round the node runs an exchange
@@ -384,6 +402,10 @@ func (c Config) validateNoSockets(bad func(field, format string, args ...any) er
 		return bad("Advertise", why)
 	case len(c.Join) > 0:
 		return bad("Join", why)
+	case c.Discover != nil:
+		return bad("Discover", why)
+	case c.Detector != Detector{}:
+		return bad("Detector", why)
 	case len(c.Key) > 0:
 		return bad("Key", why)
 	case len(c.Keys) > 0:
@@ -401,6 +423,9 @@ func (c Config) validateSockets(bad func(field, format string, args ...any) erro
 	if field, err := sockets.CheckNetwork(); err != nil {
 		return bad(field, "%v", err)
 	}
+	if field, err := c.Detector.check(); err != nil {
+		return bad("Detector."+field, "%v", err)
+	}
 	return nil
 }
 
@@ -408,6 +433,7 @@ func (c Config) withDefaults() Config {
 	c.Cluster = cmp.Or(c.Cluster, "scuttlebutt")
 	if c.Transport == nil {
 		c.Bind = cmp.Or(c.Bind, "127.0.0.1:7946")
+		c.Detector = c.Detector.withDefaults()
 	}
 	e := engine.Config{
 		Interval: c.Interval, MinInterval: c.MinInterval, MaxInterval: c.MaxInterval, Budget: c.Budget, MaxUpdate: c.MaxUpdate,

@@ -11,6 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/waiters"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // Errors returned by a node and by writes to its models. Test for them with [errors.Is]. See
@@ -56,6 +57,10 @@ var (
 	// ErrJoining is returned by a non-blocking write, such as TrySet, on a node that has just found
 	// other nodes and is waiting for one of them to admit it as a member.
 	ErrJoining = engine.ErrJoining
+
+	// ErrNotJoined is returned by [Node.Join] if no node accepted this one. The error gives the cause
+	// for each address.
+	ErrNotJoined = transport.ErrNotJoined
 
 	// ErrUnknownNode is returned by [Node.Retire] if no node with that name is known.
 	ErrUnknownNode = engine.ErrUnknownNode

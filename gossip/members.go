@@ -42,8 +42,9 @@ type MemberEvent struct {
 // Members returns all known nodes, including this one, sorted by name. Nodes that have left or
 // failed stay in the list for some time. Members returns nil if the node is closed. See
 // gossip/docs/membership.md.
-func (n *Node) Members() []Member {
-	members := n.members()
+func (n *Node) Members() []Member { return n.withMetadata(n.members()) }
+
+func (n *Node) withMetadata(members []transport.Member) []Member {
 	if members == nil {
 		return nil
 	}

@@ -214,9 +214,12 @@ func (n *Node) engineConfig() engine.Config {
 
 // listen opens the built-in transport, which joins the cluster.
 func listen(ctx context.Context, cfg Config) (transport.Transport, error) {
+	d := cfg.Detector
 	t, err := swim.Start(ctx, swim.Config{
 		Name: cfg.Name, Cluster: cfg.Cluster, Zone: cfg.Zone, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS,
-		Bind: cfg.Bind, Advertise: cfg.Advertise, Join: cfg.Join,
+		Bind: cfg.Bind, Advertise: cfg.Advertise, Join: cfg.Join, Discover: cfg.Discover,
+		ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
+		GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval,
 		MaxDatagram: cfg.MaxDatagram, MaxStream: pipeline.MaxMessage, CompressAbove: cfg.CompressAbove,
 		RemoveAfter: cfg.RemoveAfter, Logger: cfg.Logger, Format: uint8(message.Formats - 1),
 	})
@@ -250,7 +253,7 @@ func (n *Node) connect(t transport.Transport) {
 	n.transport = t
 	n.startup = startup.Begin(n.core, startup.Config{
 		Transport: t, HasPeers: n.hasPeers, OnSynced: func(now time.Time) { n.waiters.Check(now, nil) },
-		HasSeeds: len(cfg.Join) > 0, Refilling: n.store.NeedsRefill(),
+		HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil, Refilling: n.store.NeedsRefill(),
 		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval,
 	})
 	n.receiver = &pipeline.Receiver{

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
 )
 
@@ -116,9 +117,25 @@ type Seeker interface {
 	FailedSeeds() []SeedFailure
 }
 
+// Joiner is a [Transport] that can be told to contact other nodes while it runs. Node.Join in package
+// gossip needs a Joiner.
+type Joiner interface {
+	Transport
+	// Join makes one attempt to exchange member lists with the nodes at addrs, and returns how many
+	// answered. If any did, the error is nil, and Members includes them. Otherwise it returns an
+	// error that wraps [ErrNotJoined], [ErrClosed], or the context's error, or that describes a
+	// malformed address. It returns 0 and nil if there is no address other than this node's own.
+	//
+	// Join may block. A node holds no locks while it calls Join.
+	Join(ctx context.Context, addrs ...string) (int, error)
+}
+
+// ErrNotJoined means that no node accepted a [Joiner].
+var ErrNotJoined = errors.New("no node could be joined")
+
 // SeedFailure describes a failed attempt to join a cluster through a seed.
 type SeedFailure struct {
-	// Seed is the seed as it was configured.
+	// Seed is the seed as it was configured, or "Config.Discover" for the results of that function.
 	Seed string
 	// Addr is the host:port that was tried. It is empty if the seed did not resolve.
 	Addr string

@@ -95,9 +95,9 @@ type Packet struct {
 
 // Transport is one node's connection to its cluster. All methods must be safe for concurrent use.
 //
-// A node may hold its own locks while it calls any method except Close and [Source.Next]. Those
-// other methods must not block or call back into the node. After Close has returned, they have no
-// effect.
+// A node may hold its own locks while it calls any method except Close, [Source.Next], and
+// [Joiner.Join]. Those other methods must not block or call back into the node. After Close has
+// returned, they have no effect.
 type Transport interface {
 	// Send queues msg for the named node and returns immediately. A nil error does not mean that
 	// the message will arrive. If it cannot queue the message, Send returns [ErrNoPeer],

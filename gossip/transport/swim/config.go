@@ -2,6 +2,7 @@ package swim
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -69,9 +70,16 @@ type Config struct {
 
 	// Join lists the seeds to contact. Each is an IP address or DNS name with an optional port,
 	// which defaults to this node's listening port. All addresses of a name are tried. An IPv6
-	// address with a port needs brackets, and ":7947" means that port on this host. If Join is
-	// empty, the node waits for others to contact it.
+	// address with a port needs brackets, and ":7947" means that port on this host. A seed of the
+	// form "srv://NAME" stands for the hosts and ports in the SRV records of NAME. Without seeds,
+	// the node waits for others to contact it.
 	Join []string
+
+	// Discover, if set, returns further seeds in the same forms as Join. It is called for each
+	// attempt to reach the seeds, one call at a time and with no lock held. A result that takes
+	// longer than JoinTimeout is used by a later attempt. Discover must return when its context
+	// ends, which happens after one minute or when the transport stops.
+	Discover func(context.Context) ([]string, error)
 
 	// Format is the newest message format that this node reads. Peers see it as Format in
 	// [transport.Member]. For a gossip.Node, set it to message.Formats - 1, as gossip.Start does.

@@ -3,11 +3,13 @@ package swim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,6 +53,7 @@ type joiner struct {
 	redialInterval time.Duration
 
 	wg         sync.WaitGroup
+	spawning   sync.Mutex    // keeps spawn from adding to wg during wait
 	alone      chan struct{} // signals that the last live peer is gone
 	unlisted   atomic.Bool   // peers may list this node as failed, or its name at another address
 	listedGone atomic.Int64  // how often a peer's list had this node as failed or left
@@ -88,25 +91,78 @@ func (j *joiner) first(ctx context.Context, hasConflict func() bool) {
 // trySeeds contacts all seeds concurrently, and returns when all have answered or failed. It calls
 // answered, if not nil, for each node that answers.
 func (j *joiner) trySeeds(answered func()) {
-	ctx, cancel := context.WithTimeout(j.ctx, j.timeout)
+	failures, tried := j.contact(j.ctx, j.seeds.names, j.seeds.resolve, answered)
+	if j.ctx.Err() == nil {
+		j.seeds.recordAttempt(failures, tried)
+	}
+}
+
+// join makes one attempt to join through the given seeds, as described by Transport.Join. Exchanges
+// cannot be interrupted, so those in flight when ctx ends continue in the background.
+func (j *joiner) join(ctx context.Context, seeds []string) (int, error) {
+	attempt, cancel := context.WithCancel(j.ctx)
+	defer cancel()
+	// The lookups may take as long as the caller allows, because no later attempt would use them.
+	resolve := func(_ context.Context, seed string) ([]netip.AddrPort, error) {
+		limited, cancel := context.WithTimeout(attempt, lookupTimeout)
+		defer cancel()
+		return j.seeds.lookUp(limited, seed)
+	}
+	var answered atomic.Int64
+	finished := make(chan []transport.SeedFailure, 1)
+	j.spawn(func() {
+		failures, _ := j.contact(attempt, seeds, resolve, func() { answered.Add(1) })
+		finished <- failures
+	})
+	var err error
+	select {
+	case failures := <-finished:
+		if len(failures) > 0 {
+			err = fmt.Errorf("%w: %s", transport.ErrNotJoined, describe(failures))
+		}
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-j.ctx.Done():
+	}
+	if j.ctx.Err() != nil {
+		return 0, transport.ErrClosed
+	}
+	if n := answered.Load(); n > 0 {
+		return int(n), nil
+	}
+	return 0, err
+}
+
+// spawn runs f on a goroutine that wait waits for, unless the transport has stopped.
+func (j *joiner) spawn(f func()) {
+	j.spawning.Lock()
+	defer j.spawning.Unlock()
+	if j.ctx.Err() == nil {
+		j.wg.Go(f)
+	}
+}
+
+// contact resolves seeds and exchanges member lists with all of their addresses, as trySeeds
+// describes. It returns the sorted failures, and whether there was any address to try. Once ctx is
+// done, it starts no more exchanges.
+func (j *joiner) contact(ctx context.Context, seeds []string, resolve resolver, answered func()) (failures []transport.SeedFailure, anyTried bool) {
+	limited, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
 	var (
-		wg       sync.WaitGroup
-		mu       sync.Mutex
-		tried    = map[netip.AddrPort]bool{}
-		failures []transport.SeedFailure
+		wg    sync.WaitGroup
+		mu    sync.Mutex
+		tried = map[netip.AddrPort]bool{}
 	)
 	fail := func(f transport.SeedFailure) {
 		mu.Lock()
 		defer mu.Unlock()
 		failures = append(failures, f)
 	}
-	for _, seed := range j.seeds.names {
+	for _, seed := range seeds {
 		wg.Go(func() {
-			addrs, err := j.seeds.resolve(ctx, seed)
+			addrs, err := resolve(limited, seed)
 			if err != nil {
-				fail(transport.SeedFailure{Seed: seed, Cause: explainLookup(err)})
-				return
+				fail(transport.SeedFailure{Seed: seed, Cause: err.Error()})
 			}
 			mu.Lock()
 			addrs = slices.DeleteFunc(addrs, func(a netip.AddrPort) bool {
@@ -115,9 +171,9 @@ func (j *joiner) trySeeds(answered func()) {
 				return again
 			})
 			mu.Unlock()
-			j.pushPullAll(shuffled(contactsAt(addrs)), func(c meta.Contact, err error) {
+			j.pushPullAll(ctx, shuffled(contactsAt(addrs)), func(c meta.Contact, err error) {
 				if err != nil {
-					cause, foreign := j.explainFailure(ctx, c.Addr, err)
+					cause, foreign := j.explainFailure(limited, c.Addr, err)
 					fail(transport.SeedFailure{Seed: seed, Addr: c.Addr.String(), Cause: cause, Foreign: foreign})
 				} else if answered != nil {
 					answered()
@@ -126,10 +182,12 @@ func (j *joiner) trySeeds(answered func()) {
 		})
 	}
 	wg.Wait()
-	if j.ctx.Err() == nil {
-		j.seeds.recordAttempt(failures, len(tried) > 0)
-	}
+	slices.SortFunc(failures, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
+	return failures, len(tried) > 0
 }
+
+// A resolver returns the addresses of a seed. It may return some along with an error.
+type resolver func(ctx context.Context, seed string) ([]netip.AddrPort, error)
 
 // explainFailure returns a short reason why a push/pull with a seed failed. A node that rejects it
 // just closes the connection, so a link handshake then finds out whether the keys and cluster names
@@ -200,14 +258,14 @@ func (j *joiner) redial(recent bool) {
 	live, _ := j.roster.Counts()
 	if live == 0 {
 		var wg sync.WaitGroup
-		wg.Go(func() { j.pushPullAll(failed[:min(len(failed), redials)], nil) })
+		wg.Go(func() { j.pushPullAll(j.ctx, failed[:min(len(failed), redials)], nil) })
 		j.trySeeds(nil)
 		wg.Wait()
 		return
 	}
 	j.seeds.recordJoined()
 	if j.unlisted.Load() {
-		j.pushPullAll(sample(j.roster.Live(), redials), nil)
+		j.pushPullAll(j.ctx, sample(j.roster.Live(), redials), nil)
 	}
 	var informed []meta.Contact
 	missing := failed
@@ -227,13 +285,13 @@ func (j *joiner) redial(recent bool) {
 		}
 		targets = append(targets, sample(informed, 1)...)
 	}
-	j.pushPullAll(targets, nil)
+	j.pushPullAll(j.ctx, targets, nil)
 }
 
 // pushPullAll exchanges member lists with all targets, and returns when all have answered or
 // failed. It calls done, if not nil, with each result. It limits concurrency, but slow dials do not
-// count toward the limit.
-func (j *joiner) pushPullAll(targets []meta.Contact, done func(c meta.Contact, err error)) {
+// count toward the limit. Once ctx is done, it skips the remaining targets.
+func (j *joiner) pushPullAll(ctx context.Context, targets []meta.Contact, done func(c meta.Contact, err error)) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, parallelDials)
 	for _, c := range targets {
@@ -243,7 +301,7 @@ func (j *joiner) pushPullAll(targets []meta.Contact, done func(c meta.Contact, e
 		wg.Go(func() {
 			defer release()
 			defer slow.Stop()
-			if j.ctx.Err() != nil {
+			if ctx.Err() != nil {
 				return
 			}
 			gone := j.listedGone.Load()
@@ -277,7 +335,7 @@ func (j *joiner) joinAny(ctx context.Context, targets []meta.Contact) error {
 	finish := sync.OnceFunc(func() { close(finished) })
 	j.wg.Go(func() {
 		defer finish()
-		j.pushPullAll(targets, func(_ meta.Contact, err error) {
+		j.pushPullAll(j.ctx, targets, func(_ meta.Contact, err error) {
 			if err == nil {
 				finish()
 			}
@@ -394,6 +452,8 @@ func (j *joiner) inform(p roster.Peer) (err error) {
 
 // wait waits for the goroutines of the joiner and its seeds. The sockets must be closed.
 func (j *joiner) wait() {
+	j.spawning.Lock()
+	defer j.spawning.Unlock()
 	j.wg.Wait()
 	j.seeds.wg.Wait()
 }

@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -20,16 +21,29 @@ import (
 
 const lookupTimeout = time.Minute // resolvers have shorter timeouts of their own
 
-// seeds resolves the entries of Config.Join, and remembers why they failed.
+// discoverSeed is the name of the seed that stands for the results of Config.Discover. It is treated
+// like a DNS name with many addresses.
+const discoverSeed = "Config.Discover"
+
+// seedNames returns the seeds of a configuration.
+func seedNames(cfg *Config) []string {
+	if cfg.Discover == nil {
+		return cfg.Join
+	}
+	return append(slices.Clone(cfg.Join), discoverSeed)
+}
+
+// seeds resolves the configured seeds, and remembers why they failed.
 type seeds struct {
-	ctx    context.Context // canceled when the transport stops
-	names  []string        // Config.Join
-	port   uint16          // for seeds without one
-	isOwn  func(netip.AddrPort) bool
-	roster *roster.Roster
-	count  *stats.Counters
-	log    *slog.Logger
-	wg     sync.WaitGroup // running lookups
+	ctx      context.Context                         // canceled when the transport stops
+	names    []string                                // see seedNames
+	discover func(context.Context) ([]string, error) // Config.Discover
+	port     uint16                                  // for seeds without one
+	isOwn    func(netip.AddrPort) bool
+	roster   *roster.Roster
+	count    *stats.Counters
+	log      *slog.Logger
+	wg       sync.WaitGroup // running lookups
 
 	mu       sync.Mutex
 	lookups  map[string]*lookup      // by seed: running, or finished but not yet used
@@ -39,7 +53,7 @@ type seeds struct {
 	reminder stats.Reminder
 }
 
-// A lookup is the DNS resolution of one seed.
+// A lookup is the resolution of one seed. It can yield both addresses and an error.
 type lookup struct {
 	done  chan struct{} // closed when addrs and err are set
 	addrs []netip.AddrPort
@@ -61,6 +75,9 @@ func (s *seeds) resolve(ctx context.Context, seed string) ([]netip.AddrPort, err
 	select {
 	case <-l.done:
 	case <-ctx.Done():
+		if seed == discoverSeed {
+			return nil, errUndiscovered
+		}
 		return nil, errUnresolved
 	}
 	s.mu.Lock()
@@ -94,24 +111,44 @@ func contactsAt(addrs []netip.AddrPort) []meta.Contact {
 	return list
 }
 
-var errUnresolved = errors.New("the name is still being resolved")
+var (
+	errUnresolved   = errors.New("the name is still being resolved")
+	errUndiscovered = errors.New("discovery has not finished yet")
+)
 
 func (s *seeds) runLookup(l *lookup, seed string) {
+	defer close(l.done)
 	ctx, cancel := context.WithTimeout(s.ctx, lookupTimeout)
 	defer cancel()
-	l.addrs, l.err = addr.ResolveSeed(ctx, seed, s.port)
-	l.addrs = slices.DeleteFunc(l.addrs, s.isOwn)
-	if l.err != nil {
+	names := []string{seed}
+	if seed == discoverSeed && s.discover != nil {
+		names, l.err = s.discover(ctx)
+	}
+	addrs, err := s.lookUp(ctx, names...)
+	if l.addrs, l.err = addrs, cmp.Or(l.err, err); l.err != nil {
 		s.count.Inc(stats.JoinsFailed)
 		s.log.Debug("swim: cannot resolve seed", "seed", seed, "err", l.err)
 	}
-	close(l.done)
+}
+
+// lookUp returns the addresses of the names that resolve, except this node's own, and the first
+// error. Unlike resolve, it leaves nothing behind when ctx ends.
+func (s *seeds) lookUp(ctx context.Context, names ...string) ([]netip.AddrPort, error) {
+	addrs, err := addr.ResolveSeeds(ctx, names, s.port)
+	var dns *net.DNSError
+	if errors.As(err, &dns) {
+		cause := "the name does not resolve: " + dns.Err
+		if len(names) > 1 || !strings.Contains(names[0], dns.Name) { // the seed does not show the name
+			cause += " (" + dns.Name + ")"
+		}
+		err = errors.New(cause)
+	}
+	return slices.DeleteFunc(addrs, s.isOwn), err
 }
 
 // recordAttempt records the outcome of an attempt to join. If this node is still alone, it logs
 // why, with backoff. The tried argument reports whether there was any address to try.
 func (s *seeds) recordAttempt(failures []transport.SeedFailure, tried bool) {
-	slices.SortFunc(failures, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
 	alone := s.roster.IsAlone()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,15 +157,22 @@ func (s *seeds) recordAttempt(failures []transport.SeedFailure, tried bool) {
 	case !alone || tried && len(failures) == 0 || !s.reminder.IsDue(time.Now()):
 	case len(s.names) == 0:
 		s.log.Info("swim: there are no seeds: waiting for others to join")
+	case len(failures) == 0 && s.discover != nil:
+		s.log.Info("swim: Discover found no other node: waiting for others to join")
 	case len(failures) == 0:
 		s.log.Info("swim: all seeds are this node itself: waiting for others to join")
 	default:
-		lines := make([]string, len(failures))
-		for i, f := range failures {
-			lines[i] = f.String()
-		}
-		s.log.Warn("swim: cannot join the cluster through any seed: serving alone, trying again", "seeds", strings.Join(lines, "; "))
+		s.log.Warn("swim: cannot join the cluster through any seed: serving alone, trying again", "seeds", describe(failures))
 	}
+}
+
+// describe returns the failures on one line.
+func describe(failures []transport.SeedFailure) string {
+	lines := make([]string, len(failures))
+	for i, f := range failures {
+		lines[i] = f.String()
+	}
+	return strings.Join(lines, "; ")
 }
 
 // recordJoined records that this node has live peers.
@@ -137,14 +181,6 @@ func (s *seeds) recordJoined() {
 	defer s.mu.Unlock()
 	s.failures = nil
 	s.reminder.Reset(time.Now())
-}
-
-func explainLookup(err error) string {
-	var dns *net.DNSError
-	if errors.As(err, &dns) {
-		return "the name does not resolve: " + dns.Err
-	}
-	return err.Error()
 }
 
 // failed returns the failures of the latest attempt, unless the node has live peers.

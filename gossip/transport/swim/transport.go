@@ -16,6 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/addr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/inbox"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
@@ -35,6 +36,7 @@ var (
 	_ transport.Keyed       = (*Transport)(nil)
 	_ transport.Renamer     = (*Transport)(nil)
 	_ transport.ReadyMarker = (*Transport)(nil)
+	_ transport.Joiner      = (*Transport)(nil)
 	_ transport.Zoner       = (*Transport)(nil)
 )
 
@@ -140,7 +142,7 @@ func (t *Transport) start(ctx context.Context) error {
 	t.wg.Go(func() { t.outbox.run(t.stopped) })
 	t.wg.Go(t.sweep)
 	t.wg.Go(t.router.run)
-	if len(t.cfg.Join) > 0 {
+	if len(t.joiner.seeds.names) > 0 {
 		t.joiner.first(ctx, t.conflicts.hasClaim)
 		if t.conflicts.checkWaiting() {
 			t.stop(doneContext(), ErrNameTaken)
@@ -181,7 +183,7 @@ func (t *Transport) newComponents() {
 		timeout: cfg.JoinTimeout, minBackoff: cfg.JoinInterval, maxBackoff: cfg.JoinMax, redialInterval: cfg.RedialInterval,
 		alone: make(chan struct{}, 1),
 		seeds: &seeds{
-			ctx: t.ctx, names: cfg.Join, port: t.socks.bound().Port(), isOwn: t.socks.isOwn,
+			ctx: t.ctx, names: seedNames(cfg), discover: cfg.Discover, port: t.socks.bound().Port(), isOwn: t.socks.isOwn,
 			roster: t.roster, count: t.count, log: t.log, lookups: map[string]*lookup{},
 		},
 	}
@@ -313,6 +315,21 @@ func NewTracker(t *Transport) transport.Tracker { return t.roster.NewTracker() }
 // Deprecated: Changes supports only one caller. Use [NewTracker] instead.
 func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) { return t.roster.Changes() }
 
+// Join makes one attempt to join the nodes at addrs, as described by [transport.Joiner]. The
+// addresses have the same forms as those in Config.Join, but do not become seeds. An exchange that is
+// in flight when ctx ends may still succeed.
+func (t *Transport) Join(ctx context.Context, addrs ...string) (int, error) {
+	for _, a := range addrs {
+		if err := addr.CheckSeed(a); err != nil {
+			return 0, err
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	return t.joiner.join(ctx, slices.Clone(addrs))
+}
+
 // FailedSeeds returns the reason that each seed failed in the latest attempt to join. The result is
 // empty while the node has live peers. It implements [transport.Seeker].
 func (t *Transport) FailedSeeds() []transport.SeedFailure { return t.joiner.seeds.failed() }
@@ -342,6 +359,7 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 	}
 	cfg := t.cfg                                                  // no longer modified
 	cfg.Name, cfg.Key, cfg.Join, cfg.Logger = name, nil, nil, nil // Keys includes Key, and the log queue is closed
+	cfg.Discover = nil
 	renamed, err := Start(ctx, cfg)
 	if err != nil {
 		return nil, err

@@ -36,11 +36,8 @@ func Check(bind, advertise string, join []string) (field string, err error) {
 		}
 	}
 	for _, seed := range join {
-		if err := checkAddress(seed, checkZone); err != nil {
+		if err := CheckSeed(seed); err != nil {
 			return "Join", err
-		}
-		if host, port, _ := split(seed); host == "" && port == 0 {
-			return "Join", fmt.Errorf("%q is an empty address", seed)
 		}
 	}
 	return "", nil
@@ -118,28 +115,6 @@ func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 		ips[i] = ip.Unmap()
 	}
 	return ips, err
-}
-
-// ResolveSeed returns the addresses of a seed that can be dialed.
-func ResolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error) {
-	host, port, err := split(seed)
-	if err != nil {
-		return nil, err
-	}
-	ips, err := lookupHost(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	var list []netip.AddrPort
-	for _, ip := range ips {
-		if checkZone(ip) == nil {
-			list = append(list, netip.AddrPortFrom(ip, cmp.Or(port, defaultPort)))
-		}
-	}
-	if len(list) == 0 {
-		return nil, fmt.Errorf("%v: %w", ips, errLinkLocal)
-	}
-	return list, nil
 }
 
 // Resolve returns one address for a host:port. If the host is empty, the IP address is the zero
