@@ -20,7 +20,8 @@
 //   - [Map] stores a value per key, and the later write wins. It suits most data and costs the least.
 //   - [Counter] stores sums, and all additions count.
 //   - [Set] stores sets, and an add wins over a concurrent remove.
-//   - [Register] keeps all concurrent values until a later write replaces them.
+//   - [Register] keeps all concurrent values until a later write replaces them. It suits a value
+//     that has its own merge function; see [Register.Update].
 //   - [Log] stores events, in the same order on every node.
 //   - [Presence] stores one value per live node, which only that node sets.
 //   - [List] and [Text] store sequences, and keep all concurrent inserts.

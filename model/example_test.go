@@ -2,6 +2,7 @@ package model_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -117,6 +118,59 @@ func ExampleSet() {
 }
 
 // Two nodes set a register concurrently. Both values are kept until Resolve merges them.
+// Two nodes change a value concurrently, and neither change is lost. The value is a sorted list, and
+// its merge function is the union.
+func ExampleRegister_Update() {
+	var here, there model.Register[[]string]
+	a, b := testhost.Attach(&here), testhost.Attach(&there)
+	b.Replica.Node = "b"
+
+	union := func(lists ...[]string) []string {
+		all := slices.Concat(lists...)
+		slices.Sort(all)
+		return slices.Compact(all)
+	}
+	add := func(r *model.Register[[]string], item string) {
+		_ = r.Update(context.Background(), "cart", func(carts [][]string) []string {
+			return union(append(carts, []string{item})...)
+		})
+	}
+
+	add(&here, "tea")
+	add(&there, "milk")
+	a.Receive(b.Log[0]) // in a real program, the nodes deliver updates
+	fmt.Println(len(here.Values("cart")), "siblings")
+
+	add(&here, "honey")
+	fmt.Println(here.Get("cart"))
+	// Output:
+	// 2 siblings
+	// [honey milk tea] true
+}
+
+func ExampleRegister_DeleteIf() {
+	var drafts model.Register[string]
+	testhost.Attach(&drafts)
+
+	ctx := context.Background()
+	discard := func(published string) error {
+		return drafts.DeleteIf(ctx, "title", func(titles []string) error {
+			if !slices.Equal(titles, []string{published}) {
+				return errors.New("the draft has unpublished changes")
+			}
+			return nil
+		})
+	}
+	_ = drafts.Set(ctx, "title", "On gossip")
+	fmt.Println(discard("On rumors"))
+	fmt.Println(discard("On gossip"))
+	fmt.Println(drafts.Len())
+	// Output:
+	// the draft has unpublished changes
+	// <nil>
+	// 0
+}
+
 func ExampleRegister_Resolve() {
 	var here, present model.Register[string]
 	a, b := testhost.Attach(&here), testhost.Attach(&present)

@@ -20,7 +20,8 @@ var (
 
 // Register is a replicated collection of named multi-value registers. A write replaces only the
 // values that the writing node has seen. Concurrent writes are all kept, as siblings, until a node
-// that has seen them writes again. Any string is a valid name.
+// that has seen them writes again. Any string is a valid name. Use [Register.Update] to change a
+// value that has a merge function.
 //
 //	var drafts model.Register[Document]
 //	err := node.Attach("drafts", &drafts)
@@ -43,8 +44,9 @@ type Sibling[V any] struct {
 	Time    clock.Timestamp // timestamp of the write
 }
 
-// Set replaces all values that this node sees in the named register with value. It blocks and fails
-// as [Map.Set] does.
+// Set replaces all values that this node sees in the named register with value. That includes values
+// that arrived after the caller last read the register, so use [Register.Update] if the new value
+// depends on the old ones. Set blocks and fails as [Map.Set] does.
 func (m *Register[V]) Set(ctx context.Context, name string, value V) error {
 	return m.set(ctx, true, name, value)
 }
@@ -69,6 +71,36 @@ func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V) 
 	})
 }
 
+// Update atomically replaces the values in the named register with the result of calling f. It
+// passes f the values that [Register.Values] would return, newest first. There are none if the
+// register is unused or deleted. The function may modify the values, and return one of them.
+//
+// Update replaces only the values that it passed to f. A concurrent write on another node becomes
+// a sibling, so no change is lost if f merges all the values before it makes its own change. Readers
+// must merge the values too. Siblings share their history, so merging the same change twice must
+// have no further effect, as with a union or a maximum. For a sum, use a [Counter].
+//
+// As with [Map.Update], the whole node is locked while f runs, so f must return quickly, and
+// deadlocks if it calls the node or its handles. If the write is throttled, f may run twice, and
+// only its second result is used. If f panics, Update writes nothing and unlocks the node, and the
+// panic continues in the caller.
+//
+// Update writes nothing and returns an error if any current value cannot be decoded
+// ([ErrUndecodable]) or the new one cannot be encoded. Otherwise it blocks and fails as [Map.Set]
+// does.
+func (m *Register[V]) Update(ctx context.Context, name string, f func(values []V) V) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	return m.host.Write(ctx, true, func(tx *Tx) error {
+		values, err := m.current(name)
+		if err != nil {
+			return err
+		}
+		return m.encodeAndPut(tx, name, f(values))
+	})
+}
+
 // Resolve merges the siblings in the named register. If [Register.Values] would return more than
 // one value, Resolve passes them to f, newest first, and atomically sets the register to the
 // result. Otherwise it writes nothing.
@@ -86,24 +118,14 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		shown := distinctValues(m.state.groups.Get(name))
-		found, err := m.decode(shown)
-		if err != nil && len(shown) > 1 {
-			return err
-		}
-		if len(found) < 2 {
+		if len(distinctValues(m.state.groups.Get(name))) < 2 {
 			return nil
 		}
-		values := make([]V, len(found))
-		for i, s := range found {
-			values[i] = s.Value
-		}
-		b, err := m.encode(name, f(values))
-		if err != nil {
+		values, err := m.current(name)
+		if err != nil || len(values) < 2 {
 			return err
 		}
-		m.put(tx, name, b)
-		return nil
+		return m.encodeAndPut(tx, name, f(values))
 	})
 }
 
@@ -114,9 +136,30 @@ func (m *Register[V]) Delete(ctx context.Context, name string) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if m.state.has(name) {
-			tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.state.context(name, stableTime(m.host))})
+		m.putTombstone(tx, name)
+		return nil
+	})
+}
+
+// DeleteIf is like [Register.Delete], but first passes the values to f, as [Register.Update] does.
+// If f returns an error, DeleteIf writes nothing and returns that error. The check and the delete
+// are atomic, so DeleteIf never removes a value that f has not seen.
+//
+// The rules for f are those of Update. If any value cannot be decoded, DeleteIf writes nothing and
+// returns an error wrapping [ErrUndecodable].
+func (m *Register[V]) DeleteIf(ctx context.Context, name string, f func(values []V) error) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	return m.host.Write(ctx, true, func(tx *Tx) error {
+		values, err := m.current(name)
+		if err != nil {
+			return err
 		}
+		if err := f(values); err != nil {
+			return err
+		}
+		m.putTombstone(tx, name)
 		return nil
 	})
 }
@@ -134,7 +177,8 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 	return m.siblings(distinctValues(group))
 }
 
-// Get returns the newest value of the named register and reports whether there is one.
+// Get returns the newest value of the named register and reports whether there is one. It ignores
+// the other siblings; use [Register.Values] to merge them.
 func (m *Register[V]) Get(name string) (value V, ok bool) {
 	if all := m.Values(name); len(all) > 0 {
 		return all[0].Value, true
@@ -215,6 +259,36 @@ func (m *Register[V]) Bind(h Host) error {
 
 func (m *Register[V]) put(tx *Tx, name string, value []byte) {
 	tx.Put(Draft{Key: []byte(name), Value: value, Kind: kindOf(m.codec), Context: m.state.context(name, stableTime(m.host))})
+}
+
+func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V) error {
+	b, err := m.encode(name, value)
+	if err != nil {
+		return err
+	}
+	m.put(tx, name, b)
+	return nil
+}
+
+// putTombstone deletes the values of the named register, if it has any.
+func (m *Register[V]) putTombstone(tx *Tx, name string) {
+	if m.state.has(name) {
+		tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.state.context(name, stableTime(m.host))})
+	}
+}
+
+// current returns the values of the named register, newest first, or an error if any cannot be
+// decoded. The caller must hold the lock.
+func (m *Register[V]) current(name string) ([]V, error) {
+	found, err := m.decode(distinctValues(m.state.groups.Get(name)))
+	if err != nil {
+		return nil, err
+	}
+	values := make([]V, len(found))
+	for i, s := range found {
+		values[i] = s.Value
+	}
+	return values, nil
 }
 
 func (m *Register[V]) encode(name string, value V) ([]byte, error) {

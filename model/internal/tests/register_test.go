@@ -23,7 +23,7 @@ func TestRegisterKeepsTheLaws(t *testing.T) {
 		Write: func(rng *rand.Rand, m *model.Register[int]) error {
 			ctx, name, v := context.Background(), names[rng.IntN(len(names))], rng.IntN(4)
 			n := 1
-			switch rng.IntN(5) {
+			switch rng.IntN(7) {
 			case 0:
 				n = 0
 				if err := m.Delete(ctx, name); err != nil {
@@ -32,6 +32,15 @@ func TestRegisterKeepsTheLaws(t *testing.T) {
 			case 1:
 				n = min(len(m.Values(name)), 1)
 				if err := m.Resolve(ctx, name, slices.Max[[]int]); err != nil {
+					return err
+				}
+			case 2:
+				if err := m.Update(ctx, name, func(all []int) int { return slices.Max(append(all, v)) }); err != nil {
+					return err
+				}
+			case 3:
+				n = 0
+				if err := m.DeleteIf(ctx, name, func([]int) error { return nil }); err != nil {
 					return err
 				}
 			default:
@@ -125,12 +134,121 @@ func TestRegisterValues(t *testing.T) {
 	}
 }
 
+func TestRegisterUpdate(t *testing.T) {
+	t.Parallel()
+	var m model.Register[string]
+	h := testhost.Attach(&m)
+	check := func(state string, want ...string) {
+		t.Helper()
+		var got []string
+		must(t, m.Update(t.Context(), "r", func(values []string) string {
+			got = values
+			return state
+		}))
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: Update passed %q, want %q", state, got, want)
+		}
+		if after := m.Values("r"); len(after) != 1 || after[0].Value != state {
+			t.Errorf("%s: Values after Update = %v, want only the result", state, after)
+		}
+	}
+	check("unused")
+	check("one value", "unused")
+	for i, v := range []string{"same", "new", "same"} {
+		h.Receive(update(string(rune('b'+i)), 1, h.HLC.Last()+1, "r", v))
+	}
+	check("siblings", "same", "new", "one value")
+	must(t, m.Delete(t.Context(), "r"))
+	check("deleted")
+}
+
+func TestRegisterDeleteIf(t *testing.T) {
+	t.Parallel()
+	var m model.Register[string]
+	h := testhost.Attach(&m)
+	must(t, m.Set(t.Context(), "r", "old"))
+	h.Receive(update("b", 1, h.HLC.Last()+1, "r", "new"))
+	for _, tt := range []struct {
+		result      error
+		passed      []string
+		writes, len int
+	}{
+		{errors.New("refused"), []string{"new", "old"}, 0, 1},
+		{nil, []string{"new", "old"}, 1, 0},
+		{nil, nil, 0, 0},
+	} {
+		before := len(h.Log)
+		var passed []string
+		err := m.DeleteIf(t.Context(), "r", func(values []string) error {
+			passed = values
+			return tt.result
+		})
+		if writes := len(h.Log) - before; !errors.Is(err, tt.result) || !slices.Equal(passed, tt.passed) || writes != tt.writes || m.Len() != tt.len {
+			t.Errorf("DeleteIf = %v, passed %q, wrote %d, left %d; want %+v", err, passed, writes, m.Len(), tt)
+		}
+	}
+}
+
+// A function that has not seen a value must not replace it, even if it is the only one.
+func TestRegisterKeepsUndecodableValues(t *testing.T) {
+	t.Parallel()
+	for decodable := range 3 {
+		var m model.Register[int]
+		h := testhost.Attach(&m)
+		h.Receive(update("text", 1, 1, "r", "\xa1x"))
+		for i := range decodable {
+			h.Receive(update(fmt.Sprint("n", i), 1, 2, "r", string(rune(i+1))))
+		}
+		before, called := len(h.Log), false
+		for method, err := range map[string]error{
+			"Update":   m.Update(t.Context(), "r", func([]int) int { called = true; return 0 }),
+			"DeleteIf": m.DeleteIf(t.Context(), "r", func([]int) error { called = true; return nil }),
+		} {
+			if !errors.Is(err, model.ErrUndecodable) {
+				t.Errorf("with %d other siblings, %s = %v, want ErrUndecodable", decodable, method, err)
+			}
+		}
+		if called || len(h.Log) != before {
+			t.Errorf("with %d other siblings: function called: %t, %d writes; want false, 0", decodable, called, len(h.Log)-before)
+		}
+	}
+}
+
+func TestRegisterUpdateRejectsUnencodableResult(t *testing.T) {
+	t.Parallel()
+	var m model.Register[any]
+	testhost.Attach(&m)
+	must(t, m.Set(t.Context(), "r", "kept"))
+	err := m.Update(t.Context(), "r", func([]any) any { return make(chan int) })
+	if got, _ := m.Get("r"); err == nil || got != "kept" {
+		t.Errorf("Update to a channel = %v and left %v, want an error and the old value", err, got)
+	}
+}
+
+// The function owns its arguments, so changing them does not change the updates that peers receive.
+func TestRegisterUpdatePassesCopies(t *testing.T) {
+	t.Parallel()
+	var m model.Register[[]byte]
+	h := testhost.Attach(&m)
+	must(t, m.Set(t.Context(), "r", []byte("old")))
+	first := h.Log[0]
+	must(t, m.Update(t.Context(), "r", func(values [][]byte) []byte {
+		copy(values[0], "new")
+		return values[0]
+	}))
+	if got, _ := m.Get("r"); string(got) != "new" || string(first.Value) != "old" {
+		t.Errorf("the register has %q and its first update %q, want new and old", got, first.Value)
+	}
+}
+
 func TestRegisterDetached(t *testing.T) {
 	t.Parallel()
 	var m model.Register[string]
 	for _, err := range []error{
 		m.Set(t.Context(), "r", "x"), m.Delete(t.Context(), "r"),
 		m.Resolve(t.Context(), "r", func([]string) string { return "" }),
+		m.Update(t.Context(), "r", func([]string) string { return "" }),
+		m.DeleteIf(t.Context(), "r", func([]string) error { return nil }),
 	} {
 		if !errors.Is(err, model.ErrDetached) {
 			t.Errorf("write to a detached handle = %v, want ErrDetached", err)
