@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -33,6 +32,7 @@ type daemon struct {
 	node        *gossip.Node
 	listener    net.Listener
 	server      *server.Server
+	served      <-chan error // receives the result of server.Serve
 	log         *slog.Logger
 	keyReloader *keyReloader // nil without -key-file
 
@@ -40,9 +40,14 @@ type daemon struct {
 }
 
 // start opens both ports and joins the cluster. It opens the HTTP port first, so that a daemon that
-// cannot serve never joins.
-func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
-	log := slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: o.level}))
+// cannot serve never joins, and so that /healthz answers while the store is loading.
+func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
+	if len(o.env) > 0 {
+		log.Info("the environment sets flags", "variables", o.env.String())
+	}
+	for _, warning := range o.warnings {
+		log.Warn(warning)
+	}
 	reload := map[string]func() error{}
 	var reloader *keyReloader
 	if o.keyFile != "" {
@@ -67,7 +72,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	}
 	listener, err := net.Listen("tcp", o.http)
 	if err != nil {
-		return nil, fmt.Errorf("http: %w", err)
+		return nil, fmt.Errorf("-http: %w", err)
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(
@@ -94,42 +99,50 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		Logger:         log,
 		Metrics:        registry,
 	}
+	srv := server.New(server.Config{
+		Metrics: registry, Log: log, Heartbeat: o.heartbeat, Hosts: o.hosts, Access: policy, TLS: httpTLS, Pprof: o.pprof,
+	})
+	served := make(chan error, 1)
+	go func() { served <- srv.Serve(listener) }()
+	if o.data != "" {
+		log.Info("loading the store", "dir", o.data, "http", listener.Addr().String())
+	}
+	node, keys, err := startNode(ctx, o, cfg)
+	if err != nil {
+		_ = srv.Close() // err matters more
+		<-served
+		return nil, err
+	}
+	srv.Attach(node, keys)
+	return &daemon{node: node, listener: listener, server: srv, served: served, log: log, keyReloader: reloader, leaveTimeout: o.leaveTimeout}, nil
+}
+
+// startNode restores and loads the store, starts the node, and attaches the keys. It can take long.
+func startNode(ctx context.Context, o options, cfg gossip.Config) (*gossip.Node, *model.Map[[]byte], error) {
 	if o.restore != "" {
 		if err := restore(ctx, cfg, o.restore); err != nil {
-			listener.Close()
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	node, err := gossip.Start(ctx, cfg)
+	if errors.Is(err, gossip.ErrDamaged) {
+		err = fmt.Errorf("%w: start with -refill to set the damaged files aside and fetch the keys from other daemons", err)
+	}
 	if err != nil {
-		listener.Close()
-		if errors.Is(err, gossip.ErrDamaged) {
-			err = fmt.Errorf("%w: start with -refill to set the damaged files aside and fetch the keys from other daemons", err)
-		}
-		return nil, err
+		return nil, nil, err
 	}
 	keys := new(model.Map[[]byte])
 	if err := node.AttachWith(api.Space, keys, gossip.SpaceConfig{MaxKeys: o.maxKeys, MaxBytes: o.maxBytes}); err != nil {
-		listener.Close()
-		return nil, cmp.Or(err, node.Close())
+		return nil, nil, cmp.Or(err, node.Close())
 	}
-	srv := server.New(server.Config{
-		Node: node, Keys: keys, Metrics: registry, Log: log, Heartbeat: o.heartbeat,
-		Hosts: o.hosts, Access: policy, TLS: httpTLS,
-	})
-	for _, warning := range o.warnings {
-		log.Warn(warning)
-	}
-	return &daemon{node: node, listener: listener, server: srv, log: log, keyReloader: reloader, leaveTimeout: o.leaveTimeout}, nil
+	return node, keys, nil
 }
 
 // serve serves requests until ctx is done or the daemon fails. It stops the server before it leaves
 // the cluster, so that the handoff includes the writes of requests in flight.
 func (d *daemon) serve(ctx context.Context) error {
-	failed := make(chan error, 1)
-	go func() { failed <- d.server.Serve(d.listener) }()
 	select {
-	case err := <-failed:
+	case err := <-d.served:
 		return errors.Join(fmt.Errorf("http: %w", err), d.leave())
 	case <-d.node.Done(): // the node stopped itself, for example because its name is taken
 		return cmp.Or(d.node.Err(), d.server.Close())
@@ -139,7 +152,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	if err := d.server.Shutdown(); err != nil {
 		d.log.Warn("shutdown timed out; in-flight requests were cut off", "err", err)
 	}
-	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
+	if err := <-d.served; !errors.Is(err, http.ErrServerClosed) {
 		d.log.Warn("HTTP server stopped unexpectedly", "err", err)
 	}
 	return d.leave()

@@ -42,7 +42,7 @@ func serveDaemon(t *testing.T, flags ...string) (addr string, log *kvtest.Buffer
 	log = new(kvtest.Buffer)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	d, err := start(ctx, o, log)
+	d, err := start(ctx, o, o.newLogger(log))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,14 +76,17 @@ type options struct {
 	refill         bool
 	sync           gossip.Sync
 	level          slog.Level
+	jsonLogs       bool
+	pprof          bool
+	env            flagutil.Env
 	version        bool     // print the version and exit
 	warnings       []string // about flags that are accepted but probably mistaken
 }
 
 // rawFlags holds the flags that are converted after the flag package has parsed them.
 type rawFlags struct {
-	join, hosts            flagutil.List
-	key, flow, level, sync string
+	join, hosts                       flagutil.List
+	key, flow, level, logFormat, sync string
 }
 
 var syncModes = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
@@ -122,11 +125,13 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&raw.sync, "sync", "always", "`when` to sync -data to disk: always (before responding to a write), interval (every second), or never (left to the operating system)")
 	fs.BoolVar(&o.version, "version", false, "print the version and exit")
 	fs.StringVar(&raw.level, "log-level", "info", "minimum log `level`: debug, info, warn, or error")
+	fs.StringVar(&raw.logFormat, "log-format", "text", "`format` of the log and of the daemon's other output: text or json")
+	fs.BoolVar(&o.pprof, "pprof", false, "serve runtime profiles at /debug/pprof/ to the clients that may read keys")
 	return fs
 }
 
-// parseFlags parses and validates the daemon's command line. An error names the flag, or is
-// flag.ErrHelp.
+// parseFlags parses and validates the daemon's command line and environment. An error names the
+// flag or variable, or is flag.ErrHelp. Even then, the options say in which format to print it.
 func parseFlags(args []string) (options, error) {
 	var (
 		o   options
@@ -134,63 +139,77 @@ func parseFlags(args []string) (options, error) {
 	)
 	fs := flagSet(&o, &raw)
 	flagutil.Audit(fs, &o.warnings)
-	if err := fs.Parse(args); err != nil {
-		return o, err
+	err := fs.Parse(args)
+	if err == nil && fs.NArg() > 0 {
+		err = fmt.Errorf("unexpected argument %q: it is neither a flag nor a command", fs.Arg(0))
 	}
-	if fs.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q: it is neither a flag nor a command", fs.Arg(0))
-	}
-	if o.version {
+	if err == nil && o.version {
 		return o, nil
 	}
-	if err := o.checkName(fs); err != nil {
+	err = cmp.Or(err, o.readEnv(fs))
+	o.jsonLogs = raw.logFormat == "json"
+	if err != nil {
 		return o, err
+	}
+	if err := o.check(fs, raw); err != nil {
+		return o, errors.New(o.env.Rename(err.Error()))
+	}
+	for i, warning := range o.warnings {
+		o.warnings[i] = o.env.Rename(warning)
+	}
+	return o, nil
+}
+
+// check validates the flags, and converts those that need it.
+func (o *options) check(fs *flag.FlagSet, raw rawFlags) error {
+	if err := o.checkName(fs); err != nil {
+		return err
 	}
 	if len(o.cluster) > maxName || o.cluster == "" || !parse.IsPrintable(o.cluster) {
-		return o, fmt.Errorf("-cluster: want 1 to %d printable bytes, got %q", maxName, o.cluster)
+		return fmt.Errorf("-cluster: want 1 to %d printable bytes, got %q", maxName, o.cluster)
 	}
 	if len(o.zone) > transport.MaxZone || !parse.IsPrintable(o.zone) {
-		return o, fmt.Errorf("-zone: want at most %d printable bytes, got %q", transport.MaxZone, o.zone)
+		return fmt.Errorf("-zone: want at most %d printable bytes, got %q", transport.MaxZone, o.zone)
 	}
 	if err := o.parseGossipAddrs(raw.join); err != nil {
-		return o, err
+		return err
 	}
 	if err := o.parseHosts(raw.hosts); err != nil {
-		return o, err
+		return err
 	}
 	if o.heartbeat < minHeartbeat || o.heartbeat > maxHeartbeat {
-		return o, fmt.Errorf("-heartbeat: want %v to %v, got %v", minHeartbeat, maxHeartbeat, o.heartbeat)
+		return fmt.Errorf("-heartbeat: want %v to %v, got %v", minHeartbeat, maxHeartbeat, o.heartbeat)
 	}
 	if o.joinTimeout <= 0 {
-		return o, fmt.Errorf("-join-timeout: want more than 0, got %v", o.joinTimeout)
+		return fmt.Errorf("-join-timeout: want more than 0, got %v", o.joinTimeout)
 	}
 	if o.leaveTimeout < 0 {
-		return o, fmt.Errorf("-leave-timeout: want 0 or more, got %v", o.leaveTimeout)
+		return fmt.Errorf("-leave-timeout: want 0 or more, got %v", o.leaveTimeout)
 	}
 	if o.removeAfter < minRemoveAfter {
-		return o, fmt.Errorf("-remove-after: want %v or more, got %v", minRemoveAfter, o.removeAfter)
+		return fmt.Errorf("-remove-after: want %v or more, got %v", minRemoveAfter, o.removeAfter)
 	}
 	if o.reportInterval < minReportInterval {
-		return o, fmt.Errorf("-report-interval: want %v or more, got %v", minReportInterval, o.reportInterval)
+		return fmt.Errorf("-report-interval: want %v or more, got %v", minReportInterval, o.reportInterval)
 	}
 	if o.maxKeys < 0 {
-		return o, fmt.Errorf("-max-keys: want 0 or more, got %d", o.maxKeys)
+		return fmt.Errorf("-max-keys: want 0 or more, got %d", o.maxKeys)
 	}
 	if o.maxBytes < 0 {
-		return o, fmt.Errorf("-max-bytes: want 0 or more, got %d", o.maxBytes)
+		return fmt.Errorf("-max-bytes: want 0 or more, got %d", o.maxBytes)
 	}
 	if err := o.checkMode(fs); err != nil {
-		return o, err
+		return err
 	}
-	return o, o.parseRaw(raw)
+	return o.parseRaw(raw)
 }
 
 // checkMode checks the flags whose meaning depends on whether the process is a daemon or, with
-// -import, a client. A client takes its defaults from the environment, as commands do.
+// -import, a client.
 func (o *options) checkMode(fs *flag.FlagSet) error {
-	if !isSet(fs, "import") {
+	if !flagutil.IsSet(fs, "import") {
 		for _, name := range []string{"timeout", "json"} {
-			if isSet(fs, name) {
+			if flagutil.IsSet(fs, name) {
 				return fmt.Errorf("-%s: needs -import or a command", name)
 			}
 		}
@@ -199,22 +218,12 @@ func (o *options) checkMode(fs *flag.FlagSet) error {
 	if o.importFile == "" {
 		return errors.New("-import: needs a file name")
 	}
-	if !isSet(fs, "http") {
-		o.http = cli.DefaultAddr()
-	}
-	o.tls = cli.TLSDefaults(o.tls)
 	return o.importCommand().Check()
 }
 
 // importCommand returns the command that -import stands for.
 func (o *options) importCommand() cli.Import {
-	return cli.Import{File: o.importFile, Addr: o.http, TLS: o.tls, Timeout: o.timeout, JSON: o.json, Warnings: o.warnings}
-}
-
-// isSet reports whether a flag is on the command line.
-func isSet(fs *flag.FlagSet, name string) (set bool) {
-	fs.Visit(func(f *flag.Flag) { set = set || f.Name == name })
-	return set
+	return cli.Import{File: o.importFile, Addr: o.http, TLS: o.tls, Timeout: o.timeout, JSON: o.json, Env: o.env, Warnings: o.warnings}
 }
 
 // parseRaw converts the raw flags, and checks the flags that depend on -data.
@@ -246,6 +255,9 @@ func (o *options) parseRaw(raw rawFlags) error {
 	if err := o.level.UnmarshalText([]byte(raw.level)); err != nil {
 		return fmt.Errorf("-log-level: want debug, info, warn or error, got %q", raw.level)
 	}
+	if raw.logFormat != "text" && raw.logFormat != "json" {
+		return fmt.Errorf("-log-format: want text or json, got %q", raw.logFormat)
+	}
 	return nil
 }
 
@@ -271,7 +283,7 @@ func (o *options) parseKey(text string) (err error) {
 
 // checkName validates -name, which defaults to the host name.
 func (o *options) checkName(fs *flag.FlagSet) error {
-	if !isSet(fs, "name") {
+	if !flagutil.IsSet(fs, "name") {
 		host, err := os.Hostname()
 		if err != nil {
 			return fmt.Errorf("-name: not set, and the host name is unavailable: %w", err)

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
 )
@@ -21,6 +25,16 @@ Flags may also come before COMMAND. Times take the units ms, s, m, h, and d. A
 repeated -join or -allow-host adds to the list; for any other flag, the last value
 is used, with a warning.
 
+Each flag except -version can also be set in the environment: KV_ and the flag's
+name in uppercase, with _ for -, as in KV_LOG_LEVEL=debug or KV_PPROF=true. The
+command line takes precedence, and an empty variable counts as unset. A daemon
+reads KV_TLS_CA only if its certificate comes from KV_TLS_CERT.
+
+`
+
+// localCommands describes the commands that need no daemon.
+const localCommands = `  help [COMMAND]     print this text, or the help for one command
+  version            print the version of this program
 `
 
 const usageTail = `
@@ -45,7 +59,8 @@ routes:
                                   request, to any daemon, to see that write
   GET /v1/kv?prefix=P             list keys as {"key": "value in base64", ...}. Add
                                   &limit=N (1 to 10000) to get one page, and pass the
-                                  X-Next-After header as &after= to get the next
+                                  X-Next-After header as &after= to get the next.
+                                  &keys-only leaves the values empty
   GET /v1/watch?prefix=P          stream server-sent events: the current keys, then each
                                   change. &state-end adds a "state-end" event between the
                                   two. A client that reconnects with Last-Event-ID within
@@ -65,7 +80,10 @@ routes:
                                   fail with 503, and a watch with &state-end waits
   GET /v1/backup                  download a backup for -restore or -import (needs -data)
   GET /                           a web page that shows the whole cluster
-  GET /v1/members, /v1/status, /healthz, /metrics
+  GET /healthz                    200 as long as the daemon runs. While it loads -data,
+                                  all other routes return 503
+  GET /debug/pprof/               runtime profiles for go tool pprof (needs -pprof)
+  GET /v1/members, /v1/status, /metrics
 
 An unknown query parameter or a Content-Encoding is ignored, with a warning in the
 log. A write from a web page of another origin is refused with 403.
@@ -85,7 +103,22 @@ func usage(w io.Writer) {
 	io.WriteString(w, usageHead+"flags:\n")
 	fs.SetOutput(w)
 	fs.PrintDefaults()
-	io.WriteString(w, "\ncommands (run kv COMMAND -help for details):\n")
+	io.WriteString(w, "\ncommands (run kv help COMMAND for details):\n")
 	cli.PrintCommands(w)
-	io.WriteString(w, usageTail)
+	io.WriteString(w, localCommands+usageTail)
+}
+
+// runHelp runs the help command, and returns the exit status.
+func runHelp(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "-") })
+	switch {
+	case len(args) > 1:
+		fmt.Fprintf(stderr, "kv help: want at most one command, got %d arguments\n", len(args))
+		return 2
+	case len(args) == 0 || args[0] == "help":
+		usage(stdout)
+		return 0
+	default:
+		return runCommand(ctx, []string{args[0], "-help"}, stdout, stderr)
+	}
 }

@@ -17,22 +17,23 @@
 // them. The -data flag also stores the keys on disk. The -tls-cert, -tls-key, -tls-ca, and -access
 // flags secure the ports, and -allow-host keeps web pages from reaching the API by DNS rebinding.
 //
-// Run kv -help for all flags, commands, and routes. The [README] has a walkthrough, the operator's
-// guide, and the limits and exit statuses.
+// Flags can also be set in the environment, such as -log-level in KV_LOG_LEVEL. Run kv help for all
+// flags, commands, and routes. The [README] has a walkthrough, the operator's guide, and the limits
+// and exit statuses.
 //
 // [README]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/examples/kv/README.md
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -52,7 +53,7 @@ func main() {
 // run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if args, ok := commandFirst(args); ok {
-		return cli.Run(ctx, args, os.Stdin, stdout, stderr)
+		return runCommand(ctx, args, stdout, stderr)
 	}
 	o, err := parseFlags(args)
 	if errors.Is(err, flag.ErrHelp) {
@@ -60,7 +61,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	}
 	if err != nil {
-		fmt.Fprintf(stderr, "kv: %v (kv -help lists the flags)\n", err)
+		o.printFatal(stderr, err.Error()+" (kv -help lists the flags)")
 		return 2
 	}
 	if o.version {
@@ -70,22 +71,49 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if o.importFile != "" {
 		return o.importCommand().Run(ctx, stdout, stderr)
 	}
+	return runDaemon(ctx, o, stdout, stderr)
+}
+
+// runDaemon runs a daemon until ctx is done, and returns its exit status.
+func runDaemon(ctx context.Context, o options, stdout, stderr io.Writer) int {
 	hangups := catchSignals()
-	d, err := start(ctx, o, stderr)
+	log := o.newLogger(stderr)
+	slog.SetDefault(log) // for libraries that use package log
+	slog.SetLogLoggerLevel(slog.LevelWarn)
+	d, err := start(ctx, o, log)
 	switch {
 	case ctx.Err() != nil && err != nil: // interrupted during startup
 		return 0
 	case err != nil:
-		fmt.Fprintf(stderr, "kv: %v\n", err)
+		cause := o.env.Rename(err.Error())
+		if cause == err.Error() && len(o.env) > 0 { // the library's errors mention no flags
+			cause += fmt.Sprintf(" (the environment sets %v)", o.env)
+		}
+		o.printFatal(stderr, cause)
 		return 1
 	}
-	fmt.Fprintf(stdout, "serving name=%s gossip=%s http=%s\n", o.name, d.node.Status().Addr, d.listener.Addr())
+	o.printServing(stdout, d.node.Status().Addr, d.listener.Addr().String())
 	go d.reloadOn(ctx, hangups)
 	if err := d.serve(ctx); err != nil {
-		fmt.Fprintf(stderr, "kv: %v\n", err)
+		o.printFatal(stderr, err.Error())
 		return 1
 	}
 	return 0
+}
+
+// isCommand reports whether name is the name of a command.
+func isCommand(name string) bool { return name == "help" || name == "version" || cli.IsCommand(name) }
+
+// runCommand runs the command named by args[0], and returns the exit status.
+func runCommand(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	switch args[0] {
+	case "help":
+		return runHelp(ctx, args[1:], stdout, stderr)
+	case "version":
+		return runVersion(args[1:], stdout, stderr)
+	default:
+		return cli.Run(ctx, args, os.Stdin, stdout, stderr)
+	}
 }
 
 // commandFirst reports whether args are the command line of a command rather than a daemon. If so,
@@ -94,14 +122,14 @@ func commandFirst(args []string) ([]string, bool) {
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		return args, true
 	}
-	daemon := flagSet(new(options), new(rawFlags)) // it includes the boolean flags of commands
+	daemon, commands := flagSet(new(options), new(rawFlags)), cli.Flags()
 	for i := 0; i < len(args); i++ {
 		name, isFlag := strings.CutPrefix(args[i], "-")
 		if !isFlag {
-			return slices.Concat(args[i:i+1], args[:i], args[i+1:]), cli.IsCommand(name)
+			return slices.Concat(args[i:i+1], args[:i], args[i+1:]), isCommand(name)
 		}
 		name = strings.TrimPrefix(name, "-")
-		f := daemon.Lookup(name)
+		f := cmp.Or(daemon.Lookup(name), commands.Lookup(name))
 		alone := name == "" || name == "h" || name == "help" || strings.Contains(name, "=") || f != nil && flagutil.IsBool(f.Value)
 		if !alone {
 			i++ // skip the flag's value
@@ -119,14 +147,4 @@ func catchSignals() <-chan os.Signal {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	return hangups
-}
-
-// version returns the versions of the module and of Go. The former includes the git revision, if
-// known.
-func version() string {
-	built := "(unknown)"
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		built = info.Main.Version
-	}
-	return fmt.Sprintf("kv %s %s %s/%s", built, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

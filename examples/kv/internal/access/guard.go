@@ -31,6 +31,9 @@ func (p *Policy) Guard(next http.Handler) http.Handler {
 			need = roleWrite
 		}
 		client := credentialsOf(r)
+		if token, ok := basicToken(w, r); ok {
+			client.token = tokenSubject(parse.Unquote(strings.TrimSpace(token)))
+		}
 		have, certErr := p.roleOf(client, 0)
 		if certErr != nil {
 			w.Header().Set("Connection", "close") // only a new connection can present a renewed certificate
@@ -49,7 +52,11 @@ func (p *Policy) Guard(next http.Handler) http.Handler {
 			if certErr != nil {
 				message = "the client certificate is no longer valid: " + certErr.Error()
 			}
-			w.Header().Set("WWW-Authenticate", "Bearer")
+			if offersBasic(r) {
+				w.Header().Set("WWW-Authenticate", basicChallenge)
+				message += "; in a browser, enter the token as the password"
+			}
+			w.Header().Add("WWW-Authenticate", "Bearer")
 			api.WriteError(w, http.StatusUnauthorized, message)
 		default:
 			api.WriteError(w, http.StatusForbidden, "this client has read-only access; writing needs the write role in the daemon's -access file")

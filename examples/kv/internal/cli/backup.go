@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
@@ -38,7 +39,7 @@ func (c *caller) backup(ctx context.Context) error {
 	var size int64
 	err := c.request(ctx, http.MethodGet, "/v1/backup", nil, func(r *response) error {
 		return replaceFile(name, func(w io.Writer) (err error) {
-			size, err = copyBackup(w, r)
+			size, err = c.copyBackup(w, r)
 			return err
 		})
 	})
@@ -50,23 +51,25 @@ func (c *caller) backup(ctx context.Context) error {
 
 // printBackup writes a backup to standard output.
 func (c *caller) printBackup(ctx context.Context) error {
-	if c.json {
+	if c.json && !slices.Contains(c.env, "json") {
 		return usageError("-json: cannot be combined with a backup to standard output")
 	}
 	if isTerminal(c.stdout) {
 		return usageError("standard output is a terminal; redirect it, or name a file")
 	}
 	return c.request(ctx, http.MethodGet, "/v1/backup", nil, func(r *response) error {
-		_, err := copyBackup(c.stdout, r)
+		_, err := c.copyBackup(c.stdout, r)
 		return err
 	})
 }
 
 // copyBackup copies a response to w, and fails unless the response is exactly one intact backup.
 // HTTP alone cannot tell: behind an HTTP/1.0 proxy, a truncated response looks complete.
-func copyBackup(w io.Writer, r *response) (size int64, err error) {
+func (c *caller) copyBackup(w io.Writer, r *response) (size int64, err error) {
+	progress := startProgress(c.stderr, func(n int64) string { return "backup: received " + megabytes(n) })
+	defer progress.stop()
 	out := &countingWriter{w: w}
-	in := bufio.NewReaderSize(io.TeeReader(r, out), 64<<10)
+	in := bufio.NewReaderSize(io.TeeReader(r, io.MultiWriter(out, progress)), 64<<10)
 	err = store.ReadBackup(in, func([]byte) error { return nil })
 	if err == nil {
 		if _, err = in.ReadByte(); err == nil {

@@ -28,16 +28,13 @@ const (
 // that rejects a write after that time can still report the cause.
 const DefaultTimeout = api.WriteTimeout + 5*time.Second
 
-// EnvHTTP is the environment variable that sets the default of -http.
+// EnvHTTP is the environment variable for -http.
 const EnvHTTP = "KV_HTTP"
-
-// DefaultAddr returns the address that a command uses without -http.
-func DefaultAddr() string { return cmp.Or(getenv(EnvHTTP), api.DefaultAddr) }
 
 // command is a subcommand of kv that uses a running daemon.
 type command struct {
 	name    string
-	args    string // as in the usage line; those in brackets are optional
+	args    string // as in the usage line; those in brackets are optional, and ... allows more
 	summary string
 	run     func(*caller, context.Context) error
 }
@@ -48,15 +45,20 @@ var commands = []command{
 	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
 	{"status", "", "show the status of the node and its data", (*caller).status},
 	{"get", "KEY", "print the raw value of a key; on a terminal, escape control characters and add a newline", (*caller).get},
+	{"list", "[PREFIX]", "print the keys that begin with PREFIX, in order, one per line", (*caller).list},
 	{"put", "KEY [VALUE]", "write a value; without VALUE, read it from standard input", (*caller).put},
 	{"delete", "KEY", "delete a key, if it exists", (*caller).delete},
 	{"watch", "[PREFIX]", "print the keys that begin with PREFIX, then each change, one per line", (*caller).watch},
 	{"explain", "KEY [NODE]", "explain why NODE does or does not show a key (default: the node at -http)", (*caller).explain},
 	{"backup", "FILE", "verify and save a backup (- for standard output); the node must run with -data", (*caller).backup},
 	importCommand,
+	{"retire", "NODE", "declare a failed node permanently lost, so that no node waits for it", (*caller).retire},
 }
 
-const exitStatusHelp = `Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
+const commandHelpTail = `Each flag can also be set in the environment, such as -tls-ca in KV_TLS_CA. The
+command line takes precedence. KV_TOKEN holds the token for a node with -access.
+
+Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
 2 if the command line is invalid, 3 if there is no such key.
 `
 
@@ -68,6 +70,19 @@ func (e usageError) Error() string { return string(e) }
 // IsCommand reports whether name is the name of a command.
 func IsCommand(name string) bool {
 	return slices.ContainsFunc(commands, func(cmd command) bool { return cmd.name == name })
+}
+
+// Flags returns the flags of all commands together, for looking them up.
+func Flags() *flag.FlagSet {
+	all := flag.NewFlagSet("kv", flag.ContinueOnError)
+	for _, cmd := range commands {
+		new(caller).flagSet(cmd).VisitAll(func(f *flag.Flag) {
+			if all.Lookup(f.Name) == nil {
+				all.Var(f.Value, f.Name, f.Usage)
+			}
+		})
+	}
+	return all
 }
 
 // PrintCommands prints one line of help for each command.
@@ -82,16 +97,16 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	var names []string
 	for _, cmd := range commands {
 		if cmd.name == args[0] {
-			return cmd.execute(ctx, args[1:], &caller{stdin: stdin, stdout: stdout}, stderr)
+			return cmd.execute(ctx, args[1:], &caller{stdin: stdin, stdout: stdout, stderr: stderr})
 		}
 		names = append(names, cmd.name)
 	}
-	fmt.Fprintf(stderr, "kv: unknown command %q: want one of %s (see kv -help)\n", args[0], strings.Join(names, ", "))
+	fmt.Fprintf(stderr, "kv: unknown command %q: want one of %s, help, version (see kv -help)\n", args[0], strings.Join(names, ", "))
 	return exitUsage
 }
 
 // execute parses the arguments, runs the command and reports its error.
-func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr io.Writer) int {
+func (cmd command) execute(ctx context.Context, args []string, c *caller) int {
 	err := c.parse(cmd, args)
 	if errors.Is(err, flag.ErrHelp) {
 		cmd.usage(c.stdout)
@@ -99,7 +114,7 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 	}
 	if err == nil {
 		for _, warning := range c.warnings {
-			report(stderr, "kv %s: warning: %s", cmd.name, warning)
+			report(c.stderr, "kv %s: warning: %s", cmd.name, warning)
 		}
 		err = c.execute(ctx, cmd)
 	}
@@ -113,7 +128,7 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 	case errors.Is(err, api.ErrNoSuchKey):
 		status = exitNoSuchKey
 	}
-	report(stderr, "kv %s: %v%s", cmd.name, err, hint)
+	report(c.stderr, "kv %s: %s%s", cmd.name, c.env.Rename(err.Error()), hint)
 	return status
 }
 
@@ -123,19 +138,22 @@ func (cmd command) usage(w io.Writer) {
 	fs := new(caller).flagSet(cmd)
 	fs.SetOutput(w)
 	fs.PrintDefaults()
-	io.WriteString(w, "\n"+exitStatusHelp)
+	io.WriteString(w, "\n"+commandHelpTail)
 }
 
 // flagSet returns the flags of a command.
 func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // command.execute prints errors itself
-	fs.StringVar(&c.addr, "http", DefaultAddr(), "`host:port` or URL of the node's HTTP API; the environment variable "+EnvHTTP+" sets the default")
+	fs.StringVar(&c.addr, "http", api.DefaultAddr, "`host:port` or URL of the node's HTTP API")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
 	flagutil.DurationVar(fs, &c.timeout, "timeout", DefaultTimeout, "maximum `time` to wait for data from the node; does not apply once a watch has started")
-	fs.StringVar(&c.tls.CA, "tls-ca", getenv(envCA), "use HTTPS and trust the CAs in this `file`; "+envCA+" sets the default")
-	fs.StringVar(&c.tls.Cert, "tls-cert", getenv(envCert), "`file` with a client certificate to present, in addition to any token in "+envToken+"; "+envCert+" sets the default")
-	fs.StringVar(&c.tls.Key, "tls-key", getenv(envKey), "`file` with the private key for -tls-cert; "+envKey+" sets the default")
+	fs.StringVar(&c.tls.CA, "tls-ca", "", "use HTTPS and trust the CAs in this `file`")
+	fs.StringVar(&c.tls.Cert, "tls-cert", "", "`file` with a client certificate to present, in addition to any token in "+EnvToken)
+	fs.StringVar(&c.tls.Key, "tls-key", "", "`file` with the private key for -tls-cert")
+	if cmd.name == "list" {
+		fs.BoolVar(&c.values, "values", false, "print each value after its key")
+	}
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
 	}
@@ -145,7 +163,8 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	return fs
 }
 
-// parse parses the arguments after the name of a command. Flags may appear anywhere before --.
+// parse parses the arguments after the name of a command, and the environment. Flags may appear
+// anywhere before --.
 func (c *caller) parse(cmd command, args []string) error {
 	fs := c.flagSet(cmd)
 	flagutil.Audit(fs, &c.warnings)
@@ -170,8 +189,12 @@ func (c *caller) parse(cmd command, args []string) error {
 		args = rest
 	}
 	words := strings.Fields(cmd.args)
-	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) {
+	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) && !strings.HasSuffix(cmd.args, "...") {
 		return usageError(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
+	}
+	var err error
+	if c.env, err = flagutil.ReadEnv(fs); err != nil {
+		return usageError(err.Error())
 	}
 	return c.check()
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/server"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -113,7 +114,7 @@ func TestFullDisk(t *testing.T) {
 	base := serve(t)
 	t.Setenv(EnvHTTP, strings.TrimPrefix(base, "http://"))
 	kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("v"))
-	for _, args := range []string{"get k", "get k -json", "members", "members -json", "status", "watch", "watch -json"} {
+	for _, args := range []string{"get k", "get k -json", "list", "list -json", "members", "members -json", "status", "watch", "watch -json"} {
 		var stderr bytes.Buffer
 		if code := Run(t.Context(), strings.Fields(args), nil, fullDisk{}, &stderr); code != 1 || !strings.Contains(stderr.String(), errFull.Error()) {
 			t.Errorf("kv %s = %d, %q; want 1 and %q", args, code, &stderr, errFull)
@@ -220,8 +221,8 @@ func TestParseToken(t *testing.T) {
 func TestGetenv(t *testing.T) {
 	for _, value := range []string{"my ca.pem", "\ufeffmy ca.pem\r\n", ` "my ca.pem" `} {
 		t.Setenv(envCA, value)
-		if got := getenv(envCA); got != "my ca.pem" {
-			t.Errorf("getenv with %q = %q, want my ca.pem", value, got)
+		if got := flagutil.Getenv(envCA); got != "my ca.pem" {
+			t.Errorf("Getenv with %q = %q, want my ca.pem", value, got)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -18,30 +17,18 @@ import (
 // The environment variables for credentials. The token has no flag, because other users of the host
 // can see flags.
 const (
-	envToken = "KV_TOKEN"
+	EnvToken = "KV_TOKEN"
 	envCA    = "KV_TLS_CA"
 	envCert  = "KV_TLS_CERT"
 	envKey   = "KV_TLS_KEY"
 )
-
-// getenv returns an environment variable without the byte order mark, white space, and quotes that
-// surround it when it was set from a file.
-func getenv(name string) string { return parse.Unquote(parse.Trim(os.Getenv(name))) }
-
-// TLSDefaults returns f with each empty field set from the environment, as for the flags of
-// commands.
-func TLSDefaults(f flagutil.TLSFiles) flagutil.TLSFiles {
-	f.CA = cmp.Or(f.CA, getenv(envCA))
-	f.Cert, f.Key = cmp.Or(f.Cert, getenv(envCert)), cmp.Or(f.Key, getenv(envKey))
-	return f
-}
 
 // parseToken returns the token in the value of KV_TOKEN, or "" if there is none. The value may be
 // the whole contents of a token file, with comments. Errors never show the token.
 func parseToken(value string) (string, error) {
 	// A shell drops the NUL bytes of UTF-16, which leaves ASCII after the byte order mark.
 	value = strings.TrimPrefix(strings.TrimPrefix(value, "\xff\xfe"), "\xfe\xff")
-	file := textfile.File{Name: envToken, Data: []byte(value)}
+	file := textfile.File{Name: EnvToken, Data: []byte(value)}
 	lines, err := file.Lines()
 	if err != nil {
 		return "", err
@@ -49,7 +36,7 @@ func parseToken(value string) (string, error) {
 	if len(lines) == 0 {
 		token, ok := parse.HashToken(parse.Trim(value))
 		if !ok && parse.Trim(value) != "" {
-			return "", fmt.Errorf("%s: found only a comment, want a token", envToken)
+			return "", fmt.Errorf("%s: found only a comment, want a token", EnvToken)
 		}
 		return token, nil
 	}
@@ -66,7 +53,7 @@ func parseToken(value string) (string, error) {
 // newHTTPClient returns an HTTP client with the configured token and certificates, and the default
 // URL scheme.
 func newHTTPClient(f flagutil.TLSFiles) (c *http.Client, scheme string, err error) {
-	token, err := parseToken(os.Getenv(envToken))
+	token, err := parseToken(os.Getenv(EnvToken))
 	if err != nil {
 		return nil, "", err
 	}

@@ -31,23 +31,24 @@ type Import struct {
 	TLS      flagutil.TLSFiles
 	Timeout  time.Duration
 	JSON     bool
+	Env      flagutil.Env
 	Warnings []string // about the command line, for Run to print
 }
 
-func (i Import) caller(stdout io.Writer) *caller {
-	return &caller{addr: i.Addr, tls: i.TLS, timeout: i.Timeout, json: i.JSON, args: []string{i.File}, stdout: stdout}
+func (i Import) caller(stdout, stderr io.Writer) *caller {
+	return &caller{addr: i.Addr, tls: i.TLS, timeout: i.Timeout, json: i.JSON, args: []string{i.File}, stdout: stdout, stderr: stderr}
 }
 
 // Check validates the flags, without contacting the daemon.
-func (i Import) Check() error { return i.caller(nil).check() }
+func (i Import) Check() error { return i.caller(nil, nil).check() }
 
 // Run imports the file and returns the exit status. Check must have succeeded.
 func (i Import) Run(ctx context.Context, stdout, stderr io.Writer) int {
 	for _, warning := range i.Warnings {
 		report(stderr, "kv: warning: %s", warning)
 	}
-	if err := i.caller(stdout).execute(ctx, importCommand); err != nil {
-		report(stderr, "kv: -import: %v", err)
+	if err := i.caller(stdout, stderr).execute(ctx, importCommand); err != nil {
+		report(stderr, "kv: %s", i.Env.Rename("-import: "+err.Error()))
 		return exitFailed
 	}
 	return 0
@@ -67,7 +68,13 @@ func (c *caller) importBackup(ctx context.Context) error {
 		return err
 	}
 	defer file.Close()
-	backup, err := gossip.OpenBackup(ctx, file)
+	size := ""
+	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+		size = " of " + megabytes(info.Size())
+	}
+	progress := startProgress(c.stderr, func(n int64) string { return "import: read " + megabytes(n) + size })
+	defer progress.stop()
+	backup, err := gossip.OpenBackup(ctx, io.TeeReader(file, progress))
 	if err != nil {
 		return err
 	}
@@ -81,7 +88,8 @@ func (c *caller) importBackup(ctx context.Context) error {
 	if err := c.request(ctx, http.MethodGet, "/v1/kv?limit=1", nil, nil); err != nil {
 		return err
 	}
-	count, err := c.importKeys(ctx, keys)
+	count, err := c.importKeys(ctx, keys, progress)
+	progress.stop()
 	if err != nil {
 		return err
 	}
@@ -93,7 +101,11 @@ func (c *caller) importBackup(ctx context.Context) error {
 }
 
 // importKeys writes all keys until one fails, and returns their number.
-func (c *caller) importKeys(ctx context.Context, keys *model.Map[[]byte]) (int, error) {
+func (c *caller) importKeys(ctx context.Context, keys *model.Map[[]byte], progress *progress) (int, error) {
+	total := int64(keys.Len())
+	progress.next(func(n int64) string {
+		return fmt.Sprintf("import: wrote %d of %d keys (%d%%)", n, total, 100*n/max(total, 1))
+	})
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	next := make(chan string)
@@ -103,7 +115,9 @@ func (c *caller) importKeys(ctx context.Context, keys *model.Map[[]byte]) (int, 
 			for key := range next {
 				if err := c.importKey(ctx, keys, key); err != nil {
 					cancel(fmt.Errorf("key %q: %w", key, err))
+					continue
 				}
+				progress.done.Add(1)
 			}
 		})
 	}

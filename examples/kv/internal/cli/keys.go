@@ -10,17 +10,16 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 )
 
-// entryJSON is what get, put, and delete print with -json.
+// entryJSON is what get, list, put, and delete print with -json.
 type entryJSON struct {
 	Key   string `json:"key"`
-	Value []byte `json:"value,omitzero"` // only for get
+	Value []byte `json:"value,omitzero"` // only for get and list -values
 	TTL   string `json:"ttl,omitempty"`  // remaining time, if the value expires
 }
 
@@ -30,6 +29,17 @@ func (c *caller) keyPath() (string, error) {
 		return "", usageError(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", api.MaxKey, n))
 	}
 	return "/v1/kv/" + url.PathEscape(c.args[0]), nil
+}
+
+// prefix returns the optional first argument, which is a prefix of keys.
+func (c *caller) prefix() (string, error) {
+	if len(c.args) == 0 {
+		return "", nil
+	}
+	if n := len(c.args[0]); n > api.MaxKey {
+		return "", usageError(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", api.MaxKey, n))
+	}
+	return c.args[0], nil
 }
 
 func (c *caller) get(ctx context.Context) error {
@@ -120,14 +130,11 @@ const maxLine = 2 * api.MaxValue
 
 // watch prints events until it is interrupted, which counts as success.
 func (c *caller) watch(ctx context.Context) error {
-	prefix := ""
-	if len(c.args) > 0 {
-		prefix = c.args[0]
+	prefix, err := c.prefix()
+	if err != nil {
+		return err
 	}
-	if len(prefix) > api.MaxKey {
-		return usageError(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", api.MaxKey, len(prefix)))
-	}
-	err := c.request(ctx, http.MethodGet, "/v1/watch?state-end&prefix="+url.QueryEscape(prefix), nil, c.printEvents)
+	err = c.request(ctx, http.MethodGet, "/v1/watch?state-end&prefix="+url.QueryEscape(prefix), nil, c.printEvents)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -184,10 +191,6 @@ func (c *caller) printEvent(kind string, data []byte) error {
 	case kind == "set":
 		line = " " + quoteIfNeeded(string(change.Value))
 	}
-	key := quoteIfNeeded(change.Key)
-	if strings.Contains(change.Key, " ") { // keep the key a single field
-		key = strconv.Quote(change.Key)
-	}
-	_, err := fmt.Fprintln(c.stdout, kind+" "+key+line)
+	_, err := fmt.Fprintln(c.stdout, kind+" "+quoteField(change.Key)+line)
 	return err
 }

@@ -36,12 +36,16 @@ func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]s
 // printJSON prints v as one line of JSON.
 func (c *caller) printJSON(v any) error {
 	var line strings.Builder
-	e := json.NewEncoder(&line)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
+	if err := encodeJSON(&line, v); err != nil {
 		return err
 	}
 	return c.writeJSON(line.String())
+}
+
+func encodeJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(v)
 }
 
 // writeJSON prints valid JSON, with control characters escaped on a terminal.
@@ -72,6 +76,14 @@ func quoteIfNeeded(text string) string {
 		return strconv.Quote(text)
 	}
 	return text
+}
+
+// quoteField is like quoteIfNeeded, but also quotes text with spaces, so that it is a single field.
+func quoteField(text string) string {
+	if strings.Contains(text, " ") {
+		return strconv.Quote(text)
+	}
+	return quoteIfNeeded(text)
 }
 
 // isTerminal reports whether w is a terminal.

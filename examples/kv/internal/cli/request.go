@@ -30,12 +30,15 @@ type caller struct {
 	tls      flagutil.TLSFiles
 	timeout  time.Duration // limits each wait for data from the daemon
 	json     bool
+	values   bool
 	ttl      string // as given; empty if the value does not expire
 	confirm  string // as given; empty if the write needs no confirmation
 	args     []string
 	warnings []string // about flags that are accepted but probably mistaken
+	env      flagutil.Env
 	stdin    io.Reader
 	stdout   io.Writer
+	stderr   io.Writer
 
 	client *http.Client // set by execute
 	base   string       // URL of the API; set by execute
@@ -48,8 +51,10 @@ func (c *caller) execute(ctx context.Context, cmd command) error {
 		return err
 	}
 	defer client.CloseIdleConnections()
-	addr, _ := parse.Addr(c.addr, 1) // check has validated it
-	addr.Host = cmp.Or(addr.Host, "localhost")
+	addr, _ := parse.Addr(c.addr, 1)                               // check has validated it
+	if addr.Host == "" || net.ParseIP(addr.Host).IsUnspecified() { // KV_HTTP may be a daemon's address to listen on
+		addr.Host = "localhost"
+	}
 	c.client, c.base = client, cmp.Or(addr.Scheme, scheme)+"://"+addr.HostPort(api.DefaultPort)
 	return cmd.run(c, ctx)
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"net/http"
 	"slices"
 
@@ -29,9 +28,8 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	ctx, cancel := context.WithCancel(r.Context())
+	ctx, cancel := h.untilShutdown(r.Context())
 	defer cancel()
-	defer context.AfterFunc(h.shutdown, cancel)()
 	out := newStreamWriter(ctx, w)
 	defer out.close()
 	if err := h.node.Backup(ctx, chunkWriter{out}); err != nil {

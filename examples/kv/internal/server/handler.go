@@ -2,14 +2,12 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,11 +23,17 @@ import (
 
 // handler routes and serves the requests of the API.
 type handler struct {
-	node   *gossip.Node
-	keys   *model.Map[[]byte]
-	log    *slog.Logger
-	routes map[string]route // the GET routes, by path
-	warner inputWarner
+	log     *slog.Logger
+	metrics http.Handler
+	pprof   bool
+	warner  inputWarner
+
+	// The other fields of this group may be used only once attached is true.
+	attached atomic.Bool
+	node     *gossip.Node
+	keys     *model.Map[[]byte]
+	page     http.Handler // the debug page and its JSON routes
+	streams  *streamTable
 
 	writeTimeout  time.Duration // limits the wait for flow control and confirmation
 	tokenTimeout  time.Duration // limits the wait for the writes that a request's tokens identify
@@ -37,93 +41,60 @@ type handler struct {
 	valueBytes    semaphore     // bytes of values in requests and responses
 	lists         semaphore
 	backups       semaphore
-	clockLog      rate.Sometimes // for writes that are rejected because of the clock
-	streams       *streamTable
+	clockLog      rate.Sometimes     // for writes that are rejected because of the clock
 	heartbeat     time.Duration      // interval between keep-alive comments in a watch
 	shutdown      context.Context    // done once shutdown begins, which ends watches and backups
 	beginShutdown context.CancelFunc // cancels shutdown
 }
 
-// route is a handler and the query parameters that it uses.
-type route struct {
-	handler    http.Handler
-	parameters []string
-}
-
 func newHandler(cfg Config) *handler {
 	h := &handler{
-		node: cfg.Node, keys: cfg.Keys, log: cfg.Log, heartbeat: cfg.Heartbeat,
+		log: cfg.Log, heartbeat: cfg.Heartbeat, pprof: cfg.Pprof, metrics: promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}),
 		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout,
 	}
 	h.valueBytes.limit, h.lists.limit, h.backups.limit = maxBytesInFlight, maxLists, maxBackups
 	h.warner.log, h.clockLog.Interval = cfg.Log, time.Second
 	h.shutdown, h.beginShutdown = context.WithCancel(context.Background())
-	h.streams = newStreamTable(h.shutdown, cfg.Keys, cfg.Node.Synced)
-	views := http.StripPrefix("/v1", debug.Handler(cfg.Node))
-	page := debug.Handler(cfg.Node)
-	h.routes = map[string]route{
-		"/":                    {page, []string{"space", "key", "node"}},
-		"/page.js":             {page, nil},
-		"/page.css":            {page, nil},
-		"/nodes":               {page, nil},
-		"/explain":             {page, []string{"space", "key", "node"}},
-		"/spaces/" + api.Space: {withSize("cut", page), []string{"prefix", "limit", "cut", "writers"}},
-		"/v1/kv":               {http.HandlerFunc(h.list), []string{"prefix", "after", "limit"}},
-		"/v1/watch":            {http.HandlerFunc(h.watch), []string{"prefix", "state-end"}},
-		"/v1/members":          {views, nil},
-		"/v1/status":           {views, nil},
-		"/v1/backup":           {http.HandlerFunc(h.backup), nil},
-		"/healthz":             {http.HandlerFunc(h.health), nil},
-		"/readyz":              {http.HandlerFunc(h.ready), nil},
-		"/metrics":             {promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}), nil},
+	if cfg.Node != nil {
+		h.attach(cfg.Node, cfg.Keys)
 	}
 	return h
 }
 
-// ServeHTTP routes by the path as it was sent. An http.ServeMux would redirect paths with empty or
-// dot segments, which are valid keys.
-func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !h.awaitTokens(w, r) {
-		return
-	}
-	path := r.URL.EscapedPath()
-	if escaped, ok := strings.CutPrefix(path, "/v1/kv/"); ok {
-		h.serveKey(w, r, escaped)
-		return
-	}
-	if escaped, ok := strings.CutPrefix(path, "/v1/members/"); ok {
-		if escaped, ok := strings.CutSuffix(escaped, "/retire"); ok {
-			h.retire(w, r, escaped)
-			return
-		}
-	}
-	route, ok := h.routes[path]
-	switch {
-	case !ok:
-		api.WriteError(w, http.StatusNotFound, "no such route")
-	case r.Method != http.MethodGet && r.Method != http.MethodHead:
-		w.Header().Set("Allow", "GET, HEAD")
-		api.WriteError(w, http.StatusMethodNotAllowed, "method not allowed: use GET")
-	default:
-		h.warner.checkQuery(r, path, route.parameters...)
-		route.handler.ServeHTTP(w, r)
-	}
+func (h *handler) attach(node *gossip.Node, keys *model.Map[[]byte]) {
+	h.node, h.keys, h.page = node, keys, debug.Handler(node)
+	h.streams = newStreamTable(h.shutdown, keys, node.Synced)
+	h.attached.Store(true)
 }
 
-// withSize lets a query parameter have a unit of size, although next expects a plain number of
-// bytes.
-func withSize(name string, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		query := r.URL.Query()
-		if _, err := strconv.Atoi(query.Get(name)); err != nil && len(query.Get(name)) <= api.MaxKey {
-			if size, err := parse.Size(query.Get(name)); err == nil {
-				query.Set(name, strconv.FormatInt(size, 10))
-				r = r.Clone(r.Context())
-				r.URL.RawQuery = query.Encode()
-			}
+// untilShutdown returns a context that also ends when shutdown begins.
+func (h *handler) untilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(h.shutdown, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+func (h *handler) serveMetrics(w http.ResponseWriter, r *http.Request) { h.metrics.ServeHTTP(w, r) }
+
+func (h *handler) servePage(w http.ResponseWriter, r *http.Request) { h.page.ServeHTTP(w, r) }
+
+// serveView serves a route of the debug page under /v1.
+func (h *handler) serveView(w http.ResponseWriter, r *http.Request) {
+	http.StripPrefix("/v1", h.page).ServeHTTP(w, r)
+}
+
+// serveSpace serves the debug page's listing. It lets the cut parameter have a unit of size,
+// although the page expects a plain number of bytes.
+func (h *handler) serveSpace(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	if _, err := strconv.Atoi(query.Get("cut")); err != nil && len(query.Get("cut")) <= api.MaxKey {
+		if size, err := parse.Size(query.Get("cut")); err == nil {
+			query.Set("cut", strconv.FormatInt(size, 10))
+			r = r.Clone(r.Context())
+			r.URL.RawQuery = query.Encode()
 		}
-		next.ServeHTTP(w, r)
-	})
+	}
+	h.page.ServeHTTP(w, r)
 }
 
 // parseQuery returns the query parameters of r. It fails if one of the named parameters is repeated
@@ -198,30 +169,3 @@ func (s *semaphore) tryAcquire(n int64) bool {
 }
 
 func (s *semaphore) release(n int64) { s.used.Add(-n) }
-
-// retire declares a failed daemon permanently lost.
-func (h *handler) retire(w http.ResponseWriter, r *http.Request, escaped string) {
-	h.warner.checkQuery(r, "/v1/members/{name}/retire")
-	name, err := url.PathUnescape(escaped)
-	switch {
-	case r.Method != http.MethodPost:
-		w.Header().Set("Allow", "POST")
-		api.WriteError(w, http.StatusMethodNotAllowed, "method not allowed: use POST")
-		return
-	case err != nil:
-		api.WriteError(w, http.StatusBadRequest, "the name is not percent-encoded correctly")
-		return
-	}
-	switch err := h.node.Retire(r.Context(), name); {
-	case err == nil:
-		w.WriteHeader(http.StatusNoContent)
-	case errors.Is(err, gossip.ErrUnknownNode):
-		api.WriteError(w, http.StatusNotFound, "no such node")
-	case errors.Is(err, gossip.ErrAlive):
-		api.WriteError(w, http.StatusConflict, "cannot retire a node that is alive: stop it, or wait until it is marked as failed")
-	case errors.Is(err, gossip.ErrClosed):
-		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
-	default:
-		api.WriteError(w, http.StatusInternalServerError, err.Error())
-	}
-}

@@ -20,40 +20,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// keyRoute names the route of keys in warnings.
-const keyRoute = "/v1/kv/{key}"
-
-// keyParameters are the query parameters of keyRoute, by method.
-var keyParameters = map[string][]string{http.MethodPut: {"ttl", "confirm"}, http.MethodDelete: {"confirm"}}
-
-// serveKey serves GET, PUT, and DELETE for one key. The key is the rest of the path after /v1/kv/,
-// percent-decoded once, so it may have any bytes, including slashes and dot segments.
-func (h *handler) serveKey(w http.ResponseWriter, r *http.Request, escaped string) {
-	h.warner.checkQuery(r, keyRoute, keyParameters[r.Method]...)
-	key, err := url.PathUnescape(escaped)
-	switch {
-	case err != nil:
-		api.WriteError(w, http.StatusBadRequest, "the key is not percent-encoded correctly")
-		return
-	case key == "" || len(key) > api.MaxKey:
-		api.WriteError(w, http.StatusBadRequest, "a key must be 1 to 1024 bytes long, got "+strconv.Itoa(len(key)))
-		return
-	}
-	conds, err := parseConditions(r)
-	if err != nil {
-		api.WriteError(w, http.StatusBadRequest, err.Error())
-		return
-	}
-	switch r.Method {
-	case http.MethodGet, http.MethodHead:
-		h.get(w, r, key, conds)
-	case http.MethodPut:
-		h.put(w, r, key, conds)
-	case http.MethodDelete:
-		h.delete(w, r, key, conds)
-	default:
-		w.Header().Set("Allow", "GET, HEAD, PUT, DELETE")
-		api.WriteError(w, http.StatusMethodNotAllowed, "method not allowed: use GET, PUT, or DELETE")
+// withKey passes the key and the conditions of a request to serve. The key is the rest of the path
+// after /v1/kv/, percent-decoded once, so it may have any bytes, including slashes and dot segments.
+func withKey(serve func(*handler, http.ResponseWriter, *http.Request, string, conditions)) func(*handler, http.ResponseWriter, *http.Request) {
+	return func(h *handler, w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		if key == "" || len(key) > api.MaxKey {
+			api.WriteError(w, http.StatusBadRequest, "a key must be 1 to 1024 bytes long, got "+strconv.Itoa(len(key)))
+			return
+		}
+		conds, err := parseConditions(r)
+		if err != nil {
+			api.WriteError(w, http.StatusBadRequest, err.Error())
+			return
+		}
+		serve(h, w, r, key, conds)
 	}
 }
 
@@ -99,7 +80,7 @@ func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 		api.WriteError(w, http.StatusBadRequest, "Content-Range is not supported: send the whole value")
 		return
 	}
-	h.warner.checkEncoding(r, keyRoute)
+	h.warner.checkEncoding(r, keyPath)
 	ttl, err := parseTTL(r)
 	if err != nil {
 		api.WriteError(w, http.StatusBadRequest, err.Error())
@@ -225,6 +206,7 @@ func writeTooLarge(w http.ResponseWriter) {
 // list responds with the keys that begin with the prefix parameter and sort after the after
 // parameter. With limit, it returns one page. If more keys follow, the X-Next-After header has the
 // percent-encoded value of after for the next page, and the Link header has that page's path.
+// With keys-only, all values are empty.
 func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	query, err := parseQuery(r, "prefix", "after", "limit")
 	limit := 0
@@ -243,8 +225,9 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	}
 	defer h.lists.release(1)
 	prefix, after := query.Get("prefix"), query.Get("after")
+	withValues := !query.Has("keys-only")
 	if limit == 0 {
-		writeList(w, func(yield func(string, []byte) bool) {
+		writeList(w, withValues, func(yield func(string, []byte) bool) {
 			for key, value := range h.keys.Prefix(prefix) {
 				if key > after && !yield(key, value) { // keys are never empty, so all of them pass without after
 					return
@@ -267,7 +250,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 		}
 		page = append(page, key)
 	}
-	writeList(w, func(yield func(string, []byte) bool) {
+	writeList(w, withValues, func(yield func(string, []byte) bool) {
 		for _, key := range page {
 			if value, ok := h.keys.Get(key); ok && !yield(key, value) { // it may have been deleted since
 				return
@@ -278,7 +261,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 
 // writeList streams entries as a JSON object, so that a long listing is never in memory as a whole.
 // Bytes of a key that are not valid UTF-8 become U+FFFD.
-func writeList(w http.ResponseWriter, entries iter.Seq2[string, []byte]) {
+func writeList(w http.ResponseWriter, withValues bool, entries iter.Seq2[string, []byte]) {
 	w.Header().Set("Content-Type", "application/json")
 	var text bytes.Buffer
 	keys := json.NewEncoder(&text)
@@ -290,7 +273,9 @@ func writeList(w http.ResponseWriter, entries iter.Seq2[string, []byte]) {
 		}
 		text.Truncate(text.Len() - 1) // remove the encoder's newline
 		text.WriteString(`:"`)
-		text.Write(base64.StdEncoding.AppendEncode(text.AvailableBuffer(), value))
+		if withValues {
+			text.Write(base64.StdEncoding.AppendEncode(text.AvailableBuffer(), value))
+		}
 		text.WriteByte('"')
 		if _, err := w.Write(text.Bytes()); err != nil {
 			return // the client disconnected

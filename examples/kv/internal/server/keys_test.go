@@ -282,7 +282,7 @@ func TestTooManyLists(t *testing.T) {
 func TestListIsStreamed(t *testing.T) {
 	w := httptest.NewRecorder()
 	n := 0
-	writeList(w, func(yield func(string, []byte) bool) {
+	writeList(w, true, func(yield func(string, []byte) bool) {
 		for ; n < 100; n++ {
 			if sent := w.Body.Len(); sent < n*1000 {
 				t.Fatalf("sent %d bytes after %d values, want at least %d", sent, n, n*1000)

@@ -39,9 +39,9 @@ const (
 	maxDrainTime  = 10 * time.Second // for doing so
 )
 
-// Config configures a Server. The first five fields are required.
+// Config configures a Server. Metrics, Log, and Heartbeat are required.
 type Config struct {
-	Node      *gossip.Node
+	Node      *gossip.Node        // nil if the node is still starting; see Server.Attach
 	Keys      *model.Map[[]byte]  // attached to Node as api.Space
 	Metrics   prometheus.Gatherer // served at /metrics
 	Log       *slog.Logger
@@ -50,6 +50,7 @@ type Config struct {
 	Hosts  []string       // canonical host names that requests may use; empty allows all
 	Access *access.Policy // nil allows everyone
 	TLS    *tls.Config    // nil serves plain HTTP
+	Pprof  bool           // serve profiles at /debug/pprof/
 }
 
 // Server serves the HTTP API of one node.
@@ -80,6 +81,10 @@ func New(cfg Config) *Server {
 	s.http.RegisterOnShutdown(s.handler.beginShutdown) // open watches would block Shutdown
 	return s
 }
+
+// Attach supplies the node and keys that Config lacked. Until then, the server answers /healthz and
+// refuses all other requests with status 503. Call it at most once; Serve may be running.
+func (s *Server) Attach(node *gossip.Node, keys *model.Map[[]byte]) { s.handler.attach(node, keys) }
 
 // Serve accepts connections on l. After Shutdown or Close, it returns http.ErrServerClosed.
 func (s *Server) Serve(l net.Listener) error {

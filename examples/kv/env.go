@@ -1,0 +1,63 @@
+package main
+
+import (
+	"flag"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+)
+
+// readEnv sets the flags that are not on the command line from their KV_ variables. A daemon and
+// its commands often share an environment, so each ignores the variables of the other.
+func (o *options) readEnv(fs *flag.FlagSet) (err error) {
+	if flagutil.IsSet(fs, "import") || flagutil.Getenv(flagutil.Variable("import")) != "" {
+		var skip []string
+		commands := cli.Flags()
+		fs.VisitAll(func(f *flag.Flag) {
+			if f.Name != "import" && commands.Lookup(f.Name) == nil {
+				skip = append(skip, f.Name)
+			}
+		})
+		o.env, err = flagutil.ReadEnv(fs, skip...)
+		return err
+	}
+	skip := []string{"timeout", "json", "version"} // images and build scripts set KV_VERSION to a version number
+	if flagutil.IsSet(fs, "key") || flagutil.IsSet(fs, "key-file") {
+		skip = append(skip, "key", "key-file") // they are two forms of one setting
+	}
+	// Commands need KV_TLS_CA to reach a daemon that uses TLS only for HTTP. If that daemon read the
+	// variable too, it would switch its gossip to TLS and lose its cluster.
+	if flagutil.IsSet(fs, "tls-cert") || flagutil.Getenv(flagutil.Variable("tls-cert")) == "" {
+		skip = append(skip, "tls-ca")
+		if !flagutil.IsSet(fs, "tls-ca") && flagutil.Getenv(flagutil.Variable("tls-ca")) != "" {
+			o.warnings = append(o.warnings, "gossip does not use TLS: a daemon reads KV_TLS_CA only if its certificate comes from KV_TLS_CERT; otherwise, pass -tls-ca")
+		}
+	}
+	o.env, err = flagutil.ReadEnv(fs, skip...)
+	o.warnings = slices.Concat(o.warnings, flagutil.EmptyVariables(fs), unknownVariables(fs))
+	return err
+}
+
+// serviceVariable matches the variables that Kubernetes adds to a pod for a Service whose name is kv
+// or begins with kv-, such as KV_PORT, KV_SERVICE_HOST, and KV_PEERS_PORT_7946_UDP_ADDR.
+var serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_[0-9]+_.+)?)$`)
+
+// unknownVariables returns a warning for each KV_ variable that may be misspelled. The warnings never
+// show a value, which may be a secret.
+func unknownVariables(fs *flag.FlagSet) (warnings []string) {
+	known := map[string]bool{cli.EnvToken: true}
+	for _, set := range []*flag.FlagSet{fs, cli.Flags()} {
+		set.VisitAll(func(f *flag.Flag) { known[flagutil.Variable(f.Name)] = true })
+	}
+	for _, entry := range os.Environ() {
+		name, _, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(name, flagutil.EnvPrefix) && !known[name] && !serviceVariable.MatchString(name) {
+			warnings = append(warnings, "ignoring the environment variable "+name+", which matches no flag")
+		}
+	}
+	return warnings
+}

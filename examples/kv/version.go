@@ -1,0 +1,59 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"runtime"
+	"runtime/debug"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+)
+
+// buildInfo identifies this build of the program.
+type buildInfo struct {
+	Version  string `json:"version"` // of the module, including the git revision if known
+	Go       string `json:"go"`
+	Platform string `json:"platform"`
+}
+
+func version() buildInfo {
+	b := buildInfo{"(unknown)", runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		b.Version = info.Main.Version
+	}
+	return b
+}
+
+func (b buildInfo) String() string { return fmt.Sprintf("kv %s %s %s", b.Version, b.Go, b.Platform) }
+
+const versionUsage = "usage: kv version [flags]\n\nPrint the version of this program.\n\nflags:\n"
+
+// runVersion runs the version command, and returns the exit status.
+func runVersion(args []string, stdout, stderr io.Writer) int {
+	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
+	asJSON := fs.Bool("json", false, "print JSON")
+	err := cmdline.Parse(fs, args, versionUsage, stdout)
+	if err == nil {
+		_, err = flagutil.ReadEnv(fs)
+	}
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		return 0
+	case err != nil:
+		fmt.Fprintf(stderr, "kv version: %v (see kv version -help)\n", err)
+		return 2
+	case *asJSON:
+		err = json.NewEncoder(stdout).Encode(version())
+	default:
+		_, err = fmt.Fprintln(stdout, version())
+	}
+	if err != nil {
+		fmt.Fprintf(stderr, "kv version: %v\n", err)
+		return 1
+	}
+	return 0
+}
