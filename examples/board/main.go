@@ -15,8 +15,8 @@
 //	GET /nodes   the addresses of all nodes, as JSON
 //	GET /sync    a WebSocket that speaks the npm module's protocol
 //
-// There is no authentication, so the nodes listen only on loopback addresses and reject WebSocket
-// connections from pages of other hosts.
+// There is no authentication, so the nodes listen only on loopback addresses and reject requests
+// from pages of other hosts. A page may use any spelling of the host, such as localhost or [::1].
 //
 // The exit status is 0 after SIGINT or SIGTERM, 1 if a node fails, and 2 for invalid flags.
 package main
@@ -27,10 +27,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net/netip"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strconv"
 	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
@@ -79,7 +80,8 @@ func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page s
 		return nil, "", errors.New("-http: needs at least one address")
 	}
 	for _, a := range addrs {
-		if at, err := netip.ParseAddrPort(a); err != nil || !at.Addr().IsLoopback() {
+		host, port, _ := net.SplitHostPort(a) // both are empty after an error
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil || !isLoopback(host) {
 			return nil, "", fmt.Errorf("-http %q: not a loopback address with a port, such as 127.0.0.1:8080", a)
 		}
 	}

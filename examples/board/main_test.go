@@ -36,7 +36,7 @@ func startBoard(t *testing.T) (pages []string, stop func() int) {
 	out, stdout := io.Pipe()
 	status := make(chan int, 1)
 	go func() {
-		status <- run(ctx, []string{"-page", dir, "-http", "127.0.0.1:0,127.0.0.1:0,[::1]:0"}, stdout, os.Stderr)
+		status <- run(ctx, []string{"-page", dir, "-http", "127.0.0.1:0,localhost:0,[::1]:0"}, stdout, os.Stderr)
 		stdout.Close()
 	}()
 	lines := bufio.NewScanner(out)
@@ -86,12 +86,38 @@ func TestReplication(t *testing.T) {
 	_, _ = a.CloseNow(), b.CloseNow()
 }
 
-func TestForeignOrigin(t *testing.T) {
+// Every node serves a page from this machine, however its host is spelled, and no other page.
+func TestOrigins(t *testing.T) {
 	pages, stop := startBoard(t)
 	defer stop()
-	_, resp, err := websocket.Dial(t.Context(), pages[0]+"/sync", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://example.org"}}}) //nolint:bodyclose // Dial does that
-	if err == nil || resp == nil || resp.StatusCode != http.StatusForbidden {
-		t.Errorf("Dial from another origin: %v, want status 403", err)
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for origin, want := range map[string]bool{
+		"http://127.0.0.1:1": true, "http://127.0.0.2:1": true, "http://[::1]:1": true, "http://[::ffff:7f00:1]:1": true,
+		"http://localhost:1": true, "http://localhost": true, "http://LocalHost.:1": true, "http://board.localhost:1": true,
+		"http://example.org": false, "http://localhost.example.org": false, "http://notlocalhost": false, "null": false, "http://[": false,
+	} {
+		for _, page := range pages {
+			header := http.Header{"Origin": {origin}}
+			c, resp, err := websocket.Dial(t.Context(), page+"/sync", &websocket.DialOptions{HTTPHeader: header}) //nolint:bodyclose // Dial does that
+			if err == nil {
+				_ = c.CloseNow()
+			}
+			if (err == nil) != want || !want && (resp == nil || resp.StatusCode != http.StatusForbidden) {
+				t.Errorf("Dial %s from %s: %v; want accepted = %v, or else status 403", page, origin, err, want)
+			}
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, page+"/nodes", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			req.Header = header
+			if resp, err = client.Do(req); err != nil {
+				t.Fatal(err)
+			}
+			resp.Body.Close()
+			if got := resp.Header.Get("Access-Control-Allow-Origin") == origin; got != want {
+				t.Errorf("GET %s/nodes from %s: allowed = %v, want %v", page, origin, got, want)
+			}
+		}
 	}
 }
 

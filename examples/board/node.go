@@ -10,7 +10,10 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/netip"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coder/websocket"
@@ -77,8 +80,8 @@ func start(ctx context.Context, name, addr, page string, join []string) (n *node
 	}
 	routes := http.NewServeMux()
 	routes.Handle("GET /", http.FileServer(http.Dir(page)))
-	routes.HandleFunc("GET /nodes", n.showNodes)
-	routes.HandleFunc("GET /sync", n.sync)
+	routes.HandleFunc("GET /nodes", localPages(n.showNodes))
+	routes.HandleFunc("GET /sync", localPages(n.sync))
 	n.server = http.Server{Handler: noCache(routes), ReadHeaderTimeout: 10 * time.Second}
 	return n, nil
 }
@@ -89,6 +92,32 @@ func noCache(next http.Handler) http.Handler {
 		w.Header().Set("Cache-Control", "no-cache")
 		next.ServeHTTP(w, r)
 	})
+}
+
+// localPages lets the pages of all nodes use a route, and rejects the pages of other hosts.
+func localPages(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Vary", "Origin")
+		if origin := r.Header.Get("Origin"); origin != "" {
+			page, err := url.Parse(origin)
+			own := url.URL{Host: r.Host}
+			if err != nil || !isLoopback(page.Hostname()) && !strings.EqualFold(page.Hostname(), own.Hostname()) {
+				http.Error(w, fmt.Sprintf("origin %q is not on this machine", origin), http.StatusForbidden)
+				return
+			}
+			w.Header().Set("Access-Control-Allow-Origin", origin)
+		}
+		next(w, r)
+	}
+}
+
+// isLoopback reports whether host is a loopback address, or a name that is reserved for one.
+func isLoopback(host string) bool {
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return addr.IsLoopback()
+	}
+	host = strings.TrimSuffix(strings.ToLower(host), ".")
+	return host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
 // close stops the node immediately. Its pages reconnect to another node.
@@ -106,8 +135,7 @@ func (n *node) showNodes(w http.ResponseWriter, _ *http.Request) {
 // sync replicates the list with a page over a WebSocket, until the page disconnects or the node
 // stops.
 func (n *node) sync(w http.ResponseWriter, r *http.Request) {
-	host, _, _ := net.SplitHostPort(r.Host)
-	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{OriginPatterns: []string{host + ":*"}}) // allow pages served by the other nodes
+	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true}) // localPages has checked the origin
 	if err != nil {
 		return // Accept has sent the error
 	}

@@ -78,8 +78,10 @@ function connect () {
 }
 
 async function learnNodes (node) {
-  const all = await (await fetch(node + '/nodes')).json()
-  nodes = [node, ...all.filter(other => other !== node)]
+  const all = await fetch(node + '/nodes').then(response => response.json(), () => nodes)
+  // Nodes know an alias, such as a name in /etc/hosts, only from the address that the page uses.
+  const aliases = all.map(other => `http://${location.hostname}:${new URL(other).port}`)
+  nodes = [...new Set([node, ...all, ...aliases])]
 }
 
 $('offline').onchange = () => $('offline').checked ? socket.close() : connect()

@@ -22,6 +22,13 @@ async function serve (t) {
   throw new Error('it ended')
 }
 
+// launch starts a browser in which alias.test is a name of this machine.
+async function launch (t) {
+  const browser = await chromium.launch({ executablePath: execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim(), args: ['--disable-quic', '--disable-background-networking', '--host-resolver-rules=MAP alias.test 127.0.0.1'] })
+  t.after(() => browser.close())
+  return browser
+}
+
 const add = async (page, text) => {
   await page.fill('#text', text)
   await page.press('#text', 'Enter')
@@ -34,8 +41,7 @@ const shows = (page, want) => page.waitForFunction(want => {
 
 test('pages of two nodes, on line and off line', async t => {
   const [first, , third] = await serve(t)
-  const browser = await chromium.launch({ executablePath: execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim(), args: ['--disable-quic', '--disable-background-networking'] })
-  t.after(() => browser.close())
+  const browser = await launch(t)
   const [a, b] = [await browser.newPage(), await (await browser.newContext()).newPage()]
   await a.goto(first)
   await b.goto(third)
@@ -58,4 +64,29 @@ test('pages of two nodes, on line and off line', async t => {
   await a.check('#list li:last-child input[type=checkbox]')
   await b.waitForSelector('#list li:last-child .done')
   assert.deepEqual(await texts(a), await texts(b))
+})
+
+test('a page turns to the other nodes under any name of the host', async t => {
+  const pages = await serve(t)
+  const ports = pages.map(page => new URL(page).port)
+  const browser = await launch(t)
+  for (const host of ['localhost', 'board.localhost', 'alias.test']) {
+    const page = await (await browser.newContext()).newPage()
+    const errors = []
+    page.on('pageerror', err => errors.push(err.message))
+    const learned = page.waitForEvent('requestfinished', request => request.url().endsWith('/nodes'))
+    await page.goto(`http://${host}:${ports[0]}`)
+    await learned
+    // Each closed connection sends the page to the next node.
+    for (let tries = 0; ; tries++) {
+      const state = await page.waitForFunction(() => document.getElementById('state').value.match(/^in sync with .*/)?.[0])
+      if (!(await state.jsonValue()).endsWith(':' + ports[0])) break
+      assert.ok(tries < 5, `the page at ${host} connects only to its first node`)
+      await page.check('#offline')
+      await page.waitForFunction(() => document.getElementById('state').value.startsWith('offline'))
+      await page.uncheck('#offline')
+    }
+    assert.deepEqual(errors, [])
+    await page.close()
+  }
 })
