@@ -61,7 +61,8 @@ const (
 	// CauseConflict means that nodes have attached different model types to the space.
 	CauseConflict Cause = "conflict"
 
-	// CauseAway means that the node has left, is unreachable, or cannot reach any other node.
+	// CauseAway means that the node has left, is unreachable, cannot reach any other node, or has not
+	// joined its cluster.
 	CauseAway Cause = "away"
 
 	// CauseUnknown means that no member has the given name.
@@ -92,6 +93,7 @@ func (e Explanation) String() string { return e.Text }
 
 // Explain reports why a key in a space is or is not visible on the named node, which can be any
 // member of n's cluster. It asks every member what it holds for the key and compares the answers.
+// If n has not joined its cluster, the explanation says so, and why.
 //
 // The key is a key of a [model.Map], [model.Register], or [model.Counter], or a node name in a
 // [model.Presence]. Explain returns an error for a space that holds another type of model.
@@ -124,6 +126,8 @@ func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanatio
 		return Explanation{}, fmt.Errorf("gossip: explain: space %q holds a model of type %s, which has no keys to look up", space, t)
 	}
 	d.contact, d.unreached = n.contact(node), slices.Contains(n.unreached(), node)
+	d.failedSeeds, d.joining = n.failedSeeds(), !n.startup.IsSynced() && !n.hasPeers()
+	d.strangers = n.monitor.RecentStrangers(n.strangers())
 	return d.explain(), nil
 }
 
@@ -197,6 +201,10 @@ type diagnosis struct {
 	state     *keyState      // the target's answer, or nil because of err
 	err       error
 
+	failedSeeds []transport.SeedFailure // why the asking node is alone
+	joining     bool                    // the asking node is alone, and still waits for its cluster
+	strangers   uint64                  // messages that it recently rejected because of their key or cluster name
+
 	others []memberState // the answers of the other members
 	silent []string      // the other members that did not answer
 	heard  time.Time     // the latest contact with any of those
@@ -256,7 +264,7 @@ func (d *diagnosis) explain() Explanation {
 		e.Cause, e.Text = d.explainMissing(latest)
 		e.Text += d.staleValue()
 	}
-	e.Text += d.wrongClock()
+	e.Text += d.isolation() + d.wrongClock()
 	if len(d.silent) > 0 {
 		e.Text += fmt.Sprintf("; %s did not answer (last contact %s), so updates held only there are not considered", joinNames(d.silent), ago(time.Since(d.heard)))
 	}
@@ -270,8 +278,10 @@ func (d *diagnosis) explainSilence() (Cause, string) {
 		heard = "the last contact was " + ago(time.Since(d.contact.Heard))
 	}
 	switch {
-	case d.member == nil && d.strangers() > 0:
-		return CauseUnknown, fmt.Sprintf("no member is called %s; it may have a different encryption key or cluster name, because %d messages were rejected for that reason", d.node, d.strangers())
+	case d.member == nil && d.isolation() != "":
+		return CauseUnknown, fmt.Sprintf("%s knows no member called %s", d.self, d.node)
+	case d.member == nil && d.strangers > 0:
+		return CauseUnknown, fmt.Sprintf("no member is called %s; it may have a different encryption key or cluster name, because %d messages were rejected for that reason in the last minute", d.node, d.strangers)
 	case d.member == nil:
 		return CauseUnknown, fmt.Sprintf("no member is called %s", d.node)
 	case d.member.State == transport.Left:
@@ -288,22 +298,19 @@ func (d *diagnosis) explainSilence() (Cause, string) {
 	return CauseAway, fmt.Sprintf("%s could not answer: %v", d.node, d.err)
 }
 
-// strangers returns the number of messages that this node rejected because of their key or cluster name.
-func (d *diagnosis) strangers() uint64 {
-	for _, m := range d.others {
-		if m.name == d.self {
-			return m.state.Strange
-		}
-	}
-	return 0
-}
-
 // explainUnwritten covers the case in which no member has an update of the key.
 func (d *diagnosis) explainUnwritten() (Cause, string) {
+	if d.isolation() != "" {
+		return CauseAway, d.node + " does not have the key, and cannot tell whether other nodes do"
+	}
+	var earlier string
 	for _, m := range d.all() {
-		if s := m.state.Space; s.Refused > 0 {
+		switch s := m.state.Space; {
+		case s.Refused > 0 && s.Full:
 			return CauseFull, fmt.Sprintf("no node has the key, and %s has rejected writes to %q because the space is full there: it holds %d keys and %d bytes, and the limit is %s",
 				m.name, d.space, s.Keys(), s.Bytes, formatLimits(s.Limits))
+		case s.Refused > 0:
+			earlier = fmt.Sprintf("; %s rejected earlier writes to %q that exceeded its quota", m.name, d.space)
 		}
 	}
 	if d.state.Early > 0 {
@@ -312,7 +319,28 @@ func (d *diagnosis) explainUnwritten() (Cause, string) {
 	if len(d.silent) > 0 && len(d.others) == 0 {
 		return CauseAway, d.node + " does not have the key and cannot reach any other node"
 	}
-	return CauseUnwritten, "no node has the key: either it was never written, or it was deleted or expired and has since been garbage collected"
+	return CauseUnwritten, "no node has the key: either it was never written, or it was deleted or expired and has since been garbage collected" + earlier
+}
+
+// maxSeedsExplained is the number of failed seeds that an explanation lists.
+const maxSeedsExplained = 3
+
+// isolation returns a clause about the asking node not having joined its cluster, if it has not.
+func (d *diagnosis) isolation() string {
+	if len(d.failedSeeds) == 0 {
+		if d.joining {
+			return fmt.Sprintf("; %s is still trying to join its cluster", d.self)
+		}
+		return ""
+	}
+	var seeds []string
+	for _, f := range d.failedSeeds[:min(len(d.failedSeeds), maxSeedsExplained)] {
+		seeds = append(seeds, f.String())
+	}
+	if more := len(d.failedSeeds) - len(seeds); more > 0 {
+		seeds = append(seeds, fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Sprintf("; %s is alone because it failed to join its cluster (%s)", d.self, strings.Join(seeds, "; "))
 }
 
 func formatLimits(l engine.Limits) string {

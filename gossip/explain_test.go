@@ -66,3 +66,30 @@ func TestUnsupportedRequest(t *testing.T) {
 		}
 	}
 }
+
+// A node that has not joined says so, whatever it is asked.
+func TestDiagnosisAlone(t *testing.T) {
+	seed := transport.SeedFailure{Seed: "x:1", Cause: "refused"}
+	self := &Member{Member: transport.Member{Name: "a"}}
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	own := keyUpdate{Dot: clock.Dot{Replica: clock.Replica{Node: "a", Epoch: 1}, Version: 1}, Time: clock.TimestampOf(now)}
+	for want, d := range map[string]diagnosis{
+		"away: a does not have the key, and cannot tell whether other nodes do; a is still trying to join its cluster": {
+			node: "a", member: self, state: &keyState{}, joining: true,
+		},
+		"away: a does not have the key, and cannot tell whether other nodes do; a is alone because it failed to join its cluster (x:1: refused; x:1: refused; x:1: refused; and 2 more)": {
+			node: "a", member: self, state: &keyState{}, failedSeeds: []transport.SeedFailure{seed, seed, seed, seed, seed},
+		},
+		"shown: a shows it, as a wrote it just now; a is alone because it failed to join its cluster (x:1: refused)": {
+			node: "a", member: self, state: &keyState{Updates: []keyUpdate{own}, Space: engine.SpaceStatus{Attached: true}}, failedSeeds: []transport.SeedFailure{seed},
+		},
+		"unknown: a knows no member called b; a is alone because it failed to join its cluster (x:1: refused)": {
+			node: "b", strangers: 1, failedSeeds: []transport.SeedFailure{seed},
+		},
+	} {
+		d.self, d.now = "a", now
+		if e := d.explain(); fmt.Sprintf("%s: %s", e.Cause, e) != want {
+			t.Errorf("got  %s: %s\nwant %s", e.Cause, e, want)
+		}
+	}
+}

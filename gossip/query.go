@@ -60,7 +60,6 @@ type keyState struct {
 	From    string             // the peer that the node is catching up from, if any
 	Now     time.Time          // the cluster time, as the node sees it
 	Ahead   time.Duration      // how far the node's clock is ahead of the cluster time
-	Strange uint64             // messages rejected because of their key or cluster name
 }
 
 // A keyUpdate is an update without its value.
@@ -132,7 +131,6 @@ func (n *Node) ownKeyState(req *keyRequest) *keyState {
 		expired := u.Expires != 0 && !v.Now.Before(u.Expires.Time())
 		v.Updates = append(v.Updates, keyUpdate{Dot: u.Dot, Time: u.Time, Tombstone: u.IsTombstone(), Expired: expired})
 	}
-	v.Strange = n.strangers()
 	v.Barred = req.Writer != (clock.Replica{}) && !verify.Rules(n.cfg.MayWrite).Permit(req.Writer.Node, req.Space, req.At.Time())
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
 	now := time.Now()

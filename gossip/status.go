@@ -167,9 +167,7 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 			s.Peers++
 		}
 	}
-	if t, ok := n.transport.(transport.Seeker); ok {
-		s.FailedSeeds = t.FailedSeeds()
-	}
+	s.FailedSeeds = n.failedSeeds()
 	s.Zone, s.Unreachable = n.cfg.Zone, n.router.Unreachable()
 	s.Store = StoreStatus(n.store.Status())
 	for source, err := range n.reloads.Results() {
@@ -206,6 +204,14 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 	s.ClockAhead, _ = e.ClockAhead()
 	more(&s, e)
 	return s
+}
+
+// failedSeeds returns Status.FailedSeeds.
+func (n *Node) failedSeeds() []transport.SeedFailure {
+	if t, ok := n.transport.(transport.Seeker); ok {
+		return t.FailedSeeds()
+	}
+	return nil
 }
 
 // metricsSnapshot gathers the values for one scrape of the metrics.

@@ -14,7 +14,7 @@ import (
 // A View is one member's report of its own health, as returned by [Node.Views]. It can be encoded as
 // JSON, with the field names as keys.
 //
-// Name, Addr, Zone, and State come from the node that was passed to Views. The fields after Error come
+// The fields up to Error come from the node that was passed to Views. The fields after Error come
 // from the member, and are zero if it has failed, has left, or did not answer.
 type View struct {
 	// Name is the member's name.
@@ -28,6 +28,10 @@ type View struct {
 
 	// State is "alive", "suspect", "failed", or "left".
 	State string
+
+	// Retired reports whether the member has failed or left, and its latest incarnation is retired, so
+	// that the cluster no longer waits for it. See [Node.Retire].
+	Retired bool
 
 	// Error explains why an alive or suspect member gave no report. It is empty otherwise.
 	Error string
@@ -98,9 +102,12 @@ type View struct {
 	// FailedReloads is the member's [Status.FailedReloads].
 	FailedReloads []ReloadFailure
 
-	// Strangers is the number of messages that the member rejected because the sender had a
-	// different key or cluster name.
+	// Strangers is the number of messages that the member has rejected since it started because the
+	// sender had a different key or cluster name.
 	Strangers uint64
+
+	// RecentStrangers is the number of those messages that arrived in about the last minute.
+	RecentStrangers uint64
 }
 
 // A ViewMember is an entry in another node's member list.
@@ -119,12 +126,14 @@ func (n *Node) Views(ctx context.Context) []View {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	members := n.members()
-	views := make([]View, len(members))
+	views, retired := make([]View, len(members)), n.retiredNodes()
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
 			if roster.IsLive(m) {
 				views[i] = n.viewOf(ctx, m.Name)
+			} else {
+				views[i].Retired = retired[m.Name]
 			}
 			views[i].Name, views[i].Addr, views[i].Zone, views[i].State = m.Name, m.Addr, m.Zone, m.State.String()
 		})
@@ -135,6 +144,23 @@ func (n *Node) Views(ctx context.Context) []View {
 
 // Views is equivalent to [Node.Views].
 func Views(ctx context.Context, n *Node) []View { return n.Views(ctx) }
+
+// retiredNodes returns the set of nodes whose latest known incarnation is retired. A node that has
+// restarted has a retirement record too, but for an earlier incarnation.
+func (n *Node) retiredNodes() map[string]bool {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	e := n.core.Engine
+	latest := map[string]uint64{}
+	for r := range e.Vector().All() {
+		latest[r.Node] = max(latest[r.Node], r.Epoch)
+	}
+	retired := map[string]bool{}
+	for _, r := range e.Retired() {
+		contact, _ := e.Contact(r.Node)
+		retired[r.Node] = r.Gone >= max(latest[r.Node], contact.Life.Epoch, 1)
+	}
+	return retired
+}
 
 // viewOf returns the view of this node or a peer.
 func (n *Node) viewOf(ctx context.Context, name string) View {
@@ -160,6 +186,7 @@ func (n *Node) ownView() View {
 		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, Writers: writers,
 		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: n.strangers(),
 	}
+	v.RecentStrangers = n.monitor.RecentStrangers(v.Strangers)
 	for _, m := range n.members() {
 		v.Members = append(v.Members, ViewMember{m.Name, m.State.String()})
 	}

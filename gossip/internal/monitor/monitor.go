@@ -1,6 +1,7 @@
 // Package monitor watches a node's engine, and logs what an operator should know: repairs, wrong
 // clocks, long catch-ups, conflicting model types, blocked tombstone collection, and unreachable
-// members. It also measures the replication delay, and how far nodes are behind.
+// members. It also measures the replication delay, how far nodes are behind, and recent traffic
+// from other clusters.
 package monitor
 
 import (
@@ -40,7 +41,8 @@ type Monitor struct {
 	conflicts   uint64          // Stats.TypeConflicts at the last check
 	conflicting map[string]bool // spaces whose conflict was logged
 
-	lag lagTracker // guarded by core.Mu
+	lag       lagTracker // guarded by core.Mu
+	strangers strangerTracker
 
 	// The latest remote update, in Unix milliseconds.
 	arrived atomic.Int64 // by this node's clock
