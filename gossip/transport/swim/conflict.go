@@ -45,7 +45,12 @@ type claim struct {
 	failed bool // peers have already declared that process failed
 }
 
-const maxQueries = 3 // unanswered queries after which a process counts as gone
+const (
+	maxQueries = 3 // unanswered queries after which a process counts as gone
+	// minQueryTimeout keeps fast failure detection from handing a name to a duplicate during a short
+	// pause. Unlike a member that was declared failed, a process that was replaced does not return.
+	minQueryTimeout = 500 * time.Millisecond
+)
 
 // report queues a claim without blocking. If one is already waiting, it drops the new one, which
 // memberlist will report again.
