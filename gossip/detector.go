@@ -56,11 +56,11 @@ func DetectorWAN() Detector {
 
 // DetectorFast returns settings for quick failover on a reliable local network. A small cluster
 // declares a crashed node failed in under 2 seconds. It may do the same to a node that pauses for
-// a second.
+// more than half a second.
 func DetectorFast() Detector {
 	return Detector{
-		ProbeInterval: 150 * time.Millisecond, ProbeTimeout: 75 * time.Millisecond, SuspicionMult: 4,
-		GossipInterval: 30 * time.Millisecond, PushPullInterval: 15 * time.Second,
+		ProbeInterval: 125 * time.Millisecond, ProbeTimeout: 60 * time.Millisecond, SuspicionMult: 4,
+		GossipInterval: 25 * time.Millisecond, PushPullInterval: 15 * time.Second,
 	}
 }
 

@@ -102,12 +102,17 @@ func (n *Node) trackMembers() {
 	defer tracker.Stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var flushed chan struct{} // the request that this batch serves, if any
 	for {
 		changes, changed := tracker.Changes()
 		now, members := time.Now(), roster.ChangedPeers(changes)
 		n.counters.SetZones(n.cfg.Zone, members)
 		states := peers.Update(now, members)
 		n.setPeers(states, peers.NewDetails(members), peers.Alive())
+		if flushed != nil {
+			close(flushed)
+			flushed = nil
+		}
 
 		timer.Stop()
 		if next, ok := peers.NextRemoval(); ok {
@@ -117,6 +122,7 @@ func (n *Node) trackMembers() {
 		case <-n.Done():
 			return
 		case <-changed:
+		case flushed = <-n.flushes:
 		case <-timer.C:
 		}
 		timer.Reset(time.Until(now.Add(min(time.Duration(peers.Len()+1)*memberDelay, maxMemberDelay))))
@@ -125,6 +131,19 @@ func (n *Node) trackMembers() {
 			return
 		case <-timer.C:
 		}
+	}
+}
+
+// flushMembers waits until the engine knows the transport's current members, or the node is closed.
+func (n *Node) flushMembers() {
+	flushed := make(chan struct{})
+	select {
+	case n.flushes <- flushed:
+	case <-n.Done():
+	}
+	select {
+	case <-flushed:
+	case <-n.Done():
 	}
 }
 

@@ -12,13 +12,16 @@ import (
 // Join contacts the nodes at addrs, and makes their cluster and this node's cluster one. Both sides
 // keep their data, which then merges. The addresses have the same forms as those in [Config.Join].
 //
-// Join makes one attempt, at all addresses concurrently. It returns when each has answered or
-// failed, or when the context ends, and reports how many answered. If any did, the error is nil, and
-// [Node.Members] includes the new members. Join skips this node's own address, and returns 0 and
-// nil if there is no other. Joining a node that is already a member is harmless.
+// Join makes one attempt, at all addresses concurrently, and returns the number that answered. If
+// any did, [Node.Members] includes the new members. Join skips this node's own address, and returns
+// 0 and nil if there is no other. Joining a node that is already a member is harmless. The addresses
+// do not become seeds; for addresses that the node should keep trying, use Config.Join or
+// [Config.Discover].
 //
-// The addresses do not become seeds. For addresses that the node should keep trying, use
-// Config.Join or [Config.Discover].
+// A node that is synced, as one that started without seeds is, stays synced. Join therefore waits
+// until such a node has caught up with the members, by the rules of [Node.Synced]. On any other
+// node, Join leaves that wait to Synced. An error with a positive count means that the node has
+// joined, but that the context ended, the node closed, or all peers were lost before it caught up.
 //
 // If no node answered, Join returns [ErrNotJoined] with the cause for each address, [ErrClosed], or
 // the context's error. An exchange that is in flight when the context ends may still succeed. If an
@@ -38,6 +41,12 @@ func (n *Node) Join(ctx context.Context, addrs ...string) (int, error) {
 		return 0, cmp.Or(n.Err(), ErrClosed)
 	case err != nil:
 		return 0, fmt.Errorf("gossip: join: %w", err)
+	case answered == 0:
+		return 0, nil
+	}
+	n.flushMembers()
+	if err := n.startup.CatchUp(ctx); err != nil {
+		return answered, fmt.Errorf("gossip: join: joined, but has not caught up: %w", err)
 	}
 	return answered, nil
 }

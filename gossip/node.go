@@ -83,6 +83,7 @@ type Node struct {
 	undecodable atomic.Uint64 // reads of values that a model could not decode
 
 	loops    sync.WaitGroup     // the background goroutines
+	flushes  chan chan struct{} // requests from flushMembers to trackMembers
 	stopped  chan struct{}      // closed after the transport is
 	graceful context.Context    // ends when Close is called, which interrupts Leave and other waits
 	abort    context.CancelFunc // ends graceful
@@ -162,7 +163,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, started: time.Now(), logs: logs, log: cfg.Logger, codec: wire.New(cfg.Cluster), author: author,
-		spaces: map[string]*host{}, stopped: make(chan struct{}),
+		spaces: map[string]*host{}, flushes: make(chan chan struct{}), stopped: make(chan struct{}),
 	}
 	if author != nil {
 		n.codec = n.codec.With(author)
@@ -214,15 +215,7 @@ func (n *Node) engineConfig() engine.Config {
 
 // listen opens the built-in transport, which joins the cluster.
 func listen(ctx context.Context, cfg Config) (transport.Transport, error) {
-	d := cfg.Detector
-	t, err := swim.Start(ctx, swim.Config{
-		Name: cfg.Name, Cluster: cfg.Cluster, Zone: cfg.Zone, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS,
-		Bind: cfg.Bind, Advertise: cfg.Advertise, Join: cfg.Join, Discover: cfg.Discover,
-		ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
-		GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval,
-		MaxDatagram: cfg.MaxDatagram, MaxStream: pipeline.MaxMessage, CompressAbove: cfg.CompressAbove,
-		RemoveAfter: cfg.RemoveAfter, Logger: cfg.Logger, Format: uint8(message.Formats - 1),
-	})
+	t, err := swim.Start(ctx, swimConfig(cfg))
 	switch {
 	case errors.Is(err, swim.ErrNameTaken):
 		return nil, fmt.Errorf("%w: %q", ErrNameTaken, cfg.Name)
@@ -230,6 +223,18 @@ func listen(ctx context.Context, cfg Config) (transport.Transport, error) {
 		return nil, fmt.Errorf("gossip: start: %w", err)
 	}
 	return t, nil
+}
+
+func swimConfig(cfg Config) swim.Config {
+	d := cfg.Detector
+	return swim.Config{
+		Name: cfg.Name, Cluster: cfg.Cluster, Zone: cfg.Zone, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS,
+		Bind: cfg.Bind, Advertise: cfg.Advertise, Join: cfg.Join, Discover: cfg.Discover,
+		ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
+		GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval,
+		MaxDatagram: cfg.MaxDatagram, MaxStream: pipeline.MaxMessage, CompressAbove: cfg.CompressAbove,
+		RemoveAfter: cfg.RemoveAfter, Logger: cfg.Logger, Format: uint8(message.Formats - 1),
+	}
 }
 
 // announceZone passes Config.Zone to a transport that the caller has supplied.
@@ -321,10 +326,10 @@ func (n *Node) run(t transport.Transport) (err error) {
 // [Node.Retire] for the lost peer on this node.
 //
 // A node that cannot reach its seeds, or the members stored in [Config.Dir], serves alone after
-// [Config.JoinTimeout]. One that has neither does so immediately. It keeps waiting, however, if a
-// seed has a different key or cluster name, if a certificate is rejected (see
-// [Status.FailedSeeds]), or if [Config.Refill] has emptied its store. See gossip/docs/membership.md
-// for the updates that Synced does not wait for.
+// [Config.JoinTimeout]. One that has neither does so immediately, and stays synced during a later
+// [Node.Join]. It keeps waiting, however, if a seed has a different key or cluster name, if a
+// certificate is rejected (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its store.
+// See gossip/docs/membership.md for the updates that Synced does not wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is
 // closed or leaving.

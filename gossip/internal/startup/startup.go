@@ -45,6 +45,8 @@ type Tracker struct {
 	admitted   chan struct{} // closed on admission, and nil from then on
 	foundPeers bool          // the engine is waiting for the state of its peers
 	refilling  bool
+	alive      int      // the number of live peers
+	catchUp    *catchUp // nil unless CatchUp has started one
 }
 
 // Begin makes the engine join any peers that the transport has found, and starts tracking it.
@@ -65,7 +67,7 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 	return t
 }
 
-// poll ends each of the two waits once its condition is met.
+// poll ends each wait once its condition is met.
 func (t *Tracker) poll(now time.Time) (due time.Time, done bool) {
 	e := t.core.Engine
 	if t.admitted != nil && !e.IsJoining(now) {
@@ -83,7 +85,8 @@ func (t *Tracker) poll(now time.Time) (due time.Time, done bool) {
 		}
 		close(t.synced)
 	}
-	return time.Time{}, t.admitted == nil
+	due = t.pollCatchUp(now)
+	return due, t.admitted == nil && t.catchUp == nil
 }
 
 // isComplete reports whether the initial sync is complete, and otherwise when a timeout may end it.
@@ -124,6 +127,7 @@ func isForeign(in transport.Transport) bool {
 // SetPeers begins the wait for the state of the peers when the first ones appear. The engine must
 // already know them, and core.Mu must be held.
 func (t *Tracker) SetPeers(now time.Time, alive int) {
+	t.alive = alive
 	if alive > 0 && !t.foundPeers && !t.IsSynced() {
 		t.foundPeers = true
 		t.core.Engine.Await(now)

@@ -3,7 +3,7 @@
 // stream) for stream messages. All three share one port number.
 //
 // gossip.Start creates this transport automatically. Call [Start] yourself to change settings that
-// gossip.Config does not expose, such as the timing of failure detection:
+// gossip.Config does not expose, such as the sizes of its queues:
 //
 //	tr, err := swim.Start(ctx, swim.Config{
 //		Name:          "a",
@@ -12,7 +12,7 @@
 //		Key:           key,
 //		Format:        uint8(message.Formats - 1),
 //		MaxStream:     16 << 20,
-//		ProbeInterval: 3 * time.Second,
+//		ReceiveQueue:  4096,
 //	})
 //	if err != nil {
 //		return err

@@ -91,7 +91,7 @@ func (j *joiner) first(ctx context.Context, hasConflict func() bool) {
 // trySeeds contacts all seeds concurrently, and returns when all have answered or failed. It calls
 // answered, if not nil, for each node that answers.
 func (j *joiner) trySeeds(answered func()) {
-	failures, tried := j.contact(j.ctx, j.seeds.names, j.seeds.resolve, answered)
+	failures, tried := j.contact(j.ctx, j.seeds.names, j.timeout, j.seeds.resolve, answered)
 	if j.ctx.Err() == nil {
 		j.seeds.recordAttempt(failures, tried)
 	}
@@ -102,16 +102,12 @@ func (j *joiner) trySeeds(answered func()) {
 func (j *joiner) join(ctx context.Context, seeds []string) (int, error) {
 	attempt, cancel := context.WithCancel(j.ctx)
 	defer cancel()
-	// The lookups may take as long as the caller allows, because no later attempt would use them.
-	resolve := func(_ context.Context, seed string) ([]netip.AddrPort, error) {
-		limited, cancel := context.WithTimeout(attempt, lookupTimeout)
-		defer cancel()
-		return j.seeds.lookUp(limited, seed)
-	}
+	resolve := func(ctx context.Context, seed string) ([]netip.AddrPort, error) { return j.seeds.lookUp(ctx, seed) }
 	var answered atomic.Int64
 	finished := make(chan []transport.SeedFailure, 1)
 	j.spawn(func() {
-		failures, _ := j.contact(attempt, seeds, resolve, func() { answered.Add(1) })
+		// Wait for slow lookups, because no later attempt would use their results.
+		failures, _ := j.contact(attempt, seeds, lookupTimeout, resolve, func() { answered.Add(1) })
 		finished <- failures
 	})
 	var err error
@@ -143,10 +139,10 @@ func (j *joiner) spawn(f func()) {
 }
 
 // contact resolves seeds and exchanges member lists with all of their addresses, as trySeeds
-// describes. It returns the sorted failures, and whether there was any address to try. Once ctx is
-// done, it starts no more exchanges.
-func (j *joiner) contact(ctx context.Context, seeds []string, resolve resolver, answered func()) (failures []transport.SeedFailure, anyTried bool) {
-	limited, cancel := context.WithTimeout(ctx, j.timeout)
+// describes. It returns the sorted failures, and whether there was any address to try. The timeout
+// bounds lookups and explanations. Once ctx is done, contact starts no more exchanges.
+func (j *joiner) contact(ctx context.Context, seeds []string, timeout time.Duration, resolve resolver, answered func()) (failures []transport.SeedFailure, anyTried bool) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var (
 		wg    sync.WaitGroup

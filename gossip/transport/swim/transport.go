@@ -189,7 +189,7 @@ func (t *Transport) newComponents() {
 	}
 	t.conflicts = &conflicts{
 		ctx: t.ctx, name: cfg.Name, self: meta.Contact{Addr: t.socks.addr, Incarnation: t.incarnation},
-		timeout: cfg.ProbeTimeout, log: t.log, list: &t.list, replies: t.outbox.replies,
+		timeout: max(cfg.ProbeTimeout, minQueryTimeout), log: t.log, list: &t.list, replies: t.outbox.replies,
 		sessions: t.socks.sessions, isOwn: t.socks.isOwn, markUnlisted: t.joiner.markUnlisted, pushPull: t.joiner.pushPull,
 		standings: standingTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
 	}

@@ -1,0 +1,70 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+var errAlone = errors.New("all other members have failed or left")
+
+// A catchUp repeats the initial sync on a node that is already synced. The node stays synced
+// meanwhile.
+type catchUp struct {
+	done chan struct{} // closed when err is set
+	err  error
+}
+
+// CatchUp waits until a synced node has the data of its current peers, by the rules of the initial
+// sync. It fails if ctx ends, if the node closes, or if no live peer is left. If the node is not
+// synced yet, CatchUp returns nil immediately, because the initial sync covers new peers.
+func (t *Tracker) CatchUp(ctx context.Context) error {
+	var c *catchUp
+	err := t.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		if !t.IsSynced() {
+			return engine.Output{}, nil
+		}
+		if t.catchUp == nil { // concurrent callers all wait for the latest sync
+			t.catchUp = &catchUp{done: make(chan struct{})}
+		}
+		c = t.catchUp
+		e.Await(now)
+		e.Hurry(now)
+		t.core.Poll(now, t.poll)
+		return engine.Output{}, nil
+	})
+	if c == nil {
+		return err
+	}
+	select {
+	case <-c.done:
+		return c.err
+	case <-t.core.Done():
+		return t.core.Err()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// pollCatchUp ends the catch-up, if there is one, once it has succeeded or failed. Otherwise it
+// returns when a timeout may end it.
+func (t *Tracker) pollCatchUp(now time.Time) (due time.Time) {
+	if t.catchUp == nil {
+		return time.Time{}
+	}
+	ok, due := t.core.Engine.Synced(now)
+	answered, _ := t.core.Engine.SyncSources()
+	switch {
+	case ok && answered:
+	case t.alive == 0:
+		t.catchUp.err = errAlone
+		t.core.Engine.SetStarting(false) // ends the sync
+	case !ok:
+		return due
+	}
+	close(t.catchUp.done)
+	t.catchUp = nil
+	return time.Time{}
+}
