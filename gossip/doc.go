@@ -49,7 +49,7 @@
 //   - [Getting started]: build a feature-flag service.
 //   - [Consistency]: reads, confirmed writes, deletes, clocks, and expiry.
 //   - [Guarantees]: what is promised, and the known exceptions.
-//   - [Membership]: joining, leaving, restarts, and node names.
+//   - [Membership]: joining, leaving, restarts, node names, and key ownership.
 //   - [Streams]: replication over any io.ReadWriter, with [Node.Sync].
 //   - [Persistence], [Security], and [Monitoring]: running a cluster in production.
 //   - [Errors] and [Limits]: reference tables.

@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -53,6 +54,27 @@ func TestConfigValidate(t *testing.T) {
 		{"Bind", func(c *gossip.Config) { c.Transport, c.Bind = endpoint, "127.0.0.1:0" }},
 		{"Advertise", func(c *gossip.Config) { c.Transport, c.Advertise = endpoint, "127.0.0.1:1" }},
 		{"Join", func(c *gossip.Config) { c.Transport, c.Join = endpoint, []string{"seed"} }},
+		{"", func(c *gossip.Config) { c.Join = []string{"srv://_gossip._tcp.example", " srv://seeds.example. "} }},
+		{"Join", func(c *gossip.Config) { c.Join = []string{"srv://"} }},
+		{"Join", func(c *gossip.Config) { c.Join = []string{"srv://seeds.example:7946"} }},
+		{"Join", func(c *gossip.Config) { c.Join = []string{"srv://seeds.example/"} }},
+		{"Join", func(c *gossip.Config) { c.Join = []string{"srv://127.0.0.1"} }},
+		{"Join", func(c *gossip.Config) { c.Join = []string{"dns://seeds.example"} }},
+		{"Discover", func(c *gossip.Config) {
+			c.Transport, c.Discover = endpoint, func(context.Context) ([]string, error) { return nil, nil }
+		}},
+		{"", func(c *gossip.Config) { c.Detector = gossip.DetectorLAN() }},
+		{"", func(c *gossip.Config) { c.Detector = gossip.DetectorWAN() }},
+		{"", func(c *gossip.Config) { c.Detector = gossip.DetectorFast() }},
+		{"", func(c *gossip.Config) { c.Detector.ProbeInterval = 15 * time.Millisecond }},
+		{"Detector", func(c *gossip.Config) { c.Transport, c.Detector = endpoint, gossip.DetectorFast() }},
+		{"Detector.ProbeInterval", func(c *gossip.Config) { c.Detector.ProbeInterval = 500 }},
+		{"Detector.ProbeInterval", func(c *gossip.Config) { c.Detector.ProbeInterval = 2 * time.Hour }},
+		{"Detector.ProbeTimeout", func(c *gossip.Config) { c.Detector.ProbeTimeout = time.Second }},
+		{"Detector.SuspicionMult", func(c *gossip.Config) { c.Detector.SuspicionMult = -1 }},
+		{"Detector.SuspicionMult", func(c *gossip.Config) { c.Detector.SuspicionMult = 101 }},
+		{"Detector.GossipInterval", func(c *gossip.Config) { c.Detector.GossipInterval = -1 }},
+		{"Detector.PushPullInterval", func(c *gossip.Config) { c.Detector.PushPullInterval = -1 }},
 		{"Key", func(c *gossip.Config) { c.Transport, c.Key = endpoint, make([]byte, 16) }},
 		{"CompressAbove", func(c *gossip.Config) { c.Transport, c.CompressAbove = endpoint, 1000 }},
 	}

@@ -1,11 +1,13 @@
 package tests
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -36,10 +38,12 @@ func routeLookups() {
 	}}
 }
 
-// nameServer answers every DNS query with the same address.
+// nameServer answers every DNS query with the same address or SRV records. Names that start with
+// "missing" do not exist.
 type nameServer struct {
 	conn net.PacketConn
 	ip   atomic.Pointer[netip.Addr]
+	srv  atomic.Pointer[[]net.SRV]
 
 	mu     sync.Mutex
 	closed bool
@@ -83,6 +87,8 @@ func (s *nameServer) close() {
 
 func (s *nameServer) set(ip netip.Addr) { s.ip.Store(&ip) }
 
+func (s *nameServer) setSRV(records ...net.SRV) { s.srv.Store(&records) }
+
 // serveNames starts a name server on loopback, which this process uses until the test ends.
 func serveNames(t *testing.T, ip netip.Addr) *nameServer {
 	t.Helper()
@@ -92,6 +98,7 @@ func serveNames(t *testing.T, ip netip.Addr) *nameServer {
 	}
 	s := &nameServer{conn: conn}
 	s.set(ip)
+	s.setSRV()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -129,7 +136,15 @@ func (s *nameServer) serve() {
 		if ip.Is6() {
 			kind = 28
 		}
-		if binary.BigEndian.Uint16(answer[end-4:]) == kind {
+		switch asked := binary.BigEndian.Uint16(answer[end-4:]); {
+		case bytes.HasPrefix(answer[header+1:], []byte("missing")):
+			answer[3] = 3 // no such name
+		case asked == typeSRV:
+			for _, r := range *s.srv.Load() {
+				answer[7]++
+				answer = appendSRV(append(answer, 0xc0, header), r)
+			}
+		case asked == kind:
 			answer[7] = 1                                        // one answer
 			answer = append(answer, 0xc0, header, 0, byte(kind)) // a pointer to the name in the question
 			answer = append(answer, 0, 1, 0, 0, 0, 0, 0, byte(ip.BitLen()/8))
@@ -137,4 +152,18 @@ func (s *nameServer) serve() {
 		}
 		_, _ = s.conn.WriteTo(answer, from)
 	}
+}
+
+const typeSRV = 33
+
+// appendSRV appends the part of an SRV record that follows its name.
+func appendSRV(b []byte, r net.SRV) []byte {
+	data := binary.BigEndian.AppendUint16(nil, r.Priority)
+	data = binary.BigEndian.AppendUint16(data, r.Weight)
+	data = binary.BigEndian.AppendUint16(data, r.Port)
+	for label := range strings.FieldsFuncSeq(r.Target, func(c rune) bool { return c == '.' }) {
+		data = append(append(data, byte(len(label))), label...)
+	}
+	data = append(data, 0)
+	return append(append(b, 0, typeSRV, 0, 1, 0, 0, 0, 0, 0, byte(len(data))), data...)
 }

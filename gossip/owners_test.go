@@ -1,0 +1,161 @@
+package gossip
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// membersIn returns a live member for each zone, in order of their names.
+func membersIn(zones ...string) []transport.Member {
+	members := make([]transport.Member, len(zones))
+	for i, zone := range zones {
+		members[i] = transport.Member{Name: fmt.Sprintf("node-%02d", i), Zone: zone}
+	}
+	return members
+}
+
+func ownerNames(members []transport.Member, key string, count int, acrossZones bool) (names []string) {
+	for _, m := range chooseOwners(members, key, count, acrossZones) {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// Nodes of different releases and platforms must agree, so these results must never change. They
+// were computed with the reference implementation of XXH3.
+func TestOwnersGolden(t *testing.T) {
+	members := membersIn("a", "a", "a", "b", "b", "")
+	members = append(members, transport.Member{Name: strings.Repeat("ü", 64), Zone: "c"})
+	for _, tt := range []struct {
+		key           string
+		plain, spread []int // indexes of members
+	}{
+		{"", []int{1, 3, 0, 6, 2, 5, 4}, []int{1, 3, 6, 5, 0, 4, 2}},
+		{"a", []int{0, 5, 4, 6, 1, 3, 2}, []int{0, 5, 4, 6, 1, 3, 2}},
+		{"user/42", []int{2, 3, 0, 1, 6, 4, 5}, []int{2, 3, 6, 5, 0, 4, 1}},
+		{"größe", []int{1, 3, 5, 4, 6, 0, 2}, []int{1, 3, 5, 6, 4, 0, 2}},
+		{strings.Repeat("k", 100), []int{2, 5, 6, 1, 4, 3, 0}, []int{2, 5, 6, 4, 1, 3, 0}},
+		{strings.Repeat("k", 2000), []int{4, 5, 6, 2, 3, 0, 1}, []int{4, 5, 6, 2, 3, 0, 1}},
+	} {
+		for acrossZones, want := range map[bool][]int{false: tt.plain, true: tt.spread} {
+			var got []int
+			for _, m := range chooseOwners(members, tt.key, len(members), acrossZones) {
+				got = append(got, slices.Index(members, m))
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("owners of %q, across zones %v = %v, want %v", tt.key, acrossZones, got, want)
+			}
+		}
+	}
+}
+
+func TestOwnersAreLive(t *testing.T) {
+	members := []transport.Member{
+		{Name: "alive"},
+		{Name: "alive (replaced)"},
+		{Name: "failed", State: transport.Failed},
+		{Name: "left", State: transport.Left},
+		{Name: "suspect", State: transport.Suspect},
+	}
+	for _, acrossZones := range []bool{false, true} {
+		got := ownerNames(members, "key", math.MaxInt, acrossZones)
+		if slices.Sort(got); !slices.Equal(got, []string{"alive", "suspect"}) {
+			t.Errorf("all owners = %q, want alive and suspect", got)
+		}
+		for _, count := range []int{0, -1} {
+			if got := chooseOwners(members, "key", count, acrossZones); got != nil {
+				t.Errorf("%d owners = %v, want nil", count, got)
+			}
+		}
+	}
+}
+
+// Similar names and similar keys still give each member the same share of each rank.
+func TestOwnersBalance(t *testing.T) {
+	const keys, ranks = 60_000, 3
+	for _, format := range []string{"%x", "node-%02d", "cache-%02d.cache.default.svc"} {
+		members := membersIn(slices.Repeat([]string{"a", "b", "c"}, 4)...)
+		for i := range members {
+			members[i].Name = fmt.Sprintf(format, i)
+		}
+		for _, acrossZones := range []bool{false, true} {
+			owned := map[string][ranks]int{}
+			for key := range keys {
+				for rank, name := range ownerNames(members, fmt.Sprint(key), ranks, acrossZones) {
+					counts := owned[name]
+					counts[rank]++
+					owned[name] = counts
+				}
+			}
+			for _, m := range members {
+				counts, want := owned[m.Name], keys/len(members)
+				if slices.Min(counts[:]) < want*94/100 || slices.Max(counts[:]) > want*106/100 {
+					t.Errorf("across zones %v: %s has %v keys at each rank, want %d ± 6%%", acrossZones, m.Name, counts, want)
+				}
+			}
+		}
+	}
+}
+
+// randomMembers returns members in zones of uneven sizes, some of them without a zone.
+func randomMembers(r *rand.Rand) []transport.Member {
+	zones := make([]string, 1+r.IntN(12))
+	for i := range zones {
+		zones[i] = []string{"", "a", "a", "a", "b", "b", "c"}[r.IntN(7)]
+	}
+	return membersIn(zones...)
+}
+
+// When a member joins or goes, the other owners of a key stay, except for one whose place it takes.
+func TestOwnersMoveMinimally(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for i := range 20_000 {
+		members, key, count, acrossZones := randomMembers(r), fmt.Sprint(i), 1+r.IntN(7), i%2 == 0
+		gone := &members[r.IntN(len(members))]
+		with := ownerNames(members, key, count, acrossZones)
+		gone.State = transport.Failed
+		without := ownerNames(members, key, count, acrossZones)
+		for _, name := range with {
+			if name != gone.Name && !slices.Contains(without, name) {
+				t.Fatalf("members %v, key %q, across zones %v: owners went from %q to %q", members, key, acrossZones, with, without)
+			}
+		}
+	}
+}
+
+func TestOwnersSpreadOverZones(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for i := range 5000 {
+		members, key, count := randomMembers(r), fmt.Sprint(i), 1+r.IntN(7)
+		owners, perZone, most := chooseOwners(members, key, count, true), map[string]int{}, 0
+		if first := chooseOwners(members, key, 1, false)[0]; len(owners) != min(count, len(members)) || owners[0] != first {
+			t.Fatalf("members %v, key %q: %d owners = %v, want as many as possible, starting with %v", members, key, count, owners, first)
+		}
+		for _, m := range owners {
+			perZone[m.Zone]++
+			most = max(most, perZone[m.Zone])
+		}
+		for _, m := range members {
+			if !slices.Contains(owners, m) && perZone[m.Zone] < most-1 {
+				t.Fatalf("members %v, key %q: owners %v leave out %v, whose zone has too few", members, key, owners, m)
+			}
+		}
+	}
+}
+
+func BenchmarkOwners(b *testing.B) {
+	for _, size := range []int{10, 1000} {
+		members := membersIn(make([]string, size)...)
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			for b.Loop() {
+				chooseOwners(members, "key", 3, true)
+			}
+		})
+	}
+}
