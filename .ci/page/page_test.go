@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
-	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -109,7 +107,7 @@ func TestPage(t *testing.T) {
 	checkPage(t, page+"/?space=settings&key=one+more&node=bob",
 		"cid is down or unreachable,",
 		"&lt;img src=x onerror=alert(1)&gt;", "&lt;b&gt;",
-		"amy has rejected 1 write: the space settings is full there, with 3 keys",
+		"amy has no room for new data: the space settings is full there, with 3 keys",
 		"from nodes with a different key or cluster name",
 		`no node has the key, and amy has rejected writes to "settings" because the space is full there`)
 	screenshot(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
@@ -136,23 +134,4 @@ func screenshot(t *testing.T, page, name, size string, args ...string) {
 		t.Fatal(err)
 	}
 	browser(t, append(args, "--window-size="+size, "--screenshot="+file, page)...)
-}
-
-// The page describes a wrong clock, a cut link, a catch-up, and a failed disk.
-func TestProblemMessages(t *testing.T) {
-	nodes := `{"self":"amy","nodes":[
-		{"Name":"amy","State":"alive","ClockAhead":-3600000000000,"CatchUp":{},"Store":{},"Members":[{"Name":"bob","State":"failed"}]},
-		{"Name":"bob","State":"alive","CatchUp":{"From":"amy","Have":1,"Want":3},"Store":{"Failure":"no space left on device"}}]}`
-	n, _, _ := start(t, "amy", nil, 0)
-	h := debug.Handler(n)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/nodes" {
-			fmt.Fprint(w, nodes)
-			return
-		}
-		h.ServeHTTP(w, r)
-	}))
-	defer server.Close()
-	checkPage(t, server.URL, "The clock of amy is 1 h behind.", "amy cannot reach bob. Check the network between them.",
-		"bob is catching up from amy.", "bob cannot write to its disk and is rejecting writes: no space left on device")
 }

@@ -1,8 +1,13 @@
 'use strict'
-// Shows what the nodes of a cluster say of themselves: asks GET nodes again and again.
+// Shows the nodes' reports of their own health, by polling GET nodes.
 
-const pause = 2000 // ms between two questions
+const pause = 2000 // ms between two polls
+const timeout = 15000 // ms to wait for a response
 const most = 100 // keys that are listed
+const maxNames = 4 // names in one sentence
+const maxAlike = 3 // problems of one kind that are listed without a summary
+const maxRing = 8 // nodes in a picture with links
+const maxDetailed = 40 // nodes in a cluster whose healthy nodes are all named
 const get = id => document.getElementById(id)
 
 // make returns an element with attributes and children; strings among these stay text.
@@ -29,73 +34,177 @@ const isHere = node => node.State === 'alive' || node.State === 'suspect'
 const hasTime = time => time && !time.startsWith('0001')
 const milliseconds = nanoseconds => nanoseconds / 1e6
 
-// problems says what is wrong, in sentences, and how bad each is.
-function problems (nodes) {
+const compare = new Intl.Collator('en', { numeric: true }).compare
+const zoneName = zone => zone || 'No zone'
+const shorten = (text, length) => text.length <= length ? text : `${text.slice(0, Math.floor((length - 1) / 2))}…${text.slice(-Math.ceil((length - 1) / 2))}`
+const listNames = names => names.slice(0, maxNames).join(', ') + (names.length > maxNames ? ` and ${names.length - maxNames} more` : '')
+
+// groupBy returns a Map from each key to its items, in their original order.
+function groupBy (items, keyOf) {
+  const groups = new Map()
+  for (const item of items) {
+    const key = keyOf(item)
+    if (!groups.has(key)) groups.set(key, [])
+    groups.get(key).push(item)
+  }
+  return groups
+}
+
+// levels lists the levels of health, most urgent first. A node that has left or is retired is gone.
+const levels = ['bad', 'wait', 'good', 'gone']
+const byLevel = (a, b) => levels.indexOf(a.level) - levels.indexOf(b.level)
+const byZone = (a, b) => !a.Zone - !b.Zone || compare(a.Zone || '', b.Zone || '')
+const byName = (a, b) => compare(a.Name, b.Name)
+const isUnhealthy = node => node.level === 'bad' || node.level === 'wait'
+const isLagging = node => milliseconds(node.Lag?.Time) >= 5000
+
+// findProblems returns the current faults, most urgent first. Each has a level, a short name for its
+// kind, the names of the affected nodes, and a sentence. A problem must end with its fault, so none may
+// depend on a cumulative counter.
+function findProblems (nodes) {
   const all = []
-  const say = (level, text) => all.push({ level, text })
   const here = nodes.filter(isHere)
-  for (const node of nodes.filter(n => n.State === 'failed')) {
-    say('bad', `${node.Name} is down or unreachable, which can delay tombstone collection. If it is permanently lost, retire it.`)
-  }
+  const live = new Set(here.map(n => n.Name))
   const listed = new Set(nodes.map(n => n.Name))
-  for (const name of new Set(here.flatMap(n => n.WaitingFor || []))) {
-    if (!listed.has(name)) say('wait', `Tombstone collection is waiting for ${name}, which is not in the member list. If it is permanently lost, retire it.`)
-  }
-  for (const node of here) {
+  const unreached = new Set(here.flatMap(n => n.Unreached || []))
+  const cuts = []
+  for (const node of nodes) {
     const name = node.Name
+    const say = (level, kind, text) => all.push({ level, kind, names: [name], text })
+    if (node.State === 'failed' && !node.Retired) say('bad', 'Down', `${name} is down or unreachable, which can delay tombstone collection. If it is permanently lost, retire it.`)
+    if (!isHere(node)) continue
     if (node.Error) {
-      if (!here.some(n => (n.Unreached || []).includes(name))) say('bad', `${name} is not responding: ${node.Error}`)
+      say('bad', 'Not responding', `${name} is not responding: ${unreached.has(name) ? 'other nodes cannot connect to it.' : node.Error}`)
       continue
     }
-    const away = (node.Members || []).filter(m => m.State === 'failed' && here.some(n => n.Name === m.Name)).map(m => m.Name)
-      .concat(node.Unreached || [])
-    if (away.length) say('bad', `${name} cannot reach ${away.join(', ')}. Check the network between them.`)
-    if (node.ClockAhead) say('bad', `The clock of ${name} is ${span(Math.abs(milliseconds(node.ClockAhead)))} ${node.ClockAhead > 0 ? 'ahead' : 'behind'}.`)
-    if (node.Store.Failure) say('bad', `${name} cannot write to its disk and is rejecting writes: ${node.Store.Failure}`)
+    const failed = (node.Members || []).filter(m => m.State === 'failed' && live.has(m.Name)).map(m => m.Name)
+    const away = [...new Set([...failed, ...(node.Unreached || [])])].filter(peer => live.has(peer)).sort(compare)
+    if (away.length) cuts.push({ name, away })
+    if (node.ClockAhead) say('bad', 'Wrong clock', `The clock of ${name} is ${span(Math.abs(milliseconds(node.ClockAhead)))} ${node.ClockAhead > 0 ? 'ahead' : 'behind'}.`)
+    if (node.Store.Failure) say('bad', 'Disk failing', `${name} cannot write to its disk and is rejecting writes: ${node.Store.Failure}`)
     for (const s of node.Spaces || []) {
-      if (s.Refused) say('bad', `${name} has rejected ${count(s.Refused, 'write')}: the space ${s.Space} is full there, with ${count(s.Updates - s.Tombstones - s.Expired, 'key')} and ${count(s.Bytes, 'byte')}.`)
-      if (s.Conflict) say('bad', `The space ${s.Space} has conflicting model types: ${s.Type} at ${name} and ${s.Conflict}.`)
+      if (s.Full) say('bad', 'Space full', `${name} has no room for new data: the space ${s.Space} is full there, with ${count(s.Updates - s.Tombstones - s.Expired, 'key')} and ${count(s.Bytes, 'byte')}.`)
+      if (s.Conflict && here.some(n => s.Conflict.endsWith(` at ${n.Name}`))) say('bad', 'Type conflict', `The space ${s.Space} has conflicting model types: ${s.Type} at ${name} and ${s.Conflict}.`)
     }
-    for (const s of node.FailedSeeds || []) say('bad', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
-    for (const f of node.FailedReloads || []) say('bad', `${name} cannot reload ${f.Source}: ${f.Cause}`)
-    if (node.Strangers) say('bad', `${name} has rejected ${count(node.Strangers, 'message')} from nodes with a different key or cluster name.`)
-    if (node.Writers) say('wait', `Writes on ${name} are throttled because replication cannot keep up (${node.Writers} waiting).`)
-    if (node.Lag && milliseconds(node.Lag.Time) >= 5000) say('wait', `${name} is ${span(milliseconds(node.Lag.Time))} behind, and lacks ${count(node.Lag.Versions, 'version')}.`)
-    if (node.CatchUp.From) say('wait', `${name} is catching up from ${node.CatchUp.From}.`)
+    for (const s of node.FailedSeeds || []) say('bad', 'Failed to join', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
+    for (const f of node.FailedReloads || []) say('bad', 'Reload failing', `${name} cannot reload ${f.Source}: ${f.Cause}`)
+    if (node.RecentStrangers) say('wait', 'Foreign traffic', `In the last minute, ${name} rejected ${count(node.RecentStrangers, 'message')} from nodes with a different key or cluster name.`)
+    if (node.State === 'suspect') say('wait', 'Suspect', `${name} has missed a probe, and may be down.`)
+    if (node.Writers) say('wait', 'Throttled', `Writes on ${name} are throttled because replication cannot keep up (${node.Writers} waiting).`)
+    if (isLagging(node)) say('wait', 'Behind', `${name} is ${span(milliseconds(node.Lag.Time))} behind, and lacks ${count(node.Lag.Versions, 'version')}.`)
+    if (node.CatchUp.From) say('wait', 'Catching up', `${name} is catching up from ${node.CatchUp.From}.`)
   }
-  return all
+  for (const same of groupBy(cuts, cut => JSON.stringify(cut.away)).values()) {
+    const names = same.map(cut => cut.name)
+    all.push({ level: 'bad', kind: 'Cannot reach peers', names, text: `${listNames(names)} cannot reach ${listNames(same[0].away)}. Check the network between them.` })
+  }
+  for (const name of new Set(here.flatMap(n => n.WaitingFor || []))) {
+    if (!listed.has(name)) all.push({ level: 'wait', kind: 'Blocking collection', names: [name], text: `Tombstone collection is waiting for ${name}, which is not in the member list. If it is permanently lost, retire it.` })
+  }
+  return all.sort(byLevel)
 }
 
-function showProblems (nodes) {
-  const all = problems(nodes)
-  if (!all.length) all.push({ level: 'good', text: 'All nodes are responding. No problems found.' })
-  get('problems').replaceChildren(...all.map(p => make('li', { class: p.level }, p.text)))
-}
-
-const levelOf = node => node.State === 'left' || node.Error || !isHere(node) ? 'bad' : node.Lacks || !node.Clean ? 'wait' : 'good'
-
-// showPicture draws nodes on an ellipse, and a line where two have a connection.
-function showPicture (nodes) {
-  const place = new Map(nodes.map((node, i) => {
-    const angle = 2 * Math.PI * i / nodes.length - Math.PI / 2
-    return [node.Name, [nodes.length > 1 ? 125 * Math.cos(angle) : 0, nodes.length > 1 ? 80 * Math.sin(angle) : 0]]
-  }))
-  const lines = []
+// assess gives each node its level, and the kinds of its problems.
+function assess (nodes, problems) {
   for (const node of nodes) {
-    const [x1, y1] = place.get(node.Name)
-    for (const peer of node.Links || []) {
-      const [x2, y2] = place.get(peer) || []
-      if (x2 !== undefined && (node.Name < peer || !nodes.find(n => n.Name === peer).Links?.includes(node.Name))) lines.push(make('line', { x1, y1, x2, y2 }))
-    }
+    const own = problems.filter(p => p.names.includes(node.Name))
+    node.level = own[0]?.level || (isHere(node) ? 'good' : 'gone')
+    node.kinds = [...new Set(own.map(p => p.kind))]
   }
-  const size = Math.max(7 - nodes.length / 20, 1.5)
+}
+
+const statusOf = node => node.kinds.join(', ') || (isHere(node) ? 'Healthy' : node.State === 'left' ? 'Left' : 'Retired')
+
+const expanded = new Map() // the groups that the user has opened or closed, by ID
+
+// toggle returns a button that shows or hides elements. The choice and the focus survive a refresh.
+function toggle (id, label, elements, initially) {
+  const button = make('button', { type: 'button', class: 'toggle', id }, ...label)
+  const show = open => {
+    button.setAttribute('aria-expanded', open)
+    for (const e of elements) e.hidden = !open
+  }
+  show(expanded.get(id) ?? initially)
+  button.addEventListener('click', () => {
+    expanded.set(id, !(expanded.get(id) ?? initially))
+    show(expanded.get(id))
+  })
+  return button
+}
+
+// showProblems lists the problems. Many of one kind are folded under a summary.
+function showProblems (problems) {
+  const items = [...groupBy(problems, p => p.kind)].flatMap(([kind, alike]) => {
+    if (alike.length <= maxAlike) return alike.map(p => make('li', { class: p.level }, p.text))
+    const names = [...new Set(alike.flatMap(p => p.names))]
+    const list = make('ul', {}, ...alike.map(p => make('li', {}, p.text)))
+    const label = [make('strong', {}, `${kind} (${count(names.length, 'node')}):`), ` ${listNames(names)}`]
+    return make('li', { class: alike[0].level }, toggle(`problem:${encodeURIComponent(kind)}`, label, [list], false), list)
+  })
+  if (!items.length) items.push(make('li', { class: 'good' }, 'All nodes are responding. No problems found.'))
+  get('problems').replaceChildren(...items)
+}
+
+// describeZone says how many of a zone's nodes are healthy, not counting those that are gone.
+const describeZone = nodes => `${nodes.filter(n => n.level === 'good').length} of ${nodes.filter(n => n.level !== 'gone').length} healthy`
+
+// dot draws a node. An unhealthy one has a mark, so that color is not the only sign.
+function dot (node, x, y, ...labels) {
+  const links = node.Links?.length ? `\nLinks to ${node.Links.join(', ')}` : ''
+  return make('g', { class: node.level }, make('title', {}, `${node.Name}: ${statusOf(node)}${links}`), make('circle', { cx: x, cy: y, r: 8 }),
+    ...(isUnhealthy(node) ? [make('text', { x, y: y + 4, class: 'mark' }, node.level === 'bad' ? '×' : '!')] : []), ...labels)
+}
+
+// drawRing draws a few nodes on an ellipse, with those of a zone next to each other, and a line for
+// each link.
+function drawRing (nodes, width) {
+  const margin = nodes.some(n => n.Zone) ? 48 : 32 // for the labels
+  const rx = nodes.length > 1 ? Math.min(width / 2 - 60, 200) : 0
+  const ry = nodes.length > 2 ? 45 + 8 * nodes.length : 0
+  const place = new Map(nodes.map((node, i) => {
+    const angle = 2 * Math.PI * i / nodes.length - (nodes.length > 2 ? Math.PI / 2 : Math.PI)
+    return [node.Name, [Math.round(width / 2 + rx * Math.cos(angle)), Math.round(margin + ry + ry * Math.sin(angle))]]
+  }))
+  const lines = nodes.flatMap((a, i) => nodes.slice(i + 1).filter(b => a.Links?.includes(b.Name) || b.Links?.includes(a.Name)).map(b => {
+    const [[x1, y1], [x2, y2]] = [place.get(a.Name), place.get(b.Name)]
+    return make('line', { x1, y1, x2, y2 })
+  }))
   const dots = nodes.map(node => {
     const [x, y] = place.get(node.Name)
-    const dot = make('g', { class: levelOf(node) }, make('title', {}, `${node.Name}, ${node.State}`), make('circle', { cx: x, cy: y, r: size }))
-    if (nodes.length <= 30) dot.append(make('text', { x, y: y < 0 ? y - size - 4 : y + size + 9 }, node.Name))
-    return dot
+    const top = y < margin + ry ? y - margin + 18 : y + 24
+    const zone = node.Zone ? [make('text', { x, y: top + 15, class: 'middle soft' }, shorten(node.Zone, 13))] : []
+    return dot(node, x, y, make('text', { x, y: top, class: 'middle' }, shorten(node.Name, 13)), ...zone)
   })
-  get('picture').replaceChildren(...lines, ...dots)
+  return { shapes: [...lines, ...dots], height: Math.max(...[...place.values()].map(([, y]) => y)) + margin }
+}
+
+// drawGrid draws many nodes as rows of dots, in one block for each zone, with unhealthy nodes first.
+function drawGrid (nodes, width) {
+  const named = nodes.length <= maxDetailed
+  const [cell, row] = named ? [114, 24] : [20, 20]
+  const columns = Math.max(Math.floor(width / cell), 1)
+  const shapes = []
+  let height = 0
+  for (const [zone, members] of groupBy(nodes, n => n.Zone || '')) {
+    const title = nodes.some(n => n.Zone) ? `${shorten(zoneName(zone), 20)}: ` : ''
+    shapes.push(make('text', { x: 0, y: height + 14, class: 'soft' }, title + describeZone(members)))
+    members.sort(byLevel).forEach((node, i) => {
+      const [x, y] = [9 + i % columns * cell, height + 32 + Math.floor(i / columns) * row]
+      shapes.push(dot(node, x, y, ...(named ? [make('text', { x: x + 12, y: y + 4 }, shorten(node.Name, 12))] : [])))
+    })
+    height += 32 + Math.ceil(members.length / columns) * row
+  }
+  return { shapes, height }
+}
+
+// showPicture draws the cluster. One unit is one pixel, so that text has the same size on any screen.
+function showPicture (nodes) {
+  const picture = get('picture')
+  const width = picture.parentElement.clientWidth
+  const sorted = [...nodes].sort((a, b) => byZone(a, b) || byName(a, b))
+  const { shapes, height } = (nodes.length <= maxRing ? drawRing : drawGrid)(sorted, width)
+  picture.setAttribute('viewBox', `0 0 ${width} ${height}`)
+  picture.replaceChildren(...shapes)
 }
 
 // asked is a question that the page's address has: ?space=S&key=K&node=N
@@ -114,32 +223,53 @@ function rate (node, now) {
 
 function lacks (node) {
   const { From, Have, Want } = node.CatchUp
-  if (!From) return String(node.Lacks)
+  if (!From) return String(node.Lag?.Versions || 0)
   return make('span', {}, make('progress', { value: Have, max: Math.max(Want, 1) }), ` ${Want - Have} from ${From}`)
 }
 
 // waiting returns how long a node's oldest delete has waited, for which nodes, and why.
 function waiting (node) {
   if (!hasTime(node.Oldest)) return []
-  const names = node.WaitingFor?.length ? `, waiting for ${node.WaitingFor.join(', ')}` : ''
-  return [since(node.Oldest) + names, ...(node.Waiting || []).map(reason => make('div', { class: 'soft' }, reason))]
+  const names = node.WaitingFor?.length ? `, waiting for ${listNames(node.WaitingFor)}` : ''
+  const reasons = node.Waiting || []
+  if (!reasons.length) return [since(node.Oldest) + names]
+  const list = make('div', { class: 'soft' }, ...reasons.map(reason => make('div', {}, reason)))
+  return [toggle(`waiting:${encodeURIComponent(node.Name)}`, [since(node.Oldest) + names], [list], false), list]
 }
 
+// nodeRow returns a node's row. A narrow screen shows each cell with its column's name.
+function nodeRow (node, now) {
+  const headings = get('nodes').tHead.rows[0].cells
+  const cell = (level, ...content) => make('td', { class: level }, ...content)
+  const cells = [
+    cell('name', make('strong', {}, node.Name), ' ', make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr || '')),
+    cell(`status ${node.level}`, statusOf(node))
+  ]
+  if (node.Error || !isHere(node)) return make('tr', {}, ...cells, make('td', { colspan: headings.length - cells.length }))
+  const clock = milliseconds(node.ClockAhead)
+  cells.push(
+    cell('', node.News ? span(milliseconds(node.News)) : ''),
+    cell('', rate(node, now)),
+    cell(isLagging(node) || node.CatchUp.From ? 'text wait' : '', lacks(node)),
+    cell(clock ? 'bad' : '', clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'OK'),
+    cell(node.Store.Failure ? 'bad' : '', node.Store.Failure ? 'failing' : node.Store.Dir ? 'OK' : 'memory only'),
+    cell('text', ...waiting(node)))
+  cells.forEach((td, i) => { if (i >= 2 && td.textContent) td.dataset.label = headings[i].textContent })
+  return make('tr', {}, ...cells)
+}
+
+// showNodes lists the unhealthy nodes, then the healthy ones of each zone, and then those that are gone.
 function showNodes (nodes) {
+  const table = get('nodes')
   const now = performance.now()
-  get('nodes').tBodies[0].replaceChildren(...nodes.map(node => {
-    const cell = (content, level = '') => make('td', { class: level }, content)
-    const state = node.State === 'alive' ? '' : ` (${node.State})`
-    const name = make('td', {}, make('strong', {}, node.Name), state, make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr))
-    if (node.Error || !isHere(node)) return make('tr', {}, name, make('td', { colspan: 6, class: 'bad' }, node.Error || ''))
-    const clock = milliseconds(node.ClockAhead)
-    return make('tr', {}, name,
-      cell(node.News ? span(milliseconds(node.News)) : ''),
-      cell(rate(node, now)),
-      cell(lacks(node), node.Lacks ? 'wait' : ''),
-      cell(clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'OK', clock ? 'bad' : ''),
-      make('td', { class: 'text' }, ...waiting(node)),
-      cell(node.Store.Failure ? 'failing' : node.Store.Dir ? 'OK' : 'memory only', node.Store.Failure ? 'bad' : ''))
+  const sorted = [...nodes].sort((a, b) => byLevel(a, b) || byZone(a, b) || byName(a, b))
+  const zoned = nodes.some(n => n.Zone)
+  const groups = groupBy(sorted, n => isUnhealthy(n) ? 'Unhealthy' : n.level === 'gone' ? 'Left or retired' : !zoned ? 'Healthy' : n.Zone ? `Healthy in ${n.Zone}` : 'Healthy, without a zone')
+  table.replaceChildren(table.tHead, ...[...groups].map(([title, members]) => {
+    const rows = members.map(node => nodeRow(node, now))
+    const open = nodes.length <= maxDetailed || isUnhealthy(members[0])
+    const button = toggle(`group:${encodeURIComponent(title)}`, [`${title} (${members.length})`], rows, open)
+    return make('tbody', {}, make('tr', { class: 'group' }, make('th', { colspan: table.tHead.rows[0].cells.length, scope: 'rowgroup' }, button)), ...rows)
   }))
 }
 
@@ -152,48 +282,59 @@ function choose (select, names) {
   return true
 }
 
-// read returns the answer to a request as JSON, or throws what is wrong.
+// read returns the JSON response to a request, or throws an error that says what went wrong.
 async function read (path) {
-  const response = await fetch(path)
-  const answer = await response.json()
-  if (!response.ok) throw new Error(answer.error)
-  return answer
+  // The page's address may contain a user name and a password, which fetch rejects.
+  const url = new URL(path, location.origin + location.pathname)
+  const response = await fetch(url, { signal: AbortSignal.timeout(timeout) })
+  if (response.ok) return response.json()
+  if (response.status === 401) throw new Error('access was denied. Reload the page to sign in again.')
+  const answer = await response.json().catch(() => null) // a proxy may respond with text
+  throw new Error(answer?.error || `status ${response.status}`)
 }
 
 async function showKeys () {
   const space = get('space').value
   if (!space) return
   const query = new URLSearchParams({ prefix: get('prefix').value, limit: most, writers: true, cut: 200 })
-  const list = await read(`spaces/${encodeURIComponent(space)}?${query}`)
+  const list = await read(`spaces/${encodeURIComponent(space)}?${query}`).catch(err => ({ entries: [], error: err.message }))
   get('keys').tBodies[0].replaceChildren(...list.entries.map(e => make('tr', {},
     make('td', { class: 'text' }, e.name),
     make('td', { class: 'text' }, typeof e.value === 'string' ? e.value : JSON.stringify(e.value)),
-    make('td', {}, e.writer || ''),
+    make('td', { class: 'text' }, e.writer || ''),
     make('td', {}, e.time ? `${since(e.time)} ago` : ''))))
-  get('more').textContent = list.more ? `Showing the first ${most} keys. Enter a prefix to narrow the list.` : list.entries.length ? '' : 'No keys found.'
+  get('more').textContent = list.error || (list.more ? `Showing the first ${most} keys. Enter a prefix to narrow the list.` : list.entries.length ? '' : 'No keys found.')
 }
 
 async function look () {
   try {
     const { self, nodes } = await read('nodes')
-    showProblems(nodes)
+    if (!nodes.length) throw new Error('it has stopped.')
+    const focused = document.activeElement?.id
+    const problems = findProblems(nodes)
+    assess(nodes, problems)
+    showProblems(problems)
     showPicture(nodes)
     showNodes(nodes)
-    choose(get('node'), nodes.map(n => n.Name))
+    if (focused) get(focused)?.focus({ preventScroll: true })
+    document.body.classList.remove('stale')
+    get('when').textContent = `${count(nodes.length, 'node')}, as seen by ${self} at ${new Date().toLocaleTimeString()}`
+    choose(get('node'), nodes.map(n => n.Name).sort(compare))
     const own = nodes.find(n => n.Name === self)
     choose(get('space'), (own?.Spaces || []).filter(s => s.Attached).map(s => s.Space))
-    await showKeys()
     if (asked) ask(asked)
     asked = null
-    get('when').textContent = `${count(nodes.length, 'node')}, as seen by ${self} at ${new Date().toLocaleTimeString()}`
+    await showKeys()
   } catch (err) {
-    get('when').textContent = `This node is not responding: ${err.message}`
+    showProblems([{ level: 'bad', text: `Cannot query the node that serves this page: ${err.message}` }])
+    document.body.classList.add('stale')
   }
   setTimeout(look, pause)
 }
 
-get('search').addEventListener('input', () => showKeys().catch(err => { get('more').textContent = err.message }))
+get('search').addEventListener('input', showKeys)
 get('search').addEventListener('submit', event => event.preventDefault())
+
 // ask asks why a node does not show a key, and leaves the question in the page's address.
 async function ask (query) {
   for (const name of ['space', 'key', 'node']) get(name).value = query.get(name) || get(name).value
