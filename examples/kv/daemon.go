@@ -87,6 +87,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		Advertise:      o.advertise,
 		Join:           o.join,
 		JoinTimeout:    o.joinTimeout,
+		Detector:       o.detector,
 		Keys:           o.keys,
 		TLS:            gossipTLS,
 		Reload:         reload,

@@ -62,6 +62,7 @@ type options struct {
 	tls            flagutil.TLSFiles
 	access         string // name of the access file; empty allows everyone
 	flow           gossip.FlowControl
+	detector       gossip.Detector
 	heartbeat      time.Duration
 	removeAfter    time.Duration
 	reportInterval time.Duration
@@ -85,11 +86,13 @@ type options struct {
 
 // rawFlags holds the flags that are converted after the flag package has parsed them.
 type rawFlags struct {
-	join, hosts                       flagutil.List
-	key, flow, level, logFormat, sync string
+	join, hosts                                 flagutil.List
+	key, flow, detector, level, logFormat, sync string
 }
 
 var syncModes = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
+
+var detectors = map[string]gossip.Detector{"lan": gossip.DetectorLAN(), "wan": gossip.DetectorWAN(), "fast": gossip.DetectorFast()}
 
 func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
@@ -100,9 +103,10 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
 	fs.StringVar(&o.http, "http", api.DefaultAddr, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
 	fs.Var(&raw.hosts, "allow-host", "comma-separated host `names` that clients may use for the HTTP API, besides localhost and IP addresses; prevents DNS rebinding; may be repeated (default: allow all names)")
-	fs.Var(&raw.join, "join", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host, and a host alone uses the port of -bind; may be repeated (default: wait to be joined)")
+	fs.Var(&raw.join, "join", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host, a host alone uses the port of -bind, and srv://NAME stands for the SRV records of NAME; may be repeated (default: wait to be joined)")
 	flagutil.DurationVar(fs, &o.joinTimeout, "join-timeout", defaultJoinTimeout, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
 	flagutil.DurationVar(fs, &o.leaveTimeout, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
+	fs.StringVar(&raw.detector, "detector", "lan", "`profile` of failure detection: lan, wan (tolerates long delays), or fast (for reliable local networks); use the same on all nodes")
 	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
 	fs.StringVar(&raw.key, "key", "", "gossip encryption `key` in hex or base64: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
@@ -237,6 +241,9 @@ func (o *options) parseRaw(raw rawFlags) error {
 		}
 	}
 	var ok bool
+	if o.detector, ok = detectors[raw.detector]; !ok {
+		return fmt.Errorf("-detector: want lan, wan or fast, got %q", raw.detector)
+	}
 	if o.sync, ok = syncModes[raw.sync]; !ok {
 		return fmt.Errorf("-sync: want always, interval or never, got %q", raw.sync)
 	}
@@ -345,10 +352,13 @@ func (o *options) parseGossipAddrs(seeds []string) error {
 		o.advertise = o.gossipAddr("advertise", a, port)
 	}
 	for _, seed := range seeds {
-		a, err := parse.Addr(seed, 1)
+		a, err := parse.Seed(seed)
 		switch {
 		case err != nil:
 			return fmt.Errorf("-join: %w", err)
+		case a.Scheme == parse.SRV:
+			o.join = append(o.join, "srv://"+a.Host)
+			continue
 		case a.Port == "" && port == "0":
 			return fmt.Errorf("-join: %q needs a port, because -bind picks a free one", seed)
 		case a.Port == "" && port != defaultGossipPort:

@@ -69,6 +69,9 @@ routes:
                                   -heartbeat. Beyond 256 watches, the response is 503;
                                   clients that accept text/event-stream get a "refused"
                                   event instead, so that EventSource reconnects
+  POST /v1/join?addr=A            join the nodes at up to 64 gossip addresses, given as
+                                  for -join. Returns {"joined": N}, or 502 if none
+                                  responds within 10 s
   POST /v1/members/{name}/retire  declare a failed daemon permanently lost. It no longer
                                   counts toward the majority needed to collect
                                   tombstones, and no daemon waits for its writes

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -37,6 +38,27 @@ func TestHelp(t *testing.T) {
 	}
 }
 
+func TestHelpAndVersionCommands(t *testing.T) {
+	for command, same := range map[string]string{
+		"help": "-help", "help help": "-help", "help -h": "-help", "help join": "join -help", "help version": "version -help", "version": "-version",
+		"-json version": "version -json",
+	} {
+		want, _, _ := runHere(t, strings.Fields(same)...)
+		if got, stderr, code := runHere(t, strings.Fields(command)...); code != 0 || got == "" || got != want || stderr != "" {
+			t.Errorf("kv %s = %d, %.80q, %q; want the output of kv %s", command, code, got, stderr, same)
+		}
+	}
+	for command, want := range map[string]string{"help lits": `unknown command "lits"`, "help get put": "at most one", "version 2": `unexpected argument "2"`} {
+		if stdout, stderr, code := runHere(t, strings.Fields(command)...); code != 2 || stdout != "" || !strings.Contains(stderr, want) {
+			t.Errorf("kv %s = %d, %q, %q; want 2 and %q", command, code, stdout, stderr, want)
+		}
+	}
+	var got buildInfo
+	if stdout, _, _ := runHere(t, "version", "-json"); json.Unmarshal([]byte(stdout), &got) != nil || got != version() {
+		t.Errorf("kv version -json printed %q, want %+v", stdout, version())
+	}
+}
+
 func TestCommandLineForms(t *testing.T) {
 	t.Parallel()
 	addr, _ := serveDaemon(t)
@@ -47,6 +69,7 @@ func TestCommandLineForms(t *testing.T) {
 	}{
 		{"-http ADDR -ttl 1d -timeout 1d put get v", 0, "", ""},
 		{"--http=http://ADDR/ get get", 0, "v", ""},
+		{"-http ADDR -values list", 0, "get v\n", ""},
 		{"-json -http ADDR delete get", 0, `{"key":"get"}` + "\n", ""},
 		{"-http ADDR -- put -k -5", 0, "", ""},
 		{"get -http http://ADDR -- -k", 0, "-5", ""},

@@ -69,6 +69,8 @@ func TestCommandsOnTerminal(t *testing.T) {
 			fmt.Fprintf(w, `[{"name":%s}]`, quoted)
 		case "/v1/status", "/explain":
 			fmt.Fprintf(w, `{"name":%s,"text":%[1]s}`, quoted)
+		case "/v1/kv":
+			fmt.Fprintf(w, `{%s:"Gw=="}`, quoted)
 		case "/v1/watch":
 			fmt.Fprintf(w, "event: set\ndata: {\"key\":%s,\"value\":\"Gw==\"}\n\n", quoted)
 		case "/v1/kv/refused":
@@ -84,6 +86,7 @@ func TestCommandsOnTerminal(t *testing.T) {
 		"get k": `\u202e`, "get refused": `\u202e`, "get -json " + bad: `\u202e`, "put -json " + bad + " v": `\u202e`,
 		"members": `\u202e`, "members -json": `\u202e`, "status": `\u202e`, "status -json": `\u202e`,
 		"explain k": `\u202e`, "explain k -json": `\u202e`, "watch": `\u202e`, "watch -json": `\u202e`,
+		"list": `\u202e`, "list -values": `\u202e`, "list -json": `\u202e`, "retire -json " + bad: `\u202e`,
 		"import " + bad: `\u202e`, "-import " + bad: `\u202e`, "backup -": "standard output is a terminal",
 	} {
 		cmd := kvCommand(t, "", append([]string{"-http", server.URL}, strings.Fields(args)...)...)

@@ -16,6 +16,7 @@ const (
 	MaxValue     = 512 << 10        // bytes
 	WriteTimeout = 10 * time.Second // for a write to pass flow control and be confirmed
 	MaxPage      = 10_000           // keys per page of a listing
+	MaxJoin      = 64               // addresses in a request to join
 	MinTTL       = time.Millisecond
 	MaxTTL       = 10 * 365 * 24 * time.Hour
 )
@@ -44,6 +45,11 @@ type Change struct {
 	Value []byte `json:"value,omitzero"` // absent for a delete
 	Node  string `json:"node,omitempty"` // name of the daemon that made the write
 	Time  string `json:"time,omitempty"` // time of the write, in RFC 3339
+}
+
+// Joined is the response to a request to join.
+type Joined struct {
+	Count int `json:"joined"` // nodes that responded; 0 if the only address was the daemon's own
 }
 
 // Error is the body of an error response.

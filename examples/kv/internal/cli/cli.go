@@ -52,6 +52,7 @@ var commands = []command{
 	{"explain", "KEY [NODE]", "explain why NODE does or does not show a key (default: the node at -http)", (*caller).explain},
 	{"backup", "FILE", "verify and save a backup (- for standard output); the node must run with -data", (*caller).backup},
 	importCommand,
+	{"join", "ADDRESS...", "make the node join the nodes at these gossip addresses; all keys are merged", (*caller).join},
 	{"retire", "NODE", "declare a failed node permanently lost, so that no node waits for it", (*caller).retire},
 }
 

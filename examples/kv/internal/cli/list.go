@@ -50,7 +50,7 @@ func (c *caller) list(ctx context.Context) error {
 func (c *caller) printPage(body []byte) error {
 	entries, err := decodeListing(body)
 	if err != nil {
-		return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
+		return c.decodeError(err)
 	}
 	var text strings.Builder
 	for _, e := range entries {

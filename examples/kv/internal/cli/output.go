@@ -25,12 +25,16 @@ func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]s
 		return err
 	}
 	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
+		return c.decodeError(err)
 	}
 	if c.json {
 		return c.writeJSON(string(body))
 	}
 	return writeTable(c.stdout, rows())
+}
+
+func (c *caller) decodeError(err error) error {
+	return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
 }
 
 // printJSON prints v as one line of JSON.

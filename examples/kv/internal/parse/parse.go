@@ -116,7 +116,7 @@ func Size(text string) (int64, error) {
 
 // Address is a network address from the command line.
 type Address struct {
-	Scheme string // http or https if the address was a URL, otherwise empty
+	Scheme string // http or https if the address was a URL, SRV for such a seed, otherwise empty
 	Host   string // empty means all interfaces for a listener, and this host otherwise
 	Port   string // empty if the address had none
 }
@@ -152,6 +152,21 @@ func Addr(text string, minPort int) (a Address, err error) {
 		return a, fmt.Errorf("%q: %q is neither an IP address nor a host name", text, a.Host)
 	}
 	return a, nil
+}
+
+// SRV is the Scheme of a seed that stands for the SRV records of its Host.
+const SRV = "srv"
+
+// Seed parses the gossip address of another node, which may also have the form srv://NAME.
+func Seed(text string) (Address, error) {
+	scheme, name, ok := strings.Cut(strings.TrimSpace(text), "://")
+	if !ok || !strings.EqualFold(scheme, SRV) || strings.Contains(name, "@") { // Addr rejects a password
+		return Addr(text, 1)
+	}
+	if name = strings.TrimSuffix(name, "/"); IsIP(name) || !isHost(name) {
+		return Address{}, fmt.Errorf("%q: srv:// must be followed by a DNS name without a port", text)
+	}
+	return Address{Scheme: SRV, Host: name}, nil
 }
 
 // HostPort returns the address as host:port. Without a port, a URL uses that of its scheme, as in

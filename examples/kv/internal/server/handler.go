@@ -35,12 +35,13 @@ type handler struct {
 	page     http.Handler // the debug page and its JSON routes
 	streams  *streamTable
 
-	writeTimeout  time.Duration // limits the wait for flow control and confirmation
+	writeTimeout  time.Duration // limits the wait for flow control and confirmation, and for a join
 	tokenTimeout  time.Duration // limits the wait for the writes that a request's tokens identify
 	syncTimeout   time.Duration // limits the wait for the daemon to catch up
 	valueBytes    semaphore     // bytes of values in requests and responses
 	lists         semaphore
 	backups       semaphore
+	joins         semaphore
 	clockLog      rate.Sometimes     // for writes that are rejected because of the clock
 	heartbeat     time.Duration      // interval between keep-alive comments in a watch
 	shutdown      context.Context    // done once shutdown begins, which ends watches and backups
@@ -52,7 +53,7 @@ func newHandler(cfg Config) *handler {
 		log: cfg.Log, heartbeat: cfg.Heartbeat, pprof: cfg.Pprof, metrics: promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}),
 		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout,
 	}
-	h.valueBytes.limit, h.lists.limit, h.backups.limit = maxBytesInFlight, maxLists, maxBackups
+	h.valueBytes.limit, h.lists.limit, h.backups.limit, h.joins.limit = maxBytesInFlight, maxLists, maxBackups, maxJoins
 	h.warner.log, h.clockLog.Interval = cfg.Log, time.Second
 	h.shutdown, h.beginShutdown = context.WithCancel(context.Background())
 	if cfg.Node != nil {

@@ -1,12 +1,58 @@
 package server
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
+
+// maxJoins limits concurrent requests to join, because each one opens connections.
+const maxJoins = 4
+
+// join contacts the gossip addresses in the addr parameters, and merges their cluster with this one.
+func (h *handler) join(w http.ResponseWriter, r *http.Request) {
+	query, err := parseQuery(r)
+	addrs := parse.List(strings.Join(query["addr"], ","))
+	switch {
+	case err != nil:
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+		return
+	case len(addrs) == 0 || len(addrs) > api.MaxJoin:
+		api.WriteError(w, http.StatusBadRequest, fmt.Sprintf("addr: want 1 to %d gossip addresses, got %d", api.MaxJoin, len(addrs)))
+		return
+	case !h.joins.tryAcquire(1):
+		writeUnavailable(w, busyRetry, fmt.Sprintf("too many requests to join: at most %d at a time", maxJoins))
+		return
+	}
+	defer h.joins.release(1)
+	ctx, stop := h.untilShutdown(r.Context())
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, h.writeTimeout)
+	defer cancel()
+	switch count, err := h.node.Join(ctx, addrs...); {
+	case err == nil:
+		h.log.Info("joined at a client's request", "addrs", addrs, "responded", count, "client", r.RemoteAddr)
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(api.Joined{Count: count}) // fails only if the client disconnected
+	case errors.Is(err, gossip.ErrNameTaken):
+		api.WriteError(w, http.StatusConflict, err.Error())
+	case errors.Is(err, gossip.ErrClosed), h.shutdown.Err() != nil:
+		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
+	case errors.Is(err, gossip.ErrNotJoined):
+		api.WriteError(w, http.StatusBadGateway, err.Error())
+	case ctx.Err() != nil:
+		api.WriteError(w, http.StatusBadGateway, fmt.Sprintf("no address responded within %v", h.writeTimeout))
+	default: // an address is malformed
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+	}
+}
 
 // retire declares a failed daemon permanently lost.
 func (h *handler) retire(w http.ResponseWriter, r *http.Request) {

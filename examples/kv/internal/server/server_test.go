@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/access"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
@@ -69,13 +67,7 @@ func readStatus(t *testing.T, r *bufio.Reader) int {
 // A client that sends its whole request before it reads sees the status of any refusal.
 func TestRefusalsReachSendingClients(t *testing.T) {
 	t.Parallel()
-	cfg, file := newConfig(t, gossip.Config{}), filepath.Join(t.TempDir(), "access")
-	kvtest.WriteFile(t, file, "write token w\nread token r\n")
-	var err error
-	if cfg.Access, err = access.Open(file, nil, cfg.Log); err != nil {
-		t.Fatal(err)
-	}
-	base, _ := serveConfig(t, cfg)
+	base, _ := serveConfig(t, withAccess(t, newConfig(t, gossip.Config{})))
 	body := make([]byte, 12<<20) // more than socket buffers hold
 	for _, tt := range []struct {
 		request, token, header string
@@ -195,7 +187,8 @@ func TestCrossOriginWrites(t *testing.T) {
 	send(t, base, "PUT /v1/kv/kept")
 	for _, header := range [][]string{{"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "http://other.invalid"}, {"Origin", "null"}} {
 		for request, want := range map[string]int{
-			"PUT /v1/kv/new": 403, "DELETE /v1/kv/kept": 403, "POST /v1/members/b/retire": 403, "GET /v1/kv/kept": 200, "GET /v1/kv/new": 404,
+			"PUT /v1/kv/new": 403, "DELETE /v1/kv/kept": 403, "POST /v1/members/b/retire": 403, "POST /v1/join": 403,
+			"GET /v1/kv/kept": 200, "GET /v1/kv/new": 404,
 		} {
 			if got, _ := send(t, base, request, header...); got != want {
 				t.Errorf("%s with %q = %d, want %d", request, header, got, want)
