@@ -23,7 +23,8 @@ var implicitImports = []string{
 	"bytes", "cmp", "context", "crypto/ed25519", "crypto/rand", "crypto/tls", "crypto/x509",
 	"encoding/base64", "encoding/binary", "encoding/hex", "encoding/json", "errors", "flag", "fmt", "io",
 	"iter", "log", "log/slog", "maps", "net", "net/http", "os", "os/exec", "os/signal", "slices", "strconv",
-	"strings", "sync", "syscall", "testing", "testing/synctest", "time",
+	"strings", "sync", "sync/atomic", "syscall", "testing", "testing/synctest", "time",
+	"github.com/hashicorp/memberlist",
 	"github.com/prometheus/client_golang/prometheus",
 	"github.com/prometheus/client_golang/prometheus/promhttp",
 	module + "/clock",
@@ -171,6 +172,16 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 		matches := func(s sample) bool { return funcBody(s.code, tc.sampleFunc) == want }
 		if want == "" || !slices.ContainsFunc(pages[tc.page].samples, matches) {
 			t.Errorf("%s: func %s differs from %s in %s:\n%s", tc.page, tc.sampleFunc, tc.testedFunc, tc.file, want)
+		}
+	}
+}
+
+// The migration page shows both versions of examples/migrate in full.
+func TestMigrationSamplesMatchTestedCode(t *testing.T) {
+	samples, sources := readPages(t)[manualDir+"/memberlist.md"].samples, readFiles(t, ".go")
+	for _, file := range []string{"examples/migrate/before/board.go", "examples/migrate/after/board.go"} {
+		if !slices.ContainsFunc(samples, func(s sample) bool { return s.code == sources[file] }) {
+			t.Errorf("memberlist.md has no sample that equals %s", file)
 		}
 	}
 }

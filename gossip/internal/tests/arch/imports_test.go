@@ -117,7 +117,7 @@ var allowedImports = map[string][]string{
 // thirdParty maps the import path prefix of each third-party module to the directories whose
 // non-test code may use it. A directory that ends in "/..." includes those below it.
 var thirdParty = map[string][]string{
-	"github.com/hashicorp/memberlist":     {"gossip/transport/swim/...", "bench/..."},
+	"github.com/hashicorp/memberlist":     {"gossip/transport/swim/...", "bench/...", "examples/migrate/before"},
 	"github.com/vmihailenco/msgpack/v5":   {"gossip/wire", "gossip/transport/swim/internal/mlwire", "model/internal/value", "bench/..."},
 	"github.com/prometheus/client_golang": {"gossip", "gossip/internal/metrics", "gossip/internal/tests/fixture", "examples/..."},
 	"github.com/klauspost/compress":       {"gossip/transport/stream"},
