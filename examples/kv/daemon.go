@@ -146,7 +146,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	case err := <-d.served:
 		return errors.Join(fmt.Errorf("http: %w", err), d.leave())
 	case <-d.node.Done(): // the node stopped itself, for example because its name is taken
-		return cmp.Or(d.node.Err(), d.server.Close())
+		return cmp.Or(d.node.Err(), d.server.Shutdown()) // requests in flight can still report the cause
 	case <-ctx.Done():
 	}
 	d.log.Info("leaving", "name", d.node.Status().Self.Node)

@@ -37,12 +37,12 @@ func (h *handler) join(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(ctx, h.writeTimeout)
 	defer cancel()
 	switch count, err := h.node.Join(ctx, addrs...); {
-	case err == nil:
+	case errors.Is(err, gossip.ErrNameTaken):
+		api.WriteError(w, http.StatusConflict, err.Error())
+	case err == nil || count > 0: // if catching up takes too long, it continues in the background
 		h.log.Info("joined at a client's request", "addrs", addrs, "responded", count, "client", r.RemoteAddr)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(api.Joined{Count: count}) // fails only if the client disconnected
-	case errors.Is(err, gossip.ErrNameTaken):
-		api.WriteError(w, http.StatusConflict, err.Error())
 	case errors.Is(err, gossip.ErrClosed), h.shutdown.Err() != nil:
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	case errors.Is(err, gossip.ErrNotJoined):
