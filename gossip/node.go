@@ -299,6 +299,7 @@ func (n *Node) run(t transport.Transport) (err error) {
 		n.monitor.WatchPaths(query.ProbeInterval, func() { n.router.Probe(n.unconnected()) }, n.router)
 	})
 	n.loops.Go(func() { n.monitor.WatchCollection(n.cfg.ReportInterval) })
+	n.loops.Go(func() { n.monitor.WatchStrangers(n.strangers) })
 	n.loops.Go(func() { n.reloads.Run(n.log, n.Done()) })
 	if n.feeder != nil {
 		n.loops.Go(n.feeder.Run)
