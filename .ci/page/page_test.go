@@ -65,6 +65,7 @@ func start(t *testing.T, name string, key []byte, maxKeys int, join ...string) (
 }
 
 // The page alone is enough to diagnose a failed node, a full space, and a node with the wrong key.
+// The alarms end with their faults.
 func TestPage(t *testing.T) {
 	amy, settings, page := start(t, "amy", nil, 3)
 	addr := amy.Status().Addr
@@ -85,7 +86,7 @@ func TestPage(t *testing.T) {
 	gossiptest.Eventually(t, "bob has both keys", func() bool { return bob.Status().Spaces[0].Keys() == 2 })
 	explainURL := page + "/?" + url.Values{"space": {"settings"}, "key": {"colour"}, "node": {"bob"}}.Encode()
 	checkPage(t, explainURL, "All nodes are responding. No problems found.", "3 nodes, as seen by amy", "bob shows it, as amy wrote it")
-	screenshot(t, explainURL, "page.png", "900,1180")
+	screenshot(t, explainURL, "page.png", "900,1120")
 
 	set("<img src=x onerror=alert(1)>", "<b>")
 	if err := settings.Set(t.Context(), "one more", "x"); !errors.Is(err, gossip.ErrQuota) {
@@ -111,6 +112,14 @@ func TestPage(t *testing.T) {
 		"from nodes with a different key or cluster name",
 		`no node has the key, and amy has rejected writes to "settings" because the space is full there`)
 	screenshot(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
+
+	if err := errors.Join(settings.Delete(t.Context(), "language"), amy.Retire(t.Context(), "cid")); err != nil {
+		t.Fatal(err)
+	}
+	dom := browser(t, "--dump-dom", page)
+	if strings.Contains(dom, "is full there") || strings.Contains(dom, "cid is down") || !strings.Contains(dom, "Left or retired (1)") {
+		t.Errorf("the page does not show that the space has room and that cid is retired:\n%s", dom)
+	}
 }
 
 // checkPage fails the test unless the rendered page contains all the texts.

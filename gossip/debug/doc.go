@@ -5,9 +5,9 @@
 //
 // The handler has no access control: anyone who can reach it can read all data.
 //
-// The page, at /, shows the whole cluster from any node: the links between nodes, the updates that
-// each node is missing, and any problems. It also lists keys with their writers, and explains why a
-// node does not show a key. See [Monitoring] in the manual.
+// The page, at /, shows the whole cluster from any node: its current problems, and the state of each
+// node, with unhealthy nodes first and the others by zone. It also lists keys with their writers, and
+// explains why a node does not show a key. See [Monitoring] in the manual.
 //
 // # JSON API
 //

@@ -148,6 +148,9 @@ function showProblems (problems) {
 // describeZone says how many of a zone's nodes are healthy, not counting those that are gone.
 const describeZone = nodes => `${nodes.filter(n => n.level === 'good').length} of ${nodes.filter(n => n.level !== 'gone').length} healthy`
 
+// labelLength returns how many characters of a name fit in a picture of a given width.
+const labelLength = width => width < 760 ? 13 : 24
+
 // dot draws a node. An unhealthy one has a mark, so that color is not the only sign.
 function dot (node, x, y, ...labels) {
   const links = node.Links?.length ? `\nLinks to ${node.Links.join(', ')}` : ''
@@ -159,7 +162,7 @@ function dot (node, x, y, ...labels) {
 // each link.
 function drawRing (nodes, width) {
   const margin = nodes.some(n => n.Zone) ? 48 : 32 // for the labels
-  const rx = nodes.length > 1 ? Math.min(width / 2 - 60, 200) : 0
+  const rx = nodes.length > 1 ? Math.min(width / 2 - 60, 280) : 0
   const ry = nodes.length > 2 ? 45 + 8 * nodes.length : 0
   const place = new Map(nodes.map((node, i) => {
     const angle = 2 * Math.PI * i / nodes.length - (nodes.length > 2 ? Math.PI / 2 : Math.PI)
@@ -172,8 +175,8 @@ function drawRing (nodes, width) {
   const dots = nodes.map(node => {
     const [x, y] = place.get(node.Name)
     const top = y < margin + ry ? y - margin + 18 : y + 24
-    const zone = node.Zone ? [make('text', { x, y: top + 15, class: 'middle soft' }, shorten(node.Zone, 13))] : []
-    return dot(node, x, y, make('text', { x, y: top, class: 'middle' }, shorten(node.Name, 13)), ...zone)
+    const zone = node.Zone ? [make('text', { x, y: top + 15, class: 'middle soft' }, shorten(node.Zone, labelLength(width)))] : []
+    return dot(node, x, y, make('text', { x, y: top, class: 'middle' }, shorten(node.Name, labelLength(width))), ...zone)
   })
   return { shapes: [...lines, ...dots], height: Math.max(...[...place.values()].map(([, y]) => y)) + margin }
 }
@@ -181,7 +184,8 @@ function drawRing (nodes, width) {
 // drawGrid draws many nodes as rows of dots, in one block for each zone, with unhealthy nodes first.
 function drawGrid (nodes, width) {
   const named = nodes.length <= maxDetailed
-  const [cell, row] = named ? [114, 24] : [20, 20]
+  const length = Math.min(Math.max(...nodes.map(n => n.Name.length)), labelLength(width))
+  const [cell, row] = named ? [28 + 8 * length, 24] : [20, 20]
   const columns = Math.max(Math.floor(width / cell), 1)
   const shapes = []
   let height = 0
@@ -190,7 +194,7 @@ function drawGrid (nodes, width) {
     shapes.push(make('text', { x: 0, y: height + 14, class: 'soft' }, title + describeZone(members)))
     members.sort(byLevel).forEach((node, i) => {
       const [x, y] = [9 + i % columns * cell, height + 32 + Math.floor(i / columns) * row]
-      shapes.push(dot(node, x, y, ...(named ? [make('text', { x: x + 12, y: y + 4 }, shorten(node.Name, 12))] : [])))
+      shapes.push(dot(node, x, y, ...(named ? [make('text', { x: x + 12, y: y + 4 }, shorten(node.Name, length))] : [])))
     })
     height += 32 + Math.ceil(members.length / columns) * row
   }
