@@ -116,7 +116,7 @@ func TestPage(t *testing.T) {
 	if err := errors.Join(settings.Delete(t.Context(), "language"), amy.Retire(t.Context(), "cid")); err != nil {
 		t.Fatal(err)
 	}
-	dom := browser(t, "--dump-dom", page)
+	dom := browser(t, "--dump-dom", listen(t, debug.Handler(amy))) // a new handler has no cached views
 	if strings.Contains(dom, "is full there") || strings.Contains(dom, "cid is down") || !strings.Contains(dom, "Left or retired (1)") {
 		t.Errorf("the page does not show that the space has room and that cid is retired:\n%s", dom)
 	}
