@@ -45,9 +45,6 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	if len(o.env) > 0 {
 		log.Info("the environment sets flags", "variables", o.env.String())
 	}
-	for _, warning := range o.warnings {
-		log.Warn(warning)
-	}
 	reload := map[string]func() error{}
 	var reloader *keyReloader
 	if o.keyFile != "" {
@@ -115,6 +112,9 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		return nil, err
 	}
 	srv.Attach(node, keys)
+	for _, warning := range o.warnings {
+		log.Warn(warning)
+	}
 	return &daemon{node: node, listener: listener, server: srv, served: served, log: log, keyReloader: reloader, leaveTimeout: o.leaveTimeout}, nil
 }
 
