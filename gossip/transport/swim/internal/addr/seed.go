@@ -28,7 +28,7 @@ func CheckSeed(seed string) error {
 		return nil
 	}
 	if strings.Contains(seed, "://") {
-		return fmt.Errorf("%q: a seed must be a host, a host:port, or %sNAME", seed, srvScheme)
+		return fmt.Errorf("%q is neither an IP address nor a host name, and the only supported scheme is %s", seed, srvScheme)
 	}
 	if err := checkAddress(seed, checkZone); err != nil {
 		return err
