@@ -142,7 +142,7 @@ func TestDetachedSpaceIsCounted(t *testing.T) {
 		t.Error("a write beyond MaxKeys succeeded")
 	}
 	w.mustWrite(n, "s", "k2", "other value")
-	want.Limits.MaxKeys, want.Refused = 5, 1
+	want.Limits.MaxKeys, want.Refused, want.Full = 5, 1, true
 	check("limited", want)
 }
 
