@@ -107,9 +107,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	}
 	node, keys, err := startNode(ctx, o, cfg)
 	if err != nil {
-		_ = srv.Close() // err matters more
-		<-served
-		return nil, err
+		return nil, cmp.Or(err, srv.Close(), <-served) // the server has stopped once Serve returns
 	}
 	srv.Attach(node, keys)
 	for _, warning := range o.warnings {
