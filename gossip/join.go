@@ -38,7 +38,7 @@ func (n *Node) Join(ctx context.Context, addrs ...string) (int, error) {
 	answered, err := t.Join(ctx, addrs...)
 	switch {
 	case errors.Is(err, transport.ErrClosed):
-		return 0, cmp.Or(n.Err(), ErrClosed)
+		return 0, cmp.Or(n.Err(), transportFailure(n.transport)) // the node may not have noticed yet
 	case err != nil:
 		return 0, fmt.Errorf("gossip: join: %w", err)
 	case answered == 0:

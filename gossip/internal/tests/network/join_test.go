@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
 func mustJoin(t *testing.T, n *fixture.Node, want int, addrs ...string) {
@@ -147,5 +148,20 @@ func TestJoinWithKnownName(t *testing.T) {
 	mustJoin(t, restarted, 1, b.Addr())
 	if !restarted.Has("k", "v")() {
 		t.Error("after Join, the restarted node lacks the key")
+	}
+}
+
+// stoppingTransport has lost a name conflict, but has not finished stopping.
+type stoppingTransport struct{ *swim.Transport }
+
+func (stoppingTransport) Join(context.Context, ...string) (int, error) { return 0, transport.ErrClosed }
+func (stoppingTransport) Err() error                                   { return swim.ErrNameTaken }
+
+func TestJoinSaysWhyTransportIsStopping(t *testing.T) {
+	t.Parallel()
+	tr := startSwim(t, swim.Config{Name: "a", Bind: testutil.Loopback() + ":0"})
+	a := fixture.Listen(t, "a", func(cfg *gossip.Config) { cfg.Transport = stoppingTransport{tr} })
+	if _, err := a.Join(t.Context(), a.Addr()); !errors.Is(err, gossip.ErrNameTaken) || !errors.Is(err, gossip.ErrClosed) {
+		t.Errorf("Join: got %v, want ErrClosed and ErrNameTaken", err)
 	}
 }
