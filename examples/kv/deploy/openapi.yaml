@@ -274,7 +274,9 @@ paths:
               schema: {$ref: "#/components/schemas/Joined"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "409":
-          description: A daemon in that cluster has this daemon's name. This daemon then exits.
+          description: |
+            A daemon in that cluster has this daemon's name, so this daemon exits. It may also find that out only after
+            it has responded with status 200.
           content: *error
         "502":
           description: None of the addresses could be joined.

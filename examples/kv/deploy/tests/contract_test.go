@@ -93,6 +93,12 @@ func (c *contract) check(d *daemon, call call) http.Header {
 	return header
 }
 
+// wrongStatus is the error for a response with another status than the call wants.
+type wrongStatus int
+
+func (s wrongStatus) Error() string { return fmt.Sprint("got ", int(s)) }
+
+// try is like check, but returns the first difference instead of failing the test.
 func (c *contract) try(d *daemon, call call) (http.Header, error) {
 	method, target, _ := strings.Cut(call.request, " ")
 	req, err := http.NewRequest(method, d.url+target, strings.NewReader(call.body))
@@ -125,7 +131,7 @@ func (c *contract) try(d *daemon, call call) (http.Header, error) {
 		return nil, err
 	}
 	if resp.StatusCode != call.want {
-		return nil, fmt.Errorf("got %d %.200q, want status %d", resp.StatusCode, body, call.want)
+		return nil, fmt.Errorf("%w %.200q, want status %d", wrongStatus(resp.StatusCode), body, call.want)
 	}
 	return resp.Header, c.checkResponse(input, resp, body, call.general)
 }

@@ -156,7 +156,7 @@ func argsOf(t *testing.T, name string) (args []string) {
 // installImage gives a host the files, environment, and command line of the image.
 func installImage(t *testing.T, h *host) {
 	t.Helper()
-	must(t, execute(exec.Command("cp", "-a", filepath.Join(imageDir, "image")+"/.", h.root)))
+	must(t, execute(exec.Command("cp", "-R", filepath.Join(imageDir, "image")+"/.", h.root)))
 	must(t, json.Unmarshal([]byte(strings.Join(argsOf(t, "ENTRYPOINT"), " ")), &h.args))
 	for _, setting := range argsOf(t, "ENV") {
 		name, value, _ := strings.Cut(setting, "=")

@@ -2,6 +2,7 @@ package tests
 
 import (
 	"encoding/base64"
+	"errors"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -214,11 +215,7 @@ func checkMembership(c *contract, full, plain *daemon) {
 	_, err := c.try(full, call{request: "POST /v1/join?addr=127.0.0.2:7946&addr=127.0.0.2", want: 200})
 	must(c.t, err)
 	full.awaitMembers(2, "alive")
-
-	twin := startDaemon(c.t, "127.0.0.4", "-name", "plain")
-	twin.awaitOK("/readyz")
-	c.check(twin, call{request: "POST /v1/join?addr=127.0.0.1:7946", want: 409})
-	twin.kill()
+	checkNameConflict(c)
 
 	c.check(full, call{request: "POST /v1/members/unknown/retire", want: 404})
 	c.check(full, call{request: "POST /v1/members/plain/retire", want: 409})
@@ -228,4 +225,25 @@ func checkMembership(c *contract, full, plain *daemon) {
 		c.check(full, call{request: "GET " + path, want: 200})
 	}
 	c.check(full, call{request: "POST /v1/members/plain/retire", want: 204})
+}
+
+// checkNameConflict joins a cluster under the name of a member. The join succeeds if it ends before
+// the conflict is found, and then new daemons try again.
+func checkNameConflict(c *contract) {
+	for attempt := 1; ; attempt++ {
+		first := startDaemon(c.t, "127.0.0.4", "-name", "twin")
+		first.awaitOK("/readyz")
+		other := startDaemon(c.t, "127.0.0.6", "-name", "other", "-join", "127.0.0.4")
+		other.awaitOK("/readyz")
+		second := startDaemon(c.t, "127.0.0.5", "-name", "twin")
+		second.awaitOK("/readyz")
+		_, err := c.try(second, call{request: "POST /v1/join?addr=127.0.0.6:7946", want: 409})
+		first.kill()
+		other.kill()
+		second.kill()
+		if !errors.Is(err, wrongStatus(http.StatusOK)) || attempt == 20 {
+			must(c.t, err)
+			return
+		}
+	}
 }
