@@ -64,7 +64,7 @@ type Config struct {
 	// node waits for other nodes to join it, or for a call to [Node.Join].
 	Join []string
 
-	// Discover returns further seeds, in the same forms as Join, from the program's own service
+	// Discover returns additional seeds, in the same forms as Join, from the program's own service
 	// discovery. The node calls it during Start and before each later attempt to reach its seeds:
 	// often at first, then about every 15 seconds, or every 30 while it is alone. Each result
 	// replaces the previous one, but never removes a member. The result may be empty, and may include

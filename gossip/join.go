@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Join contacts the nodes at addrs, and makes their cluster and this node's cluster one. Both sides
-// keep their data, which then merges. The addresses have the same forms as those in [Config.Join].
+// Join contacts the nodes at addrs, and merges their cluster with this node's cluster. Both sides
+// keep their data. The addresses have the same forms as those in [Config.Join].
 //
 // Join makes one attempt, at all addresses concurrently, and returns the number that answered. If
 // any did, [Node.Members] includes the new members. Join skips this node's own address, and returns
@@ -18,10 +18,11 @@ import (
 // do not become seeds; for addresses that the node should keep trying, use Config.Join or
 // [Config.Discover].
 //
-// A node that is synced, as one that started without seeds is, stays synced. Join therefore waits
-// until such a node has caught up with the members, by the rules of [Node.Synced]. On any other
-// node, Join leaves that wait to Synced. An error with a positive count means that the node has
-// joined, but that the context ended, the node closed, or all peers were lost before it caught up.
+// If the node is already synced, for example because it started without seeds, [Node.Synced] does
+// not wait for the new members' data. Join waits for that data instead, by the same rules. If the
+// node is not synced yet, Join does not wait; call Synced. An error with a positive count means that
+// the node has joined, but that the context ended, the node closed, or all peers were lost before
+// it caught up.
 //
 // If no node answered, Join returns [ErrNotJoined] with the cause for each address, [ErrClosed], or
 // the context's error. An exchange that is in flight when the context ends may still succeed. If an

@@ -27,9 +27,9 @@ import (
 //
 // If writes or deletes that only this node has may be lost, Leave logs their number and returns an
 // error that wraps [ErrNotHandedOver]. If all other members have left or are leaving, it returns
-// that error only if the node should have had other peers: a member has failed, no seed in
-// [Config.Join] ever led to another node, or a seed has a different key or cluster name. A node
-// with a working [Config.Dir] never returns it, because its keys are back when it restarts.
+// that error only if the node should have had other peers: a member has failed, its seeds fail
+// and have never led to another node, or a seed has a different key or cluster name. A node with a
+// working [Config.Dir] never returns it, because its keys are back when it restarts.
 func (n *Node) Leave(ctx context.Context) error {
 	if !n.refuseWrites() {
 		return cmp.Or(n.Err(), ErrClosed)

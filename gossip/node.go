@@ -327,10 +327,11 @@ func (n *Node) run(t transport.Transport) (err error) {
 // [Node.Retire] for the lost peer on this node.
 //
 // A node that cannot reach its seeds, or the members stored in [Config.Dir], serves alone after
-// [Config.JoinTimeout]. One that has neither does so immediately, and stays synced during a later
-// [Node.Join]. It keeps waiting, however, if a seed has a different key or cluster name, if a
-// certificate is rejected (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its store.
-// See gossip/docs/membership.md for the updates that Synced does not wait for.
+// [Config.JoinTimeout]. One that has neither does so immediately. It keeps waiting, however, if a
+// seed has a different key or cluster name, if a certificate is rejected (see
+// [Status.FailedSeeds]), or if [Config.Refill] has emptied its store. A synced node stays synced
+// during a later [Node.Join]. See gossip/docs/membership.md for the updates that Synced does not
+// wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is
 // closed or leaving.

@@ -59,7 +59,7 @@ type Status struct {
 	Unreachable []string
 
 	// FailedSeeds lists the seeds that the latest attempt to join tried, and why each one failed.
-	// It is empty if the node has found other members or [Config.Join] is empty.
+	// It is empty if the node has found other members or has no seeds.
 	FailedSeeds []transport.SeedFailure
 
 	// Links is the number of open connections that carry live updates.

@@ -116,7 +116,8 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	return &daemon{node: node, listener: listener, server: srv, served: served, log: log, keyReloader: reloader, leaveTimeout: o.leaveTimeout}, nil
 }
 
-// startNode restores and loads the store, starts the node, and attaches the keys. It can take long.
+// startNode restores and loads the store, starts the node, and attaches the keys. With a large
+// store, it can take a long time.
 func startNode(ctx context.Context, o options, cfg gossip.Config) (*gossip.Node, *model.Map[[]byte], error) {
 	if o.restore != "" {
 		if err := restore(ctx, cfg, o.restore); err != nil {

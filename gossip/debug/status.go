@@ -55,8 +55,8 @@ type Status struct {
 	LaggingPeers map[string]Lag `json:"lagging_peers,omitempty"`
 	// Unreachable lists the running members that the node reaches only through other nodes.
 	Unreachable []string `json:"unreachable,omitempty"`
-	// FailedSeeds says why each address in Config.Join failed. It is set only while the node has found
-	// no other member.
+	// FailedSeeds says why each seed failed. It is set only while the node has found no other
+	// member.
 	FailedSeeds []string `json:"failed_seeds,omitempty"`
 	// FailedReloads names each source of configuration whose latest reload failed, with the cause.
 	// See [gossip.Config.Reload].

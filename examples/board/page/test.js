@@ -66,7 +66,7 @@ test('pages of two nodes, on line and off line', async t => {
   assert.deepEqual(await texts(a), await texts(b))
 })
 
-test('a page turns to the other nodes under any name of the host', async t => {
+test('a page fails over to the other nodes under any name of the host', async t => {
   const pages = await serve(t)
   const ports = pages.map(page => new URL(page).port)
   const browser = await launch(t)

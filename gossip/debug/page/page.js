@@ -19,7 +19,7 @@ function make (name, attributes = {}, ...children) {
   return e
 }
 
-// span says how long something is, given in milliseconds.
+// span formats a duration that is given in milliseconds.
 function span (ms) {
   const units = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min'], [1e3, 's']]
   for (const [length, unit] of units) {
@@ -211,13 +211,13 @@ function showPicture (nodes) {
   picture.replaceChildren(...shapes)
 }
 
-// asked is a question that the page's address has: ?space=S&key=K&node=N
+// asked holds the key to explain from the page's URL, if any: ?space=S&key=K&node=N
 let asked = new URLSearchParams(location.search)
 if (!asked.has('key')) asked = null
 
 let before = new Map() // by name: what a node had written when
 
-// rate returns how many updates a node writes each second, by two answers.
+// rate returns how many updates a node writes per second, computed from two of its reports.
 function rate (node, now) {
   const last = before.get(node.Name)
   before.set(node.Name, { written: node.Written, started: node.Started, at: now })
@@ -339,7 +339,7 @@ async function look () {
 get('search').addEventListener('input', showKeys)
 get('search').addEventListener('submit', event => event.preventDefault())
 
-// ask asks why a node does not show a key, and leaves the question in the page's address.
+// ask explains why a node does not show a key, and records the query in the page's URL.
 async function ask (query) {
   for (const name of ['space', 'key', 'node']) get(name).value = query.get(name) || get(name).value
   history.replaceState(null, '', `?${query}`)

@@ -22,7 +22,7 @@ type strangerTracker struct {
 	increases []increase // within strangerWindow, oldest first
 }
 
-// An increase is the number of messages that samples found within strangerInterval after a time.
+// An increase is the growth of the total during the strangerInterval that begins at a given time.
 type increase struct {
 	at    time.Time
 	count uint64

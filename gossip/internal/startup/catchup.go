@@ -49,7 +49,7 @@ func (t *Tracker) CatchUp(ctx context.Context) error {
 }
 
 // pollCatchUp ends the catch-up, if there is one, once it has succeeded or failed. Otherwise it
-// returns when a timeout may end it.
+// returns the time at which a timeout may end it.
 func (t *Tracker) pollCatchUp(now time.Time) (due time.Time) {
 	if t.catchUp == nil {
 		return time.Time{}

@@ -75,7 +75,7 @@ type Config struct {
 	// the node waits for others to contact it.
 	Join []string
 
-	// Discover, if set, returns further seeds in the same forms as Join. It is called for each
+	// Discover, if set, returns more seeds in the same forms as Join. It is called for each
 	// attempt to reach the seeds, one call at a time and with no lock held. A result that takes
 	// longer than JoinTimeout is used by a later attempt. Discover must return when its context
 	// ends, which happens after one minute or when the transport stops.

@@ -77,8 +77,8 @@ func (e Env) Rename(message string) string {
 	})
 }
 
-// EmptyVariables returns a warning for each variable that is empty, if its flag is not set and
-// turns a protection on.
+// EmptyVariables returns a warning for each empty variable that leaves a protection off, such as
+// encryption or access control.
 func EmptyVariables(fs *flag.FlagSet) (warnings []string) {
 	fs.VisitAll(func(f *flag.Flag) {
 		name, effect := Variable(f.Name), emptyEffects[f.Name]
