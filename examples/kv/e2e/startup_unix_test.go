@@ -55,7 +55,7 @@ func TestStartupInContainer(t *testing.T) {
 			}
 		}
 	}
-	check(map[string]int{"/healthz": 200, "/readyz": 503, "/v1/kv/k": 503})
+	check(map[string]int{"/healthz": 200, "/readyz": 503})
 	stdin.Write(backup)
 	stdin.Close()
 	serving := await("serving")

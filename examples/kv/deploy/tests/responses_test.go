@@ -188,13 +188,15 @@ func checkLoading(c *contract) {
 	pipe := filepath.Join(c.t.TempDir(), "backup")
 	must(c.t, syscall.Mkfifo(pipe, 0o600))
 	d := startDaemon(c.t, "127.0.0.3", "-data", c.t.TempDir(), "-restore", pipe)
+	var slow sync.WaitGroup // each request waits for 8 seconds
+	defer slow.Wait()
 	for path, item := range c.doc.Paths.Map() {
 		for method := range item.Operations() {
 			want := http.StatusServiceUnavailable
 			if path == "/healthz" {
 				want = http.StatusOK
 			}
-			c.check(d, call{request: method + " " + fillIn.Replace(path), want: want, general: true})
+			slow.Go(func() { c.check(d, call{request: method + " " + fillIn.Replace(path), want: want, general: true}) })
 		}
 	}
 }

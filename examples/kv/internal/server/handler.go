@@ -28,8 +28,8 @@ type handler struct {
 	pprof   bool
 	warner  inputWarner
 
-	// The other fields of this group may be used only once attached is true.
-	attached atomic.Bool
+	// The other fields of this group may be used only once attached is closed.
+	attached chan struct{}
 	node     *gossip.Node
 	keys     *model.Map[[]byte]
 	page     http.Handler // the debug page and its JSON routes
@@ -37,7 +37,7 @@ type handler struct {
 
 	writeTimeout  time.Duration // limits the wait for flow control and confirmation, and for a join
 	tokenTimeout  time.Duration // limits the wait for the writes that a request's tokens identify
-	syncTimeout   time.Duration // limits the wait for the daemon to catch up
+	syncTimeout   time.Duration // limits the wait for the daemon to start, and to catch up
 	valueBytes    semaphore     // bytes of values in requests and responses
 	lists         semaphore
 	backups       semaphore
@@ -51,7 +51,7 @@ type handler struct {
 func newHandler(cfg Config) *handler {
 	h := &handler{
 		log: cfg.Log, heartbeat: cfg.Heartbeat, pprof: cfg.Pprof, metrics: promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}),
-		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout,
+		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout, attached: make(chan struct{}),
 	}
 	h.valueBytes.limit, h.lists.limit, h.backups.limit, h.joins.limit = maxBytesInFlight, maxLists, maxBackups, maxJoins
 	h.warner.log, h.clockLog.Interval = cfg.Log, time.Second
@@ -65,7 +65,31 @@ func newHandler(cfg Config) *handler {
 func (h *handler) attach(node *gossip.Node, keys *model.Map[[]byte]) {
 	h.node, h.keys, h.page = node, keys, debug.Handler(node)
 	h.streams = newStreamTable(h.shutdown, keys, node.Synced)
-	h.attached.Store(true)
+	close(h.attached)
+}
+
+// awaitStart waits until the node is attached. If that takes too long, it responds with an error and
+// returns false. The readiness probe does not wait.
+func (h *handler) awaitStart(w http.ResponseWriter, r *http.Request) bool {
+	const message = "this daemon is still starting: it is loading its keys or contacting its -join addresses"
+	select {
+	case <-h.attached:
+		return true
+	default:
+	}
+	if r.URL.EscapedPath() == readyPath {
+		writeUnavailable(w, busyRetry, message)
+		return false
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), h.syncTimeout)
+	defer cancel()
+	select {
+	case <-h.attached:
+		return true
+	case <-ctx.Done():
+		writeRefusal(w, r, busyRetry, message)
+		return false
+	}
 }
 
 // untilShutdown returns a context that also ends when shutdown begins.

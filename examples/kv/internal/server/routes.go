@@ -25,6 +25,7 @@ type route struct {
 const (
 	keyPath    = "/v1/kv/{key}"
 	healthPath = "/healthz"
+	readyPath  = "/readyz"
 )
 
 // routes lists all operations. The first one that matches a request serves it.
@@ -40,7 +41,7 @@ var routes = []route{
 	{Route{"POST", "/v1/members/{name}/retire", nil}, (*handler).retire},
 	{Route{"POST", "/v1/join", []string{"addr"}}, (*handler).join},
 	{Route{"GET", healthPath, nil}, (*handler).health},
-	{Route{"GET", "/readyz", nil}, (*handler).ready},
+	{Route{"GET", readyPath, nil}, (*handler).ready},
 	{Route{"GET", "/metrics", nil}, (*handler).serveMetrics},
 	{Route{"GET", "/", []string{"space", "key", "node"}}, (*handler).servePage},
 	{Route{"GET", "/page.js", nil}, (*handler).servePage},
@@ -66,14 +67,8 @@ func Routes() []Route {
 // dot segments, which are valid keys.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.EscapedPath()
-	if path != healthPath {
-		if !h.attached.Load() {
-			writeRefusal(w, r, busyRetry, "this daemon is still starting: it is loading its keys or contacting its -join addresses")
-			return
-		}
-		if !h.awaitTokens(w, r) {
-			return
-		}
+	if path != healthPath && (!h.awaitStart(w, r) || !h.awaitTokens(w, r)) {
+		return
 	}
 	method := r.Method
 	if method == http.MethodHead {

@@ -2,10 +2,13 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,7 +43,7 @@ func TestOnlyHealthWhileStarting(t *testing.T) {
 	node, keys := cfg.Node, cfg.Keys
 	cfg.Node, cfg.Keys = nil, nil
 	var server *Server
-	base, _ := serveConfig(t, cfg, func(s *Server) { server = s })
+	base, _ := serveConfig(t, cfg, func(s *Server) { server, s.handler.syncTimeout = s, time.Millisecond })
 	for _, rt := range Routes() {
 		request := rt.Method + " " + strings.NewReplacer("{", "", "}", "").Replace(rt.Path)
 		code, header := send(t, base, request, api.TokenHeader, "token")
@@ -52,6 +55,40 @@ func TestOnlyHealthWhileStarting(t *testing.T) {
 	if code, _ := send(t, base, "PUT /v1/kv/k"); code != 204 {
 		t.Errorf("PUT after Attach = %d, want 204", code)
 	}
+}
+
+// A request that arrives while the daemon starts is served once it has started.
+func TestRequestWaitsForStart(t *testing.T) {
+	t.Parallel()
+	cfg := newConfig(t, gossip.Config{})
+	node, keys := cfg.Node, cfg.Keys
+	cfg.Node, cfg.Keys = nil, nil
+	h := newHandler(cfg)
+	h.syncTimeout = time.Hour
+
+	probe := httptest.NewRequest(http.MethodGet, "/readyz", nil)
+	probe.Header.Set("Accept", "text/event-stream")
+	w := httptest.NewRecorder()
+	if h.ServeHTTP(w, probe); w.Code != 503 {
+		t.Errorf("GET /readyz = %d, want 503", w.Code)
+	}
+
+	ctx := &waitingContext{Context: t.Context(), onWait: sync.OnceFunc(func() { h.attach(node, keys) })}
+	w = httptest.NewRecorder()
+	if h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPut, "/v1/kv/k", nil)); w.Code != 204 {
+		t.Errorf("PUT = %d %s, want 204", w.Code, w.Body)
+	}
+}
+
+// waitingContext calls onWait when its user prepares to wait for it.
+type waitingContext struct {
+	context.Context
+	onWait func()
+}
+
+func (c *waitingContext) Done() <-chan struct{} {
+	c.onWait()
+	return c.Context.Done()
 }
 
 func TestProfiles(t *testing.T) {

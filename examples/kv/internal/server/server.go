@@ -82,8 +82,9 @@ func New(cfg Config) *Server {
 	return s
 }
 
-// Attach supplies the node and keys that Config lacked. Until then, the server answers /healthz and
-// refuses all other requests with status 503. Call it at most once; Serve may be running.
+// Attach supplies the node and keys that Config lacked. Until then, the server answers only the
+// probes. Other requests wait, and get status 503 if that takes too long. Call Attach at most once;
+// Serve may be running.
 func (s *Server) Attach(node *gossip.Node, keys *model.Map[[]byte]) { s.handler.attach(node, keys) }
 
 // Serve accepts connections on l. After Shutdown or Close, it returns http.ErrServerClosed.
