@@ -375,9 +375,8 @@ type CounterChange struct {
 func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
 	return func(yield func(CounterChange) bool) {
 		w := &stateWatcher[int64]{
-			keys: func() []string {
-				return m.counters.SortedKeys(cfg.Prefix, func(_ string, c *counterState) bool { return c.exists() })
-			},
+			prefix: cfg.Prefix,
+			nameOf: keyOf,
 			key: func(u *Update) (string, bool) {
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
@@ -389,6 +388,9 @@ func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterCh
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),
 		}
+		w.snapshot = collectStates(func() []string {
+			return m.counters.SortedKeys(cfg.Prefix, func(_ string, c *counterState) bool { return c.exists() })
+		}, w.read)
 		watchStates(ctx, m.host, w, w, func(c stateChange[int64]) (CounterChange, bool) {
 			return CounterChange{Name: c.key, Value: c.current, Old: c.old, Deleted: !c.exists}, true
 		}, func(c CounterChange, more bool) bool {

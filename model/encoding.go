@@ -45,6 +45,12 @@ func splitKey(key []byte) (name string, elem []byte, ok bool) {
 	return name, r.buf, r.buf != nil
 }
 
+// nameInKey returns the length-prefixed name at the start of u's key. The result aliases u.
+func nameInKey(u *Update) string {
+	name, _, _ := splitKey(u.Key)
+	return name
+}
+
 // cloneStrings replaces names that alias updates with copies, which do not keep those in memory.
 func cloneStrings(names []string) []string {
 	for i, name := range names {

@@ -64,6 +64,10 @@ func (tx *Tx) Reset() {
 // maxReusedDrafts is the largest buffer that Tx.Reset keeps.
 const maxReusedDrafts = 16
 
+// maxBatch is the number of drafts per write in calls that write one draft for each of many stored
+// entries. It limits how long they hold the node's lock.
+const maxBatch = 256
+
 // Drafts returns the drafts in the order in which they were added.
 func (tx *Tx) Drafts() []Draft { return tx.drafts }
 

@@ -381,7 +381,8 @@ type PresenceChange[V any] struct {
 func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceChange[V]] {
 	return func(yield func(PresenceChange[V]) bool) {
 		w := &presenceWatcher{stateWatcher[*Update]{
-			keys: func() []string { return m.names(cfg.Prefix) },
+			prefix: cfg.Prefix,
+			nameOf: nodeOf,
 			key: func(u *Update) (string, bool) {
 				return strings.Clone(nodeOf(u)), strings.HasPrefix(nodeOf(u), cfg.Prefix)
 			},
@@ -393,6 +394,7 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
 		}, cfg.Prefix}
+		w.snapshot = collectStates(func() []string { return m.names(cfg.Prefix) }, w.read)
 		watchStates(ctx, m.host, w, &w.stateWatcher, m.decodeChange, func(c PresenceChange[V], more bool) bool {
 			c.More = more
 			return yield(c)

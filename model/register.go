@@ -364,10 +364,8 @@ type RegisterChange[V any] struct {
 func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[RegisterChange[V]] {
 	return func(yield func(RegisterChange[V]) bool) {
 		w := &stateWatcher[[]*Update]{
-			keys: func() []string {
-				nonempty := func(_ string, group []*Update) bool { return m.state.newestVisible(group) != nil }
-				return cloneStrings(m.state.groups.SortedKeys(cfg.Prefix, nonempty))
-			},
+			prefix: cfg.Prefix,
+			nameOf: keyOf,
 			key: func(u *Update) (string, bool) {
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
@@ -379,6 +377,10 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
 		}
+		w.snapshot = collectStates(func() []string {
+			nonempty := func(_ string, group []*Update) bool { return m.state.newestVisible(group) != nil }
+			return cloneStrings(m.state.groups.SortedKeys(cfg.Prefix, nonempty))
+		}, w.read)
 		watchStates(ctx, m.host, w, w, func(c stateChange[[]*Update]) (RegisterChange[V], bool) {
 			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.current)}, true
 		}, func(c RegisterChange[V], more bool) bool {

@@ -136,7 +136,8 @@ type runsChange struct {
 // watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
 func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
 	w := &stateWatcher[sequence.List[runData]]{
-		keys: func() []string { return r.sortedNames(cfg.Prefix) },
+		prefix: cfg.Prefix,
+		nameOf: nameInKey,
 		key: func(u *Update) (string, bool) {
 			at, _ := r.find(u)
 			return strings.Clone(at.name), at.valid && strings.HasPrefix(at.name, cfg.Prefix)
@@ -149,6 +150,7 @@ func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, 
 		initial:  cfg.State,
 		yieldEnd: end,
 	}
+	w.snapshot = collectStates(func() []string { return r.sortedNames(cfg.Prefix) }, w.read)
 	watchStates(ctx, r.author.host, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
 		edits := sequence.Diff(c.old, c.current, sameElements)
 		return runsChange{c.key, edits}, len(edits) > 0

@@ -360,7 +360,8 @@ type SetChange[T any] struct {
 func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[T]] {
 	return func(yield func(SetChange[T]) bool) {
 		w := &stateWatcher[struct{}]{
-			keys: func() []string { return m.sortedKeys(cfg.Prefix) },
+			prefix: cfg.Prefix,
+			nameOf: nameInKey,
 			key: func(u *Update) (string, bool) {
 				name, _, ok := splitKey(u.Key)
 				return string(u.Key), ok && strings.HasPrefix(name, cfg.Prefix)
@@ -373,6 +374,7 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
 		}
+		w.snapshot = collectStates(func() []string { return m.sortedKeys(cfg.Prefix) }, w.read)
 		watchStates(ctx, m.host, w, w, func(c stateChange[struct{}]) (SetChange[T], bool) {
 			name, _, _ := splitKey([]byte(c.key))
 			elem, err := m.elem([]byte(c.key))

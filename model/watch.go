@@ -2,7 +2,9 @@ package model
 
 import (
 	"context"
-	"slices"
+	"iter"
+	"strings"
+	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
@@ -40,44 +42,49 @@ var _ Watcher = (*stateWatcher[int])(nil)
 // models in which a single update does not determine a key's state, so it reads the state from the
 // model after each change. It remembers the states that it has reported, in order to skip writes
 // that change nothing.
+//
+// Its Watcher methods delay the node, so they take constant time. The watch's loop does all the work
+// that grows with the data, in settle.
 type stateWatcher[S any] struct {
-	keys     func() []string              // returns the sorted keys that have a state; called once, by Start
-	key      func(*Update) (string, bool) // returns an update's key, and whether it is watched
+	prefix string               // only names that start with it are watched
+	nameOf func(*Update) string // returns an update's name, which may alias it
+	// snapshot is called once, by Start, and should take constant time. Its result iterates in order
+	// over the watched keys that had a state at that moment. The result is used without a lock, and
+	// possibly twice.
+	snapshot func() iter.Seq2[string, S]
+	key      func(*Update) (string, bool) // returns a copy of an update's key, and whether it is watched
 	read     func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
-	equal    func(a, b S) bool
-	initial  bool        // whether to report the initial state
-	yieldEnd func() bool // yields the StateEnd marker; nil if unwanted or already sent
+	equal    func(a, b S) bool            // must not read the model
+	initial  bool                         // whether to report the initial state
+	yieldEnd func() bool                  // yields the StateEnd marker; nil if unwanted
 
-	reported index.Table[S] // states that were handed to the loop, or existed at Start
-	pending  []stateChange[S]
-	index    map[string]int // position of each key in pending
-	gaps     int            // number of gaps in pending
-	taken    []stateChange[S]
-	takenLen int // number of entries in taken, excluding gaps
+	start    iter.Seq2[string, S] // result of snapshot; nil once the loop has it
+	pending  changeQueue[S]
+	taken    *queuedChange[S] // first change of the last Take; nil once the loop has it
+	takenLen int
+
+	// reported holds the states that were handed to the loop, or existed at Start. The loop brings it
+	// up to date after each Take, and then sets settled. Note reads it only while settled is set.
+	reported index.Table[S]
+	settled  atomic.Bool
 }
 
 // stateChange is a key's current and previous state.
 type stateChange[S any] struct {
 	key             string
 	current, old    S
-	exists, existed bool // if both are false, the entry is a gap
+	exists, existed bool
 }
 
+// Prefix implements [PrefixWatcher].
+func (w *stateWatcher[S]) Prefix() (string, func(*Update) string) { return w.prefix, w.nameOf }
+
 // Start implements [Watcher].
-func (w *stateWatcher[S]) Start() {
-	w.index = make(map[string]int)
-	for _, key := range w.keys() {
-		if w.initial {
-			w.refresh(key)
-		} else if s, ok := w.read(key); ok {
-			w.reported.Set(key, s)
-		}
-	}
-}
+func (w *stateWatcher[S]) Start() { w.start = w.snapshot() }
 
 // Note implements [Watcher].
 func (w *stateWatcher[S]) Note(c Change) {
-	if u := c.latest(); u != nil {
+	if u := c.latest(); u != nil && strings.HasPrefix(w.nameOf(u), w.prefix) {
 		if key, ok := w.key(u); ok {
 			w.refresh(key)
 		}
@@ -88,51 +95,109 @@ func (w *stateWatcher[S]) Note(c Change) {
 func (w *stateWatcher[S]) refresh(key string) {
 	c := stateChange[S]{key: key}
 	c.current, c.exists = w.read(key)
-	c.old, c.existed = w.reported.Lookup(key)
-	i, isPending := w.index[key]
-	if isPending && c.exists == w.pending[i].exists && (!c.exists || w.equal(c.current, w.pending[i].current)) {
-		w.pending[i].current = c.current
-		return // an equal change is already pending
+	if q := w.pending.byKey[key]; q != nil {
+		if w.same(c.current, c.exists, q.current, q.exists) {
+			q.current = c.current
+			return // an equal change is already pending
+		}
+		w.pending.remove(q)
 	}
-	if isPending {
-		delete(w.index, key)
-		w.pending[i] = stateChange[S]{}
-		w.gaps++
-	}
-	if c.exists != c.existed || c.exists && !w.equal(c.current, c.old) {
-		w.index[key] = len(w.pending)
-		w.pending = append(w.pending, c)
-	}
-	if w.gaps > len(w.index)+bufferSlack {
-		w.compact()
-	}
-}
-
-// Take implements [Watcher].
-func (w *stateWatcher[S]) Take() bool {
-	w.taken, w.takenLen = w.pending, len(w.index)
-	w.pending, w.gaps = nil, 0
-	for key, i := range w.index { // order: the keys are independent
-		if c := &w.taken[i]; c.exists {
-			w.reported.Set(key, c.current)
-		} else {
-			w.reported.Delete(key)
+	// Dropping a change here keeps the queue of a stalled loop from growing with keys that come and
+	// go. The loop settles before it yields, and compares the states again.
+	if w.settled.Load() {
+		if old, existed := w.reported.Lookup(key); w.same(c.current, c.exists, old, existed) {
+			return
 		}
 	}
-	w.index = make(map[string]int)
-	return w.takenLen > 0 || w.yieldEnd != nil
+	w.pending.push(c)
+}
+
+// same reports whether two states are equal or both missing.
+func (w *stateWatcher[S]) same(a S, aExists bool, b S, bExists bool) bool {
+	return aExists == bExists && (!aExists || w.equal(a, b))
+}
+
+// Take implements [Watcher]. The first call always returns true, so that the loop reads the snapshot.
+func (w *stateWatcher[S]) Take() bool {
+	w.taken, w.takenLen = w.pending.first, len(w.pending.byKey)
+	w.pending = changeQueue[S]{}
+	if w.taken == nil && w.start == nil {
+		return false
+	}
+	w.settled.Store(false)
+	return true
 }
 
 // Len implements [Watcher].
-func (w *stateWatcher[S]) Len() int { return len(w.index) + w.takenLen }
+func (w *stateWatcher[S]) Len() int { return len(w.pending.byKey) + w.takenLen }
 
-// compact removes the gaps.
-func (w *stateWatcher[S]) compact() {
-	w.pending = slices.DeleteFunc(w.pending, func(c stateChange[S]) bool { return !c.exists && !c.existed })
-	w.gaps = 0
-	for i := range w.pending {
-		w.index[w.pending[i].key] = i
+// settle records the results of the last Take in w.reported. It returns the snapshot, if this is the
+// first call, and the changes that differ from the states reported before. It returns early if ctx
+// ends.
+func (w *stateWatcher[S]) settle(ctx context.Context) (start iter.Seq2[string, S], changes []stateChange[S]) {
+	if start, w.start = w.start, nil; start != nil {
+		for key, s := range start {
+			if ctx.Err() != nil {
+				return nil, nil
+			}
+			w.reported.Set(strings.Clone(key), s) // the key may alias an update
+		}
 	}
+	changes = make([]stateChange[S], 0, w.takenLen)
+	for ; w.taken != nil; w.taken = w.taken.next {
+		c := w.taken.stateChange
+		if c.old, c.existed = w.reported.Lookup(c.key); w.same(c.current, c.exists, c.old, c.existed) {
+			continue
+		}
+		if changes = append(changes, c); c.exists {
+			w.reported.Set(c.key, c.current)
+		} else {
+			w.reported.Delete(c.key)
+		}
+	}
+	w.settled.Store(true)
+	return start, changes
+}
+
+// changeQueue holds changes in the order in which they were pushed, at most one per key. It is a
+// linked list, because a slice would have to be copied or compacted all at once. The zero value is
+// empty.
+type changeQueue[S any] struct {
+	first, last *queuedChange[S]
+	byKey       map[string]*queuedChange[S]
+}
+
+type queuedChange[S any] struct {
+	stateChange[S]
+	previous, next *queuedChange[S]
+}
+
+// push appends c, whose key must not be in the queue.
+func (q *changeQueue[S]) push(c stateChange[S]) {
+	added := &queuedChange[S]{stateChange: c, previous: q.last}
+	if q.last == nil {
+		q.first = added
+	} else {
+		q.last.next = added
+	}
+	if q.last = added; q.byKey == nil {
+		q.byKey = make(map[string]*queuedChange[S])
+	}
+	q.byKey[c.key] = added
+}
+
+func (q *changeQueue[S]) remove(c *queuedChange[S]) {
+	if c.previous == nil {
+		q.first = c.next
+	} else {
+		c.previous.next = c.next
+	}
+	if c.next == nil {
+		q.last = c.previous
+	} else {
+		c.next.previous = c.previous
+	}
+	delete(q.byKey, c.key)
 }
 
 // watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
@@ -142,31 +207,56 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 	if h == nil || w.yieldEnd != nil && !awaitSynced(ctx, h) {
 		return
 	}
+	// A change is held back until the next one, or the end of its batch, is known.
+	var held C
+	holding := false
+	flush := func(more bool) bool {
+		c, ok := held, holding
+		held, holding = *new(C), false
+		return ctx.Err() == nil && (!ok || yield(c, more))
+	}
+	report := func(c stateChange[S]) bool {
+		converted, ok := convert(c)
+		if !ok {
+			return true
+		}
+		ok = flush(true)
+		held, holding = converted, true
+		return ok
+	}
 	for range h.Watch(ctx, watcher) {
-		changes := w.taken
-		var next C
-		found := false
-		for i := range changes {
-			c, ok := changes[i], changes[i].exists || changes[i].existed
-			changes[i] = stateChange[S]{} // release the states
-			if !ok {
-				continue
+		start, changes := w.settle(ctx)
+		if start != nil && w.initial {
+			for key, s := range start {
+				if !report(stateChange[S]{key: strings.Clone(key), current: s, exists: true}) {
+					return
+				}
 			}
-			converted, ok := convert(c)
-			if !ok {
-				continue
-			}
-			if found && (ctx.Err() != nil || !yield(next, true)) {
+			if !flush(false) || w.yieldEnd != nil && (ctx.Err() != nil || !w.yieldEnd()) {
 				return
 			}
-			next, found = converted, true
 		}
-		if found && (ctx.Err() != nil || !yield(next, false)) {
+		for i, c := range changes {
+			changes[i] = stateChange[S]{} // release the states
+			if !report(c) {
+				return
+			}
+		}
+		if !flush(false) {
 			return
 		}
-		if w.yieldEnd != nil && (ctx.Err() != nil || !w.yieldEnd()) {
-			return
+	}
+}
+
+// collectStates returns a snapshot function for a stateWatcher that reads every state under the lock.
+func collectStates[S any](keys func() []string, read func(key string) (S, bool)) func() iter.Seq2[string, S] {
+	return func() iter.Seq2[string, S] {
+		var states index.Tree[S]
+		for _, key := range keys() {
+			if s, ok := read(key); ok {
+				states.Set(key, s)
+			}
 		}
-		w.yieldEnd = nil
+		return states.From("")
 	}
 }

@@ -1,8 +1,8 @@
-// Package index provides the containers in which the data types look up their state by key. Both
+// Package index provides the containers in which the data types look up their state by key. All
 // grow and shrink incrementally, so that no single change takes long.
 //
 // [Index] is compact, allows lock-free reads, and can iterate in key order. [Table] is a plain map
-// that releases memory when it shrinks.
+// that releases memory when it shrinks. [Tree] is sorted, and has snapshots that need no lock.
 package index
 
 import (
