@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strconv"
 	"strings"
+	"unsafe"
 )
 
 // Replica identifies one incarnation of a node. It corresponds to a participant in section 3 of the
@@ -57,7 +58,14 @@ func (d Dot) String() string {
 
 // Dots is an immutable list of dots. The zero value is an empty list and is the size of a pointer.
 type Dots struct {
-	list *[]Dot // nil if empty
+	list *dotList // may be nil if empty
+}
+
+// dotList must have the same layout as depList in package model, which keeps an update's shared
+// proofs in the second field. That saves a pointer in every update.
+type dotList struct {
+	dots []Dot
+	_    unsafe.Pointer
 }
 
 // NewDots returns a list of the given dots, in the same order. It takes ownership of the slice.
@@ -65,8 +73,7 @@ func NewDots(dots []Dot) Dots {
 	if len(dots) == 0 {
 		return Dots{}
 	}
-	list := dots // copy, so that the empty case does not allocate
-	return Dots{list: &list}
+	return Dots{list: &dotList{dots: dots}}
 }
 
 // Len returns the number of dots.
@@ -77,5 +84,5 @@ func (d Dots) All() []Dot {
 	if d.list == nil {
 		return nil
 	}
-	return *d.list
+	return d.list.dots
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -35,8 +36,9 @@ type Update struct {
 	// Value is the payload. The model defines its format.
 	Value []byte
 	// Kind is the model's tag for the update.
-	Kind  Kind
-	proof uint16 // size of the proof stored after Value, or its index in proofs
+	Kind   Kind
+	shared bool   // the proof is one of the shared proofs; otherwise any proof is stored after Value
+	proof  uint16 // the number of the shared proof, or the size of the one after Value
 	// Context is an optional version vector of the updates to the same key that the writer had
 	// seen. [Set] and [Register] use it to detect concurrent writes.
 	Context clock.Vector
@@ -45,7 +47,6 @@ type Update struct {
 	Deps clock.Dots
 	// Expires is the time from which the update is hidden, or 0 if it never expires. See [Expirer].
 	Expires clock.Timestamp
-	proofs  *Proofs // shared proofs; if nil, any proof is stored after Value
 }
 
 // IsTombstone reports whether u.Kind has the [Tombstone] bit set.
@@ -112,8 +113,8 @@ func (u *Update) Clone() *Update {
 	n := copy(buf, u.Key)
 	m := n + copy(buf[n:], u.Value)
 	clone.Key, clone.Value = buf[:n:n], buf[n:m]
-	if u.proofs != nil {
-		clone.proofs, clone.proof = u.proofs, u.proof
+	if u.shared {
+		clone.shared, clone.proof = true, u.proof
 	} else if len(proof) > 0 {
 		clone.proof = uint16(copy(buf[m:], proof))
 	}
@@ -121,47 +122,47 @@ func (u *Update) Clone() *Update {
 }
 
 // allocUpdate returns a zero update and an n-byte buffer, in one allocation if n is small. Together
-// with the 144 bytes of an Update, each buffer size fills one of the runtime's size classes.
+// with the 136 bytes of an Update, each buffer size fills one of the runtime's size classes.
 func allocUpdate(n int) (*Update, []byte) {
 	switch {
-	case n <= 16:
-		r := new(record[[16]byte])
+	case n <= 24:
+		r := new(record[[24]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 32:
-		r := new(record[[32]byte])
+	case n <= 40:
+		r := new(record[[40]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 48:
-		r := new(record[[48]byte])
+	case n <= 56:
+		r := new(record[[56]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 64:
-		r := new(record[[64]byte])
+	case n <= 72:
+		r := new(record[[72]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 80:
-		r := new(record[[80]byte])
+	case n <= 88:
+		r := new(record[[88]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 96:
-		r := new(record[[96]byte])
+	case n <= 104:
+		r := new(record[[104]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 112:
-		r := new(record[[112]byte])
+	case n <= 120:
+		r := new(record[[120]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 144:
-		r := new(record[[144]byte])
+	case n <= 152:
+		r := new(record[[152]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 176:
-		r := new(record[[176]byte])
+	case n <= 184:
+		r := new(record[[184]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 208:
-		r := new(record[[208]byte])
+	case n <= 216:
+		r := new(record[[216]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 240:
-		r := new(record[[240]byte])
+	case n <= 248:
+		r := new(record[[248]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 272: // this size and the next mostly hold updates with a proof
-		r := new(record[[272]byte])
+	case n <= 280: // this size and the next mostly hold updates with a proof
+		r := new(record[[280]byte])
 		return &r.update, r.buf[:n:n]
-	case n <= 336:
-		r := new(record[[336]byte])
+	case n <= 344:
+		r := new(record[[344]byte])
 		return &r.update, r.buf[:n:n]
 	}
 	return new(Update), make([]byte, n)
@@ -181,29 +182,62 @@ type Proofs struct {
 		// It must be safe for concurrent use.
 		AppendProof(b []byte, number int) []byte
 	}
+
+	noDeps unsafe.Pointer // the *depList of the updates without dependencies; set on first use
+}
+
+// depList is what Update.Deps points to. It has the same layout as dotList in package clock. Few
+// updates have dependencies or shared proofs, so one pointer in the Update serves for both.
+type depList struct {
+	dots   []clock.Dot
+	proofs *Proofs
+}
+
+// depList returns the address of the pointer in u.Deps.
+func (u *Update) depList() **depList { return (**depList)(unsafe.Pointer(&u.Deps)) }
+
+// listOf returns a list of the given dependencies that refers to p. It reuses the empty list.
+func (p *Proofs) listOf(deps []clock.Dot) *depList {
+	if len(deps) > 0 || p == nil {
+		return &depList{deps, p}
+	}
+	list := (*depList)(atomic.LoadPointer(&p.noDeps))
+	if list == nil || list.proofs != p { // p may be a copy
+		list = &depList{proofs: p}
+		atomic.StorePointer(&p.noDeps, unsafe.Pointer(list))
+	}
+	return list
+}
+
+// proofs returns the proofs that u shares, or nil.
+func (u *Update) proofs() *Proofs {
+	if list := *u.depList(); u.shared && list != nil {
+		return list.proofs
+	}
+	return nil
 }
 
 // Proof returns the signature data that proves which node wrote u, or nil if u is unsigned. The
 // proof is not part of the update's content, and two copies of an update may have different proofs.
 func (u *Update) Proof() []byte {
-	if u.proofs != nil {
-		return u.AppendProof(make([]byte, 0, u.proofs.Size))
+	if p := u.proofs(); p != nil {
+		return u.AppendProof(make([]byte, 0, p.Size))
 	}
 	return u.ownProof()
 }
 
 // AppendProof appends u's proof, if any, to b and returns the extended slice.
 func (u *Update) AppendProof(b []byte) []byte {
-	if u.proofs != nil {
-		return u.proofs.Maker.AppendProof(b, int(u.proof))
+	if p := u.proofs(); p != nil {
+		return p.Maker.AppendProof(b, int(u.proof))
 	}
 	return append(b, u.ownProof()...)
 }
 
 // ProofSize returns the size of u's proof in bytes, or 0 if u is unsigned.
 func (u *Update) ProofSize() int {
-	if u.proofs != nil {
-		return u.proofs.Size
+	if p := u.proofs(); p != nil {
+		return p.Size
 	}
 	return len(u.ownProof())
 }
@@ -211,7 +245,7 @@ func (u *Update) ProofSize() int {
 // ownProof returns the proof that is stored after u.Value, or nil if there is none.
 func (u *Update) ownProof() []byte {
 	n := len(u.Value)
-	if u.proofs != nil || u.proof == 0 || cap(u.Value)-n < int(u.proof) {
+	if u.shared || u.proof == 0 || cap(u.Value)-n < int(u.proof) {
 		return nil
 	}
 	return u.Value[n : n+int(u.proof) : n+int(u.proof)]
@@ -222,17 +256,21 @@ func (u *Update) ownProof() []byte {
 // [MaxProof]. The update retains the slice.
 func (u *Update) SetValue(valueAndProof []byte, proof int) {
 	n := len(valueAndProof)
-	u.Value, u.proof, u.proofs = valueAndProof[:n-proof:n], uint16(proof), nil
+	u.Value, u.proof = valueAndProof[:n-proof:n], uint16(proof)
+	if u.shared {
+		u.shared, u.Deps = false, clock.NewDots(u.Deps.All()) // release the proofs
+	}
 }
 
 // ShareProofs sets the proof of an update that is under construction to the proof with the given
-// number in p.
+// number in p. A proof covers the update's dependencies, so assigning other Deps drops it.
 func (u *Update) ShareProofs(p *Proofs, number int) {
-	u.proofs, u.proof = p, uint16(number)
+	u.shared, u.proof = true, uint16(number)
+	*u.depList() = p.listOf(u.Deps.All())
 }
 
 // SharesProofs reports whether u's proof was set by [Update.ShareProofs].
-func (u *Update) SharesProofs() bool { return u.proofs != nil }
+func (u *Update) SharesProofs() bool { return u.proofs() != nil }
 
 // isLive reports whether u is neither nil nor a tombstone.
 func isLive(u *Update) bool { return u != nil && !u.IsTombstone() }

@@ -11,8 +11,8 @@ import (
 
 // allocUpdate returns a buffer of exactly the requested size, in one allocation if it is small.
 func TestAllocUpdate(t *testing.T) {
-	if size := unsafe.Sizeof(Update{}); size != 144 {
-		t.Fatalf("Update is %d bytes, but the buffer sizes in allocUpdate assume 144", size)
+	if size := unsafe.Sizeof(Update{}); size > 136 {
+		t.Fatalf("Update is %d bytes, but the buffer sizes in allocUpdate assume 136", size)
 	}
 	for n := range 400 {
 		u, buf := allocUpdate(n)
@@ -23,7 +23,7 @@ func TestAllocUpdate(t *testing.T) {
 	for _, tt := range []struct {
 		above, upTo int
 		want        float64 // allocations per call
-	}{{-1, 336, 1}, {336, 400, 2}} {
+	}{{-1, 344, 1}, {344, 400, 2}} {
 		got := testing.AllocsPerRun(5, func() { // no call can take fewer, so the total is enough to check
 			for n := tt.above + 1; n <= tt.upTo; n++ {
 				updateSink, bufSink = allocUpdate(n)
@@ -111,6 +111,46 @@ func TestShareProofs(t *testing.T) {
 	}
 	if u.SetValue(u.Value, 0); u.Proof() != nil || u.SharesProofs() {
 		t.Errorf("Proof after the value is replaced = %q, want none", u.Proof())
+	}
+}
+
+// Dependencies and shared proofs are stored together, but do not affect each other.
+func TestShareProofsWithDeps(t *testing.T) {
+	p := &Proofs{Size: 9, Maker: numberedProofs{}}
+	for _, deps := range [][]clock.Dot{nil, {{Version: 1}, {Version: 2}}} {
+		plain := Update{Deps: clock.NewDots(deps)}
+		u := plain
+		u.SetValue([]byte("valueproof"), 5)
+		u.ShareProofs(p, 3)
+		if !reflect.DeepEqual(u.Clone().Deps.All(), deps) || string(u.Clone().Proof()) != "no. 00003" {
+			t.Errorf("Deps = %v and Proof = %q, want %v and no. 00003", u.Deps.All(), u.Proof(), deps)
+		}
+		borrower, changed := Update{Deps: u.Deps}, u
+		changed.Deps = plain.Deps
+		for name, u := range map[string]*Update{"the original": &plain, "an update with the same Deps": &borrower, "a copy with other Deps": &changed} {
+			if u.SharesProofs() || u.Proof() != nil || u.Clone().Proof() != nil {
+				t.Errorf("with Deps %v, %s has the proof %q, want none", deps, name, u.Proof())
+			}
+		}
+		if u.SetValue(nil, 0); !reflect.DeepEqual(u, plain) {
+			t.Errorf("after SetValue, the update is %+v, want %+v", u, plain)
+		}
+	}
+	var u Update
+	if n := testing.AllocsPerRun(5, func() { u.ShareProofs(p, 1) }); n != 0 {
+		t.Errorf("ShareProofs without dependencies makes %v allocations, want 0", n)
+	}
+}
+
+// Update.depList depends on the layout of clock.Dots.
+func TestDepListLayout(t *testing.T) {
+	dots := reflect.TypeFor[clock.Dots]()
+	if dots.NumField() != 1 || dots.Field(0).Type.Kind() != reflect.Pointer {
+		t.Fatal("clock.Dots is not a single pointer")
+	}
+	theirs, ours := dots.Field(0).Type.Elem(), reflect.TypeFor[depList]()
+	if theirs.Size() != ours.Size() || theirs.Field(0).Type != ours.Field(0).Type || theirs.Field(1).Type.Kind() != reflect.UnsafePointer {
+		t.Errorf("%v and %v have different layouts", theirs, ours)
 	}
 }
 
