@@ -76,7 +76,7 @@ func (tx *Tx) Drafts() []Draft { return tx.drafts }
 //
 // The host calls one method at a time. Methods must return quickly, because they delay replication.
 type Watcher interface {
-	// Start is called once, before any other method. The model does not change during the call, and
+	// Start is called once, before the methods below. The model does not change during the call, and
 	// its state is the one that precedes the first change passed to Note.
 	Start()
 	// Note records a change. Changes arrive in the order in which they happened. The model does not
@@ -89,6 +89,19 @@ type Watcher interface {
 	Take() bool
 	// Len returns the number of buffered entries, including those from the last Take.
 	Len() int
+}
+
+// PrefixWatcher is a [Watcher] that needs only the changes to names with a prefix. A host may skip
+// it for other changes, so that they cost nothing. Note must still ignore any that it receives.
+type PrefixWatcher interface {
+	Watcher
+	// Prefix returns the prefix, and a function that returns the name that an update belongs to. It
+	// is called once, before Start.
+	//
+	// The function must depend only on the update, and must be the same for all watchers of a space.
+	// Its result may alias the update. The host applies it to the New update of a change, or to the
+	// Old one if New is nil.
+	Prefix() (prefix string, nameOf func(*Update) string)
 }
 
 // Change describes one local or remote change to a model's state: an update was added, replaced, or

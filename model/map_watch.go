@@ -125,7 +125,7 @@ func (m *Map[V]) decodeChange(c Change) (change MapChange[V], ok bool) {
 	return change, ok || change.Existed
 }
 
-var _ Watcher = (*mapWatcher)(nil)
+var _ PrefixWatcher = (*mapWatcher)(nil)
 
 // mapWatcher buffers the changes that a watch has not yielded yet, at most one per key. If a key
 // has no entry, the watch is up to date for that key, so the Old of its next change is the value
@@ -148,6 +148,9 @@ type mapWatcher struct {
 	taken    []Change // owned by the loop; includes gaps
 	takenLen int      // number of changes in page and taken
 }
+
+// Prefix implements [PrefixWatcher].
+func (w *mapWatcher) Prefix() (string, func(*Update) string) { return w.prefix, keyOf }
 
 // Start implements [Watcher].
 func (w *mapWatcher) Start() { w.index = make(map[string]int) }

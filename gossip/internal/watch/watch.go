@@ -5,7 +5,6 @@ package watch
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,9 +17,10 @@ import (
 // A Hub holds the watches of one node.
 type Hub struct {
 	core    *core.Core
-	spaces  map[string][]*watch // guarded by the ordering lock
-	active  atomic.Int64        // number of watches
-	pending atomic.Int64        // sum of their queue lengths
+	spaces  map[string]*routes // guarded by the ordering lock
+	noted   []*watch           // the watches that Notify has locked; guarded by the ordering lock
+	active  atomic.Int64       // number of watches
+	pending atomic.Int64       // sum of their queue lengths
 }
 
 type watch struct {
@@ -28,13 +28,18 @@ type watch struct {
 	wake  chan struct{} // capacity 1: the queue has grown
 	ended chan struct{} // closed when the space is detached
 
+	// Guarded by the ordering lock.
+	prefix   string
+	position int  // index among the watches with the same prefix
+	isNoted  bool // the watch is in Hub.noted
+
 	mu      sync.Mutex
 	watcher model.Watcher // the queue
 	length  int           // this watch's part of Hub.pending
 }
 
 // NewHub returns a Hub with no watches.
-func NewHub(c *core.Core) *Hub { return &Hub{core: c, spaces: map[string][]*watch{}} }
+func NewHub(c *core.Core) *Hub { return &Hub{core: c, spaces: map[string]*routes{}} }
 
 // Stats returns the number of watches, and the number of changes that are queued for them.
 func (h *Hub) Stats() (active, pending int64) { return h.active.Load(), h.pending.Load() }
@@ -66,19 +71,33 @@ func (h *Hub) add(space string, detached <-chan struct{}, watcher model.Watcher)
 	default:
 	}
 	w := &watch{space: space, wake: make(chan struct{}, 1), ended: make(chan struct{}), watcher: watcher}
+	r := h.spaces[space]
+	if r == nil {
+		r = &routes{byPrefix: map[string][]*watch{}}
+		h.spaces[space] = r
+	}
+	if p, ok := watcher.(model.PrefixWatcher); ok {
+		if prefix, nameOf := p.Prefix(); prefix != "" && nameOf != nil {
+			w.prefix, r.nameOf = prefix, nameOf
+		}
+	}
 	watcher.Start()
 	h.measure(w)
 	h.active.Add(1)
-	h.spaces[space] = append(h.spaces[space], w)
+	r.add(w)
 	return w
 }
 
 func (h *Hub) remove(w *watch) {
 	h.core.LockOrder()
 	defer h.core.UnlockOrder()
-	rest := slices.DeleteFunc(h.spaces[w.space], func(o *watch) bool { return o == w })
-	if h.spaces[w.space] = rest; len(rest) == 0 {
-		delete(h.spaces, w.space)
+	select {
+	case <-w.ended: // End has removed it, and the space may have been attached again
+	default:
+		r := h.spaces[w.space]
+		if r.remove(w); len(r.byPrefix) == 0 {
+			delete(h.spaces, w.space)
+		}
 	}
 	h.active.Add(-1)
 	h.pending.Add(-int64(w.length))
@@ -121,34 +140,39 @@ func (h *Hub) measure(w *watch) bool {
 	return growth > 0
 }
 
-// Notify queues changes for the watches of their spaces. It does not retain the slice. The ordering
+// Notify queues changes for the watches that need them. It does not retain the slice. The ordering
 // lock must be held.
 func (h *Hub) Notify(changes []model.Change) {
 	if len(h.spaces) == 0 {
 		return
 	}
-	for len(changes) > 0 {
-		space, n := core.SpaceOf(changes[0]), 1
-		for n < len(changes) && core.SpaceOf(changes[n]) == space {
-			n++
+	for _, c := range changes {
+		r := h.spaces[core.SpaceOf(c)]
+		if r == nil {
+			continue
 		}
-		for _, w := range h.spaces[space] {
-			// Queue them atomically, so that a watch never shows half of one engine call.
-			w.mu.Lock()
-			for _, c := range changes[:n] {
-				w.watcher.Note(c)
+		for w := range r.matching(c) {
+			if !w.isNoted {
+				// Keep it locked until the end, so that it never shows half of one engine call.
+				w.mu.Lock()
+				w.isNoted, h.noted = true, append(h.noted, w)
 			}
-			h.unlockAndWake(w)
+			w.watcher.Note(c)
 		}
-		changes = changes[n:]
 	}
+	for _, w := range h.noted {
+		w.isNoted = false
+		h.unlockAndWake(w)
+	}
+	clear(h.noted)
+	h.noted = h.noted[:0]
 }
 
 // NotifyMember tells the watchers that depend on membership that a node's standing has changed. The
 // ordering lock must be held.
 func (h *Hub) NotifyMember(node string) {
-	for _, watches := range h.spaces {
-		for _, w := range watches {
+	for _, r := range h.spaces {
+		for w := range r.all() {
 			if m, ok := w.watcher.(model.MemberWatcher); ok {
 				w.mu.Lock()
 				m.NoteMember(node)
@@ -169,8 +193,10 @@ func (h *Hub) unlockAndWake(w *watch) {
 
 // End ends the watches of a space once they have drained their queues. The ordering lock must be held.
 func (h *Hub) End(space string) {
-	for _, w := range h.spaces[space] {
-		close(w.ended)
+	if r := h.spaces[space]; r != nil {
+		for w := range r.all() {
+			close(w.ended)
+		}
 	}
 	delete(h.spaces, space)
 }

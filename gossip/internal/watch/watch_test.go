@@ -1,8 +1,13 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -101,5 +106,70 @@ func TestWatchRemoval(t *testing.T) {
 		h.End(coretest.Space)
 		e.Core.UnlockOrder()
 		m.checkFinal(t, "detached", nil)
+	})
+}
+
+// A recorder is a PrefixWatcher that records every change that it is given. An update's name is its
+// value, not its key.
+type recorder struct {
+	prefix string
+	names  []string
+}
+
+func valueOf(u *model.Update) string { return string(u.Value) }
+
+func (r *recorder) Prefix() (string, func(*model.Update) string) { return r.prefix, valueOf }
+func (r *recorder) Start()                                       {}
+func (r *recorder) Note(c model.Change)                          { r.names = append(r.names, valueOf(cmp.Or(c.New, c.Old))) }
+func (r *recorder) Take() bool                                   { return false }
+func (r *recorder) Len() int                                     { return 0 }
+
+// While watches come and go, each is given exactly the changes that match its prefix, in order.
+func TestRouting(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, h := newHub(t)
+		rng := rand.New(rand.NewPCG(1, 1))
+		word := func() string { return strconv.FormatInt(1+rng.Int64N(15), 2)[1:] } // up to three bits
+		var watches []*watch
+		for range 2000 {
+			if i := rng.IntN(20); i < len(watches) {
+				h.remove(watches[i])
+				watches = slices.Delete(watches, i, i+1)
+			} else {
+				watches = append(watches, h.add(coretest.Space, nil, &recorder{prefix: word()}))
+			}
+			update := func(space, name string) *model.Update { return &model.Update{Space: space, Value: []byte(name)} }
+			a, b := word(), word()
+			h.Notify([]model.Change{{New: update(coretest.Space, a)}, {New: update("other", a)}, {Old: update(coretest.Space, b)}})
+			for _, w := range watches {
+				r := w.watcher.(*recorder)
+				want := slices.DeleteFunc([]string{a, b}, func(name string) bool { return !strings.HasPrefix(name, r.prefix) })
+				if !slices.Equal(r.names, want) {
+					t.Fatalf("of %q and %q, the watch of %q got %q, want %q", a, b, r.prefix, r.names, want)
+				}
+				r.names = nil
+			}
+		}
+		for _, w := range watches {
+			h.remove(w)
+		}
+		if len(h.spaces) != 0 {
+			t.Errorf("spaces %v are left, want none", h.spaces)
+		}
+	})
+}
+
+// A watch that ends after its space was attached again does not remove a new watch.
+func TestRemoveAfterEnd(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e, h := newHub(t)
+		old := h.add(coretest.Space, nil, &recorder{prefix: "a"})
+		h.End(coretest.Space)
+		r := &recorder{prefix: "a"}
+		h.add(coretest.Space, nil, r)
+		h.remove(old)
+		if e.Set(t, "k", "ab"); !slices.Equal(r.names, []string{"ab"}) {
+			t.Errorf("the new watch got %q, want ab", r.names)
+		}
 	})
 }
