@@ -22,8 +22,12 @@ const (
 // A System is an implementation of a replicated last-writer-wins map from strings to bytes.
 type System struct {
 	Name string
-	// open starts a node that joins the given addresses but does not replicate yet.
-	open func(ctx context.Context, name string, join []string) (Node, error)
+	// Open starts a node that joins the given addresses but does not replicate yet.
+	Open func(ctx context.Context, name string, join []string, v Variant) (Node, error)
+	// NeedsQuorum means that the first node cannot accept writes until others have joined.
+	NeedsQuorum bool
+	// Variant is passed to Open.
+	Variant Variant
 }
 
 // A Node is one member of a cluster under test.
@@ -37,9 +41,16 @@ type Node interface {
 	// Put writes a key and keeps no reference to value. It blocks if the system throttles writers.
 	Put(ctx context.Context, key string, value []byte) error
 	Get(key string) ([]byte, bool)
-	Len() int // number of keys
+	Len() int     // number of keys
+	Watched() int // number of changes that its watch has handled
 	Traffic() Traffic
 	Close() error
+}
+
+// An Ager is a [Node] of a system that keeps tombstones.
+type Ager interface {
+	// Age deletes a key that no benchmark uses, and waits until the node has collected the tombstone.
+	Age(ctx context.Context, key string) error
 }
 
 // Traffic counts the bytes and messages that a node has sent.
@@ -49,30 +60,35 @@ type Traffic struct {
 	Messages uint64 // application messages; 0 if the system does not count them
 }
 
-// systems lists the systems to compare, in the order in which they run.
-var systems = []System{
-	Network{}.Scuttlebutt(),
-	{"memberlist", openMemberlist},
-	{"memberlist-tuned", openTuned},
+// Systems lists systems to compare, in the order in which they run.
+type Systems []System
+
+// Builtin returns the systems that this package implements.
+func Builtin() Systems {
+	return Systems{
+		Network{}.Scuttlebutt(),
+		{Name: "memberlist", Open: openMemberlist},
+		{Name: "memberlist-tuned", Open: openTuned},
+	}
 }
 
-// ParseSystems returns the systems named in a comma-separated list.
-func ParseSystems(list string) ([]System, error) {
-	var chosen []System
+// Parse returns the systems named in a comma-separated list.
+func (all Systems) Parse(list string) (Systems, error) {
+	var chosen Systems
 	for name := range strings.SplitSeq(list, ",") {
-		i := slices.IndexFunc(systems, func(s System) bool { return s.Name == name })
+		i := slices.IndexFunc(all, func(s System) bool { return s.Name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("unknown system %q: want any of %s", name, SystemNames())
+			return nil, fmt.Errorf("unknown system %q: want any of %s", name, all.Names())
 		}
-		chosen = append(chosen, systems[i])
+		chosen = append(chosen, all[i])
 	}
 	return chosen, nil
 }
 
-// SystemNames returns the names of all systems, separated by commas.
-func SystemNames() string {
+// Names returns the names of the systems, separated by commas.
+func (all Systems) Names() string {
 	var names []string
-	for _, s := range systems {
+	for _, s := range all {
 		names = append(names, s.Name)
 	}
 	return strings.Join(names, ",")
@@ -107,7 +123,7 @@ func (s System) Join(ctx context.Context, nodes Nodes, i int) (Node, error) {
 	for _, c := range nodes {
 		join = append(join, c.Addr())
 	}
-	c, err := s.open(ctx, fmt.Sprintf("n%02d", i), join)
+	c, err := s.Open(ctx, fmt.Sprintf("n%02d", i), join, s.Variant)
 	if err != nil {
 		return nil, err
 	}
@@ -133,12 +149,27 @@ func (nodes Nodes) Traffic() Traffic {
 	return sum
 }
 
+// Age makes every node delete a key and collect the tombstone, if its system has tombstones.
+func (nodes Nodes) Age(ctx context.Context) error {
+	return nodes.each(func(i int, c Node) error {
+		if a, ok := c.(Ager); ok {
+			return a.Age(ctx, fmt.Sprintf("deleted-%d", i))
+		}
+		return nil
+	})
+}
+
 // Close stops all nodes concurrently.
 func (nodes Nodes) Close() error {
+	return nodes.each(func(_ int, c Node) error { return c.Close() })
+}
+
+// each calls f for all nodes concurrently, and waits for the calls to return.
+func (nodes Nodes) each(f func(i int, c Node) error) error {
 	errs := make([]error, len(nodes))
 	var all sync.WaitGroup
 	for i, c := range nodes {
-		all.Go(func() { errs[i] = c.Close() })
+		all.Go(func() { errs[i] = f(i, c) })
 	}
 	all.Wait()
 	return errors.Join(errs...)

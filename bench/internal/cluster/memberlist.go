@@ -27,6 +27,9 @@ type memberlistNode struct {
 	codec codec
 	join  []string
 
+	variant Variant
+	watch   *Watch
+
 	active    atomic.Bool // false until Start: the node only takes part in membership
 	startTime atomic.Int64
 	payload   atomic.Uint64
@@ -62,28 +65,29 @@ type codec interface {
 }
 
 // openMemberlist starts a node that uses memberlist's LAN defaults and msgpack.
-func openMemberlist(_ context.Context, name string, join []string) (Node, error) {
-	return openMemberlistWith(name, join, memberlist.DefaultLANConfig(), msgpackCodec{})
+func openMemberlist(_ context.Context, name string, join []string, v Variant) (Node, error) {
+	return openMemberlistWith(name, join, v, memberlist.DefaultLANConfig(), msgpackCodec{})
 }
 
 // openTuned starts a node that gossips every 10 ms, without compression and with [RawCodec].
-func openTuned(_ context.Context, name string, join []string) (Node, error) {
+func openTuned(_ context.Context, name string, join []string, v Variant) (Node, error) {
 	c := memberlist.DefaultLANConfig()
 	c.EnableCompression = false
 	c.GossipInterval = 10 * time.Millisecond
-	return openMemberlistWith(name, join, c, RawCodec{})
+	return openMemberlistWith(name, join, v, c, RawCodec{})
 }
 
-func openMemberlistWith(name string, join []string, c *memberlist.Config, enc codec) (Node, error) {
+func openMemberlistWith(name string, join []string, v Variant, c *memberlist.Config, enc codec) (Node, error) {
 	quiet := log.New(io.Discard, "", 0)
 	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: quiet})
 	if err != nil {
 		return nil, err
 	}
-	n := &memberlistNode{codec: enc, join: join, table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
+	n := &memberlistNode{codec: enc, join: join, variant: v, watch: v.StartWatch(), table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
 	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, Name, quiet, n.net, n
 	c.BindAddr, c.BindPort = "127.0.0.1", sockets.GetAutoBindPort()
 	if n.list, err = memberlist.Create(c); err != nil {
+		n.watch.Close()
 		return nil, errors.Join(err, sockets.Shutdown())
 	}
 	n.queue = &memberlist.TransmitLimitedQueue{NumNodes: n.list.NumMembers, RetransmitMult: c.RetransmitMult}
@@ -112,12 +116,16 @@ func (n *memberlistNode) Start(context.Context) error {
 func (n *memberlistNode) StartTime() time.Time { return time.Unix(0, n.startTime.Load()) }
 
 func (n *memberlistNode) Put(_ context.Context, key string, value []byte) error {
+	stored := n.variant.Encode(key, value)
 	n.mu.Lock()
 	n.clock = max(n.clock+1, time.Now().UnixNano())
-	e := Entry{bytes.Clone(value), n.clock}
+	e := Entry{stored, n.clock}
 	n.table[key] = e
 	n.mu.Unlock()
-	n.queue.QueueBroadcast(&broadcast{key, n.codec.Encode(key, e)})
+	n.watch.Notify(stored)
+	if n.Peers() > 0 { // a node that joins later gets the write with the whole map
+		n.queue.QueueBroadcast(&broadcast{key, n.codec.Encode(key, e)})
+	}
 	return nil
 }
 
@@ -125,7 +133,7 @@ func (n *memberlistNode) Get(key string) ([]byte, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	e, ok := n.table[key]
-	return e.Value, ok
+	return n.variant.Decode(e.Value), ok
 }
 
 func (n *memberlistNode) Len() int {
@@ -140,14 +148,22 @@ func (n *memberlistNode) merge(key string, e Entry) bool {
 	if old, ok := n.table[key]; ok && !e.wins(old) {
 		return false
 	}
-	n.table[key] = Entry{bytes.Clone(e.Value), e.Time}
+	stored := bytes.Clone(e.Value)
+	n.table[key] = Entry{stored, e.Time}
+	n.watch.Notify(stored)
 	return true
 }
 
 func (n *memberlistNode) Traffic() Traffic {
 	return Traffic{Wire: n.net.sent.Load(), Payload: n.payload.Load()}
 }
-func (n *memberlistNode) Close() error { return n.list.Shutdown() }
+
+func (n *memberlistNode) Watched() int { return n.watch.Count() }
+
+func (n *memberlistNode) Close() error {
+	defer n.watch.Close()
+	return n.list.Shutdown()
+}
 
 // NodeMeta implements memberlist.Delegate.
 func (n *memberlistNode) NodeMeta(int) []byte { return nil }
@@ -247,23 +263,24 @@ func (t *countingTransport) wrap(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return countingConn{c, &t.sent}, nil
+	return CountingConn{c, &t.sent}, nil
 }
 
-type countingConn struct {
+// A CountingConn adds the bytes that it reads and writes to a counter.
+type CountingConn struct {
 	net.Conn
-	bytes *atomic.Uint64
+	Bytes *atomic.Uint64
 }
 
-func (c countingConn) Read(b []byte) (int, error) {
+func (c CountingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.bytes.Add(uint64(n))
+	c.Bytes.Add(uint64(n))
 	return n, err
 }
 
-func (c countingConn) Write(b []byte) (int, error) {
+func (c CountingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.bytes.Add(uint64(n))
+	c.Bytes.Add(uint64(n))
 	return n, err
 }
 

@@ -27,6 +27,10 @@ type ScuttlebuttNode struct {
 	tr       *timedTransport
 	node     *gossip.Node // nil until Start
 	table    model.Map[[]byte]
+	records  model.Map[Record] // replaces table if variant.Structs is set
+	variant  Variant
+	watching sync.WaitGroup
+	watched  atomic.Int64
 	degraded *atomic.Bool // set by Start to enable the network faults
 
 	signed    bool                 // sign and verify updates
@@ -82,14 +86,14 @@ func (nw Network) Scuttlebutt() System {
 	if nw != (Network{}) {
 		name += ", " + nw.String()
 	}
-	return System{name, nw.open}
+	return System{Name: name, Open: nw.open}
 }
 
 // testCA signs the certificates of all nodes.
 var testCA = sync.OnceValue(gossiptest.NewAuthority)
 
-func (nw Network) open(ctx context.Context, name string, join []string) (Node, error) {
-	n := &ScuttlebuttNode{degraded: new(atomic.Bool), signed: nw.Sign}
+func (nw Network) open(ctx context.Context, name string, join []string, v Variant) (Node, error) {
+	n := &ScuttlebuttNode{degraded: new(atomic.Bool), signed: nw.Sign, variant: v}
 	cfg := swim.Config{Name: name, Cluster: Name, Bind: "127.0.0.1:0", Join: join, Format: uint8(message.Formats - 1)}
 	if nw.TLS {
 		cfg.TLS = testCA().Config(name)
@@ -160,6 +164,9 @@ func (n *ScuttlebuttNode) Start(ctx context.Context) error {
 	if n.signed {
 		cfg.Sign, cfg.Verify = signing.Key(signingKey(self)), verify
 	}
+	if n.variant.Aged {
+		cfg.ReportInterval = agedReportInterval
+	}
 	if n.configure != nil {
 		n.configure(&cfg)
 	}
@@ -168,7 +175,47 @@ func (n *ScuttlebuttNode) Start(ctx context.Context) error {
 		return err
 	}
 	n.node = node
-	return node.Attach("bench", &n.table)
+	if n.variant.Structs {
+		return attach(ctx, n, &n.records)
+	}
+	return attach(ctx, n, &n.table)
+}
+
+// attach attaches a node's map, and watches it if the variant says so.
+func attach[V any](ctx context.Context, n *ScuttlebuttNode, m *model.Map[V]) error {
+	if err := n.node.Attach("bench", m); err != nil {
+		return err
+	}
+	if n.variant.Watch {
+		n.watching.Go(func() {
+			for range m.Watch(ctx, model.WatchConfig{State: true}) {
+				n.watched.Add(1)
+			}
+		})
+	}
+	return nil
+}
+
+const (
+	// agedReportInterval shortens the wait for a collection, which takes half a minute by default.
+	agedReportInterval = 100 * time.Millisecond
+	// collectTimeout limits that wait.
+	collectTimeout = time.Minute
+)
+
+// Age implements [Ager].
+func (n *ScuttlebuttNode) Age(ctx context.Context, key string) error {
+	remove := n.table.Delete
+	if n.variant.Structs {
+		remove = n.records.Delete
+	}
+	if err := errors.Join(n.Put(ctx, key, Value(1)), remove(ctx, key)); err != nil {
+		return err
+	}
+	if err := Await(ctx, collectTimeout, func() bool { return n.node.Status().Stats.Collected > uint64(n.Peers()) }); err != nil {
+		return fmt.Errorf("collecting tombstones: %w", err)
+	}
+	return nil
 }
 
 func (n *ScuttlebuttNode) StartTime() time.Time {
@@ -179,11 +226,31 @@ func (n *ScuttlebuttNode) StartTime() time.Time {
 }
 
 func (n *ScuttlebuttNode) Put(ctx context.Context, key string, value []byte) error {
+	if n.variant.Structs {
+		return n.records.Set(ctx, key, newRecord(key, value))
+	}
 	return n.table.Set(ctx, key, value)
 }
 
-func (n *ScuttlebuttNode) Get(key string) ([]byte, bool) { return n.table.Get(key) }
-func (n *ScuttlebuttNode) Len() int                      { return n.table.Len() }
+func (n *ScuttlebuttNode) Get(key string) ([]byte, bool) {
+	if !n.variant.Structs {
+		return n.table.Get(key)
+	}
+	r, ok := n.records.Get(key)
+	if !ok {
+		return nil, false
+	}
+	return Value(r.Seq), true
+}
+
+func (n *ScuttlebuttNode) Len() int {
+	if n.variant.Structs {
+		return n.records.Len()
+	}
+	return n.table.Len()
+}
+
+func (n *ScuttlebuttNode) Watched() int { return int(n.watched.Load()) }
 
 // Links returns the number of connections that the node has for live updates.
 func (n *ScuttlebuttNode) Links() int { return n.node.Status().Links }
@@ -199,6 +266,7 @@ func (n *ScuttlebuttNode) Traffic() Traffic {
 
 func (n *ScuttlebuttNode) Close() error {
 	if n.node != nil {
+		defer n.watching.Wait()
 		return n.node.Close()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -215,7 +283,7 @@ func (n *ScuttlebuttNode) Close() error {
 func StartAll(ctx context.Context, count int, wholeVectors bool) (Nodes, error) {
 	nodes, errs := make(Nodes, count), make([]error, count)
 	start := func(i int, join ...string) {
-		if nodes[i], errs[i] = (Network{}).open(ctx, fmt.Sprintf("node-%03d", i), join); errs[i] == nil {
+		if nodes[i], errs[i] = (Network{}).open(ctx, fmt.Sprintf("node-%03d", i), join, Variant{}); errs[i] == nil {
 			n := nodes[i].(*ScuttlebuttNode)
 			n.configure = func(c *gossip.Config) { c.Transport, c.WholeVectors = n.tr.Transport, wholeVectors }
 			errs[i] = n.Start(ctx)

@@ -66,6 +66,9 @@ func Seq(value []byte) int {
 // A Workload makes all nodes of a cluster write at a fixed rate. Each node cycles through its own
 // keys.
 type Workload struct {
+	// Random makes a node overwrite its keys in random order, once it has written each of them.
+	Random bool
+
 	nodes       Nodes
 	keys        int     // per node
 	rate        float64 // total writes per second
@@ -136,7 +139,7 @@ func (w *Workload) write(ctx context.Context, node int, begin time.Time, d time.
 				}
 			}
 			w.lastSeq[node] = seq
-			key := Key(node, seq%w.keys)
+			key := Key(node, w.keyIndex(seq))
 			fillValue(value, seq)
 			if err := w.nodes[node].Put(ctx, key, value); err != nil {
 				return err
@@ -152,6 +155,14 @@ func (w *Workload) write(ctx context.Context, node int, begin time.Time, d time.
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// keyIndex returns the index of the key that a node's write with this sequence number sets.
+func (w *Workload) keyIndex(seq int) int {
+	if w.Random && seq > w.keys {
+		return int(rand.NewPCG(uint64(seq), uint64(seq)).Uint64() % uint64(w.keys))
+	}
+	return seq % w.keys
 }
 
 // Total returns the number of writes so far.
@@ -178,11 +189,18 @@ func (w *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool
 	return false
 }
 
-// visible reports whether the given number of each node's latest writes are visible on all nodes.
-func (w *Workload) visible(writes int) bool {
+// visible reports whether the last values of each node's most recently written keys are visible on
+// all nodes.
+func (w *Workload) visible(keys int) bool {
 	for writer, last := range w.lastSeq {
-		for seq := last; seq > max(0, last-writes); seq-- {
-			key := Key(writer, seq%w.keys)
+		checked := map[int]bool{}
+		for seq := last; seq > 0 && len(checked) < keys; seq-- {
+			i := w.keyIndex(seq)
+			if checked[i] {
+				continue
+			}
+			checked[i] = true
+			key := Key(writer, i)
 			for _, c := range w.nodes {
 				if value, _ := c.Get(key); Seq(value) != seq {
 					return false
@@ -195,13 +213,13 @@ func (w *Workload) visible(writes int) bool {
 
 // Fill makes every node write each of its keys once, as fast as possible.
 func (w *Workload) Fill(ctx context.Context) error {
-	for k := range w.keys {
-		for node, c := range w.nodes {
-			w.lastSeq[node] = k + 1
-			if err := c.Put(ctx, Key(node, (k+1)%w.keys), Value(k+1)); err != nil {
+	return w.nodes.each(func(node int, c Node) error {
+		for seq := 1; seq <= w.keys; seq++ {
+			w.lastSeq[node] = seq
+			if err := c.Put(ctx, Key(node, w.keyIndex(seq)), Value(seq)); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
@@ -50,21 +49,8 @@ var Catchup = Command{
 // printRatio prints the median ratio of this library's time to that of memberlist-tuned in the same
 // run, unless there is no run in which both converged.
 func printRatio(w io.Writer, results []result) {
-	took := func(system string, run int) float64 {
-		i := slices.IndexFunc(results, func(r result) bool { return r.System == system && r.Run == run && r.Converged })
-		if i < 0 {
-			return math.NaN()
-		}
-		return float64(results[i].Seconds)
-	}
-	var ratios []float64
-	for run := 1; run <= len(results); run++ {
-		if q := took("scuttlebutt", run) / took("memberlist-tuned", run); !math.IsNaN(q) {
-			ratios = append(ratios, q)
-		}
-	}
-	if len(ratios) > 0 {
-		fmt.Fprintf(w, "catchup: scuttlebutt takes %s of the time of memberlist-tuned (median of runs)\n", report.Fixed(report.Quantile(ratios, 0.5), 2))
+	if q := medianRatio(results, "catchup", fetchPeer, columnSeconds); !math.IsNaN(q) {
+		fmt.Fprintf(w, "catchup: %s takes %s of the time of %s (median of runs)\n", ourSystem, report.Fixed(q, 2), fetchPeer)
 	}
 }
 
@@ -79,6 +65,7 @@ const (
 // not converged, and not an error.
 func measureCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
 	r = newResult("catchup", s.Name, o.nodes, o.n)
+	empty := liveHeap()
 	var nodes cluster.Nodes
 	defer func() { err = errors.Join(err, nodes.Close()) }()
 	// The first node writes while it is still alone, so that it is not throttled.
@@ -107,6 +94,11 @@ func measureCatchup(ctx context.Context, o options, s cluster.System) (r result,
 	} else if err != nil {
 		return r, err
 	}
+	if s.Variant.Aged {
+		if err := nodes.Age(ctx); err != nil {
+			return r, err
+		}
+	}
 	joiner, err := s.Join(ctx, nodes, o.nodes-1)
 	if err != nil {
 		return r, err
@@ -118,9 +110,10 @@ func measureCatchup(ctx context.Context, o options, s cluster.System) (r result,
 		m.finish(&r)
 		return r, nil
 	}
-	err = cluster.Await(ctx, catchupTimeout, func() bool { return joiner.Len() == o.n })
+	err = cluster.Await(ctx, catchupTimeout, func() bool { return joiner.Len() == o.n && (!s.Variant.Watch || joiner.Watched() >= o.n) })
 	took := time.Since(joiner.StartTime())
 	m.finish(&r)
+	r.PeakHeap = r.Heap + report.Number(m.heap) - report.Number(empty)
 	switch {
 	case errors.Is(err, cluster.ErrTimeout):
 		return r, nil

@@ -1,5 +1,6 @@
 // Package compare implements the subcommands that compare this library with memberlist (catchup,
-// latency, maxrate, and idle), and limit, which measures upper bounds for their results.
+// latency, maxrate, and idle) and with further peers (ratios and workloads). It also implements
+// limit, which measures upper bounds for their results.
 package compare
 
 import (
@@ -20,7 +21,9 @@ type Command struct {
 	name     string
 	help     string
 	defaults options
-	columns  []column
+	columns  []column // nil if summarize prints the tables
+	// systems lists the systems to choose from. The default is [cluster.Builtin].
+	systems cluster.Systems
 	// noSystems means that the command measures the machine, and has no -systems flag.
 	noSystems bool
 	// networkFaults enables the flags -refuse-streams and -loss.
@@ -64,7 +67,7 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	switch c.name {
 	case "limit":
 		fs.IntVar(&o.n, "n", o.n, "number of `records`")
-	case "catchup":
+	case "catchup", "ratios", "workloads":
 		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch")
 	case "maxrate":
 		minN = 0
@@ -82,10 +85,16 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	if o.duration > 0 {
 		fs.DurationVar(&o.duration, "duration", o.duration, "length of each measurement")
 	}
-	fs.IntVar(&o.runs, "runs", 1, "number of `times` to run each measurement")
-	list := cluster.SystemNames()
+	fs.IntVar(&o.runs, "runs", max(1, o.runs), "number of `times` to run each measurement")
+	systems := c.systems
+	if systems == nil {
+		systems = cluster.Builtin()
+	}
+	list := systems.Names()
 	if !c.noSystems {
 		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure")
+	}
+	if !c.noSystems && c.systems == nil {
 		fs.BoolVar(&o.network.TLS, "tls", false, "encrypt all traffic with TLS; scuttlebutt only")
 		fs.BoolVar(&o.network.Sign, "sign", false, "sign and verify all updates; scuttlebutt only")
 	}
@@ -118,7 +127,7 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		return invalid("-runs: %d, want 1 to %d", o.runs, maxRuns)
 	}
 	var err error
-	if o.systems, err = cluster.ParseSystems(list); err != nil {
+	if o.systems, err = systems.Parse(list); err != nil {
 		return invalid("-systems: %w", err)
 	}
 	if c.noSystems {
@@ -169,7 +178,9 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	if o.runs == 1 {
 		title = c.name + ": one run"
 	}
-	printResults(stdout, title, c.columns, results)
+	if c.columns != nil {
+		printResults(stdout, title, c.columns, results)
+	}
 	if c.summarize != nil {
 		c.summarize(stdout, results)
 	}

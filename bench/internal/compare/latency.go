@@ -53,6 +53,9 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 		return r, err
 	}
 	w := cluster.NewWorkload(nodes, keys, rate)
+	if err := prepare(ctx, s.Variant, nodes, w); err != nil {
+		return r, err
+	}
 	if _, err := w.Run(ctx, min(warmUp, o.duration), nil); err != nil {
 		return r, err
 	}
@@ -69,6 +72,22 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))
 	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(w.Total()-before)/took.Seconds())
 	return r, err
+}
+
+// prepare brings a new cluster into the state that a variant calls for.
+func prepare(ctx context.Context, v cluster.Variant, nodes cluster.Nodes, w *cluster.Workload) error {
+	if w.Random = v.Random; v.Random {
+		if err := w.Fill(ctx); err != nil {
+			return err
+		}
+		if !w.AwaitVisible(ctx, preloadTimeout) {
+			return errors.Join(fmt.Errorf("the nodes did not have all keys after %v", preloadTimeout), context.Cause(ctx))
+		}
+	}
+	if v.Aged {
+		return nodes.Age(ctx)
+	}
+	return nil
 }
 
 const maxrateHelp = `maxrate searches for the highest write rate at which every write is visible on all nodes

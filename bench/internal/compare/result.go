@@ -28,18 +28,19 @@ type result struct {
 	Seconds   report.Number `json:"seconds"`    // length of the measurement
 	P50       report.Number `json:"p50_ms"`     // from a write until it is visible on all nodes
 	P99       report.Number `json:"p99_ms"`
-	Bytes     report.Number `json:"bytes"`         // written to sockets by all nodes
-	Payload   report.Number `json:"payload_bytes"` // Bytes without membership traffic and transport overhead
-	CPU       report.Number `json:"cpu_s"`         // of the whole process
-	Heap      report.Number `json:"heap_bytes"`    // peak heap growth
-	Converged bool          `json:"converged"`     // all writes are visible on all nodes
+	Bytes     report.Number `json:"bytes"`           // written to sockets by all nodes
+	Payload   report.Number `json:"payload_bytes"`   // Bytes without membership traffic and transport overhead
+	CPU       report.Number `json:"cpu_s"`           // of the whole process
+	Heap      report.Number `json:"heap_bytes"`      // peak heap growth
+	PeakHeap  report.Number `json:"peak_heap_bytes"` // peak heap of all nodes, including the data that they already had
+	Converged bool          `json:"converged"`       // all writes are visible on all nodes
 }
 
 // newResult returns a result in which all measurements are missing.
 func newResult(name, system string, nodes, n int) result {
 	return result{
 		Case: name, System: system, Nodes: nodes, N: n,
-		Requested: report.Missing, Rate: report.Missing, Seconds: report.Missing, P50: report.Missing, P99: report.Missing, Bytes: report.Missing, Payload: report.Missing, CPU: report.Missing, Heap: report.Missing,
+		Requested: report.Missing, Rate: report.Missing, Seconds: report.Missing, P50: report.Missing, P99: report.Missing, Bytes: report.Missing, Payload: report.Missing, CPU: report.Missing, Heap: report.Missing, PeakHeap: report.Missing,
 	}
 }
 
@@ -51,19 +52,22 @@ type column struct {
 }
 
 var (
-	columnRequested = column{"writes/s asked", func(r result) report.Number { return r.Requested }, 0}
-	columnRate      = column{"writes/s", func(r result) report.Number { return r.Rate }, 0}
-	columnRecords   = column{"records/s", func(r result) report.Number { return r.Rate }, 0}
-	columnSeconds   = column{"seconds", func(r result) report.Number { return r.Seconds }, 4}
-	columnP50       = column{"p50 (ms)", func(r result) report.Number { return r.P50 }, 2}
-	columnP99       = column{"p99 (ms)", func(r result) report.Number { return r.P99 }, 2}
-	columnPerRecord = column{"bytes/record", func(r result) report.Number { return r.Bytes / report.Number(r.N) }, 1}
-	columnBytes     = column{"MB sent", func(r result) report.Number { return r.Bytes / 1e6 }, 2}
-	columnCPU       = column{"CPU (s)", func(r result) report.Number { return r.CPU }, 2}
-	columnHeap      = column{"heap (MB)", func(r result) report.Number { return r.Heap / 1e6 }, 1}
-	columnNodeWire  = column{"bytes/s/node", func(r result) report.Number { return r.Bytes / r.Seconds / report.Number(r.Nodes) }, 0}
-	columnNodeData  = column{"payload/s/node", func(r result) report.Number { return r.Payload / r.Seconds / report.Number(r.Nodes) }, 0}
-	columnNodeCPU   = column{"CPU % of a core/node", func(r result) report.Number { return 100 * r.CPU / r.Seconds / report.Number(r.Nodes) }, 2}
+	columnRequested  = column{"writes/s asked", func(r result) report.Number { return r.Requested }, 0}
+	columnRate       = column{"writes/s", func(r result) report.Number { return r.Rate }, 0}
+	columnRecords    = column{"records/s", func(r result) report.Number { return r.Rate }, 0}
+	columnSeconds    = column{"seconds", func(r result) report.Number { return r.Seconds }, 4}
+	columnP50        = column{"p50 (ms)", func(r result) report.Number { return r.P50 }, 2}
+	columnP99        = column{"p99 (ms)", func(r result) report.Number { return r.P99 }, 2}
+	columnPerRecord  = column{"bytes/record", func(r result) report.Number { return r.Bytes / report.Number(r.N) }, 1}
+	columnBytes      = column{"MB sent", func(r result) report.Number { return r.Bytes / 1e6 }, 2}
+	columnCPU        = column{"CPU (s)", func(r result) report.Number { return r.CPU }, 2}
+	columnHeap       = column{"heap growth (MB)", func(r result) report.Number { return r.Heap / 1e6 }, 1}
+	columnPeakHeap   = column{"peak heap (MB)", func(r result) report.Number { return r.PeakHeap / 1e6 }, 1}
+	columnWriteBytes = column{"bytes/write", func(r result) report.Number { return r.Bytes / (r.Rate * r.Seconds) }, 0}
+	columnWriteCPU   = column{"CPU µs/write", func(r result) report.Number { return 1e6 * r.CPU / (r.Rate * r.Seconds) }, 0}
+	columnNodeWire   = column{"bytes/s/node", func(r result) report.Number { return r.Bytes / r.Seconds / report.Number(r.Nodes) }, 0}
+	columnNodeData   = column{"payload/s/node", func(r result) report.Number { return r.Payload / r.Seconds / report.Number(r.Nodes) }, 0}
+	columnNodeCPU    = column{"CPU % of a core/node", func(r result) report.Number { return 100 * r.CPU / r.Seconds / report.Number(r.Nodes) }, 2}
 )
 
 // printResults prints a table with the medians of each group of results.
@@ -131,8 +135,7 @@ const heapPollInterval = 10 * time.Millisecond
 
 // startMeter runs the garbage collector and then starts measuring.
 func startMeter(nodes cluster.Nodes) *meter {
-	runtime.GC()
-	m := &meter{nodes: nodes, heap: heapBytes()}
+	m := &meter{nodes: nodes, heap: liveHeap()}
 	m.peakHeap = m.heap
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
@@ -161,6 +164,13 @@ func (m *meter) finish(r *result) {
 	r.Bytes = report.Number(sent.Wire - m.sent.Wire)
 	r.Payload = report.Number(sent.Payload - m.sent.Payload)
 	r.Heap = report.Number(max(m.peakHeap, heapBytes()) - m.heap)
+}
+
+// liveHeap returns the size of the heap without garbage.
+func liveHeap() uint64 {
+	runtime.GC()
+	runtime.GC() // a sync.Pool keeps its items for one cycle
+	return heapBytes()
 }
 
 // heapBytes returns the size of all heap objects, including garbage.

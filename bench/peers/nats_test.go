@@ -1,0 +1,35 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+)
+
+// The writes of servers and clients reach every copy and every watch, and count as traffic.
+func TestNATS(t *testing.T) {
+	t.Parallel()
+	const count, keys = 4, 10
+	for _, s := range peers {
+		s.Variant = cluster.Variant{Structs: true, Watch: true}
+		nodes, err := s.Launch(t.Context(), count)
+		defer nodes.Close()
+		if err != nil {
+			t.Fatalf("%s: %v", s.Name, err)
+		}
+		before := nodes.Traffic().Wire
+		w := cluster.NewWorkload(nodes, keys, 0)
+		if err := w.Fill(t.Context()); err != nil || !w.AwaitVisible(t.Context(), time.Minute) {
+			t.Fatalf("%s: the writes did not become visible on all nodes: %v", s.Name, err)
+		}
+		for i, n := range nodes {
+			if cluster.Await(t.Context(), time.Minute, func() bool { return n.Watched() == count*keys }) != nil {
+				t.Errorf("%s: node %d watched %d changes, want %d", s.Name, i, n.Watched(), count*keys)
+			}
+		}
+		if got, want := nodes.Traffic().Wire-before, uint64(count*keys*(count-1)*cluster.ValueSize); got < want {
+			t.Errorf("%s: traffic = %d bytes, want at least %d", s.Name, got, want)
+		}
+	}
+}
