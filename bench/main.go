@@ -26,16 +26,6 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"flag"
-	"fmt"
-	"io"
-	"os"
-	"os/signal"
-	"strings"
-	"syscall"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/paper"
@@ -45,82 +35,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/wan"
 )
 
-// A command is a subcommand. run returns flag.ErrHelp after printing help, and a [cli.UsageError]
-// for an invalid command line.
-type command struct {
-	name, summary string
-	run           func(ctx context.Context, args []string, stdout, stderr io.Writer) error
-}
-
 // commands lists the subcommands in the order in which the help shows them.
-var commands = []command{
-	{"paper", "the paper's experiments in the simulator, compared with the published results", paper.Run},
-	{"throttle", "flow control on real sockets, with every node writing as fast as allowed", throttle.Run},
-	{"limit", "upper bounds for this machine: codec, loopback TCP, map, engine", compare.Limit.Run},
-	{"catchup", "time for a new node to fetch all data, compared with memberlist", compare.Catchup.Run},
-	{"latency", "time until a write is visible on all nodes, compared with memberlist", compare.Latency.Run},
-	{"maxrate", "highest write rate that a cluster sustains, compared with memberlist", compare.MaxRate.Run},
-	{"store", "cost of keeping the state on disk, compared with bbolt", store.Run},
-	{"confirm", "time until other nodes confirm a write", store.RunConfirm},
-	{"idle", "cost of an idle cluster, compared with memberlist", compare.Idle.Run},
-	{"scale", "cost per node in a large cluster, simulated and real", scale.Run},
-	{"wan", "catch-up, writes, and zones on modeled wide-area paths, compared with plain TCP", wan.Run},
+var commands = []cli.Command{
+	{Name: "paper", Summary: "the paper's experiments in the simulator, compared with the published results", Run: paper.Run},
+	{Name: "throttle", Summary: "flow control on real sockets, with every node writing as fast as allowed", Run: throttle.Run},
+	{Name: "limit", Summary: "upper bounds for this machine: codec, loopback TCP, map, engine", Run: compare.Limit.Run},
+	{Name: "catchup", Summary: "time for a new node to fetch all data, compared with memberlist", Run: compare.Catchup.Run},
+	{Name: "latency", Summary: "time until a write is visible on all nodes, compared with memberlist", Run: compare.Latency.Run},
+	{Name: "maxrate", Summary: "highest write rate that a cluster sustains, compared with memberlist", Run: compare.MaxRate.Run},
+	{Name: "store", Summary: "cost of keeping the state on disk, compared with bbolt", Run: store.Run},
+	{Name: "confirm", Summary: "time until other nodes confirm a write", Run: store.RunConfirm},
+	{Name: "idle", Summary: "cost of an idle cluster, compared with memberlist", Run: compare.Idle.Run},
+	{Name: "scale", Summary: "cost per node in a large cluster, simulated and real", Run: scale.Run},
+	{Name: "wan", Summary: "catch-up, writes, and zones on modeled wide-area paths, compared with plain TCP", Run: wan.Run},
 }
 
-func main() {
-	// The first signal stops the run; a second one ends the process at once.
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop)
-	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
-}
+var program = cli.Program{Name: "bench", About: "bench measures the library, in the simulator and on real sockets.", Commands: commands}
 
-// run runs bench and returns its exit status.
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	err := dispatch(ctx, args, stdout, stderr)
-	switch {
-	case err == nil, errors.Is(err, flag.ErrHelp):
-		return 0
-	case errors.As(err, new(cli.UsageError)):
-		fmt.Fprintf(stderr, "bench: %v\n", err)
-		return 2
-	case ctx.Err() != nil:
-		fmt.Fprintln(stderr, "bench: interrupted")
-		return 130
-	default:
-		fmt.Fprintf(stderr, "bench: %v\n", err)
-		return 1
-	}
-}
-
-// dispatch calls the subcommand that the first argument names.
-func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	var names []string
-	for _, c := range commands {
-		names = append(names, c.name)
-	}
-	if len(args) == 0 {
-		return cli.Usagef("missing subcommand: want one of %s (see bench -h)", strings.Join(names, ", "))
-	}
-	switch args[0] {
-	case "-h", "-help", "--help", "help":
-		io.WriteString(stdout, overview())
-		return flag.ErrHelp
-	}
-	for _, c := range commands {
-		if c.name == args[0] {
-			return c.run(ctx, args[1:], stdout, stderr)
-		}
-	}
-	return cli.Usagef("unknown subcommand %q: want one of %s", args[0], strings.Join(names, ", "))
-}
-
-// overview returns the top-level help.
-func overview() string {
-	var b strings.Builder
-	b.WriteString("bench measures the library, in the simulator and on real sockets.\n\nusage: bench subcommand [flags]\n\n")
-	for _, c := range commands {
-		fmt.Fprintf(&b, "  %-10s %s\n", c.name, c.summary)
-	}
-	b.WriteString("\nRun bench subcommand -h to list a subcommand's flags.\n")
-	return b.String()
-}
+func main() { program.Main() }

@@ -10,7 +10,7 @@ import (
 // TestQuick runs the README's command and checks that it meets the targets that hold at any size.
 func TestQuick(t *testing.T) {
 	var stdout, stderr strings.Builder
-	code := run(t.Context(), []string{"paper", "-quick"}, &stdout, &stderr)
+	code := program.Run(t.Context(), []string{"paper", "-quick"}, &stdout, &stderr)
 	if out := stdout.String(); code != 0 || strings.Contains(out, "short  ") || strings.Count(out, "pass  ") < 8 {
 		t.Errorf("bench paper -quick = %d, want 0 and at least 8 targets, all met\nstdout:\n%s\nstderr:\n%s", code, out, &stderr)
 	}

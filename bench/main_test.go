@@ -52,7 +52,7 @@ func TestUsageErrors(t *testing.T) {
 		{"wan", "-far-mb", "0"}, {"wan", "-thin-mb", "NaN"}, {"wan", "-zone-rtts", "80ms"}, {"wan", "-zone-rtts", "80ms,0s,80ms"},
 	} {
 		var stdout, stderr bytes.Buffer
-		code := run(t.Context(), args, &stdout, &stderr)
+		code := program.Run(t.Context(), args, &stdout, &stderr)
 		if code != 2 || stdout.Len() > 0 || strings.Count(stderr.String(), "\n") != 1 || !strings.HasPrefix(stderr.String(), "bench: ") {
 			t.Errorf("bench %q = %d, stdout %q, stderr %q; want 2 and one line", args, code, &stdout, &stderr)
 		}
@@ -78,7 +78,7 @@ func TestHelp(t *testing.T) {
 		{"wan -h", []string{"usage: bench wan", "-cases", "-far path", "150ms,100Mbit", "-quick", "-json"}},
 	} {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), strings.Fields(tt.args), &stdout, &stderr); code != 0 || stderr.Len() > 0 {
+		if code := program.Run(t.Context(), strings.Fields(tt.args), &stdout, &stderr); code != 0 || stderr.Len() > 0 {
 			t.Errorf("bench %s = %d with stderr %q, want 0 and no stderr", tt.args, code, &stderr)
 		}
 		for _, want := range tt.want {
@@ -121,7 +121,7 @@ func TestInterrupted(t *testing.T) {
 				}
 			}
 		}
-		code := run(ctx, tt.args, watch(&stdout), watch(&stderr))
+		code := program.Run(ctx, tt.args, watch(&stdout), watch(&stderr))
 		if code != 130 || !strings.HasSuffix(stderr.String(), "bench: interrupted\n") || strings.Contains(stdout.String(), "targets") {
 			t.Errorf("interrupted bench %q = %d, want 130, the message \"interrupted\", and no targets\nstdout %s\nstderr %s", tt.args, code, &stdout, &stderr)
 		}
