@@ -8,6 +8,7 @@
 //	go run ./bench maxrate               # highest write rate that 8 nodes sustain
 //	go run ./bench store                 # writes with the state on disk
 //	go run ./bench confirm               # latency of confirmed writes
+//	go run ./bench holds -size 1000000   # longest time for which each call locks the node
 //	go run ./bench idle                  # cost of an idle cluster
 //	go run ./bench scale                 # cost per node in a large cluster
 //	go run ./bench wan                   # modeled wide-area paths, compared with plain TCP
@@ -28,6 +29,7 @@ package main
 import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/holds"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/paper"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
@@ -45,6 +47,7 @@ var commands = []cli.Command{
 	{Name: "maxrate", Summary: "highest write rate that a cluster sustains, compared with memberlist", Run: compare.MaxRate.Run},
 	{Name: "store", Summary: "cost of keeping the state on disk, compared with bbolt", Run: store.Run},
 	{Name: "confirm", Summary: "time until other nodes confirm a write", Run: store.RunConfirm},
+	{Name: "holds", Summary: "longest time for which each call of the data types locks the node", Run: holds.Run},
 	{Name: "idle", Summary: "cost of an idle cluster, compared with memberlist", Run: compare.Idle.Run},
 	{Name: "scale", Summary: "cost per node in a large cluster, simulated and real", Run: scale.Run},
 	{Name: "wan", Summary: "catch-up, writes, and zones on modeled wide-area paths, compared with plain TCP", Run: wan.Run},

@@ -45,6 +45,7 @@ func TestUsageErrors(t *testing.T) {
 		{"scale", "more"}, {"scale", "-nodes", ""}, {"scale", "-nodes", "2"}, {"scale", "-nodes", "10,"}, {"scale", "-nodes", "10,000"}, {"scale", "-nodes", "1e3"},
 		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "501"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
 		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
+		{"holds", "more"}, {"holds", "-size", "99"}, {"holds", "-size", "10000001"}, {"holds", "-run", "("}, {"holds", "-run", "nonsense"},
 		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
 		{"wan", "more"}, {"wan", "-cases", ""}, {"wan", "-cases", "far,near"}, {"wan", "-nodes", "5"}, {"wan", "-duration", "0s"},
 		{"wan", "-far", "150ms"}, {"wan", "-far", "150,1Mbit"}, {"wan", "-far", "-1s,1Mbit"}, {"wan", "-thin", "50ms,1"}, {"wan", "-thin", "50ms,0Mbit"},
@@ -108,6 +109,7 @@ func TestInterrupted(t *testing.T) {
 		{[]string{"throttle", "-nodes", "2", "-duration", "1h"}, "writes/s"},
 		{[]string{"latency", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"idle", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
+		{[]string{"holds"}, "holds: Map"},
 		{[]string{"scale"}, "simulated nodes"},
 		{[]string{"wan", "-cases", "zones", "-duration", "10m"}, "wan: zones"},
 	} {

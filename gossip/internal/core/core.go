@@ -45,7 +45,8 @@ type Core struct {
 	done   chan struct{} // closed by Close
 
 	order    sync.Mutex
-	hasFresh bool // a call produced updates for the links; guarded by order
+	hasFresh bool     // a call produced updates for the links; guarded by order
+	onOrder  observer // guarded by order
 
 	// Guarded by Mu.
 	closed  error // why the engine accepts no more calls
@@ -102,16 +103,33 @@ func (c *Core) Call(f Func) (engine.Output, *record.Changes, error) {
 }
 
 // LockOrder takes the ordering lock. The caller must not hold Mu.
-func (c *Core) LockOrder() { c.order.Lock() }
+func (c *Core) LockOrder() {
+	c.order.Lock()
+	c.onOrder.tell(true)
+}
 
 // UnlockOrder releases the ordering lock, and then wakes the feeder if a call produced work for it.
 func (c *Core) UnlockOrder() {
 	fresh := c.hasFresh
 	c.hasFresh = false
+	c.onOrder.tell(false)
 	c.order.Unlock()
 	if fresh {
 		c.WakeFeeder()
 	}
+}
+
+// ObserveLocks makes each holder of the ordering lock, of Mu for writing, and of Mu for reading call
+// the respective function, with true after acquiring the lock and with false before releasing it.
+// Any function may be nil. ObserveLocks waits for the current holders, so the calls come in pairs.
+func (c *Core) ObserveLocks(order, write, read func(held bool)) {
+	c.order.Lock()
+	defer c.order.Unlock()
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.Mu.onWrite.tell(false) // this hold passes from the old observer to the new one
+	c.onOrder, c.Mu.onWrite, c.Mu.onRead = order, write, read
+	c.Mu.onWrite.tell(true)
 }
 
 // Flush waits until the output of any call in progress has been handled.

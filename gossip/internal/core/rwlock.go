@@ -14,6 +14,18 @@ type RWLock struct {
 	slots []slot
 	used  sync.Pool     // of *slot; a pool usually returns an item to the processor that put it
 	next  atomic.Uint32 // the slot for the next processor that has none
+
+	// See Core.ObserveLocks. Guarded by the lock itself.
+	onWrite, onRead observer
+}
+
+// An observer is told when a lock has been acquired, and when it is about to be released.
+type observer func(held bool)
+
+func (o observer) tell(held bool) {
+	if o != nil {
+		o(held)
+	}
 }
 
 // maxSlots limits the number of slots that a writer has to lock.
@@ -41,21 +53,27 @@ func (l *RWLock) RLock() int {
 	s := l.used.Get().(*slot)
 	l.used.Put(s) // other readers may share the slot
 	s.RLock()
+	l.onRead.tell(true)
 	return s.index
 }
 
 // RUnlock undoes an RLock call.
-func (l *RWLock) RUnlock(index int) { l.slots[index].RUnlock() }
+func (l *RWLock) RUnlock(index int) {
+	l.onRead.tell(false)
+	l.slots[index].RUnlock()
+}
 
 // Lock locks l for writing.
 func (l *RWLock) Lock() {
 	for i := range l.slots {
 		l.slots[i].Lock()
 	}
+	l.onWrite.tell(true)
 }
 
 // Unlock undoes a Lock call.
 func (l *RWLock) Unlock() {
+	l.onWrite.tell(false)
 	for i := range l.slots {
 		l.slots[i].Unlock()
 	}
