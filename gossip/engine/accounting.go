@@ -120,14 +120,11 @@ func (st *state) isExplained(theirs *vector.Vector) bool {
 		if holes > pack.MaxHoles {
 			return false
 		}
-		for v := from + 1; holes > 0; v++ {
-			if r.log.Has(v) {
-				continue
-			}
+		for v := from; holes > 0; holes-- {
+			v = r.log.NextHole(v)
 			if _, _, ok := r.successor(st.era, v); !ok {
 				return false
 			}
-			holes--
 		}
 	}
 	return true

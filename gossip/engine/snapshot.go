@@ -2,7 +2,6 @@ package engine
 
 import (
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -10,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 )
 
-// maxSnapshots limits how many resyncs a node serves snapshots for at a time. Each keeps a pointer
-// and a hash for every update that its peer lacked.
+// maxSnapshots limits how many resyncs a node serves snapshots for at a time. Each keeps in memory
+// every update that its peer lacked.
 const maxSnapshots = 2
 
 // A snapshotRange is one replica's part of a resync snapshot.
@@ -21,7 +20,7 @@ type snapshotRange struct {
 	from    clock.Version // the next batch starts here
 	through clock.Version
 	floor   clock.Version
-	updates []updates.Entry
+	updates updates.Snapshot
 	wanted  bool // the peer still lacks some of it
 }
 
@@ -43,9 +42,7 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	x.snapshot, x.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
 	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
 		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
-		for en := range c.replica.log.After(c.from) {
-			r.updates = append(r.updates, en)
-		}
+		r.updates = c.replica.log.Snapshot(c.from)
 		x.snapshot = append(x.snapshot, r)
 	}
 	return true
@@ -80,11 +77,6 @@ func (x *exchange) hasUnsentSnapshot() bool {
 
 func (r snapshotRange) hasUnsent() bool { return r.wanted && r.from < r.through }
 
-// unsent returns the updates from which the next batch is made.
-func (r snapshotRange) unsent() []updates.Entry {
-	return r.updates[sort.Search(len(r.updates), func(i int) bool { return r.updates[i].Update.Version > r.from }):]
-}
-
 // fillFromSnapshot packs the next room bytes of a snapshot into m, replica by replica, regardless of
 // the budget. It returns an upper bound on the size of m.
 func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
@@ -103,7 +95,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 			break
 		}
 		fitted, full := n, false
-		for _, en := range r.unsent() {
+		for en := range r.updates.After(r.from) {
 			u := en.Update
 			if u.Version > b.Through {
 				break

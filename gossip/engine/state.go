@@ -246,7 +246,7 @@ func supersedesAsMuch(by, u *model.Update) bool {
 
 // removeFromLog removes u from the log of r and from the counters of s, but not from the model.
 func (st *state) removeFromLog(s *space, r *replica, u *model.Update) {
-	o, ok := r.log.Remove(u.Version, st.hasher)
+	o, ok := r.log.RemoveUpdate(u, st.hasher)
 	if !ok {
 		panic(fmt.Sprintf("engine: update %v of %q is not retained", u.Dot, u.Space))
 	}

@@ -1,11 +1,10 @@
 package updates
 
 import (
-	"iter"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // ChunkLen is the largest number of entries in a chunk, which bounds how many an insertion or
@@ -20,66 +19,96 @@ type chunks struct {
 	count int
 }
 
-// A chunk holds consecutive entries of a log.
+// A chunk holds consecutive entries of a log. It keeps copies of their first and last versions,
+// because reading an update usually misses the cache.
 type chunk struct {
-	entries []Entry
-	sums    Sums
+	entries     []Entry
+	sums        Sums
+	first, last clock.Version
+	shared      bool // a Snapshot may refer to the entries, so they can only be appended to
 }
 
-// last returns the version of the last entry.
-func (c *chunk) last() clock.Version { return c.entries[len(c.entries)-1].Update.Version }
+// newChunk returns a chunk with the given capacity and one entry.
+func newChunk(o Hashed, capacity int) chunk {
+	c := chunk{entries: append(make([]Entry, 0, capacity), o.Entry), first: o.Update.Version, last: o.Update.Version}
+	c.sums.add(o)
+	return c
+}
 
-// find returns where version is, or would be inserted: chunk i, entry j.
-func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
-	end := len(l.list)
-	if version == 0 {
-		return 0, 0, false
+// unshare must be called before entries are moved or overwritten.
+func (c *chunk) unshare() {
+	if c.shared {
+		c.entries, c.shared = slices.Clone(c.entries), false
 	}
-	if end > 0 { // a fast path for the oldest update
-		if first := l.list[0].entries[0].Update.Version; first >= version {
-			return 0, 0, first == version
-		}
+}
+
+// chunkOf returns the index of the first chunk that ends at or after version.
+func (l *chunks) chunkOf(version clock.Version) int {
+	i, end := 0, len(l.list)
+	if end > 0 && l.list[0].last >= version { // a fast path for the oldest updates
+		return 0
 	}
-	for i < end { // find the first chunk that ends at or after version, trying chunk 0 first
-		mid := i + (end-i)/2
-		if i == 0 && end == len(l.list) {
-			mid = 0
-		}
-		if l.list[mid].last() < version {
+	for i < end {
+		if mid := i + (end-i)/2; l.list[mid].last < version {
 			i = mid + 1
 		} else {
 			end = mid
 		}
 	}
-	if i == len(l.list) {
+	return i
+}
+
+// find returns where version is, or would be inserted: chunk i, entry j.
+func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
+	if i = l.chunkOf(version); version == 0 || i == len(l.list) {
 		return i, 0, false
 	}
-	j, ok = searchChunk(l.list[i].entries, version)
+	j, ok = l.list[i].search(version)
 	return i, j, ok
 }
 
-// interpolationSteps is how many times searchChunk interpolates before it bisects.
+// locate returns where u itself is: chunk i, entry j. It compares addresses, outward from where the
+// version is expected, and so reads no other update.
+func (l *chunks) locate(u *model.Update) (i, j int, ok bool) {
+	if i = l.chunkOf(u.Version); i == len(l.list) || u.Version < l.list[i].first {
+		return 0, 0, false
+	}
+	c := &l.list[i]
+	n := len(c.entries)
+	guess := int(float64(n-1) * float64(u.Version-c.first) / float64(max(c.last-c.first, 1)))
+	for up, down := guess, guess-1; up < n || down >= 0; up, down = up+1, down-1 {
+		if up < n && c.entries[up].Update == u {
+			return i, up, true
+		}
+		if down >= 0 && c.entries[down].Update == u {
+			return i, down, true
+		}
+	}
+	return 0, 0, false
+}
+
+// interpolationSteps is how many times search interpolates before it bisects.
 const interpolationSteps = 3
 
-// searchChunk returns the index at which version is in a chunk, or would be inserted. The version
+// search returns the index at which version is in the chunk, or would be inserted. The version
 // must not exceed the chunk's last. Versions are spread fairly evenly, so it starts with
 // interpolation search.
-func searchChunk(c []Entry, version clock.Version) (int, bool) {
-	low, high := c[0].Update.Version, c[len(c)-1].Update.Version
+func (c *chunk) search(version clock.Version) (int, bool) {
+	low, high := c.first, c.last
 	switch {
 	case low >= version:
 		return 0, low == version
 	case high == version:
-		return len(c) - 1, true
+		return len(c.entries) - 1, true
 	}
-	i, j := 1, len(c)-1 // low is the version at i-1, and high the one at j
+	i, j := 1, len(c.entries)-1 // low is the version at i-1, and high the one at j
 	for try := 0; i < j; try++ {
 		mid := i + (j-i)/2
 		if try < interpolationSteps {
-			mid = min(i-1+int((version-low)*clock.Version(j-i+1)/(high-low)&(ChunkLen-1)), j-1)
-			mid = max(mid, i)
+			mid = i - 1 + int(float64(j-i+1)*float64(version-low)/float64(high-low))
+			mid = max(i, min(mid, j-1))
 		}
-		switch v := c[mid].Update.Version; {
+		switch v := c.entries[mid].Update.Version; {
 		case v < version:
 			i, low = mid+1, v
 		case v > version:
@@ -92,56 +121,70 @@ func searchChunk(c []Entry, version clock.Version) (int, bool) {
 }
 
 // insert adds an update whose version is not retained.
-func (l *chunks) insert(o Hashed) {
-	e := o.Entry
+func (l *chunks) insert(o Hashed, h *Hasher) {
+	version := o.Update.Version
 	l.count++
 	if len(l.list) == 0 {
-		l.list = []chunk{{append(make([]Entry, 0, 4), e), Sums{{e.Update.Space, o.Member}}}}
+		l.list = []chunk{newChunk(o, 4)}
 		return
 	}
-	last := &l.list[len(l.list)-1]
-	if last.last() < e.Update.Version {
-		if len(last.entries) == ChunkLen { // a replica that has filled one chunk is likely to fill another
-			l.list = append(l.list, chunk{append(make([]Entry, 0, ChunkLen), e), Sums{{e.Update.Space, o.Member}}})
+	if c := &l.list[len(l.list)-1]; c.last < version {
+		if len(c.entries) == ChunkLen { // a replica that has filled one chunk is likely to fill another
+			l.list = append(l.list, newChunk(o, ChunkLen))
 			return
 		}
-		last.entries = append(last.entries, e)
-		last.sums.add(o)
+		c.entries, c.last = append(c.entries, o.Entry), version
+		c.sums.add(o)
 		return
 	}
-	i, j, _ := l.find(e.Update.Version)
-	if c := &l.list[i]; len(c.entries) == ChunkLen {
-		half := slices.Clone(c.entries[ChunkLen/2:])
-		clear(c.entries[ChunkLen/2:])
-		c.entries, c.sums = c.entries[:ChunkLen/2], nil
-		l.list = slices.Insert(l.list, i+1, chunk{entries: half})
-		if j > ChunkLen/2 {
+	i, j, _ := l.find(version)
+	l.list[i].unshare()
+	if len(l.list[i].entries) == ChunkLen {
+		if l.split(i, h); j > ChunkLen/2 {
 			i, j = i+1, j-ChunkLen/2
 		}
 	}
 	c := &l.list[i]
-	c.entries = slices.Insert(c.entries, j, e)
+	c.entries = slices.Insert(c.entries, j, o.Entry)
+	c.first, c.last = min(c.first, version), max(c.last, version)
 	c.sums.add(o)
 }
 
-// remove drops the update with this version and returns it.
-func (l *chunks) remove(version clock.Version, h *Hasher) (Hashed, bool) {
-	i, j, ok := l.find(version)
-	if !ok {
-		return Hashed{}, false
+// split moves the second half of chunk i, which is full and not shared, to a new chunk.
+func (l *chunks) split(i int, h *Hasher) {
+	c := &l.list[i]
+	half := chunk{entries: slices.Clone(c.entries[ChunkLen/2:]), first: c.entries[ChunkLen/2].Update.Version, last: c.last}
+	for _, en := range half.entries {
+		o := h.HashEntry(en)
+		c.sums.remove(o)
+		half.sums.add(o)
 	}
+	clear(c.entries[ChunkLen/2:])
+	c.entries, c.last = c.entries[:ChunkLen/2], c.entries[ChunkLen/2-1].Update.Version
+	l.list = slices.Insert(l.list, i+1, half)
+}
+
+// removeAt drops entry j of chunk i and returns it.
+func (l *chunks) removeAt(i, j int, h *Hasher) Hashed {
 	c := &l.list[i]
 	o := h.HashEntry(c.entries[j])
 	l.count--
+	if len(c.entries) == 1 {
+		l.list = Shrink(slices.Delete(l.list, i, i+1))
+		return o
+	}
+	c.unshare()
 	c.entries = Shrink(without(c.entries, j))
 	c.sums.remove(o)
-	if len(c.entries) == 0 {
-		l.list = Shrink(slices.Delete(l.list, i, i+1))
-	} else {
-		l.merge(i)
-		l.merge(i - 1)
+	switch j {
+	case 0:
+		c.first = c.entries[0].Update.Version
+	case len(c.entries):
+		c.last = c.entries[j-1].Update.Version
 	}
-	return o, true
+	l.merge(i)
+	l.merge(i - 1)
+	return o
 }
 
 // without removes entry j in place, by moving the shorter side. Superseded updates are usually the
@@ -158,7 +201,11 @@ func without(c []Entry, j int) []Entry {
 // merge joins chunk i and the next one if together they fill at most half a chunk.
 func (l *chunks) merge(i int) {
 	if i >= 0 && i+1 < len(l.list) && len(l.list[i].entries)+len(l.list[i+1].entries) <= ChunkLen/2 {
-		l.list[i] = chunk{entries: append(l.list[i].entries, l.list[i+1].entries...)}
+		c, next := &l.list[i], &l.list[i+1]
+		c.entries, c.last = append(c.entries, next.entries...), next.last
+		for _, sum := range next.sums {
+			c.sums.include(sum)
+		}
 		l.list = Shrink(slices.Delete(l.list, i+1, i+2))
 	}
 }
@@ -192,101 +239,23 @@ func (l *chunks) countAfter(version clock.Version) int {
 	return n
 }
 
-// Sums holds, for each space, the hash of a chunk's updates, including tombstones. A nil Sums is
-// outdated, and the next comparison recomputes it.
-type Sums []spaceSum
-
-type spaceSum struct {
-	space string
-	hash  message.Hash
-}
-
-func (s *Sums) add(o Hashed) {
-	if *s == nil {
-		return
-	}
-	for i := range *s {
-		if entry := &(*s)[i]; entry.space == o.Update.Space {
-			entry.hash = entry.hash.Plus(o.Member)
-			return
+// nextHole returns the lowest version above the given one that is not retained. It reads no
+// updates in chunks that have no holes.
+func (l *chunks) nextHole(version clock.Version) clock.Version {
+	for i, j := l.above(version); i < len(l.list); i, j = i+1, 0 {
+		c := &l.list[i]
+		rest := c.entries[j:]
+		if c.last-version == clock.Version(len(rest)) {
+			version = c.last
+			continue
 		}
-	}
-	*s = append(*s, spaceSum{o.Update.Space, o.Member})
-}
-
-func (s *Sums) remove(o Hashed) {
-	for i := range *s {
-		if entry := &(*s)[i]; entry.space == o.Update.Space {
-			if entry.hash = entry.hash.Minus(o.Member); entry.hash == (message.Hash{}) {
-				*s = slices.Delete(*s, i, i+1)
+		for _, en := range rest {
+			if en.Update.Version != version+1 {
+				break
 			}
-			return
+			version++
 		}
+		break
 	}
-}
-
-// Of returns the sum of a space.
-func (s Sums) Of(space string) message.Hash {
-	for _, entry := range s {
-		if entry.space == space {
-			return entry.hash
-		}
-	}
-	return message.Hash{}
-}
-
-// equal reports whether two sums are of the same updates.
-func (s Sums) equal(o Sums) bool {
-	return len(s) == len(o) && !slices.ContainsFunc(s, func(entry spaceSum) bool { return o.Of(entry.space) != entry.hash })
-}
-
-// sumsOf computes the sums of some entries.
-func (h *Hasher) sumsOf(entries []Entry) Sums {
-	s := make(Sums, 0, 1)
-	for _, en := range entries {
-		s.add(h.HashEntry(en))
-	}
-	return s
-}
-
-// A Segment is the part of one chunk that lies in a range of versions.
-type Segment struct {
-	Entries []Entry
-	Sums    Sums // of Entries
-}
-
-// Segments iterates over the updates in (from, through]. For whole chunks it uses the cached sums,
-// without visiting the updates.
-func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment] {
-	return func(yield func(Segment) bool) {
-		if l.chunks == nil {
-			if l.countSingle(from) > l.countSingle(through) {
-				all := []Entry{l.single}
-				yield(Segment{all, h.sumsOf(all)})
-			}
-			return
-		}
-		i, begin := l.chunks.above(from)
-		last, end := l.chunks.above(through) // the first entry after the range
-		for ; i < last || i == last && begin < end; i, begin = i+1, 0 {
-			c := &l.chunks.list[i]
-			all := c.entries
-			if i == last {
-				all = all[:end]
-			}
-			s := Segment{Entries: all[begin:]}
-			switch {
-			case begin > 0 || i == last:
-				s.Sums = h.sumsOf(s.Entries)
-			case c.sums == nil:
-				c.sums = h.sumsOf(all)
-				fallthrough
-			default:
-				s.Sums = c.sums
-			}
-			if !yield(s) {
-				return
-			}
-		}
-	}
+	return version + 1
 }

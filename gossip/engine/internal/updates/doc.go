@@ -4,7 +4,8 @@
 // removal, and iteration from a given version stay fast as it grows.
 //
 // Each chunk keeps one sum per space, which is a hash of the set of its updates. Two nodes can
-// therefore compare large logs without visiting every update ([Log.Segments]).
+// therefore compare large logs without visiting every update ([Log.Segments]), and a node can find
+// the updates of one space ([Log.SnapshotOf]). A [Snapshot] shares chunks with the log until they change.
 //
 // A [Hasher] computes two hashes for each update. The content hash detects damage and forks. The
 // other covers the replica, version, and content, and is added to the sums. All nodes must compute

@@ -3,6 +3,7 @@ package updates
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -64,10 +65,10 @@ func (l *Log) Insert(o Hashed, h *Hasher) {
 		return
 	default:
 		l.chunks = new(chunks)
-		l.chunks.insert(h.HashEntry(l.single))
+		l.chunks.insert(h.HashEntry(l.single), h)
 		l.single = Entry{}
 	}
-	l.chunks.insert(o)
+	l.chunks.insert(o, h)
 }
 
 // Remove drops the update with this version and returns it.
@@ -80,11 +81,29 @@ func (l *Log) Remove(version clock.Version, h *Hasher) (Hashed, bool) {
 		l.single = Entry{}
 		return h.HashEntry(en), true
 	}
-	o, ok := l.chunks.remove(version, h)
+	if i, j, ok := l.chunks.find(version); ok {
+		return l.removeAt(i, j, h), true
+	}
+	return Hashed{}, false
+}
+
+// RemoveUpdate is like Remove for the version of u. It is faster if the log has u itself, and not a
+// copy.
+func (l *Log) RemoveUpdate(u *model.Update, h *Hasher) (Hashed, bool) {
+	if l.chunks != nil {
+		if i, j, ok := l.chunks.locate(u); ok {
+			return l.removeAt(i, j, h), true
+		}
+	}
+	return l.Remove(u.Version, h)
+}
+
+func (l *Log) removeAt(i, j int, h *Hasher) Hashed {
+	o := l.chunks.removeAt(i, j, h)
 	if l.chunks.count == 0 {
 		l.chunks = nil
 	}
-	return o, ok
+	return o
 }
 
 // After iterates over the entries with a larger version, in order. The log
@@ -145,6 +164,17 @@ func (l *Log) CountAfter(version clock.Version) int {
 	return l.countSingle(version)
 }
 
+// NextHole returns the lowest version above the given one that is not retained.
+func (l *Log) NextHole(version clock.Version) clock.Version {
+	if l.chunks != nil {
+		return l.chunks.nextHole(version)
+	}
+	if l.Has(version + 1) {
+		version++
+	}
+	return version + 1
+}
+
 // Latest returns the last update, or nil.
 func (l *Log) Latest() *model.Update {
 	if l.chunks == nil {
@@ -174,6 +204,13 @@ func (l *Log) Check(id clock.Replica, known clock.Version) error {
 	if n != l.Len() {
 		return fmt.Errorf("engine: %v retains %d updates, counted %d", id, n, l.Len())
 	}
+	if l.chunks != nil {
+		for _, c := range l.chunks.list {
+			if first, last := c.entries[0].Update.Version, c.entries[len(c.entries)-1].Update.Version; c.first != first || c.last != last {
+				return fmt.Errorf("engine: versions %d to %d of %v are indexed as %d to %d", first, last, id, c.first, c.last)
+			}
+		}
+	}
 	return nil
 }
 
@@ -183,7 +220,7 @@ func (l *Log) CheckSums(id clock.Replica, h *Hasher) error {
 		return nil
 	}
 	for _, c := range l.chunks.list {
-		if c.sums != nil && !c.sums.equal(h.sumsOf(c.entries)) {
+		if !slices.Equal(c.sums, h.sumsOf(c.entries)) {
 			return fmt.Errorf("engine: updates of %v from version %d on have the wrong checksum", id, c.entries[0].Update.Version)
 		}
 	}

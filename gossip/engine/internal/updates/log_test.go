@@ -1,6 +1,7 @@
 package updates
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -12,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A log behaves like a sorted slice under random insertions and removals.
+// A log behaves like a sorted slice under random insertions and removals, and its snapshots do not change.
 func TestLogAgainstSlice(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -20,8 +21,13 @@ func TestLogAgainstSlice(t *testing.T) {
 		h := NewHasher("test")
 		var versions []clock.Version
 		top := clock.Version(0)
+		type snapshot struct {
+			Snapshot
+			versions []clock.Version
+		}
+		var snapshots []snapshot
 		at := func(v clock.Version) Entry {
-			return Entry{Update: &model.Update{Dot: clock.Dot{Version: v}}, Content: uint64(v)}
+			return Entry{Update: &model.Update{Dot: clock.Dot{Version: v}, Space: fmt.Sprint(v * v / 1000 % 3)}, Content: uint64(v)}
 		}
 		for range rapid.IntRange(0, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 2).Draw(t, "what") {
@@ -36,7 +42,11 @@ func TestLogAgainstSlice(t *testing.T) {
 				for range rapid.IntRange(1, 200).Draw(t, "removals") {
 					v := clock.Version(rapid.Uint64Range(0, uint64(top)+1).Draw(t, "version"))
 					i, want := slices.BinarySearch(versions, v)
-					en, ok := l.Remove(v, h)
+					u := at(v).Update
+					if en, ok := l.Get(v); ok && v%3 > 0 {
+						u = en.Update
+					}
+					en, ok := l.RemoveUpdate(u, h)
 					if ok != want || ok && en.Content != uint64(v) {
 						t.Fatalf("remove %d: got %v %t, want %t", v, en, ok, want)
 					}
@@ -69,6 +79,28 @@ func TestLogAgainstSlice(t *testing.T) {
 			if _, ok := l.Get(from); ok != have || l.Len() != len(versions) {
 				t.Fatalf("get %d: %t, want %t; len %d, want %d", from, ok, have, l.Len(), len(versions))
 			}
+			hole := from + 1
+			for slices.Contains(versions[i:], hole) {
+				hole++
+			}
+			if got := l.NextHole(from); got != hole {
+				t.Fatalf("NextHole(%d) = %d, want %d", from, got, hole)
+			}
+			if rapid.Bool().Draw(t, "snapshot") {
+				snapshots = append(snapshots, snapshot{l.Snapshot(from), got})
+			}
+			for _, s := range snapshots {
+				var got []clock.Version
+				for en := range s.After(from) {
+					got = append(got, en.Update.Version)
+				}
+				if n, _ := slices.BinarySearch(s.versions, from+1); !slices.Equal(got, s.versions[n:]) {
+					t.Fatalf("snapshot after %d: got %v, want %v", from, got, s.versions[n:])
+				}
+			}
+			if err := errors.Join(l.Check(clock.Replica{}, top), l.CheckSums(clock.Replica{}, h)); err != nil {
+				t.Fatal(err)
+			}
 			var all []chunk
 			if l.chunks != nil {
 				all = l.chunks.list
@@ -77,12 +109,32 @@ func TestLogAgainstSlice(t *testing.T) {
 				if len(c.entries) == 0 || len(c.entries) > ChunkLen {
 					t.Fatalf("chunk %d has %d entries", i, len(c.entries))
 				}
-				if c.sums != nil && c.sums.Of("") != h.sumsOf(c.entries).Of("") {
-					t.Fatalf("chunk %d has sum %x, want %x", i, c.sums, h.sumsOf(c.entries))
-				}
 			}
 		}
 	})
+}
+
+// The snapshot of a space leaves out the chunks without its updates.
+func TestSnapshotOfSkipsOtherSpaces(t *testing.T) {
+	t.Parallel()
+	var l Log
+	h := NewHasher("test")
+	const n, rare = 100 * ChunkLen, 50 * ChunkLen
+	for v := clock.Version(1); v <= n; v++ {
+		u := &model.Update{Dot: clock.Dot{Version: v}, Space: "common"}
+		if v == rare {
+			u.Space = "rare"
+		}
+		l.Insert(h.HashEntry(Entry{Update: u}), h)
+	}
+	for space, want := range map[string]int{"common": n, "rare": ChunkLen, "empty": 0} {
+		if got := len(slices.Collect(l.SnapshotOf(space).After(0))); got != want {
+			t.Errorf("the snapshot of %q has %d entries, want %d", space, got, want)
+		}
+	}
+	if l.Remove(rare, h); !l.SnapshotOf("rare").IsEmpty() {
+		t.Error("the snapshot of a space whose only update was removed is not empty")
+	}
 }
 
 // Small chunks are merged after removals.
@@ -130,6 +182,7 @@ func TestLogCheck(t *testing.T) {
 		"<nil>":                        func(*Log) {},
 		"follows version":              func(l *Log) { slices.Reverse(l.chunks.list[0].entries) },
 		"retains 3 updates, counted 4": func(l *Log) { l.chunks.count++ },
+		"indexed as 1 to 4":            func(l *Log) { l.chunks.list[0].last++ },
 	} {
 		var l Log
 		for v := clock.Version(1); v <= 3; v++ {
@@ -165,15 +218,15 @@ func BenchmarkLogReplace(b *testing.B) {
 				rng := rand.New(rand.NewPCG(1, 1))
 				var l Log
 				h := NewHasher("bench")
-				newest := make([]clock.Version, keys)
+				newest := make([]*model.Update, keys)
 				version := clock.Version(0)
 				write := func(key int) {
-					if newest[key] > 0 {
-						l.Remove(newest[key], h)
+					if newest[key] != nil {
+						l.RemoveUpdate(newest[key], h)
 					}
 					version++
-					newest[key] = version
-					l.Insert(h.HashEntry(Entry{Update: &model.Update{Dot: clock.Dot{Version: version}}}), h)
+					newest[key] = &model.Update{Dot: clock.Dot{Version: version}}
+					l.Insert(h.HashEntry(Entry{Update: newest[key]}), h)
 				}
 				for key := range keys {
 					write(key)

@@ -1,0 +1,73 @@
+package updates
+
+import (
+	"iter"
+	"sort"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// A Snapshot holds entries of a log in version order, as they were at one time. It shares memory
+// with the log, which copies a chunk before changing it. It may be read while the log changes, also
+// from another goroutine.
+type Snapshot struct {
+	parts [][]Entry // none empty
+}
+
+// Snapshot returns the entries with a larger version. It takes O(log n + chunks).
+func (l *Log) Snapshot(version clock.Version) (s Snapshot) {
+	if l.chunks == nil {
+		if l.countSingle(version) > 0 {
+			s.parts = [][]Entry{{l.single}}
+		}
+		return s
+	}
+	for i, j := l.chunks.above(version); i < len(l.chunks.list); i, j = i+1, 0 {
+		s.add(&l.chunks.list[i], j)
+	}
+	return s
+}
+
+// SnapshotOf returns the entries of the chunks that have updates in a space. Those chunks may have
+// updates in other spaces too. It takes O(chunks).
+func (l *Log) SnapshotOf(space string) (s Snapshot) {
+	if l.chunks == nil {
+		if u := l.single.Update; u != nil && u.Space == space {
+			s.parts = [][]Entry{{l.single}}
+		}
+		return s
+	}
+	for i := range l.chunks.list {
+		c := &l.chunks.list[i]
+		if _, ok := c.sums.search(space); ok {
+			s.add(c, 0)
+		}
+	}
+	return s
+}
+
+// add appends the entries of c from index j on.
+func (s *Snapshot) add(c *chunk, j int) {
+	c.shared = true
+	s.parts = append(s.parts, c.entries[j:])
+}
+
+// IsEmpty reports whether s has no entries.
+func (s Snapshot) IsEmpty() bool { return len(s.parts) == 0 }
+
+// After iterates over the entries with a larger version, in order.
+func (s Snapshot) After(version clock.Version) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		i := sort.Search(len(s.parts), func(i int) bool { return s.parts[i][len(s.parts[i])-1].Update.Version > version })
+		for n, part := range s.parts[i:] {
+			if n == 0 {
+				part = part[sort.Search(len(part), func(j int) bool { return part[j].Update.Version > version }):]
+			}
+			for _, en := range part {
+				if !yield(en) {
+					return
+				}
+			}
+		}
+	}
+}

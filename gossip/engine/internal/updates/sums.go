@@ -1,0 +1,103 @@
+package updates
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// Sums holds, for each space, the hash of a chunk's updates, including tombstones. It is sorted by
+// space, and omits the spaces without updates.
+type Sums []spaceSum
+
+type spaceSum struct {
+	space string
+	hash  message.Hash
+	count int
+}
+
+// search returns the index at which the sum of a space is, or would be inserted.
+func (s Sums) search(space string) (int, bool) {
+	if len(s) == 1 && s[0].space == space { // the common case
+		return 0, true
+	}
+	return slices.BinarySearchFunc(s, space, func(sum spaceSum, space string) int { return strings.Compare(sum.space, space) })
+}
+
+func (s *Sums) add(o Hashed) { s.include(spaceSum{o.Update.Space, o.Member, 1}) }
+
+// include adds the updates that another sum stands for.
+func (s *Sums) include(more spaceSum) {
+	i, ok := s.search(more.space)
+	if !ok {
+		*s = slices.Insert(*s, i, more)
+		return
+	}
+	sum := &(*s)[i]
+	sum.hash, sum.count = sum.hash.Plus(more.hash), sum.count+more.count
+}
+
+func (s *Sums) remove(o Hashed) {
+	if i, ok := s.search(o.Update.Space); ok {
+		sum := &(*s)[i]
+		if sum.hash, sum.count = sum.hash.Minus(o.Member), sum.count-1; sum.count == 0 {
+			*s = slices.Delete(*s, i, i+1)
+		}
+	}
+}
+
+// Of returns the sum of a space.
+func (s Sums) Of(space string) message.Hash {
+	if i, ok := s.search(space); ok {
+		return s[i].hash
+	}
+	return message.Hash{}
+}
+
+// sumsOf computes the sums of some entries.
+func (h *Hasher) sumsOf(entries []Entry) Sums {
+	s := make(Sums, 0, 1)
+	for _, en := range entries {
+		s.add(h.HashEntry(en))
+	}
+	return s
+}
+
+// A Segment is the part of one chunk that lies in a range of versions.
+type Segment struct {
+	Entries []Entry
+	Sums    Sums // of Entries
+}
+
+// Segments iterates over the updates in (from, through]. For whole chunks it uses the stored sums,
+// without visiting the updates.
+func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment] {
+	return func(yield func(Segment) bool) {
+		if l.chunks == nil {
+			if l.countSingle(from) > l.countSingle(through) {
+				all := []Entry{l.single}
+				yield(Segment{all, h.sumsOf(all)})
+			}
+			return
+		}
+		i, begin := l.chunks.above(from)
+		last, end := l.chunks.above(through) // the first entry after the range
+		for ; i < last || i == last && begin < end; i, begin = i+1, 0 {
+			c := &l.chunks.list[i]
+			all := c.entries
+			if i == last {
+				all = all[:end]
+			}
+			s := Segment{all[begin:], c.sums}
+			if begin > 0 || i == last {
+				s.Sums = h.sumsOf(s.Entries)
+			}
+			if !yield(s) {
+				return
+			}
+		}
+	}
+}
