@@ -3,11 +3,13 @@ package gossip
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -41,7 +43,8 @@ func (c SpaceConfig) Validate() error {
 
 // Attach makes h the model of the named space. A space is a named collection of replicated data,
 // and its model is the data type, such as [model.Map], through which the program reads and writes
-// it. When Attach returns, h holds everything that the node has received for the space.
+// it. When Attach returns, h holds everything that the node has received for the space. The
+// node's writes and gossip wait while h takes in that data, but reads of other spaces continue.
 //
 // A node can attach a space at any time, and stores and relays the updates of spaces that it has
 // not attached. All nodes must attach the same type of model to a space. The name must be 1 to 128
@@ -71,7 +74,15 @@ func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 }
 
 func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
-	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+	var attachedAt clock.Timestamp
+	var more bool
+	// expire hides some of the values that had expired when the space was attached.
+	expire := func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		out := e.Expire(now)
+		more = len(out.Changed) > 0 && out.Changed[len(out.Changed)-1].Old.Expires <= attachedAt
+		return out, nil
+	}
+	err := n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		if err := e.Attachable(space, h); err != nil { // check first, because Bind cannot be undone
 			return engine.Output{}, err
 		}
@@ -79,7 +90,7 @@ func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
 		if err := h.Bind(host); err != nil {
 			return engine.Output{}, err
 		}
-		if err := e.Attach(space, h); err != nil {
+		if err := e.AttachInSteps(space, h, n.admitReaders); err != nil {
 			return engine.Output{}, err
 		}
 		e.SetLimits(space, engine.Limits{MaxKeys: cfg.MaxKeys, MaxBytes: cfg.MaxBytes})
@@ -87,8 +98,22 @@ func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
 		if t, ok := h.(model.Tender); ok {
 			n.maintenance.Add(space, t)
 		}
-		return e.Expire(now), nil // hide the values that have already expired
+		attachedAt = clock.TimestampOf(e.Time(now))
+		return expire(now, e)
 	})
+	for more {
+		more = false
+		_ = n.core.Do(expire) // the only error is ErrClosed
+	}
+	return err
+}
+
+// admitReaders runs work with core.Mu released. Both locks are held, and the ordering lock keeps
+// out everything that adds or removes updates.
+func (n *Node) admitReaders(work func()) {
+	n.core.Mu.Unlock()
+	defer n.core.Mu.Lock()
+	work()
 }
 
 // Model returns the model attached to the named space, or nil if there is none.
@@ -111,7 +136,7 @@ const discardBatch = 1024
 // Detach returns [ErrNotAttached] if the space has no model, and [ErrClosed] if the node is closed.
 func (n *Node) Detach(space string) error {
 	var h *host
-	var retained []*model.Update
+	var retained iter.Seq[*model.Update]
 	err := n.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) {
 		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, core.ReservedPrefix) {
 			return engine.Output{}, fmt.Errorf("%w: %q", ErrNotAttached, space)
@@ -122,17 +147,17 @@ func (n *Node) Detach(space string) error {
 		n.watches.End(space)
 		n.maintenance.Remove(space)
 		n.monitor.Detached(space)
-		retained = e.Detach(space)
+		retained = e.DetachSeq(space)
 		return engine.Output{}, nil
 	})
 	if err != nil {
 		return err
 	}
 	// Discard the newest updates first, because they may depend on older ones.
-	slices.SortFunc(retained, func(a, b *model.Update) int {
+	sorted := slices.SortedFunc(retained, func(a, b *model.Update) int {
 		return -cmp.Or(cmp.Compare(a.Time, b.Time), a.Dot.Compare(b.Dot))
 	})
-	for batch := range slices.Chunk(retained, discardBatch) {
+	for batch := range slices.Chunk(sorted, discardBatch) {
 		h.discard(batch)
 	}
 	return nil

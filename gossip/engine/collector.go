@@ -69,10 +69,33 @@ const (
 	// maxCollectPerTick bounds how many updates one Tick collects, so that it does not hold its
 	// caller's lock for more than about half a millisecond (BenchmarkCollect).
 	maxCollectPerTick = 256
+	// maxSkipPerTick is the same for queued updates that have been superseded.
+	maxSkipPerTick = 1024
 	// collectPause is the delay before the next Tick collects more. It lets others take the
 	// caller's lock.
 	collectPause = time.Microsecond
 )
+
+// A source says where a queued update came from: its replica, and the attachment of its space.
+// Detach thus cancels all items of a space without looking for them.
+type source struct {
+	*replica
+	*attachment
+}
+
+// entry returns the update with this version, unless it is no longer retained or has been canceled.
+func (s source) entry(v clock.Version) (updates.Entry, bool) {
+	if s.ended {
+		return updates.Entry{}, false
+	}
+	return s.log.Get(v)
+}
+
+// Retains implements collect.Replica.
+func (s source) Retains(v clock.Version) bool {
+	_, ok := s.entry(v)
+	return ok
+}
 
 // enqueue adds a newly retained update to the collection queue if it is dead, or to the expiry
 // queue if it has a TTL.
@@ -82,9 +105,9 @@ func (st *state) enqueue(r *replica, u *model.Update) {
 	}
 	switch s := st.spaces[u.Space]; {
 	case s.isDead(u):
-		st.collectable.Add(collect.Item[*replica]{Time: deadSince(u), Replica: r, Version: u.Version}, st.countDead)
+		st.collectable.Add(collect.Item[source]{Time: deadSince(u), Replica: source{r, s.attachment}, Version: u.Version}, st.countDead)
 	case s.expirer != nil && u.Expires != 0:
-		st.expiries.Add(collect.Item[*replica]{Time: u.Expires, Replica: r, Version: u.Version}, st.countExpiring)
+		st.expiries.Add(collect.Item[source]{Time: u.Expires, Replica: source{r, s.attachment}, Version: u.Version}, st.countExpiring)
 	}
 }
 
@@ -116,8 +139,8 @@ func (e *Engine) runCollection(now time.Time) {
 		e.collector.collectSome(now, clock.TimestampOf(now.Add(-e.cfg.Unsafe.Grace)))
 		return
 	}
-	for e.state.collectable.Len() > 0 && !e.state.collectable.First().IsRetained() {
-		e.state.collectable.Pop()
+	if e.state.skipSuperseded() {
+		e.collector.collectSoon(now)
 	}
 	if e.peers.counts.legacy == 0 {
 		e.changeSeats(now, e.roster.view(now).BeginSeatChanges(e.time.now(now)))
@@ -138,6 +161,18 @@ func (e *Engine) runCollection(now time.Time) {
 		e.proposePruning(now, e.collector.stableAt)
 	}
 	e.collector.blocked = waits && (e.collector.stableAt == 0 || e.state.countDead() > 0)
+}
+
+// skipSuperseded removes the first items of the collection queue if their updates are gone. It
+// reports whether it stopped at its limit.
+func (st *state) skipSuperseded() (more bool) {
+	for n := 0; st.collectable.Len() > 0 && !st.collectable.First().IsRetained(); n++ {
+		if n == maxSkipPerTick {
+			return true
+		}
+		st.collectable.Pop()
+	}
+	return false
 }
 
 // OldestDead returns the approximate time at which the oldest uncollected tombstone was written or
@@ -180,8 +215,8 @@ func (st *state) isDue(through clock.Timestamp) bool {
 }
 
 // collectOne drops an update if it is still retained, and was dead at the time through.
-func (st *state) collectOne(item collect.Item[*replica], through clock.Timestamp) bool {
-	en, ok := item.Replica.log.Get(item.Version)
+func (st *state) collectOne(item collect.Item[source], through clock.Timestamp) bool {
+	en, ok := item.Replica.entry(item.Version)
 	if !ok {
 		return false
 	}
@@ -191,8 +226,8 @@ func (st *state) collectOne(item collect.Item[*replica], through clock.Timestamp
 		return false
 	}
 	s.model.Discard(u)
-	st.removeFromLog(s, item.Replica, u)
-	st.liftFloor(item.Replica, item.Version)
+	st.removeFromLog(s, item.Replica.replica, u)
+	st.liftFloor(item.Replica.replica, item.Version)
 	st.countCollected(u)
 	return true
 }

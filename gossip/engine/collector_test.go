@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // Once writes stop, tombstones are collected within three report intervals plus the time to
@@ -155,5 +156,26 @@ func TestTombstonesAreCollectedInChunks(t *testing.T) {
 	}
 	if limit := time.Millisecond; took > limit {
 		t.Errorf("collecting %d tombstones took %v, want at most %v", keys, took, limit)
+	}
+}
+
+// The queue entries of overwritten tombstones are removed over several Ticks, which follow each
+// other closely.
+func TestOverwrittenTombstonesAreSkippedInChunks(t *testing.T) {
+	t.Parallel()
+	const keys = 5000
+	w := newWorld(t, 1, 1, collecting)
+	n := w.nodes[0]
+	for _, value := range []string{"", "value"} {
+		if _, err := n.e.Write(w.now, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprint(i), value) })); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start := n.e.Next()
+	for n.e.Queued() > 0 {
+		before, now := n.e.Queued(), n.e.Next()
+		if n.e.Tick(now); before-n.e.Queued() > keys/2 || now.Sub(start) > time.Millisecond {
+			t.Fatalf("the Tick after %v shortened the queue from %d to %d, want small steps within 1ms", now.Sub(start), before, n.e.Queued())
+		}
 	}
 }

@@ -3,12 +3,14 @@ package engine_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -312,5 +314,82 @@ func TestFaultyModelPanics(t *testing.T) {
 			}()
 			_ = w.write(n, "wrong", "k", "v")
 		}()
+	}
+}
+
+// AttachInSteps applies a bounded number of updates between pauses, and none for an empty space.
+func TestAttachInSteps(t *testing.T) {
+	t.Parallel()
+	const many = 5000
+	e := newBareEngine(t, "a", wire.New("bench"))
+	e.fill(t, startTime, many)
+	e.Detach("map")
+	if err := e.AttachInSteps("empty", newRegister(), func(func()) { t.Error("attaching an empty space pauses") }); err != nil {
+		t.Fatal(err)
+	}
+	m, before := newRegister(), 0
+	endStep := func(work func()) {
+		if n := len(m.byKey) - before; n > 1000 {
+			t.Errorf("a step applied %d updates, want at most 1000", n)
+		}
+		before = len(m.byKey)
+		work()
+	}
+	if err := e.AttachInSteps("map", m, endStep); err != nil {
+		t.Fatal(err)
+	}
+	if endStep(func() {}); len(m.byKey) != many {
+		t.Errorf("the model has %d keys, want %d", len(m.byKey), many)
+	}
+}
+
+// DetachSeq yields the updates that the detached model has, whatever happens to the space later.
+func TestDetachSeqIsASnapshot(t *testing.T) {
+	t.Parallel()
+	const many = 1000
+	e := newBareEngine(t, "a", wire.New("bench"))
+	e.fill(t, startTime, many)
+	want := e.Retained(e.Self())
+	detached := e.DetachSeq("map")
+	if err := e.Attach("map", newRegister()); err != nil {
+		t.Fatal(err)
+	}
+	e.fill(t, startTime.Add(time.Second), many)
+	if got := slices.Collect(detached); !slices.Equal(got, want) {
+		t.Errorf("DetachSeq yields %d updates, which differ from the %d that were retained", len(got), len(want))
+	}
+}
+
+// An update expires once, and only in the current model, however often its space was attached.
+func TestDetachCancelsExpiry(t *testing.T) {
+	t.Parallel()
+	e := newBareEngine(t, "a", wire.New("bench"))
+	models := []*register{newRegister(), newRegister(), newRegister()}
+	if err := e.Attach("s", models[0]); err != nil {
+		t.Fatal(err)
+	}
+	const many = 1000
+	for _, space := range []string{"map", "s"} { // the other space keeps the queue in use
+		all := drafts(many, func(i int) model.Draft { return model.Draft{Key: fmt.Append(nil, i), TTL: time.Second} })
+		if _, err := e.Write(startTime, space, all); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, m := range models[1:] {
+		e.Detach("s")
+		if err := e.Attach("s", m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for now := startTime.Add(2 * time.Second); !e.Next().After(now); {
+		e.Tick(now)
+	}
+	for i, want := range []int{0, 0, many} {
+		if got := len(models[i].expired); got != want {
+			t.Errorf("model %d saw %d updates expire, want %d", i, got, want)
+		}
+	}
+	if err := e.Check(); err != nil {
+		t.Error(err)
 	}
 }

@@ -53,11 +53,11 @@ type state struct {
 	relayed      int      // the number of updates in spaces without a model
 	recentWrites writeCache
 
-	collectable collect.Queue[*replica] // dead updates, by the time that must be stable to collect them
-	expiries    collect.Queue[*replica] // updates with a TTL, by expiry time
-	collected   clock.Timestamp         // the time of the latest collected update
-	floorRaises uint64                  // counts the times that a floor has risen
-	collecting  bool                    // some node may have collected a tombstone
+	collectable collect.Queue[source] // dead updates, by the time that must be stable to collect them
+	expiries    collect.Queue[source] // updates with a TTL, by expiry time
+	collected   clock.Timestamp       // the time of the latest collected update
+	floorRaises uint64                // counts the times that a floor has risen
+	collecting  bool                  // some node may have collected a tombstone
 
 	accounting accounting
 	need       resyncNeed
@@ -270,6 +270,7 @@ func countUpdate(s *space, o updates.Hashed, sign int) {
 	switch {
 	case u.IsTombstone():
 		s.tombstones += sign
+		s.tombstoneBytes += bytes
 		s.deadBytes += bytes
 	case s.hasExpired(u):
 		s.expired += sign

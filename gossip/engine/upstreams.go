@@ -19,10 +19,10 @@ type upstreams struct {
 	roster *roster
 	hasher *updates.Hasher
 
-	follows          bool                     // this node has followed another one
-	accepting        bool                     // acceptsUpstreams has returned true
-	collectedThrough clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
-	kept             []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
+	follows          bool                   // this node has followed another one
+	accepting        bool                   // acceptsUpstreams has returned true
+	collectedThrough clock.Timestamp        // the time up to which this node has repeated its upstreams' collections
+	kept             []collect.Item[source] // items that this node keeps while it repeats an upstream's collection
 }
 
 // SetFollower adds the named node as a follower, or removes it if here is false. A follower
@@ -186,7 +186,7 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 			if n == maxCollectPerTick {
 				return true
 			}
-			if item := up.state.collectable.Pop(); item.Version <= c.target.want.Version(item.Replica.id) {
+			if item := up.state.collectable.Pop(); item.Version <= c.target.want.Version(item.Replica.id) || item.Replica.ended {
 				up.state.collectOne(item, c.through)
 			} else {
 				up.kept = append(up.kept, item)

@@ -2,7 +2,6 @@ package collect
 
 import (
 	"cmp"
-	"container/heap"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
@@ -26,9 +25,31 @@ type Item[R Replica] struct {
 // IsRetained reports whether the replica still retains the update.
 func (i Item[R]) IsRetained() bool { return i.Replica.Retains(i.Version) }
 
-// Queue is a priority queue of items, ordered by time. Duplicate items are adjacent. The zero value
-// is empty. It is not safe for concurrent use.
-type Queue[R Replica] struct{ items chunkedHeap[R] }
+// before reports whether i comes before other in a queue.
+func (i *Item[R]) before(other *Item[R]) bool {
+	switch {
+	case i.Time != other.Time:
+		return i.Time < other.Time
+	case i.Replica == other.Replica:
+		return i.Version < other.Version
+	}
+	return cmp.Or(i.Replica.ID().Compare(other.Replica.ID()), cmp.Compare(i.Version, other.Version)) < 0
+}
+
+// Queue is a priority queue of items, ordered by time. Duplicate items are adjacent. Every
+// operation takes O(log n). The zero value is empty. It is not safe for concurrent use.
+type Queue[R Replica] struct {
+	items   chunkedHeap[R]
+	adds    uint // counts the calls to Add
+	unswept int  // the sweep in progress has yet to check the items below this index
+}
+
+// A sweep removes the items whose updates are no longer retained, a few with each Add.
+const (
+	minSweep   = 768 // the length of the shortest queue that is swept
+	sweepEvery = 64  // the number of Adds between decisions to start a sweep
+	sweepStep  = 4   // the number of items that one Add checks
+)
 
 // Len returns the number of items.
 func (q *Queue[R]) Len() int { return q.items.count }
@@ -37,49 +58,39 @@ func (q *Queue[R]) Len() int { return q.items.count }
 func (q *Queue[R]) First() Item[R] { return *q.items.at(0) }
 
 // Add adds an item. retained returns how many of the queued updates are still retained. If most are
-// not, Add removes their items.
+// not, this and the following calls remove their items.
 func (q *Queue[R]) Add(item Item[R], retained func() int) {
-	if n := q.Len(); n >= 1024 && n >= 2*retained() {
-		q.Filter(Item[R].IsRetained)
+	q.adds++
+	if n := q.Len(); q.unswept == 0 && q.adds%sweepEvery == 0 && n >= minSweep && n >= 2*retained() {
+		q.unswept = n
 	}
-	h := &q.items
-	if h.count == len(h.chunks)*chunkLen {
-		h.chunks = append(h.chunks, make([]Item[R], chunkLen))
+	q.sweep()
+	q.items.push(item)
+}
+
+// sweep continues the sweep in progress, if any. It can miss an item that the heap moves meanwhile,
+// which is then left to the next sweep.
+func (q *Queue[R]) sweep() {
+	q.unswept = min(q.unswept, q.Len())
+	for range min(sweepStep, q.unswept) {
+		if q.unswept--; !q.items.at(q.unswept).IsRetained() {
+			q.items.remove(q.unswept)
+		}
 	}
-	h.count++
-	*h.at(h.count - 1) = item
-	heap.Fix(h, h.count-1)
 }
 
 // Pop removes and returns the earliest item. The queue must not be empty.
 func (q *Queue[R]) Pop() Item[R] {
-	h, first := &q.items, q.First()
-	*h.at(0) = *h.at(h.count - 1)
-	h.truncate(h.count - 1)
-	if h.count > 1 {
-		heap.Fix(h, 0)
-	}
+	first := q.First()
+	q.items.remove(0)
 	return first
-}
-
-// Filter removes the items for which keep returns false.
-func (q *Queue[R]) Filter(keep func(Item[R]) bool) {
-	h, n := &q.items, 0
-	for i := range h.count {
-		if item := *h.at(i); keep(item) {
-			*h.at(n) = item
-			n++
-		}
-	}
-	h.truncate(n)
-	heap.Init(h)
 }
 
 // chunkLen is the number of items in a chunk.
 const chunkLen = 512
 
-// chunkedHeap is a heap stored in fixed-size chunks, so that growing or shrinking it never copies
-// all items.
+// chunkedHeap is a binary heap stored in fixed-size chunks, so that growing or shrinking it never
+// copies all items.
 type chunkedHeap[R Replica] struct {
 	chunks [][]Item[R] // at most one more than needed
 	count  int
@@ -87,31 +98,42 @@ type chunkedHeap[R Replica] struct {
 
 func (h *chunkedHeap[R]) at(i int) *Item[R] { return &h.chunks[i/chunkLen][i%chunkLen] }
 
-// Len, Less and Swap implement heap.Interface.
-func (h *chunkedHeap[R]) Len() int { return h.count }
-func (h *chunkedHeap[R]) Less(i, j int) bool {
-	a, b := h.at(i), h.at(j)
-	if a.Time != b.Time {
-		return a.Time < b.Time
+func (h *chunkedHeap[R]) push(item Item[R]) {
+	if h.count == len(h.chunks)*chunkLen {
+		h.chunks = append(h.chunks, make([]Item[R], chunkLen))
 	}
-	return cmp.Or(a.Replica.ID().Compare(b.Replica.ID()), cmp.Compare(a.Version, b.Version)) < 0
-}
-func (h *chunkedHeap[R]) Swap(i, j int) {
-	a, b := h.at(i), h.at(j)
-	*a, *b = *b, *a
+	h.count++
+	h.place(h.count-1, item)
 }
 
-// Push and Pop are unused, because passing an item as an interface value would allocate.
-func (h *chunkedHeap[R]) Push(any) {}
-func (h *chunkedHeap[R]) Pop() any { return nil }
-
-// truncate keeps only the first n items, in storage order.
-func (h *chunkedHeap[R]) truncate(n int) {
-	need := (n + chunkLen - 1) / chunkLen
-	for i := n; i < min(h.count, (need+1)*chunkLen); i++ {
-		*h.at(i) = Item[R]{} // let the garbage collector free the replica
+// remove removes the item at index i.
+func (h *chunkedHeap[R]) remove(i int) {
+	last := *h.at(h.count - 1)
+	if h.dropLast(); i < h.count {
+		h.place(i, last)
 	}
-	if h.count = n; len(h.chunks) > need+1 {
+}
+
+// place adds an item to a heap that has a gap at index i. It moves the gap down to a leaf, and then
+// up to where the item belongs, which is usually near the leaves.
+func (h *chunkedHeap[R]) place(i int, item Item[R]) {
+	for child := 2*i + 1; child < h.count; i, child = child, 2*child+1 {
+		if child+1 < h.count && h.at(child+1).before(h.at(child)) {
+			child++
+		}
+		*h.at(i) = *h.at(child)
+	}
+	for ; i > 0 && item.before(h.at((i-1)/2)); i = (i - 1) / 2 {
+		*h.at(i) = *h.at((i - 1) / 2)
+	}
+	*h.at(i) = item
+}
+
+// dropLast drops the last item in storage order.
+func (h *chunkedHeap[R]) dropLast() {
+	h.count--
+	*h.at(h.count) = Item[R]{} // let the garbage collector free the replica
+	if need := (h.count + chunkLen - 1) / chunkLen; len(h.chunks) > need+1 {
 		clear(h.chunks[need+1:])
 		h.chunks = updates.Shrink(h.chunks[:need+1])
 	}

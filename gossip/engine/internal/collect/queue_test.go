@@ -12,10 +12,11 @@ import (
 type fakeReplica struct {
 	node     string
 	retained map[clock.Version]bool
+	checks   int // calls to Retains
 }
 
 func (k *fakeReplica) ID() clock.Replica            { return clock.Replica{Node: k.node, Epoch: 1} }
-func (k *fakeReplica) Retains(v clock.Version) bool { return k.retained[v] }
+func (k *fakeReplica) Retains(v clock.Version) bool { k.checks++; return k.retained[v] }
 
 // Items are popped in order of time, and the queue releases memory as it empties.
 func TestQueueShrinks(t *testing.T) {
@@ -52,7 +53,7 @@ func TestQueueMatchesSortedSlice(t *testing.T) {
 			slices.SortStableFunc(want, func(a, b Item[*fakeReplica]) int {
 				return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Replica.node, b.Replica.node), cmp.Compare(a.Version, b.Version))
 			})
-		case 0, 1:
+		case 0, 1, 2:
 			if len(want) == 0 {
 				continue
 			}
@@ -60,10 +61,6 @@ func TestQueueMatchesSortedSlice(t *testing.T) {
 				t.Fatalf("Pop() = %+v, want %+v", got, want[0])
 			}
 			want = want[1:]
-		case 2:
-			keep := func(i Item[*fakeReplica]) bool { return i.Version%7 != 0 }
-			q.Filter(keep)
-			want = slices.DeleteFunc(want, func(i Item[*fakeReplica]) bool { return !keep(i) })
 		}
 		if q.Len() != len(want) {
 			t.Fatalf("Len() = %d, want %d", q.Len(), len(want))
@@ -83,6 +80,44 @@ func TestQueueDropsSuperseded(t *testing.T) {
 		q.Add(Item[*fakeReplica]{clock.Timestamp(v), r, v}, func() int { return retained })
 		if q.Len() > 1025 {
 			t.Fatalf("Len() = %d after %d updates of which %d are retained, want at most 1025", q.Len(), v, retained)
+		}
+	}
+}
+
+// While keys are refreshed, the queue stays short and ordered, and no Add checks many items.
+func TestQueueSweepsGradually(t *testing.T) {
+	t.Parallel()
+	const keys = 5000
+	rng := rand.New(rand.NewSource(1))
+	for _, order := range []string{"in turn", "at random", "with random times"} {
+		var q Queue[*fakeReplica]
+		r := &fakeReplica{retained: map[clock.Version]bool{}}
+		var newest [keys]clock.Version
+		for v := clock.Version(1); v <= 20*keys; v++ {
+			key, at := int(v%keys), clock.Timestamp(v)
+			if order != "in turn" {
+				key = rng.Intn(keys)
+			}
+			if order == "with random times" {
+				at = clock.Timestamp(rng.Intn(keys))
+			}
+			delete(r.retained, newest[key])
+			newest[key], r.retained[v], r.checks = v, true, 0
+			q.Add(Item[*fakeReplica]{at, r, v}, func() int { return len(r.retained) })
+			if r.checks > sweepStep || q.Len() > 3*keys {
+				t.Fatalf("%s: Add %d checked %d of %d items, want at most %d of %d", order, v, r.checks, q.Len(), sweepStep, 3*keys)
+			}
+		}
+		for last := q.First(); q.Len() > 0; {
+			item := q.Pop()
+			if item.before(&last) {
+				t.Fatalf("%s: Pop() = %+v after %+v", order, item, last)
+			}
+			last = item
+			delete(r.retained, item.Version)
+		}
+		if len(r.retained) > 0 {
+			t.Errorf("%s: the queue lost %d retained items", order, len(r.retained))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -118,6 +119,33 @@ func TestDetach(t *testing.T) {
 		fixture.Must(t, again.Set(t.Context(), "after", "v"))
 		fixture.Eventually(t, time.Minute, "c has the write to the reattached map", c.Has("after", "v"))
 		fixture.CheckInvariants(t, b)
+	})
+}
+
+// When Attach returns, all expired values are hidden, even if they take several steps. Readers of
+// the node run meanwhile.
+func TestAttachHidesManyExpired(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := fixture.Start(t, memnet.New(memnet.Config{}), "a")
+		for i := range 5000 {
+			fixture.Must(t, n.Map.SetTTL(t.Context(), fmt.Sprint("k", i), "v", time.Hour))
+		}
+		n.Set(t, "stays", "v")
+		fixture.Must(t, n.Detach("s"))
+		time.Sleep(2 * time.Hour)
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		readers.Go(func() {
+			for range 100 {
+				n.Status()
+			}
+		})
+		var again model.Map[string]
+		fixture.Must(t, n.Attach("s", &again))
+		if got := again.Len(); got != 1 {
+			t.Errorf("the map has %d keys, want 1", got)
+		}
+		fixture.CheckInvariants(t, n)
 	})
 }
 

@@ -1,0 +1,161 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// An attachment stands for the time from a call to Attach until the space is detached.
+type attachment struct{ ended bool }
+
+// attachBatch is the number of updates that AttachInSteps applies between pauses.
+const attachBatch = 512
+
+// Attachable returns the error that [Engine.Attach] would return, without attaching the model. The
+// error is [ErrAttached], [ErrModelType], or one for an invalid name or too many spaces.
+func (e *Engine) Attachable(name string, m model.Model) error {
+	if name == "" || len(name) > MaxName {
+		return fmt.Errorf("engine: space name is %d bytes, must be between 1 and %d", len(name), MaxName)
+	}
+	t := typeOf(m)
+	if len(t) > MaxName {
+		return fmt.Errorf("engine: attach %q: the model's type name is %d bytes, must be at most %d", name, len(t), MaxName)
+	}
+	s := e.state.spaces[name]
+	switch {
+	case s == nil && len(e.state.spaces) >= e.cfg.MaxSpaces:
+		return fmt.Errorf("engine: attach %q: the limit of %d spaces has been reached", name, e.cfg.MaxSpaces)
+	case s != nil && s.model != nil:
+		return fmt.Errorf("%w: %q", ErrAttached, name)
+	case s != nil && typesDiffer(s.modelType, t):
+		return fmt.Errorf("%w: %q was a %s on this node, but the new model is a %s; "+
+			"use another space name, or remove this node's stored state", ErrModelType, name, s.modelType, t)
+	}
+	for _, p := range e.peers.all {
+		if other := p.problems.get().modelTypes[name]; typesDiffer(other, t) {
+			return fmt.Errorf("%w: %q is a %s at %s, but the new model is a %s; "+
+				"use the same type on every node, or another space name", ErrModelType, name, other, p.name, t)
+		}
+	}
+	return nil
+}
+
+// Attach sets the model of a space and applies the space's retained updates to it (R14). It returns
+// the same errors as [Engine.Attachable].
+//
+// If tombstones were collected while this node only relayed the space, some of those updates may be
+// dead. The node is then not clean until it has resynced (R9).
+func (e *Engine) Attach(name string, m model.Model) error {
+	return e.AttachInSteps(name, m, func(work func()) { work() })
+}
+
+// AttachInSteps is like [Engine.Attach], but calls pause between steps of bounded length, so that
+// the caller can let readers in. pause must call work, which may take long, and uses neither the
+// engine nor the model. No updates may be added or removed during a pause.
+func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func())) error {
+	if err := e.Attachable(name, m); err != nil {
+		return err
+	}
+	s := e.state.getOrAddSpace(name)
+	var replay []*model.Update
+	resumes := e.state.hasModelState(s)
+	if n := s.updates; n > 0 {
+		all := e.state.updatesIn(s)
+		pause(func() { replay = replayOrder(all, n) })
+	}
+	s.model, s.attachment, s.hadModel = m, new(attachment), false
+	e.state.relayed -= s.updates
+	s.expirer, _ = m.(model.Expirer)
+	s.verifier, _ = m.(model.Verifier)
+	s.preparer, _ = m.(model.Preparer)
+	if t := typeOf(m); t != "" {
+		s.modelType = t
+	}
+	e.state.journal.attach(s)
+	for i, u := range replay {
+		if i > 0 && i%attachBatch == 0 {
+			pause(func() {})
+		}
+		r, effect := e.state.lookup(u.Replica), m.Apply(u)
+		for _, d := range effect.Superseded {
+			e.state.dropSuperseded(s, d, r, u)
+		}
+		if effect.Redundant {
+			e.state.removeFromLog(s, r, u)
+		} else {
+			e.state.enqueue(r, u)
+		}
+	}
+	s.finder, _ = m.(model.Finder) // only now, because Find may be called during a pause
+	if s.updates > 0 && e.state.collecting && !resumes {
+		e.state.requireResync() // the tombstones that superseded some of them may have been collected
+	}
+	return nil
+}
+
+// replayOrder returns the n updates of a space in the order in which a new model applies them.
+// A context omits what every member has already seen superseded, so an update with a context must be
+// applied before its own replacement. Otherwise, the values that it superseded would reappear.
+func replayOrder(retained iter.Seq[*model.Update], n int) []*model.Update {
+	all := slices.AppendSeq(make([]*model.Update, 0, n), retained)
+	if slices.ContainsFunc(all, func(u *model.Update) bool { return u.Context.Len() > 0 }) {
+		slices.SortStableFunc(all, func(a, b *model.Update) int { return cmp.Compare(a.Time, b.Time) })
+	}
+	return all
+}
+
+// Detach removes the model of a space and returns the space's retained updates, in no particular
+// order. The engine goes on relaying those updates and any new ones (R14). The model is not
+// modified.
+func (e *Engine) Detach(name string) []*model.Update { return slices.Collect(e.DetachSeq(name)) }
+
+// DetachSeq is like [Engine.Detach], but returns the updates as an iterator, without visiting them.
+// The iterator may be used later, concurrently with other calls to the engine.
+func (e *Engine) DetachSeq(name string) iter.Seq[*model.Update] {
+	st := &e.state
+	s := st.spaces[name]
+	if s == nil || s.model == nil {
+		return func(func(*model.Update) bool) {}
+	}
+	st.journal.attach(s)
+	s.hadModel, s.attachment.ended = false, true
+	s.model, s.attachment, s.expirer, s.verifier, s.preparer, s.finder = nil, nil, nil, nil, nil, nil
+	st.relayed += s.updates
+	s.limits, s.expiredThrough = Limits{}, 0
+	s.expiring, s.expired = s.expiring+s.expired, 0
+	s.deadBytes = s.tombstoneBytes
+	if st.countDead() == 0 {
+		st.collectable = collect.Queue[source]{}
+	}
+	if st.countExpiring() == 0 {
+		st.expiries = collect.Queue[source]{}
+	}
+	return st.updatesIn(s)
+}
+
+// updatesIn returns an iterator over the updates that a space retains now, in dot order. The
+// iterator does not use the state.
+func (st *state) updatesIn(s *space) iter.Seq[*model.Update] {
+	var logs []updates.Snapshot
+	for _, r := range st.order {
+		if log := r.log.SnapshotOf(s.name); !log.IsEmpty() {
+			logs = append(logs, log)
+		}
+	}
+	name := s.name
+	return func(yield func(*model.Update) bool) {
+		for _, log := range logs {
+			for en := range log.After(0) {
+				if en.Update.Space == name && !yield(en.Update) {
+					return
+				}
+			}
+		}
+	}
+}
