@@ -100,7 +100,7 @@ func (c *Comparer) split(parts []message.ReplicaHash, r *Replica, from, through 
 			part, left = message.ReplicaHash{Replica: r.ID, From: part.Through, Floor: r.Floor}, (n+fanout-1)/fanout
 		}
 		part.Hash = part.Hash.Plus(segment.Sums.Of(c.Space))
-		part.Through = segment.Entries[len(segment.Entries)-1].Update.Version
+		part.Through = segment.Last
 		left -= len(segment.Entries)
 	}
 	part.Through = through

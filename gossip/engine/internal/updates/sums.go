@@ -69,7 +69,8 @@ func (h *Hasher) sumsOf(entries []Entry) Sums {
 // A Segment is the part of one chunk that lies in a range of versions.
 type Segment struct {
 	Entries []Entry
-	Sums    Sums // of Entries
+	Sums    Sums          // of Entries
+	Last    clock.Version // of the last entry
 }
 
 // Segments iterates over the updates in (from, through]. For whole chunks it uses the stored sums,
@@ -79,7 +80,7 @@ func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment]
 		if l.chunks == nil {
 			if l.countSingle(from) > l.countSingle(through) {
 				all := []Entry{l.single}
-				yield(Segment{all, h.sumsOf(all)})
+				yield(Segment{all, h.sumsOf(all), l.single.Update.Version})
 			}
 			return
 		}
@@ -91,9 +92,9 @@ func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment]
 			if i == last {
 				all = all[:end]
 			}
-			s := Segment{all[begin:], c.sums}
+			s := Segment{all[begin:], c.sums, c.last}
 			if begin > 0 || i == last {
-				s.Sums = h.sumsOf(s.Entries)
+				s.Sums, s.Last = h.sumsOf(s.Entries), all[len(all)-1].Update.Version
 			}
 			if !yield(s) {
 				return
