@@ -93,13 +93,14 @@ const (
 
 // Message formats and limits. See package [message].
 const (
-	FormatBase   = message.FormatBase
-	FormatRanges = message.FormatRanges
-	FormatClocks = message.FormatClocks
-	FormatNotes  = message.FormatNotes
-	FormatSketch = message.FormatSketch
-	FormatProofs = message.FormatProofs
-	FormatJoin   = message.FormatJoin
+	FormatBase     = message.FormatBase
+	FormatRanges   = message.FormatRanges
+	FormatClocks   = message.FormatClocks
+	FormatNotes    = message.FormatNotes
+	FormatSketch   = message.FormatSketch
+	FormatProofs   = message.FormatProofs
+	FormatJoin     = message.FormatJoin
+	FormatPrefixes = message.FormatPrefixes
 
 	MaxSpan    = message.MaxSpan
 	MaxBatch   = message.MaxBatch

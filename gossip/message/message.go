@@ -447,6 +447,8 @@ const (
 	// FormatJoin adds seats, Retirement.Retracted, and the repair phases [RepairJudge] and
 	// [RepairVerdict].
 	FormatJoin
+	// FormatPrefixes lets a long key omit the prefix that it shares with the previous key.
+	FormatPrefixes
 
 	// Formats is the number of formats.
 	Formats

@@ -15,7 +15,7 @@ const (
 	// Version is the oldest supported wire version. Every node can read it.
 	Version = 5
 	// Newest is the newest supported wire version.
-	Newest = 11
+	Newest = 12
 )
 
 // Errors that [Codec.Decode] wraps. Test for them with [errors.Is].
@@ -78,8 +78,8 @@ func (c *Codec) Append(b []byte, m *message.Message) []byte {
 	return w.b
 }
 
-// Decode decodes the message in b. Keys and values alias b, which must not change while they are in
-// use. Names are copied, and empty slices are nil.
+// Decode decodes the message in b. Keys and values may alias b, which must not change while they are
+// in use. Names are copied, and empty slices are nil.
 //
 // Errors wrap [ErrVersion], [ErrCluster], or [ErrMalformed]. Decode never panics, and its memory
 // use is bounded for any input; see [MaxGrowth].

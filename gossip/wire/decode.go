@@ -12,7 +12,7 @@ import (
 
 // MaxGrowth bounds the memory that decoding allocates, including garbage, to MaxGrowth bytes per
 // byte of input plus 1 KiB. The worst cases are minimal updates, which take 5 bytes on the wire,
-// and replicas that are defined and used only once.
+// keys that omit long prefixes, and replicas that are defined and used only once.
 //
 // The bound excludes the copies needed to expand signatures that share a suffix. The expanded
 // values and signatures of one message may total up to 16 MiB.
@@ -46,7 +46,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if m.Kind < message.Syn {
 		r.fail("kind")
 	}
-	m.From.Node = string(r.name("sender"))
+	m.From.Node = r.nodeName("sender")
 	m.From.Epoch = r.uint("sender's epoch")
 	r.epoch = m.From.Epoch
 	r.replicas = append(r.replicas, m.From)
@@ -428,7 +428,7 @@ func (r *reader) updates(out []*model.Update, replica clock.Replica, from, throu
 	if n == 0 || r.err != nil {
 		return out
 	}
-	r.run.version, r.run.time, r.run.back = from, r.hlc, true
+	r.run.start(from, r.hlc)
 	if r.clone {
 		return r.clonedUpdates(n, replica, through)
 	}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -13,22 +14,26 @@ type Decoder struct {
 	slab    slab
 	used    int             // slab entries used by the last message; the rest are zero
 	cloned  []*model.Update // backs the last message's slices of cloned updates
-	values  []byte          // backs the last message's values with expanded proofs
+	values  []byte          // backs the last message's expanded keys and values
+
+	// The name tables are empty between messages, but their capacity holds the last names.
+	replicas []clock.Replica
+	spaces   []string
 }
 
 // Decoder returns a new decoder for messages of the codec's cluster.
 func (c *Codec) Decoder() *Decoder { return &Decoder{codec: c, message: new(message.Message)} }
 
 // Decode is like [Codec.Decode], but the message, its updates, and its slices of updates are valid
-// only until the next call to Decode or Forget. The same applies to signed values. Other keys and
-// values alias b. There are two exceptions:
+// only until the next call to Decode or Forget. The same applies to signed values, and to keys that
+// were sent without a prefix. Other keys and values alias b. There are two exceptions:
 //
 //   - A message that is part of a multipart digest is not reused, because the engine keeps it.
 //   - The updates of a catch-up PUSH have their own keys and values, and the caller may keep them
 //     (see the engine's Intake). The slices that hold them are still reused.
 func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	d.Forget()
-	r := reader{b: b, slab: d.slab, cloneCatchUp: true, cloned: d.cloned, values: d.values}
+	r := reader{b: b, slab: d.slab, cloneCatchUp: true, cloned: d.cloned, values: d.values, replicas: d.replicas, spaces: d.spaces}
 	m, err := d.codec.decode(&r, d.message)
 	d.used = len(d.slab.updates) - len(r.slab.updates)
 	if d.cloned = r.cloned; cap(d.cloned) > maxSlab {
@@ -37,9 +42,12 @@ func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	if d.values = r.values[:0]; cap(d.values) > maxValues {
 		d.values = nil
 	}
+	if d.replicas, d.spaces = r.replicas[:0], r.spaces[:0]; cap(d.replicas)+cap(d.spaces) > maxNames {
+		d.replicas, d.spaces = nil, nil
+	}
 	switch {
 	case err == nil && m.Digest.Parts > 1:
-		d.message, d.slab, d.used = new(message.Message), slab{}, 0
+		d.message, d.slab, d.used, d.values = new(message.Message), slab{}, 0, nil
 	case r.slab.overflow > 0:
 		n := min(len(d.slab.updates)+r.slab.overflow, maxSlab)
 		d.slab, d.used = slab{updates: make([]model.Update, n), refs: make([]*model.Update, n)}, 0
@@ -60,8 +68,11 @@ func (d *Decoder) Forget() {
 const (
 	// maxSlab limits the number of updates for which a decoder keeps memory.
 	maxSlab = 4096
-	// maxValues limits the size in bytes of the buffer that a decoder keeps for expanded proofs.
+	// maxValues limits the size in bytes of the buffer that a decoder keeps for expanded keys and
+	// values.
 	maxValues = 1 << 20
+	// maxNames limits the number of replicas and spaces for which a decoder keeps memory.
+	maxNames = 256
 )
 
 // slab is preallocated memory for updates and for slices of pointers to them. The zero value is an

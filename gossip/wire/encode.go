@@ -380,7 +380,7 @@ func (w *writer) runs(updates []*model.Update) {
 		rl := w.begin(batchElements(n))
 		w.replica(updates[0].Replica)
 		w.uint(uint64(n))
-		w.startRun(0)
+		w.run.start(0, w.hlc)
 		w.queueUnsigned(updates[:n])
 		for _, u := range updates[:n] {
 			w.update(u)
@@ -413,13 +413,8 @@ func (w *writer) batchHeader(b *message.Batch, n int) arrayWriter {
 	w.uint(uint64(b.Floor))
 	w.bool(b.Closed)
 	w.uint(uint64(n))
-	w.startRun(b.From)
+	w.run.start(b.From, w.hlc)
 	return l
-}
-
-// startRun begins a run of updates that follow the version from.
-func (w *writer) startRun(from clock.Version) {
-	w.run.version, w.run.time, w.run.back = from, w.hlc, true
 }
 
 // checkBatch panics if b cannot be represented; see Codec.Encode.

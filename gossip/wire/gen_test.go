@@ -39,6 +39,15 @@ func (g gen) bytes() []byte {
 	return make([]byte, n)
 }
 
+// key returns a key that shares a prefix of any length with other keys.
+func (g gen) key() []byte {
+	key := g.bytes()
+	if len(key) > 0 {
+		key[rapid.IntRange(0, len(key)-1).Draw(g.t, "difference")] = 1
+	}
+	return key
+}
+
 func (g gen) replica() clock.Replica {
 	nodes := []string{"", "a", "b", "node-with-a-name-of-more-than-31-bytes"}
 	r := clock.Replica{Node: rapid.SampledFrom(nodes).Draw(g.t, "node"), Epoch: uint64(g.count(3))}
@@ -92,7 +101,7 @@ func (g gen) entries(limit int) []clock.Entry {
 }
 
 func (g gen) update(d clock.Dot, last clock.Timestamp) *model.Update {
-	u := &model.Update{Dot: d, Time: g.time(last), Space: g.space(), Key: g.bytes(), Value: g.bytes()}
+	u := &model.Update{Dot: d, Time: g.time(last), Space: g.space(), Key: g.key(), Value: g.bytes()}
 	if g.bool() {
 		u.Kind = model.Kind(g.count(255))
 		u.Context = g.vector(3)

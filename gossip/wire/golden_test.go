@@ -60,6 +60,10 @@ func TestGolden(t *testing.T) {
 		message.FormatJoin: "dc00150ba47465737403a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce00100000ce00" +
 			"010000c0c090cd01c0c2909b0000a162ff000300c41000000000000000000000000000000000c41000000000000000000000000000000000c209" +
 			"9900a164040190009000c39505a163020607c090",
+		message.FormatPrefixes: "dc00150ca47465737405a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
+			"ce00100000ce00010000c0c09000c290c0c0c0c091dc001200a162ff05ce0000000200c202ce0001f4060600a56361727473c4212f612f6c" +
+			"6f6e672f706174682f746861742f6c656164732f746f2f612f6c656166c40576616c7565cc90cd05009203c40a746f2f616e6f74686572c4" +
+			"0a76616c756570726f6f66",
 	}
 	c := New("test")
 	for _, m := range samples() {
@@ -150,6 +154,12 @@ func samples() []*message.Message {
 			m.Reports = []message.Report{{Member: b, HLC: 3, Seats: 9}}
 			m.Starting, m.Incomplete, m.Leaving = true, true, true
 			m.Retired = []message.Retirement{{Node: "d", Gone: 4, Final: 1, Retracted: true}}
+		}),
+		sample(message.Push, func(m *message.Message) {
+			first, second := update(b, 6), update(b, 7)
+			first.Key, second.Key = []byte("/a/long/path/that/leads/to/a/leaf"), []byte("/a/long/path/that/leads/to/another")
+			second.SetValue([]byte("valueproof"), 5)
+			m.Format, m.Batches = message.FormatPrefixes, []message.Batch{{Replica: b, From: 5, Through: 7, Updates: []*model.Update{first, second}}}
 		}),
 	}
 }

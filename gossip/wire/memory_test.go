@@ -45,6 +45,9 @@ func TestMemoryIsBounded(t *testing.T) {
 	claim := binary.BigEndian.AppendUint32([]byte{codeArray32}, n)
 	check("updates", pushWithField(messageFields-1, func(w *writer) { bareUpdates(w, n) }), false)
 	check("updates with context", pushWithField(messageFields-1, func(w *writer) { contextUpdates(w, n) }), false)
+	for _, size := range []int{64, 300, 5000, 40_000} {
+		check(fmt.Sprint("keys of ", size, " bytes"), c.Encode(mostExpanding(n, size)), false)
+	}
 	check("batches", pushWithField(messageFields-1, func(w *writer) { bareBatches(w, n) }), false)
 	check("known exceptions", pushWithField(12, func(w *writer) { knownEntries(w, n) }), false)
 	check("new exceptions", pushWithField(12, func(w *writer) { newEntries(w, 20_000, func(int) string { return "" }) }), false)
@@ -68,6 +71,16 @@ func TestMemoryIsBounded(t *testing.T) {
 		w.b = append(w.b, 1, 0, codeUint16, 0xff, 0xff, 0, codeFalse, codeUint16, 0xff, 0xff)
 		w.b = append(w.b, bytes.Repeat([]byte{1}, n)...)
 	}), true)
+}
+
+// mostExpanding returns a message of n updates that spends all of its allowance for omitted prefixes on
+// keys of the given size. They follow empty updates, which are the cheapest way to earn it.
+func mostExpanding(n, size int) *message.Message {
+	keys := make([][]byte, n)
+	for i := n - min(n/2, n*keyGrowth*minUpdate/size); i < n; i++ {
+		keys[i] = make([]byte, size)
+	}
+	return withKeys(message.FormatPrefixes, keys...)
 }
 
 // pushWithField returns an encoded PUSH for the cluster "test". f writes the field with the given

@@ -25,11 +25,11 @@ type reader struct {
 	clone        bool            // cloneCatchUp is set and this message is such a PUSH
 	cloned       []*model.Update // the updates cloned so far
 	epoch        uint64          // the sender's epoch, to which other epochs are relative
-	replicas     []clock.Replica
-	spaces       []string
+	replicas     []clock.Replica // its spare capacity may hold those of an earlier message
+	spaces       []string        // likewise
 	hlc          clock.Timestamp // the first timestamp of each run is relative to this
 	run          run
-	values       []byte // buffer for values with expanded proofs
+	values       []byte // buffer for expanded keys, and values with expanded proofs
 }
 
 // arrayReader is the state of an array that is being read.
@@ -124,6 +124,15 @@ func (r *reader) fixed(n int, field string) uint64 {
 	default:
 		return binary.BigEndian.Uint64(b)
 	}
+}
+
+// isArray reports whether the next element is an array.
+func (r *reader) isArray() bool {
+	if r.off >= len(r.b) {
+		return false
+	}
+	c := r.b[r.off]
+	return c&0xf0 == codeFixArray || c == codeArray16 || c == codeArray32
 }
 
 // null consumes the next element if it is nil, and reports whether it was.
@@ -280,11 +289,32 @@ func (r *reader) replica() clock.Replica {
 		return r.replicas[i-1]
 	}
 	replica := clock.Replica{
-		Node:  string(r.name("node")),
+		Node:  r.nodeName("node"),
 		Epoch: r.epoch + uint64(r.int("epoch")),
 	}
 	r.replicas = append(r.replicas, replica)
 	return replica
+}
+
+// nodeName reads the name of the replica that is defined next.
+func (r *reader) nodeName(field string) string {
+	return stringOf(r.name(field), spare(r.replicas).Node)
+}
+
+// spare returns the element that appending to s would overwrite, or the zero value.
+func spare[T any](s []T) (v T) {
+	if len(s) < cap(s) {
+		v = s[:len(s)+1][len(s)]
+	}
+	return v
+}
+
+// stringOf converts b to a string. It does not allocate if the result equals likely.
+func stringOf(b []byte, likely string) string {
+	if string(b) == likely {
+		return likely
+	}
+	return string(b)
 }
 
 // space reads a reference to a space, or 0 followed by the space's name.
@@ -293,7 +323,7 @@ func (r *reader) space() string {
 	if i > 0 {
 		return r.spaces[i-1]
 	}
-	space := string(r.name("space"))
+	space := stringOf(r.name("space"), spare(r.spaces))
 	r.spaces = append(r.spaces, space)
 	return space
 }

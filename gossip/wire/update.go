@@ -120,7 +120,7 @@ func (w *writer) update(u *model.Update) {
 	if refs {
 		w.refs(u)
 	}
-	w.bin(u.Key)
+	w.run.recordKey(u.Key, w.key(u.Key), len(u.Value))
 	w.valueWithProof(u.Value, proof, proofSize-shared)
 	w.run.version, w.run.time, w.run.back = u.Version, u.Time, false
 }
@@ -252,8 +252,10 @@ func (r *reader) update(u *model.Update, replica clock.Replica, through clock.Ve
 		u.Context = r.context()
 		u.Deps = r.deps()
 	}
-	u.Key = r.bin("key")
+	key, prefix := r.key()
+	u.Key = key
 	r.value(u, proof, shared)
+	r.run.recordKey(key, prefix, len(u.Value))
 	r.run.version, r.run.time, r.run.back = u.Version, u.Time, false
 }
 
@@ -276,14 +278,14 @@ func (r *reader) value(u *model.Update, proof, shared int) {
 	r.run.proof = u.Proof()
 }
 
-// expand returns a copy of a value and its partial proof, with the omitted suffix appended.
-func (r *reader) expand(value, suffix []byte) []byte {
-	size := len(value) + len(suffix)
+// expand returns the concatenation of the two parts of a key or a signed value.
+func (r *reader) expand(first, second []byte) []byte {
+	size := len(first) + len(second)
 	if cap(r.values)-len(r.values) < size {
 		r.values = make([]byte, 0, max(size, 2*len(r.b)))
 	}
 	begin := len(r.values)
-	r.values = append(append(r.values, value...), suffix...)
+	r.values = append(append(r.values, first...), second...)
 	return r.values[begin:len(r.values):len(r.values)]
 }
 

@@ -38,6 +38,14 @@ type run struct {
 	proofBuf int    // index of the latest buffer used in writer.proofs
 	signed   int    // number of updates in this run that this node signs
 	expanded int    // total size of the message's values with proofs, including the proofs
+
+	key       []byte // the previous key; does not carry over, so its savings don't depend on other runs
+	keyCredit int    // the number of bytes that the next key may omit; see keyGrowth
+}
+
+// start begins a run of updates that follow the version from, in a message with the given HLC.
+func (r *run) start(from clock.Version, hlc clock.Timestamp) {
+	r.version, r.time, r.back, r.key, r.keyCredit = from, hlc, true, nil, 0
 }
 
 // arrayWriter is the state of an array that is being written.
