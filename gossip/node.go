@@ -256,6 +256,9 @@ func announceZone(t transport.Transport, zone string) error {
 func (n *Node) connect(t transport.Transport) {
 	cfg := &n.cfg
 	n.transport = t
+	if c, ok := t.(transport.HeaderCompressor); ok {
+		c.SetHeaderFunc(wire.Header)
+	}
 	n.startup = startup.Begin(n.core, startup.Config{
 		Transport: t, HasPeers: n.hasPeers, OnSynced: func(now time.Time) { n.waiters.Check(now, nil) },
 		HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil, Refilling: n.store.NeedsRefill(),

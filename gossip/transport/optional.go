@@ -26,6 +26,21 @@ type FuncSender interface {
 	SendFunc(to string, size int, encode func(b []byte) []byte) error
 }
 
+// HeaderCompressor is a [Transport] that can leave out the parts of a stream message's header that
+// repeat an earlier header. The receiving transport restores them, so messages still arrive intact.
+type HeaderCompressor interface {
+	Transport
+	// SetHeaderFunc tells the transport how to find headers. A node calls it once, before it sends any
+	// message.
+	SetHeaderFunc(f HeaderFunc)
+}
+
+// HeaderFunc returns the size in bytes of a message's header, or 0 if it has none that is worth
+// compressing. Successive headers of the same kind should differ in few bytes. A header must not hold
+// secrets, because its compressed size depends on its contents. The function must be safe for
+// concurrent use, and must not block or retain msg.
+type HeaderFunc func(msg []byte) (kind uint8, size int)
+
 // Keyed is a [Transport] whose encryption keys can be replaced while it runs.
 type Keyed interface {
 	Transport

@@ -25,6 +25,24 @@ func ExampleCodec() {
 	// true wire: other cluster: "production", want "staging"
 }
 
+// Only live messages and their receipts have a header that links compress.
+func ExampleHeader() {
+	codec := wire.New("production")
+	alice := clock.Replica{Node: "alice", Epoch: 1}
+	u := &model.Update{Dot: clock.Dot{Replica: alice, Version: 1}, Space: "greetings", Key: []byte("hello")}
+	batches := []message.Batch{{Replica: alice, Through: 1, Updates: []*model.Update{u}}}
+
+	b := codec.Encode(&message.Message{Kind: message.Live, From: alice, Exchange: 1, Batches: batches})
+	kind, size := wire.Header(b)
+	fmt.Printf("%v, followed by %q\n", message.Kind(kind), b[size:size+5])
+
+	_, size = wire.Header(codec.Encode(&message.Message{Kind: message.Push, From: alice, Batches: batches}))
+	fmt.Println(size)
+	// Output:
+	// live, followed by "hello"
+	// 0
+}
+
 // A Sizer fills a message up to a size limit, here 100 bytes.
 func ExampleCodec_Sizer() {
 	codec := wire.New("production")

@@ -17,6 +17,9 @@ import (
 // that it accepts survives another round trip. It returns the message, or nil if b is invalid.
 func checkDecode(t *testing.T, c *Codec, b []byte) *message.Message {
 	t.Helper()
+	if _, size := Header(b); size < 0 || size > len(b) {
+		t.Fatalf("Header(%x) has size %d", b, size)
+	}
 	m, err := c.Decode(b)
 	if err != nil {
 		if !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrCluster) {

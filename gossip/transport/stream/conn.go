@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // conn is a connection to a peer. One goroutine reads from it, and one at a time writes to it.
@@ -31,7 +32,7 @@ type conn struct {
 	writeCipher *frameCipher    // likewise
 	buf         []byte          // the write buffer
 	plain       []byte          // scratch space for a message before compression
-	compressed  []byte          // and after it
+	compressed  []byte          // and after compression or patching
 	written     uint64          // bytes
 	readEnd     atomic.Int64    // when reading must end, in Unix nanoseconds; 0 means never
 
@@ -43,6 +44,11 @@ type conn struct {
 	onHeartbeat func(wanted bool) // if nil, a heartbeat is an error
 	silentFor   atomic.Int32      // ticks since any data arrived; see tick
 	idleFor     atomic.Int32      // ticks since a message arrived
+
+	patches     bool                                  // both ends support patched frames; set after the handshake
+	headerFunc  *atomic.Pointer[transport.HeaderFunc] // nil without patches
+	sentHeaders [slots]lastHeader
+	readHeaders [slots]lastHeader
 
 	onPacket   func(packet []byte) // if nil, a packet is an error
 	hasPackets atomic.Bool         // a packet has arrived
@@ -68,10 +74,14 @@ const (
 // appendFrame adds a message to the write buffer.
 func (c *conn) appendFrame(msg []byte) {
 	flag := uint32(0)
-	compressed, ok := c.compressor.compress(c.compressed[:0], msg)
-	if c.compressed = reuse(compressed); ok {
-		msg, flag = compressed, compressedFlag
+	short, ok := c.compressor.compress(c.compressed[:0], msg)
+	if ok {
+		msg, flag = short, compressedFlag
+	} else if slot, size := c.findHeader(msg); size > 0 {
+		short = append(c.sentHeaders[slot].appendPatch(short[:0], msg[:size]), msg[size:]...)
+		msg, flag = short, patchFlag|slot<<slotShift
 	}
+	c.compressed = reuse(short)
 	at := len(c.buf)
 	c.buf = binary.BigEndian.AppendUint32(c.buf, flag|uint32(len(msg)+c.writeCipher.overhead()))
 	c.buf = c.writeCipher.seal(c.buf, c.buf[at:], msg)
@@ -193,12 +203,16 @@ func (c *conn) readAny(limit int) (msg []byte, handled bool, err error) {
 	}
 	c.silentFor.Store(0)
 	length := binary.BigEndian.Uint32(head)
-	n, flags := int64(length&^packetFlags), length&packetFlags
+	n, flags, maxBody := int64(length&^packetFlags), length&packetFlags, limit+c.readCipher.overhead()
+	patched := c.patches && length&(packetFlags|patchFlag) == patchFlag
+	if patched {
+		n, maxBody = n&^patchBits, maxBody+maxPatchOverhead
+	}
 	compressed, heartbeat, packet := flags == compressedFlag, flags == heartbeatFlag, flags == packetFlags
 	if compressed && c.compressor == nil || heartbeat && c.onHeartbeat == nil || packet && c.onPacket == nil {
 		return nil, false, errMalformed
 	}
-	if n < int64(c.readCipher.overhead()) || n > int64(limit+c.readCipher.overhead()) {
+	if n < int64(c.readCipher.overhead()) || n > int64(maxBody) {
 		return nil, false, errMalformed
 	}
 	if !heartbeat {
@@ -210,6 +224,9 @@ func (c *conn) readAny(limit int) (msg []byte, handled bool, err error) {
 	}
 	msg, err = c.readCipher.open(head, body)
 	switch {
+	case err == nil && patched:
+		msg, err = c.readHeaders[length>>slotShift%slots].restore(msg, limit)
+		return msg, false, err
 	case err != nil || flags == 0:
 		return msg, false, err
 	case packet:

@@ -47,6 +47,7 @@ func newNonce(c *Config) (n nonce) {
 		mark = certificateMark
 	}
 	copy(n[nonceBytes-len(heartbeatMark)-len(mark):], mark)
+	copy(n[patchMarkAt:], patchMark)
 	return n
 }
 
@@ -360,6 +361,7 @@ func (hs *handshake) checkHello(b []byte) (hello, error) {
 // finish returns the established connection, with its deadline cleared.
 func (hs *handshake) finish(h hello) (*conn, error) {
 	hs.conn.peer, hs.conn.instance, hs.conn.heartbeats = h.from, h.instance, hs.theirs.supportsHeartbeats()
+	hs.conn.patches = hs.mine.supportsPatches() && hs.theirs.supportsPatches()
 	hs.conn.readEnd.Store(0)
 	return hs.conn, hs.conn.SetDeadline(time.Time{})
 }

@@ -144,6 +144,9 @@ func (l *Links) attach(c *conn) {
 	} else {
 		c.wanted = !c.dialed // a peer without heartbeats may have dialed in order to keep it
 	}
+	if c.patches {
+		c.headerFunc = &l.headerFunc
+	}
 	if l.cfg.DeliverPacket != nil {
 		c.onPacket = func(packet []byte) { l.handlePacket(c, packet) }
 	}

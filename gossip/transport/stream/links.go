@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
@@ -29,6 +30,7 @@ type Links struct {
 
 	compressor *compressor
 	pool       bufferPool
+	headerFunc atomic.Pointer[transport.HeaderFunc]
 
 	mu         sync.Mutex
 	keys       keyList

@@ -109,6 +109,10 @@ func (t *Transport) Unreached() []string { return t.links.Unreached() }
 // [transport.Linker].
 func (t *Transport) Changed() <-chan struct{} { return t.links.Changed() }
 
+// SetHeaderFunc makes links leave out the repeated parts of message headers. It implements
+// [transport.HeaderCompressor].
+func (t *Transport) SetHeaderFunc(f transport.HeaderFunc) { t.links.SetHeaderFunc(f) }
+
 // flush waits until the messages queued for live peers are written. It does not wait for a link to
 // a peer that cannot be dialed.
 func (t *Transport) flush(ctx context.Context) {

@@ -30,14 +30,15 @@ import (
 var ErrNameTaken = errors.New("swim: another live process has this name")
 
 var (
-	_ transport.Linker      = (*Transport)(nil)
-	_ transport.FuncSender  = (*Transport)(nil)
-	_ transport.Source      = (*Transport)(nil)
-	_ transport.Keyed       = (*Transport)(nil)
-	_ transport.Renamer     = (*Transport)(nil)
-	_ transport.ReadyMarker = (*Transport)(nil)
-	_ transport.Joiner      = (*Transport)(nil)
-	_ transport.Zoner       = (*Transport)(nil)
+	_ transport.Linker           = (*Transport)(nil)
+	_ transport.FuncSender       = (*Transport)(nil)
+	_ transport.Source           = (*Transport)(nil)
+	_ transport.Keyed            = (*Transport)(nil)
+	_ transport.Renamer          = (*Transport)(nil)
+	_ transport.ReadyMarker      = (*Transport)(nil)
+	_ transport.Joiner           = (*Transport)(nil)
+	_ transport.HeaderCompressor = (*Transport)(nil)
+	_ transport.Zoner            = (*Transport)(nil)
 )
 
 // Transport is a [transport.Transport] that uses UDP and TCP. Create one with [Start]. All methods

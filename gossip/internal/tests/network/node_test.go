@@ -234,6 +234,31 @@ func TestCompressAbove(t *testing.T) {
 	}
 }
 
+// A link does not repeat the constant fields of live messages, so a small write costs little more than its
+// key and value.
+func TestLiveHeadersAreCompressed(t *testing.T) {
+	t.Parallel()
+	const writes, minSaved = 200, 40
+	registry := prometheus.NewRegistry()
+	a := fixture.Listen(t, "a", fixture.Metrics(registry))
+	b := fixture.Listen(t, "b", fixture.Join(a))
+	testutil.Eventually(t, "the nodes have a link", func() bool { return a.Status().Links == 1 })
+	// saved is negative without compression, because of framing and membership.
+	saved := func() float64 {
+		return fixture.Sum(t, registry, "scuttlebutt_transport_total", `counter="stream_bytes_out"`) -
+			fixture.Sum(t, registry, "scuttlebutt_transport_total", `counter="tcp_bytes_out"`)
+	}
+	before := saved()
+	for i := range writes {
+		a.Set(t, fmt.Sprint("key-", i), "value")
+		testutil.Eventually(t, "the write arrives", fixture.HaveLen(i+1, b))
+	}
+	live := float64(a.Status().Stats.LiveSent)
+	if each := (saved() - before) / live; live == 0 || each < minSaved {
+		t.Errorf("the link saved %.0f bytes for each of %.0f live messages, want at least %d", each, live, minSaved)
+	}
+}
+
 // The two ends of a swim link need not agree on MaxStream.
 func TestUpdateTooLargeForSwim(t *testing.T) {
 	t.Parallel()
