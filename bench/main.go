@@ -12,6 +12,7 @@
 //	go run ./bench idle                  # cost of an idle cluster
 //	go run ./bench scale                 # cost per node in a large cluster
 //	go run ./bench wan                   # modeled wide-area paths, compared with plain TCP
+//	go run ./bench text -trace FILE      # bytes that a new node receives for an edited text
 //	go run ./bench limit                 # upper bounds for this machine
 //	go run ./bench paper -h              # the flags of a subcommand
 //
@@ -33,6 +34,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/paper"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/text"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/throttle"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/wan"
 )
@@ -51,6 +53,7 @@ var commands = []cli.Command{
 	{Name: "idle", Summary: "cost of an idle cluster, compared with memberlist", Run: compare.Idle.Run},
 	{Name: "scale", Summary: "cost per node in a large cluster, simulated and real", Run: scale.Run},
 	{Name: "wan", Summary: "catch-up, writes, and zones on modeled wide-area paths, compared with plain TCP", Run: wan.Run},
+	{Name: "text", Summary: "bytes that a new node receives for a text with a real editing history", Run: text.Run},
 }
 
 var program = cli.Program{Name: "bench", About: "bench measures the library, in the simulator and on real sockets.", Commands: commands}

@@ -47,6 +47,7 @@ func TestUsageErrors(t *testing.T) {
 		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
 		{"holds", "more"}, {"holds", "-size", "99"}, {"holds", "-size", "10000001"}, {"holds", "-run", "("}, {"holds", "-run", "nonsense"},
 		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
+		{"text"}, {"text", file}, {"text", "-trace", file}, {"text", "-trace", filepath.Join(file, "below")},
 		{"wan", "more"}, {"wan", "-cases", ""}, {"wan", "-cases", "far,near"}, {"wan", "-nodes", "5"}, {"wan", "-duration", "0s"},
 		{"wan", "-far", "150ms"}, {"wan", "-far", "150,1Mbit"}, {"wan", "-far", "-1s,1Mbit"}, {"wan", "-thin", "50ms,1"}, {"wan", "-thin", "50ms,0Mbit"},
 		{"wan", "-thin", "50ms,NaNMbit"}, {"wan", "-jitter", "120ms-80ms,1Mbit"}, {"wan", "-jitter", "80ms-120ms,100Gbit"},
@@ -76,6 +77,7 @@ func TestHelp(t *testing.T) {
 		{"maxrate -h", []string{"usage: bench maxrate", "-n ", "-nodes", "-rate", "-duration", "-p99", "-runs", "-refuse-streams", "-loss"}},
 		{"idle -h", []string{"usage: bench idle", "-n ", "-nodes", "-duration", "-runs"}},
 		{"scale -h", []string{"usage: bench scale", "-nodes", "-real", "-rest", "-quick", "-json"}},
+		{"text -h", []string{"usage: bench text", "-trace file"}},
 		{"wan -h", []string{"usage: bench wan", "-cases", "-far path", "150ms,100Mbit", "-quick", "-json"}},
 	} {
 		var stdout, stderr bytes.Buffer
