@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"unsafe"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -32,12 +33,15 @@ const exactPrefix = 0xc1
 var ErrMalformed = errors.New("msgpack: malformed value")
 
 // Codec encodes and decodes values of type V. It is safe for concurrent use.
-type Codec[V any] struct{ shape *shape }
+type Codec[V any] struct {
+	shape  *shape
+	direct *directDecoder // nil if V has no plan
+}
 
 // NewCodec returns the codec for V, and an error if no value of that type can be stored.
 func NewCodec[V any]() (Codec[V], error) {
 	s := shapeOf(reflect.TypeFor[V]())
-	return Codec[V]{s}, s.check()
+	return Codec[V]{s, newDirectDecoder(reflect.TypeFor[V](), s)}, s.check()
 }
 
 // IsInteger reports whether values are stored as integers. See [IntegerForms].
@@ -57,12 +61,15 @@ func (c Codec[V]) appendChecked(b []byte, v V) ([]byte, error) {
 	return appendValue(b, reflect.ValueOf(&v).Elem(), c.shape)
 }
 
-// Decode returns the value encoded in b. It has a fast path for integers, because the msgpack
-// package's overhead would otherwise dominate the cost of a read.
+// Decode returns the value encoded in b. It has fast paths for integers and for the common forms
+// of regular types, because the msgpack package would otherwise dominate the cost of a read.
 func (c Codec[V]) Decode(b []byte) (V, error) {
 	var v V
 	if ok, err := decodeInteger(b, &v); ok {
 		return v, err
+	}
+	if c.direct != nil && c.direct.decode(b, unsafe.Pointer(&v)) {
+		return v, nil
 	}
 	return c.decode(b)
 }

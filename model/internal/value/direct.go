@@ -1,0 +1,317 @@
+package value
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"reflect"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+)
+
+// directDecoder decodes a regular type in one pass, without the msgpack package. It accepts only
+// the forms that a writer with the same type produces. Anything else, including all invalid input,
+// is left to decodeValue, which therefore defines the results and reports every error.
+type directDecoder struct {
+	plan    *plan
+	shape   *shape
+	checked atomic.Bool // agrees is set
+	agrees  atomic.Bool
+}
+
+// newDirectDecoder returns a decoder for t, whose shape is s, or nil if it cannot read that type.
+func newDirectDecoder(t reflect.Type, s *shape) *directDecoder {
+	if s.has.irregular || s.has.recursive {
+		return nil
+	}
+	p := newPlan(t, s, nil)
+	if p == nil {
+		return nil
+	}
+	return &directDecoder{plan: p, shape: s}
+}
+
+// decode decodes b into the zero value that v points to. If it returns false, it may have set part
+// of that value. The result shares no memory with b.
+func (d *directDecoder) decode(b []byte, v unsafe.Pointer) bool {
+	if !d.checked.Load() {
+		d.agrees.Store(d.agreesOnSample())
+		d.checked.Store(true)
+	}
+	return d.agrees.Load() && readAll(b, d.plan, v)
+}
+
+// agreesOnSample reports whether decodeValue gives the same result for a sample value. It may not
+// if the program has called msgpack.Register for one of the types, which cannot be queried. The
+// check waits for the first read, because the msgpack package ignores later registrations.
+func (d *directDecoder) agreesOnSample() bool {
+	b := d.plan.appendSample(nil)
+	direct, general := reflect.New(d.plan.typ), reflect.New(d.plan.typ)
+	return readAll(b, d.plan, direct.UnsafePointer()) && decodeValue(b, general.Interface(), d.shape) == nil &&
+		reflect.DeepEqual(direct.Interface(), general.Interface())
+}
+
+func readAll(b []byte, p *plan, v unsafe.Pointer) bool {
+	r := directReader{b: b}
+	return r.value(p, v) && r.pos == len(b)
+}
+
+// directReader is the state of one call to directDecoder.decode. Its methods report whether they
+// found what they expected.
+type directReader struct {
+	b    []byte
+	pos  int
+	text string // a copy of the end of b, which the strings of the result share
+}
+
+// maxSharedText is the largest copy that strings share. Sharing saves allocations, but any of the
+// strings keeps the whole copy in memory.
+const maxSharedText = 256
+
+// value reads the next value into the zero value that v points to.
+func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
+	if r.pos == len(r.b) {
+		return false
+	}
+	c := r.b[r.pos]
+	if c == msgpcode.Nil {
+		r.pos++
+		return p.op >= opBytes
+	}
+	switch p.op {
+	case opBool:
+		r.pos++
+		*(*bool)(v) = c == msgpcode.True
+		return c == msgpcode.True || c == msgpcode.False
+	case opInt, opUint:
+		return r.integer(p, v)
+	case opFloat32:
+		if b := r.next(5); b != nil && c == msgpcode.Float {
+			f := math.Float32frombits(binary.BigEndian.Uint32(b[1:]))
+			*(*float32)(v) = f
+			return !math.IsNaN(float64(f)) // the msgpack package may change the bits of a NaN
+		}
+	case opFloat64:
+		if b := r.next(9); b != nil && c == msgpcode.Double {
+			*(*float64)(v) = math.Float64frombits(binary.BigEndian.Uint64(b[1:]))
+			return true
+		}
+	case opString:
+		*(*string)(v), ok = r.string()
+	case opTime:
+		*(*time.Time)(v), ok = r.time()
+	case opStruct:
+		return r.fields(p.fields, v)
+	case opBytes:
+		b, ok := r.bytes()
+		*(*[]byte)(v) = bytes.Clone(b)
+		return ok
+	case opByteArray:
+		b, ok := r.bytes()
+		return ok && copy(unsafe.Slice((*byte)(v), p.size), b) == len(b)
+	case opArray, opStrings, opSlice:
+		return r.elements(p, v)
+	case opStringMap:
+		*(*map[string]string)(v), ok = r.stringMap()
+	case opMap:
+		return r.entries(p, v)
+	case opPointer:
+		to := reflect.New(p.elem.typ).UnsafePointer()
+		*(*unsafe.Pointer)(v) = to
+		return r.value(p.elem, to)
+	}
+	return ok
+}
+
+// next returns the next n bytes, or nil if there are fewer.
+func (r *directReader) next(n int) []byte {
+	if n > len(r.b)-r.pos {
+		return nil
+	}
+	r.pos += n
+	return r.b[r.pos-n : r.pos]
+}
+
+func (r *directReader) integer(p *plan, v unsafe.Pointer) bool {
+	c, size := r.b[r.pos], 1
+	if c >= msgpcode.Uint8 && c <= msgpcode.Int64 {
+		size += 1 << ((c - msgpcode.Uint8) % 4)
+	}
+	bits, ok := integerBits(r.next(size))
+	switch p.size {
+	case 1:
+		*(*uint8)(v) = uint8(bits)
+	case 2:
+		*(*uint16)(v) = uint16(bits)
+	case 4:
+		*(*uint32)(v) = uint32(bits)
+	default:
+		*(*uint64)(v) = bits
+	}
+	unused, negative := 64-8*p.size, isNegative(c, bits)
+	if p.op == opUint {
+		return ok && !negative && bits<<unused>>unused == bits
+	}
+	n := int64(bits)
+	return ok && negative == (n < 0) && n<<unused>>unused == n
+}
+
+// bytes reads a string or a byte string. The result aliases r.b.
+func (r *directReader) bytes() ([]byte, bool) {
+	if r.pos == len(r.b) {
+		return nil, false
+	}
+	c := r.b[r.pos]
+	size, n := 1, int(c&msgpcode.FixedStrMask)
+	if !msgpcode.IsFixedString(c) {
+		h, ok := parseLongHeader(r.b[r.pos:])
+		if !ok || !isStringOrBinary(c) {
+			return nil, false
+		}
+		size, n = h.size, h.data
+	}
+	r.pos += size
+	b := r.next(n)
+	return b, b != nil
+}
+
+func (r *directReader) string() (string, bool) {
+	b, ok := r.bytes()
+	rest := len(b) + len(r.b) - r.pos // from the start of the string
+	if len(b) == 0 || rest > maxSharedText {
+		return string(b), ok
+	}
+	if r.text == "" {
+		r.text = string(r.b[len(r.b)-rest:])
+	}
+	return r.text[len(r.text)-rest:][:len(b)], true
+}
+
+func (r *directReader) time() (time.Time, bool) {
+	var sec, nsec uint64
+	switch b := r.b[r.pos:]; {
+	case len(b) >= 6 && b[0] == msgpcode.FixExt4 && b[1] == timeExtension:
+		sec = uint64(binary.BigEndian.Uint32(b[2:]))
+		r.pos += 6
+	case len(b) >= 10 && b[0] == msgpcode.FixExt8 && b[1] == timeExtension:
+		both := binary.BigEndian.Uint64(b[2:])
+		sec, nsec = both&(1<<34-1), both>>34
+		r.pos += 10
+	case len(b) >= 15 && b[0] == msgpcode.Ext8 && b[1] == 12 && b[2] == timeExtension:
+		sec, nsec = binary.BigEndian.Uint64(b[7:]), uint64(binary.BigEndian.Uint32(b[3:]))
+		r.pos += 15
+	default:
+		return time.Time{}, false
+	}
+	return time.Unix(int64(sec), int64(nsec)).UTC(), true
+}
+
+// length reads the header of a map or an array, and returns its number of entries or elements.
+func (r *directReader) length(isMap bool) (int, bool) {
+	switch c := r.b[r.pos]; {
+	case isMap && msgpcode.IsFixedMap(c), !isMap && msgpcode.IsFixedArray(c):
+		r.pos++
+		return int(c & msgpcode.FixedArrayMask), true
+	case isMap && (c == msgpcode.Map16 || c == msgpcode.Map32), !isMap && (c == msgpcode.Array16 || c == msgpcode.Array32):
+		h, ok := parseLongHeader(r.b[r.pos:])
+		r.pos += h.size
+		ok = ok && h.values >= 0 && h.values <= len(r.b)-r.pos // each value takes at least one byte
+		if isMap {
+			return h.values / 2, ok
+		}
+		return h.values, ok
+	}
+	return 0, false
+}
+
+// fields reads a struct. Fields may be missing, but not unknown, repeated, or out of order.
+func (r *directReader) fields(fields []planField, v unsafe.Pointer) bool {
+	n, ok := r.length(true)
+	for ; ok && n > 0; n-- {
+		name, found := r.bytes()
+		for len(fields) > 0 && fields[0].name != string(name) {
+			fields = fields[1:]
+		}
+		if !found || len(fields) == 0 {
+			return false
+		}
+		ok = r.value(fields[0].plan, offsetOf(v, fields[0].offset, fields[0].plan))
+		fields = fields[1:]
+	}
+	return ok
+}
+
+// offsetOf returns the address of a part of the value at v. A part of size zero gets v itself,
+// because its address could be past the end of the value.
+func offsetOf(v unsafe.Pointer, offset uintptr, part *plan) unsafe.Pointer {
+	if part.size == 0 {
+		return v
+	}
+	return unsafe.Add(v, offset)
+}
+
+// sliceHeader is the layout of a slice.
+type sliceHeader struct {
+	data     unsafe.Pointer
+	len, cap int
+}
+
+// elements reads an array or a slice.
+func (r *directReader) elements(p *plan, v unsafe.Pointer) bool {
+	n, ok := r.length(false)
+	switch {
+	case !ok || p.op == opArray && n > p.typ.Len():
+		return false
+	case p.op == opStrings: // avoids reflection
+		all := make([]string, n)
+		for i := 0; ok && i < n; i++ {
+			all[i], ok = r.string()
+		}
+		*(*[]string)(v) = all
+		return ok
+	case p.op == opSlice:
+		data := reflect.MakeSlice(p.typ, n, n).UnsafePointer()
+		*(*sliceHeader)(v) = sliceHeader{data, n, n}
+		v = data
+	}
+	for i := 0; ok && i < n; i++ {
+		ok = r.value(p.elem, offsetOf(v, uintptr(i)*p.elem.size, p.elem))
+	}
+	return ok
+}
+
+func (r *directReader) stringMap() (map[string]string, bool) {
+	n, ok := r.length(true)
+	if !ok {
+		return nil, false
+	}
+	all := make(map[string]string, n)
+	for range n {
+		key, hasKey := r.string()
+		if all[key], ok = r.string(); !ok || !hasKey {
+			return nil, false
+		}
+	}
+	return all, true
+}
+
+// entries reads a map.
+func (r *directReader) entries(p *plan, v unsafe.Pointer) bool {
+	n, ok := r.length(true)
+	if !ok {
+		return false
+	}
+	all, key, elem := reflect.MakeMapWithSize(p.typ, n), reflect.New(p.key.typ), reflect.New(p.elem.typ)
+	for range n {
+		if !r.value(p.key, key.UnsafePointer()) || !r.value(p.elem, elem.UnsafePointer()) {
+			return false
+		}
+		all.SetMapIndex(key.Elem(), elem.Elem())
+		elem.Elem().SetZero()
+	}
+	*(*unsafe.Pointer)(v) = all.UnsafePointer()
+	return true
+}

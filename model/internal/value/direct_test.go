@@ -1,0 +1,236 @@
+package value
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+	"pgregory.net/rapid"
+)
+
+type feature struct {
+	Name    string
+	On      bool
+	Percent int
+	Owner   string
+	Tags    []string
+	Changed time.Time
+}
+
+var someFeature = feature{"new-search", true, 25, "team-search", []string{"eu", "beta"}, time.Unix(1_700_000_000, 5).UTC()}
+
+type (
+	label    string
+	octet    byte
+	embedded struct {
+		I8 int8
+		At *time.Time `msgpack:"at,omitempty"`
+	}
+)
+
+// everyOp has a field for each way of reading a value.
+type everyOp struct {
+	F feature
+	embedded
+	private int
+	Skipped int   `msgpack:"-"`
+	I16     int16 `msgpack:"i,alias:j"`
+	I32     int32
+	I64     time.Duration
+	U8      uint8
+	U16     uint16
+	U32     uint32
+	U64     uint64
+	F32     float32
+	F64     float64
+	Bytes   []byte
+	Octets  []octet
+	ID      [3]byte
+	Pair    [2]*label
+	Times   []time.Time
+	Labels  map[string]string
+	Nested  map[int8][]embedded
+	Empty   []struct{}
+	Last    struct{}
+}
+
+func someEveryOp() everyOp {
+	l, at := label(strings.Repeat("l", 300)), time.Unix(7, 0).UTC()
+	return everyOp{
+		F: someFeature, embedded: embedded{-128, &at}, I16: -300, I32: 1 << 20, I64: math.MinInt64,
+		U8: 255, U16: 256, U32: math.MaxUint32, U64: math.MaxUint64, F32: 1.5, F64: -2.5,
+		Bytes: []byte{}, Octets: []octet{1}, ID: [3]byte{1, 2, 3}, Pair: [2]*label{&l, nil}, Times: []time.Time{{}, at},
+		Labels: map[string]string{"a": "", "": "b"}, Nested: map[int8][]embedded{1: {{I8: 1}}, 2: nil}, Empty: make([]struct{}, 17),
+	}
+}
+
+// identical is like reflect.DeepEqual, but compares floats by their bits, so that a NaN equals itself.
+func identical(a, b reflect.Value) bool {
+	switch k := a.Kind(); {
+	case k == reflect.Float32 || k == reflect.Float64:
+		return math.Float64bits(a.Float()) == math.Float64bits(b.Float())
+	case k == reflect.Pointer:
+		return a.IsNil() == b.IsNil() && (a.IsNil() || identical(a.Elem(), b.Elem()))
+	case k == reflect.Struct:
+		for i := range a.NumField() {
+			if !identical(a.Field(i), b.Field(i)) {
+				return false
+			}
+		}
+		return true
+	case k != reflect.Array && k != reflect.Slice && k != reflect.Map:
+		return a.Equal(b)
+	case a.Len() != b.Len() || k != reflect.Array && a.IsNil() != b.IsNil():
+		return false
+	}
+	for key, x := range a.Seq2() {
+		var y reflect.Value
+		if a.Kind() == reflect.Map {
+			y = b.MapIndex(key)
+		} else {
+			y = b.Index(int(key.Int()))
+		}
+		if !y.IsValid() || !identical(x, y) {
+			return false
+		}
+	}
+	return true
+}
+
+// compareDecoders reports whether d accepts b. It returns an error if the general decoder then
+// gives another result, or if the result shares memory with b.
+func compareDecoders(d *directDecoder, b []byte) (accepted bool, err error) {
+	direct, general, input := reflect.New(d.plan.typ), reflect.New(d.plan.typ), bytes.Clone(b)
+	if !d.decode(input, direct.UnsafePointer()) {
+		return false, nil
+	}
+	clear(input)
+	if err := decodeValue(b, general.Interface(), d.shape); err != nil {
+		return true, fmt.Errorf("%x as %v: got %+v, want the error %w", b, d.plan.typ, direct.Elem(), err)
+	}
+	if !identical(direct, general) {
+		return true, fmt.Errorf("%x as %v:\ngot  %+v\nwant %+v", b, d.plan.typ, direct.Elem(), general.Elem())
+	}
+	return true, nil
+}
+
+// checkDirect draws a type and a value. The direct decoder must accept the value's encoding, and
+// must agree with the general decoder on it, on damaged copies, and on a value of another type.
+func checkDirect(t *rapid.T) {
+	encoded := func(typ reflect.Type) []byte {
+		v := reflect.New(typ).Elem()
+		drawValue(t, v)
+		b, _ := appendValue(nil, v, shapeOf(typ))
+		return b
+	}
+	typ := drawType(t, 3)
+	s := shapeOf(typ)
+	d := newDirectDecoder(typ, s)
+	if d == nil {
+		if !s.has.irregular {
+			t.Fatalf("the regular type %v has no direct decoder", typ)
+		}
+		return
+	}
+	b := encoded(typ)
+	if accepted, err := compareDecoders(d, b); !accepted || err != nil {
+		t.Fatalf("%x as %v: accepted = %t, error %v", b, typ, accepted, err)
+	}
+	inputs := [][]byte{encoded(drawType(t, 1)), b[:len(b)-1], append(bytes.Clone(b), 0)}
+	for range 10 {
+		damaged := bytes.Clone(b)
+		damaged[rapid.IntRange(0, len(b)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
+		inputs = append(inputs, damaged)
+	}
+	for _, b := range inputs {
+		if _, err := compareDecoders(d, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestDirectMatchesGeneral(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, checkDirect)
+}
+
+// Every integer is read into every type as the general decoder reads it.
+func TestDirectIntegers(t *testing.T) {
+	t.Parallel()
+	for _, typ := range scalars {
+		d := newDirectDecoder(typ, shapeOf(typ))
+		for shift := range 64 {
+			for _, n := range []any{uint64(1) << shift, uint64(1)<<shift - 1, int64(-1) << shift, int64(-1)<<shift - 1} {
+				b, _ := msgpack.Marshal(n)
+				for _, form := range IntegerForms(b) {
+					if _, err := compareDecoders(d, form); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+		}
+	}
+}
+
+// For any bytes, Decode gives the same value and the same error as the general decoder.
+func FuzzDirectDecoder(f *testing.F) {
+	large, _ := NewCodec[everyOp]()
+	small, _ := NewCodec[feature]()
+	for _, v := range []any{someEveryOp(), everyOp{}, someFeature, feature{}} {
+		b, _ := encode(nil, v)
+		f.Add(b)
+		d := large.direct
+		if _, ok := v.(feature); ok {
+			d = small.direct
+		}
+		if accepted, _ := compareDecoders(d, b); !accepted {
+			f.Errorf("the direct decoder does not accept %+v", v)
+		}
+	}
+	f.Add(large.direct.plan.appendSample(nil))
+	f.Add([]byte("\x82\xa4Tags\x91\xa1a\xa4Tags\xc0"))
+	f.Add([]byte("\x81\xa6Labels\xdf\xff\xff\xff\xff"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		checkDecode(t, large, b)
+		checkDecode(t, small, b)
+	})
+}
+
+func checkDecode[V any](t *testing.T, c Codec[V], b []byte) {
+	input := bytes.Clone(b)
+	got, gotErr := c.Decode(input)
+	clear(input)
+	want, wantErr := c.decode(b)
+	if fmt.Sprint(gotErr) != fmt.Sprint(wantErr) || !identical(reflect.ValueOf(got), reflect.ValueOf(want)) {
+		t.Errorf("%x:\ngot  %+v, %v\nwant %+v, %v", b, got, gotErr, want, wantErr)
+	}
+}
+
+// A decoder that the program has registered is not bypassed.
+func TestDirectKeepsRegisteredDecoder(t *testing.T) {
+	type upper string
+	type user struct{ Names []upper }
+	c, _ := NewCodec[user]()
+	msgpack.Register(upper(""), nil, func(d *msgpack.Decoder, v reflect.Value) error {
+		s, err := d.DecodeString()
+		v.SetString(strings.ToUpper(s))
+		return err
+	})
+	b, _ := c.Append(nil, user{[]upper{"amy"}})
+	if got, err := c.Decode(b); err != nil || got.Names[0] != "AMY" {
+		t.Errorf("Decode = %v, %v; want AMY", got, err)
+	}
+}
+
+func TestDirectAllocations(t *testing.T) {
+	c, _ := NewCodec[feature]()
+	b, _ := c.Append(nil, someFeature)
+	if n := testing.AllocsPerRun(100, func() { c.Decode(b) }); n > 2 {
+		t.Errorf("Decode makes %v allocations, want 2: the strings and the slice", n)
+	}
+}
