@@ -90,24 +90,22 @@ func (m *Log[T]) append(ctx context.Context, wait bool, events []T) error {
 //
 // The present node whose name sorts first also deletes the old events of [Removed] nodes. Truncate
 // writes nothing if there is nothing to delete. It blocks and fails as [Map.Set] does.
+//
+// Many events are deleted in several writes, oldest first, so that other calls can proceed in
+// between. If Truncate returns an error, it may have deleted some of them.
 func (m *Log[T]) Truncate(ctx context.Context, keep int) error {
 	if m.host == nil {
 		return ErrDetached
 	}
-	all := m.snapshot()
-	drop := -max(keep, 0)
-	for _, events := range all {
-		drop += len(events)
-	}
-	var first *Update // the oldest event to keep
-	for u := range mergeEvents(all) {
-		if drop <= 0 {
-			first = u
-			break
-		}
+	drop := 0
+	chunks := m.snapshot(func() []logChunk {
+		drop = m.count - max(keep, 0)
+		return m.chunks(func(l *incarnationLog) []logChunk { return l.oldest(drop) })
+	})
+	return m.truncate(ctx, chunks, func(*Update) bool {
 		drop--
-	}
-	return m.truncate(ctx, all, func(u *Update) bool { return first == nil || compareUpdates(u, first) < 0 })
+		return drop >= 0
+	})
 }
 
 // TruncateBefore is like [Log.Truncate], but keeps the events whose timestamps are at or after
@@ -116,32 +114,84 @@ func (m *Log[T]) TruncateBefore(ctx context.Context, since time.Time) error {
 	if m.host == nil {
 		return ErrDetached
 	}
-	return m.truncate(ctx, m.snapshot(), func(u *Update) bool { return u.Time < clock.TimestampOf(since) })
+	limit := clock.TimestampOf(since)
+	old := func(u *Update) bool { return u.Time < limit }
+	return m.truncate(ctx, m.snapshot(func() []logChunk {
+		return m.chunks(func(l *incarnationLog) []logChunk { return l.before(old) })
+	}), old)
 }
 
-// truncate deletes, for each node, the newest event for which old returns true and all earlier
-// ones.
-func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Update) bool) error {
-	cuts := map[string]cutoff{}
-	for _, events := range all {
-		for _, e := range events {
-			if !old(e.update) {
-				break
-			}
-			if node := e.update.Replica.Node; !cuts[node].covers(e.update) {
-				cuts[node] = cutoffAt(e.update)
-			}
+// truncateStep is the largest number of one node's events that a truncation deletes locally.
+const truncateStep = 1024
+
+// truncate deletes the events in chunks, in log order, until old returns false.
+func (m *Log[T]) truncate(ctx context.Context, chunks []logChunk, old func(*Update) bool) error {
+	byNode := map[string]*truncationPlan{}
+	for u := range mergeEvents(chunks, clock.Vector{}) {
+		if !old(u) {
+			break
+		}
+		p := byNode[u.Replica.Node]
+		if p == nil {
+			p = &truncationPlan{node: u.Replica.Node}
+			byNode[p.node] = p
+		}
+		p.add(u)
+	}
+	var plans []truncationPlan
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		plans = append(plans, *byNode[node])
+	}
+	for {
+		var left []truncationPlan
+		err := m.host.Write(ctx, true, func(tx *Tx) error {
+			left = m.putTruncations(tx, plans)
+			return nil
+		})
+		if plans = left; err != nil || len(plans) == 0 {
+			return err
 		}
 	}
-	nodes := slices.Sorted(maps.Keys(cuts))
-	return m.host.Write(ctx, true, func(tx *Tx) error {
-		for _, node := range nodes {
-			if n := m.nodes.Get(node); n != nil && n.cutoff.compare(cuts[node]) < 0 && m.mayTruncate(node, cuts[node].time) {
-				tx.Put(Draft{Key: []byte(node), Kind: Tombstone, Value: cuts[node].append(nil)})
-			}
+}
+
+// truncationPlan divides the deletion of one node's events into steps.
+type truncationPlan struct {
+	node   string
+	steps  []cutoff // ascending
+	events int      // number of events that were added
+}
+
+// add adds the next event in log order.
+func (p *truncationPlan) add(u *Update) {
+	if p.events%truncateStep == 0 {
+		p.steps = append(p.steps, cutoff{})
+	}
+	p.steps[len(p.steps)-1] = cutoffAt(u)
+	p.events++
+}
+
+// putTruncations puts the next step of each plan, until those steps delete enough events for one
+// write. It returns what remains of the plans.
+func (m *Log[T]) putTruncations(tx *Tx, plans []truncationPlan) (left []truncationPlan) {
+	events := 0
+	for i, p := range plans {
+		if events >= truncateStep {
+			return append(left, plans[i:]...)
 		}
-		return nil
-	})
+		n := m.nodes.Get(p.node)
+		for n != nil && len(p.steps) > 0 && n.cutoff.compare(p.steps[0]) >= 0 {
+			p.steps = p.steps[1:] // another call has taken this step
+		}
+		if n == nil || len(p.steps) == 0 || !m.mayTruncate(p.node, p.steps[len(p.steps)-1].time) {
+			continue
+		}
+		tx.Put(Draft{Key: []byte(p.node), Kind: Tombstone, Value: p.steps[0].append(nil)})
+		events += min(p.events, truncateStep)
+		if p.steps = p.steps[1:]; len(p.steps) > 0 {
+			left = append(left, p)
+		}
+	}
+	return left
 }
 
 // mayTruncate reports whether the local node may delete the events that node appended up to the
@@ -170,13 +220,11 @@ func (m *Log[T]) All() iter.Seq[Event[T]] { return m.Since(clock.Vector{}) }
 
 // Since is like [Log.All], but skips the events that v covers. To resume reading, pass the node's
 // Status.Vector from an earlier time, or a vector that holds the highest Version that you have
-// processed from each Replica.
+// processed from each Replica. The cost depends on the number of events yielded and of replicas that
+// have events, not on the length of the log.
 func (m *Log[T]) Since(v clock.Vector) iter.Seq[Event[T]] {
 	return func(yield func(Event[T]) bool) {
-		for u := range mergeEvents(m.snapshot()) {
-			if v.Covers(u.Dot) {
-				continue
-			}
+		for u := range mergeEvents(m.snapshot(func() []logChunk { return m.chunksSince(v) }), v) {
 			if e, ok := m.event(u); ok && !yield(e) {
 				return
 			}
@@ -194,13 +242,13 @@ func (m *Log[T]) event(u *Update) (Event[T], bool) {
 	return Event[T]{v, u.Replica, u.Version, u.Time}, true
 }
 
-// snapshot is like sortedChunks, but takes the lock.
-func (m *Log[T]) snapshot() [][]logEntry {
+// snapshot calls read with the lock held.
+func (m *Log[T]) snapshot(read func() []logChunk) []logChunk {
 	if m.host == nil {
 		return nil
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.sortedChunks()
+	return read()
 }
 
 // Type implements [Typed].
@@ -333,128 +381,3 @@ func (m *Log[T]) List() iter.Seq2[string, any] {
 		}
 	}
 }
-
-var _ Watcher = (*logWatcher)(nil)
-
-// Watch returns an iterator that yields each event once, skipping those that since covers (see
-// [Log.Since]). It first yields the existing events in log order, then local and remote events as
-// they arrive. An event from another node may therefore be yielded after one that sorts later.
-// Events that cannot be decoded are skipped, and so are events truncated before the watch picks
-// them up.
-//
-// Iteration ends when ctx is done, when the node is closed and all events have been yielded, or
-// immediately if the log is not attached. Breaking out of the loop releases the watch. The loop
-// body may block and may write to m. For a slow loop, the watch keeps a few words of memory per
-// pending event that is still in the log.
-func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T]] {
-	return func(yield func(Event[T]) bool) {
-		if m.host == nil {
-			return
-		}
-		w := &logWatcher{lists: m.sortedChunks, count: func() int { return m.count }, supersedes: m.Supersedes, since: since}
-		for range m.host.Watch(ctx, w) {
-			for i, u := range w.taken {
-				w.taken[i] = nil // release the update
-				if e, ok := m.event(u); ok && (ctx.Err() != nil || !yield(e)) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// logWatcher buffers the events that a watch has not yielded yet. It removes truncated events in
-// batches, so that its work stays linear in the number of events.
-type logWatcher struct {
-	lists      func() [][]logEntry
-	count      func() int // returns the number of events in the log
-	supersedes func(a, b *Update) bool
-	since      clock.Vector
-
-	pending     []*Update                    // a nil entry is a removed event
-	positions   map[clock.Dot]int            // position of each event in pending; built on demand
-	truncations map[string]pendingTruncation // by node: the latest truncation not yet applied to pending
-	taken       []*Update
-}
-
-// pendingTruncation is a truncation, and the number of events that were pending when it arrived.
-type pendingTruncation struct {
-	update *Update
-	before int
-}
-
-// Start implements [Watcher].
-func (w *logWatcher) Start() {
-	w.truncations = make(map[string]pendingTruncation)
-	for u := range mergeEvents(w.lists()) {
-		if !w.since.Covers(u.Dot) {
-			w.pending = append(w.pending, u)
-		}
-	}
-}
-
-// Note implements [Watcher].
-func (w *logWatcher) Note(c Change) {
-	switch u := c.New; {
-	case u == nil: // removed by a repair
-		w.replace(c.Old, nil)
-	case u.IsTombstone():
-		w.truncations[keyOf(u)] = pendingTruncation{u, len(w.pending)}
-	case c.Old != nil: // reissued
-		w.replace(c.Old, u)
-	case !w.since.Covers(u.Dot):
-		if w.positions != nil {
-			w.positions[u.Dot] = len(w.pending)
-		}
-		w.pending = append(w.pending, u)
-	}
-	if len(w.pending) > 2*w.count()+bufferSlack { // at least half are no longer in the log
-		w.compact()
-	}
-}
-
-// replace replaces old, if it is pending, with u, which may be nil.
-func (w *logWatcher) replace(old, u *Update) {
-	if w.positions == nil {
-		w.positions = make(map[clock.Dot]int, len(w.pending))
-		for i, u := range w.pending {
-			if u != nil {
-				w.positions[u.Dot] = i
-			}
-		}
-	}
-	i, ok := w.positions[old.Dot]
-	if !ok {
-		return
-	}
-	delete(w.positions, old.Dot)
-	if w.pending[i] = u; u != nil {
-		w.positions[u.Dot] = i
-	}
-}
-
-// compact drops the removed and truncated events from pending.
-func (w *logWatcher) compact() {
-	kept := w.pending[:0]
-	for i, u := range w.pending {
-		if u == nil {
-			continue
-		}
-		if m, ok := w.truncations[u.Replica.Node]; !ok || i >= m.before || !w.supersedes(m.update, u) {
-			kept = append(kept, u)
-		}
-	}
-	clear(w.pending[len(kept):])
-	w.pending, w.positions = kept, nil
-	clear(w.truncations)
-}
-
-// Take implements [Watcher].
-func (w *logWatcher) Take() bool {
-	w.compact()
-	w.taken, w.pending = w.pending, nil
-	return len(w.taken) > 0
-}
-
-// Len implements [Watcher].
-func (w *logWatcher) Len() int { return len(w.pending) + len(w.taken) }

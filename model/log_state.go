@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -23,11 +24,19 @@ type nodeLog struct {
 type incarnationLog struct {
 	epoch  uint64
 	chunks []logChunk // sorted by sequence number; none is empty
+	mixed  bool       // an event may not follow the one before it; see follows
 }
 
 type logEntry struct {
 	seq    uint64
 	update *Update
+}
+
+// follows reports whether b comes from the same replica as a, and is later by version and in log
+// order. That holds for the events of an incarnation unless some were reissued.
+func follows(a, b logEntry) bool {
+	u, v := a.update, b.update
+	return u.Version < v.Version && u.Time <= v.Time && u.Replica == v.Replica
 }
 
 // An event's key is the epoch of the incarnation that appended it, followed by its sequence number.
@@ -93,17 +102,23 @@ func (m *Log[T]) ensureNode(name string) *nodeLog {
 	return n
 }
 
-// sortedChunks returns all events, as lists that are each sorted and nonempty.
-func (m *Log[T]) sortedChunks() [][]logEntry {
-	all := make([][]logEntry, 0, m.nodes.Len())
+// chunks returns the chunks that pick selects from each incarnation. They stay valid after the lock
+// is released.
+func (m *Log[T]) chunks(pick func(*incarnationLog) []logChunk) []logChunk {
+	var all []logChunk
 	for _, n := range m.nodes.All() { // order: mergeEvents sorts the events
 		for _, l := range n.incarnations {
-			for _, c := range l.chunks {
-				all = append(all, c.sorted())
-			}
+			all = append(all, pick(l)...)
 		}
 	}
 	return all
+}
+
+// chunksSince returns chunks that hold at least the events that v does not cover.
+func (m *Log[T]) chunksSince(v clock.Vector) []logChunk {
+	return m.chunks(func(l *incarnationLog) []logChunk {
+		return l.after(func(u *Update) bool { return v.Covers(u.Dot) })
+	})
 }
 
 // search returns the position at which the incarnation with the given epoch is or would be
@@ -160,23 +175,66 @@ const logChunkLen = 256
 // logChunk holds some events of one incarnation, sorted by sequence number.
 type logChunk struct {
 	// events is only appended to, never modified in place, so readers may keep it.
-	events   []logEntry
-	unsorted bool // timestamps are out of order, because some events were reissued
+	events []logEntry
+	mixed  bool // an event may not follow the one before it
 }
 
 // newLogChunk returns a chunk that takes ownership of events.
 func newLogChunk(events []logEntry) logChunk {
-	return logChunk{events, !slices.IsSortedFunc(events, compareEntries)}
+	for i := 1; i < len(events); i++ {
+		if !follows(events[i-1], events[i]) {
+			return logChunk{events, true}
+		}
+	}
+	return logChunk{events, false}
 }
+
+func (c logChunk) last() logEntry { return c.events[len(c.events)-1] }
 
 func compareEntries(a, b logEntry) int { return compareUpdates(a.update, b.update) }
 
-// sorted returns the events in log order.
-func (c logChunk) sorted() []logEntry {
-	if !c.unsorted {
+// since returns the events that v does not cover, in log order.
+func (c logChunk) since(v clock.Vector) []logEntry {
+	covered := func(e logEntry) bool { return v.Covers(e.update.Dot) }
+	switch {
+	case c.mixed:
+		events := slices.DeleteFunc(slices.Clone(c.events), covered)
+		slices.SortFunc(events, compareEntries)
+		return events
+	case !covered(c.events[0]):
 		return c.events
 	}
-	return slices.SortedFunc(slices.Values(c.events), compareEntries)
+	return c.events[sort.Search(len(c.events), func(i int) bool { return !covered(c.events[i]) }):]
+}
+
+// after returns chunks that hold at least the events that are not old. If an event is old, the
+// events that it follows must be old too.
+func (l *incarnationLog) after(old func(*Update) bool) []logChunk {
+	skip := func(c logChunk) bool { return !c.mixed && old(c.last().update) }
+	if l.mixed {
+		return slices.DeleteFunc(slices.Clone(l.chunks), skip)
+	}
+	return l.chunks[sort.Search(len(l.chunks), func(i int) bool { return !skip(l.chunks[i]) }):]
+}
+
+// before is like after, for the events that are old. The result is a prefix of l.chunks.
+func (l *incarnationLog) before(old func(*Update) bool) []logChunk {
+	if l.mixed {
+		return l.chunks
+	}
+	return l.chunks[:sort.Search(len(l.chunks), func(i int) bool { return !old(l.chunks[i].events[0].update) })]
+}
+
+// oldest returns chunks that hold at least the n oldest events.
+func (l *incarnationLog) oldest(n int) []logChunk {
+	if l.mixed {
+		return l.chunks
+	}
+	i := 0
+	for ; i < len(l.chunks) && n > 0; i++ {
+		n -= len(l.chunks[i].events)
+	}
+	return l.chunks[:i]
 }
 
 // search returns the position at which seq is or would be inserted: event j of chunk i.
@@ -222,6 +280,7 @@ func (l *incarnationLog) put(e logEntry) *Update {
 			events := slices.Clone(l.chunks[i].events)
 			events[j] = e
 			l.chunks[i] = newLogChunk(events)
+			l.checkMixed(i)
 		}
 		return old
 	}
@@ -230,14 +289,24 @@ func (l *incarnationLog) put(e logEntry) *Update {
 		l.chunks = append(l.chunks, newLogChunk([]logEntry{e}))
 	case j < len(l.chunks[i].events):
 		l.insert(i, j, e)
+		l.checkMixed(i)
 	case j < logChunkLen:
 		c := &l.chunks[i]
-		c.unsorted = c.unsorted || compareEntries(c.events[j-1], e) > 0
+		c.mixed = c.mixed || !follows(c.last(), e)
 		c.events = append(c.events, e)
+		l.mixed = l.mixed || c.mixed
 	default:
 		l.chunks = append(l.chunks, newLogChunk(append(make([]logEntry, 0, logChunkLen), e)))
+		l.checkMixed(i)
 	}
 	return nil
+}
+
+// checkMixed updates l.mixed after a change to chunk i or the next one.
+func (l *incarnationLog) checkMixed(i int) {
+	for j := i; j < min(i+3, len(l.chunks)) && !l.mixed; j++ {
+		l.mixed = l.chunks[j].mixed || j > 0 && !follows(l.chunks[j-1].last(), l.chunks[j].events[0])
+	}
 }
 
 // insert inserts e before event j of chunk i, and splits the chunk if it overflows.
@@ -261,16 +330,17 @@ func (l *incarnationLog) remove(seq uint64, dot clock.Dot) bool {
 	if len(l.chunks[i].events) == 1 {
 		l.chunks = slices.Delete(l.chunks, i, i+1)
 	} else {
-		l.chunks[i] = newLogChunk(slices.Delete(slices.Clone(l.chunks[i].events), j, j+1))
+		l.chunks[i].events = slices.Concat(l.chunks[i].events[:j], l.chunks[i].events[j+1:])
 	}
 	return true
 }
 
 // truncate removes the events that the cutoff covers, and appends them to removed.
 func (l *incarnationLog) truncate(to cutoff, removed []*Update) []*Update {
+	old := l.before(to.covers)
 	var left []logChunk
-	for _, c := range l.chunks {
-		if !c.unsorted && !to.covers(c.events[0].update) {
+	for _, c := range old {
+		if !c.mixed && !to.covers(c.events[0].update) {
 			left = append(left, c)
 			continue
 		}
@@ -286,14 +356,24 @@ func (l *incarnationLog) truncate(to cutoff, removed []*Update) []*Update {
 			left = append(left, newLogChunk(kept))
 		}
 	}
-	l.chunks = left
+	gone := len(old) - len(left)
+	clear(old[:gone])
+	copy(old[gone:], left)
+	if l.chunks = l.chunks[gone:]; gone > len(l.chunks) {
+		l.chunks = slices.Clone(l.chunks) // release the memory
+	}
 	return removed
 }
 
-// mergeEvents iterates in log order over the events in lists. Each list must be sorted and
-// nonempty.
-func mergeEvents(lists [][]logEntry) iter.Seq[*Update] {
+// mergeEvents iterates in log order over the events in chunks that v does not cover.
+func mergeEvents(chunks []logChunk, v clock.Vector) iter.Seq[*Update] {
 	return func(yield func(*Update) bool) {
+		lists := make([][]logEntry, 0, len(chunks))
+		for _, c := range chunks {
+			if events := c.since(v); len(events) > 0 {
+				lists = append(lists, events)
+			}
+		}
 		h := chainsOf(lists)
 		heap.Init(&h)
 		for len(h) > 0 {

@@ -1,51 +1,104 @@
 package model
 
 import (
-	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// stalledLogWatch appends 2n events and truncates the first n one by one, while a watch takes
-// nothing. It returns the number of times that the watcher examined an event, and the most pending
-// events that it held beyond twice the length of the log.
-func stalledLogWatch(n int) (examined, excess int) {
-	var m Log[string]
-	w := &logWatcher{
-		lists: m.sortedChunks, count: func() int { return m.count },
-		supersedes: func(a, b *Update) bool {
-			examined++
-			return m.Supersedes(a, b)
-		},
-	}
-	w.Start()
-	note := func(u *Update) {
-		m.Apply(u)
-		w.Note(Change{New: u})
-		excess = max(excess, len(w.pending)-2*m.count)
-	}
-	a := clock.Replica{Node: "a", Epoch: 1}
-	at := func(v int) clock.Dot { return clock.Dot{Replica: a, Version: clock.Version(v)} }
-	for i := 1; i <= 2*n; i++ {
-		note(&Update{Dot: at(i), Time: clock.Timestamp(i), Key: eventKey(1, uint64(i))})
-		if i > n {
-			old := &Update{Dot: at(i - n), Time: clock.Timestamp(i - n)}
-			note(&Update{Dot: at(3*n + i), Time: clock.Timestamp(3*n + i), Kind: Tombstone, Key: []byte("a"), Value: cutoffAt(old).append(nil)})
-		}
-	}
-	if w.Take(); len(w.taken) != n || w.taken[0].Version != clock.Version(n+1) {
-		panic(fmt.Sprintf("Take gives %d events, want the last %d", len(w.taken), n))
-	}
-	return examined, excess
+var replicaA = clock.Replica{Node: "a", Epoch: 1}
+
+// eventAt returns the event that replicaA appends with a version.
+func eventAt(v int) *Update {
+	return &Update{Dot: clock.Dot{Replica: replicaA, Version: clock.Version(v)}, Time: clock.Timestamp(v), Key: eventKey(1, uint64(v))}
 }
 
-// A stalled watch does work linear in the number of events, and its buffer is bounded by the length
-// of the log.
-func TestLogWatchWork(t *testing.T) {
-	few, _ := stalledLogWatch(1_000)
-	many, excess := stalledLogWatch(10_000)
-	if few == 0 || many > 12*few || excess > bufferSlack {
-		t.Errorf("examined %d events with n=1,000 and %d with n=10,000, with %d excess pending; want linear work and a bounded buffer", few, many, excess)
+// A stalled watch holds only events that are still in the log.
+func TestLogWatchIsBounded(t *testing.T) {
+	const n = 1000
+	var m Log[string]
+	w := &logWatcher{chunksSince: m.chunksSince}
+	w.Start()
+	for i := 1; i <= 3*n; i++ {
+		w.Note(Change{New: eventAt(i)})
+		if i > n {
+			w.Note(Change{New: &Update{Kind: Tombstone, Key: []byte("a"), Value: cutoffAt(eventAt(i - n)).append(nil)}})
+		}
+		if w.Len() != min(i, n) {
+			t.Fatalf("after %d events, the watch holds %d, want %d", i, w.Len(), min(i, n))
+		}
+	}
+	w.Note(Change{Old: eventAt(3*n - 500)})
+	w.Take()
+	if got := slices.Collect(w.drain); len(got) != n-1 || got[0].Version != 2*n+1 {
+		t.Errorf("Take gives %d events from version %d, want %d from %d", len(got), got[0].Version, n-1, 2*n+1)
+	}
+}
+
+// Finding the newest or the oldest events examines a logarithmic number of the others.
+func TestLogSearchWork(t *testing.T) {
+	const n = 200 * logChunkLen
+	var m Log[string]
+	for i := 1; i <= n; i++ {
+		m.Apply(eventAt(i))
+	}
+	l, examined := m.node("a").incarnation(1), 0
+	below := func(v clock.Version) func(*Update) bool {
+		return func(u *Update) bool { examined++; return u.Version < v }
+	}
+	if chunks := len(l.after(below(n))) + len(l.before(below(2))) + len(l.oldest(1)); chunks != 3 || examined > 20 {
+		t.Errorf("three searches examined %d events and found %d chunks, want at most 20 and 3", examined, chunks)
+	}
+}
+
+// Since and truncations find the right events in a long log, also after some were reissued, removed,
+// or applied out of order.
+func TestLogSearchMatchesScan(t *testing.T) {
+	const n = 4 * logChunkLen
+	replicaB := clock.Replica{Node: "a", Epoch: 2}
+	for seed := range uint64(60) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		var m Log[string]
+		var all []*Update
+		apply := func(u *Update) {
+			all = slices.DeleteFunc(all, func(old *Update) bool { return m.Supersedes(u, old) })
+			if m.Apply(u); !u.IsTombstone() {
+				all = append(all, u)
+			}
+		}
+		for i := 1; i <= n; i++ {
+			all = append(all, eventAt(i))
+			m.Apply(all[i-1])
+		}
+		version := clock.Version(0)
+		for range rng.IntN(3) {
+			// Prefer the ends of chunks.
+			first := max(1, rng.IntN(4)*logChunkLen+rng.IntN(3))
+			discard := rng.IntN(2) == 0
+			for seq := first; seq < first+[]int{1, logChunkLen}[seed%2]; seq++ {
+				u := eventAt(seq)
+				if discard && slices.ContainsFunc(all, func(e *Update) bool { return e.Dot == u.Dot }) {
+					m.Discard(u)
+					all = slices.DeleteFunc(all, func(e *Update) bool { return e.Dot == u.Dot })
+				} else {
+					version++
+					u.Dot, u.Time = clock.Dot{Replica: replicaB, Version: version}, 2*n+clock.Timestamp(version)
+				}
+				apply(u)
+			}
+		}
+		for range 2 {
+			slices.SortFunc(all, compareUpdates)
+			v := clock.NewVector([]clock.Entry{
+				{Replica: replicaA, Version: clock.Version(rng.IntN(n + 300))}, {Replica: replicaB, Version: clock.Version(rng.IntN(int(version) + 1))},
+			})
+			want := slices.DeleteFunc(slices.Clone(all), func(u *Update) bool { return v.Covers(u.Dot) })
+			if got := slices.Collect(mergeEvents(m.chunksSince(v), v)); !slices.Equal(got, want) || m.count != len(all) {
+				t.Fatalf("seed %d: %d of %d events since %v, want %d of %d", seed, len(got), m.count, v, len(want), len(all))
+			}
+			apply(&Update{Kind: Tombstone, Key: []byte("a"), Value: cutoffAt(all[rng.IntN(len(all)-1)]).append(nil)})
+		}
 	}
 }
