@@ -1,7 +1,13 @@
 package model
 
-// BufferCap returns the total capacity of the buffers of a Map's watcher.
+// BufferCap returns the number of entries that a Map's watcher has allocated.
 func BufferCap(w Watcher) int {
 	m := w.(*mapWatcher)
-	return cap(m.pending) + cap(m.taken) + cap(m.page)
+	n := cap(m.page)
+	for _, p := range []*pendingChange{m.first, m.taken} {
+		for ; p != nil; p = p.next {
+			n++
+		}
+	}
+	return n
 }

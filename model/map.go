@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -53,6 +52,8 @@ type Map[V any] struct {
 type updateKey struct{}
 
 func (updateKey) Key(u *Update) string { return keyOf(u) }
+
+type mapSorter = index.Sorter[Update, updateKey]
 
 // Set sets the value of key. The write is visible immediately on this node and eventually on all
 // others. Set encodes value before returning and does not retain it.
@@ -146,11 +147,12 @@ func (m *Map[V]) Len() int {
 
 // All returns an iterator over the keys and values, sorted by key, skipping values that cannot be
 // decoded. It reads a snapshot taken when iteration starts, so the loop body may write to m. The
-// snapshot takes O(n log n) time and one pointer per key.
+// snapshot takes one pointer per key, and writes to m proceed while a large one is being taken.
 func (m *Map[V]) All() iter.Seq2[string, V] { return m.Prefix("") }
 
-// Prefix is like [Map.All], but yields only the keys that start with prefix. It scans every key in
-// the map; see [Map.From] for a cheaper alternative.
+// Prefix is like [Map.All], but yields only the keys that start with prefix. Its cost depends on
+// the number of those keys, not on the size of the map. The first call after many keys have been
+// added also sorts the new keys. To read only some of the keys with a prefix, use [Map.From].
 func (m *Map[V]) Prefix(prefix string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for _, u := range m.snapshot(prefix) {
@@ -328,33 +330,6 @@ func (m *Map[V]) value(u *Update) (v V, ok bool) {
 	return v, err == nil
 }
 
-// snapshot returns the visible updates whose keys start with prefix, sorted by key. Updates are
-// immutable, so it sorts them after releasing the lock.
-func (m *Map[V]) snapshot(prefix string) []*Update {
-	if m.host == nil {
-		return nil
-	}
-	reader := m.host.RLock()
-	found := m.collect(prefix)
-	m.host.RUnlock(reader)
-	sortByKey(found)
-	return found
-}
-
-// collect is like snapshot, but does not lock or sort.
-func (m *Map[V]) collect(prefix string) []*Update {
-	var found []*Update
-	if prefix == "" {
-		found = make([]*Update, 0, m.live)
-	}
-	for u := range m.index.All() { // order: the caller sorts the result
-		if m.isVisible(u) && strings.HasPrefix(keyOf(u), prefix) {
-			found = append(found, u)
-		}
-	}
-	return found
-}
-
 // adjustLen adds sign, which is +1 or -1, to the number of keys if u is visible.
 func (m *Map[V]) adjustLen(u *Update, sign int) {
 	if m.isVisible(u) {
@@ -412,16 +387,8 @@ func (m *Map[V]) Lookup(key string) (e Entry[V], ok bool, err error) {
 // of it. Keys that are missing or whose values cannot be decoded are omitted. Unlike [Map.Get],
 // GetAll always takes the node's read lock.
 func (m *Map[V]) GetAll(keys ...string) map[string]V {
-	found := make([]*Update, len(keys))
-	if m.host != nil {
-		reader := m.host.RLock()
-		for i, key := range keys {
-			found[i] = m.lookupLocked(key)
-		}
-		m.host.RUnlock(reader)
-	}
 	all := make(map[string]V, len(keys))
-	for i, u := range found {
+	for i, u := range m.snapshotOf(keys) {
 		if v, ok := m.value(u); ok {
 			all[keys[i]] = v
 		}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 // MapChange describes a local or remote change to one key of a [Map]. The receiver owns its values.
@@ -87,23 +86,19 @@ func (m *Map[V]) yieldBatch(ctx context.Context, w *mapWatcher, yield func(MapCh
 		if w.reading && !m.withSortedIndex(ctx, func() { m.readPage(w) }) {
 			return false
 		}
-		for _, changes := range [...][]Change{w.page, w.taken} {
-			for i := range changes {
-				c, ok := m.decodeChange(changes[i])
-				changes[i] = Change{} // release the updates
-				if !ok {
-					continue
-				}
-				if found {
-					next.More = true
-					if ctx.Err() != nil || !yield(next) {
-						return false
-					}
-				}
-				next, found = c, true
+		for c := range w.drain {
+			change, ok := m.decodeChange(c)
+			if !ok {
+				continue
 			}
+			if found {
+				next.More = true
+				if ctx.Err() != nil || !yield(next) {
+					return false
+				}
+			}
+			next, found = change, true
 		}
-		w.page = w.page[:0]
 	}
 	w.page = nil
 	return !found || ctx.Err() == nil && yield(next)
@@ -137,23 +132,30 @@ type mapWatcher struct {
 	// Later keys get their current values when their page is read.
 	reading bool
 	nextKey string
-	page    []Change // the last page read; owned by the loop
+	page    []*Update // the last page read; owned by the loop
 
-	// pending is ordered by each key's latest change. Old is the update that the watch last
-	// reported, and New is the current one. At least one of them is live. A zero Change is a gap,
-	// left by a key that moved to the end or has nothing to report.
-	pending []Change
-	index   map[string]int // position of each key in pending; see Change.oldest
+	// The pending changes form a list in the order of each key's latest change. Unlike a slice, it
+	// never has to be copied or compacted, which would delay writes.
+	first, last *pendingChange
+	index       map[string]*pendingChange // by key; see Change.oldest
+	peak        int                       // largest size that index has had
 
-	taken    []Change // owned by the loop; includes gaps
-	takenLen int      // number of changes in page and taken
+	taken    *pendingChange // a list that the loop owns
+	takenLen int            // number of changes in page and taken
+}
+
+// pendingChange is an element of a mapWatcher's list. Old is the update that the watch last
+// reported, and New is the current one. At least one of them is live.
+type pendingChange struct {
+	change     Change
+	prev, next *pendingChange
 }
 
 // Prefix implements [PrefixWatcher].
 func (w *mapWatcher) Prefix() (string, func(*Update) string) { return w.prefix, keyOf }
 
 // Start implements [Watcher].
-func (w *mapWatcher) Start() { w.index = make(map[string]int) }
+func (w *mapWatcher) Start() { w.index = make(map[string]*pendingChange) }
 
 // Note implements [Watcher].
 func (w *mapWatcher) Note(c Change) {
@@ -161,22 +163,49 @@ func (w *mapWatcher) Note(c Change) {
 	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) || w.reading && keyOf(u) >= w.nextKey {
 		return
 	}
-	if i, ok := w.index[keyOf(u)]; ok {
-		c.Old = w.pending[i].Old
+	p := w.index[keyOf(u)]
+	if p != nil {
+		c.Old = p.change.Old
 		// Delete the index entry instead of overwriting it, because its key may alias an update
 		// that is no longer needed.
 		delete(w.index, keyOf(u))
-		w.pending[i] = Change{}
+		w.unlink(p)
 	} else if !isLive(c.Old) {
 		c.Old = nil
 	}
 	if c.Old == nil && !isLive(c.New) {
 		return
 	}
-	w.index[keyOf(c.oldest())] = len(w.pending)
-	w.pending = append(w.pending, c)
-	if len(w.pending) > 2*len(w.index)+bufferSlack {
-		w.compact()
+	if p == nil {
+		p = new(pendingChange)
+	}
+	p.change = c
+	w.push(p)
+	w.index[keyOf(c.oldest())] = p
+	w.peak = max(w.peak, len(w.index))
+}
+
+// push adds p to the end of the pending list.
+func (w *mapWatcher) push(p *pendingChange) {
+	if p.prev, p.next = w.last, nil; w.last == nil {
+		w.first = p
+	} else {
+		w.last.next = p
+	}
+	w.last = p
+}
+
+// unlink removes p from the pending list.
+func (w *mapWatcher) unlink(p *pendingChange) {
+	if p.prev == nil {
+		w.first = p.next
+	} else {
+		p.prev.next = p.next
+	}
+	if p.next == nil {
+		w.last = p.prev
+	} else {
+		p.next.prev = p.prev
 	}
 }
 
@@ -186,150 +215,32 @@ func (w *mapWatcher) Take() bool {
 	if w.reading {
 		return true
 	}
-	spare := w.taken[:0] // the loop has cleared it
-	if cap(spare) > 4*bufferSlack {
-		spare = nil
-	}
-	if len(w.index) > 0 {
-		w.taken, w.takenLen, w.pending = w.pending, len(w.index), spare
-		w.resetIndex(cap(w.taken))
-		return true
-	}
-	w.taken, w.takenLen, w.pending = spare, 0, w.pending[:0]
-	if size := cap(w.pending); size > 4*bufferSlack {
-		w.pending = nil
-		w.resetIndex(size)
-	}
-	return false
-}
-
-// resetIndex empties the index, which held at most size entries. It releases a large one.
-func (w *mapWatcher) resetIndex(size int) {
-	if size > 4*bufferSlack {
-		w.index = make(map[string]int)
+	w.taken, w.takenLen = w.first, len(w.index)
+	w.first, w.last = nil, nil
+	if w.peak > 4*bufferSlack {
+		w.index, w.peak = make(map[string]*pendingChange), 0
 	}
 	clear(w.index)
+	return w.taken != nil
 }
 
 // Len implements [Watcher].
 func (w *mapWatcher) Len() int { return len(w.index) + w.takenLen }
 
-// compact removes the gaps, so that memory use depends on the number of keys, not of changes.
-func (w *mapWatcher) compact() {
-	n := 0
-	for _, c := range w.pending {
-		if c.latest() == nil {
-			continue
-		}
-		w.pending[n] = c
-		w.index[keyOf(c.oldest())] = n
-		n++
-	}
-	clear(w.pending[n:])
-	w.pending = w.pending[:n]
-}
-
-// These limits bound how long an ordered read blocks writers.
-const (
-	maxPageKeys   = 128      // keys per page, including deleted ones
-	maxPageBytes  = 64 << 10 // value bytes per page; the last value may exceed it
-	sortBatch     = 512
-	maxLockedSort = 8 * sortBatch // a larger backlog is sorted without the lock
-)
-
-// From returns an iterator over the keys that start with prefix and are greater than or equal to
-// key, with their values, sorted by key. It skips values that cannot be decoded. The loop body may
-// write to m.
-//
-// Unlike [Map.Prefix], From does not take a snapshot. It reads one page of current values at a
-// time, so its cost depends on how much the loop consumes, not on the size of the map. The first
-// call after many keys have been added also sorts those keys.
-func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
-	return func(yield func(string, V) bool) {
-		if m.host == nil {
+// drain yields the page and then the taken changes, and releases each as it goes. Only the loop
+// may call it.
+func (w *mapWatcher) drain(yield func(Change) bool) {
+	for i, u := range w.page {
+		if w.page[i] = nil; !yield(Change{New: u}) {
 			return
 		}
-		w := &mapWatcher{prefix: prefix, reading: true, nextKey: max(prefix, key)}
-		for w.reading && m.withSortedIndex(context.Background(), func() { m.readPage(w) }) {
-			for _, c := range w.page {
-				if v, ok := m.value(c.New); ok && !yield(string(c.New.Key), v) {
-					return
-				}
-			}
-		}
 	}
-}
-
-// withSortedIndex brings the index's order up to date, and then calls f as whileFrozen does. It
-// returns false if the map is detached or ctx is done.
-func (m *Map[V]) withSortedIndex(ctx context.Context, f func()) bool {
-	for n := sortBatch; ; n *= 2 { // double the batch, or a fast writer could stay ahead forever
-		done, backlog := false, false
-		if !whileFrozen(ctx, m.host, func() {
-			sorted := m.index.SortedLen()
-			backlog = m.index.Len()-sorted > maxLockedSort+sorted && n == sortBatch
-			if done = !backlog && m.index.Sort(n); done {
-				f()
-			}
-		}) {
-			return false
-		}
-		switch {
-		case done:
-			return true
-		case backlog:
-			m.sortUnlocked(ctx)
-		}
-	}
-}
-
-// sortUnlocked sorts a snapshot of the index without blocking writers. The result is discarded if a
-// key is removed in the meantime.
-func (m *Map[V]) sortUnlocked(ctx context.Context) {
-	var snapshot *index.Snapshot[Update, updateKey]
-	if whileFrozen(ctx, m.host, func() { snapshot = m.index.Snapshot() }) {
-		snapshot.Sort()
-		whileFrozen(ctx, m.host, func() { m.index.UseOrder(snapshot) })
-	}
-}
-
-// readPage reads the next page of the initial state into w. It must run in withSortedIndex. With
-// the last page, w also takes the changes to earlier pages, so that together they add up to the
-// current state.
-func (m *Map[V]) readPage(w *mapWatcher) {
 	w.page = w.page[:0]
-	keys, bytes := 0, 0
-	for u := range m.index.From(w.nextKey) {
-		if !strings.HasPrefix(keyOf(u), w.prefix) {
-			break
-		}
-		if keys == maxPageKeys || bytes >= maxPageBytes {
-			w.nextKey, w.takenLen = strings.Clone(keyOf(u)), len(w.page)
+	for w.taken != nil {
+		p := *w.taken
+		*w.taken = pendingChange{}
+		if w.taken = p.next; !yield(p.change) {
 			return
 		}
-		if keys++; m.isVisible(u) {
-			w.page = append(w.page, Change{New: u})
-			bytes += len(u.Value)
-		}
 	}
-	w.reading, w.nextKey = false, ""
-	w.Take()
-	w.takenLen += len(w.page)
 }
-
-// whileFrozen calls f at a point where the model cannot change and every watch has received all
-// changes. It returns false if the space is detached or ctx is done.
-func whileFrozen(ctx context.Context, h Host, f func()) bool {
-	for range h.Watch(ctx, &startHook{f}) {
-		return true
-	}
-	return false
-}
-
-// startHook is a Watcher that only calls a function from Start.
-type startHook struct{ start func() }
-
-func (p *startHook) Start()      { p.start() }
-func (p *startHook) Note(Change) {}
-func (p *startHook) Take() bool  { return true }
-func (p *startHook) Len() int    { return 0 }

@@ -14,7 +14,7 @@ var _ model.Host = (*host)(nil)
 // host implements model.Host for one space of a simulated node.
 type host struct {
 	sim   *Sim
-	node  *Node // nil for an oracle's models, which cannot be written or watched
+	node  *Node // nil for an oracle's models, which cannot be written
 	space string
 }
 
@@ -46,6 +46,9 @@ func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() boo
 	return func(yield func() bool) {
 		w.Start()
 		if h.node == nil {
+			if w.Take() { // an oracle has only its initial state
+				yield()
+			}
 			return
 		}
 		process := h.node.engine

@@ -21,8 +21,6 @@ var (
 // host is the fake node of one handle. It is single-threaded, and records calls that would deadlock
 // a real node.
 type host struct {
-	model.Host // nil; provides the methods that the laws do not cover
-
 	self clock.Replica        // zero for a model that never writes
 	next func() clock.Version // returns the version of the next update
 
@@ -62,6 +60,16 @@ func (h *host) RUnlock(reader int) {
 		h.recordMisuse("RUnlock called with the token of a different RLock")
 	}
 	h.reading = false
+}
+
+// Watch implements model.Host. It delivers only the initial state, which a large Map needs for its
+// reads.
+func (h *host) Watch(_ context.Context, w model.Watcher) func(yield func() bool) {
+	return func(yield func() bool) {
+		if w.Start(); w.Take() {
+			yield()
+		}
+	}
 }
 
 // Write implements model.Host.

@@ -144,6 +144,9 @@ func (x *Index[T, K]) addHash(h uint32, item *T) {
 		s := dir.at(h)
 		if s.count < capacity(len(s.groups)) {
 			s.add(entry(h, x.items.push(item)))
+			if x.order != nil && x.order.catchingUp {
+				x.Sort(1)
+			}
 			return
 		}
 		dir = x.grow(s, h)

@@ -14,6 +14,10 @@ type order struct {
 	blocks  [][]uint32 // none is empty
 	count   int
 	deletes uint64 // number of items ever deleted from the index
+
+	// catchingUp means that the last Sort did not finish. Until one does, each Add sorts one item,
+	// so that a fast writer cannot stay ahead of a reader forever.
+	catchingUp bool
 }
 
 // blockLen is the maximum length of a block. A change moves at most one block, or 2 KiB.
@@ -36,7 +40,8 @@ func (x *Index[T, K]) Sort(n int) bool {
 	for end := min(o.count+n, x.Len()); o.count < end; o.count++ {
 		x.insertSorted(uint32(o.count), x.keyAt(uint32(o.count)))
 	}
-	return o.count == x.Len()
+	o.catchingUp = o.count < x.Len()
+	return !o.catchingUp
 }
 
 // From iterates in order over the sorted items whose keys are at least key.
@@ -53,35 +58,41 @@ func (x *Index[T, K]) From(key string) iter.Seq[*T] {
 	}
 }
 
-// Snapshot is a copy of an index's items that can be sorted while the index changes.
-type Snapshot[T any, K Keyer[T]] struct {
-	items []*T
+// Sorter sorts all items of an index at once, while the index changes. That is several times faster
+// than [Index.Sort].
+type Sorter[T any, K Keyer[T]] struct {
+	index *Index[T, K]
 	order order
 }
 
-// Snapshot returns a snapshot of the current items.
-func (x *Index[T, K]) Snapshot() *Snapshot[T, K] {
-	return &Snapshot[T, K]{slices.AppendSeq(make([]*T, 0, x.Len()), x.All()), order{deletes: x.sorted().deletes}}
+// NewSorter returns a Sorter for the current items. It takes constant time.
+func (x *Index[T, K]) NewSorter() *Sorter[T, K] {
+	return &Sorter[T, K]{x, order{count: x.Len(), deletes: x.sorted().deletes}}
 }
 
-// Sort sorts the snapshot. Call it once.
-func (s *Snapshot[T, K]) Sort() {
-	positions := make([]uint32, len(s.items))
+// Sort sorts the items, and may run concurrently with a writer. It returns false if it notices that
+// an item was deleted. Call it once.
+func (s *Sorter[T, K]) Sort() bool {
+	// Only a Delete changes the key at a position, and then Commit drops the result.
+	keys, positions := make([]string, s.order.count), make([]uint32, s.order.count)
 	for i := range positions {
-		positions[i] = uint32(i)
+		item := s.index.At(uint32(i))
+		if item == nil {
+			return false
+		}
+		keys[i], positions[i] = s.index.key(item), uint32(i)
 	}
-	var k K
-	slices.SortFunc(positions, func(a, b uint32) int { return strings.Compare(k.Key(s.items[a]), k.Key(s.items[b])) })
+	slices.SortFunc(positions, func(a, b uint32) int { return strings.Compare(keys[a], keys[b]) })
 	for block := range slices.Chunk(positions, blockLen*3/4) { // leave room for inserts
 		s.order.blocks = append(s.order.blocks, slices.Clone(block))
 	}
-	s.order.count = len(positions)
+	return true
 }
 
-// UseOrder adopts the order of a sorted snapshot. It does nothing if as many items are sorted
-// already, or if a Delete has invalidated the snapshot's positions.
-func (x *Index[T, K]) UseOrder(s *Snapshot[T, K]) {
-	if o := x.sorted(); o.deletes == s.order.deletes && o.count < s.order.count {
+// Commit gives the index the result of a successful Sort. It does nothing if as many items are
+// sorted already, or if a Delete has invalidated the positions.
+func (s *Sorter[T, K]) Commit() {
+	if o := s.index.sorted(); o.deletes == s.order.deletes && o.count < s.order.count {
 		*o = s.order
 	}
 }

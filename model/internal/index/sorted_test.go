@@ -82,22 +82,49 @@ func checkSorted(t *testing.T, x *testIndex) {
 	}
 }
 
-func TestSnapshotSort(t *testing.T) {
+// A reader finishes sorting even if a writer adds items faster than the reader sorts them. After
+// that, the writer sorts nothing.
+func TestSortOutrunsWriter(t *testing.T) {
+	t.Parallel()
+	var x testIndex
+	add := func(n int) {
+		for range n {
+			x.Add(&item{Key: fmt.Append(nil, x.Len())})
+		}
+	}
+	if add(1000); x.order != nil {
+		t.Error("an index that was never read in order has an order")
+	}
+	for steps := 1; !x.Sort(100); steps++ {
+		if add(500); steps == 10 {
+			t.Fatalf("%d of %d items are sorted after 10 steps, want all", x.SortedLen(), x.Len())
+		}
+	}
+	checkSorted(t, &x)
+	if add(10); x.SortedLen() != x.Len()-10 {
+		t.Errorf("%d of %d items are sorted, want all but the 10 new ones", x.SortedLen(), x.Len())
+	}
+}
+
+func TestSorter(t *testing.T) {
 	t.Parallel()
 	var x testIndex
 	for i := range 5000 {
 		x.Add(&item{Key: fmt.Append(nil, i*7919%5000)})
 	}
-	stale := x.Snapshot()
-	x.Delete("0")
-	snapshot := x.Snapshot()
+	early, stale := x.NewSorter(), x.NewSorter()
 	stale.Sort()
-	snapshot.Sort()
-	if x.UseOrder(stale); x.SortedLen() != 0 {
-		t.Errorf("SortedLen = %d after a snapshot that predates a Delete, want 0", x.SortedLen())
+	if x.Delete("0"); early.Sort() {
+		t.Error("Sort succeeded although an item is missing")
 	}
-	if x.UseOrder(snapshot); x.SortedLen() != x.Len() {
-		t.Errorf("SortedLen = %d after a current snapshot, want %d", x.SortedLen(), x.Len())
+	if stale.Commit(); x.SortedLen() != 0 {
+		t.Errorf("SortedLen = %d after a sort that predates a Delete, want 0", x.SortedLen())
+	}
+	current := x.NewSorter()
+	x.Add(&item{Key: []byte("new")})
+	current.Sort()
+	if current.Commit(); x.SortedLen() != x.Len()-1 {
+		t.Errorf("SortedLen = %d after a sort that predates an Add, want %d", x.SortedLen(), x.Len()-1)
 	}
 	checkSorted(t, &x)
 	for i := range 5000 {

@@ -1,0 +1,103 @@
+package model
+
+import (
+	"context"
+	"iter"
+	"strings"
+)
+
+// These limits bound how long an ordered read blocks writers.
+const (
+	maxPageKeys   = 128      // keys per page, including deleted ones
+	maxPageBytes  = 64 << 10 // value bytes per page; the last value may exceed it
+	sortBatch     = 128      // keys that are added to the order at a time
+	maxLockedSort = 4096     // a larger backlog is sorted without the lock
+)
+
+// From returns an iterator over the keys that start with prefix and are greater than or equal to
+// key, with their values, sorted by key. It skips values that cannot be decoded. The loop body may
+// write to m.
+//
+// Unlike [Map.Prefix], From does not take a snapshot. It reads one page of current values at a
+// time, so its cost depends on how much the loop consumes, not on the size of the map. The first
+// call after many keys have been added also sorts those keys.
+func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		if m.host == nil {
+			return
+		}
+		w := &mapWatcher{prefix: prefix, reading: true, nextKey: max(prefix, key)}
+		for w.reading && m.withSortedIndex(context.Background(), func() { m.readPage(w) }) {
+			for _, u := range w.page {
+				if v, ok := m.value(u); ok && !yield(string(u.Key), v) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// withSortedIndex brings the index's order up to date, and then calls f as whileFrozen does. It
+// returns false if the map is detached or ctx is done.
+func (m *Map[V]) withSortedIndex(ctx context.Context, f func()) bool {
+	for first := true; ; first = false {
+		done := false
+		var backlog *mapSorter
+		if !whileFrozen(ctx, m.host, func() {
+			if sorted := m.index.SortedLen(); first && m.index.Len()-sorted > maxLockedSort+sorted {
+				backlog = m.index.NewSorter()
+			} else if done = m.index.Sort(sortBatch); done {
+				f()
+			}
+		}) {
+			return false
+		}
+		if done {
+			return true
+		}
+		if backlog != nil && backlog.Sort() {
+			whileFrozen(ctx, m.host, backlog.Commit)
+		}
+	}
+}
+
+// readPage reads the next page of the initial state into w. It must run in withSortedIndex. With
+// the last page, w also takes the changes to earlier pages, so that together they add up to the
+// current state.
+func (m *Map[V]) readPage(w *mapWatcher) {
+	w.page = w.page[:0]
+	keys, bytes := 0, 0
+	for u := range m.index.From(w.nextKey) {
+		if !strings.HasPrefix(keyOf(u), w.prefix) {
+			break
+		}
+		if keys == maxPageKeys || bytes >= maxPageBytes {
+			w.nextKey, w.takenLen = strings.Clone(keyOf(u)), len(w.page)
+			return
+		}
+		if keys++; m.isVisible(u) {
+			w.page = append(w.page, u)
+			bytes += len(u.Value)
+		}
+	}
+	w.reading, w.nextKey = false, ""
+	w.Take()
+	w.takenLen += len(w.page)
+}
+
+// whileFrozen calls f at a point where the model cannot change and every watch has received all
+// changes. Such calls never overlap. It returns false if the space is detached or ctx is done.
+func whileFrozen(ctx context.Context, h Host, f func()) bool {
+	for range h.Watch(ctx, &startHook{f}) {
+		return true
+	}
+	return false
+}
+
+// startHook is a Watcher that only calls a function from Start.
+type startHook struct{ start func() }
+
+func (p *startHook) Start()      { p.start() }
+func (p *startHook) Note(Change) {}
+func (p *startHook) Take() bool  { return true }
+func (p *startHook) Len() int    { return 0 }
