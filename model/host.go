@@ -222,7 +222,7 @@ type MemberHost interface {
 }
 
 // StandingHost is a [MemberHost] that notifies its model of membership changes. [Presence] uses it
-// to find departed nodes without scanning all nodes. Its Standing method may also be called in
+// to find present and departed nodes without scanning all nodes. Its Standing method may also be called in
 // Apply.
 type StandingHost interface {
 	MemberHost

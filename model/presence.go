@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -44,10 +43,14 @@ type Presence[V any] struct {
 	self       SelfHost
 	members    MemberHost // if nil, every node is present
 	codec      Codec[V]
-	nodes      index.Table[*Update] // the retained update for each node
-	absent     map[string]bool      // nodes that have a value but are not present; nil without a StandingHost
-	ownValue   *Update              // the last value that this incarnation set; nil if none or deleted
-	superseded [1]*Update           // backs the last Effect's Superseded
+	nodes      index.Tree[*Update] // the retained update for each node
+	ownValue   *Update             // the last value that this incarnation set; nil if none or deleted
+	superseded [1]*Update          // backs the last Effect's Superseded
+
+	// present and absent hold the updates in nodes that have a value, by whether the node is present.
+	// They are unused if polled is set, which means that the host does not report membership changes.
+	present, absent index.Tree[*Update]
+	polled          bool
 }
 
 // Set sets this node's value. It blocks and fails as [Map.Set] does.
@@ -103,14 +106,10 @@ func (m *Presence[V]) All() iter.Seq2[string, V] {
 			return
 		}
 		reader := m.host.RLock()
-		names := m.names("")
-		found := make([]*Update, len(names))
-		for i, name := range names {
-			found[i] = m.nodes.Get(name)
-		}
+		present := m.snapshot()
 		m.host.RUnlock(reader)
-		for i, u := range found {
-			if v, ok := m.value(u); ok && !yield(names[i], v) {
+		for name, u := range present.From("") {
+			if v, ok := m.value(u); ok && !yield(strings.Clone(name), v) {
 				return
 			}
 		}
@@ -124,13 +123,10 @@ func (m *Presence[V]) Len() int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	n := 0
-	for name := range m.nodes.All() { // order: a sum
-		if m.visible(name) != nil {
-			n++
-		}
+	if m.polled {
+		return m.snapshot().Len()
 	}
-	return n
+	return m.present.Len()
 }
 
 // Tend implements [Tender]. It withdraws a value left by an earlier incarnation of this node, and
@@ -140,26 +136,30 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 	if m.host == nil {
 		return ErrDetached
 	}
-	reader := m.host.RLock()
-	due := m.maintain(nil)
-	m.host.RUnlock(reader)
-	if !due {
-		return nil
-	}
-	return m.host.Write(ctx, true, func(tx *Tx) error {
-		m.maintain(tx)
-		return nil
-	})
-}
-
-// maintain puts the writes that are due into tx. If tx is nil, it only reports whether any may be
-// due.
-func (m *Presence[V]) maintain(tx *Tx) (due bool) {
-	put := func(d Draft) {
-		if due = true; tx != nil {
-			tx.Put(d)
+	// Each step examines a page of nodes under the read lock, and again in a write if it finds work.
+	for start := ""; ; {
+		due := false
+		reader := m.host.RLock()
+		next := m.maintain(start, true, func(Draft) { due = true })
+		m.host.RUnlock(reader)
+		if due {
+			err := m.host.Write(ctx, true, func(tx *Tx) error {
+				next = m.maintain(start, m.members != nil && m.members.First(), tx.Put)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if start = next; start == "" {
+			return nil
 		}
 	}
+}
+
+// maintain passes put the writes that are due for this node and, if others is set, for a page of
+// nodes from start on. It returns the start of the next page, or "" if there is none.
+func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next string) {
 	self := m.self.Self()
 	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
@@ -168,45 +168,39 @@ func (m *Presence[V]) maintain(tx *Tx) (due bool) {
 	case m.ownValue == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
 		put(withdrawal(u))
 	}
-	if m.members == nil || tx != nil && !m.members.First() {
-		return due
+	if m.members == nil || !others {
+		return ""
 	}
-	var gone []string
-	for name, u := range m.removalCandidates {
+	candidates, examined := &m.absent, 0
+	if m.polled {
+		candidates = &m.nodes
+	}
+	for name, u := range candidates.From(start) {
+		if examined++; examined > maxBatch {
+			return name
+		}
 		if isLive(u) && name != self.Node && m.members.Standing(name, u.Time) == Removed {
-			gone = append(gone, name)
+			put(withdrawal(u))
 		}
 	}
-	slices.Sort(gone)
-	for _, name := range gone {
-		put(withdrawal(m.nodes.Get(name)))
-	}
-	return due
+	return ""
 }
 
-// removalCandidates iterates over the nodes that may be Removed, and their updates, in no
-// particular order.
-func (m *Presence[V]) removalCandidates(yield func(string, *Update) bool) {
-	if m.absent == nil {
-		m.nodes.All()(yield)
+// classify updates m.present and m.absent after the value or standing of node has changed.
+func (m *Presence[V]) classify(node string) {
+	if m.polled {
 		return
 	}
-	for name := range m.absent { // order: the caller sorts them
-		if !yield(name, m.nodes.Get(name)) {
-			return
-		}
-	}
-}
-
-// updateAbsent updates m.absent after the value or standing of node has changed.
-func (m *Presence[V]) updateAbsent(node string) {
-	if m.absent == nil {
-		return
-	}
-	if isLive(m.nodes.Get(node)) && m.visible(node) == nil {
-		m.absent[strings.Clone(node)] = true // the name may alias an update
-	} else {
-		delete(m.absent, node)
+	switch u := m.nodes.Get(node); {
+	case !isLive(u):
+		m.present.Delete(node)
+		m.absent.Delete(node)
+	case m.isPresent(u):
+		m.present.Set(nodeOf(u), u)
+		m.absent.Delete(node)
+	default:
+		m.present.Delete(node)
+		m.absent.Set(nodeOf(u), u)
 	}
 }
 
@@ -224,10 +218,9 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 		case c == 0:
 			return Effect{}
 		}
-		m.nodes.Delete(name) // the key may alias the old update
 	}
 	m.nodes.Set(name, u)
-	m.updateAbsent(name)
+	m.classify(name)
 	if m.self != nil && m.self.Self() == u.Replica && u.Replica.Node == name {
 		if m.ownValue = u; u.IsTombstone() {
 			m.ownValue = nil
@@ -244,12 +237,16 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		m.nodes.Delete(nodeOf(u))
-		m.updateAbsent(nodeOf(u))
+		m.classify(nodeOf(u))
 	}
 }
 
 // Verify implements [Verifier].
-func (m *Presence[V]) Verify(u *Update) bool { return sameUpdate(m.nodes.Get(nodeOf(u)), u) }
+func (m *Presence[V]) Verify(u *Update) bool {
+	name := nodeOf(u)
+	classified := m.polled || !isLive(u) || sameUpdate(cmp.Or(m.present.Get(name), m.absent.Get(name)), u)
+	return classified && sameUpdate(m.nodes.Get(name), u)
+}
 
 // Supersedes implements [Model]. It reports whether a and b concern the same node and a is the more
 // recent.
@@ -273,8 +270,9 @@ func (m *Presence[V]) Bind(h Host) error {
 	}
 	m.host, m.self, m.codec = h, self, codec
 	if s, ok := h.(StandingHost); ok {
-		m.absent = map[string]bool{}
-		s.OnStanding(m.updateAbsent)
+		s.OnStanding(m.classify)
+	} else {
+		m.polled = m.members != nil
 	}
 	return nil
 }
@@ -282,15 +280,30 @@ func (m *Presence[V]) Bind(h Host) error {
 // visible returns the update of node if it is present and has a value, and nil otherwise.
 func (m *Presence[V]) visible(node string) *Update {
 	u := m.nodes.Get(node)
-	if !isLive(u) || m.members != nil && m.members.Standing(node, u.Time) != Present {
+	if !isLive(u) || !m.isPresent(u) {
 		return nil
 	}
 	return u
 }
 
-// names returns the sorted names of the visible nodes that start with prefix.
-func (m *Presence[V]) names(prefix string) []string {
-	return cloneStrings(m.nodes.SortedKeys(prefix, func(name string, _ *Update) bool { return m.visible(name) != nil }))
+// isPresent reports whether the node that u applies to is present.
+func (m *Presence[V]) isPresent(u *Update) bool {
+	return m.members == nil || m.members.Standing(nodeOf(u), u.Time) == Present
+}
+
+// snapshot returns the updates of the nodes that are present and have a value. It takes constant
+// time unless m.polled is set. The caller must hold the lock.
+func (m *Presence[V]) snapshot() index.View[*Update] {
+	if !m.polled {
+		return m.present.Snapshot()
+	}
+	var present index.Tree[*Update]
+	for name, u := range m.nodes.From("") {
+		if isLive(u) && m.isPresent(u) {
+			present.Set(name, u)
+		}
+	}
+	return present.Snapshot()
 }
 
 // value decodes u's value. It returns false if u is nil or cannot be decoded.
@@ -381,11 +394,10 @@ type PresenceChange[V any] struct {
 func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceChange[V]] {
 	return func(yield func(PresenceChange[V]) bool) {
 		w := &presenceWatcher{stateWatcher[*Update]{
-			prefix: cfg.Prefix,
-			nameOf: nodeOf,
-			key: func(u *Update) (string, bool) {
-				return strings.Clone(nodeOf(u)), strings.HasPrefix(nodeOf(u), cfg.Prefix)
-			},
+			prefix:   cfg.Prefix,
+			nameOf:   nodeOf,
+			snapshot: func() iter.Seq2[string, *Update] { return m.snapshot().Prefix(cfg.Prefix) },
+			key:      func(u *Update) (string, bool) { return strings.Clone(nodeOf(u)), true },
 			read: func(node string) (*Update, bool) {
 				u := m.visible(node)
 				return u, u != nil
@@ -393,8 +405,7 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 			equal:    func(a, b *Update) bool { return a == b },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
-		}, cfg.Prefix}
-		w.snapshot = collectStates(func() []string { return m.names(cfg.Prefix) }, w.read)
+		}}
 		watchStates(ctx, m.host, w, &w.stateWatcher, m.decodeChange, func(c PresenceChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
@@ -416,7 +427,6 @@ func (m *Presence[V]) decodeChange(c stateChange[*Update]) (change PresenceChang
 // presenceWatcher extends stateWatcher to a MemberWatcher.
 type presenceWatcher struct {
 	stateWatcher[*Update]
-	prefix string
 }
 
 // NoteMember implements [MemberWatcher].

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -199,33 +198,18 @@ func (m *Register[V]) Len() int {
 // snapshot taken when iteration starts, so the loop body may write to m.
 func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 	return func(yield func(string, []Sibling[V]) bool) {
-		for _, group := range m.snapshot() {
-			if found := m.siblings(group); len(found) > 0 && !yield(string(group[0].Key), found) {
+		if m.host == nil {
+			return
+		}
+		reader := m.host.RLock()
+		view := m.state.snapshot()
+		m.host.RUnlock(reader)
+		for name, group := range view.visible("") {
+			if found := m.siblings(distinctValues(group)); len(found) > 0 && !yield(strings.Clone(name), found) {
 				return
 			}
 		}
 	}
-}
-
-// snapshot returns the distinct values of each nonempty register, sorted by name.
-func (m *Register[V]) snapshot() [][]*Update {
-	if m.host == nil {
-		return nil
-	}
-	reader := m.host.RLock()
-	groups := make([][]*Update, 0, m.state.groups.Len())
-	for _, group := range m.state.groups.All() { // order: sorted below
-		groups = append(groups, group)
-	}
-	m.host.RUnlock(reader)
-	shown := groups[:0]
-	for _, group := range groups {
-		if group = distinctValues(group); len(group) > 0 {
-			shown = append(shown, group)
-		}
-	}
-	slices.SortFunc(shown, func(a, b []*Update) int { return bytes.Compare(a[0].Key, b[0].Key) })
-	return shown
 }
 
 // Type implements [Typed].
@@ -258,7 +242,7 @@ func (m *Register[V]) Bind(h Host) error {
 }
 
 func (m *Register[V]) put(tx *Tx, name string, value []byte) {
-	tx.Put(Draft{Key: []byte(name), Value: value, Kind: kindOf(m.codec), Context: m.state.context(name, stableTime(m.host))})
+	tx.Put(Draft{Key: []byte(name), Value: value, Kind: kindOf(m.codec), Context: contextAfter(m.state.groups.Get(name), stableTime(m.host))})
 }
 
 func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V) error {
@@ -273,7 +257,7 @@ func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V) error {
 // putTombstone deletes the values of the named register, if it has any.
 func (m *Register[V]) putTombstone(tx *Tx, name string) {
 	if m.state.has(name) {
-		tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.state.context(name, stableTime(m.host))})
+		tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: contextAfter(m.state.groups.Get(name), stableTime(m.host))})
 	}
 }
 
@@ -366,9 +350,17 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 		w := &stateWatcher[[]*Update]{
 			prefix: cfg.Prefix,
 			nameOf: keyOf,
-			key: func(u *Update) (string, bool) {
-				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
+			snapshot: func() iter.Seq2[string, []*Update] {
+				view := m.state.snapshot()
+				return func(yield func(string, []*Update) bool) {
+					for name, group := range view.visible(cfg.Prefix) {
+						if !yield(name, distinctValues(group)) {
+							return
+						}
+					}
+				}
 			},
+			key: func(u *Update) (string, bool) { return string(u.Key), true },
 			read: func(name string) ([]*Update, bool) {
 				shown := distinctValues(m.state.groups.Get(name))
 				return shown, len(shown) > 0
@@ -377,10 +369,6 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
 		}
-		w.snapshot = collectStates(func() []string {
-			nonempty := func(_ string, group []*Update) bool { return m.state.newestVisible(group) != nil }
-			return cloneStrings(m.state.groups.SortedKeys(cfg.Prefix, nonempty))
-		}, w.read)
 		watchStates(ctx, m.host, w, w, func(c stateChange[[]*Update]) (RegisterChange[V], bool) {
 			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.current)}, true
 		}, func(c RegisterChange[V], more bool) bool {

@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"slices"
@@ -42,11 +43,10 @@ type Set[T any] struct {
 	// attaching the set.
 	Codec Codec[T]
 
-	host           Host
-	codec          Codec[T]
-	sets           index.Table[*siblings] // by set name; the siblings are keyed by update key
-	malformed      siblings               // updates with malformed keys; retained, but never read
-	expiredThrough clock.Timestamp        // updates that expire at or before this time are hidden
+	host  Host
+	codec Codec[T]
+	state siblings        // the elements of all sets; updates with malformed keys are retained, but never read
+	sizes index.Tree[int] // the number of elements in each nonempty set
 
 	integers bool // elements are integers, which have several encodings
 }
@@ -54,6 +54,8 @@ type Set[T any] struct {
 // Add adds elems to the named set. Either all are added or none is. Adding an element that is
 // already present is still a write, and wins over a concurrent remove. Add blocks and fails as
 // [Map.Set] does.
+//
+// The node is locked while it applies the elements, so add at most a few hundred in one call.
 func (m *Set[T]) Add(ctx context.Context, set string, elems ...T) error {
 	return m.add(ctx, true, set, 0, elems)
 }
@@ -76,53 +78,88 @@ func (m *Set[T]) TryAdd(ctx context.Context, set string, elems ...T) error {
 }
 
 func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Duration, elems []T) error {
-	return m.write(ctx, wait, set, elems, func(tx *Tx, s *siblings, key []byte) {
-		if present := m.presentKeys(s, key); len(present) > 0 {
+	return m.write(ctx, wait, set, elems, func(tx *Tx, key []byte) {
+		if present := m.presentKeys(key); len(present) > 0 {
 			key = present[0]
 		}
-		tx.Put(Draft{Key: key, Context: s.context(unsafeString(key), stableTime(m.host)), TTL: ttl})
+		tx.Put(Draft{Key: key, Context: contextAfter(m.state.groups.Get(unsafeString(key)), stableTime(m.host)), TTL: ttl})
 	})
 }
 
 // Remove removes elems from the named set, ignoring any that are not in it. It blocks and fails as
 // [Map.Set] does.
 func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
-	return m.write(ctx, true, set, elems, func(tx *Tx, s *siblings, key []byte) {
-		for _, key := range m.presentKeys(s, key) {
-			m.putTombstone(tx, s, key)
+	return m.write(ctx, true, set, elems, func(tx *Tx, key []byte) {
+		for _, key := range m.presentKeys(key) {
+			m.putTombstone(tx, key, m.state.groups.Get(unsafeString(key)))
 		}
 	})
 }
 
-func (m *Set[T]) putTombstone(tx *Tx, s *siblings, key []byte) {
-	if s.has(unsafeString(key)) {
-		tx.Put(Draft{Key: key, Kind: Tombstone, Context: s.context(unsafeString(key), stableTime(m.host))})
-	}
+// putTombstone cancels the updates in group, which have the given key.
+func (m *Set[T]) putTombstone(tx *Tx, key []byte, group []*Update) {
+	tx.Put(Draft{Key: key, Kind: Tombstone, Context: contextAfter(group, stableTime(m.host))})
 }
 
-// Delete removes every element that this node sees in the named set, writing one tombstone for
-// each. Nothing remains of the set once the tombstones are garbage-collected. Delete blocks and
-// fails as [Map.Set] does.
-func (m *Set[T]) Delete(ctx context.Context, set string) error { return m.Clear(ctx, set) }
-
-// Clear is an alias for [Set.Delete].
-func (m *Set[T]) Clear(ctx context.Context, set string) error {
+// Delete removes every element that this node sees in the named set when Delete starts, writing one
+// tombstone for each. An element that any node adds meanwhile, even one that was already present,
+// stays. Nothing remains of the set once the tombstones are garbage-collected.
+//
+// Delete makes one write for every 256 elements, so that it does not hold up the node. Readers may
+// therefore see a larger set partly deleted. Each write blocks and fails as [Map.Set] does. If one
+// fails, the earlier ones remain in effect; call Delete again to remove the rest.
+func (m *Set[T]) Delete(ctx context.Context, set string) error {
 	if m.host == nil {
 		return ErrDetached
 	}
+	// Take the snapshot in a write, which waits until a joining node can write.
+	var view siblingsView
+	err := m.host.Write(ctx, true, func(*Tx) error {
+		view = m.state.snapshot()
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	var batch [][]*Update
+	for _, group := range view.visible(setPrefix(set)) {
+		if batch = append(batch, group); len(batch) == maxBatch {
+			if err := m.cancel(ctx, batch); err != nil {
+				return err
+			}
+			batch = batch[:0]
+		}
+	}
+	if len(batch) == 0 {
+		return nil
+	}
+	return m.cancel(ctx, batch)
+}
+
+// cancel writes a tombstone for each of the groups, which come from a snapshot, unless none of its
+// adds is visible any longer. The tombstones do not cover updates that arrived after the snapshot.
+func (m *Set[T]) cancel(ctx context.Context, groups [][]*Update) error {
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		s := m.set(set)
-		found := s.visibleUpdates()
-		sortByKey(found)
-		for _, u := range found {
-			m.putTombstone(tx, s, bytes.Clone(u.Key))
+		for _, group := range groups {
+			current := m.state.groups.Get(keyOf(group[0]))
+			remains := func(u *Update) bool { return isVisible(u, m.state.expiredThrough) && containsDot(current, u.Dot) }
+			if slices.ContainsFunc(group, remains) {
+				m.putTombstone(tx, bytes.Clone(group[0].Key), group)
+			}
 		}
 		return nil
 	})
 }
 
+func containsDot(updates []*Update, dot clock.Dot) bool {
+	return slices.ContainsFunc(updates, func(u *Update) bool { return u.Dot == dot })
+}
+
+// Clear is an alias for [Set.Delete].
+func (m *Set[T]) Clear(ctx context.Context, set string) error { return m.Delete(ctx, set) }
+
 // write encodes elems and calls put once for each distinct key, in sorted order.
-func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, put func(tx *Tx, s *siblings, key []byte)) error {
+func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, put func(tx *Tx, key []byte)) error {
 	if m.host == nil {
 		return ErrDetached
 	}
@@ -137,9 +174,8 @@ func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, pu
 	slices.SortFunc(keys, bytes.Compare)
 	keys = slices.CompactFunc(keys, bytes.Equal)
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		s := m.set(set)
 		for _, key := range keys {
-			put(tx, s, key)
+			put(tx, key)
 		}
 		return nil
 	})
@@ -155,15 +191,14 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 		return false
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	s := m.set(set)
-	return s.has(unsafeString(key)) || len(m.presentKeys(s, key)) > 0
+	return m.state.has(unsafeString(key)) || m.integers && len(m.presentKeys(key)) > 0
 }
 
-// presentKeys returns the keys under which the element with the given key is visible in s. Besides
+// presentKeys returns the keys under which the element with the given key is visible. Besides
 // key itself, an integer may be present in the encodings of programs that use other integer types.
-func (m *Set[T]) presentKeys(s *siblings, key []byte) [][]byte {
+func (m *Set[T]) presentKeys(key []byte) [][]byte {
 	var keys [][]byte
-	if s.has(unsafeString(key)) {
+	if m.state.has(unsafeString(key)) {
 		keys = append(keys, key)
 	}
 	if !m.integers {
@@ -172,7 +207,7 @@ func (m *Set[T]) presentKeys(s *siblings, key []byte) [][]byte {
 	_, elem, _ := splitKey(key)
 	for _, form := range value.IntegerForms(elem) {
 		other := slices.Concat(key[:len(key)-len(elem)], form)
-		if !bytes.Equal(form, elem) && s.has(unsafeString(other)) {
+		if !bytes.Equal(form, elem) && m.state.has(unsafeString(other)) {
 			keys = append(keys, other)
 		}
 	}
@@ -185,7 +220,7 @@ func (m *Set[T]) Len(set string) int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.set(set).live
+	return m.sizes.Get(set)
 }
 
 // All returns an iterator over the elements of the named set, sorted by their encodings, skipping
@@ -197,11 +232,11 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 			return
 		}
 		reader := m.host.RLock()
-		found := m.set(set).visibleUpdates()
+		view := m.state.snapshot()
 		m.host.RUnlock(reader)
-		sortByKey(found)
 		shown := map[any]bool{} // integers already yielded
-		for _, u := range found {
+		for _, group := range view.visible(setPrefix(set)) {
+			u := newestVisible(group, view.expiredThrough)
 			elem, err := m.elem(u.Key)
 			if err != nil {
 				reportUndecodable(m.host, u, err)
@@ -227,9 +262,13 @@ func (m *Set[T]) Names() iter.Seq[string] {
 			return
 		}
 		reader := m.host.RLock()
-		names := m.sets.SortedKeys("", func(_ string, s *siblings) bool { return s.live > 0 })
+		sizes := m.sizes.Snapshot()
 		m.host.RUnlock(reader)
-		slices.Values(names)(yield)
+		for name := range sizes.From("") {
+			if !yield(name) {
+				return
+			}
+		}
 	}
 }
 
@@ -238,40 +277,40 @@ func (m *Set[T]) Type() string { return "set" }
 
 // Apply implements [Model].
 func (m *Set[T]) Apply(u *Update) Effect {
-	s := m.setFor(u)
-	if s == nil {
-		name, _, _ := splitKey(u.Key)
-		s = &siblings{expiredThrough: &m.expiredThrough}
-		m.sets.Set(strings.Clone(name), s)
-	}
-	return s.apply(u)
+	defer m.resize(u, m.state.live)
+	return m.state.apply(u)
 }
 
 // Discard implements [Model].
 func (m *Set[T]) Discard(u *Update) {
-	s := m.setFor(u)
-	if s == nil {
-		return
-	}
-	s.discard(u)
-	if name, _, ok := splitKey(u.Key); ok && s.groups.Len() == 0 {
-		m.sets.Delete(name)
-	}
+	defer m.resize(u, m.state.live)
+	m.state.discard(u)
 }
 
 // Expire implements [Expirer].
 func (m *Set[T]) Expire(u *Update) {
-	m.expiredThrough = u.Expires
-	if s := m.setFor(u); s != nil {
-		s.expire(u)
+	defer m.resize(u, m.state.live)
+	m.state.expire(u)
+}
+
+// resize updates the size of u's set after a change to u's element. The argument before is the
+// earlier value of m.state.live.
+func (m *Set[T]) resize(u *Update, before int) {
+	growth := m.state.live - before
+	name, ok := setName(u.Key)
+	if growth == 0 || !ok {
+		return
+	}
+	size := m.sizes.Edit(name)
+	if size == nil {
+		m.sizes.Set(strings.Clone(name), growth)
+	} else if *size += growth; *size == 0 {
+		m.sizes.Delete(name)
 	}
 }
 
 // Verify implements [Verifier].
-func (m *Set[T]) Verify(u *Update) bool {
-	s := m.setFor(u)
-	return s != nil && s.verify(u)
-}
+func (m *Set[T]) Verify(u *Update) bool { return m.state.verify(u) }
 
 // Supersedes implements [Model]. It reports whether a and b concern the same element of the same
 // set and a's writer had seen b.
@@ -293,27 +332,21 @@ func (m *Set[T]) Bind(h Host) error {
 	return nil
 }
 
-// set returns the named set, or a temporary empty one if it does not exist.
-func (m *Set[T]) set(name string) *siblings {
-	if s := m.sets.Get(name); s != nil {
-		return s
-	}
-	return new(siblings)
-}
-
-// setFor returns the set that u belongs to, or nil if it does not exist yet.
-func (m *Set[T]) setFor(u *Update) *siblings {
-	name, _, ok := splitKey(u.Key)
-	if !ok {
-		return &m.malformed
-	}
-	return m.sets.Get(name)
-}
-
 // An update's key is the set's length-prefixed name, followed by the encoded element.
 
 func (m *Set[T]) key(set string, elem T) ([]byte, error) {
 	return m.codec.Append(appendString(nil, set), elem)
+}
+
+// setPrefix returns the start of the keys of the named set's elements.
+func setPrefix(name string) string { return unsafeString(appendString(nil, name)) }
+
+// setName returns the name of the set that key belongs to, which aliases key. It returns false if
+// key is malformed, which includes a length that is not in its shortest form.
+func setName(key []byte) (name string, ok bool) {
+	name, elem, ok := splitKey(key)
+	var length [binary.MaxVarintLen64]byte
+	return name, ok && len(key) == binary.PutUvarint(length[:], uint64(len(name)))+len(name)+len(elem)
 }
 
 // elem decodes the element in key.
@@ -360,21 +393,18 @@ type SetChange[T any] struct {
 func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[T]] {
 	return func(yield func(SetChange[T]) bool) {
 		w := &stateWatcher[struct{}]{
-			prefix: cfg.Prefix,
-			nameOf: nameInKey,
+			prefix:   cfg.Prefix,
+			nameOf:   nameInKey,
+			snapshot: func() iter.Seq2[string, struct{}] { return elementKeys(m.state.snapshot(), cfg.Prefix) },
 			key: func(u *Update) (string, bool) {
-				name, _, ok := splitKey(u.Key)
-				return string(u.Key), ok && strings.HasPrefix(name, cfg.Prefix)
+				_, ok := setName(u.Key)
+				return string(u.Key), ok
 			},
-			read: func(key string) (struct{}, bool) {
-				name, _, _ := splitKey([]byte(key))
-				return struct{}{}, m.set(name).has(key)
-			},
+			read:     func(key string) (struct{}, bool) { return struct{}{}, m.state.has(key) },
 			equal:    func(_, _ struct{}) bool { return true },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
 		}
-		w.snapshot = collectStates(func() []string { return m.sortedKeys(cfg.Prefix) }, w.read)
 		watchStates(ctx, m.host, w, w, func(c stateChange[struct{}]) (SetChange[T], bool) {
 			name, _, _ := splitKey([]byte(c.key))
 			elem, err := m.elem([]byte(c.key))
@@ -386,18 +416,28 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 	}
 }
 
-// sortedKeys returns the sorted keys of the visible elements in the sets whose names start with
-// prefix.
-func (m *Set[T]) sortedKeys(prefix string) []string {
-	var keys []string
-	for name, s := range m.sets.All() { // order: sorted below
-		if !strings.HasPrefix(name, prefix) {
-			continue
+// elementKeys iterates in order over the keys of the visible elements in the sets whose names start
+// with prefix. Keys start with the length of the name, so it searches once for each length in use.
+func elementKeys(view siblingsView, prefix string) iter.Seq2[string, struct{}] {
+	// nextLength returns the encoded length in the first well-formed key from start on.
+	nextLength := func(start string) (string, bool) {
+		for key := range view.groups.From(start) {
+			if name, ok := setName(unsafeBytes(key)); ok {
+				return string(binary.AppendUvarint(nil, uint64(len(name)))), true
+			}
 		}
-		for _, u := range s.visibleUpdates() {
-			keys = append(keys, string(u.Key))
+		return "", false
+	}
+	return func(yield func(string, struct{}) bool) {
+		for length, ok := nextLength(""); ok; {
+			for key := range view.visible(length + prefix) {
+				if name, ok := setName(unsafeBytes(key)); ok && strings.HasPrefix(name, prefix) && !yield(key, struct{}{}) {
+					return
+				}
+			}
+			after := []byte(length)
+			after[len(after)-1]++ // cannot overflow: the last byte of a varint is below 128
+			length, ok = nextLength(string(after))
 		}
 	}
-	slices.Sort(keys)
-	return keys
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -17,11 +18,11 @@ import (
 // too much, because it also covers updates that arrived for other keys.
 type siblings struct {
 	// Each group is sorted by compareUpdates and never modified in place, so readers may keep it. A
-	// table key aliases the key of an update in its group.
-	groups         index.Table[[]*Update]
-	live           int              // number of groups with a visible update
-	expiredThrough *clock.Timestamp // updates that expire at or before this time are hidden; may be nil
-	superseded     []*Update        // backs the last Effect's Superseded
+	// tree key aliases the key of an update in its group.
+	groups         index.Tree[[]*Update]
+	live           int             // number of groups with a visible update
+	expiredThrough clock.Timestamp // updates that expire at or before this time are hidden
+	superseded     []*Update       // backs the last Effect's Superseded
 }
 
 // supersedesSibling implements Model.Supersedes: a supersedes b if it has seen b.
@@ -70,29 +71,27 @@ func (s *siblings) verify(u *Update) bool {
 	return slices.ContainsFunc(s.groups.Get(keyOf(u)), func(held *Update) bool { return sameUpdate(held, u) })
 }
 
-// put replaces old with group as the siblings of u's key. If any update was dropped, it also
-// replaces the table key, which may alias that update.
+// put replaces old with group as the siblings of u's key.
 func (s *siblings) put(u *Update, old, group []*Update) {
-	if s.newestVisible(old) != nil {
+	if newestVisible(old, s.expiredThrough) != nil {
 		s.live--
 	}
-	if s.newestVisible(group) != nil {
+	if newestVisible(group, s.expiredThrough) != nil {
 		s.live++
 	}
-	if len(old) > 0 && len(group) <= len(old) {
+	if len(group) == 0 {
 		s.groups.Delete(keyOf(u))
-	}
-	if len(group) > 0 {
+	} else {
 		s.groups.Set(keyOf(group[0]), group)
 	}
 }
 
-// context returns the context for a new update that supersedes all siblings of key. It omits the
+// contextAfter returns the context for a new update that supersedes all of group. It omits the
 // context of a stable sibling, because no member retains those updates. It still includes the
 // sibling's own dot, because members do retain the sibling.
-func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
+func contextAfter(group []*Update, stable clock.Timestamp) clock.Vector {
 	var entries []clock.Entry
-	for _, u := range s.groups.Get(key) {
+	for _, u := range group {
 		entries = append(entries, clock.Entry(u.Dot))
 		if u.Time <= stable {
 			continue
@@ -104,24 +103,15 @@ func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
 	return clock.NewVector(entries)
 }
 
-// visibleUpdates returns the newest visible update of each key, in no particular order.
-func (s *siblings) visibleUpdates() []*Update {
-	found := make([]*Update, 0, s.live)
-	for _, group := range s.groups.All() { // order: the caller sorts the result
-		if u := s.newestVisible(group); u != nil {
-			found = append(found, u)
-		}
-	}
-	return found
+// has reports whether key has a visible update.
+func (s *siblings) has(key string) bool {
+	return newestVisible(s.groups.Get(key), s.expiredThrough) != nil
 }
 
-// has reports whether key has a visible update.
-func (s *siblings) has(key string) bool { return s.newestVisible(s.groups.Get(key)) != nil }
-
 // newestVisible returns the newest visible update in group, or nil if there is none.
-func (s *siblings) newestVisible(group []*Update) *Update {
+func newestVisible(group []*Update, expiredThrough clock.Timestamp) *Update {
 	for _, u := range slices.Backward(group) {
-		if s.isVisible(u) {
+		if isVisible(u, expiredThrough) {
 			return u
 		}
 	}
@@ -129,19 +119,43 @@ func (s *siblings) newestVisible(group []*Update) *Update {
 }
 
 // isVisible reports whether u is neither a tombstone nor expired.
-func (s *siblings) isVisible(u *Update) bool {
-	return !u.IsTombstone() && (s.expiredThrough == nil || !u.expired(*s.expiredThrough))
+func isVisible(u *Update, expiredThrough clock.Timestamp) bool {
+	return !u.IsTombstone() && !u.expired(expiredThrough)
 }
 
-// expire implements Expirer.Expire. The caller has already advanced expiredThrough to u.Expires. If
-// several siblings expire at the same time, only the first one adjusts the count.
+// expire implements Expirer.Expire. If several siblings expire at the same time, only the first one
+// adjusts the count.
 func (s *siblings) expire(u *Update) {
+	s.expiredThrough = u.Expires
 	group := s.groups.Get(keyOf(u))
-	if s.newestVisible(group) != nil {
+	if newestVisible(group, s.expiredThrough) != nil {
 		return
 	}
 	first := slices.IndexFunc(group, func(o *Update) bool { return !o.IsTombstone() && o.Expires == u.Expires })
 	if first >= 0 && group[first].Dot == u.Dot {
 		s.live--
+	}
+}
+
+// siblingsView is the state of siblings at one moment. Reading it needs no lock.
+type siblingsView struct {
+	groups         index.View[[]*Update]
+	expiredThrough clock.Timestamp
+}
+
+// snapshot returns the current state in constant time. The caller must hold the lock.
+func (s *siblings) snapshot() siblingsView {
+	return siblingsView{s.groups.Snapshot(), s.expiredThrough}
+}
+
+// visible iterates in order over the keys that start with prefix and have a visible update, and
+// their groups. The keys alias updates.
+func (v siblingsView) visible(prefix string) iter.Seq2[string, []*Update] {
+	return func(yield func(string, []*Update) bool) {
+		for key, group := range v.groups.Prefix(prefix) {
+			if newestVisible(group, v.expiredThrough) != nil && !yield(key, group) {
+				return
+			}
+		}
 	}
 }

@@ -40,12 +40,13 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		{"counter reset", &other, resets, func() { other.counters.Get("k").resets[0].seen[0].plus ^= 1 }},
 		{"map key", &m, value, func() { m.index.Delete("k") }},
 		{"stale map value", &m, value, func() { m.index.Delete("k"); m.index.Add(&flipped) }},
-		{"set element", &set, elem, func() { set.sets.Delete("k") }},
+		{"set element", &set, elem, func() { set.state.groups.Delete(keyOf(elem)) }},
 		{"register value", &register, value, func() { register.state.groups.Delete("k") }},
 		{"log event", &log, event, func() { log.nodes.Delete("n") }},
 		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").cutoff.time++ }},
 		{"text insert", &text, insert, func() { text.runs.byName.Delete("k") }},
 		{"presence value", &presence, value, func() { presence.nodes.Delete(nodeOf(value)) }},
+		{"present node", &presence, value, func() { presence.present.Delete(nodeOf(value)) }},
 	} {
 		if tt.model.Verify(tt.u) {
 			t.Errorf("%s: Verify before Apply = true, want false", tt.name)

@@ -268,3 +268,23 @@ func BenchmarkLargeText(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkSetContains looks up random elements, which is the worst case for a sorted tree.
+func BenchmarkSetContains(b *testing.B) {
+	for _, size := range []int{1000, 1_000_000} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			var m model.Set[string]
+			testhost.Attach(&m)
+			elems := make([]string, size)
+			for i := range elems {
+				elems[i] = fmt.Sprint("user/", i*7919%size)
+				_ = m.Add(b.Context(), "set", elems[i])
+			}
+			for i := 0; b.Loop(); i = (i + 104_729) % size {
+				if !m.Contains("set", elems[i]) {
+					b.Fatalf("%q is missing", elems[i])
+				}
+			}
+		})
+	}
+}
