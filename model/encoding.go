@@ -2,7 +2,6 @@ package model
 
 import (
 	"encoding/binary"
-	"strings"
 	"unsafe"
 )
 
@@ -49,14 +48,6 @@ func splitKey(key []byte) (name string, elem []byte, ok bool) {
 func nameInKey(u *Update) string {
 	name, _, _ := splitKey(u.Key)
 	return name
-}
-
-// cloneStrings replaces names that alias updates with copies, which do not keep those in memory.
-func cloneStrings(names []string) []string {
-	for i, name := range names {
-		names[i] = strings.Clone(name)
-	}
-	return names
 }
 
 // unsafeString returns b as a string without copying it. The bytes must never change.

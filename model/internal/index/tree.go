@@ -1,6 +1,7 @@
 package index
 
 import (
+	"encoding/binary"
 	"iter"
 	"slices"
 	"strings"
@@ -37,6 +38,11 @@ type node[V any] struct {
 	entries    []treeEntry[V]
 	children   []*node[V] // nil in a leaf; otherwise children[i] holds the keys before entries[i]
 	generation uint64     // the tree's generation when the node was made
+
+	// Keys are scattered in memory, so reading one is slow. All keys in the node share their first
+	// shared bytes, and heads holds the next four bytes of each, which usually decide a search.
+	shared int
+	heads  [maxEntries]uint32
 }
 
 type treeEntry[V any] struct {
@@ -86,7 +92,7 @@ func (t *Tree[V]) Set(key string, v V) {
 			n.entries[i] = treeEntry[V]{key, v}
 			return
 		case n.children == nil:
-			n.entries = insert(n.entries, i, treeEntry[V]{key, v})
+			n.insertEntry(i, treeEntry[V]{key, v})
 			t.current.size++
 			return
 		case len(n.children[i].entries) == maxEntries:
@@ -140,14 +146,33 @@ func (n *node[V]) ownChild(i int) *node[V] { return own(&n.children[i], n.genera
 
 func own[V any](link **node[V], generation uint64) *node[V] {
 	if n := *link; n.generation != generation {
-		*link = &node[V]{slices.Clone(n.entries), slices.Clone(n.children), generation}
+		c := *n
+		c.entries, c.children, c.generation = slices.Clone(n.entries), slices.Clone(n.children), generation
+		*link = &c
 	}
 	return *link
 }
 
 // search returns the position of the first entry that is not before key, and whether it has key.
 func (n *node[V]) search(key string) (int, bool) {
-	low, high := 0, len(n.entries)
+	if len(n.entries) == 0 {
+		return 0, false
+	}
+	if prefix := n.entries[0].key[:n.shared]; !strings.HasPrefix(key, prefix) {
+		if key < prefix {
+			return 0, false
+		}
+		return len(n.entries), false
+	}
+	heads, h := n.heads[:len(n.entries)], head(key[n.shared:])
+	low := 0
+	for low < len(heads) && heads[low] < h {
+		low++
+	}
+	high := low
+	for high < len(heads) && heads[high] == h {
+		high++
+	}
 	for low < high {
 		middle := int(uint(low+high) / 2)
 		switch c := strings.Compare(n.entries[middle].key, key); {
@@ -162,17 +187,54 @@ func (n *node[V]) search(key string) (int, bool) {
 	return low, false
 }
 
+// head returns the first four bytes of s, padded with zeros, as a number that sorts as they do.
+func head(s string) uint32 {
+	var b [4]byte
+	copy(b[:], s)
+	return binary.BigEndian.Uint32(b[:])
+}
+
+// setEntries replaces all entries, of which there must be at least one.
+func (n *node[V]) setEntries(entries []treeEntry[V]) {
+	first, last := entries[0].key, entries[len(entries)-1].key
+	n.entries, n.shared = entries, 0
+	for n.shared < min(len(first), len(last)) && first[n.shared] == last[n.shared] {
+		n.shared++
+	}
+	for i := range entries {
+		n.heads[i] = head(entries[i].key[n.shared:])
+	}
+}
+
+// insertEntry inserts e at position i.
+func (n *node[V]) insertEntry(i int, e treeEntry[V]) {
+	if len(n.entries) == 0 || !strings.HasPrefix(e.key, n.entries[0].key[:n.shared]) {
+		n.setEntries(insert(n.entries, i, e))
+		return
+	}
+	n.entries = insert(n.entries, i, e)
+	copy(n.heads[i+1:], n.heads[i:])
+	n.heads[i] = head(e.key[n.shared:])
+}
+
+// removeEntry removes and returns entry i.
+func (n *node[V]) removeEntry(i int) treeEntry[V] {
+	copy(n.heads[i:], n.heads[i+1:])
+	return pop(&n.entries, i)
+}
+
 // split replaces the full child i with two halves, and moves its middle entry to n. The halves have
 // no spare capacity, because keys that are added in order never return to the first one.
 func (n *node[V]) split(i int) {
 	full := n.children[i]
-	left := &node[V]{entries: slices.Clone(full.entries[:minEntries]), generation: n.generation}
-	right := &node[V]{entries: slices.Clone(full.entries[minEntries+1:]), generation: n.generation}
+	left, right := &node[V]{generation: n.generation}, &node[V]{generation: n.generation}
+	left.setEntries(slices.Clone(full.entries[:minEntries]))
+	right.setEntries(slices.Clone(full.entries[minEntries+1:]))
 	if full.children != nil {
 		left.children = slices.Clone(full.children[:minEntries+1])
 		right.children = slices.Clone(full.children[minEntries+1:])
 	}
-	n.entries = insert(n.entries, i, full.entries[minEntries])
+	n.insertEntry(i, full.entries[minEntries])
 	n.children[i] = left
 	n.children = insert(n.children, i+1, right)
 }
@@ -184,11 +246,12 @@ func (n *node[V]) delete(key string) bool {
 	switch {
 	case n.children == nil:
 		if found {
-			n.entries = slices.Delete(n.entries, i, i+1)
+			n.removeEntry(i)
 		}
 		return found
 	case found:
-		n.entries[i] = n.ownChild(i).deleteLast()
+		n.removeEntry(i)
+		n.insertEntry(i, n.ownChild(i).deleteLast())
 	default:
 		found = n.ownChild(i).delete(key)
 	}
@@ -199,7 +262,7 @@ func (n *node[V]) delete(key string) bool {
 // deleteLast is like delete, but removes and returns the last entry of the subtree.
 func (n *node[V]) deleteLast() treeEntry[V] {
 	if n.children == nil {
-		return pop(&n.entries, len(n.entries)-1)
+		return n.removeEntry(len(n.entries) - 1)
 	}
 	i := len(n.entries)
 	last := n.ownChild(i).deleteLast()
@@ -217,19 +280,19 @@ func (n *node[V]) refill(i int) {
 	left, right := n.ownChild(i), n.ownChild(i+1)
 	switch {
 	case len(left.entries)+len(right.entries) < maxEntries:
-		left.entries = slices.Concat(left.entries, n.entries[i:i+1], right.entries)
+		left.setEntries(slices.Concat(left.entries, n.entries[i:i+1], right.entries))
 		left.children = slices.Concat(left.children, right.children)
-		pop(&n.entries, i)
+		n.removeEntry(i)
 		pop(&n.children, i+1)
 	case len(left.entries) < minEntries:
-		left.entries = insert(left.entries, len(left.entries), n.entries[i])
-		n.entries[i] = pop(&right.entries, 0)
+		left.insertEntry(len(left.entries), n.removeEntry(i))
+		n.insertEntry(i, right.removeEntry(0))
 		if left.children != nil {
 			left.children = insert(left.children, len(left.children), pop(&right.children, 0))
 		}
 	default:
-		right.entries = insert(right.entries, 0, n.entries[i])
-		n.entries[i] = pop(&left.entries, len(left.entries)-1)
+		right.insertEntry(0, n.removeEntry(i))
+		n.insertEntry(i, left.removeEntry(len(left.entries)-1))
 		if left.children != nil {
 			right.children = insert(right.children, 0, pop(&left.children, len(left.children)-1))
 		}

@@ -21,6 +21,11 @@ func checkShape(t *testing.T, n *node[int], least int) int {
 	if slices.ContainsFunc(n.entries[len(n.entries):cap(n.entries)], func(e treeEntry[int]) bool { return e.key != "" }) {
 		t.Fatal("a node keeps a key in its spare capacity")
 	}
+	for i, e := range n.entries {
+		if rest, ok := strings.CutPrefix(e.key, n.entries[0].key[:n.shared]); !ok || n.heads[i] != head(rest) {
+			t.Fatalf("key %q has head %#x after %d shared bytes", e.key, n.heads[i], n.shared)
+		}
+	}
 	if n.children == nil {
 		return 1
 	}
