@@ -112,8 +112,8 @@ func (m *Map[V]) Update(ctx context.Context, key string, f func(old V, ok bool) 
 // Get returns the value of key and reports whether it exists. A value that cannot be decoded is
 // treated as missing; use [Map.Lookup] to tell the two cases apart.
 //
-// The caller owns the returned value. In a Map[string] with the default codec, the string shares
-// memory with its update and keeps that update alive.
+// The caller owns the returned value. With the default codec, a string value, or a string inside
+// a small value, shares memory with its update and keeps that update alive.
 //
 // Get almost never takes a lock to find a value that has no expiry time, so it does not wait for
 // writes. As a result, it can observe part of an incoming batch of updates. Use [Map.GetAll] to

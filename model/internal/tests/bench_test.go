@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -23,6 +24,17 @@ func BenchmarkMapGet(b *testing.B) {
 			Age  int
 		}
 		benchmarkMapGet(b, user{"amy", 30})
+	})
+	b.Run("six fields", func(b *testing.B) {
+		type feature struct {
+			Name    string
+			On      bool
+			Percent int
+			Owner   string
+			Tags    []string
+			Changed time.Time
+		}
+		benchmarkMapGet(b, feature{"new-search", true, 25, "team-search", []string{"eu", "beta"}, time.Unix(1_700_000_000, 5)})
 	})
 }
 

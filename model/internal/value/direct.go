@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -35,7 +36,7 @@ func newDirectDecoder(t reflect.Type, s *shape) *directDecoder {
 }
 
 // decode decodes b into the zero value that v points to. If it returns false, it may have set part
-// of that value. The result shares no memory with b.
+// of that value. Strings in the result may alias b, but nothing that can be modified does.
 func (d *directDecoder) decode(b []byte, v unsafe.Pointer) bool {
 	if !d.checked.Load() {
 		d.agrees.Store(d.agreesOnSample())
@@ -62,14 +63,13 @@ func readAll(b []byte, p *plan, v unsafe.Pointer) bool {
 // directReader is the state of one call to directDecoder.decode. Its methods report whether they
 // found what they expected.
 type directReader struct {
-	b    []byte
-	pos  int
-	text string // a copy of the end of b, which the strings of the result share
+	b   []byte
+	pos int
 }
 
-// maxSharedText is the largest copy that strings share. Sharing saves allocations, but any of the
-// strings keeps the whole copy in memory.
-const maxSharedText = 256
+// maxAliased is the size of the largest encoding whose strings are not copied. Aliasing saves
+// allocations, but any of the strings keeps the whole encoding in memory.
+const maxAliased = 256
 
 // value reads the next value into the zero value that v points to.
 func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
@@ -180,14 +180,10 @@ func (r *directReader) bytes() ([]byte, bool) {
 
 func (r *directReader) string() (string, bool) {
 	b, ok := r.bytes()
-	rest := len(b) + len(r.b) - r.pos // from the start of the string
-	if len(b) == 0 || rest > maxSharedText {
+	if len(b) == 0 || len(r.b) > maxAliased {
 		return string(b), ok
 	}
-	if r.text == "" {
-		r.text = string(r.b[len(r.b)-rest:])
-	}
-	return r.text[len(r.text)-rest:][:len(b)], true
+	return unsafeString(b), true
 }
 
 func (r *directReader) time() (time.Time, bool) {
@@ -230,18 +226,14 @@ func (r *directReader) length(isMap bool) (int, bool) {
 // fields reads a struct. Fields may be missing, but not unknown, repeated, or out of order.
 func (r *directReader) fields(fields []planField, v unsafe.Pointer) bool {
 	n, ok := r.length(true)
-	for ; ok && n > 0; n-- {
-		name, found := r.bytes()
-		for len(fields) > 0 && fields[0].name != string(name) {
-			fields = fields[1:]
+	for i := 0; ok && n > 0 && i < len(fields); i++ {
+		if f := &fields[i]; strings.HasPrefix(unsafeString(r.b[r.pos:]), f.name) {
+			r.pos += len(f.name)
+			ok = r.value(f.plan, offsetOf(v, f.offset, f.plan))
+			n--
 		}
-		if !found || len(fields) == 0 {
-			return false
-		}
-		ok = r.value(fields[0].plan, offsetOf(v, fields[0].offset, fields[0].plan))
-		fields = fields[1:]
 	}
-	return ok
+	return ok && n == 0
 }
 
 // offsetOf returns the address of a part of the value at v. A part of size zero gets v itself,

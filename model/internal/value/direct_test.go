@@ -103,20 +103,42 @@ func identical(a, b reflect.Value) bool {
 }
 
 // compareDecoders reports whether d accepts b. It returns an error if the general decoder then
-// gives another result, or if the result shares memory with b.
+// gives another result, or if modifying the result modifies b.
 func compareDecoders(d *directDecoder, b []byte) (accepted bool, err error) {
 	direct, general, input := reflect.New(d.plan.typ), reflect.New(d.plan.typ), bytes.Clone(b)
 	if !d.decode(input, direct.UnsafePointer()) {
 		return false, nil
 	}
-	clear(input)
 	if err := decodeValue(b, general.Interface(), d.shape); err != nil {
 		return true, fmt.Errorf("%x as %v: got %+v, want the error %w", b, d.plan.typ, direct.Elem(), err)
 	}
 	if !identical(direct, general) {
 		return true, fmt.Errorf("%x as %v:\ngot  %+v\nwant %+v", b, d.plan.typ, direct.Elem(), general.Elem())
 	}
+	if scribble(direct); !bytes.Equal(input, b) {
+		return true, fmt.Errorf("%x as %v: modifying the result modifies the input", b, d.plan.typ)
+	}
 	return true, nil
+}
+
+// scribble changes every byte of the byte slices in v.
+func scribble(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Uint8:
+		if v.CanSet() {
+			v.SetUint(v.Uint() ^ 0xff)
+		}
+	case reflect.Pointer:
+		scribble(v.Elem())
+	case reflect.Struct:
+		for i := range v.NumField() {
+			scribble(v.Field(i))
+		}
+	case reflect.Array, reflect.Slice, reflect.Map:
+		for _, in := range v.Seq2() {
+			scribble(in)
+		}
+	}
 }
 
 // checkDirect draws a type and a value. The direct decoder must accept the value's encoding, and
@@ -202,12 +224,13 @@ func FuzzDirectDecoder(f *testing.F) {
 }
 
 func checkDecode[V any](t *testing.T, c Codec[V], b []byte) {
-	input := bytes.Clone(b)
-	got, gotErr := c.Decode(input)
-	clear(input)
+	got, gotErr := c.Decode(b)
 	want, wantErr := c.decode(b)
 	if fmt.Sprint(gotErr) != fmt.Sprint(wantErr) || !identical(reflect.ValueOf(got), reflect.ValueOf(want)) {
 		t.Errorf("%x:\ngot  %+v, %v\nwant %+v, %v", b, got, gotErr, want, wantErr)
+	}
+	if _, err := compareDecoders(c.direct, b); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -230,7 +253,7 @@ func TestDirectKeepsRegisteredDecoder(t *testing.T) {
 func TestDirectAllocations(t *testing.T) {
 	c, _ := NewCodec[feature]()
 	b, _ := c.Append(nil, someFeature)
-	if n := testing.AllocsPerRun(100, func() { c.Decode(b) }); n > 2 {
-		t.Errorf("Decode makes %v allocations, want 2: the strings and the slice", n)
+	if n := testing.AllocsPerRun(100, func() { c.Decode(b) }); n > 1 {
+		t.Errorf("Decode makes %v allocations, want 1, for the slice", n)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vmihailenco/msgpack/v5"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
@@ -19,7 +20,7 @@ type plan struct {
 }
 
 type planField struct {
-	name   string // in msgpack
+	name   string // in msgpack, with its header
 	offset uintptr
 	plan   *plan
 }
@@ -90,7 +91,7 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 			for _, i := range f.index { // a regular struct embeds no pointers
 				in, offset = in.Field(i).Type, offset+in.Field(i).Offset
 			}
-			p.fields = append(p.fields, planField{f.stored, offset, inner(in, f.shape)})
+			p.fields = append(p.fields, planField{encodeName(f.stored), offset, inner(in, f.shape)})
 		}
 	case k == reflect.Array && s.isBytes():
 		p.op = opByteArray
@@ -113,6 +114,12 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 		return nil
 	}
 	return p
+}
+
+// encodeName returns a field's name as the msgpack package writes it.
+func encodeName(name string) string {
+	b, _ := msgpack.Marshal(name) // cannot fail for a string
+	return string(b)
 }
 
 // appendSample appends the encoding of a value in which every part is set.
@@ -139,7 +146,6 @@ func (p *plan) appendSample(b []byte) []byte {
 	case opStruct:
 		b = append(b, msgpcode.Map16, byte(len(p.fields)>>8), byte(len(p.fields)))
 		for _, f := range p.fields {
-			b = append(b, msgpcode.Str16, byte(len(f.name)>>8), byte(len(f.name)))
 			b = f.plan.appendSample(append(b, f.name...))
 		}
 		return b

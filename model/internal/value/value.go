@@ -63,6 +63,8 @@ func (c Codec[V]) appendChecked(b []byte, v V) ([]byte, error) {
 
 // Decode returns the value encoded in b. It has fast paths for integers and for the common forms
 // of regular types, because the msgpack package would otherwise dominate the cost of a read.
+//
+// Strings in the result may alias b, which must therefore never change.
 func (c Codec[V]) Decode(b []byte) (V, error) {
 	var v V
 	if ok, err := decodeInteger(b, &v); ok {
