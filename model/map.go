@@ -385,7 +385,7 @@ func (m *Map[V]) Lookup(key string) (e Entry[V], ok bool, err error) {
 
 // GetAll returns a consistent snapshot of the given keys: it reflects all of a [Map.Edit] or none
 // of it. Keys that are missing or whose values cannot be decoded are omitted. Unlike [Map.Get],
-// GetAll always takes the node's read lock.
+// GetAll always takes the node's lock. It reads many keys in steps, and writes proceed in between.
 func (m *Map[V]) GetAll(keys ...string) map[string]V {
 	all := make(map[string]V, len(keys))
 	for i, u := range m.snapshotOf(keys) {

@@ -109,6 +109,14 @@ func mapSuites() []*suite {
 			read("Get", func(f *fixture, m M) { m.Get(f.anyKey()) }),
 			read("GetWithExpiry", func(f *fixture, m M) { m.GetWithExpiry(f.anyKey()) }),
 			read("GetAll", func(f *fixture, m M) { m.GetAll(f.anyKey(), f.anyKey()) }),
+			once("GetAll of every key", func(f *fixture, m M) error {
+				keys := make([]string, f.size)
+				for i := range keys {
+					keys[i] = key(i)
+				}
+				m.GetAll(keys...)
+				return nil
+			}),
 			write("Lookup", func(f *fixture, m M) error { _, _, err := m.Lookup(f.anyKey()); return err }),
 			read("Len", func(_ *fixture, m M) { m.Len() }),
 			scan2("From", func(m M) iter.Seq2[string, string] { return m.From("", "") }),
