@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
@@ -62,8 +61,12 @@ func (m *List[T]) Append(ctx context.Context, list string, elems ...T) error {
 
 // Remove removes n elements from the named list, starting at index at. It blocks and fails as
 // [List.Insert] does.
+//
+// A range that spans more than 256 runs of elements is removed in several writes, so that other
+// calls need not wait. Readers may then see a part of it removed, and an error may leave the rest in
+// place. Elements that are inserted or moved in the meantime stay.
 func (m *List[T]) Remove(ctx context.Context, list string, at, n int) error {
-	return m.write(ctx, true, list, nil, func(int) (int, int) { return at, n })
+	return m.runs.remove(ctx, list, func(int) (int, int) { return at, n })
 }
 
 // Replace replaces the n elements starting at index at with elems. The change is atomic on this
@@ -72,10 +75,10 @@ func (m *List[T]) Replace(ctx context.Context, list string, at, n int, elems ...
 	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, n })
 }
 
-// Delete removes every element that this node sees in the named list. It blocks and fails as
-// [Map.Set] does.
+// Delete removes every element that this node sees in the named list. Like [List.Remove], it may
+// take several writes. It blocks and fails as [Map.Set] does.
 func (m *List[T]) Delete(ctx context.Context, list string) error {
-	return m.write(ctx, true, list, nil, func(length int) (int, int) { return 0, length })
+	return m.runs.remove(ctx, list, everything)
 }
 
 // write replaces a range of the list with elems. Given the list's length, where returns the start
@@ -181,9 +184,7 @@ func (m *List[T]) elements(s sequence.Span[runData]) iter.Seq2[int, T] {
 }
 
 // Names returns an iterator over the names of the nonempty lists, in sorted order.
-func (m *List[T]) Names() iter.Seq[string] {
-	return func(yield func(string) bool) { slices.Values(m.runs.names())(yield) }
-}
+func (m *List[T]) Names() iter.Seq[string] { return m.runs.names }
 
 // Cursor returns a cursor just before index at in the named list. An index that is out of range
 // gives the start or the end of the list.

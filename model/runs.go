@@ -31,10 +31,10 @@ import (
 // and tend adds the tombstone when that is safe.
 type runStore struct {
 	author     author // zero until the handle is bound
-	byName     index.Table[*sequenceState]
+	byName     index.Tree[sequenceEntry]
 	malformed  index.Table[*run]      // updates with malformed keys; retained, but never read
 	lastInsert map[clock.Replica]*run // each replica's latest run, which it may still extend
-	empty      index.Table[*run]      // by key: runs with no remaining elements that need a tombstone
+	empty      index.Tree[*run]       // by key: runs with no remaining elements that need a tombstone
 	superseded []*Update              // backs the last Effect's Superseded
 
 	// lastRun is the run that this handle wrote last. lastDot identifies that write, which may not
@@ -90,7 +90,7 @@ type runKey struct {
 func (r *runStore) find(u *Update) (runKey, *run) {
 	name, path, ok := splitKey(u.Key)
 	key := runKey{name, unsafeString(path), ok}
-	if seq := r.byName.Get(name); ok && seq != nil {
+	if seq := r.byName.Get(name).state; ok && seq != nil {
 		if rn := seq.runs.Get(key.path); rn != nil {
 			return key, rn
 		}
@@ -160,10 +160,15 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		}
 		return
 	}
-	seq := r.byName.Get(key.name)
+	entry := r.byName.Get(key.name)
+	seq := entry.state
 	if seq == nil {
 		seq = new(sequenceState)
-		r.byName.Set(strings.Clone(key.name), seq)
+		r.byName.Set(strings.Clone(key.name), sequenceEntry{state: seq})
+	}
+	if g := r.byName.Generation(); g != seq.generation { // a snapshot of byName may hold the list
+		seq.generation = g
+		seq.shared.Store(true)
 	}
 	was := rn.insert
 	seq.updateRun(rn, func() {
@@ -176,12 +181,15 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 	if len(updates) > 0 {
 		_, path, _ := splitKey(updates[0].Key)
 		seq.runs.Set(unsafeString(path), rn)
-	} else if seq.runs.Len() == 0 {
-		r.byName.Delete(key.name)
 	}
 	if was != rn.insert {
 		seq.resolveMoves(rn, was)
 		r.trackLastInsert(rn, was)
+	}
+	if seq.runs.Len() == 0 {
+		r.byName.Delete(key.name)
+	} else if !entry.list.Identical(seq.list) {
+		r.byName.Edit(key.name).list = seq.list
 	}
 	if needed := rn.needsTombstone(); needed != rn.queued {
 		if rn.queued = needed; needed {
@@ -313,13 +321,20 @@ func (c *runData) text(from, to int) string {
 	return all[begin:]
 }
 
+// sequenceEntry is a sequence in the index of names. Readers of a snapshot use only list.
+type sequenceEntry struct {
+	state *sequenceState
+	list  sequence.List[runData] // a copy of state.list
+}
+
 // sequenceState is the state of one list or text: its runs, and their visible elements in order.
 type sequenceState struct {
-	runs      index.Table[*run]   // by path
-	moves     index.Table[[]*run] // by origin: the concurrent moves of one element
-	movedAway index.Table[bitset] // by path: the elements of a run that are origins in moves
-	list      sequence.List[runData]
-	shared    atomic.Bool // a snapshot of list was taken since its last change
+	runs       index.Table[*run]   // by path
+	moves      index.Table[[]*run] // by origin: the concurrent moves of one element
+	movedAway  index.Table[bitset] // by path: the elements of a run that are origins in moves
+	list       sequence.List[runData]
+	shared     atomic.Bool // a snapshot of list was taken since its last change
+	generation uint64      // of runStore.byName, at the last change
 }
 
 // snapshot returns a copy of the list that later changes do not affect. A nil receiver is empty.
@@ -461,6 +476,8 @@ func (m bitset) union(o bitset) bitset {
 	}
 	return m
 }
+
+func (m bitset) intersect(o bitset) bitset { return m.without(m.without(o)) }
 
 func (m bitset) without(o bitset) bitset {
 	for i := range m {

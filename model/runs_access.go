@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"iter"
+	"math"
 	"slices"
 	"strings"
 
@@ -58,9 +60,7 @@ func (r *runStore) view(name string, f func(list sequence.List[runData])) {
 	var list sequence.List[runData]
 	if h := r.author.host; h != nil {
 		defer h.RUnlock(h.RLock())
-		if seq := r.byName.Get(name); seq != nil {
-			list = seq.list
-		}
+		list = r.byName.Get(name).list
 	}
 	f(list)
 }
@@ -90,17 +90,36 @@ func (r *runStore) snapshot(name string) sequence.List[runData] {
 		return sequence.List[runData]{}
 	}
 	defer h.RUnlock(h.RLock())
-	return r.byName.Get(name).snapshot()
+	return r.byName.Get(name).state.snapshot()
 }
 
-// names returns the sorted names of the nonempty sequences.
-func (r *runStore) names() []string {
+// names iterates in order over the names of the nonempty sequences.
+func (r *runStore) names(yield func(string) bool) {
 	h := r.author.host
 	if h == nil {
-		return nil
+		return
 	}
-	defer h.RUnlock(h.RLock())
-	return r.sortedNames("")
+	reader := h.RLock()
+	all := r.snapshotAll("")
+	h.RUnlock(reader)
+	for name := range all {
+		if !yield(name) {
+			return
+		}
+	}
+}
+
+// snapshotAll returns the nonempty sequences whose names start with prefix, in order. The caller
+// holds the lock, but need not hold it to use the result.
+func (r *runStore) snapshotAll(prefix string) iter.Seq2[string, sequence.List[runData]] {
+	view := r.byName.Snapshot()
+	return func(yield func(string, sequence.List[runData]) bool) {
+		for name, e := range view.Prefix(prefix) {
+			if e.list.Len() > 0 && !yield(name, e.list) {
+				return
+			}
+		}
+	}
 }
 
 // tend implements Tender.Tend.
@@ -112,20 +131,51 @@ func (r *runStore) tend(ctx context.Context) error {
 	reader := a.host.RLock()
 	due := r.empty.Len() > 0
 	a.host.RUnlock(reader)
-	if !due {
-		return nil
+	for next := ""; due; due = next != "" {
+		start := next
+		err := a.host.Write(ctx, true, func(tx *Tx) error {
+			next = r.putTombstones(tx, start)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
 	}
-	return a.host.Write(ctx, true, func(tx *Tx) error {
-		r.putTombstones(tx)
-		return nil
-	})
+	return nil
 }
 
-// sortedNames returns the sorted names of the nonempty sequences that start with prefix. The caller
-// holds the lock.
-func (r *runStore) sortedNames(prefix string) []string {
-	return r.byName.SortedKeys(prefix, func(_ string, seq *sequenceState) bool { return seq.list.Len() > 0 })
+// remove removes a range of the named sequence. Given the sequence's length, where returns the start
+// and size of that range. A range that consists of many runs takes several writes. The later ones
+// remove the elements that were in the range at the time of the first.
+func (r *runStore) remove(ctx context.Context, name string, where func(length int) (at, n int)) error {
+	if r.author.host == nil {
+		return ErrDetached
+	}
+	var list sequence.List[runData]
+	var at, n, done int
+	err := r.author.host.Write(ctx, true, func(tx *Tx) error {
+		e := r.edit(tx, name)
+		at, n = where(e.list().Len())
+		if err := e.checkRange(at, n); err != nil {
+			return err
+		}
+		if done = e.removeSome(e.list(), at, n, maxBatch); done < n {
+			list = e.seq.snapshot()
+		}
+		return nil
+	})
+	for err == nil && done < n {
+		at, n = at+done, n-done
+		err = r.author.host.Write(ctx, true, func(tx *Tx) error {
+			done = r.edit(tx, name).removeSome(list, at, n, maxBatch)
+			return nil
+		})
+	}
+	return err
 }
+
+// everything is an argument for runStore.remove that selects the whole sequence.
+func everything(length int) (at, n int) { return 0, length }
 
 // runsChange holds the edits to one sequence.
 type runsChange struct {
@@ -136,21 +186,21 @@ type runsChange struct {
 // watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
 func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
 	w := &stateWatcher[sequence.List[runData]]{
-		prefix: cfg.Prefix,
-		nameOf: nameInKey,
+		prefix:   cfg.Prefix,
+		nameOf:   nameInKey,
+		snapshot: func() iter.Seq2[string, sequence.List[runData]] { return r.snapshotAll(cfg.Prefix) },
 		key: func(u *Update) (string, bool) {
 			at, _ := r.find(u)
-			return strings.Clone(at.name), at.valid && strings.HasPrefix(at.name, cfg.Prefix)
+			return strings.Clone(at.name), at.valid
 		},
 		read: func(name string) (sequence.List[runData], bool) {
-			list := r.byName.Get(name).snapshot()
+			list := r.byName.Get(name).state.snapshot()
 			return list, list.Len() > 0
 		},
 		equal:    sequence.List[runData].Identical,
 		initial:  cfg.State,
 		yieldEnd: end,
 	}
-	w.snapshot = collectStates(func() []string { return r.sortedNames(cfg.Prefix) }, w.read)
 	watchStates(ctx, r.author.host, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
 		edits := sequence.Diff(c.old, c.current, sameElements)
 		return runsChange{c.key, edits}, len(edits) > 0
@@ -241,7 +291,7 @@ type edit struct {
 	seq  *sequenceState // nil if the sequence is empty
 }
 
-func (r *runStore) edit(tx *Tx, name string) edit { return edit{r, tx, name, r.byName.Get(name)} }
+func (r *runStore) edit(tx *Tx, name string) edit { return edit{r, tx, name, r.byName.Get(name).state} }
 
 // list returns the sequence as it was before the write.
 func (e edit) list() sequence.List[runData] {
@@ -251,11 +301,18 @@ func (e edit) list() sequence.List[runData] {
 	return e.seq.list
 }
 
+// checkRange returns an error unless the sequence has n elements starting at index at.
+func (e edit) checkRange(at, n int) error {
+	if length := e.list().Len(); at < 0 || n < 0 || at > length || n > length-at {
+		return fmt.Errorf("%w: %d to %d of %q, whose length is %d", ErrIndex, at, at+n, e.name, length)
+	}
+	return nil
+}
+
 // replace replaces the n elements starting at index at with chunks.
 func (e edit) replace(at, n int, kind Kind, chunks []chunk) error {
-	list := e.list()
-	if at < 0 || n < 0 || at > list.Len() || n > list.Len()-at {
-		return fmt.Errorf("%w: %d to %d of %q, whose length is %d", ErrIndex, at, at+n, e.name, list.Len())
+	if err := e.checkRange(at, n); err != nil {
+		return err
 	}
 	e.remove(at, n)
 	if len(chunks) == 0 {
@@ -278,7 +335,7 @@ func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
 		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, chunks[0].value), Kind: kind})
 		return nil
 	}
-	slot := e.slot(after, before, uint64(next()))
+	slot := e.slot(after, before, kind, uint64(next()))
 	if slot.Len() > maxPath {
 		return fmt.Errorf("%w: index %d of %q needs a path of %d bytes, and the limit is %d", ErrTooDeep, at, e.name, slot.Len(), maxPath)
 	}
@@ -296,14 +353,17 @@ func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
 
 // slot chooses where to insert between two neighbors. It avoids a long path if it can, so that
 // paths do not keep growing in a sequence that is edited for a long time. An insert next to this
-// node's previous one is exempt, because the two must stay together.
-func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slot {
-	author := e.runs.author.id()
+// node's previous one is exempt, because the two must stay together. A move is not.
+func (e edit) slot(after, before sequence.Position, kind Kind, version uint64) sequence.Slot {
+	author, moved := e.runs.author.id(), kind&kindMoved != 0
 	slot := sequence.Between(after, before, author, version)
-	if slot.Len() <= longPath || e.inLastRun(after) || e.inLastRun(before) {
+	if slot.Len() <= longPath || !moved && (e.inLastRun(after) || e.inLastRun(before)) {
 		return slot
 	}
-	return slot.Shorten(after, before, author, version)
+	if slot = slot.Shorten(after, before, author, version); moved {
+		return slot.Bisect(after, before, author, longPath)
+	}
+	return slot
 }
 
 // inLastRun reports whether p is in the run that this node wrote last.
@@ -330,25 +390,38 @@ func (e edit) extendable(after, before sequence.Position, kind Kind, chunks []ch
 }
 
 // remove removes the n elements starting at index at, with one update per run.
-func (e edit) remove(at, n int) {
+func (e edit) remove(at, n int) { e.removeSome(e.list(), at, n, math.MaxInt) }
+
+// removeSome removes the n elements starting at index at of list, which is the sequence or an earlier
+// snapshot of it. It skips those that have since been removed or moved. It stops after limit spans,
+// and returns the number of elements that it has dealt with.
+func (e edit) removeSome(list sequence.List[runData], at, n, limit int) (done int) {
+	if e.seq == nil {
+		return n
+	}
 	var all []*run
 	which := map[*run]bitset{}
-	for s := range e.list().From(at) {
-		if n <= 0 {
+	for s := range list.From(at) {
+		if done == n || limit == 0 {
 			break
 		}
-		rn := e.seq.runs.Get(s.Run.Path)
-		m, ok := which[rn]
-		if !ok {
-			all = append(all, rn)
+		s.To = s.From + min(s.Len(), n-done)
+		done, limit = done+s.Len(), limit-1
+		if rn := e.seq.runs.Get(s.Run.Path); rn != nil {
+			m, ok := which[rn]
+			if !ok {
+				all = append(all, rn)
+			}
+			m.addRange(s.From, s.To)
+			which[rn] = m
 		}
-		m.addRange(s.From, min(s.To, s.From+n))
-		which[rn] = m
-		n -= s.Len()
 	}
 	for _, rn := range all {
-		e.removeFromRun(rn, which[rn])
+		if m := which[rn].intersect(e.seq.visible(rn)); m != (bitset{}) {
+			e.removeFromRun(rn, m)
+		}
 	}
+	return done
 }
 
 // removeFromRun removes the given elements of rn.
@@ -423,17 +496,21 @@ func (r *runStore) isSealed(rn *run) bool {
 }
 
 // putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
-// a node does so only if it wrote one of the run's updates or is the first member.
-func (r *runStore) putTombstones(tx *Tx) {
+// a node does so only if it wrote one of the run's updates or is the first member. It examines one
+// batch of runs, beginning at the key start, and returns the key of the next run, or "" at the end.
+func (r *runStore) putTombstones(tx *Tx, start string) (next string) {
 	members, _ := r.author.host.(MemberHost)
-	first, self := members == nil || members.First(), r.author.self.Self().Node
-	due := func(_ string, rn *run) bool {
+	first, self, left := members == nil || members.First(), r.author.self.Self().Node, maxBatch
+	for key, rn := range r.empty.From(start) {
+		if left--; left < 0 {
+			return key
+		}
 		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
-		return (mine || first) && r.canTombstone(rn, self, members)
+		if (mine || first) && r.canTombstone(rn, self, members) {
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
+		}
 	}
-	for _, key := range r.empty.SortedKeys("", due) {
-		tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
-	}
+	return ""
 }
 
 // canTombstone reports whether no further insert can arrive for the empty run rn.

@@ -56,9 +56,9 @@ func (m *Text) TryInsert(ctx context.Context, name string, at int, text string) 
 }
 
 // Remove removes n runes from the named text, starting at index at. It blocks and fails as
-// [Text.Insert] does.
+// [Text.Insert] does. Like [List.Remove], it may take several writes for a large range.
 func (m *Text) Remove(ctx context.Context, name string, at, n int) error {
-	return m.replace(ctx, true, name, at, n, "")
+	return m.runs.remove(ctx, name, func(int) (int, int) { return at, n })
 }
 
 // Replace replaces the n runes starting at index at with text. The change is atomic on this node
@@ -108,17 +108,10 @@ func textChunks(text string) []chunk {
 	return all
 }
 
-// Delete removes every rune that this node sees in the named text. It blocks and fails as [Map.Set]
-// does.
+// Delete removes every rune that this node sees in the named text. Like [List.Remove], it may take
+// several writes. It blocks and fails as [Map.Set] does.
 func (m *Text) Delete(ctx context.Context, name string) error {
-	if m.runs.author.host == nil {
-		return ErrDetached
-	}
-	return m.runs.author.host.Write(ctx, true, func(tx *Tx) error {
-		e := m.runs.edit(tx, name)
-		e.remove(0, e.list().Len())
-		return nil
-	})
+	return m.runs.remove(ctx, name, everything)
 }
 
 // Get returns the contents of the named text.
@@ -151,7 +144,7 @@ func (m *Text) Len(name string) int { return m.runs.length(name) }
 // text is read when the iteration reaches it. The loop body may write to m.
 func (m *Text) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
-		for _, name := range m.runs.names() {
+		for name := range m.runs.names {
 			if text := m.Get(name); text != "" && !yield(name, text) {
 				return
 			}

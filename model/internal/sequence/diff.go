@@ -21,21 +21,14 @@ type differ[D any] struct {
 	same  func(a, b *Run[D]) bool
 	edits []Edit[D]
 	at    int // number of elements of the new list processed so far
+	end   int // the value of at where the last edit ends
 }
 
 // last returns the edit that ends at the current index, and starts one if necessary.
 func (d *differ[D]) last() *Edit[D] {
-	if n := len(d.edits); n > 0 {
-		e := &d.edits[n-1]
-		added := 0
-		for _, s := range e.Added {
-			added += s.Len()
-		}
-		if e.At+added == d.at {
-			return e
-		}
+	if len(d.edits) == 0 || d.end != d.at {
+		d.edits, d.end = append(d.edits, Edit[D]{At: d.at}), d.at
 	}
-	d.edits = append(d.edits, Edit[D]{At: d.at})
 	return &d.edits[len(d.edits)-1]
 }
 
@@ -50,6 +43,7 @@ func (d *differ[D]) add(s Span[D]) {
 		e := d.last()
 		e.Added = append(e.Added, s)
 		d.at += s.Len()
+		d.end = d.at
 	}
 }
 

@@ -279,6 +279,38 @@ func TestShorten(t *testing.T) {
 	}
 }
 
+// A bisected slot lies between the same neighbors, whichever way the other paths were chosen.
+func TestBisect(t *testing.T) {
+	t.Parallel()
+	rulers := 0
+	bisected := func(after, before Position, author Author, version uint64) Slot {
+		s := shortened(after, before, author, version).Bisect(after, before, author, 8)
+		if !s.fits(after, before, version) {
+			t.Fatalf("slot %x does not lie between %x and %x", s.prefix, after, before)
+		}
+		rulers += min(lastRuler(s.prefix), 1)
+		return s
+	}
+	for seed := range uint64(100) {
+		rng := rand.New(rand.NewPCG(seed, 6))
+		d, at := &doc{t: t}, 0
+		for range 150 {
+			if at = min(at+rng.IntN(2), len(d.want)); rng.IntN(20) == 0 {
+				at = rng.IntN(len(d.want) + 1)
+			}
+			d.between = []func(Position, Position, Author, uint64) Slot{Between, shortened, bisected, bisected, bisected}[rng.IntN(5)]
+			d.insert(authors[rng.IntN(len(authors))], at, strings.Repeat(string(rune('a'+rng.IntN(26))), []int{1, 1, 1, 1, 2, MaxRunLen}[rng.IntN(6)]))
+			if from := rng.IntN(len(d.want)); rng.IntN(4) == 0 {
+				d.remove(from, rng.IntN(len(d.want)-from))
+			}
+			d.check()
+		}
+	}
+	if rulers == 0 {
+		t.Error("no slot was below a ruler")
+	}
+}
+
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	a := string(authors[0][:])

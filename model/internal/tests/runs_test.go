@@ -465,6 +465,147 @@ func TestKeysStayShortInALongHistory(t *testing.T) {
 	}
 }
 
+// Moves that keep going between the latest ones must lengthen the keys, but only by about half a byte
+// each. Other patterns don't lengthen them, even at a position that is already deep.
+func TestKeysOfRepeatedMoves(t *testing.T) {
+	t.Parallel()
+	const size, nesting, moves = 10, 150, 800
+	zigzag := func(i int, _ *rand.Rand) (from, to int) { return 4 + i%2*2, 5 }
+	for _, tt := range []struct {
+		name      string
+		move      func(i int, rng *rand.Rand) (from, to int)
+		maxGrowth int
+	}{
+		{"forward", func(int, *rand.Rand) (int, int) { return 4, 5 }, 100},
+		{"backward", func(int, *rand.Rand) (int, int) { return 6, 5 }, 100},
+		{"at random among three", func(_ int, rng *rand.Rand) (int, int) { return 4 + rng.IntN(3), 4 + rng.IntN(3) }, 100},
+		{"to the front", func(_ int, rng *rand.Rand) (int, int) { return rng.IntN(size), 0 }, 0},
+		{"zigzag", zigzag, moves * 6 / 10},
+		{"to the middle", func(_ int, rng *rand.Rand) (int, int) { return rng.IntN(size), 5 }, moves},
+	} {
+		for _, writers := range []int{1, 3} {
+			rng := rand.New(rand.NewPCG(1, 9))
+			g := newEditorGroup(t, "list", writers)
+			want := g.fresh(size)
+			g.commit(g.editors[0], g.editors[0].replace(0, 0, want...))
+			run := func(n int, move func(int, *rand.Rand) (int, int)) {
+				for i := range n {
+					g.sync()
+					e := g.editors[rng.IntN(writers)]
+					from, to := move(i, rng)
+					g.commit(e, e.move(from, to))
+					elem := want[from]
+					want = slices.Insert(slices.Delete(want, from, from+1), to, elem)
+				}
+			}
+			run(nesting, zigzag)
+			before := g.longestKey()
+			run(moves, tt.move)
+			if got := g.converge(); !slices.Equal(got, want) {
+				t.Errorf("%s, %d writers: got %x, want %x", tt.name, writers, got, want)
+			}
+			if growth := g.longestKey() - before; growth > tt.maxGrowth {
+				t.Errorf("%s, %d writers: keys grew by %d bytes, want at most %d", tt.name, writers, growth, tt.maxGrowth)
+			}
+		}
+	}
+}
+
+// batchHost records the size of the largest write, and can act between writes.
+type batchHost struct {
+	*testhost.Host
+	largest int
+	between func() // if not nil, called once, after the next write
+}
+
+func attachBatched(t *testing.T, m model.Handle) *batchHost {
+	h := &batchHost{Host: testhost.New(m)}
+	must(t, m.Bind(h))
+	return h
+}
+
+func (h *batchHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
+	before := h.Version
+	err := h.Host.Write(ctx, wait, f)
+	h.largest = max(h.largest, int(h.Version-before))
+	if between := h.between; between != nil {
+		h.between = nil
+		between()
+	}
+	return err
+}
+
+// A large removal takes several small writes, and removes only what was in its range at the start.
+func TestLargeRemoval(t *testing.T) {
+	t.Parallel()
+	const size = 1000
+	fill := func() (*model.List[int], *batchHost) {
+		m := new(model.List[int])
+		h := attachBatched(t, m)
+		for i := range size {
+			must(t, m.Insert(ctx, "s", 0, size-1-i)) // each element is a run
+		}
+		return m, h
+	}
+	for name, tt := range map[string]struct {
+		between func(m *model.List[int]) error
+		want    []int
+	}{
+		"alone":   {func(*model.List[int]) error { return nil }, []int{0, size - 1}},
+		"insert":  {func(m *model.List[int]) error { return m.Insert(ctx, "s", 300, -1) }, []int{0, -1, size - 1}},
+		"move":    {func(m *model.List[int]) error { return m.Move(ctx, "s", m.Len("s")-2, 0) }, []int{size - 2, 0, size - 1}},
+		"removal": {func(m *model.List[int]) error { return m.Remove(ctx, "s", 0, 200) }, []int{size - 1}},
+		"delete":  {func(m *model.List[int]) error { return m.Delete(ctx, "s") }, nil},
+	} {
+		m, h := fill()
+		h.between = func() { must(t, tt.between(m)) }
+		must(t, m.Remove(ctx, "s", 1, size-2))
+		if got := listOf(m, "s"); !slices.Equal(got, tt.want) || h.largest > 256 {
+			t.Errorf("%s: left %v after writes of up to %d updates, want %v and at most 256", name, got, h.largest, tt.want)
+		}
+	}
+
+	m, h := fill()
+	failure := errors.New("failure")
+	h.between = func() { h.Err = failure }
+	if err := m.Delete(ctx, "s"); !errors.Is(err, failure) || m.Len("s") != size-256 {
+		t.Errorf("Delete = %v and left %d elements, want the second write's error and %d", err, m.Len("s"), size-256)
+	}
+}
+
+// Tend writes the tombstones of many runs in several small writes.
+func TestLargeTend(t *testing.T) {
+	t.Parallel()
+	const size = 1000
+	var author, other model.Text
+	a, b := attachBatched(t, &author), testhost.Attach(&other)
+	b.Replica.Node = "b"
+	for range size {
+		must(t, author.Insert(ctx, "s", 0, "x"))
+		b.Receive(a.Log[len(a.Log)-1])
+		must(t, other.Delete(ctx, "s")) // the author might still extend the run, so this is no tombstone
+	}
+	exchange(a.Host, b)
+	before := a.Version
+	must(t, author.Tend(ctx), author.Tend(ctx))
+	if n := a.Version - before; n != size || a.largest > 256 {
+		t.Errorf("Tend wrote %d updates, up to %d at once, want %d and at most 256", n, a.largest, size)
+	}
+}
+
+// A watch starts from the sequences as they were, even if they change before its loop reads them.
+func TestWatchStartsFromSnapshot(t *testing.T) {
+	t.Parallel()
+	var m model.Text
+	h := testhost.Attach(&m)
+	must(t, m.Insert(ctx, "s", 0, "ac"))
+	h.OnWatch = func() { must(t, m.Insert(ctx, "s", 1, "b")) }
+	got := slices.Collect(m.Watch(ctx, model.WatchConfig{}))
+	if want := []model.TextChange{{Text: "s", At: 1, Added: "b"}}; !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 // At the limit of nesting, an insert or move fails and changes nothing. Other edits still work.
 func TestTooDeep(t *testing.T) {
 	t.Parallel()
