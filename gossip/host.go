@@ -17,6 +17,8 @@ import (
 var (
 	_ model.Host         = (*host)(nil)
 	_ model.DraftHost    = (*host)(nil)
+	_ model.LineageHost  = (*host)(nil)
+	_ model.ReleaseHost  = (*host)(nil)
 	_ model.ReportHost   = (*host)(nil)
 	_ model.SeedHost     = (*host)(nil)
 	_ model.SelfHost     = (*host)(nil)
@@ -173,6 +175,12 @@ func (h *host) Self() clock.Replica { return h.node.core.Engine.Self() }
 
 // Next implements model.VersionHost.
 func (h *host) Next() clock.Version { return h.node.core.Engine.LastVersion() + 1 }
+
+// Lineage implements model.LineageHost.
+func (h *host) Lineage() clock.Dot { return h.node.lineage.Next(h.node.core.Engine) }
+
+// Upgraded implements model.ReleaseHost.
+func (h *host) Upgraded() bool { return h.node.core.Engine.Upgraded() }
 
 // Stable implements model.StableHost.
 func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime() }

@@ -139,6 +139,12 @@ func (n *Node) shutdown(ctx context.Context) error {
 	n.queries.Wait()
 	n.core.Flush() // a writer may still be sending
 	unsaved := n.store.Close()
+	if unsaved == nil {
+		n.core.Mu.Lock()
+		leave := n.lineage.Close(n.core.Engine)
+		n.core.Mu.Unlock()
+		leave()
+	}
 	n.logs.Close()
 	switch {
 	case !first:

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/lineage"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/maintenance"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
@@ -79,6 +80,7 @@ type Node struct {
 	// Guarded by core.Mu.
 	spaces    map[string]*host // the attached spaces
 	standings *roster.Standings
+	lineage   lineage.Lineage
 
 	undecodable atomic.Uint64 // reads of values that a model could not decode
 
@@ -149,10 +151,16 @@ func start(ctx context.Context, cfg Config) (n *Node, err error) {
 // load returns an idle node with the state in Config.Dir, if that is set.
 func load(ctx context.Context, cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n, err := newNode(cfg, logs)
-	if err == nil && cfg.Dir != "" {
-		err = n.store.Open(ctx, persist.Config{Dir: cfg.Dir, Sync: cfg.Sync, Refill: cfg.Refill, WrapFiles: cfg.wrapFiles})
+	if err != nil || cfg.Dir == "" {
+		return n, err
 	}
-	return n, err
+	if err := n.store.Open(ctx, persist.Config{Dir: cfg.Dir, Sync: cfg.Sync, Refill: cfg.Refill, WrapFiles: cfg.wrapFiles}); err != nil {
+		return nil, err
+	}
+	n.core.Mu.Lock() // the store may already be writing a snapshot
+	defer n.core.Mu.Unlock()
+	n.lineage.Open(cfg.Dir, n.core.Engine)
+	return n, nil
 }
 
 // newNode returns an idle node with an empty engine and no network.
@@ -259,9 +267,13 @@ func (n *Node) connect(t transport.Transport) {
 	if c, ok := t.(transport.HeaderCompressor); ok {
 		c.SetHeaderFunc(wire.Header)
 	}
+	hasSeeds := len(cfg.Join) > 0 || cfg.Discover != nil
+	onSynced := func(now time.Time) {
+		n.lineage.Synced(now, n.core.Engine, hasSeeds)
+		n.waiters.Check(now, nil)
+	}
 	n.startup = startup.Begin(n.core, startup.Config{
-		Transport: t, HasPeers: n.hasPeers, OnSynced: func(now time.Time) { n.waiters.Check(now, nil) },
-		HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil, Refilling: n.store.NeedsRefill(),
+		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: hasSeeds, Refilling: n.store.NeedsRefill(),
 		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval,
 	})
 	n.receiver = &pipeline.Receiver{

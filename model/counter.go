@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -34,10 +33,10 @@ var ErrOverflow = errors.New("model: counter overflow")
 //
 // The zero value is ready to attach. Once attached, a Counter is safe for concurrent use.
 //
-// Each replica retains one update per counter, which holds that replica's running total. A node
-// becomes a new replica when it restarts, so a counter costs one update for every incarnation that
-// has added to it. A reset replaces those updates with a single permanent one that records their
-// totals.
+// A counter takes one update for each node that has added to it, which holds that node's running
+// total. After an orderly restart with gossip.Config.Dir, a node usually continues its totals.
+// After any other restart it begins new ones, and the old ones stay until the counter is reset. See
+// gossip/docs/data-types.md for the conditions.
 //
 // Additions on different nodes can together overflow an int64 even though each succeeds. The
 // counter then reads as math.MaxInt64 or math.MinInt64. The exact sum is preserved, and is visible
@@ -45,7 +44,7 @@ var ErrOverflow = errors.New("model: counter overflow")
 type Counter struct {
 	host           Host
 	self           SelfHost
-	counters       index.Table[*counterState]
+	counters       index.Tree[counterEntry]
 	live           int             // number of counters that exist
 	expiredThrough clock.Timestamp // additions that expire at or before this time do not count
 	superseded     []*Update       // backs the last Effect's Superseded
@@ -71,27 +70,17 @@ func (m *Counter) add(ctx context.Context, wait bool, name string, n int64) erro
 		return ErrDetached
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		return m.put(tx, name, n, 0, func(c *counterState) tally {
-			own := tally{replica: m.self.Self()}
-			if c != nil {
-				own = c.latestTally(own)
-			}
-			return own
-		})
+		return m.put(tx, name, n, 0, m.writer().lastingTally)
 	})
 }
 
-// put writes the tally that own returns, increased by n. The argument of own is nil if the counter
-// does not exist.
+// put writes the tally that own returns, increased by n.
 func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(c *counterState) tally) error {
 	if n == 0 {
 		return nil
 	}
-	var sum int128
-	c := m.counters.Get(name)
-	if c != nil {
-		sum = c.sum
-	}
+	c := m.counters.Get(name).load()
+	sum := c.sum
 	if n > 0 {
 		sum.addSub(uint64(n), 0)
 	} else {
@@ -112,7 +101,7 @@ func (m *Counter) Value(name string) int64 {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.valueLocked(name)
+	return m.counters.Get(name).value
 }
 
 // Len returns the number of counters. It includes counters that were reset, but not those that were
@@ -129,41 +118,27 @@ func (m *Counter) Len() int {
 // iteration starts, so the loop body may write to m.
 func (m *Counter) All() iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
-		for _, c := range m.snapshot() {
-			if !yield(c.name, c.value) {
+		if m.host == nil {
+			return
+		}
+		reader := m.host.RLock()
+		all := m.snapshot("")
+		m.host.RUnlock(reader)
+		all(yield)
+	}
+}
+
+// snapshot returns the counters whose names start with prefix, in order. The caller holds the lock,
+// but need not hold it to use the result.
+func (m *Counter) snapshot(prefix string) iter.Seq2[string, int64] {
+	view := m.counters.Snapshot()
+	return func(yield func(string, int64) bool) {
+		for name, e := range view.Prefix(prefix) {
+			if e.exists && !yield(name, e.value) {
 				return
 			}
 		}
 	}
-}
-
-type namedValue struct {
-	name  string
-	value int64
-}
-
-func (m *Counter) snapshot() []namedValue {
-	if m.host == nil {
-		return nil
-	}
-	reader := m.host.RLock()
-	all := make([]namedValue, 0, m.live)
-	for name, c := range m.counters.All() { // order: sorted below
-		if c.exists() {
-			all = append(all, namedValue{name, c.sum.clamp()})
-		}
-	}
-	m.host.RUnlock(reader)
-	slices.SortFunc(all, func(a, b namedValue) int { return strings.Compare(a.name, b.name) })
-	return all
-}
-
-// valueLocked is like Value, but the caller holds the lock.
-func (m *Counter) valueLocked(name string) int64 {
-	if c := m.counters.Get(name); c != nil {
-		return c.sum.clamp()
-	}
-	return 0
 }
 
 // Type implements [Typed].
@@ -171,11 +146,13 @@ func (m *Counter) Type() string { return "counter" }
 
 // Apply implements [Model].
 func (m *Counter) Apply(u *Update) Effect {
-	c := m.counters.Get(keyOf(u))
-	if c == nil {
-		c = new(counterState)
-		m.counters.Set(string(u.Key), c) // copy the key, which outlives u
+	e := m.counters.Edit(keyOf(u))
+	if e == nil {
+		m.counters.Set(string(u.Key), counterEntry{}) // copy the key, which outlives u
+		e = m.counters.Edit(keyOf(u))
 	}
+	c := e.load()
+	defer m.store(e, c)
 	clear(m.superseded)
 	m.superseded = m.superseded[:0]
 	if u.Kind == kindReset {
@@ -188,7 +165,7 @@ func (m *Counter) Apply(u *Update) Effect {
 		return Effect{Redundant: true}
 	case !ok:
 		c.adds = slices.Insert(c.adds, i, t)
-		m.replaceAdd(c, tally{}, t)
+		m.account(c, t, +1)
 		return Effect{}
 	}
 	old := c.adds[i]
@@ -199,30 +176,27 @@ func (m *Counter) Apply(u *Update) Effect {
 		return Effect{}
 	}
 	c.adds[i] = t
-	if old.update.Expires == 0 && u.Expires == 0 { // fast path: only the sum changes
-		c.sum.add(t)
-		c.sum.sub(old)
-	} else {
-		m.replaceAdd(c, old, t)
-	}
+	m.account(c, old, -1)
+	m.account(c, t, +1)
 	m.superseded = append(m.superseded, old.update)
 	return Effect{Superseded: m.superseded}
 }
 
 // Discard implements [Model].
 func (m *Counter) Discard(u *Update) {
-	c := m.counters.Get(keyOf(u))
-	if c == nil {
+	e := m.counters.Edit(keyOf(u))
+	if e == nil {
 		return
 	}
-	defer m.updateLen(c, c.exists())
+	c := e.load()
 	if u.Kind == kindReset {
 		c.resets = slices.DeleteFunc(c.resets, func(r reset) bool { return r.update.Dot == u.Dot })
 		m.recompute(c)
 	} else if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
-		m.accountUnexpired(c, c.adds[i], -1)
+		m.account(c, c.adds[i], -1)
 		c.adds = slices.Delete(c.adds, i, i+1)
 	}
+	m.store(e, c)
 	if len(c.adds) == 0 && len(c.resets) == 0 {
 		m.counters.Delete(keyOf(u))
 	}
@@ -230,8 +204,9 @@ func (m *Counter) Discard(u *Update) {
 
 // Verify implements [Verifier].
 func (m *Counter) Verify(u *Update) bool {
-	c := m.counters.Get(keyOf(u))
-	if c == nil {
+	e := m.counters.Get(keyOf(u))
+	c := e.load()
+	if e.value != c.sum.clamp() {
 		return false
 	}
 	if u.Kind == kindReset {
@@ -291,18 +266,11 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 	if m.host == nil {
 		return ErrDetached
 	}
-	versions, ok := m.host.(VersionHost)
-	if !ok {
+	if _, ok := m.host.(VersionHost); !ok {
 		return errNoVersion
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		return m.put(tx, name, n, ttl, func(c *counterState) tally {
-			self := m.self.Self()
-			if own, ok := c.unexpiredTally(self, m.expiredThrough); ok {
-				return own
-			}
-			return tally{replica: expiringReplica(self, versions.Next())}
-		})
+		return m.put(tx, name, n, ttl, func(c *counterState) tally { return m.writer().expiringTally(c, m.expiredThrough) })
 	})
 }
 
@@ -316,9 +284,11 @@ func (m *Counter) Reset(ctx context.Context, name string) error {
 // Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]
 // until it is added to again. A concurrent addition on another node keeps the counter in existence.
 //
-// Like Reset, Delete leaves one permanent update that records each replica's total. Without it, a
-// replica's next addition would restore its entire total. If you create an unbounded number of
-// counters, use [Counter.AddTTL] instead.
+// If the counter consists only of totals that this node can continue, and was never reset, all of
+// its memory is released once the delete is garbage-collected. Otherwise Delete leaves one permanent
+// update that records each node's total, as Reset does. Without it, a node's next addition would
+// restore its entire total. If several nodes add to an unbounded number of counters, use
+// [Counter.AddTTL] instead.
 func (m *Counter) Delete(ctx context.Context, name string) error {
 	return m.reset(ctx, name, (*counterState).exists, true)
 }
@@ -329,8 +299,14 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		c := m.counters.Get(name)
-		if c == nil || !needed(c) {
+		c := m.counters.Get(name).load()
+		if !needed(c) {
+			return nil
+		}
+		if deleted && m.writer().canErase(c) && isUpgraded(m.host) {
+			for i, t := range c.adds {
+				tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Value: t.append(nil), Joined: i > 0})
+			}
 			return nil
 		}
 		seen := slices.Clone(c.resetTotals)
@@ -344,10 +320,11 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 
 // Expire implements [Expirer].
 func (m *Counter) Expire(u *Update) {
-	if c := m.counters.Get(keyOf(u)); c != nil && u.Kind != kindReset {
+	if e := m.counters.Edit(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
+		c := e.load()
 		if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
-			defer m.updateLen(c, c.exists())
 			c.account(c.adds[i], -1)
+			m.store(e, c)
 		}
 	}
 	m.expiredThrough = u.Expires
@@ -375,22 +352,18 @@ type CounterChange struct {
 func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
 	return func(yield func(CounterChange) bool) {
 		w := &stateWatcher[int64]{
-			prefix: cfg.Prefix,
-			nameOf: keyOf,
-			key: func(u *Update) (string, bool) {
-				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
-			},
+			prefix:   cfg.Prefix,
+			nameOf:   keyOf,
+			snapshot: func() iter.Seq2[string, int64] { return m.snapshot(cfg.Prefix) },
+			key:      func(u *Update) (string, bool) { return string(u.Key), true },
 			read: func(name string) (int64, bool) {
-				c := m.counters.Get(name)
-				return m.valueLocked(name), c != nil && c.exists()
+				e := m.counters.Get(name)
+				return e.value, e.exists
 			},
 			equal:    func(a, b int64) bool { return a == b },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),
 		}
-		w.snapshot = collectStates(func() []string {
-			return m.counters.SortedKeys(cfg.Prefix, func(_ string, c *counterState) bool { return c.exists() })
-		}, w.read)
 		watchStates(ctx, m.host, w, w, func(c stateChange[int64]) (CounterChange, bool) {
 			return CounterChange{Name: c.key, Value: c.current, Old: c.old, Deleted: !c.exists}, true
 		}, func(c CounterChange, more bool) bool {

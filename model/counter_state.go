@@ -10,13 +10,50 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
+// counterEntry is a counter in the index. Readers of a snapshot use only value and exists.
+type counterEntry struct {
+	value  int64
+	exists bool
+	// A counter that consists of a single reset may never be used again. To save memory, its state is
+	// nil, and is rebuilt from the reset when needed.
+	state *counterState
+	reset *Update
+}
+
+// load returns the counter's state, which is empty for the zero entry. After changing the state,
+// call Counter.store.
+func (e counterEntry) load() *counterState {
+	switch {
+	case e.state != nil:
+		return e.state
+	case e.reset != nil:
+		seen := parseTallies(e.reset)
+		return &counterState{resets: []reset{{e.reset, seen}}, resetTotals: seen}
+	}
+	return new(counterState)
+}
+
+// store makes c the state of e, and updates the number of counters.
+func (m *Counter) store(e *counterEntry, c *counterState) {
+	if e.exists {
+		m.live--
+	}
+	*e = counterEntry{value: c.sum.clamp(), exists: c.exists(), state: c}
+	if len(c.adds) == 0 && len(c.resets) == 1 {
+		e.state, e.reset = nil, c.resets[0].update
+	}
+	if e.exists {
+		m.live++
+	}
+}
+
 // counterState is the state of one counter.
 type counterState struct {
 	adds        []tally // sorted by replica; excludes those that resetTotals covers
 	resets      []reset // concurrent resets; there is rarely more than one
 	resetTotals []tally // union of the totals that the resets had seen
-	sum         int128  // the value: unexpired adds, minus the parts that were reset
-	visibleAdds int     // number of adds that have not expired
+	sum         int128  // the value: visible adds, minus the parts that were reset
+	visibleAdds int     // number of adds that are neither expired nor tombstones
 }
 
 // reset is a reset update, with the totals that its writer had seen.
@@ -25,10 +62,11 @@ type reset struct {
 	seen   []tally
 }
 
-// kindReset marks a Counter update as a reset. All other updates are adds.
+// kindReset marks a Counter update as a reset. All other updates are adds, which carry a tally. An
+// add that is a tombstone supersedes the same updates as any other, but does not count.
 const kindReset Kind = 1
 
-// exists reports whether the counter has an unexpired add, or was reset and not deleted.
+// exists reports whether the counter has a visible add, or was reset and not deleted.
 func (c *counterState) exists() bool {
 	return c.visibleAdds > 0 || !isDeleted(c.resetTotals) &&
 		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
@@ -65,63 +103,20 @@ func (c *counterState) account(t tally, sign int) {
 	}
 }
 
-// accountUnexpired calls c.account unless t has expired.
-func (m *Counter) accountUnexpired(c *counterState, t tally, sign int) {
-	if !t.update.expired(m.expiredThrough) {
+// account calls c.account unless t has expired or is a tombstone.
+func (m *Counter) account(c *counterState, t tally, sign int) {
+	if !t.update.IsTombstone() && !t.update.expired(m.expiredThrough) {
 		c.account(t, sign)
 	}
 }
 
-// replaceAdd updates c's sum when t replaces old, which is zero if there was no previous tally.
-func (m *Counter) replaceAdd(c *counterState, old, t tally) {
-	defer m.updateLen(c, c.exists())
-	if old.update != nil {
-		m.accountUnexpired(c, old, -1)
-	}
-	m.accountUnexpired(c, t, +1)
-}
-
-// updateLen updates the number of counters after a change to c.
-func (m *Counter) updateLen(c *counterState, existed bool) {
-	switch exists := c.exists(); {
-	case exists && !existed:
-		m.live++
-	case existed && !exists:
-		m.live--
-	}
-}
-
-// compareAdds orders the adds of one replica. Equal totals mean that a later incarnation of the
-// node reissued the update.
+// compareAdds orders the adds of one replica. Equal totals mean that the later update deletes the
+// tally, or that a later incarnation of the node reissued it.
 func compareAdds(s, t tally) int {
 	if d := s.compare(t); d != 0 {
 		return d
 	}
 	return compareUpdates(s.update, t.update)
-}
-
-// Each time a replica starts an expiring tally from zero, it uses a fresh epoch. Otherwise nodes
-// would consider the new tally older than the expired one. That epoch is the replica's own, a time
-// in milliseconds that fits in epochBits bits, with the version of the tally's first update in the
-// bits above.
-const epochBits = 42
-
-func expiringReplica(self clock.Replica, version clock.Version) clock.Replica {
-	return clock.Replica{Node: self.Node, Epoch: self.Epoch + uint64(version)<<epochBits}
-}
-
-// unexpiredTally returns self's expiring tally, if it has one that has not expired yet.
-func (c *counterState) unexpiredTally(self clock.Replica, expiredThrough clock.Timestamp) (tally, bool) {
-	if c == nil {
-		return tally{}, false
-	}
-	for i, _ := findTally(c.adds, self); i < len(c.adds) && c.adds[i].replica.Node == self.Node; i++ {
-		t := c.adds[i]
-		if t.replica.Epoch != self.Epoch && (t.replica.Epoch-self.Epoch)%(1<<epochBits) == 0 && t.update.Expires != 0 && !t.update.expired(expiredThrough) {
-			return t, true
-		}
-	}
-	return tally{}, false
 }
 
 // A reset records deletion in the tally of the zero replica: the counter is deleted if plus, the
@@ -151,7 +146,6 @@ func isDeleted(seen []tally) bool {
 }
 
 func (m *Counter) applyReset(c *counterState, u *Update) Effect {
-	defer m.updateLen(c, c.exists())
 	r := reset{u, parseTallies(u)}
 	for _, old := range c.resets {
 		switch {
@@ -203,7 +197,7 @@ func (m *Counter) recompute(c *counterState) {
 	}
 	c.sum, c.visibleAdds = int128{}, 0
 	for _, t := range c.adds {
-		m.accountUnexpired(c, t, +1)
+		m.account(c, t, +1)
 	}
 }
 
@@ -270,7 +264,7 @@ func mergeTally(tallies []tally, t tally) []tally {
 }
 
 // A tally is encoded without its node name, which comes from the update. The epoch is explicit,
-// because a later incarnation of the node may reissue the update.
+// because a later incarnation of the node may continue the tally or reissue the update.
 
 func (t tally) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, t.replica.Epoch)

@@ -168,6 +168,33 @@ type VersionHost interface {
 	Next() clock.Version
 }
 
+// LineageHost is a [Host] whose node can continue the work of its earlier incarnations. [Counter]
+// uses it to keep one running total across restarts.
+//
+// A lineage is a series of incarnations of one node, of which only the last is running. That one has
+// all updates that the others wrote, and no incarnation outside the series continues any of them.
+type LineageHost interface {
+	// Lineage returns the dot that the next update would have if the lineage were a single
+	// incarnation: the ID of its first replica, and a version that counts the updates of all. If
+	// the node cannot vouch for earlier incarnations, the result is the next update's own dot. The
+	// replica can change between calls. Call Lineage only in a function passed to Write.
+	Lineage() clock.Dot
+}
+
+// ReleaseHost is a [Host] that knows which releases the other nodes run. [Counter] uses it to avoid
+// updates that earlier releases would read differently.
+type ReleaseHost interface {
+	// Upgraded reports whether all known nodes run a release later than 81a32fe. Call it only in a
+	// function passed to Write.
+	Upgraded() bool
+}
+
+// isUpgraded calls h.Upgraded if h is a ReleaseHost, and otherwise returns true.
+func isUpgraded(h Host) bool {
+	r, ok := h.(ReleaseHost)
+	return !ok || r.Upgraded()
+}
+
 // StableHost is a [Host] that knows which updates have reached every member. [Set] and [Register]
 // use it to write smaller updates.
 type StableHost interface {

@@ -36,8 +36,8 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		u       *Update
 		corrupt func()
 	}{
-		{"counter total", &counter, adds, func() { counter.counters.Get("k").adds[0].plus ^= 1 }},
-		{"counter reset", &other, resets, func() { other.counters.Get("k").resets[0].seen[0].plus ^= 1 }},
+		{"counter total", &counter, adds, func() { counter.counters.Get("k").state.adds[0].plus ^= 1 }},
+		{"counter reset", &other, resets, func() { other.counters.Edit("k").value ^= 1 }},
 		{"map key", &m, value, func() { m.index.Delete("k") }},
 		{"stale map value", &m, value, func() { m.index.Delete("k"); m.index.Add(&flipped) }},
 		{"set element", &set, elem, func() { set.state.groups.Delete(keyOf(elem)) }},

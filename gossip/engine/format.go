@@ -57,6 +57,17 @@ func (e *Engine) SetFormat(name string, f Format) {
 	}
 }
 
+// Upgraded reports whether every peer is known to read [FormatJoin], which releases a77ffdc and
+// 81a32fe do not. It takes time proportional to the number of peers.
+func (e *Engine) Upgraded() bool {
+	for _, p := range e.peers.all {
+		if p.legacy || p.lastHeard.IsZero() && p.announcedFormat < FormatJoin {
+			return false
+		}
+	}
+	return true
+}
+
 // waitsForFormat reports whether live messages to a peer must wait until its format is known. The
 // peer might reject updates that arrive without their signatures. The exchange that starts each
 // link reveals the format.

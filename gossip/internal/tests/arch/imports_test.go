@@ -54,6 +54,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/core":                    {"gossip/engine", "gossip/store/record", "model"},
 	"gossip/internal/core/coretest":           {"clock", "gossip/engine", "gossip/internal/core", "gossip/message", "gossip/store/record", "gossip/transport", "gossip/transport/memnet", "gossip/wire", "model"},
 	"gossip/internal/handoff":                 {"gossip/engine", "gossip/internal/core", "model"},
+	"gossip/internal/lineage":                 {"clock", "gossip/engine"},
 	"gossip/internal/logqueue":                {},
 	"gossip/internal/maintenance":             {"gossip/internal/core", "model"},
 	"gossip/internal/metadata":                {"gossip/engine", "gossip/internal/core", "gossip/internal/persist", "model"},

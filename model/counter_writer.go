@@ -1,0 +1,100 @@
+package model
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// counterWriter chooses the tally that a local write changes.
+//
+// Of two updates of a tally, nodes keep only the one with the larger totals. A tally must therefore
+// have one writer at a time, and that writer must know its latest totals. The epoch of a tally says
+// who that is, and has one of two forms:
+//
+//   - A plain epoch is that of the writer's replica. Such a tally never expires and is never
+//     erased, so its latest totals are always in an add or a reset.
+//   - A numbered epoch also contains the version of the tally's first update. Such a tally may
+//     expire or be erased by a tombstone, after which its totals are forgotten. So it is continued
+//     only while its add is visible, and its epoch is never used again.
+type counterWriter struct {
+	self    clock.Dot // the dot of the next update; its version is 0 without a VersionHost
+	lineage clock.Dot // see LineageHost
+}
+
+// writer returns the writer of the next update. Call it only in a function passed to Write.
+func (m *Counter) writer() counterWriter {
+	self := clock.Dot{Replica: m.self.Self()}
+	if h, ok := m.host.(VersionHost); ok {
+		self.Version = h.Next()
+	}
+	if h, ok := m.host.(LineageHost); ok {
+		return counterWriter{self, h.Lineage()}
+	}
+	return counterWriter{self, self}
+}
+
+// epochBits is the number of bits in the epoch of a replica, which is a time in milliseconds. A
+// numbered epoch has the version in the bits above. The rest of a large version wraps around, and
+// advances the time by one millisecond for every four million updates. That time still lies before
+// the node's next start.
+const epochBits = 42
+
+// numberedTally returns the empty tally whose first update is first.
+func numberedTally(first clock.Dot) tally {
+	epoch := first.Replica.Epoch + bits.RotateLeft64(uint64(first.Version), epochBits)
+	return tally{replica: clock.Replica{Node: first.Replica.Node, Epoch: epoch}}
+}
+
+// begunBy reports whether t was begun by the replica whose next update is next.
+func (t tally) begunBy(next clock.Dot) bool {
+	first := bits.RotateLeft64(t.replica.Epoch-next.Replica.Epoch, -epochBits)
+	return first <= uint64(next.Version) && t.replica.Node == next.Replica.Node
+}
+
+// owns reports whether w is the only writer of t.
+func (w counterWriter) owns(t tally) bool { return t.begunBy(w.lineage) || t.begunBy(w.self) }
+
+// nodeAdds returns the adds of all incarnations of w's node.
+func (w counterWriter) nodeAdds(c *counterState) []tally {
+	from, _ := findTally(c.adds, clock.Replica{Node: w.self.Replica.Node})
+	to := from
+	for to < len(c.adds) && c.adds[to].replica.Node == w.self.Replica.Node {
+		to++
+	}
+	return c.adds[from:to]
+}
+
+// lastingTally returns the tally for an amount that does not expire.
+func (w counterWriter) lastingTally(c *counterState) tally {
+	for _, t := range w.nodeAdds(c) {
+		if w.owns(t) && !t.update.Collectable() {
+			return t
+		}
+	}
+	// Resets record every tally forever, so a counter that has one reuses the same tally.
+	if len(c.resets) > 0 {
+		return c.latestTally(tally{replica: w.lineage.Replica})
+	}
+	return numberedTally(w.lineage)
+}
+
+// expiringTally returns the tally for an amount that expires.
+func (w counterWriter) expiringTally(c *counterState, expiredThrough clock.Timestamp) tally {
+	for _, t := range w.nodeAdds(c) {
+		if t.begunBy(w.self) && t.update.Expires != 0 && !t.update.expired(expiredThrough) {
+			return t
+		}
+	}
+	return numberedTally(w.self)
+}
+
+// canErase reports whether w can delete c with tombstones, which leave nothing once they are
+// collected. No other writer may be able to continue any of its tallies. A counter that still has a
+// tombstone is not erased again, so that tombstones do not pile up under one name.
+func (w counterWriter) canErase(c *counterState) bool {
+	return len(c.resets) == 0 && !slices.ContainsFunc(c.adds, func(t tally) bool {
+		return !w.owns(t) || t.replica == w.self.Replica || t.replica == w.lineage.Replica || t.update.IsTombstone()
+	})
+}
