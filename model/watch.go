@@ -247,16 +247,3 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		}
 	}
 }
-
-// collectStates returns a snapshot function for a stateWatcher that reads every state under the lock.
-func collectStates[S any](keys func() []string, read func(key string) (S, bool)) func() iter.Seq2[string, S] {
-	return func() iter.Seq2[string, S] {
-		var states index.Tree[S]
-		for _, key := range keys() {
-			if s, ok := read(key); ok {
-				states.Set(key, s)
-			}
-		}
-		return states.From("")
-	}
-}

@@ -3,8 +3,6 @@ package index
 import (
 	"iter"
 	"reflect"
-	"slices"
-	"strings"
 )
 
 // Table is a map with string keys that releases memory, whereas a Go map keeps its peak size. Once
@@ -85,18 +83,6 @@ func (t *Table[V]) migrate() {
 		delete(t.old, key)
 	}
 	t.peak = max(t.peak, len(t.entries))
-}
-
-// SortedKeys returns the sorted keys that start with prefix and for which keep returns true.
-func (t *Table[V]) SortedKeys(prefix string, keep func(key string, v V) bool) []string {
-	var keys []string
-	for key, v := range t.All() { // order: sorted below
-		if strings.HasPrefix(key, prefix) && keep(key, v) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
 }
 
 // All iterates over the entries in no particular order. The table must not change meanwhile.
