@@ -331,6 +331,39 @@ func TestCatchUpYieldsToLiveUpdates(t *testing.T) {
 	}
 }
 
+// Every message of a catch-up comes with its size, also in a resync. The node can then encode it
+// straight into the connection's buffer, without holding a lock.
+func TestCatchUpMessagesAreMeasured(t *testing.T) {
+	t.Parallel()
+	const keys = 5000
+	for _, resync := range []bool{false, true} {
+		w := newWorld(t, 1, 1, engine.Config{Window: 1 << 20})
+		n := w.nodes[0]
+		w.mustWriteDrafts(n, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprintf("%0100d", i), "v") })...)
+		ask := syn(8)
+		ask.Cleaning = resync
+		if ack := inject(t, w, n, ask).Send[0].Message; ack.Cleaning != resync {
+			t.Fatalf("the ACK has Cleaning = %t, want %t", ack.Cleaning, resync)
+		}
+		out := inject(t, w, n, catchUpPull(8, 1<<20, entry(n.e.Self(), 0)))
+		for range 10 {
+			out.Send = append(out.Send, n.e.Tick(w.now).Send...)
+		}
+		sent := 0
+		for _, env := range out.Send {
+			for _, b := range env.Message.Batches {
+				sent += len(b.Updates)
+				if size := w.codec.Size(env.Message); env.Size < size {
+					t.Errorf("resync %t: Size = %d for a message of %d bytes", resync, env.Size, size)
+				}
+			}
+		}
+		if sent != keys {
+			t.Errorf("resync %t: sent %d updates, want %d", resync, sent, keys)
+		}
+	}
+}
+
 // feedTo makes the first node write a key and send it to peer over a link.
 func (w *world) feedTo(peer string) {
 	n := w.nodes[0]

@@ -181,7 +181,8 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 	push.Credit = math.MaxUint32 // reserves the widest encoding
 	size := 0
 	if x.snapshot != nil {
-		s.sent += uint32(e.packer.fillFromSnapshot(push, x, min(s.messageSize, chunkSize/divisor)))
+		size = e.packer.fillFromSnapshot(push, x, min(s.messageSize, chunkSize/divisor))
+		s.sent += uint32(size)
 		x.advanceSnapshot(push.Batches)
 		s.hasMore = len(push.Batches) > 0 && x.hasUnsentSnapshot()
 	} else {
