@@ -3,6 +3,7 @@ package holds
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -41,22 +42,27 @@ type row struct {
 }
 
 // Run runs the holds subcommand.
-func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err error) {
 	var o options
 	fs := flag.NewFlagSet("holds", flag.ContinueOnError)
 	fs.IntVar(&o.size, "size", 100_000, "number of entries in each data type")
 	pattern := fs.String("run", "", "run only the cases whose names match this regular `expression`, such as '^Set\\.'")
 	fs.BoolVar(&o.gc, "gc", false, "keep Go's garbage collector running during the calls, so that its work counts")
+	profile := fs.String("cpuprofile", "", "write a CPU profile to this `file`")
 	if err := cli.Parse(fs, args, about, stdout); err != nil {
 		return err
 	}
 	if o.size < minSize || o.size > maxSize {
 		return cli.Usagef("holds: -size is %d, must be between %d and %d", o.size, minSize, maxSize)
 	}
-	var err error
 	if o.pattern, err = regexp.Compile(*pattern); err != nil {
 		return cli.Usagef("holds: -run: %w", err)
 	}
+	stop, err := cli.StartProfile(*profile)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
 
 	var rows []row
 	for _, s := range suites() {
