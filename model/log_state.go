@@ -327,10 +327,13 @@ func (l *incarnationLog) remove(seq uint64, dot clock.Dot) bool {
 	if !ok || l.chunks[i].events[j].update.Dot != dot {
 		return false
 	}
-	if len(l.chunks[i].events) == 1 {
+	switch c := &l.chunks[i]; {
+	case len(c.events) == 1:
 		l.chunks = slices.Delete(l.chunks, i, i+1)
-	} else {
-		l.chunks[i].events = slices.Concat(l.chunks[i].events[:j], l.chunks[i].events[j+1:])
+	case j == len(c.events)-1: // the order in which Detach removes events
+		c.events = c.events[:j:j] // clip it, so that an append cannot overwrite what a reader has
+	default:
+		c.events = slices.Concat(c.events[:j], c.events[j+1:])
 	}
 	return true
 }
