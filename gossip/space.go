@@ -127,7 +127,7 @@ func (n *Node) Model(space string) model.Model {
 
 // discardBatch is the number of updates that Detach removes from a model at a time, while the
 // readers of other spaces wait.
-const discardBatch = 1024
+const discardBatch = 128
 
 // Detach removes the model from the named space. Afterward the model reads as empty, its writes
 // return [model.ErrDetached], and its watches end. Detach deletes no data: the node keeps storing
