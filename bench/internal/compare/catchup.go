@@ -63,9 +63,17 @@ const (
 
 // measureCatchup measures one new node. If the system fails to catch up, that is a result that has
 // not converged, and not an error.
-func measureCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
+func measureCatchup(ctx context.Context, o options, s cluster.System) (result, error) {
+	before := liveHeap()
+	r, err := runCatchup(ctx, o, s)
+	// A closed system may hold memory for some time, so either reading can be too high.
+	r.PeakHeap -= report.Number(min(before, liveHeap()))
+	return r, err
+}
+
+// runCatchup is like measureCatchup, but its PeakHeap is that of the whole process.
+func runCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
 	r = newResult("catchup", s.Name, o.nodes, o.n)
-	empty := liveHeap()
 	var nodes cluster.Nodes
 	defer func() { err = errors.Join(err, nodes.Close()) }()
 	// The first node writes while it is still alone, so that it is not throttled.
@@ -113,7 +121,7 @@ func measureCatchup(ctx context.Context, o options, s cluster.System) (r result,
 	err = cluster.Await(ctx, catchupTimeout, func() bool { return joiner.Len() == o.n && (!s.Variant.Watch || joiner.Watched() >= o.n) })
 	took := time.Since(joiner.StartTime())
 	m.finish(&r)
-	r.PeakHeap = r.Heap + report.Number(m.heap) - report.Number(empty)
+	r.PeakHeap = r.Heap + report.Number(m.heap)
 	switch {
 	case errors.Is(err, cluster.ErrTimeout):
 		return r, nil
