@@ -159,7 +159,7 @@ func (r *runStore) remove(ctx context.Context, name string, where func(length in
 		if err := e.checkRange(at, n); err != nil {
 			return err
 		}
-		if done = e.removeSome(e.list(), at, n, maxBatch); done < n {
+		if done = e.removeSome(e.list(), at, n, maxRemoveSpans); done < n {
 			list = e.seq.snapshot()
 		}
 		return nil
@@ -167,7 +167,7 @@ func (r *runStore) remove(ctx context.Context, name string, where func(length in
 	for err == nil && done < n {
 		at, n = at+done, n-done
 		err = r.author.host.Write(ctx, true, func(tx *Tx) error {
-			done = r.edit(tx, name).removeSome(list, at, n, maxBatch)
+			done = r.edit(tx, name).removeSome(list, at, n, maxRemoveSpans)
 			return nil
 		})
 	}
@@ -243,6 +243,9 @@ const (
 	// maxExtendBytes is the size up to which an author extends a run. Each extension sends the
 	// whole run again.
 	maxExtendBytes = 256
+	// maxRemoveSpans is the number of spans that one write of a large removal covers. It is below
+	// maxBatch because each removal searches and copies a path in the list's tree.
+	maxRemoveSpans = 64
 )
 
 // chunk holds encoded elements that fit in one run.

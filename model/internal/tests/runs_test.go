@@ -560,16 +560,16 @@ func TestLargeRemoval(t *testing.T) {
 		m, h := fill()
 		h.between = func() { must(t, tt.between(m)) }
 		must(t, m.Remove(ctx, "s", 1, size-2))
-		if got := listOf(m, "s"); !slices.Equal(got, tt.want) || h.largest > 256 {
-			t.Errorf("%s: left %v after writes of up to %d updates, want %v and at most 256", name, got, h.largest, tt.want)
+		if got := listOf(m, "s"); !slices.Equal(got, tt.want) || h.largest > 64 {
+			t.Errorf("%s: left %v after writes of up to %d updates, want %v and at most 64", name, got, h.largest, tt.want)
 		}
 	}
 
 	m, h := fill()
 	failure := errors.New("failure")
 	h.between = func() { h.Err = failure }
-	if err := m.Delete(ctx, "s"); !errors.Is(err, failure) || m.Len("s") != size-256 {
-		t.Errorf("Delete = %v and left %d elements, want the second write's error and %d", err, m.Len("s"), size-256)
+	if err := m.Delete(ctx, "s"); !errors.Is(err, failure) || m.Len("s") != size-64 {
+		t.Errorf("Delete = %v and left %d elements, want the second write's error and %d", err, m.Len("s"), size-64)
 	}
 }
 
