@@ -2,6 +2,7 @@ package model
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/value"
 )
@@ -33,7 +34,23 @@ func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
 			return c, nil
 		}
 	}
-	return value.NewCodec[V]()
+	c, err := value.NewCodec[V]()
+	if err != nil {
+		return nil, err
+	}
+	return c.WithDirect(cacheResult), nil
+}
+
+// cacheResult is a value.OnceFunc that never blocks. Concurrent first calls may each call f.
+func cacheResult(f func() bool) func() bool {
+	var known, result atomic.Bool
+	return func() bool {
+		if !known.Load() {
+			result.Store(f())
+			known.Store(true)
+		}
+		return result.Load()
+	}
 }
 
 // An update's Kind records how its value is encoded, so that a string is not mistaken for a number

@@ -6,7 +6,6 @@ import (
 	"math"
 	"reflect"
 	"strings"
-	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -17,14 +16,13 @@ import (
 // the forms that a writer with the same type produces. Anything else, including all invalid input,
 // is left to decodeValue, which therefore defines the results and reports every error.
 type directDecoder struct {
-	plan    *plan
-	shape   *shape
-	checked atomic.Bool // agrees is set
-	agrees  atomic.Bool
+	plan   *plan
+	shape  *shape
+	agrees func() bool // agreesOnSample, computed once
 }
 
 // newDirectDecoder returns a decoder for t, whose shape is s, or nil if it cannot read that type.
-func newDirectDecoder(t reflect.Type, s *shape) *directDecoder {
+func newDirectDecoder(t reflect.Type, s *shape, once OnceFunc) *directDecoder {
 	if s.has.irregular || s.has.recursive {
 		return nil
 	}
@@ -32,17 +30,15 @@ func newDirectDecoder(t reflect.Type, s *shape) *directDecoder {
 	if p == nil {
 		return nil
 	}
-	return &directDecoder{plan: p, shape: s}
+	d := &directDecoder{plan: p, shape: s}
+	d.agrees = once(d.agreesOnSample)
+	return d
 }
 
 // decode decodes b into the zero value that v points to. If it returns false, it may have set part
 // of that value. Strings in the result may alias b, but nothing that can be modified does.
 func (d *directDecoder) decode(b []byte, v unsafe.Pointer) bool {
-	if !d.checked.Load() {
-		d.agrees.Store(d.agreesOnSample())
-		d.checked.Store(true)
-	}
-	return d.agrees.Load() && readAll(b, d.plan, v)
+	return d.agrees() && readAll(b, d.plan, v)
 }
 
 // agreesOnSample reports whether decodeValue gives the same result for a sample value. It may not

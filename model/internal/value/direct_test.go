@@ -6,12 +6,18 @@ import (
 	"math"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 	"pgregory.net/rapid"
 )
+
+func directCodec[V any]() Codec[V] {
+	c, _ := NewCodec[V]()
+	return c.WithDirect(sync.OnceValue)
+}
 
 type feature struct {
 	Name    string
@@ -152,7 +158,7 @@ func checkDirect(t *rapid.T) {
 	}
 	typ := drawType(t, 3)
 	s := shapeOf(typ)
-	d := newDirectDecoder(typ, s)
+	d := newDirectDecoder(typ, s, sync.OnceValue)
 	if d == nil {
 		if !s.has.irregular {
 			t.Fatalf("the regular type %v has no direct decoder", typ)
@@ -185,7 +191,7 @@ func TestDirectMatchesGeneral(t *testing.T) {
 func TestDirectIntegers(t *testing.T) {
 	t.Parallel()
 	for _, typ := range scalars {
-		d := newDirectDecoder(typ, shapeOf(typ))
+		d := newDirectDecoder(typ, shapeOf(typ), sync.OnceValue)
 		for shift := range 64 {
 			for _, n := range []any{uint64(1) << shift, uint64(1)<<shift - 1, int64(-1) << shift, int64(-1)<<shift - 1} {
 				b, _ := msgpack.Marshal(n)
@@ -201,8 +207,8 @@ func TestDirectIntegers(t *testing.T) {
 
 // For any bytes, Decode gives the same value and the same error as the general decoder.
 func FuzzDirectDecoder(f *testing.F) {
-	large, _ := NewCodec[everyOp]()
-	small, _ := NewCodec[feature]()
+	large := directCodec[everyOp]()
+	small := directCodec[feature]()
 	for _, v := range []any{someEveryOp(), everyOp{}, someFeature, feature{}} {
 		b, _ := encode(nil, v)
 		f.Add(b)
@@ -238,7 +244,7 @@ func checkDecode[V any](t *testing.T, c Codec[V], b []byte) {
 func TestDirectKeepsRegisteredDecoder(t *testing.T) {
 	type upper string
 	type user struct{ Names []upper }
-	c, _ := NewCodec[user]()
+	c := directCodec[user]()
 	msgpack.Register(upper(""), nil, func(d *msgpack.Decoder, v reflect.Value) error {
 		s, err := d.DecodeString()
 		v.SetString(strings.ToUpper(s))
@@ -251,7 +257,7 @@ func TestDirectKeepsRegisteredDecoder(t *testing.T) {
 }
 
 func TestDirectAllocations(t *testing.T) {
-	c, _ := NewCodec[feature]()
+	c := directCodec[feature]()
 	b, _ := c.Append(nil, someFeature)
 	if n := testing.AllocsPerRun(100, func() { c.Decode(b) }); n > 1 {
 		t.Errorf("Decode makes %v allocations, want 1, for the slice", n)

@@ -35,13 +35,24 @@ var ErrMalformed = errors.New("msgpack: malformed value")
 // Codec encodes and decodes values of type V. It is safe for concurrent use.
 type Codec[V any] struct {
 	shape  *shape
-	direct *directDecoder // nil if V has no plan
+	direct *directDecoder // may be nil
 }
 
 // NewCodec returns the codec for V, and an error if no value of that type can be stored.
 func NewCodec[V any]() (Codec[V], error) {
 	s := shapeOf(reflect.TypeFor[V]())
-	return Codec[V]{s, newDirectDecoder(reflect.TypeFor[V](), s)}, s.check()
+	return Codec[V]{shape: s}, s.check()
+}
+
+// OnceFunc returns a function that caches the result of f and is safe for concurrent use, as
+// sync.OnceValue does. The caller supplies it, because this package has no shared state of its own.
+type OnceFunc func(f func() bool) func() bool
+
+// WithDirect returns a codec that gives the same results as c, but decodes the common forms of a
+// regular type in one pass.
+func (c Codec[V]) WithDirect(once OnceFunc) Codec[V] {
+	c.direct = newDirectDecoder(reflect.TypeFor[V](), c.shape, once)
+	return c
 }
 
 // IsInteger reports whether values are stored as integers. See [IntegerForms].
