@@ -54,8 +54,10 @@ func New(c *core.Core, log *logqueue.Queue, self string) *Monitor {
 	return &Monitor{core: c, log: log, self: self, conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}}}
 }
 
-// Observe examines the engine after a call that made the given changes. The ordering lock must be held.
+// Observe examines the engine after a call that made the given changes. The caller must hold the
+// ordering lock, but not core.Mu.
 func (m *Monitor) Observe(changes []model.Change) {
+	defer m.core.Mu.RUnlock(m.core.Mu.RLock()) // some calls change the engine without the ordering lock
 	e := m.core.Engine
 	m.logIncidents(e)
 	m.logClock(e.ClockAhead())
