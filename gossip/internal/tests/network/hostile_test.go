@@ -124,13 +124,17 @@ func testMemberThatDoesNotRead(t *testing.T) {
 
 	cfg := swimConfig("deaf", c.nodes[0])
 	cfg.Bind, cfg.Advertise = unreadAddr(t)
-	requests := requestEverything(t, startSwim(t, cfg), "n0")
+	var pause sync.Mutex
+	requests := requestEverything(t, startSwim(t, cfg), "n0", &pause)
 	testutil.Eventually(t, "a queue is full", func() bool {
 		return c.dropped("queue_full") > full
 	})
 	// Allow for the queue, and for three copies of a message in flight: encoded, framed, and in
-	// memberlist.
+	// memberlist. Replies that are encoded and dropped during a collection would count as live, so the
+	// requests pause for the measurement.
+	pause.Lock()
 	grown := fixture.LiveHeap() - startHeap
+	pause.Unlock()
 	if limit := int64(waiting + 3*value + 8<<20); grown > limit {
 		t.Errorf("the heap grew by %d MiB, want at most %d", grown>>20, limit>>20)
 	}
@@ -190,11 +194,13 @@ func every(t *testing.T, interval time.Duration, f func()) {
 	})
 }
 
-// requestEverything sends an empty digest to a node twice a second until the test ends. It returns
-// a counter of the digests.
-func requestEverything(t *testing.T, tr *swim.Transport, node string) *atomic.Uint64 {
+// requestEverything sends an empty digest to a node twice a second until the test ends, except while
+// pause is locked. It returns a counter of the digests.
+func requestEverything(t *testing.T, tr *swim.Transport, node string, pause *sync.Mutex) *atomic.Uint64 {
 	codec, sent := wire.New("scuttlebutt"), new(atomic.Uint64)
 	every(t, 500*time.Millisecond, func() {
+		pause.Lock()
+		defer pause.Unlock()
 		_ = tr.Send(node, transport.Datagram, codec.Encode(&engine.Message{
 			Kind: engine.Syn, From: clock.Replica{Node: "deaf", Epoch: 1}, Exchange: sent.Add(1),
 			HLC: clock.TimestampOf(time.Now()), MaxUpdate: maxUpdate, Credit: 1 << 30, Digest: engine.Digest{Full: true, Base: 1},
