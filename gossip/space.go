@@ -44,7 +44,7 @@ func (c SpaceConfig) Validate() error {
 // Attach makes h the model of the named space. A space is a named collection of replicated data,
 // and its model is the data type, such as [model.Map], through which the program reads and writes
 // it. When Attach returns, h holds everything that the node has received for the space. The
-// node's writes and gossip wait while h takes in that data, but reads of other spaces continue.
+// node's writes and gossip wait while h takes in that data, but most reads of other spaces continue.
 //
 // A node can attach a space at any time, and stores and relays the updates of spaces that it has
 // not attached. All nodes must attach the same type of model to a space. The name must be 1 to 128

@@ -284,11 +284,11 @@ func (m *Counter) Reset(ctx context.Context, name string) error {
 // Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]
 // until it is added to again. A concurrent addition on another node keeps the counter in existence.
 //
-// If the counter consists only of totals that this node can continue, and was never reset, all of
-// its memory is released once the delete is garbage-collected. Otherwise Delete leaves one permanent
-// update that records each node's total, as Reset does. Without it, a node's next addition would
-// restore its entire total. If several nodes add to an unbounded number of counters, use
-// [Counter.AddTTL] instead.
+// If the counter consists only of totals that this node can continue, and was never reset, its
+// memory is usually released once the delete is garbage-collected; gossip/docs/data-types.md has the
+// conditions. Otherwise Delete leaves one permanent update that records each node's total, as Reset
+// does. Without that update, a node's next addition would restore its entire total. If several nodes
+// add to an unbounded number of counters, use [Counter.AddTTL] instead.
 func (m *Counter) Delete(ctx context.Context, name string) error {
 	return m.reset(ctx, name, (*counterState).exists, true)
 }

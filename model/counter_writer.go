@@ -10,8 +10,8 @@ import (
 // counterWriter chooses the tally that a local write changes.
 //
 // Of two updates of a tally, nodes keep only the one with the larger totals. A tally must therefore
-// have one writer at a time, and that writer must know its latest totals. The epoch of a tally says
-// who that is, and has one of two forms:
+// have one writer at a time, and that writer must know its latest totals. The epoch of a tally
+// identifies the writer, and has one of two forms:
 //
 //   - A plain epoch is that of the writer's replica. Such a tally never expires and is never
 //     erased, so its latest totals are always in an add or a reset.

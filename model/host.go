@@ -249,8 +249,8 @@ type MemberHost interface {
 }
 
 // StandingHost is a [MemberHost] that notifies its model of membership changes. [Presence] uses it
-// to find present and departed nodes without scanning all nodes. Its Standing method may also be called in
-// Apply.
+// to find present and departed nodes without scanning all nodes. Its Standing method may also be
+// called in Apply.
 type StandingHost interface {
 	MemberHost
 	// OnStanding registers a function that the host calls whenever a node becomes or ceases to be

@@ -62,9 +62,9 @@ func (m *List[T]) Append(ctx context.Context, list string, elems ...T) error {
 // Remove removes n elements from the named list, starting at index at. It blocks and fails as
 // [List.Insert] does.
 //
-// A range that spans more than 64 runs of elements is removed in several writes, so that other
-// calls need not wait. Readers may then see a part of it removed, and an error may leave the rest in
-// place. Elements that are inserted or moved in the meantime stay.
+// A range of more than 64 elements may be removed in several writes, so that other calls need not
+// wait. Readers may then see a part of it removed, and an error may leave the rest in place. Elements
+// that are inserted or moved in the meantime stay. [List.Replace] always makes a single write.
 func (m *List[T]) Remove(ctx context.Context, list string, at, n int) error {
 	return m.runs.remove(ctx, list, func(int) (int, int) { return at, n })
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A snapshot of many keys is read in steps, so that writes can proceed in between. Meanwhile an
-// undoLog records what those writes replace, and that is put back at the end.
+// undoLog records the updates that those writes replace, and the snapshot restores them at the end.
 
 // snapshotStep is the number of keys that a snapshot reads each time it holds the lock.
 const snapshotStep = 1024

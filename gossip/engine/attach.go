@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// An attachment stands for the time from a call to Attach until the space is detached.
+// An attachment identifies one call to Attach, and ends when the space is detached.
 type attachment struct{ ended bool }
 
 // attachBatch is the number of updates that AttachInSteps applies between pauses.
@@ -56,8 +56,8 @@ func (e *Engine) Attach(name string, m model.Model) error {
 }
 
 // AttachInSteps is like [Engine.Attach], but calls pause between steps of bounded length, so that
-// the caller can let readers in. pause must call work, which may take long, and uses neither the
-// engine nor the model. No updates may be added or removed during a pause.
+// the caller can let readers in. pause must call work. That function may be slow, but uses neither
+// the engine nor the model. No updates may be added or removed during a pause.
 func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func())) error {
 	if err := e.Attachable(name, m); err != nil {
 		return err

@@ -69,7 +69,7 @@ const (
 	// maxCollectPerTick bounds how many updates one Tick collects, so that it does not hold its
 	// caller's lock for more than about half a millisecond (BenchmarkCollect).
 	maxCollectPerTick = 256
-	// maxSkipPerTick is the same for queued updates that have been superseded.
+	// maxSkipPerTick bounds how many superseded items one Tick removes from the queue.
 	maxSkipPerTick = 1024
 	// collectPause is the delay before the next Tick collects more. It lets others take the
 	// caller's lock.

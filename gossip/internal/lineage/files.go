@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// A record takes two files. The seal is empty, and the record's file holds the seal's identity,
-// which no copy of the seal has.
+// A record takes two files. One is an empty file, the seal. The other holds the record and the seal's
+// fileID. A copy of the seal has a different fileID, which makes a copied record invalid.
 const (
 	recordName = "stopped"
 	sealName   = "stopped-seal"

@@ -9,8 +9,8 @@ const rulerNumber = "\x80"
 // suits later inserts better. Like the result of [Slot.Shorten], the slot need not stay together with
 // the author's earlier inserts.
 //
-// Halving suits inserts that keep going between the latest ones. It does not suit a series of inserts
-// that go in one direction, for which [Between] needs no new levels at all. So Bisect returns s if s
+// Halving suits inserts that each land between the most recent ones. It does not suit a series of
+// inserts in one direction, for which [Between] needs no new levels at all. So Bisect returns s if s
 // is short, or if such a series has used up a ruler and s lies at most limit bytes below that.
 func (s Slot) Bisect(after, before Position, author Author, limit int) Slot {
 	if s.Len() <= limit {

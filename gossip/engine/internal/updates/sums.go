@@ -29,7 +29,7 @@ func (s Sums) search(space string) (int, bool) {
 
 func (s *Sums) add(o Hashed) { s.include(spaceSum{o.Update.Space, o.Member, 1}) }
 
-// include adds the updates that another sum stands for.
+// include adds the updates that another sum covers.
 func (s *Sums) include(more spaceSum) {
 	i, ok := s.search(more.space)
 	if !ok {
