@@ -278,7 +278,7 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 // Concurrent additions on other nodes still count. Reset writes nothing if nothing was added since
 // the last reset. It blocks and fails as [Map.Set] does.
 func (m *Counter) Reset(ctx context.Context, name string) error {
-	return m.reset(ctx, name, func(c *counterState) bool { return len(c.adds) > 0 }, false)
+	return m.reset(ctx, name, (*counterState).hasAdditions, false)
 }
 
 // Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]

@@ -72,6 +72,11 @@ func (c *counterState) exists() bool {
 		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
 }
 
+// hasAdditions reports whether anything was added to the counter since it was last reset or deleted.
+func (c *counterState) hasAdditions() bool {
+	return slices.ContainsFunc(c.adds, func(t tally) bool { return !t.update.IsTombstone() })
+}
+
 // latestTally returns the largest known tally of t's replica, even if it has been reset.
 func (c *counterState) latestTally(t tally) tally {
 	for _, known := range [][]tally{c.resetTotals, c.adds} {

@@ -185,6 +185,21 @@ func TestCounterDeleteLeavesNothing(t *testing.T) {
 	}
 }
 
+// Resetting a deleted counter writes nothing, whichever way it was deleted.
+func TestCounterStaysDeletedAfterReset(t *testing.T) {
+	t.Parallel()
+	for _, legacy := range []bool{false, true} {
+		n := startCounter(t, "a", 1)
+		n.legacy = legacy
+		must(t, n.Add(ctx, "c", 5), n.Delete(ctx, "c"))
+		before := n.Version
+		must(t, n.Reset(ctx, "c"))
+		if n.Len() != 0 || n.Version != before {
+			t.Errorf("earlier release %v: Reset wrote %d updates and left %d counters, want none", legacy, n.Version-before, n.Len())
+		}
+	}
+}
+
 // A node that still has the tombstone of a total must not take a new total for an old update of it,
 // however many writes lie between the two.
 func TestCounterNeverReusesAnErasedTotal(t *testing.T) {
