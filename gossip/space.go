@@ -79,7 +79,7 @@ func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
 	// expire hides some of the values that had expired when the space was attached.
 	expire := func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		out := e.Expire(now)
-		more = len(out.Changed) > 0 && out.Changed[len(out.Changed)-1].Old.Expires <= attachedAt
+		more = e.Overdue(now, attachedAt)
 		return out, nil
 	}
 	err := n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {

@@ -46,3 +46,31 @@ func ExampleEngine_AttachInSteps() {
 	}
 	// Output: sky is blue
 }
+
+// This example expires many values in several short calls.
+func ExampleEngine_Overdue() {
+	now := time.Now()
+	e, err := engine.New(now, engine.Config{
+		Self: clock.Replica{Node: "a", Epoch: 1}, Cluster: "example", Codec: wire.New("example"), Rand: rand.New(rand.NewSource(1)),
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := e.Attach("sessions", new(model.Map[[]byte])); err != nil {
+		log.Fatal(err)
+	}
+	for i := range 1000 {
+		now = now.Add(time.Millisecond)
+		if _, err := e.Write(now, "sessions", []model.Draft{{Key: fmt.Append(nil, i), TTL: time.Minute}}); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	now = now.Add(time.Hour)
+	expired := 0
+	for more := true; more; more = e.Overdue(now, clock.TimestampOf(now)) {
+		expired += len(e.Expire(now).Changed)
+	}
+	fmt.Println(expired)
+	// Output: 1000
+}

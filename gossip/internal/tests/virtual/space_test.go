@@ -149,6 +149,30 @@ func TestAttachHidesManyExpired(t *testing.T) {
 	})
 }
 
+// Attach hides an expired value even if many overwritten values were to expire before it.
+func TestAttachHidesExpiredAfterOverwritten(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		const many = 700
+		for i := range many {
+			fixture.Must(t, a.Map.SetTTL(t.Context(), fmt.Sprint("k", i), "v", time.Minute))
+		}
+		fixture.Must(t, a.Map.SetTTL(t.Context(), "expires", "v", 2*time.Minute))
+		fixture.Eventually(t, time.Minute, "b has all keys", fixture.HaveLen(many+1, b))
+		fixture.Must(t, b.Detach("s")) // b now retains overwritten values too
+		for i := range many {
+			a.Set(t, fmt.Sprint("k", i), "v")
+		}
+		time.Sleep(3 * time.Minute)
+		var again model.Map[string]
+		fixture.Must(t, b.Attach("s", &again))
+		if got := again.Len(); got != many {
+			t.Errorf("the map has %d keys, want %d", got, many)
+		}
+	})
+}
+
 // Detach runs concurrently with reads, writes, and watches.
 func TestDetachConcurrently(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
