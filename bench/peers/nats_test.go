@@ -14,7 +14,7 @@ func TestNATS(t *testing.T) {
 	for _, s := range peers {
 		s.Variant = cluster.Variant{Structs: true, Watch: true}
 		nodes, err := s.Launch(t.Context(), count)
-		defer nodes.Close()
+		t.Cleanup(func() { nodes.Close() }) // some may have started despite an error
 		if err != nil {
 			t.Fatalf("%s: %v", s.Name, err)
 		}

@@ -145,10 +145,10 @@ func newFixture(ctx context.Context, s *suite, size int) (_ *fixture, err error)
 
 func (f *fixture) close() {
 	if f.node != nil {
-		f.node.Close()
+		_ = f.node.Close() // the measurements are valid anyway
 	}
 	if f.dir != "" {
-		_ = os.RemoveAll(f.dir) // the measurements are valid anyway
+		_ = os.RemoveAll(f.dir)
 	}
 }
 

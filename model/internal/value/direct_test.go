@@ -43,7 +43,7 @@ type (
 type everyOp struct {
 	F feature
 	embedded
-	private int
+	private int   //nolint:unused // decoders must skip it
 	Skipped int   `msgpack:"-"`
 	I16     int16 `msgpack:"i,alias:j"`
 	I32     int32
