@@ -43,12 +43,13 @@ type Presence[V any] struct {
 	self       SelfHost
 	members    MemberHost // if nil, every node is present
 	codec      Codec[V]
-	nodes      index.Tree[*Update] // the retained update for each node
-	ownValue   *Update             // the last value that this incarnation set; nil if none or deleted
-	superseded [1]*Update          // backs the last Effect's Superseded
+	nodes      index.Table[*Update] // the retained update for each node
+	live       int                  // number of updates in nodes that have a value
+	ownValue   *Update              // the last value that this incarnation set; nil if none or deleted
+	superseded [1]*Update           // backs the last Effect's Superseded
 
 	// present and absent hold the updates in nodes that have a value, by whether the node is present.
-	// They are unused if polled is set, which means that the host does not report membership changes.
+	// If polled is set, the host does not report membership changes, and all of them are in absent.
 	present, absent index.Tree[*Update]
 	polled          bool
 }
@@ -171,15 +172,12 @@ func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next
 	if m.members == nil || !others {
 		return ""
 	}
-	candidates, examined := &m.absent, 0
-	if m.polled {
-		candidates = &m.nodes
-	}
-	for name, u := range candidates.From(start) {
+	examined := 0
+	for name, u := range m.absent.From(start) {
 		if examined++; examined > maxBatch {
 			return name
 		}
-		if isLive(u) && name != self.Node && m.members.Standing(name, u.Time) == Removed {
+		if name != self.Node && m.members.Standing(name, u.Time) == Removed {
 			put(withdrawal(u))
 		}
 	}
@@ -188,14 +186,11 @@ func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next
 
 // classify updates m.present and m.absent after the value or standing of node has changed.
 func (m *Presence[V]) classify(node string) {
-	if m.polled {
-		return
-	}
 	switch u := m.nodes.Get(node); {
 	case !isLive(u):
 		m.present.Delete(node)
 		m.absent.Delete(node)
-	case m.isPresent(u):
+	case !m.polled && m.isPresent(u):
 		m.present.Set(nodeOf(u), u)
 		m.absent.Delete(node)
 	default:
@@ -219,7 +214,13 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 			return Effect{}
 		}
 	}
-	m.nodes.Set(name, u)
+	if isLive(old) {
+		m.live--
+	}
+	if isLive(u) {
+		m.live++
+	}
+	m.nodes.Set(strings.Clone(name), u) // copy the key, which outlives u
 	m.classify(name)
 	if m.self != nil && m.self.Self() == u.Replica && u.Replica.Node == name {
 		if m.ownValue = u; u.IsTombstone() {
@@ -236,6 +237,9 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 // Discard implements [Model].
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
+		if isLive(old) {
+			m.live--
+		}
 		m.nodes.Delete(nodeOf(u))
 		m.classify(nodeOf(u))
 	}
@@ -244,7 +248,8 @@ func (m *Presence[V]) Discard(u *Update) {
 // Verify implements [Verifier].
 func (m *Presence[V]) Verify(u *Update) bool {
 	name := nodeOf(u)
-	classified := m.polled || !isLive(u) || sameUpdate(cmp.Or(m.present.Get(name), m.absent.Get(name)), u)
+	// Searching the trees is slow, so do it only if they have lost an entry.
+	classified := !isLive(u) || m.present.Len()+m.absent.Len() >= m.live || cmp.Or(m.present.Get(name), m.absent.Get(name)) != nil
 	return classified && sameUpdate(m.nodes.Get(name), u)
 }
 
@@ -298,8 +303,8 @@ func (m *Presence[V]) snapshot() index.View[*Update] {
 		return m.present.Snapshot()
 	}
 	var present index.Tree[*Update]
-	for name, u := range m.nodes.From("") {
-		if isLive(u) && m.isPresent(u) {
+	for name, u := range m.absent.From("") {
+		if m.isPresent(u) {
 			present.Set(name, u)
 		}
 	}
