@@ -41,10 +41,10 @@ func recordTraffic(t *testing.T, nw network, key []byte) traffic {
 	a := begin("a", "", nil)
 	seed := rec.relay(a.Addr())
 	b := begin("b", seed, nil)
-	begin("c", seed, nil)
+	c := begin("c", seed, nil)
 	time.Sleep(time.Second) // virtual time: gossip dies down, so the news of d gets packets of its own
 	// d receives packets, but those it sends are lost, so it is probed indirectly and over TCP.
-	begin("d", seed, func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram })
+	d := begin("d", seed, func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram })
 	for _, name := range []string{"b", "c", "d"} {
 		await(t, a, name, transport.Alive)
 	}
@@ -55,6 +55,7 @@ func recordTraffic(t *testing.T, nw network, key []byte) traffic {
 		}
 	}
 	seen := 0 // packets already examined
+	doomed, kills, quiet := b, 0, time.Now().Add(time.Second)
 	testutil.Eventually(t, "every kind of message was sent", func() error {
 		_ = b.Send("a", transport.Datagram, []byte("datagram"))
 		_ = b.Send("a", transport.Stream, []byte("stream"))
@@ -67,7 +68,9 @@ func recordTraffic(t *testing.T, nw network, key []byte) traffic {
 			if len(got.streams) == 3 {
 				break
 			}
-			keep(got.streams, s, func() (byte, error) { return a.streamType(s, false) })
+			for _, to := range []*testNode{a, b, c, d} { // only its recipient accepts a stream
+				keep(got.streams, s, func() (byte, error) { return to.streamType(s, false) })
+			}
 		}
 		for _, s := range rec.replies() {
 			if len(got.replies) == 2 {
@@ -75,8 +78,13 @@ func recordTraffic(t *testing.T, nw network, key []byte) traffic {
 			}
 			keep(got.replies, s, func() (byte, error) { return a.streamType(s, true) })
 		}
-		if len(got.packets) >= 7 { // only the suspect and dead messages are missing
-			kill(b)
+		// A failure causes the remaining kinds: indirect pings, nacks, and suspect and dead messages.
+		// They get packets of their own only if the gossip has died down, so it may take several.
+		if len(got.streams) == 3 && time.Now().After(quiet) {
+			kill(doomed)
+			time.Sleep(time.Second) // virtual time
+			kills++
+			doomed, quiet = begin(fmt.Sprint("e", kills), seed, nil), time.Now().Add(time.Second)
 		}
 		if len(got.packets) == 9 && len(got.streams) == 3 && len(got.replies) == 2 {
 			return nil
