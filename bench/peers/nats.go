@@ -24,6 +24,9 @@ const (
 	// natsTimeout limits a request. It is long, so that an overloaded server slows the writers
 	// instead of ending the run.
 	natsTimeout = time.Minute
+
+	bucketStream = "KV_" + cluster.Name        // the stream that stores the bucket
+	keySubject   = "$KV." + cluster.Name + "." // followed by a key, the subject of that key's writes
 )
 
 // natsSystem returns a JetStream key-value bucket in memory. The given number of nodes embed a
@@ -199,7 +202,7 @@ func (n *natsNode) Put(_ context.Context, key string, value []byte) error {
 	if err := n.failed.Load(); err != nil {
 		return *err
 	}
-	_, err := n.js.PublishAsync("$KV."+cluster.Name+"."+key, n.variant.Encode(key, value), jetstream.WithStallWait(natsTimeout))
+	_, err := n.js.PublishAsync(keySubject+key, n.variant.Encode(key, value), jetstream.WithStallWait(natsTimeout))
 	return err
 }
 
@@ -218,12 +221,17 @@ func (n *natsNode) Len() int {
 
 func (n *natsNode) Watched() int { return n.watch.Count() }
 
-// Age implements cluster.Ager.
+// Age implements cluster.Ager. It purges only its own delete marker. Concurrent calls of
+// KeyValue.PurgeDeletes can block forever, because each waits for markers that another has purged.
 func (n *natsNode) Age(ctx context.Context, key string) error {
 	if err := n.bucket.Delete(ctx, key); err != nil {
 		return err
 	}
-	return n.bucket.PurgeDeletes(ctx, jetstream.DeleteMarkersOlderThan(-1))
+	stream, err := n.js.Stream(ctx, bucketStream)
+	if err != nil {
+		return err
+	}
+	return stream.Purge(ctx, jetstream.WithPurgeSubject(keySubject+key))
 }
 
 // Traffic counts a client's connection in both directions, and what a server sends to other

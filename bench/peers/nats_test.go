@@ -33,3 +33,28 @@ func TestNATS(t *testing.T) {
 		}
 	}
 }
+
+// When all nodes age at the same time, every call returns and no delete marker remains.
+func TestNATSAge(t *testing.T) {
+	t.Parallel()
+	for _, s := range peers {
+		nodes, err := s.Launch(t.Context(), 4)
+		t.Cleanup(func() { nodes.Close() }) // some may have started despite an error
+		if err != nil {
+			t.Fatalf("%s: %v", s.Name, err)
+		}
+		const rounds = 100
+		for range rounds {
+			if err := nodes.Age(t.Context()); err != nil {
+				t.Fatalf("%s: %v", s.Name, err)
+			}
+		}
+		stream, err := nodes[0].(*natsNode).js.Stream(t.Context(), bucketStream)
+		if err != nil {
+			t.Fatalf("%s: %v", s.Name, err)
+		}
+		if state := stream.CachedInfo().State; state.Msgs != 0 || state.LastSeq != uint64(rounds*len(nodes)) {
+			t.Errorf("%s: the bucket retains %d of %d delete markers, want 0 of %d", s.Name, state.Msgs, state.LastSeq, rounds*len(nodes))
+		}
+	}
+}
