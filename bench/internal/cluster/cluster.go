@@ -53,7 +53,8 @@ type Ager interface {
 	Age(ctx context.Context, key string) error
 }
 
-// Traffic counts the bytes and messages that a node has sent.
+// Traffic counts bytes and messages. Only the sum over a cluster is meaningful, because a system may
+// count the bytes of a connection at either end.
 type Traffic struct {
 	Wire     uint64 // bytes written to sockets
 	Payload  uint64 // application bytes, without transport overhead

@@ -255,10 +255,12 @@ func (n *ScuttlebuttNode) Watched() int { return int(n.watched.Load()) }
 // Links returns the number of connections that the node has for live updates.
 func (n *ScuttlebuttNode) Links() int { return n.node.Status().Links }
 
+// Traffic counts TCP bytes at the receiver. The sender counts them when its write returns, which may
+// be after the receiver has applied them and the measurement has ended.
 func (n *ScuttlebuttNode) Traffic() Traffic {
 	c := n.tr.Counters()
 	return Traffic{
-		Wire:     c["udp_bytes_out"] + c["tcp_bytes_out"],
+		Wire:     c["udp_bytes_out"] + c["tcp_bytes_in"],
 		Payload:  c["datagram_bytes_out"] + c["stream_bytes_out"],
 		Messages: c["datagrams_out"] + c["streams_out"],
 	}
