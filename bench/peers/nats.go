@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
@@ -85,9 +86,7 @@ func (n *natsNode) open(ctx context.Context, name string, join []string, servers
 		JetStream: true, StoreDir: n.dir, NoLog: true, NoSigs: true,
 	}
 	if servers > 1 {
-		if err := addRoutes(opts, join); err != nil {
-			return err
-		}
+		addRoutes(opts, join)
 	}
 	if n.server, err = server.NewServer(opts); err != nil {
 		return err
@@ -103,24 +102,22 @@ func (n *natsNode) open(ctx context.Context, name string, join []string, servers
 	return err
 }
 
-// addRoutes makes a server part of a cluster. JetStream requires at least one route, so every
-// server also has a route to itself, for which its port must be known in advance.
-func addRoutes(opts *server.Options, join []string) error {
-	l, err := net.Listen("tcp", loopback+":0")
-	if err != nil {
-		return err
-	}
-	opts.Cluster = server.ClusterOpts{Name: cluster.Name, Host: loopback, Port: l.Addr().(*net.TCPAddr).Port}
-	routes := []string{"nats://" + l.Addr().String()}
+// addRoutes makes a server part of the cluster at the addresses in join, or of a new one.
+func addRoutes(opts *server.Options, join []string) {
+	// The random name keeps out servers of other clusters that redial a port which is now ours.
+	opts.Cluster = server.ClusterOpts{Name: rand.Text(), Host: loopback, Port: server.RANDOM_PORT}
+	// JetStream requires at least one route, and counts the routes to estimate the cluster's size. A
+	// route to port 0, where nothing can listen, stands for the server itself.
+	routes := []string{"nats://" + loopback + ":0"}
 	for _, addr := range join {
-		_, route, _ := strings.Cut(addr, " ")
-		routes = append(routes, route)
+		fields := strings.Fields(addr)
+		routes, opts.Cluster.Name = append(routes, fields[1]), fields[2]
 	}
 	opts.Routes = server.RoutesFromStr(strings.Join(routes, ","))
-	return l.Close()
 }
 
-// Addr returns the server's URLs for clients and for routes, separated by a space.
+// Addr returns the server's URL for clients. In a cluster of servers, the URL for routes and the
+// cluster's name follow, separated by spaces.
 func (n *natsNode) Addr() string {
 	switch {
 	case n.server == nil:
@@ -128,7 +125,7 @@ func (n *natsNode) Addr() string {
 	case n.server.ClusterAddr() == nil:
 		return n.server.ClientURL()
 	}
-	return n.server.ClientURL() + " nats://" + n.server.ClusterAddr().String()
+	return fmt.Sprintf("%s nats://%s %s", n.server.ClientURL(), n.server.ClusterAddr(), n.server.ClusterName())
 }
 
 // Peers returns the largest int, because clients have no peers to discover.
@@ -143,14 +140,14 @@ func (n *natsNode) Start(ctx context.Context) error {
 		return err
 	}
 	n.js = js
+	open := func(ctx context.Context) (jetstream.KeyValue, error) { return js.KeyValue(ctx, cluster.Name) }
+	if n.first {
+		// An attempt that timed out may have created the bucket, so all must use the same configuration.
+		cfg := jetstream.KeyValueConfig{Bucket: cluster.Name, Storage: jetstream.MemoryStorage, History: 1, Replicas: n.server.NumRemotes() + 1}
+		open = func(ctx context.Context) (jetstream.KeyValue, error) { return js.CreateKeyValue(ctx, cfg) }
+	}
 	err = retry(ctx, func(ctx context.Context) (err error) {
-		if n.first {
-			n.bucket, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{
-				Bucket: cluster.Name, Storage: jetstream.MemoryStorage, History: 1, Replicas: n.server.NumRemotes() + 1,
-			})
-		} else {
-			n.bucket, err = js.KeyValue(ctx, cluster.Name)
-		}
+		n.bucket, err = open(ctx)
 		return err
 	})
 	if err != nil {
