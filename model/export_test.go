@@ -4,7 +4,7 @@ package model
 func BufferCap(w Watcher) int {
 	m := w.(*mapWatcher)
 	n := cap(m.page)
-	for _, p := range []*pendingChange{m.first, m.taken} {
+	for _, p := range []*linked[Change]{m.pending.first, m.taken} {
 		for ; p != nil; p = p.next {
 			n++
 		}

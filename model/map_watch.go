@@ -134,28 +134,21 @@ type mapWatcher struct {
 	nextKey string
 	page    []*Update // the last page read; owned by the loop
 
-	// The pending changes form a list in the order of each key's latest change. Unlike a slice, it
-	// never has to be copied or compacted, which would delay writes.
-	first, last *pendingChange
-	index       map[string]*pendingChange // by key; see Change.oldest
-	peak        int                       // largest size that index has had
+	// The pending changes are in the order of each key's latest change. In each, Old is the update
+	// that the watch last reported, and New is the current one. At least one of them is live.
+	pending linkedList[Change]
+	index   map[string]*linked[Change] // by key; see Change.oldest
+	peak    int                        // largest size that index has had
 
-	taken    *pendingChange // a list that the loop owns
-	takenLen int            // number of changes in page and taken
-}
-
-// pendingChange is an element of a mapWatcher's list. Old is the update that the watch last
-// reported, and New is the current one. At least one of them is live.
-type pendingChange struct {
-	change     Change
-	prev, next *pendingChange
+	taken    *linked[Change] // a list that the loop owns
+	takenLen int             // number of changes in page and taken
 }
 
 // Prefix implements [PrefixWatcher].
 func (w *mapWatcher) Prefix() (string, func(*Update) string) { return w.prefix, keyOf }
 
 // Start implements [Watcher].
-func (w *mapWatcher) Start() { w.index = make(map[string]*pendingChange) }
+func (w *mapWatcher) Start() { w.index = make(map[string]*linked[Change]) }
 
 // Note implements [Watcher].
 func (w *mapWatcher) Note(c Change) {
@@ -165,11 +158,11 @@ func (w *mapWatcher) Note(c Change) {
 	}
 	p := w.index[keyOf(u)]
 	if p != nil {
-		c.Old = p.change.Old
+		c.Old = p.value.Old
 		// Delete the index entry instead of overwriting it, because its key may alias an update
 		// that is no longer needed.
 		delete(w.index, keyOf(u))
-		w.unlink(p)
+		w.pending.remove(p)
 	} else if !isLive(c.Old) {
 		c.Old = nil
 	}
@@ -177,36 +170,12 @@ func (w *mapWatcher) Note(c Change) {
 		return
 	}
 	if p == nil {
-		p = new(pendingChange)
+		p = new(linked[Change])
 	}
-	p.change = c
-	w.push(p)
+	p.value = c
+	w.pending.push(p)
 	w.index[keyOf(c.oldest())] = p
 	w.peak = max(w.peak, len(w.index))
-}
-
-// push adds p to the end of the pending list.
-func (w *mapWatcher) push(p *pendingChange) {
-	if p.prev, p.next = w.last, nil; w.last == nil {
-		w.first = p
-	} else {
-		w.last.next = p
-	}
-	w.last = p
-}
-
-// unlink removes p from the pending list.
-func (w *mapWatcher) unlink(p *pendingChange) {
-	if p.prev == nil {
-		w.first = p.next
-	} else {
-		p.prev.next = p.next
-	}
-	if p.next == nil {
-		w.last = p.prev
-	} else {
-		p.next.prev = p.prev
-	}
 }
 
 // Take implements [Watcher]. Its running time does not grow with the number of changes. While the
@@ -215,10 +184,9 @@ func (w *mapWatcher) Take() bool {
 	if w.reading {
 		return true
 	}
-	w.taken, w.takenLen = w.first, len(w.index)
-	w.first, w.last = nil, nil
+	w.taken, w.takenLen = w.pending.take(), len(w.index)
 	if w.peak > 4*bufferSlack {
-		w.index, w.peak = make(map[string]*pendingChange), 0
+		w.index, w.peak = make(map[string]*linked[Change]), 0
 	}
 	clear(w.index)
 	return w.taken != nil
@@ -238,8 +206,8 @@ func (w *mapWatcher) drain(yield func(Change) bool) {
 	w.page = w.page[:0]
 	for w.taken != nil {
 		p := *w.taken
-		*w.taken = pendingChange{}
-		if w.taken = p.next; !yield(p.change) {
+		*w.taken = linked[Change]{}
+		if w.taken = p.next; !yield(p.value) {
 			return
 		}
 	}

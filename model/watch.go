@@ -58,9 +58,10 @@ type stateWatcher[S any] struct {
 	initial  bool                         // whether to report the initial state
 	yieldEnd func() bool                  // yields the StateEnd marker; nil if unwanted
 
-	start    iter.Seq2[string, S] // result of snapshot; nil once the loop has it
-	pending  changeQueue[S]
-	taken    *queuedChange[S] // first change of the last Take; nil once the loop has it
+	start    iter.Seq2[string, S]               // result of snapshot; nil once the loop has it
+	pending  linkedList[stateChange[S]]         // in the order of each key's latest change
+	index    map[string]*linked[stateChange[S]] // the pending changes by key
+	taken    *linked[stateChange[S]]            // first change of the last Take; nil once the loop has it
 	takenLen int
 
 	// reported holds the states that were handed to the loop, or existed at Start. The loop brings it
@@ -95,12 +96,13 @@ func (w *stateWatcher[S]) Note(c Change) {
 func (w *stateWatcher[S]) refresh(key string) {
 	c := stateChange[S]{key: key}
 	c.current, c.exists = w.read(key)
-	if q := w.pending.byKey[key]; q != nil {
-		if w.same(c.current, c.exists, q.current, q.exists) {
-			q.current = c.current
+	if p := w.index[key]; p != nil {
+		if w.same(c.current, c.exists, p.value.current, p.value.exists) {
+			p.value.current = c.current
 			return // an equal change is already pending
 		}
-		w.pending.remove(q)
+		w.pending.remove(p)
+		delete(w.index, key)
 	}
 	// Dropping a change here keeps the queue of a stalled loop from growing with keys that come and
 	// go. The loop settles before it yields, and compares the states again.
@@ -109,7 +111,12 @@ func (w *stateWatcher[S]) refresh(key string) {
 			return
 		}
 	}
-	w.pending.push(c)
+	if w.index == nil {
+		w.index = make(map[string]*linked[stateChange[S]])
+	}
+	p := &linked[stateChange[S]]{value: c}
+	w.index[key] = p
+	w.pending.push(p)
 }
 
 // same reports whether two states are equal or both missing.
@@ -119,8 +126,8 @@ func (w *stateWatcher[S]) same(a S, aExists bool, b S, bExists bool) bool {
 
 // Take implements [Watcher]. The first call always returns true, so that the loop reads the snapshot.
 func (w *stateWatcher[S]) Take() bool {
-	w.taken, w.takenLen = w.pending.first, len(w.pending.byKey)
-	w.pending = changeQueue[S]{}
+	w.taken, w.takenLen = w.pending.take(), len(w.index)
+	w.index = nil
 	if w.taken == nil && w.start == nil {
 		return false
 	}
@@ -129,7 +136,7 @@ func (w *stateWatcher[S]) Take() bool {
 }
 
 // Len implements [Watcher].
-func (w *stateWatcher[S]) Len() int { return len(w.pending.byKey) + w.takenLen }
+func (w *stateWatcher[S]) Len() int { return len(w.index) + w.takenLen }
 
 // settle records the results of the last Take in w.reported. It returns the snapshot, if this is the
 // first call, and the changes that differ from the states reported before. It returns early if ctx
@@ -145,7 +152,7 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (start iter.Seq2[string, S
 	}
 	changes = make([]stateChange[S], 0, w.takenLen)
 	for ; w.taken != nil; w.taken = w.taken.next {
-		c := w.taken.stateChange
+		c := w.taken.value
 		if c.old, c.existed = w.reported.Lookup(c.key); w.same(c.current, c.exists, c.old, c.existed) {
 			continue
 		}
@@ -157,47 +164,6 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (start iter.Seq2[string, S
 	}
 	w.settled.Store(true)
 	return start, changes
-}
-
-// changeQueue holds changes in the order in which they were pushed, at most one per key. It is a
-// linked list, because a slice would have to be copied or compacted all at once. The zero value is
-// empty.
-type changeQueue[S any] struct {
-	first, last *queuedChange[S]
-	byKey       map[string]*queuedChange[S]
-}
-
-type queuedChange[S any] struct {
-	stateChange[S]
-	previous, next *queuedChange[S]
-}
-
-// push appends c, whose key must not be in the queue.
-func (q *changeQueue[S]) push(c stateChange[S]) {
-	added := &queuedChange[S]{stateChange: c, previous: q.last}
-	if q.last == nil {
-		q.first = added
-	} else {
-		q.last.next = added
-	}
-	if q.last = added; q.byKey == nil {
-		q.byKey = make(map[string]*queuedChange[S])
-	}
-	q.byKey[c.key] = added
-}
-
-func (q *changeQueue[S]) remove(c *queuedChange[S]) {
-	if c.previous == nil {
-		q.first = c.next
-	} else {
-		c.previous.next = c.next
-	}
-	if c.next == nil {
-		q.last = c.previous
-	} else {
-		c.next.previous = c.previous
-	}
-	delete(q.byKey, c.key)
 }
 
 // watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
