@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
@@ -134,20 +135,20 @@ func printRows(w io.Writer, size int, rows []row) {
 		Title:  fmt.Sprintf("Longest hold with %s entries, in ms of %s", report.Fixed(size, 0), clockName),
 		Header: []string{"case", "blocks writes", "blocks reads too"},
 	}
-	var targets []report.Target
+	var tooLong []string
 	longest := rows[0]
 	for _, r := range rows {
 		table.Add(r.name, report.Fixed(ms(r.writes), 2), report.Fixed(ms(r.reads), 2))
-		if t := report.AtMost(r.name, ms(r.writes), maxHold, 2, " ms"); !t.Met {
-			targets = append(targets, t)
+		if ms(r.writes) > maxHold {
+			tooLong = append(tooLong, r.name)
 		}
 		if r.writes > longest.writes {
 			longest = r
 		}
 	}
-	if len(targets) == 0 {
-		targets = append(targets, report.AtMost("longest hold, in "+longest.name, ms(longest.writes), maxHold, 2, " ms"))
-	}
 	table.Print(w)
-	report.PrintTargets(w, targets)
+	if len(tooLong) > 0 {
+		fmt.Fprintf(w, "%d of %d cases exceed %v ms: %s\n", len(tooLong), len(rows), maxHold, strings.Join(tooLong, ", "))
+	}
+	report.PrintTargets(w, []report.Target{report.AtMost("longest hold, in "+longest.name, ms(longest.writes), maxHold, 2, " ms")})
 }
