@@ -429,6 +429,29 @@ func TestCatchUpReusesMessages(t *testing.T) {
 	}
 }
 
+// If the server gains many updates during a catch-up, another one follows in the same exchange. It
+// gets a full window, even if the last message of the first one exceeded the credit.
+func TestCatchUpFollowedByAnother(t *testing.T) {
+	t.Parallel()
+	w, seeded, _ := newCatchUpWorld(t, 1, 0)
+	granted := func(m *engine.Message) uint32 {
+		t.Helper()
+		out := inject(t, w, seeded[0], m)
+		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull || !out.Send[0].Message.CatchUp {
+			t.Fatalf("got %d answers to a %v, want one PULL for a catch-up", len(out.Send), m.Kind)
+		}
+		return out.Send[0].Message.Credit
+	}
+	inject(t, w, seeded[0], syn(1, entry(writer, 2)))
+	sent := granted(fin(1, engine.Batch{Replica: writer})) + 100 // an offer
+
+	last := message(engine.Push, 1, batch(writer, update(1, "i"), update(2, "j")))
+	last.Credit, last.Digest = sent, engine.Digest{Base: 1, Entries: []engine.DigestEntry{entry(writer, 1000)}}
+	if got, want := granted(last), sent+catchUpWindow; got != want {
+		t.Errorf("granted a total of %d bytes after %d were sent, want %d", got, sent, want)
+	}
+}
+
 // Invalid catch-up requests do no harm.
 func TestCatchUpInvalidRequests(t *testing.T) {
 	t.Parallel()
