@@ -37,7 +37,7 @@ type Status struct {
 	Vector clock.Vector
 
 	// Pending is the number of versions that this node was missing when it last compared with its
-	// peers. It excludes versions that are arriving as live updates.
+	// peers. It excludes failed peers, and versions that are arriving as live updates.
 	Pending uint64
 
 	// Lag is how far this node is behind its live peers, including updates that are on their way. It

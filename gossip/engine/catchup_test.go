@@ -167,6 +167,9 @@ func TestCatchUpServerDies(t *testing.T) {
 			if s := n.e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/catchUpUpdateSize {
 				t.Errorf("got %d duplicate updates, want at most two windows; %d had arrived when the server died", s.UpdatesRedundant, here)
 			}
+			if got := n.e.Pending(); noticed && got != 0 {
+				t.Errorf("Pending = %d after catching up from the other server, want 0", got)
+			}
 		})
 	}
 }
