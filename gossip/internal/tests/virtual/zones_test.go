@@ -145,3 +145,40 @@ func TestLifecycleAcrossZones(t *testing.T) {
 		fixture.Eventually(t, 2*time.Second, "the last writes spread", fixture.HaveLen(size+3, rest...))
 	})
 }
+
+// Writes spread and are confirmed when a firewall separates zones, or blocks some of their bridges.
+func TestZonesBehindFirewall(t *testing.T) {
+	t.Parallel()
+	for name, blocked := range map[string]func(from, to string) bool{
+		"two zones are cut off from each other": func(from, to string) bool { return from[0] == 'a' && to[0] == 'c' },
+		"only one node of a zone has an uplink": func(from, to string) bool { return from[0] == 'a' && to[0] != 'a' && from != "a1" },
+		"a pair is cut within a zone":           func(from, to string) bool { return from == "a0" && to == "a2" },
+	} {
+		for _, when := range []string{"before the start", "later"} {
+			t.Run(name+"/"+when, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					const size = 9
+					var rules []string
+					for i := range size * size {
+						if from, to := regionalName(i/size), regionalName(i%size); blocked(from, to) {
+							rules = append(rules, from+"-"+to)
+						}
+					}
+					w := newFirewalledNet(t, time.Millisecond)
+					if when != "later" {
+						w.block(rules...)
+					}
+					for i := range size {
+						w.start(regionalName(i), func(c *gossip.Config) { c.Zone = c.Name[:1] })
+					}
+					time.Sleep(5 * time.Second)
+					w.block(rules...)
+					for i := range size {
+						w.confirm(regionalName(i), "first", 5*time.Second)
+						w.confirm(regionalName(i), "second", 5*time.Second)
+					}
+				})
+			})
+		}
+	}
+}
