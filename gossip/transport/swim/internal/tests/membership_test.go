@@ -172,54 +172,64 @@ func TestCut(t *testing.T) {
 }
 
 // In a large cluster, a member that receives no packets is not suspected, even if its TCP replies
-// take longer than ProbeInterval.
+// take longer than ProbeInterval. Each probe of a released member needs a new connection. A current
+// member soon gets most probes over links.
 func TestSlowMember(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, nw network) {
-		const (
-			nodes  = 40
-			late   = 600 * time.Millisecond // more than ProbeInterval, and less than the 1.3 s that probes may take
-			probes = 10
-		)
-		suspicions := &lineCounter{text: []byte("Suspect slow")}
-		config := func(name string, join ...string) swim.Config {
-			cfg := nw.config(name, join...)
-			cfg.ProbeInterval, cfg.ProbeTimeout, cfg.TCPTimeout = 500*time.Millisecond, 100*time.Millisecond, testutil.Timeout
-			cfg.GossipInterval, cfg.RedialInterval = 100*time.Millisecond, time.Second // cheaper with so many nodes
-			cfg.Logger = slog.New(slog.NewTextHandler(suspicions, nil))
-			return cfg
-		}
-		all := []*testNode{start(t, config("n0"))}
-		for i := 1; i < nodes; i++ {
-			all = append(all, start(t, config(fmt.Sprint("n", i), all[0].Addr())))
-		}
-		for _, tr := range all {
-			testutil.Eventually(t, "every node lists all others", func() bool { return len(liveNames(tr)) == nodes })
-		}
+	for _, released := range []bool{true, false} {
+		t.Run(fmt.Sprint("released=", released), func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) { testSlowMember(t, nw, released) })
+		})
+	}
+}
 
-		rec := newRecorder(nw)
-		front, _ := nw.listen() // drops all packets
-		cfg := config("slow", all[0].Addr())
-		cfg.Advertise = front.Addr().String()
-		cfg.Bind = nw.NewAddr().String()
-		rec.wg.Go(func() { rec.relayStreams(slowListener{front, late}, cfg.Bind) })
-		answered := func() (n int) {
-			for _, sent := range rec.replies() {
-				if kind, err := all[0].streamType(sent, true); err == nil && kind == typeAck {
-					n++
-				}
-			}
-			return n
+func testSlowMember(t *testing.T, nw network, released bool) {
+	const (
+		nodes = 40
+		late  = 600 * time.Millisecond // more than ProbeInterval, and less than the 1.3 s that probes may take
+	)
+	suspicions := &lineCounter{text: []byte("Suspect slow")}
+	config := func(name string, join ...string) swim.Config {
+		cfg := nw.config(name, join...)
+		cfg.ProbeInterval, cfg.ProbeTimeout, cfg.TCPTimeout = 500*time.Millisecond, 100*time.Millisecond, testutil.Timeout
+		cfg.GossipInterval, cfg.RedialInterval = 100*time.Millisecond, time.Second // cheaper with so many nodes
+		cfg.Logger = slog.New(slog.NewTextHandler(suspicions, nil))
+		return cfg
+	}
+	all := []*testNode{start(t, config("n0"))}
+	for i := 1; i < nodes; i++ {
+		all = append(all, start(t, config(fmt.Sprint("n", i), all[0].Addr())))
+	}
+	for _, tr := range all {
+		testutil.Eventually(t, "every node lists all others", func() bool { return len(liveNames(tr)) == nodes })
+	}
+
+	rec := newRecorder(nw)
+	front, _ := nw.listen() // drops all packets
+	cfg := config("slow", all[0].Addr())
+	cfg.Advertise = front.Addr().String()
+	cfg.Bind = nw.NewAddr().String()
+	rec.wg.Go(func() { rec.relayStreams(slowListener{front, late}, cfg.Bind) })
+	if released {
+		legacy(&cfg)
+	}
+	start(t, cfg)
+	for _, tr := range all {
+		await(t, tr, "slow", transport.Alive)
+	}
+	time.Sleep(15 * time.Second) // the others probe it about 30 times
+	if n := suspicions.seen.Load(); n > 0 {
+		t.Errorf("suspected %d times, want never", n)
+	}
+	answered := 0
+	for _, sent := range rec.replies() {
+		if kind, err := all[0].streamType(sent, true); err == nil && kind == typeAck {
+			answered++
 		}
-		start(t, cfg)
-		for _, tr := range all {
-			await(t, tr, "slow", transport.Alive)
-		}
-		testutil.Eventually(t, "probes are answered", func() bool { return answered() >= probes })
-		if n := suspicions.seen.Load(); n > 0 {
-			t.Errorf("suspected %d times while it answered %d probes", n, answered())
-		}
-	})
+	}
+	if released && answered < 10 {
+		t.Errorf("answered %d probes over TCP, want at least 10", answered)
+	}
 }
 
 // lineCounter counts the log lines that contain a text.
