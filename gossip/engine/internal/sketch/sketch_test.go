@@ -27,7 +27,9 @@ func vectorOf(versions ...clock.Version) *Vector {
 	return v
 }
 
-// A sketch either decodes to the exact difference between two vectors, or fails to decode.
+// A sketch either decodes to the exact difference between two vectors, or fails to decode. With two
+// or more differences, a sketch of any length can fail by chance. TestLengthFollowsDifferences checks
+// how often that happens.
 func TestDecodeMatchesComparison(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -57,7 +59,7 @@ func TestDecodeMatchesComparison(t *testing.T) {
 		n := rapid.IntRange(1, 60).Draw(t, "cells")
 		d, ok := own.Decode(other.Sketch(n), other.Sum(), nil)
 		if !ok {
-			if len(want)+len(unknown) <= n/4 {
+			if len(want)+len(unknown) <= 1 {
 				t.Fatalf("Decode failed for %d differences in %d cells", len(want)+len(unknown), n)
 			}
 			return
@@ -75,7 +77,7 @@ func TestDecodeMatchesComparison(t *testing.T) {
 func TestLengthFollowsDifferences(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
-	for _, differ := range []int{1, 10, 100, 1000} {
+	for _, differ := range []int{1, 2, 3, 5, 10, 100, 1000} {
 		own, other := vectorOf(), vectorOf()
 		for i := range 3 * differ {
 			own.Set(clock.Entry{Replica: replica(i), Version: 5})
