@@ -36,7 +36,8 @@ func (l *linkedList[T]) remove(e *linked[T]) {
 	}
 }
 
-// take empties the list in constant time, and returns what was its first element.
+// take empties the list in constant time and returns its former first element, which is still linked
+// to the rest.
 func (l *linkedList[T]) take() *linked[T] {
 	first := l.first
 	*l = linkedList[T]{}

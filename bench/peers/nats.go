@@ -104,7 +104,8 @@ func (n *natsNode) open(ctx context.Context, name string, join []string, servers
 
 // addRoutes makes a server part of the cluster at the addresses in join, or of a new one.
 func addRoutes(opts *server.Options, join []string) {
-	// The random name keeps out servers of other clusters that redial a port which is now ours.
+	// The random name prevents a server of another cluster from joining if it redials a port that this
+	// server has reused.
 	opts.Cluster = server.ClusterOpts{Name: rand.Text(), Host: loopback, Port: server.RANDOM_PORT}
 	// JetStream requires at least one route, and counts the routes to estimate the cluster's size. A
 	// route to port 0, where nothing can listen, stands for the server itself.
@@ -142,7 +143,8 @@ func (n *natsNode) Start(ctx context.Context) error {
 	n.js = js
 	open := func(ctx context.Context) (jetstream.KeyValue, error) { return js.KeyValue(ctx, cluster.Name) }
 	if n.first {
-		// An attempt that timed out may have created the bucket, so all must use the same configuration.
+		// An attempt that timed out may have created the bucket, so every attempt must use the same
+		// configuration.
 		cfg := jetstream.KeyValueConfig{Bucket: cluster.Name, Storage: jetstream.MemoryStorage, History: 1, Replicas: n.server.NumRemotes() + 1}
 		open = func(ctx context.Context) (jetstream.KeyValue, error) { return js.CreateKeyValue(ctx, cfg) }
 	}
@@ -218,8 +220,8 @@ func (n *natsNode) Len() int {
 
 func (n *natsNode) Watched() int { return n.watch.Count() }
 
-// Age implements cluster.Ager. It purges only its own delete marker. Concurrent calls of
-// KeyValue.PurgeDeletes can block forever, because each waits for markers that another has purged.
+// Age implements cluster.Ager. It purges only the delete marker of key. Concurrent calls to
+// KeyValue.PurgeDeletes can block forever, because one may wait for a marker that another has purged.
 func (n *natsNode) Age(ctx context.Context, key string) error {
 	if err := n.bucket.Delete(ctx, key); err != nil {
 		return err

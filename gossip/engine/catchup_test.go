@@ -432,8 +432,8 @@ func TestCatchUpReusesMessages(t *testing.T) {
 	}
 }
 
-// If the server gains many updates during a catch-up, another one follows in the same exchange. It
-// gets a full window, even if the last message of the first one exceeded the credit.
+// If the server gains many updates during a catch-up, a second catch-up follows in the same exchange.
+// The second gets a full window, even if the last message of the first exceeded its credit.
 func TestCatchUpFollowedByAnother(t *testing.T) {
 	t.Parallel()
 	w, seeded, _ := newCatchUpWorld(t, 1, 0)
@@ -441,12 +441,12 @@ func TestCatchUpFollowedByAnother(t *testing.T) {
 		t.Helper()
 		out := inject(t, w, seeded[0], m)
 		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull || !out.Send[0].Message.CatchUp {
-			t.Fatalf("got %d answers to a %v, want one PULL for a catch-up", len(out.Send), m.Kind)
+			t.Fatalf("answers to a %v = %+v, want one PULL for a catch-up", m.Kind, out.Send)
 		}
 		return out.Send[0].Message.Credit
 	}
 	inject(t, w, seeded[0], syn(1, entry(writer, 2)))
-	sent := granted(fin(1, engine.Batch{Replica: writer})) + 100 // an offer
+	sent := granted(fin(1, engine.Batch{Replica: writer})) + 100 // the FIN is an offer; the server exceeds the grant by 100 bytes
 
 	last := message(engine.Push, 1, batch(writer, update(1, "i"), update(2, "j")))
 	last.Credit, last.Digest = sent, engine.Digest{Base: 1, Entries: []engine.DigestEntry{entry(writer, 1000)}}

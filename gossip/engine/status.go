@@ -97,7 +97,7 @@ func (e *Engine) Mishaps() uint64 {
 
 // Pending estimates how far behind this node is. It returns the largest number of versions that any
 // one peer was last seen to have and this node lacks, excluding those that are arriving over links.
-// Failed peers don't count, because this node may have received their versions from others since.
+// Failed peers don't count, because this node may have since received those versions from other peers.
 func (e *Engine) Pending() uint64 {
 	var n uint64
 	for _, p := range e.peers.all {

@@ -56,7 +56,7 @@ type Ager interface {
 // Traffic counts bytes and messages. Only the sum over a cluster is meaningful, because a system may
 // count the bytes of a connection at either end.
 type Traffic struct {
-	Wire     uint64 // bytes written to sockets
+	Wire     uint64 // bytes on sockets, counted at one end
 	Payload  uint64 // application bytes, without transport overhead
 	Messages uint64 // application messages; 0 if the system does not count them
 }

@@ -255,8 +255,8 @@ func (n *ScuttlebuttNode) Watched() int { return int(n.watched.Load()) }
 // Links returns the number of connections that the node has for live updates.
 func (n *ScuttlebuttNode) Links() int { return n.node.Status().Links }
 
-// Traffic counts TCP bytes at the receiver. The sender counts them when its write returns, which may
-// be after the receiver has applied them and the measurement has ended.
+// Traffic implements [Node]. It counts TCP bytes at the receiver, because the sender's counter is
+// updated only when the write returns, which may be after the measurement has ended.
 func (n *ScuttlebuttNode) Traffic() Traffic {
 	c := n.tr.Counters()
 	return Traffic{

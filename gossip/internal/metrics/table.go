@@ -94,7 +94,7 @@ var nodeMetrics = []metric{
 			emit(float64(s.CatchUp.Have), "have")
 			emit(float64(s.CatchUp.Want-s.CatchUp.Have), "lacking")
 		}),
-	gauge("pending", "Versions that this node was missing when it last compared with its peers.",
+	gauge("pending", "Versions that this node was missing when it last compared with its peers, excluding failed peers.",
 		func(s *Snapshot) float64 { return float64(s.Pending) }),
 	gauge("lag_versions", "Versions that live peers are known to have and this node has not received, including those in flight.",
 		func(s *Snapshot) float64 { return float64(s.Lag.Versions) }),

@@ -146,7 +146,8 @@ func TestLifecycleAcrossZones(t *testing.T) {
 	})
 }
 
-// Writes spread and are confirmed when a firewall separates zones, or blocks some of their bridges.
+// Writes spread and are confirmed when a firewall separates two zones, blocks some of a zone's bridges,
+// or separates two nodes within a zone.
 func TestZonesBehindFirewall(t *testing.T) {
 	t.Parallel()
 	for name, blocked := range map[string]func(from, to string) bool{

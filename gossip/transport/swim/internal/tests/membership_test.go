@@ -172,18 +172,18 @@ func TestCut(t *testing.T) {
 }
 
 // In a large cluster, a member that receives no packets is not suspected, even if its TCP replies
-// take longer than ProbeInterval. Each probe of a released member needs a new connection. A current
-// member soon gets most probes over links.
+// take longer than ProbeInterval. Each probe of a legacy member needs a new connection. Other members
+// soon receive most probes over existing links.
 func TestSlowMember(t *testing.T) {
 	t.Parallel()
-	for _, released := range []bool{true, false} {
-		t.Run(fmt.Sprint("released=", released), func(t *testing.T) {
-			virtual(t, func(t *testing.T, nw network) { testSlowMember(t, nw, released) })
+	for _, isLegacy := range []bool{true, false} {
+		t.Run(fmt.Sprint("legacy=", isLegacy), func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) { testSlowMember(t, nw, isLegacy) })
 		})
 	}
 }
 
-func testSlowMember(t *testing.T, nw network, released bool) {
+func testSlowMember(t *testing.T, nw network, isLegacy bool) {
 	const (
 		nodes = 40
 		late  = 600 * time.Millisecond // more than ProbeInterval, and less than the 1.3 s that probes may take
@@ -210,7 +210,7 @@ func testSlowMember(t *testing.T, nw network, released bool) {
 	cfg.Advertise = front.Addr().String()
 	cfg.Bind = nw.NewAddr().String()
 	rec.wg.Go(func() { rec.relayStreams(slowListener{front, late}, cfg.Bind) })
-	if released {
+	if isLegacy {
 		legacy(&cfg)
 	}
 	start(t, cfg)
@@ -227,7 +227,7 @@ func testSlowMember(t *testing.T, nw network, released bool) {
 			answered++
 		}
 	}
-	if released && answered < 10 {
+	if isLegacy && answered < 10 {
 		t.Errorf("answered %d probes over TCP, want at least 10", answered)
 	}
 }
