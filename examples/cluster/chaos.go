@@ -89,8 +89,8 @@ func (f *faults) listen(ctx context.Context, m *member, join []string) (transpor
 }
 
 // minPartitionShown is how long a partition lasts after the nodes have detected it. That is enough
-// for every view to print one row per node.
-const minPartitionShown = 1200 * time.Millisecond
+// for every view to print two rows per node, which show the sides falling behind.
+const minPartitionShown = 2200 * time.Millisecond
 
 // sides assigns two fifths of the nodes to side A, and the rest to side B. The keys are addresses.
 func sides(f fleet) map[string]string {
@@ -161,15 +161,10 @@ func (d *demo) partition(c conditions) func(context.Context) error {
 // have detected the partition and the view has shown that.
 func (d *demo) heal(c conditions) func(context.Context) error {
 	return func(ctx context.Context) error {
-		begin := time.Now()
-		err := poll(ctx, convergeTimeout, func() bool {
-			d.monitor.tick(time.Now())
-			return !d.detected.IsZero() && time.Since(d.detected) >= minPartitionShown
-		})
+		err := d.pause(ctx, func() bool { return !d.detected.IsZero() && time.Since(d.detected) >= minPartitionShown })
 		if err != nil {
 			return fmt.Errorf("the nodes did not detect the partition: %w", err)
 		}
-		d.begin = d.begin.Add(time.Since(begin))
 		d.faults.current.Store(&c)
 		now := time.Now()
 		d.monitor.addEvent(now, fmt.Sprintf("healed: the partition blocked %d packets and connections", d.faults.blocked.Load()))

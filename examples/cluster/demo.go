@@ -144,7 +144,23 @@ func (d *demo) crash(ctx context.Context, m *member) error {
 	return nil
 }
 
+// pause suspends the plan, but not the monitor, until done returns true.
+func (d *demo) pause(ctx context.Context, done func() bool) error {
+	begin := time.Now()
+	err := poll(ctx, convergeTimeout, func() bool {
+		d.monitor.tick(time.Now())
+		return done()
+	})
+	d.begin = d.begin.Add(time.Since(begin))
+	return err
+}
+
+// restart starts a crashed node again. In a short or delayed run, it first waits until the node's
+// history shows the outage.
 func (d *demo) restart(ctx context.Context, m *member) error {
+	if err := d.pause(ctx, func() bool { return d.monitor.hasRecordedOutage(m) }); err != nil {
+		return err
+	}
 	if err := d.fleet.start(ctx, m); err != nil {
 		return fmt.Errorf("%s: restart failed: %w", m.name, err)
 	}

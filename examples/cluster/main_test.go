@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -78,7 +79,12 @@ func TestChaos(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
-	code := run(ctx, []string{"-chaos", "-n", "5", "-for", "6s", "-rate", "100"}, &stdout, &stderr)
+	// With -for, a busy machine could spend the whole partition without a write.
+	var input strings.Builder
+	for i := range 600 {
+		fmt.Fprintf(&input, "key%d value\n", i)
+	}
+	code := run(ctx, []string{"-chaos", "-n", "5", "-rate", "100", "-input", writeInput(t, input.String())}, &stdout, &stderr)
 	want := []string{
 		`loss on: 20 % of packets and 5 % of connections are lost`, `partition: A is n1 n2, B is n3 n4 n5`,
 		`each side has marked the other as failed, \d+ ms after the partition`,

@@ -151,6 +151,11 @@ func (mon *monitor) endSecond(now time.Time) {
 	}
 }
 
+// hasRecordedOutage reports whether a node's history has a second in which it was down.
+func (mon *monitor) hasRecordedOutage(m *member) bool {
+	return slices.Contains(mon.board.rows[slices.Index(mon.fleet, m)].history, downSecond)
+}
+
 // setRates computes the rates and quantiles between two samples.
 func (r *row) setRates(from, to sample, elapsed time.Duration) {
 	per := 1 / elapsed.Seconds()

@@ -137,7 +137,7 @@ func TestRunOnTerminal(t *testing.T) {
 	defer cancel()
 	ft := &fakeTerminal{t: t, cols: 130, rows: 40}
 	ft.onWrite = func(n int) {
-		if n == 4 {
+		if n == 1 {
 			ft.cols, ft.rows = 120, 30
 		}
 	}
@@ -146,8 +146,10 @@ func TestRunOnTerminal(t *testing.T) {
 	if code != 0 || stderr.Len() > 0 {
 		t.Fatalf("run = %d, %q; want 0 and no error", code, stderr.String())
 	}
-	if ft.ups < 6 || ft.clears != 1 {
-		t.Errorf("the cursor went up %d times, want 4 times a second; cleared %d times, want once", ft.ups, ft.clears)
+	// The second frame clears the resized screen, and all later ones are drawn in place.
+	frames := ft.writes - 1 // the last write is the result
+	if frames < 3 || ft.ups != frames-2 || ft.clears != 1 {
+		t.Errorf("got %d frames, %d drawn in place, and %d clears; want at least 3, all but 2, and 1", frames, ft.ups, ft.clears)
 	}
 	// One complete frame remains, with the result below it.
 	want := `^ *\d+\.\ds  3 nodes, \d+ keys, a write every \S+ for 3s
