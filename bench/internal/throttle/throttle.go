@@ -231,7 +231,7 @@ func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResu
 	if err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	writing, stop := context.WithTimeout(ctx, o.duration)
+	writing, stop := context.WithCancel(ctx)
 	defer stop()
 	var wg sync.WaitGroup
 	failed := make(chan error, len(c.nodes))
@@ -245,6 +245,7 @@ func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResu
 		})
 	}
 	r := c.measure(writing, int(o.duration/time.Second), stdout)
+	stop()
 	wg.Wait()
 	close(failed)
 	return r, errors.Join(<-failed, ctx.Err(), c.close())
@@ -319,7 +320,7 @@ func (c *loadedCluster) write(ctx context.Context, i int, o options, flow bool) 
 	return nil
 }
 
-// measure prints a line for each second, until ctx is done.
+// measure prints a line for each of the given seconds. It returns early only if ctx is done.
 func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writer) *runResult {
 	fmt.Fprintln(stdout, header)
 	r := new(runResult)
@@ -334,10 +335,7 @@ func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writ
 			select {
 			case now = <-ticker.C:
 			case <-ctx.Done():
-				if second < seconds {
-					return r // the run was interrupted
-				}
-				now = end // ctx expires at the end of the last second
+				return r
 			}
 			stale, missing = c.sample(stale)
 		}

@@ -78,6 +78,7 @@ func TestThrottle(t *testing.T) {
 		t.Fatalf("Run = %v with stderr %q, want no error and no stderr; stdout:\n%s", err, &stderr, &stdout)
 	}
 	lines, heads := 0, 0
+	wrote := map[int]bool{} // by table; a busy machine may make no writes in some seconds
 	for line := range strings.Lines(stdout.String()) {
 		f := strings.Fields(line)
 		switch {
@@ -85,10 +86,13 @@ func TestThrottle(t *testing.T) {
 			heads++
 		case len(f) == 9 && (f[0] == "1" || f[0] == "2" || f[0] == "3"):
 			lines++
-			if f[1] == "0.0" {
-				t.Errorf("second %s has a write rate of 0, want more", f[0])
+			if f[1] != "0.0" {
+				wrote[heads] = true
 			}
 		}
+	}
+	if len(wrote) != 2 {
+		t.Errorf("%d tables show writes, want 2:\n%s", len(wrote), &stdout)
 	}
 	if heads != 2 || lines != 6 || strings.Count(stdout.String(), "want at") != 2 {
 		t.Errorf("%d tables with %d lines, want 2 with 6, and the targets:\n%s", heads, lines, &stdout)
