@@ -62,41 +62,46 @@ func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func(
 	if err := e.Attachable(name, m); err != nil {
 		return err
 	}
-	s := e.state.getOrAddSpace(name)
+	e.state.attach(name, m, pause)
+	return nil
+}
+
+// attach gives a space its model, and applies the retained updates to it.
+func (st *state) attach(name string, m model.Model, pause func(work func())) {
+	s := st.getOrAddSpace(name)
 	var replay []*model.Update
-	resumes := e.state.hasModelState(s)
+	resumes := st.hasModelState(s)
 	if n := s.updates; n > 0 {
-		all := e.state.updatesIn(s)
+		all := st.updatesIn(s)
 		pause(func() { replay = replayOrder(all, n) })
 	}
 	s.model, s.attachment, s.hadModel = m, new(attachment), false
-	e.state.relayed -= s.updates
+	st.relayed -= s.updates
 	s.expirer, _ = m.(model.Expirer)
 	s.verifier, _ = m.(model.Verifier)
 	s.preparer, _ = m.(model.Preparer)
 	if t := typeOf(m); t != "" {
 		s.modelType = t
 	}
-	e.state.journal.attach(s)
+	st.journal.attach(s)
 	for i, u := range replay {
 		if i > 0 && i%attachBatch == 0 {
 			pause(func() {})
 		}
-		r, effect := e.state.lookup(u.Replica), m.Apply(u)
+		r, effect := st.lookup(u.Replica), m.Apply(u)
 		for _, d := range effect.Superseded {
-			e.state.dropSuperseded(s, d, r, u)
+			st.dropSuperseded(s, d, r, u)
 		}
 		if effect.Redundant {
-			e.state.removeFromLog(s, r, u)
+			st.removeFromLog(s, r, u)
 		} else {
-			e.state.enqueue(r, u)
+			st.enqueue(r, u)
 		}
 	}
 	s.finder, _ = m.(model.Finder) // only now, because Find may be called during a pause
-	if s.updates > 0 && e.state.collecting && !resumes {
-		e.state.requireResync() // the tombstones that superseded some of them may have been collected
+	if s.updates > 0 && st.collecting && !resumes {
+		st.requireResync() // the tombstones that superseded some of them may have been collected
 	}
-	return nil
 }
 
 // replayOrder returns the n updates of a space in the order in which a new model applies them.
@@ -117,8 +122,9 @@ func (e *Engine) Detach(name string) []*model.Update { return slices.Collect(e.D
 
 // DetachSeq is like [Engine.Detach], but returns the updates as an iterator, without visiting them.
 // The iterator may be used later, concurrently with other calls to the engine.
-func (e *Engine) DetachSeq(name string) iter.Seq[*model.Update] {
-	st := &e.state
+func (e *Engine) DetachSeq(name string) iter.Seq[*model.Update] { return e.state.detach(name) }
+
+func (st *state) detach(name string) iter.Seq[*model.Update] {
 	s := st.spaces[name]
 	if s == nil || s.model == nil {
 		return func(func(*model.Update) bool) {}

@@ -54,12 +54,7 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 	if wasUp {
 		e.graftAround(now, peer, &out)
 	}
-	if !up {
-		delete(e.broadcast.bridge.claims, peer)
-	}
-	e.broadcast.clearStreamed(peer)
-	lost := e.broadcast.links.Set(peer, up)
-	e.broadcast.stale = true
+	lost := e.broadcast.setLink(peer, up)
 	p := e.peers.byName[peer]
 	if l := e.broadcast.links.To(peer); l != nil {
 		l.Background, l.Muted = e.peers.sideOf(peer) == sideStream, p != nil && p.isUpstream()
@@ -85,6 +80,30 @@ func (bc *broadcaster) resetLink(peer string) {
 	bc.clearStreamed(peer)
 	bc.links.Reset(peer)
 }
+
+// setLink records that the link to a peer is up or down. It reports whether updates in flight were lost.
+func (bc *broadcaster) setLink(peer string, up bool) (lost bool) {
+	if !up {
+		delete(bc.bridge.claims, peer)
+	}
+	bc.clearStreamed(peer)
+	bc.invalidate()
+	return bc.links.Set(peer, up)
+}
+
+// wake prepares the links for a call of [Engine.Feed].
+func (bc *broadcaster) wake() {
+	bc.links.Wake()
+	bc.links.Sparse = bc.isSparse()
+}
+
+func (bc *broadcaster) setBusy(busy bool) { bc.busy = busy }
+
+// hasLink reports whether the link to a peer is up.
+func (bc *broadcaster) hasLink(peer string) bool { return bc.links.To(peer) != nil }
+
+// invalidate makes the broadcaster recompute its routes, because peers, zones, or links have changed.
+func (bc *broadcaster) invalidate() { bc.stale = true }
 
 // markFresh records that the next updates of r are to be sent over links.
 func (bc *broadcaster) markFresh(r *replica, out *Output) {
@@ -260,7 +279,7 @@ func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
 // isStreamed reports whether the link to the writer of r is delivering its new updates.
 func (e *Engine) isStreamed(now time.Time, r *replica) bool {
 	return !r.streamedAt.IsZero() && now.Sub(r.streamedAt) < e.broadcast.linkTrust() && e.broadcast.links.To(r.id.Node) != nil &&
-		!e.IsUnsure() && !e.wantsResync(now) && !e.recovery.isFetching(now)
+		!e.IsUnsure() && !e.recovery.wantsResync(now, e.catchup.exchange != nil) && !e.recovery.isFetching(now)
 }
 
 // clearStreamed stops trusting the link to a peer until it delivers another update.

@@ -7,17 +7,15 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // collector decides when this node writes a report, and when it collects tombstones (R6 to R8).
 type collector struct {
 	cfg    *Config
 	state  *state
-	roster *roster
+	voters *voters
 
 	reportedAt time.Time       // when this node last reported
 	collectAt  time.Time       // when the next collection is due
@@ -62,64 +60,7 @@ func (gc *collector) obstacles() (why []members.Obstacle) {
 	if gc.state.tooManyHeads {
 		why = append(why, members.Obstacle{Reason: "there are more replicas than MaxReplicas"})
 	}
-	return append(why, gc.state.census.Obstacles(updates.NewHasher(gc.cfg.Cluster))...) // a separate hasher, for concurrent readers
-}
-
-const (
-	// maxCollectPerTick bounds how many updates one Tick collects, so that it does not hold its
-	// caller's lock for more than about half a millisecond (BenchmarkCollect).
-	maxCollectPerTick = 256
-	// maxSkipPerTick bounds how many superseded items one Tick removes from the queue.
-	maxSkipPerTick = 1024
-	// collectPause is the delay before the next Tick collects more. It lets others take the
-	// caller's lock.
-	collectPause = time.Microsecond
-)
-
-// A source says where a queued update came from: its replica, and the attachment of its space.
-// Detach thus cancels all items of a space without looking for them.
-type source struct {
-	*replica
-	*attachment
-}
-
-// entry returns the update with this version, unless it is no longer retained or has been canceled.
-func (s source) entry(v clock.Version) (updates.Entry, bool) {
-	if s.ended {
-		return updates.Entry{}, false
-	}
-	return s.log.Get(v)
-}
-
-// Retains implements collect.Replica.
-func (s source) Retains(v clock.Version) bool {
-	_, ok := s.entry(v)
-	return ok
-}
-
-// enqueue adds a newly retained update to the collection queue if it is dead, or to the expiry
-// queue if it has a TTL.
-func (st *state) enqueue(r *replica, u *model.Update) {
-	if !u.Collectable() {
-		return
-	}
-	switch s := st.spaces[u.Space]; {
-	case s.isDead(u):
-		st.collectable.Add(collect.Item[source]{Time: deadSince(u), Replica: source{r, s.attachment}, Version: u.Version}, st.countDead)
-	case s.expirer != nil && u.Expires != 0:
-		st.expiries.Add(collect.Item[source]{Time: u.Expires, Replica: source{r, s.attachment}, Version: u.Version}, st.countExpiring)
-	}
-}
-
-// countDead counts the updates that wait to be collected, in attached spaces.
-func (st *state) countDead() int {
-	n := 0
-	for _, s := range st.spaceOrder {
-		if s.model != nil {
-			n += s.tombstones + s.expired
-		}
-	}
-	return n
+	return append(why, gc.voters.census.Obstacles(updates.NewHasher(gc.cfg.Cluster))...) // a separate hasher, for concurrent readers
 }
 
 // runCollection writes a report if one is due, and collects the tombstones that have become stable.
@@ -143,36 +84,26 @@ func (e *Engine) runCollection(now time.Time) {
 		e.collector.collectSoon(now)
 	}
 	if e.peers.counts.legacy == 0 {
-		e.changeSeats(now, e.roster.view(now).BeginSeatChanges(e.time.now(now)))
+		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
 	}
-	v := e.roster.view(now)
+	v := e.voters.view(now)
 	if e.collector.reportDue(now, v) {
 		e.changeSeats(now, v.EndSeatChanges())
-		e.writeReport(now, e.roster.view(now))
-		v = e.roster.view(now)
+		e.writeReport(now, e.voters.view(now))
+		v = e.voters.view(now)
 	}
 	waits := e.state.countDead() > 0 || v.Has(members.PrunableFormer)
-	if e.collector.stableAt = 0; waits && e.Clean() && !e.state.tooManyHeads {
+	e.collector.stableAt = 0
+	if waits && e.Clean() && !e.state.tooManyHeads {
 		e.collector.stableAt = v.Stable(e.time.hlc.Last())
 	}
 	if e.collector.stableAt > 0 {
-		e.collector.forgetHeads(now, v)
+		// All members have the same updates of former members, so no member has the missing ones.
+		e.state.forgetHeads(v.With(members.Missing), func(r *replica) bool { return e.voters.isCurrent(now, r) })
 		e.collector.collectSome(now, e.collector.stableAt)
 		e.proposePruning(now, e.collector.stableAt)
 	}
 	e.collector.blocked = waits && (e.collector.stableAt == 0 || e.state.countDead() > 0)
-}
-
-// skipSuperseded removes the first items of the collection queue if their updates are gone. It
-// reports whether it stopped at its limit.
-func (st *state) skipSuperseded() (more bool) {
-	for n := 0; st.collectable.Len() > 0 && !st.collectable.First().IsRetained(); n++ {
-		if n == maxSkipPerTick {
-			return true
-		}
-		st.collectable.Pop()
-	}
-	return false
 }
 
 // OldestDead returns the approximate time at which the oldest uncollected tombstone was written or
@@ -198,80 +129,6 @@ func (gc *collector) collectSoon(now time.Time) {
 	gc.unfinished, gc.collectAt = true, now.Add(collectPause)
 }
 
-// collect drops the updates of attached spaces that were dead at the stable time through, and
-// raises the floors of their replicas (R8). It reports whether it stopped at its limit.
-func (st *state) collect(through clock.Timestamp) (more bool) {
-	for n := 0; n < maxCollectPerTick && st.isDue(through); n++ {
-		if item := st.collectable.Pop(); st.collectOne(item, through) {
-			st.collected = max(st.collected, item.Time)
-		}
-	}
-	return st.isDue(through)
-}
-
-// isDue reports whether any update can be collected at the stable time through.
-func (st *state) isDue(through clock.Timestamp) bool {
-	return st.collectable.Len() > 0 && st.collectable.First().Time <= through
-}
-
-// collectOne drops an update if it is still retained, and was dead at the time through.
-func (st *state) collectOne(item collect.Item[source], through clock.Timestamp) bool {
-	en, ok := item.Replica.entry(item.Version)
-	if !ok {
-		return false
-	}
-	u := en.Update
-	s := st.spaces[u.Space]
-	if s.model == nil || !s.isDead(u) || deadSince(u) > through {
-		return false
-	}
-	s.model.Discard(u)
-	st.removeFromLog(s, item.Replica.replica, u)
-	st.liftFloor(item.Replica.replica, item.Version)
-	st.countCollected(u)
-	return true
-}
-
-// collectThrough drops the tombstones and expired updates of a replica up to a version, because
-// other nodes have already collected them. An expired update is dropped only if it had expired by
-// the time hlc.
-func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Timestamp) {
-	if floor > r.version {
-		return
-	}
-	st.liftFloor(r, floor)
-	var dead []*model.Update
-	for en := range r.log.After(0) {
-		if en.Update.Version > r.floor {
-			break
-		}
-		if u := en.Update; st.spaces[u.Space].isDead(u) && deadSince(u) <= max(u.Time, hlc) {
-			dead = append(dead, u)
-		}
-	}
-	for _, u := range dead {
-		s := st.spaces[u.Space]
-		s.model.Discard(u)
-		st.removeFromLog(s, r, u)
-		st.countCollected(u)
-	}
-}
-
-func (st *state) countCollected(u *model.Update) {
-	st.stats.Collected++
-	st.stats.CollectedBytes += uint64(bytesOf(u))
-}
-
-// liftFloor raises the floor of r.
-func (st *state) liftFloor(r *replica, floor clock.Version) {
-	if floor > r.floor {
-		st.touch(r)
-		r.floor = floor
-		st.floorRaises++
-		st.collecting = true
-	}
-}
-
 // reportIntervalPerNode, multiplied by the number of members, is the minimum time between two
 // reports of one member in a large cluster (R6).
 const reportIntervalPerNode = 50 * time.Millisecond
@@ -283,7 +140,7 @@ func (e *Engine) mergeReports(now time.Time, all []Report, out *Output) {
 			e.renewIncarnation(now, r.Member, out) // a later incarnation of this node has reported (R1)
 		}
 		if r := &all[i]; r.Member.Node != "" && len(r.Member.Node) <= MaxName && r.Member != e.state.self {
-			e.roster.mergeReport(now, r)
+			e.voters.mergeReport(now, r)
 		}
 	}
 }
@@ -295,10 +152,10 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 		m.Reports = e.upstreams.followerReports()
 		return
 	}
-	if theirs == e.roster.reports.Sum() {
+	if theirs == e.voters.reports.Sum() {
 		return
 	}
-	all := e.roster.reports.Choose(e.cfg.Rand)
+	all := e.voters.reports.Choose(e.cfg.Rand)
 	if m.Reports = all; e.packer.hasRoom(m) {
 		return
 	}
@@ -312,7 +169,7 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 // interval, if it has work or another node has asked for reports. A dirty node reports only so that
 // seats can change.
 func (gc *collector) reportDue(now time.Time, v members.View) bool {
-	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsSeatChange() || now.Sub(gc.reportedAt) < gc.roster.reportInterval {
+	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsSeatChange() || now.Sub(gc.reportedAt) < gc.voters.reportInterval {
 		return false
 	}
 	return gc.hasWork(v) || v.ReportRequested(gc.state.self)
@@ -327,7 +184,7 @@ func (gc *collector) hasWork(v members.View) bool {
 // mustAnnounce reports whether this node has collected beyond the safe time in its own report. The
 // other nodes need a newer report to do the same.
 func (gc *collector) mustAnnounce() bool {
-	own := gc.roster.reports.Of(gc.state.self.Node)
+	own := gc.voters.reports.Of(gc.state.self.Node)
 	return gc.state.collected > 0 && (own == nil || own.Member != gc.state.self || own.Safe < gc.state.collected)
 }
 
@@ -337,28 +194,12 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 	written := e.time.hlc.Next(e.Time(now))
 	r := &Report{
 		Member: e.state.self, Head: e.state.lookup(e.state.self).version, HLC: written,
-		View: v.Hash, Outside: v.Outside, Waits: e.collector.hasWork(v), Seats: e.roster.seats.Stamp(),
+		View: v.Hash, Outside: v.Outside, Waits: e.collector.hasWork(v), Seats: e.voters.seats.Stamp(),
 	}
 	if e.Clean() {
 		r.Safe = v.Safe(written)
-		e.state.retired.Agree(v.Proof(), e.state.changes)
+		e.state.agreeTo(v.Proof())
 	}
-	e.roster.mergeReport(now, r)
+	e.voters.mergeReport(now, r)
 	e.Hurry(now)
-}
-
-// forgetHeads forgets the updates of former members that are known to exist and that no member has.
-func (gc *collector) forgetHeads(now time.Time, v members.View) {
-	for _, node := range v.With(members.Missing) {
-		for _, r := range gc.state.order.ofNode(node) {
-			if !gc.roster.isCurrent(now, r) {
-				gc.state.touch(r)
-				r.head = r.version
-			}
-		}
-	}
-	for id := range gc.state.heads { // order: Changes sorts them
-		gc.state.journal.head(id)
-	}
-	clear(gc.state.heads)
 }

@@ -41,27 +41,6 @@ type Inquiry struct {
 // incarnations that have writes and are not pruned, oldest first. The caller may modify the slice.
 func (e *Engine) Written() []DigestEntry { return e.state.writtenVersions() }
 
-func (st *state) writtenVersions() []DigestEntry {
-	i, _ := st.order.search(st.self)
-	var all []DigestEntry
-	for ; i >= 0 && len(all) < maxWrittenIncarnations; i-- {
-		if i == len(st.order) {
-			continue
-		}
-		r := st.order[i]
-		if r.id.Node != st.self.Node {
-			break
-		}
-		if r.version > 0 && !r.pruned {
-			all = append(all, DigestEntry{Entry: clock.Entry{Replica: r.id, Version: r.version}})
-		}
-	}
-	slices.Reverse(all)
-	return all
-}
-
-const maxWrittenIncarnations = 3
-
 // Inquire starts asking members to acknowledge everything that this node has written so far. It
 // keeps asking until [Engine.EndInquiries] is called. Call [Engine.IsConfirmed] after each Step,
 // Tick, and SetPeer to learn whether enough members have answered.
@@ -75,7 +54,7 @@ func (e *Engine) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	if e.IsConfirmed(now, q) {
 		return q, out
 	}
-	wasIdle := e.acks.Start(now, e.roster.copiesNeeded(now, copies)) // the count includes this node, so one extra peer is asked
+	wasIdle := e.acks.Start(now, e.voters.copiesNeeded(now, copies)) // the count includes this node, so one extra peer is asked
 	e.requestAcks(now, wasIdle, &out)
 	return q, out
 }
@@ -102,13 +81,13 @@ func (e *Engine) IsConfirmed(now time.Time, q *Inquiry) bool {
 		e.renewInquiry(q)
 		e.acks.RetryAt(now)
 	}
-	others := e.roster.copiesNeeded(now, q.copies) - 1
+	others := e.voters.copiesNeeded(now, q.copies) - 1
 	if len(q.written) == 0 {
-		return e.roster.view(now).Confirming >= others
+		return e.voters.view(now).Confirming >= others
 	}
 	return e.acks.Reached(q.written, others, func(name string) bool {
 		p := e.peers.byName[name]
-		return e.roster.canConfirm(now, p) && !e.hasRestarted(p)
+		return e.voters.canConfirm(now, p) && !e.hasRestarted(p)
 	})
 }
 
@@ -119,8 +98,8 @@ func (e *Engine) hasRestarted(p *peer) bool {
 }
 
 // copiesNeeded returns how many nodes must have a write, this one included.
-func (ro *roster) copiesNeeded(now time.Time, copies Copies) int {
-	return copies.resolve(ro.view(now).Confirming + len(ro.absentNames(now)) + 1)
+func (vs *voters) copiesNeeded(now time.Time, copies Copies) int {
+	return copies.resolve(vs.view(now).Confirming + len(vs.absentNames(now)) + 1)
 }
 
 // Lacking returns the names of the members that have not confirmed q, and the number of nodes,
@@ -128,14 +107,14 @@ func (ro *roster) copiesNeeded(now time.Time, copies Copies) int {
 func (e *Engine) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	for _, p := range e.peers.all {
 		switch {
-		case !e.roster.canConfirm(now, p):
+		case !e.voters.canConfirm(now, p):
 		case len(q.written) == 0, e.acks.Acked(p.name, q.written) && !e.hasRestarted(p):
 			have++
 		default:
 			names = append(names, p.name)
 		}
 	}
-	names = append(names, e.roster.absentNames(now)...)
+	names = append(names, e.voters.absentNames(now)...)
 	slices.Sort(names)
 	return names, have + 1
 }
@@ -156,7 +135,7 @@ func (e *Engine) requestAcks(now time.Time, repeat bool, out *Output) {
 		next, _ := all.search(e.state.self.Node)
 		for i := range all {
 			p := all[(next+i)%len(all)]
-			if !e.roster.canConfirm(now, p) || pass > 0 && e.broadcast.links.To(p.name) != nil {
+			if !e.voters.canConfirm(now, p) || pass > 0 && e.broadcast.links.To(p.name) != nil {
 				continue
 			}
 			if left--; left < 0 {

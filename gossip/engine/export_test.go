@@ -147,7 +147,7 @@ func (e *Engine) RaiseHorizon(now time.Time, d clock.Dot) {
 
 // Report returns the report of a member that shares this node's view and has all updates up to now.
 func (e *Engine) Report(now time.Time, of clock.Replica) Report {
-	v, at := e.roster.view(now), e.Now(now)
+	v, at := e.voters.view(now), e.Now(now)
 	return Report{Member: of, HLC: at, Safe: at, View: v.Hash, Outside: v.Outside, Waits: true}
 }
 

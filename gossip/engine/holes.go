@@ -2,6 +2,8 @@ package engine
 
 import (
 	"cmp"
+	"slices"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
@@ -17,9 +19,31 @@ func (st *state) horizonOf(r *replica) clock.Version {
 	return max(r.horizon, st.horizonBase.Version(r.id))
 }
 
+// raiseHorizon raises the horizon of r to at least version.
+func (st *state) raiseHorizon(r *replica, version clock.Version) {
+	if st.raised != nil {
+		st.raised[r] = max(st.raised[r], version)
+	}
+	st.setBounds(r, r.version, max(r.horizon, version))
+}
+
 // raiseHorizonTo raises the horizon to the vector and the exceptions of a peer that has sent an
-// open hole (R4). It visits only the replicas in which theirs differs from the previous such vector
-// or, the first time, from this node's.
+// open hole.
+//
+// The hole stands for an update that the peer dropped because another one superseded it. That other
+// update may belong to any replica, and may not have fit into the message. This node's vector now
+// covers the dropped update, so no peer will send it again. If the superseding update is then lost
+// with its holders, this node has no value for the key, another node still has the old one, and their
+// equal vectors say that there is nothing to exchange. This node could also collect tombstones, or
+// confirm a write, for a state that it does not have.
+//
+// The horizon prevents that. The peer either has the superseding update, in which case its vector
+// covers it, or is waiting for it, in which case its exceptions do. So this node counts as dirty
+// until its vector has reached both. If that never happens, a resync fetches the dropped update from a
+// node that still has it.
+//
+// Only the replicas in which theirs differs from the previous such vector are visited or, the first
+// time, those in which it differs from this node's.
 func (st *state) raiseHorizonTo(theirs *vector.Vector, exceptions []clock.Entry) {
 	last := st.horizonBase
 	st.horizonBase = theirs
@@ -86,6 +110,43 @@ func (st *state) raiseBatches(m *Message) {
 		}
 	}
 }
+
+// exceptions returns the replicas whose horizon is above the vector (R4).
+func (st *state) exceptions() []clock.Entry {
+	if st.behind == 0 {
+		return nil
+	}
+	st.lagging = slices.DeleteFunc(st.lagging, func(r *replica) bool { return !r.isBehind() })
+	all := make([]clock.Entry, len(st.lagging))
+	for i, r := range st.lagging {
+		all[i] = clock.Entry{Replica: r.id, Version: r.horizon}
+	}
+	return all
+}
+
+// markDirty records the time at which the node fell behind its horizon.
+func (st *state) markDirty(now time.Time) { st.dirtySince = now }
+
+// trackRaises starts to record how far open holes raise the horizon, for [state.lowerHorizon].
+func (st *state) trackRaises() {
+	st.materializeHorizon()
+	st.raised = map[*replica]clock.Version{}
+}
+
+// forgetRaises undoes [state.trackRaises].
+func (st *state) forgetRaises() { st.raised = nil }
+
+// lowerHorizon lowers the horizon to where open holes have raised it since [state.trackRaises]. The
+// caller must have found another explanation for all earlier holes.
+func (st *state) lowerHorizon() {
+	st.materializeHorizon()
+	for _, r := range st.order {
+		st.setBounds(r, r.version, st.raised[r])
+	}
+}
+
+// giveUp lowers the horizon of r to its version, because the updates in between are lost.
+func (st *state) giveUp(r *replica) { st.setBounds(r, r.version, r.version) }
 
 // A replacement records which update superseded a dropped one.
 type replacement struct {
@@ -186,4 +247,13 @@ func (r *replica) successor(era uint64, version clock.Version) (by *replica, v c
 		r, version = s.by, s.version
 	}
 	return nil, 0, false
+}
+
+// successorOf returns the update that superseded d, if that is known. The replica of d must exist.
+func (st *state) successorOf(d clock.Dot) (clock.Dot, bool) {
+	r, version, ok := st.lookup(d.Replica).successor(st.era, d.Version)
+	if !ok {
+		return clock.Dot{}, false
+	}
+	return clock.Dot{Replica: r.id, Version: version}, true
 }

@@ -297,21 +297,6 @@ func (is *initialSync) reaches(now time.Time, g *goal) bool {
 	return true
 }
 
-// maxRefused limits the number of replicas for which a rejected update is remembered. A sender can
-// invent any number of replicas. Forgetting one is harmless, because rejected updates are sent again.
-const maxRefused = 1024
-
 // Refused tells the engine that the caller removed the update d from a message, for example because
 // its signature was invalid.
-func (e *Engine) Refused(d clock.Dot) {
-	if e.state.refused == nil || len(e.state.refused) >= maxRefused {
-		e.state.refused = map[clock.Replica]clock.Version{}
-	}
-	e.state.refused[d.Replica] = d.Version
-}
-
-// hasRefused reports whether an update of a replica was rejected and has not been accepted since.
-func (st *state) hasRefused(id clock.Replica) bool {
-	v, ok := st.refused[id]
-	return ok && !st.isKnown(clock.Dot{Replica: id, Version: v})
-}
+func (e *Engine) Refused(d clock.Dot) { e.state.noteRefused(d) }

@@ -32,7 +32,7 @@ func (e *Engine) Compare(now time.Time, m *Message) (c Comparison, ok bool) {
 		return c, false
 	}
 	p := e.peers.byName[m.From.Node]
-	if p == nil || p.epoch != m.From.Epoch || !e.roster.canConfirm(now, p) || e.state.isRetired(m.From) {
+	if p == nil || p.epoch != m.From.Epoch || !e.voters.canConfirm(now, p) || e.state.isRetired(m.From) {
 		return c, false
 	}
 	if m.SaysEqual() {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
@@ -167,15 +166,6 @@ func (c candidate) toPack() pack.Candidate {
 		Replica: r.id, From: c.from, Version: r.version, Floor: r.floor, Log: &r.log, Arrivals: r.arrivals,
 		SupersededElsewhere: r.supersededElsewhere,
 	}
-}
-
-// successorOf returns the update that superseded d, if that is known. The replica of d must exist.
-func (st *state) successorOf(d clock.Dot) (clock.Dot, bool) {
-	r, version, ok := st.lookup(d.Replica).successor(st.era, d.Version)
-	if !ok {
-		return clock.Dot{}, false
-	}
-	return clock.Dot{Replica: r.id, Version: version}, true
 }
 
 // Reuse returns a message to the engine so that its memory can be reused. The message must come

@@ -23,6 +23,7 @@ type peerTable struct {
 	followers   map[string]bool     // nodes that only receive updates from this one; they need not be peers
 	conflicts   map[string]peerList // by space, the peers that were seen with a model of another type
 	counts      peerCounts
+	added       uint64 // the number of peers that were ever added
 	neighbors   *schedule.Neighbors
 	selfName    string
 	zones       zoneTable
@@ -110,14 +111,14 @@ func (pt *peerTable) inState(s PeerState) *peerList {
 func (pt *peerTable) add(p *peer) {
 	pt.byName[p.name] = p
 	pt.all.add(p)
+	pt.added++
 	pt.activate(p)
 }
 
 func (pt *peerTable) remove(p *peer) {
-	pt.setRole(p, ordinary)
+	pt.setStanding(p, standing{p.epoch, PeerRemoved, ordinary})
 	p.stream.reset()
 	pt.withGoal.remove(p)
-	pt.setState(p, PeerRemoved)
 	delete(pt.byName, p.name)
 	pt.all.remove(p)
 	pt.active.remove(p)
@@ -125,7 +126,6 @@ func (pt *peerTable) remove(p *peer) {
 		l.remove(p)
 		pt.conflicts[space] = l
 	}
-	pt.forgetCoverage(p)
 	p.active = false
 }
 
@@ -136,24 +136,22 @@ func (pt *peerTable) addConflict(space string, p *peer) {
 	pt.conflicts[space] = l
 }
 
-func (pt *peerTable) setState(p *peer, s PeerState) {
-	if p.state == s {
-		return
-	}
+// setStanding changes a peer, and updates the lists and counts. See [Engine.changePeer].
+func (pt *peerTable) setStanding(p *peer, to standing) {
 	pt.counts.add(p, -1)
-	defer pt.counts.add(p, +1)
-	if p.state == PeerAlive {
-		pt.neighbors.Remove(p.name)
+	if to.state != p.state {
+		pt.alive.set(p, to.state == PeerAlive)
+		pt.failed.set(p, to.state == PeerFailed)
+		if to.state == PeerAlive {
+			pt.neighbors.Add(p.name)
+		} else if p.state == PeerAlive {
+			pt.neighbors.Remove(p.name)
+		}
 	}
-	if l := pt.inState(p.state); l != nil {
-		l.remove(p)
-	}
-	if p.state = s; s == PeerAlive {
-		pt.neighbors.Add(p.name)
-	}
-	if l := pt.inState(s); l != nil {
-		l.add(p)
-	}
+	p.leaving = p.leaving && to.epoch == p.epoch
+	p.epoch, p.state, p.role = to.epoch, to.state, to.role
+	pt.counts.add(p, +1)
+	pt.streamPeers.set(p, p.isStreamPeer())
 	pt.indexZone(p)
 }
 
@@ -161,6 +159,14 @@ func (pt *peerTable) setZone(p *peer, zone string) {
 	pt.zones.set(p, false)
 	p.zone = zone
 	pt.indexZone(p)
+}
+
+func (pt *peerTable) setFollower(name string, follows bool) {
+	if follows {
+		pt.followers[name] = true
+	} else {
+		delete(pt.followers, name)
+	}
 }
 
 // indexZone updates the lists that depend on a peer's zone, state, and role.
@@ -172,12 +178,6 @@ func (pt *peerTable) indexZone(p *peer) {
 // isRemote reports whether p is a member in another zone. Nodes without a zone count as one zone.
 func (pt *peerTable) isRemote(p *peer) bool {
 	return p.state != PeerRemoved && !p.isStreamPeer() && p.zone != pt.zones.self
-}
-
-func (pt *peerTable) setRole(p *peer, r role) {
-	p.role = r
-	pt.streamPeers.set(p, p.isStreamPeer())
-	pt.indexZone(p)
 }
 
 // setGoal makes this node wait for the state that the peer reports next.

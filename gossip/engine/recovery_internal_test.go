@@ -167,11 +167,11 @@ func TestResyncRestartsAfterRefusedHole(t *testing.T) {
 	n.state.requireResync()
 	n.start(nil)
 	n.settle(7)
-	if n.wantsResync(n.now) {
+	if n.recovery.wantsResync(n.now, false) {
 		t.Error("the node wants another resync while it waits for missing updates")
 	}
 	n.recovery.acceptBelowFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
-	if !n.wantsResync(n.now) {
+	if !n.recovery.wantsResync(n.now, false) {
 		t.Error("the node does not want another resync after refusing a hole")
 	}
 }
@@ -202,7 +202,7 @@ func TestRefusedHoleKeepsResync(t *testing.T) {
 	n.recovery.resync.stage = asking
 	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(n.digest(5)))
 	n.recovery.finishResync(new(Output))
-	if !n.state.survey.peers[n.peer.name] || !n.wantsResync(n.now) {
-		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.state.survey.peers[n.peer.name], n.wantsResync(n.now))
+	if !n.recovery.hasSurveyed(n.peer) || !n.recovery.wantsResync(n.now, false) {
+		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.recovery.hasSurveyed(n.peer), n.recovery.wantsResync(n.now, false))
 	}
 }

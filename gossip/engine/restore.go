@@ -16,61 +16,69 @@ import (
 // Restore returns [ErrOwner] if the state belongs to another node or cluster, and [record.ErrSum]
 // if it does not match a stored checksum.
 func (e *Engine) Restore(c *record.Changes) error {
-	e.state.journal.on = false
-	if o := c.Owner; o != nil && (o.Cluster != e.cfg.Cluster || o.Node != e.state.self.Node) {
+	if err := e.state.restore(c); err != nil {
+		return err
+	}
+	e.voters.mergeSeats(c.Seats)
+	e.voters.restoreMembers(c)
+	return nil
+}
+
+// restore loads the replicas, spaces, and retirements of a record. It turns the journal off.
+func (st *state) restore(c *record.Changes) error {
+	st.journal.on = false
+	if o := c.Owner; o != nil && (o.Cluster != st.cfg.Cluster || o.Node != st.self.Node) {
 		return fmt.Errorf("%w: it belongs to node %q in cluster %q, but this is node %q in cluster %q; "+
-			"use the original names or another directory", ErrOwner, o.Node, o.Cluster, e.state.self.Node, e.cfg.Cluster)
+			"use the original names or another directory", ErrOwner, o.Node, o.Cluster, st.self.Node, st.cfg.Cluster)
 	}
 	if c.Life != nil {
-		if c.Life.Accounts != e.state.journal.life.Accounts {
-			e.state.accounting.exempt = nil
+		if c.Life.Accounts != st.journal.life.Accounts {
+			st.accounting.exempt = nil
 		}
-		e.state.journal.life = *c.Life
-		e.time.observe(c.Life.Clock)
+		st.journal.life = *c.Life
+		st.time.observe(c.Life.Clock)
 	}
 	for _, hash := range c.Reopened {
-		e.state.exempt(hash)
+		st.exempt(hash)
 	}
-	e.roster.mergeSeats(c.Seats)
-	e.roster.restoreMembers(c)
 	for _, stored := range c.Spaces {
-		s := e.state.getOrAddSpace(stored.Name)
+		s := st.getOrAddSpace(stored.Name)
 		if s == nil {
-			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.state.spaces))
+			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(st.spaces))
 		}
 		s.modelType, s.hadModel = stored.Type, stored.Modelled
 	}
 	for _, d := range c.Went {
-		if r := e.state.lookup(d.Replica); r != nil {
+		if r := st.lookup(d.Replica); r != nil {
 			if en, ok := r.log.Get(d.Version); ok {
-				e.state.removeFromLog(e.state.spaces[en.Update.Space], r, en.Update)
+				st.removeFromLog(st.spaces[en.Update.Space], r, en.Update)
 			}
 		}
 	}
 	for _, u := range c.Came {
-		r, s := e.state.restoreReplica(u.Replica), e.state.getOrAddSpace(u.Space)
+		r, s := st.restoreReplica(u.Replica), st.getOrAddSpace(u.Space)
 		if s == nil {
-			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.state.spaces))
+			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(st.spaces))
 		}
 		if _, ok := r.log.Get(u.Version); !ok {
-			o := e.hasher.Hash(u)
-			r.log.Insert(o, e.hasher)
-			countUpdate(s, o, +1)
-			e.state.relayed++
+			o := st.hasher.Hash(u)
+			r.log.Insert(o, st.hasher)
+			s.count(o, +1)
+			st.relayed++
 		}
-		e.time.observe(u.Time)
+		st.time.observe(u.Time)
 		b := r.bounds()
 		b.include(u.Version)
-		e.state.restoreBounds(r, b)
+		st.restoreBounds(r, b)
 	}
 	for _, m := range c.Marks {
-		e.state.restoreMark(m)
+		st.restoreMark(m)
 	}
 	for _, t := range c.Retired {
-		e.state.retired.Set(e.hasher, t)
-		e.state.census.Touch(t.Node)
+		st.retired.Set(st.hasher, t)
+		st.census.Touch(t.Node)
 	}
-	return e.state.verifySum(c.Check)
+	return st.verifySum(c.Check)
 }
 
 // verifySum compares the state restored so far with a stored checksum, which may be nil.
@@ -136,39 +144,54 @@ func (st *state) restoreMark(m record.Mark) {
 func (e *Engine) Restored(now time.Time) {
 	life := e.state.journal.life
 	if life.Epoch >= e.state.self.Epoch {
-		first := e.state.lookup(e.state.self)
-		next := e.nextEpoch(now, clock.Replica{Node: e.state.self.Node, Epoch: life.Epoch})
-		if first.version == 0 && first.log.Len() == 0 {
-			e.state.release(first)
-		}
-		e.state.self = next
-		e.state.restoreReplica(next)
+		e.state.resumeAs(e.nextEpoch(now, clock.Replica{Node: e.state.self.Node, Epoch: life.Epoch}))
 	}
-	e.state.changes++
-	for _, r := range e.state.order {
-		r.advancedAt, r.supersededElsewhere, r.changedAt = e.state.changes, r.version, e.time.hlc.Last()
-		e.state.collecting = e.state.collecting || r.floor > 0
-		e.state.floorRaises += min(uint64(r.floor), 1)
+	e.voters.finishRestore(now, life.Safe)
+	e.state.finishRestore(now)
+}
+
+// resumeAs replaces the replica that the engine was created with, whose epoch is too low.
+func (st *state) resumeAs(next clock.Replica) {
+	if first := st.lookup(st.self); first.version == 0 && first.log.Len() == 0 {
+		st.release(first)
+	}
+	st.self = next
+	st.restoreReplica(next)
+}
+
+// finishRestore derives what the records don't hold, and turns the journal on again.
+func (st *state) finishRestore(now time.Time) {
+	life := st.journal.life
+	st.changes++
+	for _, r := range st.order {
+		r.advancedAt, r.supersededElsewhere, r.changedAt = st.changes, r.version, st.time.hlc.Last()
+		st.collecting = st.collecting || r.floor > 0
+		st.floorRaises += min(uint64(r.floor), 1)
 		if r.pruned {
-			e.state.pruned.add(r)
+			st.pruned.add(r)
 		}
 	}
-	e.roster.absent.since = now
-	e.state.collected, e.roster.maxSafe = life.Collected, life.Safe
-	e.state.collecting = e.state.collecting || life.Collected > 0 || life.Safe > 0 || e.state.retired.AnyPruned()
+	st.collected = life.Collected
+	st.collecting = st.collecting || life.Collected > 0 || life.Safe > 0 || st.retired.AnyPruned()
 	if life.Unsure {
-		e.state.suspectAllHoles()
+		st.suspectAllHoles()
 	}
-	if e.state.behind > 0 {
-		e.state.dirtySince = now
+	if st.behind > 0 {
+		st.markDirty(now)
 	}
-	e.state.journal.clear()
-	e.state.journal.on = e.cfg.Persist
-	e.state.restoreAccounted(life)
-	e.state.dropUnauthorized()
-	e.state.releasePruned() // after the journal is on, so that the store learns of it
-	e.state.restoredAt, e.state.restoredUntil = e.state.changes, now.Add(e.cfg.Timeout)
-	e.state.forgetOwnRetirement()
+	st.journal.restart(st.cfg.Persist)
+	st.restoreAccounted(life)
+	st.dropUnauthorized()
+	st.releasePruned() // after the journal is on, so that the store learns of it
+	st.restoredAt, st.restoredUntil = st.changes, now.Add(st.cfg.Timeout)
+	st.forgetOwnRetirement()
+}
+
+// awaitModels restarts the period in which the restored spaces may get their models.
+func (st *state) awaitModels(now time.Time) {
+	if !st.restoredUntil.IsZero() {
+		st.restoredUntil = now.Add(st.cfg.Timeout)
+	}
 }
 
 // restoreAccounted finishes restoring A. An earlier release did not store it. If such a node was

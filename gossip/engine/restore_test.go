@@ -63,7 +63,7 @@ func TestVotersSurviveRestart(t *testing.T) {
 				}
 				store(e)
 				e = start()
-				if got := e.roster.view(now).HasMajority(); got != tt.wantMajority {
+				if got := e.voters.view(now).HasMajority(); got != tt.wantMajority {
 					t.Errorf("%s (snapshot: %t): majority after a restart = %t, want %t", tt.name, snapshot, got, tt.wantMajority)
 				}
 			}

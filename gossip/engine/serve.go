@@ -73,11 +73,37 @@ type catchUpSource struct {
 	queued      bool
 }
 
-// A catchUpTurn is an entry in the queue of peers that are catching up from this node.
-type catchUpTurn struct {
-	peer     *peer
-	exchange *exchange
+// serveQueue holds the exchanges in which peers are catching up from this node, in the order of their turns.
+type serveQueue struct {
+	turns  []*exchange
+	nextAt time.Time // when the next turn is due
 }
+
+// add gives x a turn, if it has something to send and is not in the queue yet.
+func (q *serveQueue) add(x *exchange) {
+	if s := x.serving; !s.queued && s.isReady() {
+		s.queued, q.turns = true, append(q.turns, x)
+	}
+}
+
+// take removes and returns the first exchange in the queue. It returns nil if no turn is due.
+func (q *serveQueue) take(now time.Time) *exchange {
+	if len(q.turns) == 0 || now.Before(q.nextAt) {
+		return nil
+	}
+	x := q.turns[0]
+	x.serving.queued, q.turns = false, q.turns[1:]
+	return x
+}
+
+// onServed puts x at the end of the queue after its turn, and delays the next turn until the given time.
+func (q *serveQueue) onServed(x *exchange, nextAt time.Time) {
+	q.add(x)
+	q.nextAt = nextAt
+}
+
+// next returns when the next turn is due, if there is one.
+func (q *serveQueue) next() (at time.Time, ok bool) { return q.nextAt, len(q.turns) > 0 }
 
 // onGrant handles a PULL that grants credit. One message is sent immediately, unless this node is
 // pausing. Each Tick then sends another, to the peers in the queue in turn.
@@ -104,10 +130,7 @@ func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *O
 	if more := (credit{m.Credit, s.granted}); more.remaining() > 0 {
 		s.granted = m.Credit
 	}
-	if !s.queued && s.isReady() {
-		s.queued = true
-		e.serveQueue = append(e.serveQueue, catchUpTurn{p, x})
-	}
+	e.serving.add(x)
 	e.serveNext(now, out)
 }
 
@@ -132,27 +155,16 @@ func (e *Engine) endServing(now time.Time, p *peer, exchange uint64, out *Output
 
 // serveNext sends one message to the first peer in the catch-up queue.
 func (e *Engine) serveNext(now time.Time, out *Output) {
-	if now.Before(e.serveAt) {
-		return
-	}
-	for len(e.serveQueue) > 0 {
-		t := e.serveQueue[0]
-		e.serveQueue = e.serveQueue[1:]
-		x := t.exchange
-		s := x.serving
-		if e.exchangeWith(t.peer, x.id) != x || !s.isReady() {
-			s.queued = false
+	for x := e.serving.take(now); x != nil; x = e.serving.take(now) {
+		if e.exchangeWith(x.peer, x.id) != x || !x.serving.isReady() {
 			continue
 		}
 		divisor, pause := 1, time.Duration(0)
 		if e.hasLiveTraffic(now) {
 			divisor, pause = busyDivisor, busyPause
 		}
-		e.sendCatchUpPush(now, t.peer, x, divisor, out)
-		if s.queued = s.isReady(); s.queued {
-			e.serveQueue = append(e.serveQueue, t)
-		}
-		e.serveAt = now.Add(pause)
+		e.sendCatchUpPush(now, x.peer, x, divisor, out)
+		e.serving.onServed(x, now.Add(pause))
 		return
 	}
 }
@@ -215,10 +227,4 @@ func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor
 		push.Digest.Entries, push.Exceptions, size, s.pending = nil, nil, 0, nil
 	}
 	return size
-}
-
-// isObsolete reports whether a candidate has nothing left to send, because its replica was pruned
-// or retracted in the meantime.
-func (st *state) isObsolete(c candidate) bool {
-	return c.replica.pruned || st.lookup(c.replica.id) != c.replica || c.from >= c.replica.version
 }

@@ -203,15 +203,6 @@ func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Diffe
 	return v.Decode(s.Cells, s.Sum, listed)
 }
 
-// withoutHeld returns own, the latest snapshot, without its Held flags.
-func (st *state) withoutHeld(own *vector.Vector) *vector.Vector {
-	held := slices.Clone(st.held)
-	for i := range held {
-		held[i].Held = false
-	}
-	return own.With(held)
-}
-
 // sketchAck gives an ACK a digest with only the differences from the sketch in its SYN, and reports
 // whether it did. It does not if the vectors differ a lot, or the message would need several parts.
 func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool {

@@ -113,14 +113,6 @@ func (e *Engine) Pending() uint64 {
 // wrote d was retired before that version.
 func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen(d) }
 
-func (st *state) hasSeen(d clock.Dot) (seen, void bool) {
-	final, retired := st.final(d.Replica)
-	void = retired && d.Version > final
-	r := st.replicas[d.Replica] // lookup is not safe for concurrent readers
-	known := void || st.isPruned(d.Replica) || r != nil && r.version >= d.Version
-	return known && (d.Replica == st.self || st.isClean()), void
-}
-
 // FindLife returns the replica ID with the given epoch of the node whose name satisfies isNode. It
 // returns false if this node has not heard of such a node. It takes time proportional to the number
 // of nodes and replicas.
@@ -145,7 +137,7 @@ func (e *Engine) FindLife(epoch uint64, isNode func(name string) bool) (clock.Re
 
 // Named returns a positive counter that grows whenever this node learns of a new node or
 // incarnation. While it is unchanged, repeating a failed [Engine.FindLife] is pointless.
-func (e *Engine) Named() uint64 { return e.state.namesSeen }
+func (e *Engine) Named() uint64 { return e.state.namesSeen + e.peers.added }
 
 // Contact describes this node's most recent contact with a peer.
 type Contact struct {
@@ -210,14 +202,6 @@ func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
 		reach.Awaited = d
 	}
 	return reach
-}
-
-// heldUntil returns the timestamp because of which the next update of r is held, or 0.
-func (st *state) heldUntil(now time.Time, r *replica) clock.Timestamp {
-	if t := r.futureTime(); t > st.time.maxAccepted(now) && !r.acceptFuture {
-		return t
-	}
-	return 0
 }
 
 // Early returns a replica whose next update is held because its timestamp is too far ahead, and the

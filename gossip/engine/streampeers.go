@@ -54,20 +54,16 @@ func (e *Engine) SetGuest(now time.Time, name string, here bool) {
 	if name == e.state.self.Node {
 		return
 	}
-	p := e.peers.byName[name]
 	if !here {
-		if p != nil && p.isStreamPeer() {
+		if p := e.peers.byName[name]; p != nil && p.isStreamPeer() {
 			e.dropPeer(name)
 		}
 		return
 	}
 	e.state.journal.member(name) // a stream peer is not stored as a member
-	if p = e.setPeerState(now, name, PeerAlive); p != nil {
+	if p := e.listPeer(now, name, PeerAlive, streamPeer); p != nil {
 		p.stream.reset()
-		e.peers.setRole(p, streamPeer)
 		e.peers.setGoal(p)
-		e.initialSync.stopAwaiting(p) // the initial sync concerns only members
-		e.broadcast.stale = true
 	}
 }
 
@@ -112,12 +108,8 @@ func (e *Engine) Wait(now time.Time, name string) {
 			a.lastActive = now
 		}
 	}
-	if e.catchup.peer == p {
-		e.catchup.lastActive = now
-	}
-	if rs := &e.recovery.resync; rs.peer == p && e.recovery.isResyncing(now) {
-		rs.deadline = now.Add(e.cfg.Timeout)
-	}
+	e.catchup.keepAlive(now, p)
+	e.recovery.keepAlive(now, p)
 	if l := e.broadcast.links.To(name); l != nil {
 		l.KeepAlive(now)
 	}
@@ -165,9 +157,9 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 			others = append(others, id)
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(e.roster.remote)) {
+	for _, node := range slices.Sorted(maps.Keys(e.voters.remote)) {
 		if p := e.peers.byName[node]; p == nil || p.state == PeerRemoved {
-			others = append(others, clock.Replica{Node: node, Epoch: e.roster.remote[node]})
+			others = append(others, clock.Replica{Node: node, Epoch: e.voters.remote[node]})
 		}
 	}
 	return living, others
@@ -176,15 +168,15 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 // Hear records the incarnations that [Engine.Lives] returned on a stream peer.
 func (e *Engine) Hear(lives []clock.Replica) {
 	for _, id := range lives {
-		_, known := e.roster.remote[id.Node]
-		if !known && len(e.roster.remote) >= e.cfg.MaxPeers ||
+		_, known := e.voters.remote[id.Node]
+		if !known && len(e.voters.remote) >= e.cfg.MaxPeers ||
 			id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
 			continue
 		}
-		if e.roster.remote == nil {
-			e.roster.remote = map[string]uint64{}
+		if e.voters.remote == nil {
+			e.voters.remote = map[string]uint64{}
 		}
-		e.roster.remote[id.Node] = max(e.roster.remote[id.Node], id.Epoch)
-		e.state.census.Touch(id.Node)
+		e.voters.remote[id.Node] = max(e.voters.remote[id.Node], id.Epoch)
+		e.voters.census.Touch(id.Node)
 	}
 }

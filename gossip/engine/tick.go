@@ -13,8 +13,8 @@ func (e *Engine) Next() time.Time {
 	if e.collector.unfinished && e.collector.collectAt.Before(next) {
 		next = e.collector.collectAt
 	}
-	if len(e.serveQueue) > 0 && e.serveAt.Before(next) {
-		next = e.serveAt
+	if turn, ok := e.serving.next(); ok && turn.Before(next) {
+		next = turn
 	}
 	if rest := e.broadcast.links.ResumeAt(); !rest.IsZero() && rest.Before(next) {
 		next = rest
@@ -46,14 +46,14 @@ func (e *Engine) Tick(now time.Time) Output {
 		return out
 	}
 	e.expireExchanges(now, &out)
-	e.roster.forgetAbsent(now)
+	e.voters.forgetAbsent(now)
 	e.retryResync(now, &out)
 	e.recovery.concludeSurvey(now, &out)
 	e.state.advanceAccounted()
 	e.checkTimestamps(now, &out)
 	e.publishInherited(now, &out)
 	e.resolveQuarantine(now, &out)
-	e.roster.view(now) // even if unused, so that the census drops departed nodes and no work piles up
+	e.voters.view(now) // even if unused, so that the census drops departed nodes and no work piles up
 	e.runCollection(now)
 	e.answerAckRequests(now, &out)
 	e.updateBridge(now, &out)

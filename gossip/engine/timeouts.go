@@ -57,7 +57,7 @@ func (e *Engine) isBusy(now time.Time, p *peer) bool {
 func (e *Engine) expireExchanges(now time.Time, out *Output) {
 	e.broadcast.links.Expire(now, e.cfg.Timeout)
 	e.broadcast.updateRoom(now)
-	e.expireCatchUp(now)
+	e.catchup.expire(now)
 	for _, p := range slices.Clone(e.peers.active) {
 		if p.outgoing != nil && now.Sub(p.outgoing.lastActive) >= e.cfg.Timeout {
 			e.endExchange(p)

@@ -16,7 +16,7 @@ type upstreams struct {
 	cfg    *Config
 	state  *state
 	peers  *peerTable
-	roster *roster
+	voters *voters
 	hasher *updates.Hasher
 
 	follows          bool                   // this node has followed another one
@@ -29,10 +29,8 @@ type upstreams struct {
 // receives the updates that it requests, and new updates immediately. This node ignores the
 // follower's own updates and reports, and never waits for it.
 func (e *Engine) SetFollower(name string, here bool) {
-	if delete(e.peers.followers, name); here {
-		e.peers.followers[name] = true
-	}
-	e.broadcast.stale = true
+	e.peers.setFollower(name, here)
+	e.broadcast.invalidate()
 }
 
 // Follow makes this node a follower of the named stream peer (see [Engine.SetGuest]), which becomes
@@ -46,10 +44,7 @@ func (e *Engine) Follow(now time.Time, name string) {
 	if p == nil || !p.isStreamPeer() {
 		return
 	}
-	e.peers.setRole(p, upstream)
-	e.broadcast.stale = true
-	e.state.census.Touch(name)
-	e.peers.forgetCoverage(p)
+	e.changePeer(now, p, standing{p.epoch, p.state, upstream})
 	e.upstreams.follows = true
 	if e.initialSync.since.IsZero() {
 		e.Await(now)
@@ -132,7 +127,7 @@ func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *v
 	}
 	for _, upstreamPeer := range up.peers.streamPeers {
 		c := &upstreamPeer.stream.edit().collected
-		if c.through > c.done && p.state != PeerRemoved && up.state.reachesTarget(now, known, c.target) {
+		if c.through > c.done && p.state != PeerRemoved && up.reachesTarget(now, known, c.target) {
 			c.coveredBy[p] = true
 		} else {
 			delete(c.coveredBy, p)
@@ -149,9 +144,9 @@ func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *
 		if r.Member != m.From || r.Safe <= c.done {
 			continue
 		}
-		if c.through <= c.done || !up.state.reachesTarget(now, known, c.target) ||
-			!up.state.reachesTarget(now, up.state.snapshot(now), c.target) {
-			c.through, c.target, c.coveredBy = r.Safe, up.state.newTarget(now, known), map[*peer]bool{}
+		if c.through <= c.done || !up.reachesTarget(now, known, c.target) ||
+			!up.reachesTarget(now, up.state.snapshot(now), c.target) {
+			c.through, c.target, c.coveredBy = r.Safe, up.newTarget(now, known), map[*peer]bool{}
 		}
 	}
 }
@@ -182,17 +177,11 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 		if !p.isUpstream() || c.through <= c.done || !up.isCoveredByAll(now, c) {
 			continue
 		}
-		for n := 0; up.state.isDue(c.through); n++ {
-			if n == maxCollectPerTick {
-				return true
-			}
-			if item := up.state.collectable.Pop(); item.Version <= c.target.want.Version(item.Replica.id) || item.Replica.ended {
-				up.state.collectOne(item, c.through)
-			} else {
-				up.kept = append(up.kept, item)
-			}
+		if up.state.collectWithin(c.through, c.target.want, &up.kept) {
+			return true
 		}
-		if c.done = c.through; len(up.kept) == 0 {
+		c.done = c.through
+		if len(up.kept) == 0 {
 			up.collectedThrough = max(up.collectedThrough, c.through)
 		}
 		up.requeueKept()
@@ -204,23 +193,21 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 // isCoveredByAll reports whether this node and all its members cover an upstream's target.
 func (up *upstreams) isCoveredByAll(now time.Time, c *upstreamCollection) bool {
 	// The vectors of distant members are unknown here.
-	if !up.state.isClean() || up.roster.view(now).Has(members.Distant) {
+	if !up.state.isClean() || up.voters.view(now).Has(members.Distant) {
 		return false
 	}
 	unheard := len(up.peers.alive) + len(up.peers.failed) - len(c.coveredBy)
 	for _, p := range slices.Concat(up.peers.streamPeers, up.peers.failed) { // all others are members
-		if !c.coveredBy[p] && !up.roster.isMember(now, p) {
+		if !c.coveredBy[p] && !up.voters.isMember(now, p) {
 			unheard--
 		}
 	}
-	return unheard == 0 && up.state.reachesTarget(now, up.state.snapshot(now), c.target)
+	return unheard == 0 && up.reachesTarget(now, up.state.snapshot(now), c.target)
 }
 
 // requeueKept returns the kept updates to the collection queue.
 func (up *upstreams) requeueKept() {
-	for _, item := range up.kept {
-		up.state.collectable.Add(item, up.state.countDead)
-	}
+	up.state.requeue(up.kept)
 	up.kept = nil
 }
 
@@ -233,9 +220,9 @@ type target struct {
 	era     uint64        // state.era at that time; within an era, this node keeps covering the rest
 }
 
-func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
-	t := &target{want: v, era: st.era}
-	for d, own := range vector.Differences(v, st.snapshot(now)) {
+func (up *upstreams) newTarget(now time.Time, v *vector.Vector) *target {
+	t := &target{want: v, era: up.state.era}
+	for d, own := range vector.Differences(v, up.state.snapshot(now)) {
 		if d.Version > own.Version {
 			t.missing = append(t.missing, d)
 		}
@@ -244,17 +231,17 @@ func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
 }
 
 // reachesTarget reports whether the vector v covers a target, except for pruned replicas.
-func (st *state) reachesTarget(now time.Time, v *vector.Vector, t *target) bool {
-	if t.era != st.era {
-		*t = *st.newTarget(now, t.want)
+func (up *upstreams) reachesTarget(now time.Time, v *vector.Vector, t *target) bool {
+	if t.era != up.state.era {
+		*t = *up.newTarget(now, t.want)
 	}
 	for _, d := range t.missing {
-		if v.Version(d.Replica) < d.Version && !st.isPruned(d.Replica) {
+		if v.Version(d.Replica) < d.Version && !up.state.isPruned(d.Replica) {
 			return false
 		}
 	}
-	for d := range vector.Differences(v, st.snapshot(now)) {
-		if d.Version < t.want.Version(d.Replica) && !st.isPruned(d.Replica) {
+	for d := range vector.Differences(v, up.state.snapshot(now)) {
+		if d.Version < t.want.Version(d.Replica) && !up.state.isPruned(d.Replica) {
 			return false
 		}
 	}

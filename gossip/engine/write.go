@@ -120,18 +120,12 @@ const maxReusedWriteChanges = 16
 // issue integrates new updates of this node's replica, whose versions follow its last one.
 func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Output) {
 	e.broadcast.markFresh(self, out)
-	unchanged := e.state.changes == e.state.restoredAt
+	e.state.applyOwn(self, s, updates, out)
 	for _, u := range updates {
-		e.state.advance(self, u.Version)
-		e.state.integrate(self, s, e.hasher.Hash(u), out)
 		e.broadcast.links.RecordWrite(u)
-		e.state.recordWrite(u)
 	}
 	e.time.cluster.Begin()
 	e.time.lastWrite = writeTime{updates[len(updates)-1].Time, e.time.lastRead, e.time.latestSeen}
-	if unchanged { // local writes don't count as changes for hasModelState
-		e.state.restoredAt = e.state.changes
-	}
 	e.stats.UpdatesWritten += uint64(len(updates))
 }
 
@@ -145,70 +139,5 @@ func (e *Engine) isClockAhead() bool {
 // to the key would replace that update, if it is still retained. If the model is not a
 // [model.Finder], the engine remembers only a limited number of recently written keys.
 func (e *Engine) Unsent(space string, key []byte, after clock.Version) bool {
-	if s := e.state.lookupSpace(space); s != nil && s.finder != nil {
-		u := s.finder.Find(key)
-		return u != nil && u.Replica == e.state.self && u.Version > after
-	}
-	self := e.state.lookup(e.state.self)
-	if self == nil {
-		return false
-	}
-	if w := &e.state.recentWrites; w.replica != e.state.self {
-		*w = writeCache{replica: e.state.self, sets: make([][writeCacheWays]cachedWrite, writeCacheSets)}
-		for en := range self.log.After(self.version - min(self.version, writeCacheSets*writeCacheWays)) {
-			e.state.recordWrite(en.Update)
-		}
-	}
-	return e.state.recentWrites.version(e.hasher.Key(space, key)) > after
-}
-
-// recordWrite adds this node's newest update to the write cache, if the cache is in use.
-func (st *state) recordWrite(u *model.Update) {
-	if st.recentWrites.replica == st.self {
-		st.recentWrites.add(st.hasher.Key(u.Space, u.Key), u.Version)
-	}
-}
-
-// A writeCache maps the hashes of recently written keys to their latest versions. It is
-// set-associative, and evicts the oldest write in a set. It stays empty until the first call to
-// Unsent that needs it.
-type writeCache struct {
-	replica clock.Replica
-	sets    [][writeCacheWays]cachedWrite
-}
-
-type cachedWrite struct {
-	hash    uint64
-	version clock.Version
-}
-
-const (
-	writeCacheSets = 1 << 9
-	writeCacheWays = 8
-)
-
-// add records an update that is newer than all earlier ones.
-func (w *writeCache) add(hash uint64, version clock.Version) {
-	set, oldest := &w.sets[hash%writeCacheSets], 0
-	for i := range set {
-		if set[i].hash == hash {
-			oldest = i
-			break
-		}
-		if set[i].version < set[oldest].version {
-			oldest = i
-		}
-	}
-	set[oldest] = cachedWrite{hash, version}
-}
-
-// version returns the version of the newest update with a hash, or 0.
-func (w *writeCache) version(hash uint64) clock.Version {
-	set := &w.sets[hash%writeCacheSets]
-	for i := range set {
-		if set[i].hash == hash {
-			return set[i].version
-		}
-	}
-	return 0
+	return e.state.wroteAfter(space, key, after)
 }

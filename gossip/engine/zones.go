@@ -13,7 +13,7 @@ import (
 func (e *Engine) SetZone(name, zone string) {
 	if p := e.peers.byName[name]; p != nil && p.zone != zone {
 		e.peers.setZone(p, zone)
-		e.broadcast.stale = true
+		e.broadcast.invalidate()
 	}
 }
 

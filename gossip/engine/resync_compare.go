@@ -35,21 +35,6 @@ type servedRepair struct {
 	floorRaises uint64                 // state.floorRaises when the repair started
 }
 
-// hashes returns the state hashes of all spaces.
-func (st *state) hashes() []SpaceHash {
-	var all []SpaceHash
-	for _, s := range st.spaceOrder {
-		if s.model != nil {
-			all = append(all, SpaceHash{Space: s.name, Hash: s.hash, Type: typeOf(s.model)})
-		} else if st.isFrozen(s) {
-			all = append(all, SpaceHash{Space: s.name, Hash: s.hash, Type: s.modelType})
-		} else {
-			all = append(all, SpaceHash{Space: s.name, Relayed: true})
-		}
-	}
-	return all
-}
-
 // compareHashes handles an ACK that says that the vectors are equal, and starts a resync if one is
 // needed (R12). If only the peer is dirty, the peer starts it.
 func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, out *Output) {
@@ -70,39 +55,36 @@ func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, 
 	if e.Clean() && m.RetiredSum == e.recovery.retiredSum(p) {
 		e.stats.Mismatches++
 	}
-	if e.recovery.mayRepair(now, p) && e.recovery.startResync(now, p, comparing, x.ours, m) {
-		if e.Clean() && len(e.state.pruned) == 0 {
-			e.recovery.resync.spaces = differ
-		}
-		e.startComparison(now, out)
+	if e.recovery.startAtEqualVectors(now, p, x.ours, m, differ, out) {
+		e.compareSpace(now, out)
 	}
 }
 
-// isFrozen reports whether this is a short-lived node that serves a space exactly as a model left
-// it. Such a node knows which updates are dead without having a model.
-func (st *state) isFrozen(s *space) bool { return st.cfg.Silent && st.hasModelState(s) }
-
-// mayRepair reports whether enough time has passed since the last repair with p.
-func (rc *recovery) mayRepair(now time.Time, p *peer) bool {
-	return !now.Before(p.problems.get().nextRepairAt)
-}
-
-// stepTimeout returns how long to wait for the answer to a repair step.
-func (rc *recovery) stepTimeout(p *peer) time.Duration {
-	return min(max(minRepairInterval, 4*p.rtt), rc.cfg.Timeout)
-}
-
-// compareSpace starts comparing the next space of the resync, or ends the comparison.
+// compareSpace sends the hashes of the next space or, after the last one, starts the exchange that will show Q.
 func (e *Engine) compareSpace(now time.Time, out *Output) {
-	rs := &e.recovery.resync
-	rs.deadline = now.Add(e.recovery.stepTimeout(rs.peer))
-	for ; len(rs.spaces) > 0; rs.spaces = rs.spaces[1:] {
-		rs.progress = repair.Progress{}
-		if e.sendHashes(now, e.state.replicaHashes(rs.spaces[0], rs.start), out); !rs.progress.IsDone() {
-			return
-		}
+	if hashes := e.recovery.startSpace(now); len(hashes) > 0 {
+		e.sendHashes(now, hashes, out)
+		return
 	}
-	e.endComparison(now, out)
+	p := e.recovery.resync.peer
+	e.startExchange(now, p, out)
+	e.recovery.endComparison(now, p.outgoing)
+}
+
+// retryResync repeats the requests that the resync's peer has not answered in time.
+func (e *Engine) retryResync(now time.Time, out *Output) {
+	if !e.recovery.retry(now) {
+		return
+	}
+	rs := &e.recovery.resync
+	if rs.stage == asking {
+		e.startExchange(now, rs.peer, out)
+		return
+	}
+	for _, hashes := range rs.progress.Retry() {
+		e.sendHashes(now, hashes, out)
+	}
+	e.requestDots(now, out)
 }
 
 // sendHashes asks the resync's peer which of these hashes differ from its own.
@@ -129,8 +111,7 @@ func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep,
 func (e *Engine) onRepair(now time.Time, p *peer, m *Message, out *Output) {
 	if rs := &e.recovery.resync; rs.stage == comparing && rs.peer == p && rs.exchange == m.Exchange {
 		if rs.spaces[0].name == m.Repair.Space {
-			rs.deadline, rs.retries = now.Add(e.recovery.stepTimeout(p)), resyncRetries
-			e.recovery.observe(p, m)
+			e.recovery.onAnswer(now, m)
 			e.driveRepair(now, m, out)
 		}
 		return
@@ -170,11 +151,11 @@ func (e *Engine) serveRepair(now time.Time, p *peer, m *Message, out *Output) {
 			return // duplicate
 		}
 		served.parts[step.Range.Through] = true
-		differing := e.state.comparer(step.Space).Differing(step.Hashes)
+		differing := e.recovery.comparer(step.Space).Differing(step.Hashes)
 		answer := &RepairStep{Phase: RepairDiffer, Space: step.Space, Range: step.Range, Hashes: differing}
 		e.sendRepair(now, p, m.Exchange, answer, out)
 	case RepairAsk:
-		answer, damaged := e.state.comparer(step.Space).Dots(step.Range, e.packer.maxRepairDots(), maxScrubBytes)
+		answer, damaged := e.recovery.comparer(step.Space).Dots(step.Range, e.packer.maxRepairDots(), maxScrubBytes)
 		e.state.discardDamaged(damaged, out) // the peer will send them back
 		if answer != nil {
 			e.sendRepair(now, p, m.Exchange, answer, out)
@@ -182,11 +163,10 @@ func (e *Engine) serveRepair(now time.Time, p *peer, m *Message, out *Output) {
 	case RepairJudge:
 		e.sendRepair(now, p, m.Exchange, e.verdict(p, m), out)
 	case RepairUpdates:
-		if s := e.state.spaces[step.Space]; s != nil && e.mergeRepaired(now, p, s, m, served.floorRaises, out) && e.state.mayBeDead(m) {
-			e.state.requireResync()
-			e.recovery.resync.grade = min(e.recovery.resync.grade, merges) // that resync's peer has not checked these updates
+		if s := e.state.spaces[step.Space]; s != nil && e.mergeRepaired(now, p, s, m, served.floorRaises, out) && e.recovery.mayBeDead(m) {
+			e.recovery.onUnchecked()
 		}
-		wanted := e.state.comparer(step.Space).Wanted(step, e.packer.maxRepairDots())
+		wanted := e.recovery.comparer(step.Space).Wanted(step, e.packer.maxRepairDots())
 		e.sendUpdates(now, p, m.Exchange, step.Space, step.Range, nil, wanted, out)
 	}
 }
@@ -199,9 +179,9 @@ func (e *Engine) driveRepair(now time.Time, m *Message, out *Output) {
 		if !rs.progress.Answered(step.Range.Through) {
 			return // duplicate
 		}
-		rs.recordFloors(step.Hashes)
+		e.recovery.recordFloors(step.Hashes)
 		// A peer of an earlier release can compare only whole replicas.
-		parts, short := e.state.comparer(step.Space).Narrow(step.Hashes, rs.peer.format < FormatRanges)
+		parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, rs.peer.format < FormatRanges)
 		e.sendHashes(now, parts, out)
 		if rs.progress.Add(short) {
 			e.requestDots(now, out)
@@ -212,30 +192,12 @@ func (e *Engine) driveRepair(now time.Time, m *Message, out *Output) {
 		e.onVerdict(now, step, out)
 	case RepairUpdates:
 		rs.progress.Received(step.Updates)
-		if e.mergeRepaired(now, rs.peer, rs.spaces[0], m, rs.floorRaises, out) && rs.grade == merges && e.state.mayBeDead(m) {
+		if e.mergeRepaired(now, rs.peer, rs.spaces[0], m, rs.floorRaises, out) && rs.grade == merges && e.recovery.mayBeDead(m) {
 			e.recovery.restartSurvey()
 		}
 	}
-	if rs.stage == comparing && rs.progress.IsDone() {
-		rs.spaces = rs.spaces[1:]
+	if e.recovery.finishSpace() {
 		e.compareSpace(now, out)
-	}
-}
-
-// restartSurvey requires another resync, because this one has delivered updates that may be dead.
-// This one continues, and becomes the first of a new survey.
-func (rc *recovery) restartSurvey() {
-	rc.state.requireResync()
-	rc.resync.reasons++
-	rc.state.beginSurvey()
-}
-
-// recordFloors records the peer's floors. This node adopts them along with the peer's holes.
-func (rs *resync) recordFloors(theirs []ReplicaHash) {
-	for _, h := range theirs {
-		if h.Floor > 0 {
-			rs.floors[h.Replica] = max(rs.floors[h.Replica], h.Floor)
-		}
 	}
 }
 
@@ -256,8 +218,8 @@ func (e *Engine) onDots(now time.Time, m *Message, out *Output) {
 	if !ok || r == nil || r.version < rng.Through || rng.Through <= rng.From || next.Replica != rng.Replica || next.From != rng.From {
 		return
 	}
-	rs.recordFloors(step.Hashes)
-	c, own := e.state.comparer(step.Space), r.toCompare()
+	e.recovery.recordFloors(step.Hashes)
+	c, own := e.recovery.comparer(step.Space), r.toCompare()
 	e.state.discardDamaged(c.Damaged(&own, rng), out)
 	send, only, want := c.Difference(&own, step)
 	if len(e.state.accounting.exempt) == 0 && !e.recovery.trusts(rs.peer, m) { // without exemptions, isDead needs no key
@@ -268,7 +230,7 @@ func (e *Engine) onDots(now time.Time, m *Message, out *Output) {
 		e.requestVerdict(now, rng, only, out)
 	case rs.recovering && rs.grade >= adopts && e.cfg.Collect: // an earlier release that is clean has A = V
 		for _, u := range only {
-			rs.dead = append(rs.dead, u.Dot)
+			e.recovery.onDead(u.Dot)
 		}
 	default:
 		send = append(send, only...)
@@ -298,12 +260,12 @@ func (e *Engine) onVerdict(now time.Time, step *RepairStep, out *Output) {
 		switch dot := (clock.Dot{Replica: step.Range.Replica, Version: d.Version}); {
 		case !rs.progress.Judged(dot):
 		case d.Content != 0:
-			rs.dead = append(rs.dead, dot)
+			e.recovery.onDead(dot)
 		default:
 			live.Dots = append(live.Dots, d)
 		}
 	}
-	send := e.state.comparer(step.Space).Wanted(&live, len(live.Dots))
+	send := e.recovery.comparer(step.Space).Wanted(&live, len(live.Dots))
 	e.sendUpdates(now, rs.peer, rs.exchange, step.Space, step.Range, nil, send, out)
 }
 
@@ -329,9 +291,9 @@ func (e *Engine) sendUpdates(
 	}
 }
 
-func (st *state) comparer(space string) *repair.Comparer {
-	return &repair.Comparer{Space: space, Hasher: st.hasher, Lookup: func(id clock.Replica) (repair.Replica, bool) {
-		r := st.lookup(id)
+func (rc *recovery) comparer(space string) *repair.Comparer {
+	return &repair.Comparer{Space: space, Hasher: rc.state.hasher, Lookup: func(id clock.Replica) (repair.Replica, bool) {
+		r := rc.state.lookup(id)
 		if r == nil {
 			return repair.Replica{}, false
 		}
@@ -345,10 +307,10 @@ func (r *replica) toCompare() repair.Replica {
 
 // replicaHashes returns, for each replica, the hash of its retained updates in a space, including
 // tombstones, up to the version that both this node and a peer cover.
-func (st *state) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash {
+func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash {
 	var all []ReplicaHash
-	c, i := st.comparer(s.name), 0
-	for _, r := range st.order {
+	c, i := rc.comparer(s.name), 0
+	for _, r := range rc.state.order {
 		for i < len(theirs) && theirs[i].Replica.Compare(r.id) < 0 {
 			i++
 		}
@@ -421,4 +383,4 @@ func (e *Engine) mergeRepaired(now time.Time, p *peer, s *space, m *Message, flo
 }
 
 // mayBeDead reports whether the updates of a repair step may be dead without their sender knowing it.
-func (st *state) mayBeDead(m *Message) bool { return !m.IsFromClean() && st.collecting }
+func (rc *recovery) mayBeDead(m *Message) bool { return !m.IsFromClean() && rc.state.collecting }

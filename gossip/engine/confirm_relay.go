@@ -35,14 +35,7 @@ func (e *Engine) ObserveRelayed(from clock.Replica) bool {
 	if p == nil || p.state == PeerRemoved || p.isStreamPeer() || from.Epoch < max(p.epoch, 1) || e.state.isRetired(from) {
 		return false
 	}
-	if p.epoch != from.Epoch {
-		if p.epoch != 0 {
-			e.resetPeer(p)
-		}
-		p.epoch, p.leaving = from.Epoch, false
-		e.state.census.Touch(p.name)
-		e.roster.recordMember(p.name)
-	}
+	e.changePeer(e.time.lastRead, p, standing{from.Epoch, p.state, p.role})
 	p.format = max(p.format, min(FormatNotes, e.cfg.newestFormat())) // relayed messages travel in ASK messages
 	return true
 }

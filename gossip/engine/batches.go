@@ -1,0 +1,127 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
+
+// applyResult is the outcome of applying a message's batches.
+type applyResult struct {
+	progressed bool // the version vector changed
+	gap        bool // a batch began beyond the version vector
+	refused    bool
+}
+
+// applyContext holds a message while its batches are applied.
+type applyContext struct {
+	*Message
+	from       *peer
+	theirs     *vector.Vector // the sender's vector when it encoded the message, or nil if it is unknown
+	hasRoom    bool           // all replicas of the batches fit within MaxReplicas
+	gaps       []DigestEntry  // this node's entries for the replicas whose batches began too late
+	openHole   bool           // an open hole was applied
+	closedHole bool           // a closed hole was applied
+}
+
+// applyBatches applies the batches of a message from p. theirs is the sender's vector when it
+// encoded the message. If it is nil, batches with open holes are refused (R4).
+func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector.Vector, out *Output) applyResult {
+	if m.IsOffer() {
+		return applyResult{}
+	}
+	before, refused, clean := e.state.changes, e.stats.BatchesRefused, e.Clean()
+	a := applyContext{Message: m, from: p, theirs: theirs, hasRoom: e.state.hasRoomFor(nil, nil, m.Batches)}
+	growChanges(out, m.Batches)
+	e.broadcast.decideRelaying(m)
+	for _, x := range m.Exceptions {
+		e.state.recordHead(x.Replica, x.Version)
+	}
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		e.state.recordHead(b.Replica, b.Through)
+		if b.Floor > 0 {
+			e.state.noteCollection()
+		}
+		switch r, fit := e.state.classify(b); fit {
+		case batchPruned:
+			e.stats.UpdatesRedundant += uint64(len(b.Updates))
+		case batchRejected:
+			e.stats.BatchesRefused++
+		case batchAfterGap:
+			e.stats.Gaps++
+			a.gaps = append(a.gaps, e.state.entryOf(b.Replica))
+		case batchConflicting:
+			e.findForks(now, e.state.lookup(e.state.self), b, out)
+			e.incarnation.markConflict()
+		case batchApplicable:
+			e.applyBatch(now, &a, r, b, out)
+		}
+	}
+	if a.openHole && !e.cfg.Unsafe.Classic {
+		e.state.raiseHorizonTo(theirs, m.Exceptions)
+	}
+	if a.closedHole && !e.cfg.Unsafe.Classic {
+		e.state.raiseBatches(m)
+	}
+	if clean && !e.Clean() {
+		e.state.markDirty(now)
+	}
+	if m.Kind != Live && !e.catchup.isPaced(p, m.Exchange) {
+		e.pullGaps(now, p, m.Exchange, a.gaps, out)
+	}
+	return applyResult{progressed: e.state.changes != before, gap: len(a.gaps) > 0, refused: e.stats.BatchesRefused != refused}
+}
+
+// applyBatch applies an applicable batch of r, unless it has holes that must be refused.
+func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch, out *Output) {
+	delete(a.from.pulls, r.id)
+	e.findForks(now, r, b, out)
+	if b.Through <= r.version || e.state.isHeld(now, r) {
+		e.stats.UpdatesRedundant += uint64(len(b.Updates))
+		return
+	}
+	through := e.state.acceptableThrough(now, r, b, a.HLC)
+	if pack.HasHole(b, r.version, through) {
+		if a.Kind != Live || len(a.Digest.Entries) > 0 {
+			r.noteHole(b.Through)
+		}
+		switch {
+		case b.Closed && a.hasRoom:
+			a.closedHole = true
+		case !e.recovery.acceptsOpenHoles(now, a), b.Floor > r.version && !e.recovery.acceptBelowFloor(now, a.from, a.Message, r, b.Floor):
+			e.stats.BatchesRefused++
+			return
+		default:
+			e.stats.OpenHoles++
+			a.openHole = true
+			if a.Unsure {
+				e.state.suspectBatch(b)
+			}
+		}
+	}
+	version, changes := r.version, e.state.changes
+	if e.broadcast.relaying {
+		e.broadcast.markFresh(r, out)
+	}
+	e.state.applyUpdates(now, r, b, through, out)
+	e.broadcast.recordApplied(r, changes)
+	if a.Kind == Live {
+		return
+	}
+	e.recovery.onFetched(now, a.from, a.Exchange, r.version-version)
+	if e.broadcast.relaying {
+		e.onMissedLive(now, r, b, out)
+	}
+}
+
+// growChanges reserves space in out for the changes that the batches will make.
+func growChanges(out *Output, batches []Batch) {
+	n := 0
+	for i := range batches {
+		n += len(batches[i].Updates)
+	}
+	out.Changed = slices.Grow(out.Changed, n)
+}

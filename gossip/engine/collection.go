@@ -1,0 +1,188 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+const (
+	// maxCollectPerTick bounds how many updates one Tick collects, so that it does not hold its
+	// caller's lock for more than about half a millisecond (BenchmarkCollect).
+	maxCollectPerTick = 256
+	// maxSkipPerTick bounds how many superseded items one Tick removes from the queue.
+	maxSkipPerTick = 1024
+	// collectPause is the delay before the next Tick collects more. It lets others take the
+	// caller's lock.
+	collectPause = time.Microsecond
+)
+
+// A source says where a queued update came from: its replica, and the attachment of its space.
+// Detach thus cancels all items of a space without looking for them.
+type source struct {
+	*replica
+	*attachment
+}
+
+// entry returns the update with this version, unless it is no longer retained or has been canceled.
+func (s source) entry(v clock.Version) (updates.Entry, bool) {
+	if s.ended {
+		return updates.Entry{}, false
+	}
+	return s.log.Get(v)
+}
+
+// Retains implements collect.Replica.
+func (s source) Retains(v clock.Version) bool {
+	_, ok := s.entry(v)
+	return ok
+}
+
+// enqueue adds a newly retained update to the collection queue if it is dead, or to the expiry
+// queue if it has a TTL.
+func (st *state) enqueue(r *replica, u *model.Update) {
+	if !u.Collectable() {
+		return
+	}
+	switch s := st.spaces[u.Space]; {
+	case s.isDead(u):
+		st.collectable.Add(collect.Item[source]{Time: deadSince(u), Replica: source{r, s.attachment}, Version: u.Version}, st.countDead)
+	case s.expirer != nil && u.Expires != 0:
+		st.expiries.Add(collect.Item[source]{Time: u.Expires, Replica: source{r, s.attachment}, Version: u.Version}, st.countExpiring)
+	}
+}
+
+// countDead counts the updates that wait to be collected, in attached spaces.
+func (st *state) countDead() int {
+	n := 0
+	for _, s := range st.spaceOrder {
+		if s.model != nil {
+			n += s.tombstones + s.expired
+		}
+	}
+	return n
+}
+
+// skipSuperseded removes the first items of the collection queue if their updates are gone. It
+// reports whether it stopped at its limit.
+func (st *state) skipSuperseded() (more bool) {
+	for n := 0; st.collectable.Len() > 0 && !st.collectable.First().IsRetained(); n++ {
+		if n == maxSkipPerTick {
+			return true
+		}
+		st.collectable.Pop()
+	}
+	return false
+}
+
+// collect drops the updates of attached spaces that were dead at the stable time through. It reports
+// whether it stopped at its limit.
+//
+// Every member has these updates, so none of them still retains a value that they deleted. A node that
+// was not a member may. For that node the dropped tombstone is just a hole, and it would keep the value
+// and become clean. So dropping an update raises the floor of its replica, every batch carries that
+// floor, and a node that receives an open hole below it resyncs; see [recovery.acceptBelowFloor].
+func (st *state) collect(through clock.Timestamp) (more bool) {
+	for n := 0; n < maxCollectPerTick && st.isDue(through); n++ {
+		if item := st.collectable.Pop(); st.collectOne(item, through) {
+			st.collected = max(st.collected, item.Time)
+		}
+	}
+	return st.isDue(through)
+}
+
+// isDue reports whether any update can be collected at the stable time through.
+func (st *state) isDue(through clock.Timestamp) bool {
+	return st.collectable.Len() > 0 && st.collectable.First().Time <= through
+}
+
+// collectOne drops an update if it is still retained, and was dead at the time through.
+func (st *state) collectOne(item collect.Item[source], through clock.Timestamp) bool {
+	en, ok := item.Replica.entry(item.Version)
+	if !ok {
+		return false
+	}
+	u := en.Update
+	s := st.spaces[u.Space]
+	if s.model == nil || !s.isDead(u) || deadSince(u) > through {
+		return false
+	}
+	s.model.Discard(u)
+	st.removeFromLog(s, item.Replica.replica, u)
+	st.liftFloor(item.Replica.replica, item.Version)
+	st.countCollected(u)
+	return true
+}
+
+// collectThrough drops the tombstones and expired updates of a replica up to a version, because
+// other nodes have already collected them. An expired update is dropped only if it had expired by
+// the time hlc.
+func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Timestamp) {
+	if floor > r.version {
+		return
+	}
+	st.liftFloor(r, floor)
+	var dead []*model.Update
+	for en := range r.log.After(0) {
+		if en.Update.Version > r.floor {
+			break
+		}
+		if u := en.Update; st.spaces[u.Space].isDead(u) && deadSince(u) <= max(u.Time, hlc) {
+			dead = append(dead, u)
+		}
+	}
+	for _, u := range dead {
+		s := st.spaces[u.Space]
+		s.model.Discard(u)
+		st.removeFromLog(s, r, u)
+		st.countCollected(u)
+	}
+}
+
+func (st *state) countCollected(u *model.Update) {
+	st.stats.Collected++
+	st.stats.CollectedBytes += uint64(bytesOf(u))
+}
+
+// liftFloor raises the floor of r.
+func (st *state) liftFloor(r *replica, floor clock.Version) {
+	if floor > r.floor {
+		st.touch(r)
+		r.floor = floor
+		st.floorRaises++
+		st.collecting = true
+	}
+}
+
+// noteCollection records that some node may have collected a tombstone. From then on, the absence of an
+// update can mean that it was deleted; see [state.isDead].
+func (st *state) noteCollection() { st.collecting = true }
+
+// collectWithin is like [state.collect], but drops only the updates that the vector within covers. It
+// takes the others out of the queue and appends them to kept, which the caller must pass to
+// [state.requeue] when it is done.
+func (st *state) collectWithin(through clock.Timestamp, within *vector.Vector, kept *[]collect.Item[source]) (more bool) {
+	for n := 0; st.isDue(through); n++ {
+		if n == maxCollectPerTick {
+			return true
+		}
+		item := st.collectable.Pop()
+		if item.Version <= within.Version(item.Replica.id) || item.Replica.ended {
+			st.collectOne(item, through)
+		} else {
+			*kept = append(*kept, item)
+		}
+	}
+	return false
+}
+
+// requeue returns items to the collection queue.
+func (st *state) requeue(items []collect.Item[source]) {
+	for _, item := range items {
+		st.collectable.Add(item, st.countDead)
+	}
+}

@@ -1,0 +1,259 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// The tests in this file build state, recovery, and catchup without an Engine.
+
+// components is a state with a map in the space "s", and a recovery with the live peer "peer".
+type components struct {
+	t        *testing.T
+	now      time.Time
+	state    state
+	recovery recovery
+	peer     *peer
+	remote   *replica // the peer's replica
+	released []clock.Replica
+	rewinds  int
+}
+
+func newComponents(t *testing.T) *components {
+	t.Parallel()
+	cfg := Config{Self: clock.Replica{Node: "self", Epoch: 1}, Collect: true}.WithDefaults()
+	c := &components{t: t, now: time.UnixMilli(1_700_000_000_000), peer: &peer{name: "peer", state: PeerRemoved, format: FormatJoin}}
+	hasher, tk, stats := updates.NewHasher("test"), &timekeeper{cfg: &cfg}, new(Stats)
+	peers := newPeerTable(cfg.Self.Node, "", hasher.Names)
+	vs := &voters{cfg: &cfg, time: tk, state: &c.state, peers: &peers, hasher: hasher}
+	c.state = newState(&cfg, tk, hasher, stats, &vs.census, func(r *replica) { c.released = append(c.released, r.id) }, func() { c.rewinds++ })
+	c.recovery = recovery{cfg: &cfg, time: tk, state: &c.state, peers: &peers, voters: vs, stats: stats}
+	vs.initCensus()
+	c.state.getOrAddReplica(cfg.Self)
+	c.state.attach("s", new(model.Map[string]), func(work func()) { work() })
+	peers.add(c.peer)
+	peers.setStanding(c.peer, standing{epoch: 1, state: PeerAlive})
+	c.remote = c.state.getOrAddReplica(clock.Replica{Node: "peer", Epoch: 1})
+	return c
+}
+
+// receive applies the peer's next update, which sets a key, or deletes it if value is empty.
+func (c *components) receive(key, value string) *model.Update {
+	d := model.Draft{Key: []byte(key), Value: []byte(value)}
+	if value == "" {
+		d.Kind = model.Tombstone
+	}
+	v := c.remote.version + 1
+	u := d.Update(clock.Dot{Replica: c.remote.id, Version: v}, clock.TimestampOf(c.now)+clock.Timestamp(v), "s")
+	c.state.applyUpdates(c.now, c.remote, &Batch{Replica: c.remote.id, From: v - 1, Through: v, Updates: []*model.Update{u}}, v, new(Output))
+	c.state.advanceAccounted()
+	return u
+}
+
+func (c *components) isDead(u *model.Update) bool {
+	return c.state.isDead(c.remote, u.Version, c.state.hasher.Key(u.Space, u.Key))
+}
+
+// vectorAt returns a vector that has the peer's replica at a version.
+func (c *components) vectorAt(version clock.Version) *vector.Vector {
+	return vector.Of([]DigestEntry{{Entry: clock.Entry{Replica: c.remote.id, Version: version}}})
+}
+
+// startResync starts a resync with the peer, which is clean and has this node's vector.
+func (c *components) startResync(first stage) {
+	c.t.Helper()
+	ack := &Message{Exchange: 1, Hashes: c.state.hashes(), RetiredSum: c.state.retired.Sum()}
+	if !c.recovery.startResync(c.now, c.peer, first, c.vectorAt(c.remote.version), ack) {
+		c.t.Fatal("the resync did not start")
+	}
+}
+
+func (c *components) wantStage(after string, want stage) {
+	c.t.Helper()
+	if got := c.recovery.resync.stage; got != want {
+		c.t.Fatalf("after %s, the stage is %d, want %d", after, got, want)
+	}
+}
+
+// Collecting a tombstone raises the floor, and leaves A as the proof that the value is dead.
+func TestStateCollects(t *testing.T) {
+	c := newComponents(t)
+	value, tombstone, live := c.receive("k", "v"), c.receive("k", ""), c.receive("other", "v")
+	if c.state.collect(tombstone.Time - 1); c.state.countDead() != 1 || c.isDead(value) {
+		t.Fatal("the tombstone was collected before its time was stable")
+	}
+	c.state.collect(tombstone.Time)
+	if c.state.countDead() != 0 || c.remote.floor != tombstone.Version || !c.isDead(value) || c.isDead(live) {
+		t.Errorf("%d tombstones, floor %d, deleted value dead %t, live value dead %t; want 0, %d, true, false",
+			c.state.countDead(), c.remote.floor, c.isDead(value), c.isDead(live), tombstone.Version)
+	}
+}
+
+// A stands still while the node is behind its horizon, so a hole does not count as a delete.
+func TestStateAccountsOnlyWhileClean(t *testing.T) {
+	c := newComponents(t)
+	c.state.noteCollection()
+	c.state.raiseHorizonTo(c.vectorAt(3), nil)
+	skipped := c.receive("k", "1")
+	if c.receive("k", "2"); c.state.isClean() || c.isDead(skipped) {
+		t.Fatalf("below the horizon: clean %t, dead %t; want neither", c.state.isClean(), c.isDead(skipped))
+	}
+	if c.receive("k", "3"); !c.state.isClean() || !c.isDead(skipped) {
+		t.Errorf("at the horizon: clean %t, dead %t; want both", c.state.isClean(), c.isDead(skipped))
+	}
+}
+
+// Pruning needs a resync unless the node agreed, and rewinds if updates arrived after the agreement.
+func TestStatePrunes(t *testing.T) {
+	for _, tt := range []struct{ agreed, late, wantResync, wantRewind bool }{
+		{agreed: true},
+		{wantResync: true},
+		{agreed: true, late: true, wantResync: true, wantRewind: true},
+	} {
+		t.Run(fmt.Sprintf("agreed=%t,late=%t", tt.agreed, tt.late), func(t *testing.T) {
+			const proof = 7
+			c := newComponents(t)
+			c.state.collect(c.receive("k", "").Time)
+			if tt.agreed {
+				c.state.agreeTo(proof)
+			}
+			if tt.late {
+				c.receive("late", "v")
+			}
+			c.state.mergeRetirement(Retirement{Node: "peer", Vanished: []uint64{1}, Proof: proof}, new(Output))
+			released := slices.Contains(c.released, c.remote.id)
+			if c.state.needsResync() != tt.wantResync || (c.rewinds > 0) != tt.wantRewind || released == tt.late {
+				t.Errorf("needs a resync %t, %d rewinds, released %t; want %+v", c.state.needsResync(), c.rewinds, released, tt)
+			}
+		})
+	}
+}
+
+// A resync goes through its stages in order, and removes a dead update only when the node covers Q.
+func TestRecoveryStages(t *testing.T) {
+	c := newComponents(t)
+	rc, dead := &c.recovery, c.receive("k", "v")
+	c.state.requireResync()
+	c.startResync(fetching)
+	rc.endFetch(c.now, true, new(Output))
+	c.wantStage("the fetch", comparing)
+	if hashes := rc.startSpace(c.now); len(hashes) != 1 {
+		t.Fatalf("the comparison starts with %v, want the hash of one replica", hashes)
+	}
+	rc.onDead(dead.Dot)
+	rc.endComparison(c.now, &exchange{id: 2})
+	rc.settle(c.now, c.peer, 1, c.vectorAt(2))
+	c.wantStage("an answer from before the comparison", asking)
+	rc.settle(c.now, c.peer, 2, c.vectorAt(2))
+	if rc.finishResync(new(Output)); !c.remote.log.Has(dead.Version) {
+		t.Error("the dead update was removed before the node covered Q")
+	}
+	c.wantStage("learning Q", waiting)
+	c.receive("other", "v")
+	rc.finishResync(new(Output))
+	c.wantStage("covering Q", idle)
+	if c.remote.log.Has(dead.Version) || !c.state.isClean() {
+		t.Errorf("dead update retained %t, clean %t; want false, true", c.remote.log.Has(dead.Version), c.state.isClean())
+	}
+}
+
+// A resync whose peer stops answering is abandoned after its retries, and settles nothing.
+func TestRecoveryGivesUpOnSilentPeer(t *testing.T) {
+	c := newComponents(t)
+	c.state.requireResync()
+	c.startResync(comparing)
+	c.recovery.onAnswer(c.now, new(Message))
+	if c.recovery.retry(c.now) {
+		t.Fatal("the resync retried before its deadline")
+	}
+	retries := 0
+	for c.recovery.retry(c.recovery.resync.deadline) {
+		retries++
+	}
+	c.wantStage("the last retry", idle)
+	if retries != resyncRetries || c.state.isClean() {
+		t.Errorf("%d retries, clean %t; want %d, false", retries, c.state.isClean(), resyncRetries)
+	}
+}
+
+// A survey starts over when the node finds a new reason for a resync, or has been clean in between.
+func TestRecoveryVoidsSurvey(t *testing.T) {
+	for name, event := range map[string]func(*state){
+		"new reason": (*state).requireResync,
+		"clean":      func(st *state) { st.clearResyncNeed(); st.advanceAccounted() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newComponents(t)
+			c.state.requireResync()
+			c.startResync(comparing)
+			c.recovery.observe(c.peer, &Message{Unsure: true})
+			c.recovery.awaitEnd(c.now, c.vectorAt(0))
+			if c.recovery.finishResync(new(Output)); !c.recovery.hasSurveyed(c.peer) {
+				t.Fatal("a finished resync does not count toward the survey")
+			}
+			if event(&c.state); c.recovery.hasSurveyed(c.peer) {
+				t.Error("the earlier resync still counts")
+			}
+		})
+	}
+}
+
+// A silent catch-up over a link is abandoned after a limit, which doubles until one completes.
+func TestCatchupBacksOff(t *testing.T) {
+	t.Parallel()
+	now, p := time.UnixMilli(1_700_000_000_000), &peer{name: "peer"}
+	var ended []uint64
+	c := catchup{
+		cfg: &Config{Window: 1 << 20}, isLinked: func(string) bool { return true },
+		onAbandon: func(_ *peer, exchange uint64) { ended = append(ended, exchange) },
+	}
+	for i, limit := range []time.Duration{maxLinkStall, 2 * maxLinkStall} {
+		c.start(now, p, &exchange{id: uint64(i + 1)})
+		if c.expire(now.Add(limit - 1)); c.peer == nil {
+			t.Fatalf("catch-up %d was abandoned before %v", i+1, limit)
+		}
+		if c.expire(now.Add(limit)); c.peer != nil {
+			t.Fatalf("catch-up %d continues after %v", i+1, limit)
+		}
+	}
+	c.start(now, p, &exchange{id: 3})
+	if c.end(completed); c.linkStall() != maxLinkStall || !slices.Equal(ended, []uint64{1, 2}) {
+		t.Errorf("the limit is %v, and exchanges %v were abandoned; want %v and [1 2]", c.linkStall(), ended, maxLinkStall)
+	}
+}
+
+// After a gap, a catch-up asks again once. It ignores the gaps of messages that were already in flight,
+// and ends if the answer to its new request has one too.
+func TestCatchupRequests(t *testing.T) {
+	t.Parallel()
+	const window = 1000
+	now, x := time.UnixMilli(1_700_000_000_000), &exchange{credit: credit{granted: window}}
+	c := catchup{cfg: &Config{Window: window}}
+	c.start(now, &peer{name: "peer"}, x)
+	for _, step := range []struct {
+		sent   uint32
+		result applyResult
+		want   request
+	}{
+		{100, applyResult{progressed: true}, requestNothing},
+		{300, applyResult{progressed: true}, requestMore},
+		{400, applyResult{gap: true}, requestRestart},
+		{window, applyResult{gap: true}, requestMore},
+		{window + 100, applyResult{gap: true}, requestEnd},
+	} {
+		got := c.onPush(now, step.sent, 1, step.result)
+		if got != step.want {
+			t.Fatalf("after %d bytes with %+v, the request is %d, want %d", step.sent, step.result, got, step.want)
+		}
+		if got == requestRestart {
+			c.onRestart()
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// inherited holds the writes that this node publishes for a replaced process.
+//
+// A process whose name another process has taken can no longer gossip, because its peers consider
+// its incarnation outdated. So it starts a handoff node, under another name, to publish the writes
+// that only it has. The writes get the next epoch of the process, because its own incarnation may
+// have been pruned (R13).
+type inherited struct {
+	pending   []*model.Update // the updates that are not published yet
+	deadline  time.Time       // when they stop waiting for their dependencies
+	last      clock.Dot       // the last published update, or zero
+	delivered bool            // some peer has all of them
+}
+
+// Bequest prepares a handoff for a process that another process has replaced under the same node
+// name. It returns copies of the retained updates that this incarnation wrote after the given
+// version, for [Engine.Inherit], and the number of them that are not tombstones or expired.
+//
+// The copies belong to a new incarnation. They keep their timestamps, unless those came from a
+// clock that was far ahead, so later writes and deletes by other nodes still win. Bequest does not
+// change the engine.
+func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
+	own := slices.Collect(e.state.lookup(e.state.self).log.After(after))
+	for _, en := range own {
+		if !e.state.spaces[en.Update.Space].isDead(en.Update) {
+			keys++
+		}
+	}
+	all = renumber(own, clock.Replica{Node: e.state.self.Node, Epoch: e.state.self.Epoch + 1}, 0)
+	times, limit := restamper{skew: e.time.lastWriteSkew(now)}, e.time.maxPlausible(now)
+	for _, u := range all {
+		if u.Time > limit {
+			times.restamp(u)
+		}
+		times.last = u.Time
+	}
+	return all, keys
+}
+
+// Inherit makes this node the handoff node for the updates that [Engine.Bequest] returned in a
+// replaced process. [Engine.HasPassedOn] reports when a peer has received them. Call Inherit once,
+// on a node whose name differs from that of the replaced process.
+//
+// An update with missing dependencies waits for up to twice Config.Interval. Dependencies that have
+// not arrived by then are dropped, because only the replaced process may have known them.
+func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
+	var out Output
+	e.inherited = inherited{pending: all, deadline: now.Add(2 * e.cfg.Interval)}
+	e.publishInherited(now, &out)
+	return out
+}
+
+// publishInherited publishes the inherited updates, up to the first one that is waiting for a
+// dependency.
+func (e *Engine) publishInherited(now time.Time, out *Output) {
+	inh := &e.inherited
+	for ; len(inh.pending) > 0; inh.pending = inh.pending[1:] {
+		u := inh.pending[0]
+		if !e.state.depsKnown(u) {
+			if now.Before(inh.deadline) {
+				return
+			}
+			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.state.isKnown(d) }))
+		}
+		r, s := e.state.getOrAddReplica(u.Replica), e.state.getOrAddSpace(u.Space)
+		if r == nil || s == nil {
+			return // a limit has been reached, so the handoff never completes
+		}
+		e.broadcast.markFresh(r, out)
+		e.state.advance(r, u.Version)
+		e.state.integrate(r, s, e.hasher.Hash(u), out)
+		inh.last = u.Dot
+		e.announce(now)
+	}
+}
+
+// HasPassedOn reports whether a peer has all the updates that were given to [Engine.Inherit].
+func (e *Engine) HasPassedOn() bool { return e.inherited.delivered }

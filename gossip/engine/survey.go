@@ -1,0 +1,104 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+)
+
+// A survey makes a node clean when no clean peer can: the node resyncs with every member. It then
+// has every live update that a member has, and none that a member knows to be dead. Collection
+// needs a majority, so if the members are a majority, one of them knows of each collected delete.
+type survey struct {
+	spell   uint64                     // state.dirtySpell when it began
+	peers   map[string]bool            // the peers with which a resync has finished; nil if none has started
+	horizon map[*replica]clock.Version // the horizons of the replicas that were behind when the first resync started
+}
+
+// currentSurvey returns the survey in progress, or an empty one. A survey is void once the node has
+// been clean, or has found a new reason for a resync.
+func (rc *recovery) currentSurvey() *survey {
+	if rc.survey.spell != rc.state.dirtySpell {
+		rc.survey = survey{}
+	}
+	return &rc.survey
+}
+
+// hasSurveyed reports whether a resync with p has finished in the current survey.
+func (rc *recovery) hasSurveyed(p *peer) bool { return rc.currentSurvey().peers[p.name] }
+
+// needsSurvey reports whether ordinary exchanges may never make this node clean. That is so if it
+// needs a resync, or is waiting for updates of an incarnation that is not a member.
+func (rc *recovery) needsSurvey(now time.Time) bool {
+	return rc.state.needsResync() ||
+		slices.ContainsFunc(rc.state.lagging, func(r *replica) bool { return r.isBehind() && !rc.voters.isCurrent(now, r) })
+}
+
+// wantsToSurvey reports whether this node should resync with p even if p is not clean.
+func (rc *recovery) wantsToSurvey(now time.Time, p *peer) bool {
+	return !rc.hasSurveyed(p) && rc.needsSurvey(now)
+}
+
+// beginSurvey begins a survey, unless one is in progress.
+func (rc *recovery) beginSurvey() {
+	if rc.currentSurvey().peers != nil {
+		return
+	}
+	rc.survey = survey{spell: rc.state.dirtySpell, peers: map[string]bool{}, horizon: map[*replica]clock.Version{}}
+	for _, r := range rc.state.lagging {
+		rc.survey.horizon[r] = r.horizon
+	}
+}
+
+// restartSurvey requires another resync, because this one has delivered updates that may be dead.
+// This one continues, and becomes the first of a new survey.
+func (rc *recovery) restartSurvey() {
+	rc.state.requireResync()
+	rc.resync.reasons++
+	rc.beginSurvey()
+}
+
+// onDeparture discards the survey's progress if a live member goes away before its turn. That
+// member may have passed a delete to one that was surveyed earlier.
+func (rc *recovery) onDeparture(p *peer) {
+	if p.state == PeerAlive && rc.state.needsResync() && !rc.hasSurveyed(p) {
+		rc.survey = survey{}
+	}
+}
+
+// isSurveyed reports whether this node has resynced with all members, and they are a majority. A
+// stream peer stands for the nodes behind it, which this node cannot reach.
+func (rc *recovery) isSurveyed(now time.Time) bool {
+	missing := func(p *peer) bool {
+		return !rc.hasSurveyed(p) && (p.state == PeerAlive || rc.voters.isMember(now, p))
+	}
+	if slices.ContainsFunc(rc.peers.alive, missing) || slices.ContainsFunc(rc.peers.failed, missing) {
+		return false
+	}
+	v := rc.voters.view(now)
+	return len(rc.peers.streamPeers) > 0 || v.HasMajority() && !v.Has(members.Distant)
+}
+
+// concludeSurvey makes this node clean if its survey is complete (R12). It stops waiting for the
+// updates that no member had.
+func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
+	if rc.state.isClean() || !rc.needsSurvey(now) || !rc.isSurveyed(now) {
+		return
+	}
+	rc.beginSurvey() // a node without members has no resyncs
+	for _, r := range slices.Clone(rc.state.lagging) {
+		if r.isBehind() && r.horizon <= rc.survey.horizon[r] && !rc.voters.isCurrent(now, r) {
+			rc.state.giveUp(r)
+			rc.stats.GivenUp++
+		}
+	}
+	if rc.state.needsResync() {
+		rc.state.dropPruned(out)
+		rc.state.clearResyncNeed()
+		rc.stats.GivenUp++
+	}
+	rc.survey = survey{}
+	rc.endResync()
+}

@@ -1,0 +1,326 @@
+package engine
+
+import (
+	"maps"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+)
+
+// voters decides which nodes are members and which count toward the majority (R10, R16). It combines
+// what membership reports with the reports and seats that nodes gossip.
+type voters struct {
+	cfg    *Config
+	time   *timekeeper
+	state  *state
+	peers  *peerTable
+	hasher *updates.Hasher
+
+	census         members.Census // whoever changes the input of describe must touch the node here
+	reports        members.Reports
+	seats          members.Seats
+	maxSafe        clock.Timestamp   // the highest safe time that any node reported (R6)
+	reportInterval time.Duration     // the minimum time between two reports, according to the latest view
+	remote         map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
+	former         map[string]uint64 // the epochs of former members, which may still run behind a partition
+	absent         absentMembers
+}
+
+// isMember reports whether a peer counts as a member: it is alive, or failed less than RemoveAfter
+// ago (R10). A failed peer that has left or was retired does not count.
+func (vs *voters) isMember(now time.Time, p *peer) bool {
+	if p.state != PeerFailed {
+		return p.state == PeerAlive && !p.isUpstream()
+	}
+	return now.Sub(p.problems.get().failedAt) < vs.cfg.RemoveAfter &&
+		!vs.state.retired.HasLeft(clock.Replica{Node: p.name, Epoch: max(p.epoch, vs.state.lastEpoch(p.name), 1)})
+}
+
+// initCensus sets up the census, with only this node in it.
+func (vs *voters) initCensus() {
+	vs.census = members.Census{
+		Self: vs.state.self.Node, RemoveAfter: vs.cfg.RemoveAfter, Minority: vs.cfg.Unsafe.Minority,
+		Heads: vs.state.heads, Reports: &vs.reports, Retirements: &vs.state.retired, Seats: &vs.seats, Hasher: vs.hasher,
+		Describe: vs.describe,
+		Counted:  vs.state.watchReplicas,
+	}
+	vs.census.Touch(vs.state.self.Node)
+}
+
+// describe returns the census's input for a node. Code that changes any of it must touch the node
+// in the census.
+func (vs *voters) describe(now time.Time, node string) members.Node {
+	n := members.Node{RemoteEpoch: max(vs.remote[node], vs.former[node]), StoredEpoch: vs.absent.epochs[node]}
+	if node == vs.state.self.Node {
+		n.Epoch = vs.state.self.Epoch
+	} else if p := vs.peers.byName[node]; p != nil {
+		n.Epoch, n.Peer, n.Confirms = p.epoch, vs.isMember(now, p), vs.canConfirm(now, p)
+		if p.state == PeerFailed {
+			n.Failed = p.problems.get().failedAt
+		}
+	}
+	for _, r := range vs.state.order.ofNode(node) {
+		n.Replicas = append(n.Replicas, members.Replica{
+			ID: r.id, Version: r.version, Horizon: r.horizon, Head: r.head, Empty: r.log.Len() == 0, Pruned: r.pruned,
+		})
+	}
+	return n
+}
+
+// overdueReports is the number of report intervals after which a report is overdue.
+const overdueReports = 3
+
+// view returns the current view of the cluster. Its cost depends on how many nodes have changed
+// since the last call.
+func (vs *voters) view(now time.Time) members.View {
+	ago := func(d time.Duration) clock.Timestamp { return clock.TimestampOf(vs.time.clusterTime(now).Add(-d)) }
+	v := vs.census.View(members.Moment{
+		Now: now, RemoveBefore: ago(vs.cfg.RemoveAfter), OverdueBefore: ago(overdueReports * vs.reportInterval),
+	})
+	vs.reportInterval = max(vs.cfg.ReportInterval, time.Duration(v.Others)*reportIntervalPerNode)
+	return v
+}
+
+// canConfirm reports whether a peer counts toward [Copies]: it is a member, is not a stream peer, and
+// has not left or been declared lost. A member that has restarted counts even if this node has not heard
+// from its new incarnation.
+func (vs *voters) canConfirm(now time.Time, p *peer) bool {
+	if p.isStreamPeer() || !vs.isMember(now, p) {
+		return false
+	}
+	return p.epoch == 0 || !vs.state.retired.HasLeft(clock.Replica{Node: p.name, Epoch: max(p.epoch, vs.state.lastEpoch(p.name))})
+}
+
+// isCurrent reports whether r is the current incarnation of this node or of a member.
+func (vs *voters) isCurrent(now time.Time, r *replica) bool {
+	p := vs.peers.byName[r.id.Node]
+	return r.id == vs.state.self || p != nil && p.epoch == r.id.Epoch && vs.isMember(now, p) && !vs.state.isRetired(r.id)
+}
+
+func (vs *voters) mergeReport(now time.Time, r *Report) {
+	if vs.state.isRetired(r.Member) {
+		return
+	}
+	if vs.reports.Len() >= vs.cfg.MaxPeers && vs.reports.Of(r.Member.Node) == nil {
+		node, ok := vs.reports.Evict(vs.hasher, r.HLC)
+		if !ok {
+			return
+		}
+		vs.census.Touch(node)
+	}
+	if !vs.reports.Merge(vs.hasher, now, r) {
+		return
+	}
+	vs.census.Touch(r.Member.Node)
+	vs.state.recordHead(r.Member, r.Head)
+	vs.maxSafe = max(vs.maxSafe, r.Safe)
+	if r.Safe > 0 {
+		vs.state.noteCollection()
+	}
+}
+
+// changeSeats applies this node's changes to the seats, and spreads them soon (R16).
+func (e *Engine) changeSeats(now time.Time, moved []message.Seat) {
+	if len(moved) > 0 && !e.cfg.Silent {
+		e.voters.mergeSeats(moved)
+		e.Hurry(now)
+	}
+}
+
+// pin keeps all known incarnations from being pruned, because a node is being retired without a
+// majority. The other nodes may be alive behind a partition, and hold more updates of those
+// incarnations.
+func (vs *voters) pin(now time.Time, node string) {
+	seat := vs.seats.Of(node)
+	latest := uint64(max(vs.time.clusterTime(now).UnixMilli(), 0)) + maxEpochJitter // a later epoch comes from a wrong clock
+	for _, r := range vs.state.order {
+		seat.Pinned = max(seat.Pinned, min(r.id.Epoch, latest))
+	}
+	vs.mergeSeat(seat)
+}
+
+// pinUpstream keeps this cluster from pruning the replicas in a message from an upstream. The upstream
+// may hold more of their updates, and would never learn of the pruning. This node still prunes the
+// replicas once the upstream's cluster has pruned them.
+func (vs *voters) pinUpstream(m *Message) {
+	for i := range m.Batches {
+		if epoch := m.Batches[i].Replica.Epoch; epoch > vs.seats.Pinned() {
+			vs.mergeSeat(message.Seat{Node: vs.state.self.Node, Pinned: epoch})
+		}
+	}
+}
+
+// mergeSeats merges the seats of a message into this node's.
+func (vs *voters) mergeSeats(all []message.Seat) {
+	for _, seat := range all {
+		if seat.Node != "" && len(seat.Node) <= MaxName {
+			vs.mergeSeat(seat)
+		}
+	}
+}
+
+func (vs *voters) mergeSeat(seat message.Seat) {
+	pinned := vs.seats.Pinned()
+	if !vs.seats.Merge(vs.hasher, seat, vs.cfg.MaxReplicas) {
+		return
+	}
+	vs.state.journal.seat(seat.Node)
+	vs.census.Touch(seat.Node)
+	if vs.seats.IsExcluded(seat.Node) && vs.former[seat.Node] > 0 {
+		delete(vs.former, seat.Node) // the seat remembers it from now on
+		vs.state.journal.member(seat.Node)
+	}
+	if vs.seats.Pinned() != pinned {
+		for _, r := range vs.state.order {
+			vs.census.Touch(r.id.Node)
+		}
+	}
+}
+
+// seatsDiffer reports whether the sender of an ACK has other seats than this node.
+func (vs *voters) seatsDiffer(ack *Message) bool {
+	return ack.Format >= FormatJoin && vs.seats.Len() > 0 && ack.SeatSum != vs.seats.Sum()
+}
+
+// addSeats puts as many seats as fit into the FIN that answers an ACK.
+func (e *Engine) addSeats(fin, ack *Message) {
+	if !e.voters.seatsDiffer(ack) {
+		return
+	}
+	all := e.voters.seats.Choose(ack.SeatSum == 0, e.cfg.Rand)
+	fin.Seats = all[:sort.Search(len(all), func(i int) bool {
+		fin.Seats = all[:i+1]
+		return !e.packer.hasRoom(fin)
+	})]
+}
+
+// absentMembers holds the members that an earlier incarnation stored, and that membership has not
+// reported since the restart. They still count as voters, and confirmation counts them as if they
+// had failed at the restart.
+type absentMembers struct {
+	epochs map[string]uint64 // the last known epoch of each member, or 1 if it is unknown
+	since  time.Time
+}
+
+// recordMember records that membership has reported a node, or that the node's epoch has changed.
+func (vs *voters) recordMember(name string) {
+	if epoch, ok := vs.absent.epochs[name]; ok {
+		delete(vs.absent.epochs, name)
+		vs.recordFormer(name, epoch)
+	}
+	vs.state.journal.member(name)
+}
+
+// recordFormer records that an incarnation of a node has been a member. The node may be running behind
+// a partition, so it counts toward the majority until it leaves or is excluded, even if it never
+// wrote (R7).
+func (vs *voters) recordFormer(name string, epoch uint64) {
+	if vs.seats.IsExcluded(name) || len(vs.former) >= vs.cfg.MaxPeers {
+		return
+	}
+	vs.former[name] = max(vs.former[name], epoch)
+	vs.census.Touch(name)
+}
+
+// formerRecords returns the records of all former members that have not left.
+func (vs *voters) formerRecords() (all []clock.Replica) {
+	for _, name := range slices.Sorted(maps.Keys(vs.former)) {
+		if id := (clock.Replica{Node: name, Epoch: vs.former[name]}); !vs.state.retired.HasLeft(id) {
+			all = append(all, id)
+		}
+	}
+	return all
+}
+
+// memberRecord returns the record to store for a node. Its epoch is 0 if the node is not a member.
+func (vs *voters) memberRecord(name string) clock.Replica {
+	if p := vs.peers.byName[name]; p != nil && p.state != PeerRemoved && !p.isStreamPeer() {
+		return clock.Replica{Node: name, Epoch: max(p.epoch, 1)}
+	}
+	return clock.Replica{Node: name, Epoch: vs.absent.epochs[name]}
+}
+
+// memberRecords returns the records of all members, including the absent ones.
+func (vs *voters) memberRecords() (all []clock.Replica) {
+	names := slices.Sorted(maps.Keys(vs.absent.epochs))
+	for _, p := range vs.peers.all {
+		names = append(names, p.name)
+	}
+	for _, name := range names {
+		if m := vs.memberRecord(name); m.Epoch > 0 {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// addRecords adds to c the seats and the membership records of the named nodes.
+func (vs *voters) addRecords(c *record.Changes, seats, members []string) {
+	for _, node := range seats {
+		c.Seats = append(c.Seats, vs.seats.Of(node))
+	}
+	for _, node := range members {
+		c.Members = append(c.Members, vs.memberRecord(node))
+		c.Former = append(c.Former, clock.Replica{Node: node, Epoch: vs.former[node]})
+	}
+}
+
+// restoreMembers loads the members of a record as absent, and its former members.
+func (vs *voters) restoreMembers(c *record.Changes) {
+	for _, m := range c.Members {
+		if vs.absent.epochs == nil {
+			vs.absent.epochs = map[string]uint64{}
+		}
+		if vs.absent.epochs[m.Node] = m.Epoch; m.Epoch == 0 {
+			delete(vs.absent.epochs, m.Node)
+		}
+		vs.census.Touch(m.Node)
+	}
+	for _, m := range c.Former {
+		if vs.former[m.Node] = m.Epoch; m.Epoch == 0 {
+			delete(vs.former, m.Node)
+		}
+		vs.census.Touch(m.Node)
+	}
+}
+
+// finishRestore starts the period in which the restored members count as failed.
+func (vs *voters) finishRestore(now time.Time, maxSafe clock.Timestamp) {
+	vs.absent.since, vs.maxSafe = now, maxSafe
+}
+
+// absentNames returns the sorted names of the absent members that still count. If the cluster
+// excluded a member before the restart, its RemoveAfter period starts at the recorded time of
+// failure.
+func (vs *voters) absentNames(now time.Time) (names []string) {
+	for name, epoch := range vs.absent.epochs { // order: sorted below
+		failedFor := now.Sub(vs.absent.since)
+		if vs.seats.IsExcluded(name) {
+			failedFor = max(failedFor, vs.time.clusterTime(now).Sub(vs.seats.Of(name).Failed.Time()))
+		}
+		if failedFor < vs.cfg.RemoveAfter && !vs.state.retired.HasLeft(clock.Replica{Node: name, Epoch: epoch}) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// MissesMembers reports whether membership has yet to report some member that was stored before the
+// restart, and that still counts.
+func (e *Engine) MissesMembers(now time.Time) bool { return len(e.voters.absentNames(now)) > 0 }
+
+// forgetAbsent forgets the absent members once RemoveAfter has passed since the restart.
+func (vs *voters) forgetAbsent(now time.Time) {
+	if now.Sub(vs.absent.since) >= vs.cfg.RemoveAfter {
+		for _, name := range slices.Sorted(maps.Keys(vs.absent.epochs)) {
+			vs.recordMember(name)
+		}
+	}
+}
