@@ -1,0 +1,33 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// A node retracts the writes that it made while its clock was far ahead, and reissues them under a
+// new replica ID. At MaxReplicas it cannot add that replica, so it must keep the writes, which
+// peers accept after a delay. If it retracted them anyway, no peer would ever get them.
+func TestFutureWritesSurviveAtReplicaLimit(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 2})
+	full := w.nodes[0]
+	u := update(1, "other")
+	w.recordUpdate(u)
+	inject(t, w, full, message(engine.Push, 1, batch(writer, u)))
+
+	full.skew = time.Hour
+	w.run(time.Minute) // the node is alone, so it comes to trust its clock
+	w.mustWrite(full, "s", "k", "value")
+	full.skew = 0
+
+	w.cfg = engine.Config{}
+	peer := w.add("peer1")
+	w.add("peer2")
+	w.announce()
+	w.until(time.Minute, "a peer has the write", func() bool { return peer.valueOf("k") == "value" })
+	w.converge(time.Minute)
+	w.wantEverywhere("k", "value")
+}
