@@ -1,0 +1,179 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// newManualWorld returns a world for tests that start every exchange themselves, with syncOnce. The
+// oracle is off, because these tests force collections, damage updates, and build messages by hand.
+func newManualWorld(t *testing.T, nodes int) *world {
+	w := newWorld(t, 1, nodes, collecting)
+	w.skipChecks = true
+	return w
+}
+
+// syncOnce makes n start one exchange with peer, and delivers all messages that follow from it,
+// including those of a resync. It first moves the clock beyond the rate limit for repairs.
+func (w *world) syncOnce(n, peer *node) {
+	w.now = w.now.Add(2 * time.Second)
+	w.send(n, n.e.StartExchange(w.now, peer.name))
+	w.drain()
+}
+
+// resyncOnce makes n catch up with peer, and resync with it if n wants to. That takes two exchanges
+// if n only learns in the first one that it needs a resync.
+func (w *world) resyncOnce(n, peer *node) {
+	w.syncOnce(n, peer)
+	w.syncOnce(n, peer)
+}
+
+// tickUnheard runs a round on n, in which it concludes a complete survey. Its messages are lost.
+func (w *world) tickUnheard(n *node) {
+	if n.due().After(w.now) {
+		w.now = n.due()
+	}
+	n.e.Tick(w.now)
+}
+
+// forceCollection makes n collect its tombstones without waiting for the other members.
+func (w *world) forceCollection(n *node) {
+	w.t.Helper()
+	if n.e.CollectSome(n.e.Now(w.now)); n.status().Tombstones > 0 {
+		w.t.Fatalf("%s has %d tombstones after collecting, want 0", n.name, n.status().Tombstones)
+	}
+}
+
+// wantDirtyOrDeleted checks that n does not claim to be clean while it shows a deleted key.
+func wantDirtyOrDeleted(t *testing.T, n *node, key string) {
+	t.Helper()
+	if got := n.valueOf(key); got != "" && n.e.Clean() {
+		t.Fatalf("%s is clean with %s = %q, want it dirty or the key deleted", n.name, key, got)
+	}
+}
+
+// newMissedDeleteWorld returns a world in which the key "k" was deleted and its tombstone collected.
+// The witness knows of the delete. The stale node has the same vector, but still shows the value,
+// because its resync broke off before the comparison. The newcomer is empty.
+func newMissedDeleteWorld(t *testing.T) (w *world, witness, stale, newcomer *node) {
+	t.Helper()
+	w = newManualWorld(t, 3)
+	witness, stale, newcomer = w.nodes[0], w.nodes[1], w.nodes[2]
+	w.mustWrite(witness, "s", "k", "value")
+	w.syncOnce(stale, witness)
+	w.mustWrite(witness, "s", "k", "")
+	w.mustWrite(witness, "s", "kept", "value")
+	w.forceCollection(witness)
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	w.resyncOnce(stale, witness)
+	w.intercept = nil
+	w.now = w.now.Add(2 * time.Second)
+	w.tickUnheard(stale) // abandons the resync
+	if !sameVector(stale, witness) || stale.valueOf("k") == "" || !stale.e.IsUnsure() {
+		t.Fatalf("the stale node is at %v with k = %q and IsUnsure = %t; want %v, the value, and true",
+			stale.e.Vector(), stale.valueOf("k"), stale.e.IsUnsure(), witness.e.Vector())
+	}
+	return w, witness, stale, newcomer
+}
+
+// A survey starts over when a dirty peer delivers an update, because the members that were surveyed
+// earlier may know that the update is dead. Otherwise the node would become clean with a deleted value.
+func TestSurveyRestartsAfterUpdateFromDirtyPeer(t *testing.T) {
+	t.Parallel()
+	for _, driver := range []string{"surveyor", "peer"} {
+		t.Run("resync driven by the "+driver, func(t *testing.T) {
+			w, witness, stale, surveyor := newMissedDeleteWorld(t)
+			witness.e.RequireResync() // a clean witness would make the survey unnecessary
+			w.resyncOnce(surveyor, witness)
+			if driver == "peer" {
+				w.syncOnce(stale, surveyor)
+			}
+			w.syncOnce(surveyor, stale)
+			if surveyor.valueOf("k") == "" {
+				t.Fatal("the surveyor has not received the deleted value")
+			}
+			w.tickUnheard(surveyor)
+			wantDirtyOrDeleted(t, surveyor, "k")
+			w.converge(time.Minute)
+			w.wantEverywhere("k", "")
+			w.wantEverywhere("kept", "value")
+		})
+	}
+}
+
+// A survey waits for a failed member until RemoveAfter has passed. Here that member has the only intact
+// copy of a write. If the others became clean without it, they would take the missing write for a delete.
+func TestSurveyWaitsForFailedMember(t *testing.T) {
+	t.Parallel()
+	w := newCollectedWorld(t, 1, 3)
+	a, b, holder := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.mustWrite(holder, "s", "k", "value")
+	w.converge(time.Minute)
+	w.skipChecks = true // the damage breaks I3
+	w.connectOnly(a, b)
+	w.markFailed(holder)
+	for _, n := range []*node{a, b} {
+		n.e.Flip(n.models["s"].byKey["k"].Dot)
+		n.e.Scrub()
+	}
+	w.advance(collecting.RemoveAfter * 3 / 4)
+	w.cut = nil
+	w.announce()
+	w.run(time.Minute)
+	w.wantEverywhere("k", "value")
+}
+
+// Nodes stop waiting for an update that no member has, once they have surveyed all members. A relay
+// cannot make them clean, but it takes part in the survey. Otherwise they would stay dirty forever.
+func TestSurveyWithRelayGivesUpLostUpdate(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 3)
+	a, b, relay := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.detach(relay)
+	for _, n := range w.nodes {
+		makeDirty(t, w, n, writer, update(2, "k"))
+	}
+	w.converge(time.Minute)
+	for _, n := range []*node{a, b} {
+		if got := n.valueOf("k"); got != "v2" {
+			t.Errorf("%s has k = %q, want v2", n.name, got)
+		}
+	}
+}
+
+// A node does not resync again with a relay that it has surveyed. It runs one resync at a time, so a
+// slow relay could otherwise keep it from ever resyncing with a peer that can make it clean.
+func TestSurveyedRelayDoesNotDelayResync(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 3)
+	n, relay, peer := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.detach(relay)
+	w.mustWrite(peer, "s", "k", "value")
+	w.syncOnce(n, peer)
+	w.syncOnce(relay, peer)
+	n.e.RequireResync()
+	if w.syncOnce(n, relay); n.e.Clean() || n.e.Stats().Rebased != 1 {
+		t.Fatalf("clean %t after %d resyncs with the relay, want dirty after 1", n.e.Clean(), n.e.Stats().Rebased)
+	}
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		return m.Kind != engine.Repair || m.From.Node != relay.name // the relay's answers are still in flight
+	}
+	w.syncOnce(n, relay)
+	if w.syncOnce(n, peer); !n.e.Clean() {
+		t.Error("the node is dirty after an exchange with a clean peer, want clean")
+	}
+}
+
+// A node without members has no resync in which to drop the updates of a pruned replica, so it drops
+// them when it concludes its survey. Otherwise it would be clean with a value that the cluster has deleted.
+func TestSurveyWithoutMembersDropsPrunedUpdates(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 1)
+	n := w.nodes[0]
+	pushFromWriter(t, w, n, update(1, "k"))
+	announceWriterPruned(t, w, n)
+	w.until(time.Minute, "the node is clean", n.e.Clean)
+	w.wantEverywhere("k", "")
+}
