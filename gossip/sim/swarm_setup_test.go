@@ -26,7 +26,6 @@ type swarmOptions struct {
 	busy      bool                              // nodes always write in the background
 	signing   *signing                          // if not nil, nodes sign their updates
 	mainFault func(*swarm)                      // the main fault of a recovery swarm
-	clocks    bool                              // one node has a wrong clock
 }
 
 // swarm is a simulation together with its random workload and faults.
@@ -163,7 +162,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	}
 	// Mixed clusters (seed%4 == 1) get no wrong clock. Earlier releases hold back an update until its
 	// timestamp has passed, which takes too long for a swarm.
-	if (*allClocks || opts.clocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
+	if (*allClocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
 		s.clockRand = rand.New(rand.NewSource(seed)) // a separate generator leaves the other choices unchanged
 	}
 	return s, nil
