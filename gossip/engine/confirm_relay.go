@@ -36,7 +36,7 @@ func (e *Engine) ObserveRelayed(from clock.Replica) bool {
 		return false
 	}
 	e.changePeer(e.time.lastRead, p, standing{from.Epoch, p.state, p.role})
-	p.format = max(p.format, min(FormatNotes, e.cfg.newestFormat())) // relayed messages travel in ASK messages
+	e.peers.setFormat(p, max(p.format, min(FormatNotes, e.cfg.newestFormat())), p.formatShown) // relayed messages travel in ASK messages
 	return true
 }
 

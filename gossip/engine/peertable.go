@@ -52,10 +52,10 @@ func (c *peerCounts) add(p *peer, sign int) {
 	if p.joining {
 		c.joining += sign
 	}
-	if p.ownClock {
+	if p.isOlderThan(FormatClocks) {
 		c.ownClock += sign
 	}
-	if p.legacy {
+	if p.isOlderThan(FormatJoin) {
 		c.legacy += sign
 	}
 }
@@ -159,6 +159,13 @@ func (pt *peerTable) setZone(p *peer, zone string) {
 	pt.zones.set(p, false)
 	p.zone = zone
 	pt.indexZone(p)
+}
+
+// setFormat sets the format that is negotiated with a peer, and whether an exchange has shown it.
+func (pt *peerTable) setFormat(p *peer, f Format, shown bool) {
+	pt.counts.add(p, -1)
+	p.format, p.formatShown = f, shown
+	pt.counts.add(p, +1)
 }
 
 func (pt *peerTable) setFollower(name string, follows bool) {

@@ -330,7 +330,7 @@ func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash 
 // without knowing it. An earlier release may have lost the update, or a different Config.Rights may
 // have refused it.
 func (rc *recovery) trusts(p *peer, m *Message) bool {
-	return rc.state.isClean() && m.IsFromClean() && !p.isUpstream() && (p.legacy || rc.peers.counts.legacy > 0 || rc.cfg.Rights != nil)
+	return rc.state.isClean() && m.IsFromClean() && !p.isUpstream() && (p.isOlderThan(FormatJoin) || rc.peers.counts.legacy > 0 || rc.cfg.Rights != nil)
 }
 
 // verdict returns the step that says which of the updates that only the peer retains are dead.

@@ -25,6 +25,7 @@ var engineOwners = map[string]string{
 	"broadcaster": "broadcaster", "replica.streamedAt": "broadcaster",
 
 	"peerTable": "peerTable", "peer.epoch": "peerTable", "peer.state": "peerTable", "peer.role": "peerTable",
+	"peer.format": "peerTable", "peer.formatShown": "peerTable",
 }
 
 // typeName returns the name of a named type, or of the one that t points to. Otherwise it returns "".
