@@ -31,3 +31,23 @@ func TestFutureWritesSurviveAtReplicaLimit(t *testing.T) {
 	w.converge(time.Minute)
 	w.wantEverywhere("k", "value")
 }
+
+// A node at its limit of replicas can survey a dirty peer that waits for a replica for which the node
+// has no room. Otherwise two such nodes would stay dirty forever.
+func TestSurveyAtReplicaLimit(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 3, Collect: true})
+	w.cfg.MaxReplicas = 0
+	n, peer := w.nodes[0], w.add("peer2")
+	w.announce()
+	w.fill(2, "v")
+	w.converge(time.Minute)
+	first, second := update(1, "i"), update(2, "j")
+	w.recordUpdate(first)
+	w.recordUpdate(second)
+	inject(t, w, n, message(engine.Push, 1, batch(writer, first, second)))
+	makeDirty(t, w, peer, writer, second)
+	peer.e.SetPeer(w.now, "silent", engine.PeerAlive) // so that the peer cannot finish its own survey
+	n.e.RequireResync()
+	w.until(time.Minute, "both nodes are clean", func() bool { return n.e.Clean() && peer.e.Clean() })
+}
