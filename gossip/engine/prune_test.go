@@ -144,10 +144,9 @@ func TestPruningEndsWaitForReplica(t *testing.T) {
 	}
 }
 
-// A node keeps the updates of a pruned replica until its next resync. Meanwhile, a peer that has not
-// heard of the pruning can make it wait for more updates of that replica. The wait must end when the
-// node forgets the replica. Otherwise a resync with a clean peer would leave the node dirty, for as
-// long as any member is unreachable.
+// A node keeps the updates of a pruned replica until its next resync. If it is waiting for more updates
+// of that replica by then, the wait must end when the node forgets the replica. Otherwise a resync with a
+// clean peer would leave the node dirty, for as long as any member is unreachable.
 func TestForgettingPrunedReplicaEndsWait(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)
@@ -162,7 +161,7 @@ func TestForgettingPrunedReplicaEndsWait(t *testing.T) {
 
 	shadowPush(t, w, n, update(1, "k"))
 	pruneAnnounce(t, w, writer, 2, n)
-	pruneAwait(t, w, n)
+	n.e.RaiseHorizon(w.now, clock.Dot{Replica: writer, Version: 2})
 	w.until(time.Minute, "the node is clean", n.e.Clean)
 }
 
@@ -189,4 +188,29 @@ func TestPrunedReplicaLeavesDigestWhileRetained(t *testing.T) {
 	for _, n := range w.nodes {
 		w.wantEverywhere(n.name, "value")
 	}
+}
+
+// A new node has an open hole that a late update of a pruned replica explains. It has no update of that
+// replica, so only its exceptions name it. A node that has pruned the replica must refuse the hole.
+// Otherwise it would count a live write as dead, and the writer would drop it too.
+func TestHoleWithExceptionForPrunedReplica(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, collecting)
+	w.skipChecks = true // the test looks for the lost write itself
+	n, author := w.nodes[0], w.nodes[1]
+	pruneAnnounce(t, w, writer, 1, n, author)
+	w.converge(time.Minute)
+	w.isolate(author)
+	w.mustWrite(author, "s", "k", "value")
+	newcomer := w.add("newcomer")
+	w.announce()
+	inject(t, w, newcomer, syn(1, entry(author.e.Self(), 1), entry(writer, 2))) // from a peer with the late update
+	inject(t, w, newcomer, fin(1, engine.Batch{Replica: author.e.Self(), Through: 1}))
+
+	w.connectOnly(n, newcomer)
+	w.send(n, n.e.StartExchange(w.now, newcomer.name))
+	w.drain()
+	w.cut = nil
+	w.advance(time.Minute)
+	w.wantEverywhere("k", "value")
 }
