@@ -60,7 +60,7 @@ func (m mutant) find(t *testing.T) {
 		return ok && (m.invariant == "" || v.Invariant == m.invariant)
 	}
 	name := "mutant/" + m.name
-	if exposes(recorded.seed(name, 0)) {
+	if exposes(recorded.seed(name)) {
 		return
 	}
 	for seed := range int64(maxSearch) {
@@ -146,7 +146,7 @@ func TestStreamsFindWeakEngine(t *testing.T) {
 
 var update = flag.Bool("update", false, "replace the stale seeds in "+seedsFile)
 
-// seedsFile records, by name, the seeds that reach the scenarios of mutants and regressions.
+// seedsFile records, by name, the seeds that reach the scenarios of mutants.
 const seedsFile = "testdata/seeds.json"
 
 // maxSearch limits the number of seeds tried in a search for a scenario.
@@ -171,14 +171,11 @@ func (r *seedRecord) load() error {
 	return nil
 }
 
-// seed returns the seed recorded under name, or fallback if there is none.
-func (r *seedRecord) seed(name string, fallback int64) int64 {
+// seed returns the seed recorded under name, or 0 if there is none.
+func (r *seedRecord) seed(name string) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if seed, ok := r.seeds[name]; ok {
-		return seed
-	}
-	return fallback
+	return r.seeds[name]
 }
 
 // set records a seed, if -update was given.
