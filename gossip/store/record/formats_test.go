@@ -20,9 +20,10 @@ import (
 var writeFormat = flag.String("write-format", "", "write a store into this new subdirectory of testdata")
 
 // formats maps each store in testdata to its contents. Each was written by the first release with
-// its format, and every later release must open it.
+// its format or its optional record types, and every later release must open it.
 var formats = map[string][]*record.Changes{
-	"format-1": {snapshot1, write1, retire1},
+	"format-1":         {snapshot1, write1, retire1},
+	"format-1-627c2be": {snapshot1, write1, signed1, recovery1, membership1},
 }
 
 var (
@@ -50,7 +51,29 @@ var (
 		Retired: []message.Retirement{{Node: "carol", Gone: 17, Final: 4, Vanished: []uint64{15, 16}, Before: 9, Kept: []uint64{3}, Proof: 1 << 60}},
 		Check:   &record.Check{Scan: 99, Sum: message.Hash{Hi: 1, Lo: 2}},
 	}
+
+	// These changes use the optional record types 19 to 33.
+	signed1 = &record.Changes{Came: []*model.Update{
+		{Dot: clock.Dot{Replica: bob, Version: 3}, Time: 117_309_440_000_000_009, Space: "log", Key: []byte("plain"), Value: []byte("text")},
+		withProof(&model.Update{Dot: clock.Dot{Replica: bob, Version: 4}, Time: 117_309_440_000_000_010, Space: "log", Key: []byte("signed")}, "text", "proof"),
+	}}
+	recovery1 = &record.Changes{
+		Life:     &record.Life{Epoch: alice.Epoch, Clock: 117_309_440_000_000_011, Collected: 5, Safe: 6, Accounts: 3},
+		Marks:    []record.Mark{{Replica: alice, Version: 8, Head: 8}, {Replica: bob, Version: 4, Horizon: 9, Head: 9, Unaccounted: 2}},
+		Reopened: []uint64{7, 1 << 63},
+	}
+	membership1 = &record.Changes{
+		Retired: []message.Retirement{{Node: "carol", Gone: 17, Final: 4}, {Node: "dave", Gone: 21, Final: 2, Retracted: true}},
+		Seats:   []message.Seat{{Node: "erin", Turn: 3, Failed: 117_309_440_000_000_005, Pinned: 19}},
+		Members: []clock.Replica{bob, {Node: "erin"}},
+		Former:  []clock.Replica{{Node: "erin", Epoch: 19}, {Node: "carol"}},
+	}
 )
+
+func withProof(u *model.Update, value, proof string) *model.Update {
+	u.SetValue([]byte(value+proof), len(proof))
+	return u
+}
 
 func TestFormats(t *testing.T) {
 	if *writeFormat != "" {

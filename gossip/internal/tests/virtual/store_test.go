@@ -286,7 +286,7 @@ var writeStore = flag.String("write-store", "", "write a store into this new dir
 
 // testStores are directories in testdata: one for each disk format, written when the format was
 // introduced, and one for each release that has a disk format.
-var testStores = []string{"store-1", "store-81a32fe"}
+var testStores = []string{"store-1", "store-81a32fe", "store-627c2be"}
 
 // The current code opens the stores that earlier releases wrote.
 func TestStoresOfReleases(t *testing.T) {
@@ -297,19 +297,60 @@ func TestStoresOfReleases(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
 			fixture.Must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", name))))
-			a := fixture.StartAlone(t, "a", fixture.Dir(dir))
-			var hits model.Counter
-			fixture.Must(t, a.Attach("hits", &hits))
-			if got, _ := a.Map.Get("kept"); got != "new" || a.Map.Len() != 1 {
-				t.Errorf("%s has %d keys and kept = %q, want 1 and new", name, a.Map.Len(), got)
-			}
-			if got := hits.Value("page"); got != 2 {
-				t.Errorf("%s: the counter is %d, want 2", name, got)
-			}
-			fixture.CheckInvariants(t, a)
-			a.Set(t, "kept", "newer")
+			checkTestStore(t, name, dir)
 		})
 	}
+}
+
+var writeBackup = flag.String("write-backup", "", "write a backup into this new file in testdata")
+
+// testBackups are files in testdata. Each is a backup of one of the testStores, written by the same
+// release.
+var testBackups = []string{"backup-627c2be"}
+
+// The current code restores the backups that earlier releases wrote.
+func TestBackupsOfReleases(t *testing.T) {
+	if *writeBackup != "" {
+		writeTestBackup(t, *writeBackup)
+	}
+	for _, name := range testBackups {
+		bubble.Test(t, func(t *testing.T) {
+			backup, err := os.ReadFile(filepath.Join("testdata", name))
+			fixture.Must(t, err)
+			dir := t.TempDir()
+			fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(backup)))
+			checkTestStore(t, name, dir)
+		})
+	}
+}
+
+// checkTestStore checks that a node starts from dir, has the data that writeTestStore wrote, and
+// accepts writes.
+func checkTestStore(t *testing.T, name, dir string) {
+	t.Helper()
+	a := fixture.StartAlone(t, "a", fixture.Dir(dir))
+	var hits model.Counter
+	fixture.Must(t, a.Attach("hits", &hits))
+	if got, _ := a.Map.Get("kept"); got != "new" || a.Map.Len() != 1 {
+		t.Errorf("%s has %d keys and kept = %q, want 1 and new", name, a.Map.Len(), got)
+	}
+	if got := hits.Value("page"); got != 2 {
+		t.Errorf("%s: the counter is %d, want 2", name, got)
+	}
+	fixture.CheckInvariants(t, a)
+	a.Set(t, "kept", "newer")
+}
+
+// writeTestBackup creates the file backup-X for testBackups from the directory store-X.
+func writeTestBackup(t *testing.T, name string) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		fixture.Must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", strings.Replace(name, "backup", "store", 1)))))
+		a := fixture.StartAlone(t, "a", fixture.Dir(dir))
+		file, err := os.OpenFile(filepath.Join("testdata", name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+		fixture.Must(t, err)
+		fixture.Must(t, errors.Join(a.Backup(t.Context(), file), file.Close()))
+	})
 }
 
 // writeTestStore creates a directory for testStores. Never rewrite one that a release has written.
@@ -326,7 +367,7 @@ func writeTestStore(t *testing.T, to string) {
 			fixture.Must(t, err)
 		}
 		fixture.Must(t, os.Mkdir(to, 0o755))
-		files, err := filepath.Glob(filepath.Join(dir, "*-*"))
+		files, err := filepath.Glob(filepath.Join(dir, "*-[0-9]*")) // snapshots, logs, and the marker
 		fixture.Must(t, err)
 		for _, file := range files {
 			b, err := os.ReadFile(file)
