@@ -3,6 +3,7 @@ package upgrade
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,12 +17,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
-
-// client has a timeout, so that a daemon that hangs fails the test instead of blocking it.
-var client = &http.Client{Timeout: gossiptest.Timeout}
 
 // A daemon is a kv node with a fixed name and addresses, which can be restarted with any release.
 type daemon struct {
@@ -29,6 +28,9 @@ type daemon struct {
 	name         string
 	gossip, http string
 	flags        []string // additional flags
+	credentials  []string // the flags for a shared key or a certificate
+	scheme       string   // of the HTTP API
+	client       *http.Client
 	release      release
 	cmd          *exec.Cmd
 	log          *bytes.Buffer
@@ -45,13 +47,33 @@ func newDaemon(t *testing.T, name string) *daemon {
 	if runtime.GOOS == "linux" {
 		addr = fmt.Sprintf("127.%d.%d.%d:0", 1+os.Getpid()>>8%250, os.Getpid()%256, hosts.Add(1)%250+1)
 	}
-	return &daemon{t: t, name: name, gossip: addr, http: addr}
+	return &daemon{
+		t: t, name: name, gossip: addr, http: addr,
+		credentials: []string{"-key", "30313233343536373839616263646566"},
+		scheme:      "http",
+		client:      &http.Client{Timeout: gossiptest.Timeout}, // a daemon that hangs fails the test instead of blocking it
+	}
+}
+
+// useCertificate replaces the shared key with a certificate from ca. The daemon then uses mutual TLS
+// for gossip, and serves its API over HTTPS.
+func (d *daemon) useCertificate(ca *gossiptest.Authority) {
+	d.t.Helper()
+	files, err := ca.Write(d.t.TempDir(), d.name, ca.Issue(time.Now().Add(time.Hour), d.name))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.credentials = []string{"-tls-cert", files.Cert, "-tls-key", files.Key, "-tls-ca", files.CA}
+	d.scheme = "https"
+	d.client.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool(), ServerName: d.name}}
+	d.t.Cleanup(d.client.CloseIdleConnections)
 }
 
 // start runs the given release, and waits until it is serving.
 func (d *daemon) start(r release, join []string) {
 	d.t.Helper()
-	args := []string{"-name", d.name, "-bind", d.gossip, "-http", d.http, "-report-interval", "200ms", "-key", "30313233343536373839616263646566"}
+	args := []string{"-name", d.name, "-bind", d.gossip, "-http", d.http, "-report-interval", "200ms"}
+	args = append(args, d.credentials...)
 	args = append(args, d.flags...)
 	if len(join) > 0 {
 		args = append(args, "-join", strings.Join(join, ","))
@@ -99,11 +121,11 @@ func (d *daemon) stop(s syscall.Signal) {
 
 // do sends an HTTP request and returns the response body. A status other than 2xx is an error.
 func (d *daemon) do(method, path, body string) ([]byte, error) {
-	req, err := http.NewRequest(method, "http://"+d.http+path, strings.NewReader(body))
+	req, err := http.NewRequest(method, d.scheme+"://"+d.http+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	resp, err := client.Do(req)
+	resp, err := d.client.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -225,13 +247,50 @@ func (w *writer) converge(t *testing.T, what string) {
 // A cluster is upgraded one daemon at a time, and then downgraded, while keys are written and
 // deleted. With every mix of releases, all daemons must show exactly the latest writes.
 func TestRollingUpgrade(t *testing.T) {
-	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, false) })
+	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, func(*daemon) {}, current, earlier) })
 	if earlier.durable {
-		t.Run("on disk", func(t *testing.T) { rollingUpgrade(t, true) })
+		t.Run("on disk", func(t *testing.T) {
+			rollingUpgrade(t, func(d *daemon) { d.flags = []string{"-data", t.TempDir(), "-sync", "interval"} }, current, earlier)
+		})
+	}
+	if earlier.certificates {
+		// The daemons keep no data on disk, so each new process must fetch everything over TLS.
+		t.Run("with certificates", func(t *testing.T) {
+			ca := gossiptest.NewAuthority()
+			daemons := rollingUpgrade(t, func(d *daemon) { d.useCertificate(ca) }, current)
+			checkRejectsOutsider(t, daemons[0])
+		})
 	}
 }
 
-func rollingUpgrade(t *testing.T, durable bool) {
+// checkRejectsOutsider checks that a daemon without credentials cannot join through seed, which
+// shows that the cluster has not fallen back to plain text.
+func checkRejectsOutsider(t *testing.T, seed *daemon) {
+	outsider := newDaemon(t, "outsider")
+	outsider.credentials = nil
+	outsider.start(current, []string{seed.gossip})
+	gossiptest.Eventually(t, "a daemon without a certificate is rejected", func() error {
+		var status struct {
+			FailedSeeds []string `json:"failed_seeds"`
+		}
+		body, err := outsider.do("GET", "/v1/status", "")
+		if err != nil {
+			return err
+		}
+		if err := json.Unmarshal(body, &status); err != nil {
+			return err
+		}
+		if len(status.FailedSeeds) != 1 || !strings.Contains(status.FailedSeeds[0], "certificate") {
+			return fmt.Errorf("the failed seeds are %q, want %s with a cause that mentions certificates", status.FailedSeeds, seed.gossip)
+		}
+		return nil
+	})
+}
+
+// rollingUpgrade starts three daemons of the earlier release, and moves them to each of the given
+// releases in turn. It calls configure before a daemon's first start, and returns the running daemons.
+func rollingUpgrade(t *testing.T, configure func(*daemon), releases ...release) []*daemon {
+	t.Parallel() // the clusters mostly wait
 	w := &writer{want: map[string]string{}}
 	others := func(d *daemon) (join []string) {
 		for _, o := range w.daemons {
@@ -243,9 +302,7 @@ func rollingUpgrade(t *testing.T, durable bool) {
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		d := newDaemon(t, name)
-		if durable {
-			d.flags = []string{"-data", t.TempDir(), "-sync", "interval"}
-		}
+		configure(d)
 		d.start(earlier, others(d))
 		w.daemons = append(w.daemons, d)
 	}
@@ -256,7 +313,7 @@ func rollingUpgrade(t *testing.T, durable bool) {
 		}
 		w.want[key] = value
 	}
-	for _, r := range []release{current, earlier} {
+	for _, r := range releases {
 		for i, d := range w.daemons {
 			if i == 1 { // crash one daemon, while the others have all its writes
 				d.stop(syscall.SIGKILL)
@@ -274,4 +331,5 @@ func rollingUpgrade(t *testing.T, durable bool) {
 		}
 	}
 	t.Logf("%d writes", w.n)
+	return w.daemons
 }

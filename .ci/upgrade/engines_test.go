@@ -1,8 +1,10 @@
 package upgrade
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand"
 	"os/exec"
 	"slices"
@@ -21,11 +23,13 @@ type (
 		Key, Value string
 		More       int
 		MaxUpdate  int
+		Keys       []string
 	}
 	response struct {
-		Send  []envelope
-		Error string
-		State state
+		Send   []envelope
+		Error  string
+		State  state
+		Values map[string][]byte
 	}
 	envelope struct {
 		To      string
@@ -52,6 +56,7 @@ type engineProcess struct {
 	out         *json.Decoder
 	stop        func()
 	state       state
+	values      map[string][]byte // from the latest response, if the request was "values"
 }
 
 // The first release accepts messages of up to maxMessageSize bytes, because its MaxUpdate is at
@@ -59,6 +64,12 @@ type engineProcess struct {
 const (
 	firstRelease   = "a77ffdc"
 	maxMessageSize = 4 << 20
+)
+
+// A random write goes to one of writtenKeys keys, and to at most maxMore keys derived from it.
+const (
+	writtenKeys = 300
+	maxMore     = 5
 )
 
 // A packet is a message in flight.
@@ -140,6 +151,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	if a.State.Vector != "" {
 		n.state = a.State
 	}
+	n.values = a.Values
 	return nil
 }
 
@@ -188,9 +200,9 @@ func (c *cluster) advance(steps, writeEvery int) {
 			c.call(n, request{Do: "tick"})
 		}
 		if writeEvery > 0 && c.rng.Intn(writeEvery) == 0 {
-			r := request{Do: "write", Key: fmt.Sprint("key ", c.rng.Intn(300)), Value: strings.Repeat("v", c.rng.Intn(300))}
+			r := request{Do: "write", Key: fmt.Sprint("key ", c.rng.Intn(writtenKeys)), Value: strings.Repeat("v", c.rng.Intn(300))}
 			if c.multiKey {
-				r.More = max(0, c.rng.Intn(12)-6)
+				r.More = max(0, c.rng.Intn(2*maxMore+2)-maxMore-1)
 			}
 			if err := c.try(c.nodes[c.rng.Intn(len(c.nodes))], r); err != nil && !strings.Contains(err.Error(), "not a member yet") {
 				c.t.Fatal(err)
@@ -217,6 +229,52 @@ func (c *cluster) converge(when string) {
 	c.t.Fatalf("the nodes did not converge %s", when)
 }
 
+// values returns the keys and values in n's model, which must all have been written by advance.
+func (c *cluster) values(n *engineProcess) map[string][]byte {
+	c.t.Helper()
+	r := request{Do: "values"}
+	for i := range writtenKeys {
+		r.Keys = append(r.Keys, fmt.Sprint("key ", i))
+		for more := 1; more <= maxMore; more++ {
+			r.Keys = append(r.Keys, fmt.Sprint("key ", i, " ", more))
+		}
+	}
+	if c.call(n, r); len(n.values) != n.state.Keys {
+		c.t.Fatalf("%s (%s) returned %d values, want all %d", n.name, n.release.name, len(n.values), n.state.Keys)
+	}
+	return n.values
+}
+
+// checkRepair damages one update at n with the request "flip" or "drop", and checks that n gets
+// the update back from its peers. The cluster must have converged.
+func (c *cluster) checkRepair(n *engineProcess, damage string) {
+	c.t.Helper()
+	want, before := c.values(n), n.state.Repaired
+	c.call(n, request{Do: damage})
+	if maps.EqualFunc(c.values(n), want, bytes.Equal) {
+		c.t.Fatalf("a %s at %s (%s) changed no value, want one", damage, n.name, n.release.name)
+	}
+	// A flipped bit changes no state hash, so the nodes look converged until a scrub finds it.
+	for range 1000 {
+		if len(c.packets) == 0 {
+			c.now += 500 // skip idle time, because every step checks all invariants
+		}
+		if c.advance(1, 0); n.state.Repaired > before {
+			break
+		}
+	}
+	when := fmt.Sprintf("after a %s at %s (%s)", damage, n.name, n.release.name)
+	c.converge(when)
+	if n.state.Repaired == before {
+		c.t.Errorf("%s repaired no updates %s, want some", n.name, when)
+	}
+	for _, other := range c.nodes {
+		if got := c.values(other); !maps.EqualFunc(got, want, bytes.Equal) {
+			c.t.Errorf("%s has %d keys %s, want the same %d keys and values as before", other.name, len(got), when, len(want))
+		}
+	}
+}
+
 // Engines of two releases replicate over a lossy network. This covers exchanges, live updates,
 // catch-up, tombstone collection, and the repair of damaged state.
 func TestEnginesOfTwoReleases(t *testing.T) {
@@ -236,11 +294,11 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 		if n.state.Live == 0 {
 			t.Errorf("%s (%s) applied no live updates, want some", n.name, n.release.name)
 		}
-		before := n.state.Repaired
-		c.call(n, request{Do: "damage"})
-		c.converge("after damage at " + n.name)
-		if n.state.Repaired == before {
-			t.Errorf("%s (%s) repaired no updates after the damage, want some", n.name, n.release.name)
+		c.checkRepair(n, "flip")
+		// Between nodes that give repair verdicts, an update that vanishes without a trace looks
+		// like a delete (W3 in gossip/docs/guarantees.md). Any other cluster restores it.
+		if !earlier.verdicts {
+			c.checkRepair(n, "drop")
 		}
 	}
 	for i, n := range c.nodes { // restart each node, empty, with the other release

@@ -8,8 +8,10 @@ package upgrade
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,7 +26,9 @@ type release struct {
 	kv     string // the daemon of examples/kv
 	engine string // the command in ./engine
 
-	durable bool // it can store its data on disk
+	durable      bool // it can store its data on disk
+	certificates bool // its daemon can use mutual TLS for gossip
+	verdicts     bool // its repairs tell a deleted update from a missing one
 }
 
 // earlier and current are the releases that the tests mix.
@@ -90,12 +94,25 @@ func extract(root, dir, source string) error {
 	return os.Rename(part, source)
 }
 
-// build builds the binaries of a source tree into the directory to.
+// build builds the binaries of a source tree into the directory to, and detects its features.
 func build(tree, to, name string) (release, error) {
 	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine")}
 	_, err := os.Stat(filepath.Join(tree, "gossip/store"))
 	r.durable = err == nil
-	return r, run(tree, "go", "build", "-buildvcs=false", "-o", to+string(filepath.Separator), "./examples/kv", "./.ci/upgrade/engine")
+	if err := run(tree, "go", "build", "-buildvcs=false", "-o", to+string(filepath.Separator), "./examples/kv", "./.ci/upgrade/engine"); err != nil {
+		return r, err
+	}
+	usage, err := exec.Command(r.kv, "-h").CombinedOutput()
+	if !bytes.Contains(usage, []byte("-bind")) {
+		return r, errors.Join(fmt.Errorf("kv -h of %s printed %q, want the daemon's flags", name, usage), err)
+	}
+	r.certificates = bytes.Contains(usage, []byte("-tls-ca"))
+	messages, err := os.ReadFile(filepath.Join(tree, "gossip/message/message.go"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return r, err
+	}
+	r.verdicts = bytes.Contains(messages, []byte("RepairVerdict"))
+	return r, nil
 }
 
 func run(dir, name string, args ...string) error {

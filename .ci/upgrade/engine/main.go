@@ -7,6 +7,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand"
 	"os"
@@ -22,21 +23,23 @@ import (
 
 // A Request is one call to the engine.
 type Request struct {
-	Do         string // start, tick, step, write, peer, link, damage, or state
+	Do         string // start, tick, step, write, peer, link, flip, drop, or values
 	Now        int64  // Unix milliseconds
 	Name       string // of this node, or of a peer
 	Up         bool   // start: whether there is a cluster to join; peer, link: whether it is up
 	Message    []byte
-	Key, Value string // an empty value deletes the key
-	More       int    // write: number of additional keys, written atomically if the release supports it
-	MaxUpdate  int    // start: Config.MaxUpdate
+	Key, Value string   // an empty value deletes the key
+	More       int      // write: number of additional keys, written atomically if the release supports it
+	MaxUpdate  int      // start: Config.MaxUpdate
+	Keys       []string // values: the keys to read
 }
 
 // A Response is the result of a Request.
 type Response struct {
-	Send  []Envelope
-	Error string
-	State State
+	Send   []Envelope
+	Error  string
+	State  State
+	Values map[string][]byte // values: the requested keys that exist
 }
 
 // An Envelope is an encoded message and its destination.
@@ -115,9 +118,16 @@ func (n *node) do(r Request) (resp Response, err error) {
 			n.links = append(n.links, r.Name)
 		}
 		out = n.SetLink(now, r.Name, r.Up)
-	case "damage":
-		if _, ok := n.Corrupt(engine.CorruptDrop, n.rand); !ok {
-			err = fmt.Errorf("nothing to damage")
+	case "flip":
+		err = n.damage(engine.CorruptFlip)
+	case "drop":
+		err = n.damage(engine.CorruptDrop)
+	case "values":
+		resp.Values = map[string][]byte{}
+		for _, key := range r.Keys { // Map.All needs a host that supports watches
+			if value, ok := n.keys.Get(key); ok {
+				resp.Values[key] = []byte(value)
+			}
 		}
 	}
 	if err != nil {
@@ -137,6 +147,13 @@ func (n *node) do(r Request) (resp Response, err error) {
 	}
 	resp.State = n.state()
 	return resp, n.Check()
+}
+
+func (n *node) damage(how engine.Corruption) error {
+	if _, ok := n.Corrupt(how, n.rand); !ok {
+		return errors.New("nothing to damage")
+	}
+	return nil
 }
 
 func (r *Request) drafts() []model.Draft {
