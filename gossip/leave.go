@@ -89,9 +89,15 @@ func (n *Node) reportLoss() error {
 		for _, s := range status.Spaces {
 			keys += s.Keys()
 		}
+	default:
+		return nil
+	}
+	if keys == 0 && progress.Done {
+		return nil
 	}
 	if keys == 0 {
-		return nil
+		n.log.Error("left the cluster without a handoff: keys that this node knew to be deleted may return")
+		return fmt.Errorf("%w: deleted keys may return", ErrNotHandedOver)
 	}
 	n.log.Error("left the cluster without a handoff: keys that only this node had may be lost", "keys", keys)
 	return fmt.Errorf("%w: %d keys", ErrNotHandedOver, keys)

@@ -106,7 +106,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 	if e.broadcast.relaying {
 		e.broadcast.markFresh(r, out)
 	}
-	e.state.applyUpdates(now, r, b, through, out)
+	e.state.applyUpdates(now, r, b, through, a.Relays, out)
 	e.broadcast.recordApplied(r, changes)
 	if a.Kind == Live {
 		return

@@ -52,7 +52,7 @@ func (c *components) receive(key, value string) *model.Update {
 	}
 	v := c.remote.version + 1
 	u := d.Update(clock.Dot{Replica: c.remote.id, Version: v}, clock.TimestampOf(c.now)+clock.Timestamp(v), "s")
-	c.state.applyUpdates(c.now, c.remote, &Batch{Replica: c.remote.id, From: v - 1, Through: v, Updates: []*model.Update{u}}, v, new(Output))
+	c.state.applyUpdates(c.now, c.remote, &Batch{Replica: c.remote.id, From: v - 1, Through: v, Updates: []*model.Update{u}}, v, false, new(Output))
 	c.state.advanceAccounted()
 	return u
 }
@@ -127,7 +127,7 @@ func TestStatePrunes(t *testing.T) {
 			if tt.late {
 				c.receive("late", "v")
 			}
-			c.state.mergeRetirement(Retirement{Node: "peer", Vanished: []uint64{1}, Proof: proof}, new(Output))
+			c.state.mergeRetirement(Retirement{Node: "peer", Vanished: []uint64{1}, Proof: proof}, 0, new(Output))
 			released := slices.Contains(c.released, c.remote.id)
 			if c.state.needsResync() != tt.wantResync || (c.rewinds > 0) != tt.wantRewind || released == tt.late {
 				t.Errorf("needs a resync %t, %d rewinds, released %t; want %+v", c.state.needsResync(), c.rewinds, released, tt)

@@ -32,9 +32,9 @@ func (c Copies) resolve(members int) int {
 
 // Inquiry is an ack request: the set of local writes that a caller wants other members to confirm.
 type Inquiry struct {
-	copies   Copies
-	written  []DigestEntry
-	reissued uint64 // the value of incarnation.reissued when written was taken
+	copies  Copies
+	written []DigestEntry
+	self    clock.Replica // this node's incarnation when written was taken
 }
 
 // Written returns the highest version that this node wrote in each of its three most recent
@@ -64,7 +64,7 @@ func (e *Engine) EndInquiries() { e.acks.Stop() }
 
 // renewInquiry makes q cover everything that this node has written so far.
 func (e *Engine) renewInquiry(q *Inquiry) {
-	q.written, q.reissued = e.Written(), e.incarnation.reissued
+	q.written, q.self = e.Written(), e.state.self
 	e.acks.Want(q.written)
 }
 
@@ -77,7 +77,10 @@ func (e *Engine) IsConfirmed(now time.Time, q *Inquiry) bool {
 	if q.copies < 0 && e.initialSync.starting && e.initialSync.answers == 0 {
 		return false // this node does not know the members yet
 	}
-	if q.reissued != e.incarnation.reissued {
+	if e.state.isRetired(e.state.self) && e.incarnation.phase == running {
+		return false // the next incarnation may have to reissue the writes
+	}
+	if q.self != e.state.self || slices.ContainsFunc(q.written, func(d DigestEntry) bool { return e.IsVanished(d.Replica) }) {
 		e.renewInquiry(q)
 		e.acks.RetryAt(now)
 	}

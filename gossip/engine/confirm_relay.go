@@ -70,8 +70,8 @@ func (e *Engine) StepRelayed(now time.Time, m *Message) (Output, error) {
 func (e *Engine) FetchRequested(now time.Time, request *Message, via string) Output {
 	var out Output
 	lacks := func(d DigestEntry) bool {
-		seen, _ := e.HasSeen(clock.Dot(d.Entry))
-		return !seen
+		seen, void := e.HasSeen(clock.Dot(d.Entry))
+		return !seen && !void
 	}
 	if p := e.peers.byName[via]; p != nil && slices.ContainsFunc(request.Digest.Entries, lacks) {
 		e.time.read(now)

@@ -50,6 +50,10 @@ var smallMessages = engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 5
 // collecting is a configuration that collects tombstones within seconds.
 var collecting = engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second}
 
+// sealing is like collecting, for nodes that never revive a pruned replica or trim a relayed space, as in
+// earlier releases.
+var sealing = engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second, Formats: int(engine.FormatPrefixes) + 1}
+
 // noRounds is a configuration in which rounds are too rare to matter.
 var noRounds = engine.Config{Interval: time.Hour}
 

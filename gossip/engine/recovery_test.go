@@ -174,13 +174,13 @@ func TestRetireKeepsWritesHeldByOthers(t *testing.T) {
 	w.wantEverywhere("k", "value")
 }
 
-// A late write of a pruned replica overwrites a live value on one node. When the node withdraws the
-// late write, it fetches the value again. If the accounted vector applied to that key, the value
+// A late write of a replica whose pruning is sealed overwrites a live value on one node. When the node
+// withdraws the late write, it fetches the value again. If the accounted vector applied to that key, the value
 // would be deleted everywhere.
 func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 	t.Parallel()
 	for unsafe, want := range map[engine.Unsafe]string{{}: "value", {NoReopen: true}: ""} {
-		cfg := collecting
+		cfg := sealing
 		cfg.Unsafe = unsafe
 		w := newWorld(t, 1, 4, cfg)
 		w.skipChecks = true // the oracle does not know the late write

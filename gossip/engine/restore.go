@@ -183,15 +183,11 @@ func (st *state) finishRestore(now time.Time) {
 	st.restoreAccounted(life)
 	st.dropUnauthorized()
 	st.releasePruned() // after the journal is on, so that the store learns of it
-	st.restoredAt, st.restoredUntil = st.changes, now.Add(st.cfg.Timeout)
-	st.forgetOwnRetirement()
-}
-
-// awaitModels restarts the period in which the restored spaces may get their models.
-func (st *state) awaitModels(now time.Time) {
-	if !st.restoredUntil.IsZero() {
-		st.restoredUntil = now.Add(st.cfg.Timeout)
+	if len(st.pruned) > 0 {
+		st.requireResync()
 	}
+	st.restored, st.restoredAt = true, st.changes
+	st.forgetOwnRetirement()
 }
 
 // restoreAccounted finishes restoring A. An earlier release did not store it. If such a node was

@@ -8,6 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/repair"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -56,6 +57,13 @@ func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, 
 		e.stats.Mismatches++
 	}
 	if e.recovery.startAtEqualVectors(now, p, x.ours, m, differ, out) {
+		e.compareSpace(now, out)
+	}
+}
+
+// trim starts to trim the relayed spaces if that is due. p has sent this ACK, and has the vector theirs.
+func (e *Engine) trim(now time.Time, p *peer, theirs *vector.Vector, ack *Message, out *Output) {
+	if e.catchup.peer == nil && e.recovery.startTrim(now, p, theirs, ack) {
 		e.compareSpace(now, out)
 	}
 }
@@ -226,6 +234,11 @@ func (e *Engine) onDots(now time.Time, m *Message, out *Output) {
 		want = slices.DeleteFunc(want, func(d RepairDot) bool { return e.state.isDead(r, d.Version, 0) })
 	}
 	switch {
+	case rs.trims: // the peer was clean when it covered these updates
+		for _, u := range only {
+			e.recovery.onDead(u.Dot)
+		}
+		send, want = nil, nil
 	case rs.peer.format >= FormatJoin:
 		e.requestVerdict(now, rng, only, out)
 	case rs.recovering && rs.grade >= adopts && e.cfg.Collect: // an earlier release that is clean has A = V

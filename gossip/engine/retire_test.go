@@ -27,7 +27,9 @@ func (w *world) maxVectorLen() int {
 // ones (R13, I14).
 func TestEarlierIncarnationsArePruned(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 3, collecting)
+	cfg := collecting
+	cfg.MaxUpdate, cfg.MaxStream = 1<<10, 5<<10 // a record has room for about 64 epochs
+	w := newWorld(t, 1, 3, cfg)
 	n := w.nodes[0]
 	for incarnation := range 70 {
 		w.mustWrite(n, "s", "k", fmt.Sprint(incarnation))
@@ -145,11 +147,11 @@ func TestRetire(t *testing.T) {
 }
 
 // All members agree to prune an earlier incarnation. Before one of them learns of the agreement, a
-// late message brings it another update of that incarnation. No other node will accept that update,
-// so this node must drop it too.
+// late message brings it another update of that incarnation. The pruning is sealed, so no other node
+// will accept that update, and this node must drop it too.
 func TestLateUpdateOfPrunedIncarnation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 4, collecting)
+	w := newWorld(t, 1, 4, sealing)
 	x := w.nodes[3]
 	former := x.e.Self()
 	w.mustWrite(x, "s", "k", "of the former incarnation")
@@ -200,7 +202,7 @@ func TestRetiredPeerGetsNoEqualAnswer(t *testing.T) {
 // would be clean with neither the write nor its successor.
 func TestHoleOfPrunedIncarnation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 4, collecting)
+	w := newWorld(t, 1, 4, sealing)
 	x := w.nodes[3]
 	former := x.e.Self()
 	w.mustWrite(x, "s", "k", "of the former incarnation")

@@ -21,7 +21,7 @@ func TestAttachAfterCollection(t *testing.T) {
 	t.Parallel()
 	for _, desc := range []string{"relayed all the time", "detached in between", "joined late"} {
 		t.Run(desc, func(t *testing.T) {
-			w := newWorld(t, 1, 4, collecting)
+			w := newWorld(t, 1, 4, sealing) // so that the relay keeps its tombstones
 			n := w.nodes[3]
 			if desc == "relayed all the time" {
 				w.detach(n)

@@ -109,9 +109,16 @@ func (e *Engine) Pending() uint64 {
 }
 
 // HasSeen reports whether this node's models reflect the update d, or a later update that
-// superseded it. If void is true, they never will: as far as this node knows, the incarnation that
-// wrote d was retired before that version.
+// superseded it. If void is true, there is no reason to wait: the incarnation that wrote d has ended,
+// and is not known to have reached that version.
 func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen(d) }
+
+// IsForgotten reports whether a replica was pruned, and this node does not know at which version.
+// [Engine.HasSeen] reports all updates of such a replica as void, although they may have arrived.
+func (e *Engine) IsForgotten(id clock.Replica) bool {
+	p, ok := e.state.retired.Pruning(id)
+	return ok && p.Version == 0
+}
 
 // FindLife returns the replica ID with the given epoch of the node whose name satisfies isNode. It
 // returns false if this node has not heard of such a node. It takes time proportional to the number

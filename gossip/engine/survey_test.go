@@ -126,7 +126,7 @@ func TestSurveyWaitsForFailedMember(t *testing.T) {
 }
 
 // Nodes stop waiting for an update that no member has, once they have surveyed all members. A relay
-// cannot make them clean, but it takes part in the survey. Otherwise they would stay dirty forever.
+// takes part in the survey. Otherwise they would stay dirty forever.
 func TestSurveyWithRelayGivesUpLostUpdate(t *testing.T) {
 	t.Parallel()
 	w := newManualWorld(t, 3)
@@ -149,6 +149,9 @@ func TestSurveyedRelayDoesNotDelayResync(t *testing.T) {
 	t.Parallel()
 	w := newManualWorld(t, 3)
 	n, relay, peer := w.nodes[0], w.nodes[1], w.nodes[2]
+	relay.cfg.Formats = sealing.Formats // such a relay cannot make the node clean
+	relay = w.restart(relay, relay.e.Self().Epoch+1)
+	w.announce()
 	w.detach(relay)
 	w.mustWrite(peer, "s", "k", "value")
 	w.syncOnce(n, peer)

@@ -1,6 +1,10 @@
 package message
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/clock"
+import (
+	"math"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
 
 // Report is a member's statement of what it knows, from which nodes decide when tombstones can be
 // collected. Reports travel outside the update log, and a member's report with the newest HLC
@@ -27,8 +31,7 @@ type Report struct {
 }
 
 // Retirement records which incarnations of a node are retired (they will never write again) and
-// which are pruned (removed from version vectors). The record only grows, and two copies of it can
-// be merged.
+// which are pruned (removed from version vectors). Two copies of the record can be merged.
 type Retirement struct {
 	// Node is the name of the node.
 	Node string
@@ -44,6 +47,10 @@ type Retirement struct {
 	// Vanished lists the epochs of pruned incarnations in ascending order. An incarnation is pruned
 	// once all members know all of its updates and none retains any.
 	Vanished []uint64
+	// Prunings says at which version each incarnation was pruned, in ascending order of epoch. It also
+	// lists the incarnations that were revived, which are not in Vanished. It is empty before
+	// [FormatPrunings]. A pruned incarnation without an entry counts as [Sealed], at version 0.
+	Prunings []Pruning
 	// Before summarizes the oldest pruned incarnations: all up to this epoch are pruned, except
 	// those in Kept. It is 0 if there are none. A node that was away too long to learn of them
 	// loses any of their updates that only it holds.
@@ -55,6 +62,26 @@ type Retirement struct {
 	// not a signature.
 	Proof uint64
 }
+
+// Pruning records that an incarnation was pruned. A node that turns out to hold more of its updates
+// revives it: the incarnation returns to the version vectors, and can be pruned again later. Two copies
+// of a Pruning merge by taking the maximum of each field.
+type Pruning struct {
+	// Epoch identifies the incarnation.
+	Epoch uint64
+	// Version is the version up to which all members knew its updates, and all of them were dead.
+	Version clock.Version
+	// Turn is 0 when the incarnation is first pruned, and grows by one each time that it is revived or
+	// pruned again.
+	Turn uint64
+}
+
+// Sealed is the Turn of an incarnation that can never be revived, because a node that does not read
+// [FormatPrunings] has pruned it.
+const Sealed uint64 = math.MaxUint64 - 1
+
+// IsRevived reports whether the incarnation is back in the version vectors.
+func (p Pruning) IsRevived() bool { return p.Turn%2 == 1 }
 
 // Seat records whether a node is a voter, meaning that it counts toward the majority that tombstone
 // collection and recovery need. A node without a Seat is a voter. Two copies of a Seat merge by

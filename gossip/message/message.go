@@ -115,11 +115,16 @@ type Message struct {
 	// Leaving indicates, in an ACK of [FormatJoin] or later, that the sender is shutting down, so
 	// no other node can hand off its state to it.
 	Leaving bool
+	// Clean indicates, in an ACK of [FormatPrunings] or later, that the sender is clean.
+	Clean bool
+	// Stale indicates, in an ACK of [FormatPrunings] or later, that the sender has yet to resync with
+	// the receiver. It may lack live updates or deletes that the receiver has, whatever its vector says.
+	Stale bool
 	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
 	// This admits a receiver that is joining.
 	Admits bool
 	// Relays indicates that the sender retains updates of spaces for which it has no model, and so
-	// cannot tell which of them are dead. Only earlier releases read it.
+	// cannot tell which of them are dead.
 	Relays bool
 	// Unsure indicates that the open holes in this message may hide live updates, so a node that
 	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync.
@@ -449,6 +454,8 @@ const (
 	FormatJoin
 	// FormatPrefixes lets a long key omit the prefix that it shares with the previous key.
 	FormatPrefixes
+	// FormatPrunings adds Retirement.Prunings, Message.Clean, and Message.Stale.
+	FormatPrunings
 
 	// Formats is the number of formats.
 	Formats

@@ -62,6 +62,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	m.Same, m.Joining, m.Admits, m.Relays = f&flagSame != 0, f&flagJoining != 0, f&flagAdmits != 0, f&flagRelays != 0
 	m.Unsure, m.CatchUp = f&flagUnsure != 0, f&flagCatchUp != 0
 	m.Starting, m.Incomplete, m.Leaving = f&flagStarting != 0, f&flagIncomplete != 0, f&flagLeaving != 0
+	m.Clean, m.Stale = f&flagClean != 0, f&flagStale != 0
 	r.clone = r.cloneCatchUp && m.CatchUp && m.Kind == message.Push
 	m.Cleaning = r.bool("cleaning")
 	m.Hashes = r.hashes()
@@ -286,6 +287,9 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 		if r.format >= message.FormatJoin {
 			all[len(all)-1].Retracted = r.bool("retracted")
 		}
+		if r.format >= message.FormatPrunings {
+			all[len(all)-1].Prunings = r.prunings()
+		}
 	}
 	r.close(l, "retired nodes")
 	return sum, all
@@ -303,6 +307,25 @@ func (r *reader) epochs(field string) []uint64 {
 		}
 	}
 	r.close(l, field)
+	return all
+}
+
+// prunings reads a list whose epochs are strictly ascending.
+func (r *reader) prunings() []message.Pruning {
+	l, last := r.open("prunings"), uint64(0)
+	all := reserve[message.Pruning](r.maxItems(l, pruningFields, pruningFields))
+	for r.more(l) {
+		p := message.Pruning{
+			Epoch:   last + r.uint("pruned epoch"),
+			Version: clock.Version(r.uint("pruned version")),
+			Turn:    r.upTo(message.Sealed, "turn of a pruning"),
+		}
+		if len(all) > 0 && p.Epoch <= last {
+			r.fail("pruned epoch")
+		}
+		all, last = append(all, p), p.Epoch
+	}
+	r.close(l, "prunings")
 	return all
 }
 

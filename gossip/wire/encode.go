@@ -12,6 +12,7 @@ import (
 const (
 	messageFields = 20
 	retiredFields = 7
+	pruningFields = 3
 	seatFields    = 4
 	replicaFields = 3
 	pairFields    = replicaFields + 1
@@ -98,6 +99,8 @@ const (
 	flagStarting // this and the following flags need FormatJoin
 	flagIncomplete
 	flagLeaving
+	flagClean // this and the following flags need FormatPrunings
+	flagStale
 	flagsEnd
 )
 
@@ -105,6 +108,9 @@ const (
 func maxFlags(f message.Format) uint64 {
 	if f < message.FormatJoin {
 		return flagStarting - 1
+	}
+	if f < message.FormatPrunings {
+		return flagClean - 1
 	}
 	return flagsEnd - 1
 }
@@ -137,6 +143,12 @@ func flags(m *message.Message) uint64 {
 	}
 	if m.Leaving {
 		f |= flagLeaving
+	}
+	if m.Clean {
+		f |= flagClean
+	}
+	if m.Stale {
+		f |= flagStale
 	}
 	return f & maxFlags(m.Format)
 }
@@ -286,6 +298,9 @@ func (w *writer) retired(sum uint64, all []message.Retirement) {
 	if w.format >= message.FormatJoin {
 		fields++
 	}
+	if w.format >= message.FormatPrunings {
+		fields++
+	}
 	l := w.begin(1 + fields*len(all))
 	w.uint(sum)
 	for i := range all {
@@ -300,6 +315,9 @@ func (w *writer) retired(sum uint64, all []message.Retirement) {
 		if w.format >= message.FormatJoin {
 			w.bool(t.Retracted)
 		}
+		if w.format >= message.FormatPrunings {
+			w.prunings(t.Prunings)
+		}
 	}
 	w.end(l)
 }
@@ -308,6 +326,18 @@ func (w *writer) epochs(all []uint64) {
 	l := w.begin(len(all))
 	for _, epoch := range all {
 		w.uint(epoch)
+	}
+	w.end(l)
+}
+
+// prunings writes each epoch as the difference from the previous one.
+func (w *writer) prunings(all []message.Pruning) {
+	l, last := w.begin(pruningFields*len(all)), uint64(0)
+	for _, p := range all {
+		w.uint(p.Epoch - last)
+		w.uint(uint64(p.Version))
+		w.uint(p.Turn)
+		last = p.Epoch
 	}
 	w.end(l)
 }

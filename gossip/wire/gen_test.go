@@ -206,6 +206,9 @@ func (g gen) message(kind message.Kind) *message.Message {
 	if m.Format >= message.FormatJoin {
 		m.Starting, m.Incomplete, m.Leaving = g.bool(), g.bool(), g.bool()
 	}
+	if m.Format >= message.FormatPrunings {
+		m.Clean, m.Stale = g.bool(), g.bool()
+	}
 	g.proofs = m.Format >= message.FormatProofs && kind <= message.Graft
 	if g.bool() {
 		rate := rapid.Float64Range(0, math.MaxFloat64)
@@ -249,7 +252,13 @@ func (g gen) message(kind message.Kind) *message.Message {
 			m.Reports[i].Seats = g.number()
 		}
 		for i := range m.Retired {
-			m.Retired[i].Retracted = g.bool()
+			t := &m.Retired[i]
+			t.Retracted = g.bool()
+			for _, epoch := range t.Vanished {
+				if m.Format >= message.FormatPrunings && g.bool() {
+					t.Prunings = append(t.Prunings, message.Pruning{Epoch: epoch, Version: clock.Version(g.number()), Turn: min(g.number(), message.Sealed)})
+				}
+			}
 		}
 		for range g.count(3) {
 			m.SeatSum, m.Seats = g.number(), append(m.Seats, message.Seat{Node: g.replica().Node, Turn: g.number(), Failed: clock.Timestamp(g.number()), Pinned: g.number()})

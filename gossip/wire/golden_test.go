@@ -64,6 +64,8 @@ func TestGolden(t *testing.T) {
 			"ce00100000ce00010000c0c09000c290c0c0c0c091dc001200a162ff05ce0000000200c202ce0001f4060600a56361727473c4212f612f6c" +
 			"6f6e672f706174682f746861742f6c656164732f746f2f612f6c656166c40576616c7565cc90cd05009203c40a746f2f616e6f74686572c4" +
 			"0a76616c756570726f6f66",
+		message.FormatPrunings: "dc00150da47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
+			"ce00100000ce00010000c0c090cd0600c290c09a00a16400009104009000c296040302050701c0c090",
 	}
 	c := New("test")
 	for _, m := range samples() {
@@ -160,6 +162,12 @@ func samples() []*message.Message {
 			first.Key, second.Key = []byte("/a/long/path/that/leads/to/a/leaf"), []byte("/a/long/path/that/leads/to/another")
 			second.SetValue([]byte("valueproof"), 5)
 			m.Format, m.Batches = message.FormatPrefixes, []message.Batch{{Replica: b, From: 5, Through: 7, Updates: []*model.Update{first, second}}}
+		}),
+		sample(message.Ack, func(m *message.Message) {
+			m.Format, m.Clean, m.Stale = message.FormatPrunings, true, true
+			m.Retired = []message.Retirement{{
+				Node: "d", Vanished: []uint64{4}, Prunings: []message.Pruning{{Epoch: 4, Version: 3, Turn: 2}, {Epoch: 9, Version: 7, Turn: 1}},
+			}}
 		}),
 	}
 }

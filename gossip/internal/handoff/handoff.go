@@ -35,15 +35,9 @@ func Begin(c *core.Core, hasPeers func() bool, minInterval time.Duration) *Hando
 }
 
 // Depart hands off the node's state, and reports whether a peer has learned that the node is
-// retired. It retires the node once a peer has all of its writes, and either the handoff is
-// complete or all other live members are leaving too.
+// retired. See [engine.Engine.TryDepart].
 func (h *Handoff) Depart(ctx context.Context) bool {
-	return h.gossipUntil(ctx, func(now time.Time, e *engine.Engine) bool {
-		if s := e.Handoff(); !e.IsDeparting() && (s.Done || s.AllLeaving) && e.Published() >= e.LastVersion() {
-			e.Depart(now)
-		}
-		return e.HasDeparted()
-	})
+	return h.gossipUntil(ctx, func(now time.Time, e *engine.Engine) bool { return e.TryDepart(now) })
 }
 
 // Unpublished returns the updates of a replaced node that no peer is known to have, and the number

@@ -17,6 +17,14 @@ import (
 // ErrLost is exported and documented by package gossip.
 var ErrLost = errors.New("gossip: the write is lost, or was written again")
 
+// tooOldError reports a token whose writes may or may not have arrived. It matches [ErrLost], because
+// callers handle both by discarding the token.
+type tooOldError struct{}
+
+func (tooOldError) Error() string { return "gossip: await: the token is too old to check" }
+
+func (tooOldError) Is(target error) bool { return target == ErrLost }
+
 // A Set holds the blocked calls of one node.
 type Set struct {
 	core    *core.Core
@@ -193,6 +201,9 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 		seen, lost := e.HasSeen(clock.Dot{Replica: t.replica, Version: t.version})
 		if lost {
 			a.err = ErrLost
+			if e.IsForgotten(t.replica) {
+				a.err = tooOldError{}
+			}
 			return true
 		}
 		if !seen {

@@ -134,6 +134,7 @@ const (
 	typeRetracted   store.Type = 29
 	typeMembers     store.Type = 31
 	typeFormer      store.Type = 33
+	typePrunings    store.Type = 35
 )
 
 // Flags of an update.

@@ -126,6 +126,14 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 				d.fail()
 			}
 		}
+	case typePrunings:
+		for d.more() {
+			if i, all := d.uint(), d.prunings(); i < uint64(len(c.Retired)) {
+				c.Retired[i].Prunings = all
+			} else {
+				d.fail()
+			}
+		}
 	case typeCheck:
 		c.Check = &Check{Scan: d.uint()}
 		if sum := d.take(16); sum != nil {
@@ -298,4 +306,13 @@ func (d *decoder) retirement() message.Retirement {
 		}
 	}
 	return t
+}
+
+func (d *decoder) prunings() (all []message.Pruning) {
+	last := uint64(0)
+	for range d.count(func() { d.uint(); d.uint(); d.uint() }) {
+		last += d.uint()
+		all = append(all, message.Pruning{Epoch: last, Version: d.version(), Turn: d.uint()})
+	}
+	return all
 }

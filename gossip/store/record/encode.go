@@ -127,6 +127,10 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		}
 	}
 	e.end(typeRetracted)
+	for i := range c.Retired {
+		e.prunings(i, c.Retired[i].Prunings)
+	}
+	e.end(typePrunings)
 	if c.Check != nil {
 		e.uint(c.Check.Scan)
 		sum := c.Check.Sum.Bytes()
@@ -264,5 +268,22 @@ func (e *Encoder) retirement(t *message.Retirement) {
 		for _, n := range epochs {
 			e.uint(n)
 		}
+	}
+}
+
+// prunings encodes the prunings of the retirement with this index, if it has any. Each epoch is the
+// difference from the previous one.
+func (e *Encoder) prunings(index int, all []message.Pruning) {
+	if len(all) == 0 {
+		return
+	}
+	e.uint(uint64(index))
+	e.uint(uint64(len(all)))
+	last := uint64(0)
+	for _, p := range all {
+		e.uint(p.Epoch - last)
+		e.uint(uint64(p.Version))
+		e.uint(p.Turn)
+		last = p.Epoch
 	}
 }

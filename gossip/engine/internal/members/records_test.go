@@ -91,15 +91,16 @@ func TestChoose(t *testing.T) {
 func TestCompact(t *testing.T) {
 	var rt Retirements
 	const kept = 7 // this incarnation retains updates
+	const limit = 64
 	for epoch := uint64(1); epoch < 500; epoch++ {
 		if epoch == kept {
 			continue
 		}
 		one := message.Retirement{Node: "n", Vanished: []uint64{epoch}}
-		rt.Compact(&one, []uint64{kept, epoch + 1})
+		rt.Compact(&one, []uint64{kept, epoch + 1}, limit*listedEpochSize)
 		rt.Merge(hasher, one)
-		if got := len(rt.Of("n").Vanished) + len(rt.Of("n").Kept); got > maxListedEpochs+1 {
-			t.Fatalf("%d epochs are listed, want at most %d", got, maxListedEpochs+1)
+		if got := len(rt.Of("n").Vanished) + len(rt.Of("n").Kept); got > limit+1 {
+			t.Fatalf("%d epochs are listed, want at most %d", got, limit+1)
 		}
 		for e := uint64(1); e <= epoch+1; e++ {
 			if got, want := rt.Stage(id("n", e)) == Pruned, e <= epoch && e != kept; got != want {
@@ -197,5 +198,37 @@ func TestMergeRetirements(t *testing.T) {
 				t.Fatalf("epoch %d of %+v and %+v: IsPruned = %t, want %t", e, a, b, !want, want)
 			}
 		}
+	}
+}
+
+// Copies of a pruning merge to the same result in any order. The latest turn decides whether the
+// incarnation is pruned, and a record without versions seals it.
+func TestMergePrunings(t *testing.T) {
+	record := func(version clock.Version, turn uint64) message.Retirement {
+		r := message.Retirement{Node: "n", Prunings: []message.Pruning{{Epoch: 9, Version: version, Turn: turn}}}
+		if !r.Prunings[0].IsRevived() {
+			r.Vanished = []uint64{9}
+		}
+		return r
+	}
+	earlier := message.Retirement{Node: "n", Vanished: []uint64{9}}
+	for _, tt := range []struct{ a, b, want message.Retirement }{
+		{record(5, 0), record(5, 1), record(5, 1)},
+		{record(5, 1), record(7, 2), record(7, 2)},
+		{record(7, 0), record(5, 1), record(7, 1)},
+		{record(5, 0), earlier, record(5, message.Sealed)},
+		{record(5, 1), earlier, record(5, message.Sealed)},
+	} {
+		for _, got := range []message.Retirement{Merge(tt.a, tt.b), Merge(tt.b, tt.a)} {
+			if !slices.Equal(got.Prunings, tt.want.Prunings) || !slices.Equal(got.Vanished, tt.want.Vanished) || !IsValid(&got) {
+				t.Errorf("Merge(%+v, %+v) = %+v, want %+v", tt.a, tt.b, got, tt.want)
+			}
+		}
+	}
+	if sealed := record(5, message.Sealed); hasher.Retirement(&sealed) != hasher.Retirement(&earlier) {
+		t.Error("a sealed record has another hash than the same record in an earlier release")
+	}
+	if first := record(5, 0); Covers(&first, record(7, 2)) {
+		t.Error("a pruning at version 5 covers one at version 7")
 	}
 }

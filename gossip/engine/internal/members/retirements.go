@@ -17,9 +17,10 @@ const (
 	// retirementsPerMessage is the initial number of retirements that a message carries. It doubles
 	// with each exchange after which the peer's retirements still differ.
 	retirementsPerMessage = 32
-	// maxListedEpochs limits the pruned epochs that a retirement lists. Beyond that, the older half
-	// is replaced with the bound Before.
-	maxListedEpochs = 64
+	// maxListedEpochs limits the pruned epochs that a retirement lists; see [Retirements.Compact].
+	maxListedEpochs = 8192
+	// listedEpochSize is the encoded size of a listed epoch in bytes, with some to spare.
+	listedEpochSize = 32
 	// maxAgreements is the number of recent proofs that a node remembers having agreed to.
 	maxAgreements = 64
 )
@@ -82,7 +83,8 @@ func (rt *Retirements) Merge(h *updates.Hasher, t message.Retirement) (before, a
 		before = *known
 	}
 	after = Merge(before, t)
-	if known != nil && Covers(&before, after) && after.Gone == before.Gone && after.Final == before.Final && after.Proof == before.Proof {
+	if known != nil && Covers(&before, after) && after.Gone == before.Gone && after.Final == before.Final && after.Proof == before.Proof &&
+		slices.Equal(after.Prunings, before.Prunings) {
 		return before, after, false
 	}
 	rt.Set(h, after)
@@ -123,18 +125,30 @@ func (rt *Retirements) Choose(tries int, everything bool, rng *rand.Rand) []mess
 	return all
 }
 
-// Compact sets the bound Before of t, a new pruning, if merging t would list too many epochs.
-// others are the node's incarnations that are not pruned.
-func (rt *Retirements) Compact(t *message.Retirement, others []uint64) {
+// Compact sets the bound Before of t, a new pruning, if the merged record would list too many epochs, or
+// take more than room bytes. others are the node's incarnations that are not pruned.
+//
+// The bound is a last resort. It also covers incarnations that this cluster has never heard of, such as
+// those of a node with the same name in another cluster. If the two clusters merge, their data is lost.
+func (rt *Retirements) Compact(t *message.Retirement, others []uint64, room int) {
 	known := message.Retirement{Node: t.Node}
 	if s := rt.Of(t.Node); s != nil {
 		known = *s
 	}
-	if len(known.Vanished)+len(t.Vanished) > maxListedEpochs {
+	limit := max(2, min(maxListedEpochs, room/listedEpochSize))
+	if len(known.Vanished)+len(t.Vanished) > limit {
 		all := Merge(known, *t).Vanished
-		t.Before = all[len(all)-maxListedEpochs/2]
+		t.Before = all[len(all)-limit/2]
 		t.Kept = union(known.Kept, others, func(epoch uint64) bool { return epoch <= t.Before })
 	}
+}
+
+// Pruning returns the pruning of an incarnation. If there has been none, ok is false.
+func (rt *Retirements) Pruning(id clock.Replica) (p message.Pruning, ok bool) {
+	if t := rt.Of(id.Node); t != nil {
+		return PruningOf(t, id.Epoch)
+	}
+	return message.Pruning{Epoch: id.Epoch}, false
 }
 
 // Agree records that this node agrees to the view with this proof. at is the engine's change
@@ -228,6 +242,28 @@ func IsPruned(t *message.Retirement, epoch uint64) bool {
 	return ok
 }
 
+// PruningOf returns the pruning of an epoch in t. If there has been none, ok is false.
+func PruningOf(t *message.Retirement, epoch uint64) (p message.Pruning, ok bool) {
+	i, ok := slices.BinarySearchFunc(t.Prunings, epoch, func(p message.Pruning, epoch uint64) int { return cmp.Compare(p.Epoch, epoch) })
+	switch {
+	case ok:
+		return t.Prunings[i], true
+	case IsPruned(t, epoch):
+		return message.Pruning{Epoch: epoch, Turn: message.Sealed}, true
+	}
+	return message.Pruning{Epoch: epoch}, false
+}
+
+// IsValid reports whether the lists of t are sorted, and agree with each other.
+func IsValid(t *message.Retirement) bool {
+	for i, p := range t.Prunings {
+		if i > 0 && t.Prunings[i-1].Epoch >= p.Epoch || p.IsRevived() == IsPruned(t, p.Epoch) {
+			return false
+		}
+	}
+	return slices.IsSorted(t.Kept) && slices.IsSorted(t.Vanished)
+}
+
 // LastEpoch returns the highest epoch that t retires or prunes, or 0.
 func LastEpoch(t *message.Retirement) uint64 {
 	last := max(t.Gone, t.Before)
@@ -252,9 +288,13 @@ func Merge(t, o message.Retirement) message.Retirement {
 	}
 	retracts := func(r message.Retirement) bool { return r.Retracted && r.Gone == m.Gone && r.Final == m.Final }
 	m.Retracted = retracts(t) || retracts(o)
-	m.Vanished = union(t.Vanished, o.Vanished, func(epoch uint64) bool { return epoch > m.Before })
+	m.Prunings = mergePrunings(&t, &o, m.Before)
+	m.Vanished = union(t.Vanished, o.Vanished, func(epoch uint64) bool {
+		p, _ := PruningOf(&m, epoch)
+		return epoch > m.Before && !p.IsRevived()
+	})
 	m.Kept = union(t.Kept, o.Kept, func(epoch uint64) bool { return !IsPruned(&t, epoch) && !IsPruned(&o, epoch) })
-	switch more, less := Covers(&t, o), Covers(&o, t); {
+	switch more, less := Covers(&t, m), Covers(&o, m); {
 	case more == less: // both proofs cover the result, or neither does; all nodes must pick the same one
 		m.Proof = max(t.Proof, o.Proof)
 	case less:
@@ -263,8 +303,27 @@ func Merge(t, o message.Retirement) message.Retirement {
 	return m
 }
 
-// Covers reports whether t prunes every incarnation that o prunes.
+// mergePrunings merges the prunings of two retirements for the epochs after before.
+func mergePrunings(t, o *message.Retirement, before uint64) (all []message.Pruning) {
+	var epochs []uint64
+	for _, p := range slices.Concat(t.Prunings, o.Prunings) {
+		epochs = append(epochs, p.Epoch)
+	}
+	for _, epoch := range union(epochs, nil, func(epoch uint64) bool { return epoch > before }) {
+		a, _ := PruningOf(t, epoch)
+		b, _ := PruningOf(o, epoch)
+		all = append(all, message.Pruning{Epoch: epoch, Version: max(a.Version, b.Version), Turn: max(a.Turn, b.Turn)})
+	}
+	return all
+}
+
+// Covers reports whether t prunes every incarnation that o prunes, and at no lower a version.
 func Covers(t *message.Retirement, o message.Retirement) bool {
+	exceeds := func(p message.Pruning) bool {
+		own, _ := PruningOf(t, p.Epoch)
+		return !p.IsRevived() && p.Version > own.Version && own.Version > 0
+	}
 	return o.Before <= t.Before && !slices.ContainsFunc(t.Kept, func(epoch uint64) bool { return IsPruned(&o, epoch) }) &&
-		!slices.ContainsFunc(o.Vanished, func(epoch uint64) bool { return !IsPruned(t, epoch) })
+		!slices.ContainsFunc(o.Vanished, func(epoch uint64) bool { return !IsPruned(t, epoch) }) &&
+		!slices.ContainsFunc(o.Prunings, exceeds)
 }

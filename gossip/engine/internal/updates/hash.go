@@ -85,6 +85,12 @@ func (h *Hasher) Retirement(t *message.Retirement) uint64 {
 			b = binary.LittleEndian.AppendUint64(b, epoch)
 		}
 	}
+	for _, p := range t.Prunings {
+		if !p.IsRevived() && p.Turn != message.Sealed { // so that the hash can equal that of an earlier release
+			b = binary.LittleEndian.AppendUint64(b, p.Epoch)
+			b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.Version)), p.Turn)
+		}
+	}
 	h.buf = b
 	return xxh3.HashSeed(b, h.seed)
 }

@@ -16,7 +16,7 @@ var engineOwners = map[string]string{
 	"state": "state", "replica": "state", "holdState": "state", "space": "state", "attachment": "state",
 	"accounting": "state", "resyncNeed": "state", "journal": "state", "writeCache": "state",
 
-	"recovery": "recovery", "resync": "recovery", "survey": "recovery",
+	"recovery": "recovery", "resync": "recovery", "survey": "recovery", "trimSchedule": "recovery",
 
 	"catchup": "catchup", "receiveWindow": "catchup", "remoteOffer": "catchup",
 

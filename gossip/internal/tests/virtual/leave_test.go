@@ -122,8 +122,10 @@ func TestLeaveWithoutPeers(t *testing.T) {
 			for i := range tt.keys {
 				a.Set(t, fmt.Sprint(i), "v")
 			}
-			a.Set(t, "deleted", "v")
-			a.Delete(t, "deleted")
+			if tt.keys > 0 { // see TestLeaveReportsDeletes for a node that has only deletes
+				a.Set(t, "deleted", "v")
+				a.Delete(t, "deleted")
+			}
 			time.Sleep(10 * time.Second)
 			fixture.Must(t, tt.end(net, b))
 			time.Sleep(10 * time.Second) // until a has detected a failure of b

@@ -1,0 +1,49 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// A node leaves just as a member returns that has missed a collected delete. The leaving node stops as
+// soon as it may. By then the member must know of the delete, even if no update is left to hand off, or
+// if the incarnation that deleted the key has been pruned.
+func TestHandoffIncludesCollectedDeletes(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ keepsKey, prunes bool }{
+		"another key stays": {keepsKey: true}, "no key stays": {}, "deleter is pruned": {prunes: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, 1, 3, collecting)
+			w.skipChecks = true // the oracle does not know the deletes of a pruned replica
+			leaver, deleter, away := w.nodes[0], w.nodes[1], w.nodes[2]
+			w.mustWrite(away, "s", "k", "value")
+			w.converge(time.Minute)
+			w.isolate(away)
+			w.markFailed(away)
+			w.mustWrite(deleter, "s", "k", "")
+			if tt.keepsKey {
+				w.mustWrite(deleter, "s", "kept", "value")
+			}
+			w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+			if former := deleter.e.Self(); tt.prunes {
+				deleter = w.restart(deleter, former.Epoch+1)
+				w.setPeerState(leaver, engine.PeerAlive, deleter)
+				w.until(time.Minute, "the incarnation is pruned", func() bool { return leaver.e.IsVanished(former) })
+			}
+
+			w.crash(deleter)
+			w.connectOnly(leaver, away)
+			w.announce()
+			w.faults.delay = 10 * time.Millisecond
+			leaver.e.BeginHandoff(w.now)
+			w.until(10*time.Second, "the handoff is done", func() bool { return leaver.e.Handoff().Done })
+			if got := away.valueOf("k"); got != "" {
+				t.Errorf("the handoff is done, but the receiver still has k = %q", got)
+			}
+		})
+	}
+}

@@ -1,0 +1,152 @@
+package engine_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+)
+
+// lateWorld is a cluster whose majority has pruned an incarnation at version 1. The holder was cut off
+// meanwhile, and has the incarnation's versions 2 and 3, which set the keys "late" and "contested". The
+// majority has since deleted the key of version 1, and written "contested" too.
+type lateWorld struct {
+	*world
+	majority []*node
+	holder   *node
+	author   *node // it has crashed
+	former   clock.Replica
+}
+
+func newLateWorld(t *testing.T, cfg engine.Config) *lateWorld {
+	t.Parallel()
+	w := &lateWorld{world: newWorld(t, 1, 5, cfg)}
+	w.skipChecks = true // the oracle does not know the deletes of a pruned replica
+	w.majority, w.holder, w.author = w.nodes[:3], w.nodes[3], w.nodes[4]
+	w.former = w.author.e.Self()
+	w.mustWrite(w.author, "s", "deleted", "value")
+	w.converge(time.Minute)
+
+	w.connectOnly(w.author, w.holder)
+	w.mustWrite(w.author, "s", "late", "value")
+	w.mustWrite(w.author, "s", "contested", "earlier")
+	w.until(time.Minute, "the holder has the late writes", func() bool { return w.holder.valueOf("contested") != "" })
+	w.crash(w.author)
+	w.announce()
+	w.isolate(w.holder)
+	w.markFailed(w.holder)
+	if err := w.majority[0].e.Retire(w.now, w.author.name); err != nil {
+		t.Fatal(err)
+	}
+	w.advance(time.Second)
+	w.mustWrite(w.majority[0], "s", "deleted", "")
+	w.mustWrite(w.majority[0], "s", "contested", "later")
+	w.until(2*time.Minute, "the majority has pruned the incarnation", func() bool { return w.arePruned(w.majority) })
+	return w
+}
+
+func (w *lateWorld) arePruned(nodes []*node) bool {
+	return !slices.ContainsFunc(nodes, func(n *node) bool { return !n.e.IsVanished(w.former) })
+}
+
+func (w *lateWorld) heal() {
+	w.cut = nil
+	w.announce()
+	w.advance(time.Minute)
+}
+
+// A node that holds late writes of a pruned incarnation revives it, although their author is gone. The
+// writes keep their place in the order, and what was deleted stays deleted. Once they are dead too, the
+// incarnation is pruned again.
+func TestHolderRevivesPrunedIncarnation(t *testing.T) {
+	w := newLateWorld(t, collecting)
+	late := clock.Dot{Replica: w.former, Version: 2}
+	if seen, void := w.majority[0].e.HasSeen(late); seen || !void {
+		t.Errorf("HasSeen(%v) = %t, %t before the write has arrived; want false, true", late, seen, void)
+	}
+	w.heal()
+	w.wantEverywhere("late", "value")
+	w.wantEverywhere("contested", "later")
+	w.wantEverywhere("deleted", "")
+
+	w.mustWrite(w.holder, "s", "late", "")
+	w.until(time.Minute, "the incarnation is pruned again", func() bool { return w.arePruned(w.nodes[:4]) })
+	newcomer := w.add("newcomer")
+	w.heal()
+	if seen, void := newcomer.e.HasSeen(late); !seen || void || newcomer.e.IsForgotten(w.former) {
+		t.Errorf("HasSeen(%v) = %t, %t on a new node; want true, false", late, seen, void)
+	}
+}
+
+// A node that is away while an incarnation is revived and pruned again has missed its late tombstones,
+// although it has pruned the incarnation too.
+func TestSecondPruningNeedsResync(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, collecting)
+	n := w.nodes[0]
+	w.mustWrite(n, "s", "k", "v")
+	m := message(engine.Push, 0)
+	m.Retired = []engine.Retirement{{Node: writer.Node, Vanished: []uint64{writer.Epoch}}}
+	m.Retired[0].Prunings = []wiremsg.Pruning{{Epoch: writer.Epoch, Version: 1}}
+	inject(t, w, n, m)
+	w.until(time.Minute, "the node is clean", n.e.Clean)
+	m.Retired[0].Prunings = []wiremsg.Pruning{{Epoch: writer.Epoch, Version: 3, Turn: 2}}
+	if inject(t, w, n, m); n.e.Clean() {
+		t.Error("the node is clean after a pruning at a version that it never had")
+	}
+}
+
+// A pruning by an earlier release is sealed. The author then reissues its late writes when it returns
+// with its store, however long it takes to attach their space. They keep their timestamps.
+func TestAuthorReissuesAfterSealedPruning(t *testing.T) {
+	w := newLateWorld(t, sealing)
+	stored := w.author.e.Standing()
+	stored.Came = w.author.e.RetainedAfter(clock.Dot{}, 100)
+	w.crash(w.holder)
+	w.spaces = nil
+	author := w.restart(w.author, uint64(w.now.UnixMilli()))
+	if err := author.e.Restore(&record.Changes{Came: stored.Came, Marks: stored.Marks, Life: stored.Life}); err != nil {
+		t.Fatal(err)
+	}
+	author.e.Restored(w.now)
+	w.heal()
+	w.attach(author)
+	w.heal()
+	w.wantEverywhere("late", "value")
+	w.wantEverywhere("contested", "later")
+	w.wantEverywhere("deleted", "")
+	if _, void := author.e.HasSeen(clock.Dot{Replica: w.former, Version: 1}); !void || !author.e.IsForgotten(w.former) {
+		t.Error("the node claims to know the version of a pruning that recorded none")
+	}
+}
+
+// A node of an earlier release seals the prunings that it learns of. All nodes then have the same hash
+// of their retirements, which they need to resync with each other.
+func TestEarlierReleaseSealsPruning(t *testing.T) {
+	w := newLateWorld(t, collecting)
+	w.crash(w.holder)
+	w.cfg = sealing
+	old := w.add("old")
+	w.heal()
+	w.wantEverywhere("contested", "later")
+	if seen, _ := w.majority[0].e.HasSeen(clock.Dot{Replica: w.former, Version: 1}); !seen || !old.e.IsVanished(w.former) {
+		t.Errorf("the version of the pruning is known: %t, the old node has pruned: %t; want both", seen, old.e.IsVanished(w.former))
+	}
+}
+
+// A member does not acknowledge a write that it refuses because the writer was retired before it.
+func TestNoAcknowledgmentBeyondFinalVersion(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, collecting)
+	n, former := w.nodes[0], clock.Replica{Node: "peer", Epoch: 1}
+	m := message(engine.Live, 0)
+	m.From.Epoch, m.Same, m.Digest.Entries = 2, true, []engine.DigestEntry{entry(former, 2)}
+	m.Retired = []engine.Retirement{{Node: former.Node, Gone: former.Epoch, Final: 1}}
+	if out := inject(t, w, n, m); len(out.Send) > 0 {
+		t.Errorf("the node sent %+v, want no answer until it has the write", out.Send[0].Message)
+	}
+}

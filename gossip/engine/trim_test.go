@@ -1,0 +1,111 @@
+package engine_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// A relay drops what its peers have overwritten, deleted, or expired, even while writes never pause. It
+// stays clean meanwhile, and reports no repair.
+func TestRelayIsTrimmed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	writer, relay := w.nodes[0], w.nodes[2]
+	w.detach(relay)
+	w.connect()
+	w.writeTTL(writer, "expires", time.Second)
+	w.mustWrite(writer, "s", "deleted", "value")
+	w.mustWrite(writer, "s", "deleted", "")
+	w.faults.delay = 20 * time.Millisecond
+	most := 0
+	for i := range 3000 {
+		w.mustWrite(writer, "s", "k", fmt.Sprint(i))
+		w.advance(10 * time.Millisecond)
+		if most = max(most, relay.status().Updates); relay.e.IsUnsure() {
+			t.Fatal("the relay needs a resync")
+		}
+	}
+	w.until(time.Minute, "the relay retains only the live value", func() bool { return relay.status().Updates == 1 })
+	if s := relay.e.Stats(); most > 1000 || s.Repairs+s.Resets > 0 {
+		t.Errorf("the relay retained up to %d updates, with %d repairs and %d resets; want at most 1000, and none", most, s.Repairs, s.Resets)
+	}
+	w.attach(relay)
+	w.converge(time.Minute)
+	w.wantEverywhere("k", "2999")
+}
+
+// The other nodes prune the incarnation that wrote a tombstone, while a relay retains both that and the
+// deleted value. Even if it never gets to trim them, the relay must not pass on the value alone.
+func TestRelayKeepsTombstoneOfPrunedIncarnation(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // the oracle does not know the deletes of a pruned replica
+	author, deleter, relay := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.detach(relay)
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	w.mustWrite(author, "s", "k", "value")
+	w.converge(time.Minute)
+	w.mustWrite(deleter, "s", "k", "")
+	w.converge(time.Minute)
+	former := deleter.e.Self()
+	deleter = w.restart(deleter, former.Epoch+1)
+	w.announce()
+	w.until(time.Minute, "the relay has learned of the pruning", func() bool { return len(relay.e.Retired()) > 0 })
+
+	w.intercept, w.queue = nil, nil
+	w.crash(author)
+	w.crash(deleter)
+	w.add("new1")
+	w.add("new2")
+	w.announce()
+	w.advance(2 * time.Minute)
+	w.attach(relay)
+	w.advance(10 * time.Second)
+	w.wantEverywhere("k", "")
+}
+
+// A clean relay can complete a resync. Otherwise a node would have to survey all members, and would stay
+// dirty while one of them is down.
+func TestRelayMakesNodeClean(t *testing.T) {
+	t.Parallel()
+	for _, attached := range []bool{true, false} {
+		w := newWorld(t, 1, 3, collecting)
+		n, relay := w.nodes[0], w.nodes[1]
+		w.mustWrite(n, "s", "k", "value")
+		w.converge(time.Minute)
+		if w.detach(relay); !attached {
+			w.detach(n)
+		}
+		w.crash(w.nodes[2])
+		w.announce()
+		n.e.RequireResync()
+		w.until(collecting.RemoveAfter/2, "the node is clean", n.e.Clean)
+	}
+}
+
+// A relay passes on a chain of three updates whose last has a short context. In whatever order they
+// arrive, the first one must not be shown beside the last.
+func TestRelayedChainInAnyOrder(t *testing.T) {
+	t.Parallel()
+	first, second, third := shadowHistory()
+	second.Kind, second.Value = first.Kind, []byte("second")
+	third.Dot = clock.Dot{Replica: clock.Replica{Node: "third", Epoch: 1}, Version: 1}
+	all := []engine.Batch{batch(first.Replica, first), batch(second.Replica, second), batch(third.Replica, third)}
+	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		w := newWorld(t, 1, 1, collecting)
+		n := w.nodes[0]
+		values := shadowRegister(t, n)
+		for _, i := range order {
+			m := message(engine.Push, 1, all[i])
+			m.Relays = true
+			inject(t, w, n, m)
+		}
+		if got := values(); len(got) != 1 {
+			t.Errorf("in the order %v, the register has %q, want one value", order, got)
+		}
+	}
+}
