@@ -69,7 +69,7 @@ var (
 	ErrAlive = engine.ErrAlive
 
 	// ErrNotHandedOver is wrapped by the error from [Node.Leave] if the handoff failed, so that
-	// keys held only by this node may be lost.
+	// keys or deletes held only by this node may be lost.
 	ErrNotHandedOver = errors.New("gossip: could hand over to nobody")
 )
 
@@ -110,9 +110,9 @@ var (
 	// ErrToken means that a token is malformed or belongs to another cluster.
 	ErrToken = waiters.ErrToken
 
-	// ErrLost means that a write covered by a token will never arrive. Either its node was retired
-	// before any other node had the write, or the node became a new incarnation and issued the
-	// write again.
+	// ErrLost means that there is no reason to wait for a write that a token covers. Its author has
+	// ended without passing it on, or has issued it again as a new incarnation. The error for a token
+	// that is too old to check also matches ErrLost.
 	ErrLost = waiters.ErrLost
 )
 
