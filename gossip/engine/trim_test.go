@@ -60,12 +60,12 @@ func TestRelayKeepsTombstoneOfPrunedIncarnation(t *testing.T) {
 	w.crash(author)
 	w.crash(deleter)
 	w.add("new1")
-	w.add("new2")
+	n := w.add("new2")
 	w.announce()
 	w.advance(2 * time.Minute)
-	w.attach(relay)
-	w.advance(10 * time.Second)
-	w.wantEverywhere("k", "")
+	if got := n.valueOf("k"); got != "" || !n.e.Clean() {
+		t.Errorf("a new node has k = %q, clean %t; want the key deleted, and clean", got, n.e.Clean())
+	}
 }
 
 // A clean relay can complete a resync. Otherwise a node would have to survey all members, and would stay
