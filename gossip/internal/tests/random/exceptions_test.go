@@ -1,0 +1,72 @@
+package random
+
+import (
+	"slices"
+	"time"
+)
+
+// An exception names a case in gossip/docs/guarantees.md that excuses a finding.
+type exception string
+
+const (
+	noException exception = ""
+	exceptionC1 exception = "C1 (dirty node)"
+	exceptionD2 exception = "D2 (forgotten delete)"
+	exceptionD5 exception = "D5 (unseen write)"
+	exceptionW1 exception = "W1 (all holders are lost)"
+	// noMajority is the condition of collection that the live members are a majority of the voters.
+	noMajority exception = "no majority until Retire"
+)
+
+// dirtyNode returns C1 if n is dirty.
+func dirtyNode(n *node) exception {
+	if !n.Status().Clean {
+		return exceptionC1
+	}
+	return noException
+}
+
+// lostItem returns W1 if every node that had the write of an item has lost its state. A lost move can
+// take the item with it, like any write that replaces a value. A node that has confirmed a write counts
+// as a holder, so nothing excuses the loss of that write while the node keeps its state.
+func lostItem(it *item) exception {
+	if it.write.holdersLost || slices.ContainsFunc(it.moves, func(w *write) bool { return w.holdersLost }) {
+		return exceptionW1
+	}
+	return noException
+}
+
+// lostRemovals returns D2 if every node that had any of the writes has lost its state.
+func lostRemovals(writes []*write) exception {
+	if slices.ContainsFunc(writes, func(w *write) bool { return !w.holdersLost }) {
+		return noException
+	}
+	return exceptionD2
+}
+
+// unseenWrite returns D5 if an item may survive the later writes to its key.
+func unseenWrite(it *item) exception {
+	if it.missedTombstone {
+		return exceptionD5
+	}
+	return noException
+}
+
+// minCollectionTime is less than the age of any collected tombstone. Collection takes two reports.
+const minCollectionTime = reportInterval / 2
+
+// noteMissedTombstones finds the items that meet the conditions of D5: a node has had a later delete
+// of the key for long enough to collect it, and still lacks the item.
+func noteMissedTombstones(h *history, running []*node) {
+	for _, it := range h.items {
+		if len(it.overwrites) == 0 || it.missedTombstone {
+			continue
+		}
+		for _, n := range running {
+			it.missedTombstone = it.missedTombstone || !n.holds(it.write) && slices.ContainsFunc(it.overwrites, func(w *write) bool {
+				since, ok := w.tombstoneTime()
+				return ok && time.Since(since) >= minCollectionTime && n.holds(w)
+			})
+		}
+	}
+}
