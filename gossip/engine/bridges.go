@@ -139,7 +139,7 @@ func (e *Engine) updateBridge(now time.Time, out *Output) {
 	for name, c := range b.claims { // order: the claims are independent
 		if !now.Before(c.expires) {
 			delete(b.claims, name)
-			bc.stale = true
+			bc.invalidate()
 		}
 	}
 	bc.updateNeighbors()
@@ -202,7 +202,9 @@ func (e *Engine) onClaim(now time.Time, p *peer, zones []string, out *Output) {
 	if b.claims == nil {
 		b.claims = map[string]claim{}
 	}
-	bc.stale = bc.stale || !slices.Equal(b.claims[p.name].zones, zones)
+	if !slices.Equal(b.claims[p.name].zones, zones) {
+		bc.invalidate()
+	}
 	b.claims[p.name] = claim{zones, now.Add(claimRounds * e.cfg.MaxInterval)}
 	if len(zones) == 0 && e.peers.sideOf(p.name) == sideForeign {
 		e.graftAround(now, p.name, out) // its updates will enter this zone elsewhere

@@ -97,6 +97,12 @@ func (bc *broadcaster) wake() {
 	bc.links.Sparse = bc.isSparse()
 }
 
+// nextNumber returns the number of the next live message.
+func (bc *broadcaster) nextNumber() uint64 {
+	bc.lastNumber++
+	return bc.lastNumber
+}
+
 func (bc *broadcaster) setBusy(busy bool) { bc.busy = busy }
 
 // hasLink reports whether the link to a peer is up.
