@@ -214,8 +214,8 @@ func TestMapReadsAndWrites(t *testing.T) {
 	for _, absent := range []string{"b", "never"} {
 		must(t, m.Delete(ctx, absent))
 	}
-	if len(h.Log) != before {
-		t.Errorf("deleting absent keys wrote %d updates, want none", len(h.Log)-before)
+	if len(h.Log) != before+2 {
+		t.Errorf("deleting absent keys wrote %d updates, want 2", len(h.Log)-before)
 	}
 	var got []string
 	for key, v := range m.All() {
@@ -732,8 +732,8 @@ func TestEdit(t *testing.T) {
 		}
 		return e.SetTTL("amy", 7, 0)
 	})
-	if _, ok := m.Get("ben"); err != nil || ok || len(h.Log) != before+2 {
-		t.Errorf("Edit = %v, ben exists: %v, %d writes; want nil, false, 2", err, ok, len(h.Log)-before)
+	if _, ok := m.Get("ben"); err != nil || ok || len(h.Log) != before+3 {
+		t.Errorf("Edit = %v, ben exists: %v, %d writes; want nil, false, 3", err, ok, len(h.Log)-before)
 	}
 	if _, now, ok := m.GetWithExpiry("amy"); !ok || !now.IsZero() {
 		t.Errorf("expiry after SetTTL with 0 = %v, want none", now)
@@ -841,13 +841,13 @@ func TestWriteIf(t *testing.T) {
 	}{
 		{set("1", 0, want("0", true)), errNo, 0, ""},
 		{del(want("0", true)), errNo, 0, ""},
-		{del(want("", false)), nil, 0, ""},
-		{set("1", 0, want("", false)), nil, 1, "1"},
-		{set("2", 0, want("", false)), errNo, 1, "1"},
-		{set("2", time.Second, want("1", true)), nil, 2, "2"},
-		{del(want("1", true)), errNo, 2, "2"},
-		{del(want("2", true)), nil, 3, ""},
-		{set("3", time.Second, want("", false)), nil, 4, "3"},
+		{del(want("", false)), nil, 1, ""},
+		{set("1", 0, want("", false)), nil, 2, "1"},
+		{set("2", 0, want("", false)), errNo, 2, "1"},
+		{set("2", time.Second, want("1", true)), nil, 3, "2"},
+		{del(want("1", true)), errNo, 3, "2"},
+		{del(want("2", true)), nil, 4, ""},
+		{set("3", time.Second, want("", false)), nil, 5, "3"},
 	} {
 		err := tt.do()
 		if value, _ := m.Get("k"); !errors.Is(err, tt.err) || len(h.Log) != tt.written || value != tt.value {
@@ -858,8 +858,8 @@ func TestWriteIf(t *testing.T) {
 	if err := set("4", 0, want("", false))(); err != nil {
 		t.Errorf("SetIf on an expired key = %v, want nil", err)
 	}
-	if err := set("5", -1, want("4", true))(); err == nil || len(h.Log) != 5 {
-		t.Errorf("SetIf with a negative TTL = %v with %d updates in all, want an error with 5", err, len(h.Log))
+	if err := set("5", -1, want("4", true))(); err == nil || len(h.Log) != 6 {
+		t.Errorf("SetIf with a negative TTL = %v with %d updates in all, want an error with 6", err, len(h.Log))
 	}
 }
 
@@ -905,10 +905,10 @@ func TestMapExpiry(t *testing.T) {
 		{"delete one key and make another permanent", func() { _ = m.Delete(ctx, "b"); _ = m.Set(ctx, "c", "v") }, "c=v d=v"},
 		{"nothing is left to expire", func() { h.Expire(1000) }, "c=v d=v"},
 		{"receive a write older than an expired one", func() { h.Receive(update("0", 1, 1, "a", "old")) }, "c=v d=v"},
-		{"deleting an expired key writes nothing", func() {
+		{"deleting an expired key is a write", func() {
 			before := len(h.Log)
-			if err := m.Delete(ctx, "a"); err != nil || len(h.Log) != before {
-				t.Errorf("Delete = %v with %d updates, want nil with 0", err, len(h.Log)-before)
+			if err := m.Delete(ctx, "a"); err != nil || len(h.Log) != before+1 {
+				t.Errorf("Delete = %v with %d updates, want nil with 1", err, len(h.Log)-before)
 			}
 		}, "c=v d=v"},
 		{"set again", func() { ttl("a", 2000) }, "a=ttl c=v d=v"},

@@ -127,7 +127,8 @@ func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 }
 
 func (h *handler) delete(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
-	// Deleting an absent key writes nothing, so the key would appear once the daemon catches up.
+	// A daemon that lacks the key and has not caught up may not have reached its cluster at all. It
+	// could then collect the tombstone before the key arrives.
 	if _, ok := h.keys.Get(key); (!ok || conds.present()) && !h.awaitCatchUp(w, r) {
 		return
 	}
