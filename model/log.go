@@ -28,7 +28,7 @@ var (
 // An event sorts after every event that its writer had seen. A concurrent event from another node
 // may arrive later and sort between events that are already visible. The relative order of two
 // events never changes, with one exception: if a node has to take a new replica ID and reissue an
-// event, the event may move to a later position.
+// event with another timestamp, the event moves to that position.
 //
 // The zero value is ready to attach. Once attached, a Log is safe for concurrent use.
 type Log[T any] struct {
@@ -41,7 +41,8 @@ type Log[T any] struct {
 	codec      Codec[T]
 	nodes      index.Table[*nodeLog]
 	count      int
-	superseded []*Update // backs the last Effect's Superseded
+	appended   clock.Version // stands in for the version if the host is not a VersionHost
+	superseded []*Update     // backs the last Effect's Superseded
 }
 
 // Event is an entry in a [Log].
@@ -75,18 +76,34 @@ func (m *Log[T]) append(ctx context.Context, wait bool, events []T) error {
 		values[i] = b
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		self := m.self.Self()
-		seq := m.node(self.Node).incarnation(self.Epoch).next()
+		epoch, first := m.self.Self().Epoch, m.nextVersions(len(values))
 		for i, b := range values {
-			tx.Put(Draft{Key: eventKey(self.Epoch, seq+uint64(i)), Value: b, Kind: kindOf(m.codec)})
+			tx.Put(Draft{Key: eventKey(epoch, sequenceNumber(first+clock.Version(i), b)), Value: b, Kind: kindOf(m.codec)})
 		}
 		return nil
 	})
 }
 
+// nextVersions returns the first of the versions for n new events. If the host does not report
+// versions, the handle counts its events instead, after those that the log has.
+func (m *Log[T]) nextVersions(n int) clock.Version {
+	if h, ok := m.host.(VersionHost); ok {
+		return h.Next()
+	}
+	self := m.self.Self()
+	if chunks := m.node(self.Node).incarnation(self.Epoch).chunks; len(chunks) > 0 {
+		m.appended = max(m.appended, clock.Version(chunks[len(chunks)-1].last().seq>>checksumBits))
+	}
+	first := m.appended + 1
+	m.appended += clock.Version(n)
+	return first
+}
+
 // Truncate deletes this node's events, on all nodes, except those among the newest keep events of
 // the whole log. That includes events from this node's earlier incarnations. Each node truncates
 // its own events, so the log shrinks to about keep events only if every writer calls Truncate.
+// Truncate deletes only events that this node has. An older event that arrives later stays until the
+// next call, even if a node with the same name appended it.
 //
 // The present node whose name sorts first also deletes the old events of [Removed] nodes. Truncate
 // writes nothing if there is nothing to delete. It blocks and fails as [Map.Set] does.
@@ -121,8 +138,13 @@ func (m *Log[T]) TruncateBefore(ctx context.Context, since time.Time) error {
 	}), old)
 }
 
-// truncateStep is the largest number of one node's events that a truncation deletes locally.
-const truncateStep = 1024
+const (
+	// truncateStep is the largest number of one node's events that a truncation deletes locally.
+	truncateStep = 1024
+	// maxStepIncarnations is the largest number of incarnations that those events come from. It limits
+	// the size of the update.
+	maxStepIncarnations = 16
+)
 
 // truncate deletes the events in chunks, in log order, until old returns false.
 func (m *Log[T]) truncate(ctx context.Context, chunks []logChunk, old func(*Update) bool) error {
@@ -157,16 +179,16 @@ func (m *Log[T]) truncate(ctx context.Context, chunks []logChunk, old func(*Upda
 // truncationPlan divides the deletion of one node's events into steps.
 type truncationPlan struct {
 	node   string
-	steps  []cutoff // ascending
-	events int      // number of events that were added
+	steps  []truncation // in log order
+	events int          // number of events that were added
 }
 
 // add adds the next event in log order.
 func (p *truncationPlan) add(u *Update) {
-	if p.events%truncateStep == 0 {
-		p.steps = append(p.steps, cutoff{})
+	if p.events%truncateStep == 0 || len(p.steps[len(p.steps)-1].prefixes) == maxStepIncarnations {
+		p.steps = append(p.steps, truncation{})
 	}
-	p.steps[len(p.steps)-1] = cutoffAt(u)
+	p.steps[len(p.steps)-1].add(u)
 	p.events++
 }
 
@@ -179,13 +201,14 @@ func (m *Log[T]) putTruncations(tx *Tx, plans []truncationPlan) (left []truncati
 			return append(left, plans[i:]...)
 		}
 		n := m.nodes.Get(p.node)
-		for n != nil && len(p.steps) > 0 && n.cutoff.compare(p.steps[0]) >= 0 {
+		taken := func(t truncation) bool { return t.includes(p.steps[0]) }
+		for n != nil && len(p.steps) > 0 && slices.ContainsFunc(n.truncations, taken) {
 			p.steps = p.steps[1:] // another call has taken this step
 		}
-		if n == nil || len(p.steps) == 0 || !m.mayTruncate(p.node, p.steps[len(p.steps)-1].time) {
+		if n == nil || len(p.steps) == 0 || !m.mayTruncate(p.node, p.steps[len(p.steps)-1].cutoff.time) {
 			continue
 		}
-		tx.Put(Draft{Key: []byte(p.node), Kind: Tombstone, Value: p.steps[0].append(nil)})
+		tx.Put(Draft{Key: []byte(p.node), Kind: Tombstone, Value: p.steps[0].inherit(n.truncations).append(nil)})
 		events += min(p.events, truncateStep)
 		if p.steps = p.steps[1:]; len(p.steps) > 0 {
 			left = append(left, p)
@@ -270,7 +293,7 @@ func (m *Log[T]) apply(u *Update) Effect {
 		return m.applyTruncation(u)
 	}
 	n := m.ensureNode(u.Replica.Node)
-	if n.truncation != nil && n.cutoff.covers(u) {
+	if slices.ContainsFunc(n.truncations, func(t truncation) bool { return t.covers(u) }) {
 		return Effect{Redundant: true}
 	}
 	epoch, seq := eventID(u)
@@ -289,19 +312,25 @@ func (m *Log[T]) apply(u *Update) Effect {
 }
 
 func (m *Log[T]) applyTruncation(u *Update) Effect {
-	n := m.ensureNode(keyOf(u))
-	if n.truncation != nil {
-		switch c := compareTruncations(u, n.truncation); {
-		case c < 0:
-			return Effect{Redundant: true}
-		case c == 0:
+	n, t := m.ensureNode(keyOf(u)), parseTruncation(u)
+	for _, old := range n.truncations {
+		switch {
+		case old.update.Dot == u.Dot:
 			return Effect{}
+		case old.supersedes(t):
+			return Effect{Redundant: true}
 		}
-		m.superseded = append(m.superseded, n.truncation)
 	}
-	n.truncation, n.cutoff = u, parseCutoff(u)
+	n.truncations = slices.DeleteFunc(n.truncations, func(old truncation) bool {
+		covered := t.supersedes(old)
+		if covered {
+			m.superseded = append(m.superseded, old.update)
+		}
+		return covered
+	})
+	n.truncations = append(n.truncations, t)
 	begin := len(m.superseded)
-	m.superseded = n.truncate(m.superseded)
+	m.superseded = n.truncate(t, m.superseded)
 	m.count -= len(m.superseded) - begin
 	return Effect{Superseded: m.superseded}
 }
@@ -320,10 +349,10 @@ func (m *Log[T]) Discard(u *Update) {
 		if epoch, seq := eventID(u); n.remove(epoch, seq, u.Dot) {
 			m.count--
 		}
-	case n.truncation != nil && n.truncation.Dot == u.Dot:
-		n.truncation, n.cutoff = nil, cutoff{}
+	default:
+		n.truncations = slices.DeleteFunc(n.truncations, func(t truncation) bool { return t.update.Dot == u.Dot })
 	}
-	if n.truncation == nil && len(n.incarnations) == 0 {
+	if len(n.truncations) == 0 && len(n.incarnations) == 0 {
 		m.nodes.Delete(name)
 	}
 }
@@ -331,21 +360,23 @@ func (m *Log[T]) Discard(u *Update) {
 // Verify implements [Verifier].
 func (m *Log[T]) Verify(u *Update) bool {
 	if u.IsTombstone() {
-		n := m.node(keyOf(u))
-		return sameUpdate(n.truncation, u) && n.cutoff == parseCutoff(u)
+		want := parseTruncation(u)
+		return slices.ContainsFunc(m.node(keyOf(u)).truncations, func(t truncation) bool {
+			return sameUpdate(t.update, u) && t.cutoff == want.cutoff && slices.Equal(t.prefixes, want.prefixes)
+		})
 	}
 	epoch, seq := eventID(u)
 	return sameUpdate(m.node(u.Replica.Node).incarnation(epoch).get(seq), u)
 }
 
-// Supersedes implements [Model]. A truncation supersedes the events that it deletes and shorter
-// truncations of the same node's events. A reissued event supersedes the original.
+// Supersedes implements [Model]. A truncation supersedes the events that it deletes, and the
+// truncations that delete no others. A reissued event supersedes the original.
 func (m *Log[T]) Supersedes(a, b *Update) bool {
 	switch {
 	case a.IsTombstone() && b.IsTombstone():
-		return string(a.Key) == string(b.Key) && compareTruncations(a, b) > 0
+		return string(a.Key) == string(b.Key) && parseTruncation(a).supersedes(parseTruncation(b))
 	case a.IsTombstone():
-		return string(a.Key) == b.Replica.Node && parseCutoff(a).covers(b)
+		return string(a.Key) == b.Replica.Node && parseTruncation(a).covers(b)
 	case b.IsTombstone():
 		return false
 	}

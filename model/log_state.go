@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"encoding/binary"
+	"hash/crc32"
 	"iter"
 	"slices"
 	"sort"
@@ -15,8 +16,7 @@ import (
 // nodeLog holds the events that all incarnations of one node have appended.
 type nodeLog struct {
 	incarnations []*incarnationLog // sorted by epoch; none is empty
-	truncation   *Update           // the latest truncation, or nil
-	cutoff       cutoff            // parsed from truncation
+	truncations  []truncation      // none supersedes another; there is rarely more than one
 }
 
 // incarnationLog holds the events that one incarnation appended. Sequence numbers identify an event
@@ -40,7 +40,7 @@ func follows(a, b logEntry) bool {
 }
 
 // An event's key is the epoch of the incarnation that appended it, followed by its sequence number.
-// A truncation's key is the name of the node whose events it deletes.
+// Together with the node's name, they identify the event.
 
 func eventKey(epoch, seq uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(nil, epoch), seq)
@@ -51,37 +51,14 @@ func eventID(u *Update) (epoch, seq uint64) {
 	return r.readUvarint(), r.readUvarint()
 }
 
-// cutoff is the position, among one node's events, of the last event that a truncation deletes. The
-// zero value precedes all events.
-type cutoff struct {
-	time    clock.Timestamp
-	epoch   uint64
-	version clock.Version
-}
+// checksumBits is the number of bits of a sequence number that come from the event's value.
+const checksumBits = 16
 
-func cutoffAt(u *Update) cutoff { return cutoff{u.Time, u.Replica.Epoch, u.Version} }
-
-func parseCutoff(mark *Update) cutoff {
-	r := reader{mark.Value}
-	return cutoff{clock.Timestamp(r.readUvarint()), r.readUvarint(), clock.Version(r.readUvarint())}
-}
-
-func (c cutoff) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(c.time))
-	b = binary.AppendUvarint(b, c.epoch)
-	return binary.AppendUvarint(b, uint64(c.version))
-}
-
-func (c cutoff) compare(o cutoff) int {
-	return cmp.Or(cmp.Compare(c.time, o.time), cmp.Compare(c.epoch, o.epoch), cmp.Compare(c.version, o.version))
-}
-
-// covers reports whether the event u is at or before c.
-func (c cutoff) covers(u *Update) bool { return cutoffAt(u).compare(c) <= 0 }
-
-// compareTruncations orders two truncations of one node's events by how much they delete.
-func compareTruncations(a, b *Update) int {
-	return cmp.Or(parseCutoff(a).compare(parseCutoff(b)), compareUpdates(a, b))
+// sequenceNumber returns the number for an event that is appended with the given version. An
+// incarnation never reuses a version, so it never reuses a number. The checksum tells apart the
+// events of two processes with the same replica ID, so that reissuing one does not replace the other.
+func sequenceNumber(version clock.Version, value []byte) uint64 {
+	return uint64(version)<<checksumBits | uint64(crc32.ChecksumIEEE(value))&(1<<checksumBits-1)
 }
 
 // node returns the named node's log, or a temporary empty one if it does not exist.
@@ -147,10 +124,10 @@ func (n *nodeLog) ensureIncarnation(epoch uint64) *incarnationLog {
 	return n.incarnations[i]
 }
 
-// truncate removes the events that n.cutoff covers, and appends them to removed.
-func (n *nodeLog) truncate(removed []*Update) []*Update {
+// truncate removes the events that t covers, and appends them to removed.
+func (n *nodeLog) truncate(t truncation, removed []*Update) []*Update {
 	n.incarnations = slices.DeleteFunc(n.incarnations, func(l *incarnationLog) bool {
-		removed = l.truncate(n.cutoff, removed)
+		removed = l.truncate(t, removed)
 		return len(l.chunks) == 0
 	})
 	return removed
@@ -261,15 +238,6 @@ func (l *incarnationLog) get(seq uint64) *Update {
 	return nil
 }
 
-// next returns the sequence number for a new event.
-func (l *incarnationLog) next() uint64 {
-	if n := len(l.chunks); n > 0 {
-		last := l.chunks[n-1].events
-		return last[len(last)-1].seq + 1
-	}
-	return 1
-}
-
 // put adds e, unless a later update has the same sequence number. It returns the update that
 // previously had that number, if any.
 func (l *incarnationLog) put(e logEntry) *Update {
@@ -338,8 +306,8 @@ func (l *incarnationLog) remove(seq uint64, dot clock.Dot) bool {
 	return true
 }
 
-// truncate removes the events that the cutoff covers, and appends them to removed.
-func (l *incarnationLog) truncate(to cutoff, removed []*Update) []*Update {
+// truncate removes the events that a truncation covers, and appends them to removed.
+func (l *incarnationLog) truncate(to truncation, removed []*Update) []*Update {
 	old := l.before(to.covers)
 	var left []logChunk
 	for _, c := range old {

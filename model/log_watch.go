@@ -3,7 +3,9 @@ package model
 import (
 	"cmp"
 	"context"
+	"hash/crc32"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -13,12 +15,14 @@ import (
 // [Log.Since]). It first yields the existing events in log order, then local and remote events as
 // they arrive. An event from another node may therefore be yielded after one that sorts later.
 // Events that cannot be decoded are skipped, and so are events truncated before the watch picks
-// them up.
+// them up. An event that is reissued under another replica ID, or that a repair removes and restores,
+// is still the same event, and the watch does not yield it again.
 //
 // Iteration ends when ctx is done, when the node is closed and all events have been yielded, or
 // immediately if the log is not attached. Breaking out of the loop releases the watch. The loop
 // body may block and may write to m. For a slow loop, the watch keeps a few words of memory per
-// pending event that is still in the log.
+// pending event that is still in the log. It also keeps a few words per event that a repair removed,
+// until the event returns or a truncation passes it.
 func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T]] {
 	return func(yield func(Event[T]) bool) {
 		if m.host == nil {
@@ -43,15 +47,44 @@ type logWatcher struct {
 	chunksSince func(clock.Vector) []logChunk
 	since       clock.Vector
 
-	// The pending events are grouped by the replica that issued them, and their sequence numbers
+	// The pending events are grouped by the incarnation that appended them, and their sequence numbers
 	// give the order of arrival.
 	pending    map[string]*nodeLog
 	pendingLen int
 	arrivals   uint64
 
+	// withdrawn holds, by node, the events that left the log without being truncated, and that the
+	// loop already had or did not want. They may return at any time.
+	withdrawn map[string]map[eventNumber]eventCopy
+
 	initial  []logChunk          // the events that existed at Start; owned by the loop
 	taken    map[string]*nodeLog // owned by the loop
 	takenLen int                 // number of events in initial or taken
+}
+
+// eventNumber identifies an event among those of its node.
+type eventNumber struct{ epoch, seq uint64 }
+
+func numberOf(u *Update) eventNumber {
+	epoch, seq := eventID(u)
+	return eventNumber{epoch, seq}
+}
+
+// eventCopy describes one of the updates that have carried an event.
+type eventCopy struct {
+	position cutoff
+	checksum uint32 // of the value
+}
+
+func copyOf(u *Update) eventCopy { return eventCopy{cutoffAt(u), crc32.ChecksumIEEE(u.Value)} }
+
+// isSameEvent reports whether u, which has the same event number as c, carries the same event. That
+// is not a given, because releases up to 627c2be reuse the numbers of truncated events. Two updates
+// are different events if their values differ, or if the incarnation appended both itself.
+func (c eventCopy) isSameEvent(u *Update) bool {
+	o, epoch := copyOf(u), numberOf(u).epoch
+	appendedTwice := c.position.epoch == epoch && o.position.epoch == epoch && c.position.version != o.position.version
+	return c.checksum == o.checksum && !appendedTwice
 }
 
 // Start implements [Watcher].
@@ -60,20 +93,73 @@ func (w *logWatcher) Start() { w.initial = w.chunksSince(w.since) }
 // Note implements [Watcher].
 func (w *logWatcher) Note(c Change) {
 	switch u := c.New; {
-	case u == nil: // removed by a repair
-		w.remove(c.Old)
+	case u == nil && c.Old.IsTombstone():
+	case u == nil:
+		if _, pending := w.remove(c.Old); !pending {
+			w.withdraw(c.Old)
+		}
 	case u.IsTombstone():
-		if n := w.pending[keyOf(u)]; n != nil {
-			n.cutoff = parseCutoff(u)
-			w.pendingLen -= len(n.truncate(nil))
+		w.truncate(keyOf(u), parseTruncation(u))
+	default:
+		w.noteEvent(u, c.Old)
+	}
+}
+
+// noteEvent records the event u. It has replaced old, which has the same number, unless that is nil.
+func (w *logWatcher) noteEvent(u, old *Update) {
+	if old != nil {
+		arrival, pending := w.remove(old)
+		if copyOf(old).isSameEvent(u) {
+			if pending {
+				w.add(arrival, u)
+			}
+			return
 		}
-	case c.Old != nil: // reissued
-		if arrival, ok := w.remove(c.Old); ok {
-			w.add(arrival, u)
-		}
-	case !w.since.Covers(u.Dot):
+	}
+	if !w.restore(u) && !w.since.Covers(u.Dot) {
 		w.arrivals++
 		w.add(w.arrivals, u)
+	}
+}
+
+// withdraw remembers that u has left the log.
+func (w *logWatcher) withdraw(u *Update) {
+	if w.withdrawn == nil {
+		w.withdrawn = make(map[string]map[eventNumber]eventCopy)
+	}
+	if w.withdrawn[u.Replica.Node] == nil {
+		w.withdrawn[u.Replica.Node] = make(map[eventNumber]eventCopy)
+	}
+	w.withdrawn[u.Replica.Node][numberOf(u)] = copyOf(u)
+}
+
+// restore reports whether u is an event that was withdrawn, and if so forgets that.
+func (w *logWatcher) restore(u *Update) bool {
+	events := w.withdrawn[u.Replica.Node]
+	if c, ok := events[numberOf(u)]; !ok || !c.isSameEvent(u) {
+		return false
+	}
+	if delete(events, numberOf(u)); len(events) == 0 {
+		delete(w.withdrawn, u.Replica.Node)
+	}
+	return true
+}
+
+// truncate forgets the events of node that t deletes.
+//
+// Most withdrawn events never return, because a repair removed them in place of a truncation that
+// this node missed. No later truncation lists their incarnation once it has no events left. So the
+// cutoff alone decides for them: a node reissues its events before it truncates past them.
+func (w *logWatcher) truncate(node string, t truncation) {
+	if n := w.pending[node]; n != nil {
+		if w.pendingLen -= len(n.truncate(t, nil)); len(n.incarnations) == 0 {
+			delete(w.pending, node)
+		}
+	}
+	events := w.withdrawn[node]
+	maps.DeleteFunc(events, func(_ eventNumber, c eventCopy) bool { return c.position.time <= t.cutoff.time })
+	if len(events) == 0 {
+		delete(w.withdrawn, node)
 	}
 }
 
@@ -86,7 +172,7 @@ func (w *logWatcher) add(arrival uint64, u *Update) {
 		n = new(nodeLog)
 		w.pending[u.Replica.Node] = n
 	}
-	n.ensureIncarnation(u.Replica.Epoch).put(logEntry{arrival, u})
+	n.ensureIncarnation(numberOf(u).epoch).put(logEntry{arrival, u})
 	w.pendingLen++
 }
 
@@ -96,13 +182,14 @@ func (w *logWatcher) remove(u *Update) (arrival uint64, ok bool) {
 	if n == nil {
 		return 0, false
 	}
-	for _, c := range n.incarnation(u.Replica.Epoch).after(func(e *Update) bool { return e.Version < u.Version }) {
+	epoch := numberOf(u).epoch
+	for _, c := range n.incarnation(epoch).after(func(e *Update) bool { return e.Version < u.Version }) {
 		if !c.mixed && c.events[0].update.Version > u.Version {
 			continue
 		}
-		if i := slices.IndexFunc(c.events, func(e logEntry) bool { return e.update.Version == u.Version }); i >= 0 {
+		if i := slices.IndexFunc(c.events, func(e logEntry) bool { return e.update.Dot == u.Dot }); i >= 0 {
 			w.pendingLen--
-			return c.events[i].seq, n.remove(u.Replica.Epoch, c.events[i].seq, u.Dot)
+			return c.events[i].seq, n.remove(epoch, c.events[i].seq, u.Dot)
 		}
 	}
 	return 0, false

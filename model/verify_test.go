@@ -43,7 +43,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		{"set element", &set, elem, func() { set.state.groups.Delete(keyOf(elem)) }},
 		{"register value", &register, value, func() { register.state.groups.Delete("k") }},
 		{"log event", &log, event, func() { log.nodes.Delete("n") }},
-		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").cutoff.time++ }},
+		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").truncations[0].cutoff.time++ }},
 		{"text insert", &text, insert, func() { text.runs.byName.Delete("k") }},
 		{"presence value", &presence, value, func() { presence.nodes.Delete(nodeOf(value)) }},
 		{"present node", &presence, value, func() { presence.present.Delete(nodeOf(value)) }},

@@ -71,15 +71,17 @@ func TestLogKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// A log holds, in order, the events that no incarnation of their node has truncated.
+// A log holds, in order, the events that no incarnation of their node has seen and truncated.
 func TestLogMatchesReference(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
 		c := newCluster(t, seed, func() model.Handle { return new(model.Log[string]) })
-		written, cuts := map[clock.Dot]model.Event[string]{}, map[clock.Dot]model.Event[string]{}
-		before := func(a, b model.Event[string]) bool {
-			return cmp.Or(cmp.Compare(a.Time, b.Time), a.Replica.Compare(b.Replica)) < 0
+		written := map[clock.Dot]model.Event[string]{}
+		type cut struct {
+			through clock.Timestamp
+			dropped clock.Vector // by the writer, or by the truncations that it knew
 		}
+		cuts := map[clock.Dot]cut{}
 		var had []model.Event[string]
 		for step := range 40 {
 			h := c.step(func(h *testhost.Host) error {
@@ -93,19 +95,26 @@ func TestLogMatchesReference(t *testing.T) {
 					written[u.Dot] = model.Event[string]{Value: string(u.Value), Replica: u.Replica, Version: u.Version, Time: u.Time}
 					return
 				}
+				var next cut
+				writer := c.node(u.Replica)
 				for _, e := range had { // the events that the writer dropped must be dropped everywhere
-					if !slices.Contains(events(c.node(u.Replica).Model.(*model.Log[string])), e) {
-						cuts[u.Dot] = e
+					if !slices.Contains(events(writer.Model.(*model.Log[string])), e) {
+						next.through = e.Time
+						next.dropped.Set(e.Replica, e.Version)
 					}
 				}
+				for known := range c.known[writer] {
+					if known.Replica.Node == u.Replica.Node {
+						next.dropped.Merge(cuts[known].dropped)
+					}
+				}
+				cuts[u.Dot] = next
 			})
 			var want []model.Event[string]
 			for dot := range c.known[h] {
 				e, ok := written[dot]
 				for known := range c.known[h] {
-					if last, is := cuts[known]; is && last.Replica.Node == dot.Replica.Node {
-						ok = ok && before(last, e)
-					}
+					ok = ok && (e.Time > cuts[known].through || !cuts[known].dropped.Covers(dot))
 				}
 				if ok {
 					want = append(want, e)
