@@ -79,8 +79,9 @@ func (m *Presence[V]) Delete(ctx context.Context) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if u := m.nodes.Get(m.self.Self().Node); isLive(u) {
-			tx.Put(withdrawal(u))
+		// If another node has withdrawn the value, Tend would restore it.
+		if u := m.nodes.Get(m.self.Self().Node); isLive(u) || m.ownValue != nil {
+			tx.Put(withdrawal(cmp.Or(u, m.ownValue)))
 		}
 		return nil
 	})
@@ -131,8 +132,8 @@ func (m *Presence[V]) Len() int {
 }
 
 // Tend implements [Tender]. It withdraws a value left by an earlier incarnation of this node, and
-// restores this node's value if another node withdrew it. On the present node whose name sorts
-// first, it also withdraws the values of [Removed] nodes.
+// restores this node's value if another node withdrew it or a node with the same name replaced it. On
+// the present node whose name sorts first, it also withdraws the values of [Removed] nodes.
 func (m *Presence[V]) Tend(ctx context.Context) error {
 	if m.host == nil {
 		return ErrDetached
@@ -164,7 +165,7 @@ func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next
 	self := m.self.Self()
 	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
-	case m.ownValue != nil && !isLive(u):
+	case m.ownValue != nil && !sameUpdate(u, m.ownValue):
 		put(Draft{Value: m.ownValue.Value, Kind: m.ownValue.Kind})
 	case m.ownValue == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
 		put(withdrawal(u))
@@ -209,6 +210,9 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 	if old != nil {
 		switch c := compareRanks(u, old); {
 		case c < 0:
+			if rankOf(old).epoch > u.Replica.Epoch { // Tend writes u again once this node has a later epoch
+				m.noteOwn(u)
+			}
 			return Effect{Redundant: true}
 		case c == 0:
 			return Effect{}
@@ -222,16 +226,21 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 	}
 	m.nodes.Set(strings.Clone(name), u) // copy the key, which outlives u
 	m.classify(name)
-	if m.self != nil && m.self.Self() == u.Replica && u.Replica.Node == name {
-		if m.ownValue = u; u.IsTombstone() {
-			m.ownValue = nil
-		}
-	}
+	m.noteOwn(u)
 	if old == nil {
 		return Effect{}
 	}
 	m.superseded[0] = old
 	return Effect{Superseded: m.superseded[:]}
+}
+
+// noteOwn updates m.ownValue if this incarnation wrote u about itself.
+func (m *Presence[V]) noteOwn(u *Update) {
+	if m.self != nil && m.self.Self() == u.Replica && u.Replica.Node == nodeOf(u) {
+		if m.ownValue = u; u.IsTombstone() {
+			m.ownValue = nil
+		}
+	}
 }
 
 // Discard implements [Model].
