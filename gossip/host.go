@@ -18,6 +18,7 @@ var (
 	_ model.Host         = (*host)(nil)
 	_ model.DraftHost    = (*host)(nil)
 	_ model.LineageHost  = (*host)(nil)
+	_ model.PruningHost  = (*host)(nil)
 	_ model.ReleaseHost  = (*host)(nil)
 	_ model.ReportHost   = (*host)(nil)
 	_ model.SeedHost     = (*host)(nil)
@@ -184,6 +185,9 @@ func (h *host) Upgraded() bool { return h.node.core.Engine.Upgraded() }
 
 // Stable implements model.StableHost.
 func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime() }
+
+// IsPruned implements model.PruningHost.
+func (h *host) IsPruned(d clock.Dot) bool { return h.node.core.Engine.IsVanished(d.Replica) }
 
 // Seed implements model.SeedHost.
 func (h *host) Seed() uint64 { return rand.Uint64() }

@@ -270,6 +270,10 @@ func (n *Node) connect(t transport.Transport) {
 	hasSeeds := len(cfg.Join) > 0 || cfg.Discover != nil
 	onSynced := func(now time.Time) {
 		n.lineage.Synced(now, n.core.Engine, hasSeeds)
+		if !n.core.Engine.MissesMembers(now) {
+			n.standings.MarkSynced()
+			n.maintenance.Wake()
+		}
 		n.waiters.Check(now, nil)
 	}
 	n.startup = startup.Begin(n.core, startup.Config{

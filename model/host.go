@@ -161,7 +161,7 @@ func awaitSynced(ctx context.Context, h Host) bool {
 var errNoVersion = errors.New("model: the host does not implement VersionHost, which this model requires")
 
 // VersionHost is a [Host] that reports the version of the next local update. [Counter.AddTTL],
-// [List], and [Text] require it.
+// [List], and [Text] require it, and [Log] uses it to number its events.
 type VersionHost interface {
 	// Next returns the version that the next update will have. Call it only in a function passed to
 	// Write.
@@ -201,6 +201,14 @@ type StableHost interface {
 	// Stable returns a time up to which every member is known to have applied every update while
 	// clean. It returns 0 if no such time is known. Call it only in a function passed to Write.
 	Stable() clock.Timestamp
+}
+
+// PruningHost is a [Host] that prunes the replicas that have ended and whose updates no member
+// retains. [Set] and [Register] use it to write smaller updates.
+type PruningHost interface {
+	// IsPruned reports whether the replica of d has been pruned, so that no member retains d or an
+	// earlier update of that replica. Call it only in a function passed to Write.
+	IsPruned(d clock.Dot) bool
 }
 
 // DraftHost is a [Host] with a faster path for writes that do not depend on the current state.
@@ -279,12 +287,4 @@ type MemberWatcher interface {
 	// NoteMember records that the [Standing] of node has changed. It is called under the same
 	// conditions as Note.
 	NoteMember(node string)
-}
-
-// stableTime returns the host's stable time, or 0 if it is unknown.
-func stableTime(h Host) clock.Timestamp {
-	if s, ok := h.(StableHost); ok {
-		return s.Stable()
-	}
-	return 0
 }

@@ -86,18 +86,42 @@ func (s *siblings) put(u *Update, old, group []*Update) {
 	}
 }
 
-// contextAfter returns the context for a new update that supersedes all of group. It omits the
-// context of a stable sibling, because no member retains those updates. It still includes the
-// sibling's own dot, because members do retain the sibling.
-func contextAfter(group []*Update, stable clock.Timestamp) clock.Vector {
+// stability is what a writer knows about the updates that the other members retain.
+type stability struct {
+	through clock.Timestamp // see StableHost; 0 if it is unknown
+	pruned  PruningHost     // nil if the host does not prune
+}
+
+// stableTime returns what h knows about stable updates. Call it only in a function passed to Write.
+func stableTime(h Host) (s stability) {
+	if stable, ok := h.(StableHost); ok {
+		s.through = stable.Stable()
+	}
+	s.pruned, _ = h.(PruningHost)
+	return s
+}
+
+// smallContext is the number of entries up to which a context keeps those of pruned replicas. A node
+// that skips from an update to a replacement with a shorter context needs a resync, so entries are
+// dropped several at a time.
+const smallContext = 8
+
+// contextAfter returns the context for a new update that supersedes all of group. It always includes
+// the siblings' own dots, because members retain the siblings. Of their contexts, it omits what no
+// member retains: the whole context of a stable sibling, and the entries of pruned replicas. The
+// second rule bounds the context of a key that is written too often for any sibling to be stable.
+func contextAfter(group []*Update, stable stability) clock.Vector {
 	var entries []clock.Entry
 	for _, u := range group {
 		entries = append(entries, clock.Entry(u.Dot))
-		if u.Time <= stable {
+		if u.Time <= stable.through {
 			continue
 		}
+		trim := stable.pruned != nil && u.Context.Len() > smallContext
 		for i := range u.Context.Len() {
-			entries = append(entries, u.Context.At(i))
+			if e := u.Context.At(i); !trim || !stable.pruned.IsPruned(clock.Dot(e)) {
+				entries = append(entries, e)
+			}
 		}
 	}
 	return clock.NewVector(entries)

@@ -19,8 +19,12 @@ type Standings struct {
 	// settled is when this node has run for removeAfter. From then on, a node that membership never
 	// reported may have been forgotten by all members.
 	settled time.Time
+	// synced means that this node has its cluster's member list. While it has a present peer, it then
+	// knows as much as a node that has run for removeAfter.
+	synced bool
 
 	of      map[string]model.Standing
+	present int // present nodes
 	before  int // present nodes whose names sort before self
 	removed int // removed nodes
 }
@@ -40,11 +44,16 @@ func (s *Standings) Of(node string, heard clock.Timestamp) model.Standing {
 	}
 	// A node's updates can arrive before membership reports it, or long after it was forgotten.
 	now := time.Now()
-	if now.Before(s.settled) || now.Before(heard.Time().Add(s.removeAfter)) {
+	knowsMembers := s.synced && s.present > 0 || !now.Before(s.settled)
+	if !knowsMembers || now.Before(heard.Time().Add(s.removeAfter)) {
 		return model.Absent
 	}
 	return model.Removed
 }
+
+// MarkSynced records that this node has caught up with its cluster, and misses no member that it
+// remembers from before its start.
+func (s *Standings) MarkSynced() { s.synced = true }
 
 // IsFirst reports whether this node's name sorts before those of all present nodes.
 func (s *Standings) IsFirst() bool { return s.before == 0 }
@@ -55,8 +64,10 @@ func (s *Standings) Set(c Change) {
 		switch standing, ok := s.of[c.Name]; {
 		case ok && standing == model.Removed:
 			s.removed += sign
-		case ok && standing == model.Present && c.Name < s.self:
-			s.before += sign
+		case ok && standing == model.Present:
+			if s.present += sign; c.Name < s.self {
+				s.before += sign
+			}
 		}
 	}
 	count(-1)
