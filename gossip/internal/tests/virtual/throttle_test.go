@@ -221,14 +221,17 @@ func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 		if err := a.Map.Delete(t.Context(), "exhaust 2"); err != nil {
 			t.Error(err)
 		}
-		if err := a.Map.Delete(t.Context(), "never there"); err != nil {
-			t.Error(err)
-		}
 		if d := time.Since(begin); d != 0 {
 			t.Errorf("writes to unsent keys waited for %v, want 0", d)
 		}
 		if err := a.Map.TrySet(t.Context(), "another", "v"); !errors.Is(err, gossip.ErrThrottled) {
 			t.Errorf("TrySet of another key: %v, want ErrThrottled", err)
+		}
+		if err := a.Map.TryEdit(t.Context(), func(e *model.MapEdit[string]) error {
+			e.Delete("never there")
+			return nil
+		}); !errors.Is(err, gossip.ErrThrottled) {
+			t.Errorf("deleting an absent key: %v, want ErrThrottled", err)
 		}
 		net.SetFaults(memnet.Faults{})
 		fixture.Eventually(t, 10*time.Second, "both nodes agree", fixture.Agree(a, b))
