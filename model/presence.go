@@ -28,7 +28,7 @@ var (
 //
 // Each node hides the values of nodes that it considers to have failed or left, and shows them
 // again if those nodes return. A value belongs to one incarnation: a restarted node withdraws its
-// previous value shortly after it can write again.
+// previous value shortly after it has attached the space and can write again.
 //
 // When a node is [Removed], another node deletes its value to free the memory. If the same
 // incarnation returns after all, it restores its value automatically.

@@ -161,6 +161,7 @@ func (c *cluster) start(m *machine) *node {
 		cfg.Metadata = []byte(m.name)
 	}
 	n := &node{machine: m, history: c.history, report: c.report, attached: map[*space]*attachment{}}
+	m.latest = n
 	n.Node, err = gossip.Start(c.driver.ctx, cfg)
 	c.must(err)
 	c.nodes, c.running = append(c.nodes, n), append(c.running, n)

@@ -16,6 +16,7 @@ type machine struct {
 	side    int      // of the partition
 	relays  []*space // spaces that it does not attach
 	retired bool     // Retire has succeeded for it
+	latest  *node    // its latest start
 
 	// held covers the writes that the machine's state is known to reflect. Unlike Status.Vector, it
 	// grows only while the node is clean, and keeps pruned incarnations.
