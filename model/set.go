@@ -2,8 +2,10 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -30,8 +32,10 @@ var (
 //	var carts model.Set[string]
 //	err := node.Attach("carts", &carts)
 //
-// Two elements are equal if their encodings are equal, or if they are integers with the same value.
-// The zero value is ready to attach. Once attached, a Set is safe for concurrent use.
+// Two elements are equal if they read back as values with equal encodings, even if they are stored
+// differently. So 5 and int64(5) are one element of a Set[any], and an element that was written with
+// another version of T is the element that it reads as. The zero value is ready to attach. Once
+// attached, a Set is safe for concurrent use.
 //
 // An element costs one update, plus one for each concurrent add. A removed element costs one
 // tombstone until it is garbage-collected. Each update also records which writes to its element it
@@ -40,15 +44,15 @@ var (
 type Set[T any] struct {
 	// Codec encodes elements, and must encode equal elements identically. If it is nil, []byte and
 	// string elements are stored unchanged and other types are stored as msgpack. Set it before
-	// attaching the set.
+	// attaching the set. The set also calls it while the node is locked, once for each new element.
 	Codec Codec[T]
 
-	host  Host
-	codec Codec[T]
-	state siblings        // the elements of all sets; updates with malformed keys are retained, but never read
-	sizes index.Tree[int] // the number of elements in each nonempty set
-
-	integers bool // elements are integers, which have several encodings
+	host    Host
+	codec   Codec[T]
+	kind    Kind            // of the adds that this handle writes
+	state   siblings        // the elements of all sets; updates with malformed keys are retained, but never read
+	sizes   index.Tree[int] // the number of elements in each nonempty set
+	aliases aliases
 }
 
 // Add adds elems to the named set. Either all are added or none is. Adding an element that is
@@ -78,19 +82,21 @@ func (m *Set[T]) TryAdd(ctx context.Context, set string, elems ...T) error {
 }
 
 func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Duration, elems []T) error {
-	return m.write(ctx, wait, set, elems, func(tx *Tx, key []byte) {
-		if present := m.presentKeys(key); len(present) > 0 {
-			key = present[0]
+	return m.write(ctx, wait, set, elems, func(tx *Tx, key []byte, present [][]byte) {
+		if len(present) == 0 {
+			present = [][]byte{key}
 		}
-		tx.Put(Draft{Key: key, Context: contextAfter(m.state.groups.Get(unsafeString(key)), stableTime(m.host)), TTL: ttl})
+		for _, key := range present { // all of them, so that none keeps its earlier expiry time
+			tx.Put(Draft{Key: key, Kind: m.kind, Context: contextAfter(m.state.groups.Get(unsafeString(key)), stableTime(m.host)), TTL: ttl})
+		}
 	})
 }
 
 // Remove removes elems from the named set, ignoring any that are not in it. It blocks and fails as
 // [Map.Set] does.
 func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
-	return m.write(ctx, true, set, elems, func(tx *Tx, key []byte) {
-		for _, key := range m.presentKeys(key) {
+	return m.write(ctx, true, set, elems, func(tx *Tx, _ []byte, present [][]byte) {
+		for _, key := range present {
 			m.putTombstone(tx, key, m.state.groups.Get(unsafeString(key)))
 		}
 	})
@@ -158,24 +164,29 @@ func containsDot(updates []*Update, dot clock.Dot) bool {
 // Clear is an alias for [Set.Delete].
 func (m *Set[T]) Clear(ctx context.Context, set string) error { return m.Delete(ctx, set) }
 
-// write encodes elems and calls put once for each distinct key, in sorted order.
-func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, put func(tx *Tx, key []byte)) error {
+// write encodes elems and calls put once for each distinct element, in sorted order. It passes the
+// element's key, and the keys under which the element is present.
+func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, put func(tx *Tx, key []byte, present [][]byte)) error {
 	if m.host == nil {
 		return ErrDetached
 	}
-	keys := make([][]byte, len(elems))
+	type element struct {
+		key []byte
+		id  string
+	}
+	all := make([]element, len(elems))
 	for i, e := range elems {
 		key, err := m.key(set, e)
 		if err != nil {
 			return fmt.Errorf("model: encode element of %q: %w", set, err)
 		}
-		keys[i] = key
+		all[i] = element{key, m.identityOfArgument(key)}
 	}
-	slices.SortFunc(keys, bytes.Compare)
-	keys = slices.CompactFunc(keys, bytes.Equal)
+	slices.SortStableFunc(all, func(a, b element) int { return strings.Compare(a.id, b.id) })
+	all = slices.CompactFunc(all, func(a, b element) bool { return a.id == b.id })
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		for _, key := range keys {
-			put(tx, key)
+		for _, e := range all {
+			put(tx, e.key, m.presentKeys(e.key, e.id))
 		}
 		return nil
 	})
@@ -191,27 +202,62 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 		return false
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.state.has(unsafeString(key)) || m.integers && len(m.presentKeys(key)) > 0
+	if m.hasElement(unsafeString(key)) || m.aliases.used && m.hasKey(unsafeString(key)) {
+		return true
+	}
+	id := m.identityOfArgument(key)
+	return id != unsafeString(key) && m.hasElement(id)
 }
 
-// presentKeys returns the keys under which the element with the given key is visible. Besides
-// key itself, an integer may be present in the encodings of programs that use other integer types.
-func (m *Set[T]) presentKeys(key []byte) [][]byte {
-	var keys [][]byte
-	if m.state.has(unsafeString(key)) {
-		keys = append(keys, key)
-	}
-	if !m.integers {
-		return keys
-	}
-	_, elem, _ := splitKey(key)
-	for _, form := range value.IntegerForms(elem) {
-		other := slices.Concat(key[:len(key)-len(elem)], form)
-		if !bytes.Equal(form, elem) && m.state.has(unsafeString(other)) {
-			keys = append(keys, other)
+// hasKey reports whether key has a visible add that was written with this handle's encoding.
+func (m *Set[T]) hasKey(key string) bool {
+	return m.isReadable(m.state.groups.Get(key), m.state.expiredThrough)
+}
+
+// isReadable reports whether group has a visible add that was written with this handle's encoding.
+func (m *Set[T]) isReadable(group []*Update, expiredThrough clock.Timestamp) bool {
+	for _, u := range group {
+		if isVisible(u, expiredThrough) && (u.Kind == m.kind || u.Kind == 0 || m.kind == 0) {
+			return true
 		}
 	}
-	return keys
+	return false
+}
+
+// hasElement reports whether the element with the given identity is present under any key.
+func (m *Set[T]) hasElement(id string) bool {
+	if !m.aliases.used {
+		return m.hasKey(id)
+	}
+	if keys := m.aliases.keys.Get(id); keys != nil {
+		return slices.ContainsFunc(keys, m.hasKey)
+	}
+	return m.hasKey(id) && m.aliases.identity(id) == id
+}
+
+// presentKeys returns the keys under which the element with the given key and identity is present.
+func (m *Set[T]) presentKeys(key []byte, id string) [][]byte {
+	var present [][]byte
+	own := unsafeString(key)
+	if m.hasKey(own) {
+		present = append(present, key)
+	}
+	if !m.aliases.used && id == own {
+		return present
+	}
+	// Usually at most two of these identities differ. All three can if reading changes an element
+	// each time.
+	var others []string
+	for _, id := range []string{own, id, m.aliases.identity(own)} {
+		others = append(append(others, id), m.aliases.keys.Get(id)...)
+	}
+	slices.Sort(others)
+	for _, other := range slices.Compact(others) {
+		if other != own && other != noIdentity && m.hasKey(other) {
+			present = append(present, []byte(other))
+		}
+	}
+	return present
 }
 
 // Len returns the number of elements in the named set, including any that cannot be decoded.
@@ -223,7 +269,7 @@ func (m *Set[T]) Len(set string) int {
 	return m.sizes.Get(set)
 }
 
-// All returns an iterator over the elements of the named set, sorted by their encodings, skipping
+// All returns an iterator over the elements of the named set, sorted by stored bytes, skipping
 // any that cannot be decoded. It reads a snapshot taken when iteration starts, so the loop body may
 // write to m.
 func (m *Set[T]) All(set string) iter.Seq[T] {
@@ -232,27 +278,70 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 			return
 		}
 		reader := m.host.RLock()
-		view := m.state.snapshot()
+		view := m.snapshot()
 		m.host.RUnlock(reader)
-		shown := map[any]bool{} // integers already yielded
-		for _, group := range view.visible(setPrefix(set)) {
-			u := newestVisible(group, view.expiredThrough)
-			elem, err := m.elem(u.Key)
-			if err != nil {
-				reportUndecodable(m.host, u, err)
-				continue
+		for key, group := range view.visible(setPrefix(set)) {
+			_, first, err := m.listed(view, key, group)
+			var elem T
+			if first {
+				elem, err = m.elem(group[0].Key)
 			}
-			if m.integers {
-				if shown[elem] {
-					continue
-				}
-				shown[elem] = true
+			if err != nil {
+				reportUndecodable(m.host, newestVisible(group, view.expiredThrough), err)
+			}
+			if err != nil || !first {
+				continue
 			}
 			if !yield(elem) {
 				return
 			}
 		}
 	}
+}
+
+// setView is the state of a Set at one moment. Reading it needs no lock.
+type setView struct {
+	siblingsView
+	ids  index.View[string]
+	keys index.View[[]string]
+}
+
+// snapshot returns the current state in constant time. The caller must hold the lock.
+func (m *Set[T]) snapshot() setView {
+	view := setView{siblingsView: m.state.snapshot()}
+	if m.aliases.used {
+		view.ids, view.keys = m.aliases.ids.Snapshot(), m.aliases.keys.Snapshot()
+	}
+	return view
+}
+
+var errUnwritable = errors.New("the element cannot be encoded again, so it could not be removed")
+
+// listed returns the identity of a visible key with the given group, and reports whether the element
+// is listed under that key. An element with several keys is listed under the first. The error says
+// why the key does not count as an element.
+func (m *Set[T]) listed(view setView, key string, group []*Update) (id string, first bool, err error) {
+	if !m.isReadable(group, view.expiredThrough) {
+		if m.kind == kindPlain {
+			return "", false, errNotPlain
+		}
+		return "", false, errPlain
+	}
+	if view.ids.Len() == 0 {
+		return key, true, nil
+	}
+	id, isAlias := view.ids.Lookup(key)
+	if !isAlias {
+		id = key
+	} else if id == noIdentity {
+		return "", false, errUnwritable
+	}
+	for _, other := range view.keys.Get(id) {
+		if m.isReadable(view.groups.Get(other), view.expiredThrough) {
+			return id, other == key, nil
+		}
+	}
+	return id, true, nil
 }
 
 // Names returns an iterator over the names of the nonempty sets, in sorted order.
@@ -293,13 +382,16 @@ func (m *Set[T]) Expire(u *Update) {
 	m.state.expire(u)
 }
 
-// resize updates the size of u's set after a change to u's element. The argument before is the
-// earlier value of m.state.live.
+// resize updates the aliases and the size of u's set after a change to u's key. The argument before
+// is the earlier value of m.state.live.
 func (m *Set[T]) resize(u *Update, before int) {
 	growth := m.state.live - before
 	name, ok := setName(u.Key)
 	if growth == 0 || !ok {
 		return
+	}
+	if growth > 0 && !m.aliases.add(keyOf(u), m.identity(u.Key), m.state.has) || growth < 0 && !m.aliases.remove(keyOf(u)) {
+		return // the element has another key
 	}
 	size := m.sizes.Edit(name)
 	if size == nil {
@@ -325,17 +417,50 @@ func (m *Set[T]) Bind(h Host) error {
 	if err != nil {
 		return err
 	}
-	m.host, m.codec = h, codec
-	if c, ok := codec.(value.Codec[T]); ok {
-		m.integers = c.IsInteger()
-	}
+	m.host, m.codec, m.kind = h, codec, kindOf(codec)
 	return nil
 }
 
 // An update's key is the set's length-prefixed name, followed by the encoded element.
 
 func (m *Set[T]) key(set string, elem T) ([]byte, error) {
-	return m.codec.Append(appendString(nil, set), elem)
+	const typicalSize = 24 // of an element
+	return m.codec.Append(appendString(make([]byte, 0, len(set)+typicalSize), set), elem)
+}
+
+// identity returns the identity of the element in key (see aliases). The result may alias key.
+func (m *Set[T]) identity(key []byte) string {
+	if m.kind == kindPlain || m.codec == nil {
+		return unsafeString(key)
+	}
+	_, stored, _ := splitKey(key)
+	builtin, isBuiltin := m.codec.(value.Codec[T])
+	if isBuiltin && builtin.IsIdentity(stored) {
+		return unsafeString(key)
+	}
+	elem, err := m.codec.Decode(stored)
+	if err != nil {
+		return unsafeString(key)
+	}
+	id := append(make([]byte, 0, len(key)), key[:len(key)-len(stored)]...)
+	if isBuiltin {
+		id, err = builtin.AppendIdentity(id, elem)
+	} else {
+		id, err = m.codec.Append(id, elem)
+	}
+	if err != nil {
+		return noIdentity
+	}
+	return unsafeString(id)
+}
+
+// identityOfArgument is like identity for a key that this handle has just encoded. A custom Codec
+// already encodes equal elements identically.
+func (m *Set[T]) identityOfArgument(key []byte) string {
+	if m.kind != kindMsgpack {
+		return unsafeString(key)
+	}
+	return cmp.Or(m.identity(key), unsafeString(key))
 }
 
 // setPrefix returns the start of the keys of the named set's elements.
@@ -395,12 +520,15 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 		w := &stateWatcher[struct{}]{
 			prefix:   cfg.Prefix,
 			nameOf:   nameInKey,
-			snapshot: func() iter.Seq2[string, struct{}] { return elementKeys(m.state.snapshot(), cfg.Prefix) },
+			snapshot: func() iter.Seq2[string, struct{}] { return m.identities(m.snapshot(), cfg.Prefix) },
 			key: func(u *Update) (string, bool) {
-				_, ok := setName(u.Key)
-				return string(u.Key), ok
+				if _, ok := setName(u.Key); !ok || !m.aliases.used {
+					return string(u.Key), ok
+				}
+				id := m.identity(u.Key) // m.aliases may have dropped the key by now
+				return strings.Clone(id), id != noIdentity
 			},
-			read:     func(key string) (struct{}, bool) { return struct{}{}, m.state.has(key) },
+			read:     func(id string) (struct{}, bool) { return struct{}{}, m.hasElement(id) },
 			equal:    func(_, _ struct{}) bool { return true },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
@@ -416,9 +544,10 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 	}
 }
 
-// elementKeys iterates in order over the keys of the visible elements in the sets whose names start
-// with prefix. Keys start with the length of the name, so it searches once for each length in use.
-func elementKeys(view siblingsView, prefix string) iter.Seq2[string, struct{}] {
+// identities iterates over the identities of the elements in the sets whose names start with prefix,
+// in the order of All. Keys start with the length of the name, so it searches once for each length in
+// use.
+func (m *Set[T]) identities(view setView, prefix string) iter.Seq2[string, struct{}] {
 	// nextLength returns the encoded length in the first well-formed key from start on.
 	nextLength := func(start string) (string, bool) {
 		for key := range view.groups.From(start) {
@@ -430,8 +559,11 @@ func elementKeys(view siblingsView, prefix string) iter.Seq2[string, struct{}] {
 	}
 	return func(yield func(string, struct{}) bool) {
 		for length, ok := nextLength(""); ok; {
-			for key := range view.visible(length + prefix) {
-				if name, ok := setName(unsafeBytes(key)); ok && strings.HasPrefix(name, prefix) && !yield(key, struct{}{}) {
+			for key, group := range view.visible(length + prefix) {
+				if name, ok := setName(unsafeBytes(key)); !ok || !strings.HasPrefix(name, prefix) {
+					continue
+				}
+				if id, first, _ := m.listed(view, key, group); first && !yield(id, struct{}{}) {
 					return
 				}
 			}

@@ -67,7 +67,7 @@ func (a mapSorter) value(pos int, s *shape) int {
 		case i%2 == 0:
 			key, value = from, pos
 			if s != nil && s.kind == reflect.Struct {
-				next = s.names[stringValue(a.b[from:pos])]
+				next = s.named(stringValue(a.b[from:pos]))
 			}
 		case sorts:
 			entries = append(entries, encodedEntry{a.b[key:value], a.b[key:pos]})

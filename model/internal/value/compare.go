@@ -31,11 +31,12 @@ type comparer struct {
 	dynamic         shapeCache // shapes of the types found in interfaces
 }
 
-// readsBack returns an error unless b decodes as v.
+// readsBack returns an error unless b decodes as v. A value without exactPrefix must also do so on a
+// released node.
 func (c *comparer) readsBack(b []byte, v reflect.Value, s *shape) (err error) {
 	defer recoverAsError(&err)
 	back := reflect.New(v.Type())
-	if err := decodeValue(b, back.Interface(), s); err != nil {
+	if err := decodeAs(b, back.Interface(), s, readAsReleased); err != nil {
 		return err
 	}
 	return c.same(v, back.Elem(), s, false)
@@ -236,7 +237,7 @@ func encodeAsRead(v reflect.Value, s *shape) ([]byte, error) {
 		return nil, err
 	}
 	back := reflect.New(v.Type()).Elem()
-	if err := decodeExact(b, back, s); err != nil {
+	if err := walk(b, back, s, readExact); err != nil {
 		return nil, err
 	}
 	b, _, err = encodeExact(back, s)
@@ -283,7 +284,7 @@ func marshalsAsZero(v reflect.Value, s *shape) bool {
 		return false
 	}
 	back := reflect.New(v.Type())
-	if decodeValue(b, back.Interface(), s) == nil && back.Elem().IsZero() {
+	if decodeAs(b, back.Interface(), s, readAsReleased) == nil && back.Elem().IsZero() {
 		return true
 	}
 	zero, err := marshal(reflect.Zero(v.Type()))

@@ -107,7 +107,7 @@ func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
 		return ok
 	case opByteArray:
 		b, ok := r.bytes()
-		return ok && copy(unsafe.Slice((*byte)(v), p.size), b) == len(b)
+		return ok && len(b) == int(p.size) && copy(unsafe.Slice((*byte)(v), p.size), b) == len(b)
 	case opArray, opStrings, opSlice:
 		return r.elements(p, v)
 	case opStringMap:
@@ -175,6 +175,9 @@ func (r *directReader) bytes() ([]byte, bool) {
 }
 
 func (r *directReader) string() (string, bool) {
+	if r.pos < len(r.b) && msgpcode.IsBin(r.b[r.pos]) {
+		return "", false
+	}
 	b, ok := r.bytes()
 	if len(b) == 0 || len(r.b) > maxAliased {
 		return string(b), ok
@@ -251,7 +254,7 @@ type sliceHeader struct {
 func (r *directReader) elements(p *plan, v unsafe.Pointer) bool {
 	n, ok := r.length(false)
 	switch {
-	case !ok || p.op == opArray && n > p.typ.Len():
+	case !ok || p.op == opArray && n != p.typ.Len():
 		return false
 	case p.op == opStrings: // avoids reflection
 		all := make([]string, n)

@@ -133,7 +133,7 @@ func (e *exactEncoder) usesMethods(v reflect.Value, s *shape) bool {
 	back := reflect.New(v.Type())
 	b, err := marshal(v)
 	if err == nil {
-		err = decodeValue(b, back.Interface(), s)
+		err = decodeAs(b, back.Interface(), s, readAsReleased)
 	}
 	if err != nil {
 		// Methods that are promoted through a nil pointer panic.
@@ -186,7 +186,7 @@ func (e *exactEncoder) structValue(v reflect.Value, s *shape, bare bool) error {
 		return errHidden(s.typ)
 	}
 	// The msgpack package reads any struct from a map, so an array matters only in an interface.
-	asArray := s.layout.asArray && e.generic
+	asArray := s.asArray && e.generic
 	fields := e.appendFields(nil, v, s, !asArray)
 	var err error
 	switch {

@@ -69,37 +69,15 @@ func integerBits(b []byte) (bits uint64, ok bool) {
 	return 0, false
 }
 
-// IntegerForms returns every msgpack encoding of the integer encoded in b, shortest first. It
-// returns nil if b is not an integer.
-func IntegerForms(b []byte) [][]byte {
-	bits, ok := integerBits(b)
-	if !ok {
-		return nil
-	}
-	all := make([][]byte, 0, 9)
-	if n := int64(bits); !isNegative(b[0], bits) && bits < 128 || isNegative(b[0], bits) && n >= -32 {
-		all = append(all, []byte{byte(bits)})
-	}
-	for size := range 4 { // 1, 2, 4, and 8 bytes
-		for _, code := range [...]byte{msgpcode.Uint8, msgpcode.Int8} {
-			form := binary.BigEndian.AppendUint64(nil, bits)[8-1<<size:]
-			form = append([]byte{code + byte(size)}, form...)
-			if same, _ := integerBits(form); same == bits && isNegative(form[0], same) == isNegative(b[0], bits) {
-				all = append(all, form)
-			}
-		}
-	}
-	return all
-}
-
-// checkRange returns an error if value encodes an integer that shape s cannot represent exactly.
-func (s *shape) checkRange(value []byte) error {
-	if s.kind < reflect.Int || s.kind > reflect.Float64 {
-		return nil
+// overflows reports whether value encodes an integer that the msgpack package would change in
+// reading it into shape s.
+func (s *shape) overflows(value []byte) bool {
+	if !s.isNumber() {
+		return false
 	}
 	bits, ok := integerBits(value)
 	if !ok {
-		return nil
+		return false
 	}
 	n, negative := int64(bits), isNegative(value[0], bits)
 	fits := negative == (n < 0)
@@ -113,10 +91,18 @@ func (s *shape) checkRange(value []byte) error {
 	default:
 		fits = !negative && !s.typ.OverflowUint(bits)
 	}
-	if !fits {
-		return rangeError(value[0], bits, s.typ)
+	return !fits
+}
+
+// largeFloat returns the integer encoded in value if it is above math.MaxInt64, and s is a float that
+// holds it exactly. The msgpack package would read it as negative.
+func (s *shape) largeFloat(value []byte) (float64, bool) {
+	bits, ok := integerBits(value)
+	if !ok || value[0] != msgpcode.Uint64 || bits <= math.MaxInt64 {
+		return 0, false
 	}
-	return nil
+	f := float64(bits)
+	return f, f < 1<<64 && uint64(f) == bits && (s.kind == reflect.Float64 || s.kind == reflect.Float32 && float64(float32(f)) == f)
 }
 
 // isNegative reports whether the integer with the given type code and bits is negative.

@@ -13,7 +13,6 @@ type layout struct {
 	members []member
 	hidden  bool // all fields are unexported
 	clashes bool // two fields have the same name, counting those of embedded structs
-	asArray bool // the msgpack package writes the fields without their names
 }
 
 // member is a stored field that a struct declares itself.
@@ -129,7 +128,7 @@ func (s *shape) addLayout(all shapeCache) {
 	for f := range s.typ.Fields() {
 		tag := tagOf(f)
 		if f.Name == "_msgpack" {
-			l.asArray, omitAll = tag.has("as_array") || tag.has("asArray"), tag.has("omitempty")
+			omitAll = tag.has("omitempty")
 		}
 		if tag.skip {
 			continue

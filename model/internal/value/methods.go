@@ -41,6 +41,7 @@ type methods struct {
 	trust   trust
 	encodes bool   // there is a method that encodes
 	decodes bool   // there is a method that decodes
+	binary  bool   // it is decoded by UnmarshalBinary, which would misread text
 	bare    *shape // the type without its methods; nil for trustAlways and trustFloat
 }
 
@@ -57,12 +58,13 @@ const (
 
 func methodsOf(t reflect.Type, all shapeCache) methods {
 	m := methods{encodes: implementsAny(t, msgpackEncoders, bytesEncoders), decodes: implementsAny(t, msgpackDecoders, bytesDecoders)}
+	m.binary = implementsAny(t, bytesDecoders[:1]) && !implementsAny(t, msgpackEncoders, msgpackDecoders)
 	switch {
 	case t == reflect.TypeFor[big.Float]():
 		m.trust = trustFloat
 		return m
 	case t.PkgPath() == "net/url" && t.Name() == "URL": // this package does not import net
-		m.trust = trustURL
+		m.trust, m.binary = trustURL, false // its binary form is its text
 	case !m.decodes || !m.encodes && !implementsAny(t, msgpackDecoders): // a msgpack decoder can read the default encoding
 		m.trust = trustNever
 	case t.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(t.Fields()), promotesMethods):
@@ -72,8 +74,8 @@ func methodsOf(t reflect.Type, all shapeCache) methods {
 	}
 	if t.Kind() == reflect.Struct {
 		m.bare = &shape{typ: t, kind: reflect.Struct}
-		m.bare.addLayout(all)
-		m.bare.has.irregular = true // the msgpack package would call the methods
+		m.bare.addFields(all)
+		m.bare.has.irregular, m.bare.has.walked = true, true // the msgpack package would call the methods
 	} else if u := underlying(t); u != nil {
 		m.bare = newShape(u, all)
 	} else {

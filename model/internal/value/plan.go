@@ -1,6 +1,8 @@
 package value
 
 import (
+	"bytes"
+	"encoding/binary"
 	"reflect"
 	"slices"
 	"time"
@@ -138,11 +140,16 @@ func (p *plan) appendSample(b []byte) []byte {
 		return append(b, msgpcode.FixedStrLow+4, ' ', 'A', 'a', n)
 	case opTime:
 		return append(b, msgpcode.FixExt4, timeExtension, 0, 0, 0, n)
-	case opBytes, opByteArray:
-		if p.size == 0 {
-			return append(b, msgpcode.Bin8, 0)
-		}
+	case opBytes:
 		return append(b, msgpcode.Bin8, 1, n)
+	case opByteArray:
+		return append(binary.BigEndian.AppendUint32(append(b, msgpcode.Bin32), uint32(p.size)), bytes.Repeat([]byte{n}, int(p.size))...)
+	case opArray:
+		b = binary.BigEndian.AppendUint32(append(b, msgpcode.Array32), uint32(p.typ.Len()))
+		for range p.typ.Len() {
+			b = p.elem.appendSample(b)
+		}
+		return b
 	case opStruct:
 		b = append(b, msgpcode.Map16, byte(len(p.fields)>>8), byte(len(p.fields)))
 		for _, f := range p.fields {
@@ -153,9 +160,6 @@ func (p *plan) appendSample(b []byte) []byte {
 		return p.elem.appendSample(p.key.appendSample(append(b, msgpcode.FixedMapLow+1)))
 	case opPointer:
 		return p.elem.appendSample(b)
-	}
-	if p.size == 0 {
-		return append(b, msgpcode.FixedArrayLow)
 	}
 	return p.elem.appendSample(append(b, msgpcode.FixedArrayLow+1))
 }

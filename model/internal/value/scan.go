@@ -2,8 +2,8 @@ package value
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
+	"errors"
 	"reflect"
 	"slices"
 	"unsafe"
@@ -21,20 +21,22 @@ const (
 	timeExtension = 0xff
 )
 
+var errMisread = errors.New("msgpack: the value was written with another type")
+
 // unmarshal validates b and then decodes it with the msgpack package into v, which points to a
-// value of shape s. The result hasTimes reports whether b contains a timestamp.
+// value of shape dst. The result hasTimes reports whether b contains a timestamp.
 //
 // The msgpack package allocates whatever size a header claims and recurses without limit, so five
-// bytes from the network could otherwise exhaust memory. It also silently truncates integers that
-// overflow their destination.
+// bytes from the network could otherwise exhaust memory. If the package would misread a part of b,
+// unmarshal returns errMisread and leaves v unchanged.
 func unmarshal(b []byte, v any, dst *shape) (hasTimes bool, err error) {
 	s := scanner{b: b}
-	if !dst.has.numbers || dst.has.multiValue {
-		dst = nil
-	}
 	values, err := s.all(dst)
 	if err != nil {
 		return false, err
+	}
+	if s.misread {
+		return false, errMisread
 	}
 	if values == 1 && len(s.opaque) == 0 {
 		return s.hasTimes, msgpack.Unmarshal(b, v)
@@ -70,7 +72,7 @@ func (g *guardedReader) ReadByte() (byte, error) {
 type scanner struct {
 	b        []byte
 	opaque   []int // ascending offsets of extension payloads that are not valid msgpack
-	rangeErr error // set if an integer overflows its destination
+	misread  bool  // a value was found that its destination misreads
 	hasTimes bool  // a timestamp extension was found
 }
 
@@ -79,7 +81,7 @@ func (s *scanner) all(to *shape) (values int, err error) {
 	for pos := 0; pos < len(s.b) || values == 0; values++ {
 		end, ok := s.value(pos, len(s.b), 0, to)
 		if !ok {
-			return 0, cmp.Or(s.rangeErr, ErrMalformed)
+			return 0, ErrMalformed
 		}
 		pos = end
 	}
@@ -87,12 +89,13 @@ func (s *scanner) all(to *shape) (values int, err error) {
 }
 
 // value returns the end offset of the value at pos, and reports whether the value is valid and ends
-// by end. If to is not nil, integers must fit in that shape.
+// by end. If to is not nil, it is the shape that the value will be decoded into.
 func (s *scanner) value(pos, end, depth int, to *shape) (int, bool) {
 	if pos >= end || depth > maxDepth {
 		return 0, false
 	}
-	switch c := s.b[pos]; { // fast path: these are common, and never overflow
+	switch c := s.b[pos]; { // fast path: these are common, and most shapes read or reject them
+	case to != nil && (to.kind == reflect.Invalid || to.kind == reflect.Array):
 	case c <= msgpcode.PosFixedNumHigh:
 		return pos + 1, true
 	case msgpcode.IsFixedString(c):
@@ -102,7 +105,9 @@ func (s *scanner) value(pos, end, depth int, to *shape) (int, bool) {
 	if !ok {
 		return 0, false
 	}
-	code := pos
+	if to != nil && to.misreads(s.b[pos:end], h) {
+		s.misread, to = true, nil
+	}
 	pos += h.size
 	switch {
 	case h.isExtension:
@@ -110,19 +115,16 @@ func (s *scanner) value(pos, end, depth int, to *shape) (int, bool) {
 	case h.values > 0:
 		return s.values(pos, end, h, depth, to)
 	}
-	pos, ok = skip(pos, end, h.data)
-	if ok && to != nil {
-		if s.rangeErr = to.checkRange(s.b[code:pos]); s.rangeErr != nil {
-			return 0, false
-		}
-	}
-	return pos, ok
+	return skip(pos, end, h.data)
 }
 
 // values is like value for the elements of the array or map with header h, which start at pos.
 func (s *scanner) values(pos, end int, h header, depth int, to *shape) (int, bool) {
 	if h.values > end-pos { // each value takes at least one byte
 		return 0, false
+	}
+	if to != nil && to.kind == reflect.Interface {
+		to = nil
 	}
 	var next *shape // shape of the value at pos
 	for i := range h.values {

@@ -1,11 +1,8 @@
 package value
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"reflect"
-	"strings"
 	"time"
 )
 
@@ -19,9 +16,9 @@ type shape struct {
 	elem *shape // element of a map, slice, or array
 
 	// How the msgpack package writes the type.
-	fields []shapeField      // struct fields in order, with embedded structs flattened
-	names  map[string]*shape // struct fields by stored name
-	sorted bool              // the keys of this map are sorted
+	fieldTable      // set for a struct
+	sorted     bool // the keys of this map are sorted
+	rejectsNil bool // nil cannot be read: a time.Time that is not behind a pointer
 
 	layout  layout  // set for a struct
 	methods methods // set for a type that has marshal methods
@@ -31,20 +28,16 @@ type shape struct {
 
 // traits records what a type contains, at any depth.
 type traits struct {
-	numbers    bool // numbers, for which a stored integer may be too large
 	unordered  bool // maps whose keys the msgpack package does not sort
 	interfaces bool
 	times      bool
 	multiValue bool // types that may encode themselves as more than one value
 	irregular  bool // types of which the msgpack package may lose or reject some values
 	recursive  bool // structs that embed themselves, on which the msgpack package overflows the stack
+	walked     bool // types that decoder must walk, whatever the stored value is
 }
 
-type shapeField struct {
-	stored string // name in msgpack
-	index  []int
-	shape  *shape
-}
+var timeType = reflect.TypeFor[time.Time]()
 
 // shapeCache holds the shapes of some types and of all types that they contain.
 type shapeCache map[reflect.Type]*shape
@@ -81,17 +74,23 @@ func (all shapeCache) add(t reflect.Type) *shape {
 }
 
 func newShape(t reflect.Type, all shapeCache) *shape {
-	t = pointee(t)
-	if s, ok := all[t]; ok {
+	key := t
+	if t = pointee(t); t != timeType { // a time differs from a pointer to one in rejectsNil
+		key = t
+	}
+	if s, ok := all[key]; ok {
 		return s
 	}
-	s := &shape{typ: t, kind: t.Kind()}
-	all[t] = s
+	s := &shape{typ: t, kind: t.Kind(), rejectsNil: key == timeType}
+	all[key] = s
 	if encodesItself(t) {
-		s.kind, s.has.times = reflect.Invalid, t == reflect.TypeFor[time.Time]()
+		s.kind, s.has.times = reflect.Invalid, t == timeType
 		s.has.irregular = !s.has.times
 		s.has.multiValue = implementsAny(t, msgpackEncoders, msgpackDecoders)
 		s.methods = methodsOf(t, all)
+		// A scanner cannot tell where the output of a msgpack method ends, and does not look into a
+		// type that is read without its methods.
+		s.has.walked = s.has.multiValue || !s.methods.decodes
 		return s
 	}
 	switch s.kind {
@@ -107,12 +106,8 @@ func newShape(t reflect.Type, all shapeCache) *shape {
 		s.has.irregular = s.kind == reflect.Array && s.isBytes() && t.Elem() != reflect.TypeFor[byte]()
 	case reflect.Struct:
 		s.addFields(all)
-		s.addLayout(all)
 	case reflect.Interface:
 		s.has.interfaces, s.has.unordered, s.has.irregular = true, true, true
-	case reflect.Float32, reflect.Float64, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
-		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		s.has.numbers = true
 	default:
 		s.has.irregular = s.isUnsupported()
 	}
@@ -128,6 +123,10 @@ func pointee(t reflect.Type) reflect.Type {
 }
 
 func (s *shape) isInteger() bool { return s.kind >= reflect.Int && s.kind <= reflect.Uint64 }
+
+func (s *shape) isNumber() bool {
+	return s.isInteger() || s.kind == reflect.Float32 || s.kind == reflect.Float64
+}
 
 // isBytes reports whether this is a slice or array that is stored as a byte string.
 func (s *shape) isBytes() bool {
@@ -157,7 +156,7 @@ func (s *shape) propagateTraits() bool {
 	was := s.has
 	add := func(in *shape) {
 		if in != nil {
-			s.has.numbers = s.has.numbers || in.has.numbers
+			s.has.walked = s.has.walked || in.has.walked
 			s.has.unordered = s.has.unordered || in.has.unordered
 			s.has.interfaces = s.has.interfaces || in.has.interfaces
 			s.has.times = s.has.times || in.has.times
@@ -187,42 +186,17 @@ func (s *shape) check() error {
 	return nil
 }
 
-// addFields adds the stored fields of a struct, including those of embedded structs.
+// addFields sets the field table and the layout of a struct, and the traits that follow from them.
 func (s *shape) addFields(all shapeCache) {
-	s.names = make(map[string]*shape)
-	for i := range s.typ.NumField() {
-		f := s.typ.Field(i)
-		name, options, _ := strings.Cut(f.Tag.Get("msgpack"), ",")
-		if name == "-" || !f.IsExported() && !f.Anonymous {
-			continue
-		}
-		in := newShape(f.Type, all)
-		if f.Anonymous && in.kind == reflect.Struct && !strings.Contains(options, "noinline") && !s.clashes(in) {
-			for _, inner := range in.fields {
-				inner.index = append([]int{i}, inner.index...)
-				s.fields = append(s.fields, inner)
-			}
-			maps.Copy(s.names, in.names)
-			continue
-		}
-		name = cmp.Or(name, f.Name)
-		s.names[name] = in
-		s.fields = append(s.fields, shapeField{name, []int{i}, in})
-		if _, alias, ok := strings.Cut(options, "alias:"); ok {
-			alias, _, _ = strings.Cut(alias, ",")
-			s.names[alias] = in
-		}
+	s.fieldTable = newFieldTable([]reflect.Type{s.typ}, all)
+	s.addLayout(all)
+	// To allocate an embedded pointer, the msgpack package starts a goroutine that never ends.
+	for f := range s.typ.Fields() {
+		s.has.walked = s.has.walked || f.Anonymous && f.Type.Kind() == reflect.Pointer && !tagOf(f).skip
 	}
-}
-
-// clashes reports whether the structs s and in have a field name in common.
-func (s *shape) clashes(in *shape) bool {
-	for name := range in.names { // order: the result does not depend on it
-		if _, ok := s.names[name]; ok {
-			return true
-		}
+	for _, f := range s.fields {
+		s.has.walked = s.has.walked || f.interned
 	}
-	return false
 }
 
 // childShape returns the shape of the i'th value in an array or map with header h that is decoded
@@ -238,13 +212,4 @@ func (s *shape) childShape(h header, i int, field *shape) *shape {
 		return s.fields[i].shape // as_array
 	}
 	return s.elem
-}
-
-// field returns the shape of the named struct field, or nil if there is none. It tries the i'th
-// field first, because fields are usually stored in order.
-func (s *shape) field(i int, name string) *shape {
-	if i < len(s.fields) && s.fields[i].stored == name {
-		return s.fields[i].shape
-	}
-	return s.names[name]
 }

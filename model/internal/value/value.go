@@ -8,11 +8,13 @@
 //
 //  1. The output of the msgpack package.
 //  2. The output of exactEncoder, if the msgpack package can decode it. Released nodes read it too.
-//  3. exactPrefix and the output of exactEncoder, which only exactDecoder reads.
+//  3. exactPrefix and the output of exactEncoder, which released nodes cannot read.
 //
 // Most types are regular (see traits). Their values always take the first form, unchecked.
 //
-// Encoded values come from the network, so they are validated before they are decoded.
+// Encoded values come from the network, so they are validated before they are decoded. They may also
+// have been written with another version of the type. The msgpack package decodes a value only after
+// a scanner has found nothing in it that the package would misread. Otherwise, decoder walks it.
 package value
 
 import (
@@ -54,9 +56,6 @@ func (c Codec[V]) WithDirect(once OnceFunc) Codec[V] {
 	c.direct = newDirectDecoder(reflect.TypeFor[V](), c.shape, once)
 	return c
 }
-
-// IsInteger reports whether values are stored as integers. See [IntegerForms].
-func (c Codec[V]) IsInteger() bool { return c.shape.isInteger() }
 
 // Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
 // v would not read back correctly.
@@ -150,19 +149,26 @@ func sortAndVerify(b []byte, v reflect.Value, s *shape) error {
 }
 
 // decodeValue decodes a value in any form into the variable that v points to, whose shape is s.
-func decodeValue(b []byte, v any, s *shape) (err error) {
+func decodeValue(b []byte, v any, s *shape) error { return decodeAs(b, v, s, readMsgpack) }
+
+// decodeAs is like decodeValue, but reads the first two forms in the given mode.
+func decodeAs(b []byte, v any, s *shape, mode readMode) (err error) {
 	defer recoverAsError(&err)
-	if len(b) > 0 && b[0] == exactPrefix {
-		return decodeExact(b[1:], reflect.ValueOf(v).Elem(), s)
+	switch {
+	case len(b) > 0 && b[0] == exactPrefix:
+		b, mode = b[1:], readExact
+	case s.has.recursive:
+		mode = readExact
+	case !s.has.walked:
+		hasTimes, err := unmarshal(b, v, s)
+		if err == nil && (hasTimes && s.has.times || s.has.interfaces) {
+			normalize(reflect.ValueOf(v).Elem(), s)
+		}
+		if !errors.Is(err, errMisread) {
+			return err
+		}
 	}
-	if s.has.recursive {
-		return decodeExact(b, reflect.ValueOf(v).Elem(), s)
-	}
-	hasTimes, err := unmarshal(b, v, s)
-	if err == nil && (hasTimes && s.has.times || s.has.interfaces) {
-		normalize(reflect.ValueOf(v).Elem(), s)
-	}
-	return err
+	return walk(b, reflect.ValueOf(v).Elem(), s, mode)
 }
 
 // panicError is a panic during encoding or decoding.

@@ -469,7 +469,7 @@ func readsAs(v, back reflect.Value) bool {
 func releasedRead(b []byte, typ reflect.Type, s *shape) (back reflect.Value, err error) {
 	defer recoverAsError(&err)
 	back = reflect.New(typ).Elem()
-	if _, err = unmarshal(b, back.Addr().Interface(), s); err == nil && s.needsNormalizing() {
+	if _, err = unmarshal(b, back.Addr().Interface(), nil); err == nil && s.needsNormalizing() {
 		normalize(back, s)
 	}
 	return back, err
@@ -512,7 +512,7 @@ func TestGeneratedShapesReadBack(t *testing.T) {
 	})
 }
 
-// No stored bytes make exactDecoder panic or allocate without limit.
+// No stored bytes make decoder panic or allocate without limit.
 func FuzzExactDecoder(f *testing.F) {
 	type value struct {
 		Events map[TimeAndName][]*TimeAndName

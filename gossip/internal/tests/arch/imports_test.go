@@ -123,6 +123,7 @@ var thirdParty = map[string][]string{
 	"github.com/vmihailenco/msgpack/v5":   {"gossip/wire", "gossip/transport/swim/internal/mlwire", "model/internal/value", "bench/..."},
 	"github.com/prometheus/client_golang": {"gossip", "gossip/internal/metrics", "gossip/internal/tests/fixture", "examples/..."},
 	"github.com/klauspost/compress":       {"gossip/transport/stream"},
+	"github.com/vmihailenco/tagparser/v2": {"model/internal/value"},
 	"github.com/zeebo/xxh3":               {"gossip", "gossip/engine/internal/updates"},
 	"github.com/coder/websocket":          {"examples/board"},
 	"golang.org/x/term":                   {"examples/..."},
