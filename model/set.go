@@ -455,9 +455,9 @@ func (m *Set[T]) identity(key []byte) string {
 }
 
 // identityOfArgument is like identity for a key that this handle has just encoded. A custom Codec
-// already encodes equal elements identically.
+// and a regular type already encode equal elements identically.
 func (m *Set[T]) identityOfArgument(key []byte) string {
-	if m.kind != kindMsgpack {
+	if builtin, ok := m.codec.(value.Codec[T]); !ok || builtin.IsRegular() {
 		return unsafeString(key)
 	}
 	return cmp.Or(m.identity(key), unsafeString(key))

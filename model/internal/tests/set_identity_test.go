@@ -160,6 +160,7 @@ func TestSetWithTwoVersionsOfItsType(t *testing.T) {
 		a, b := testhost.Attach(&m), testhost.Attach(&other)
 		b.Replica.Node = "b"
 		rng, ctx := rand.New(rand.NewPCG(seed, 0)), t.Context()
+		delivered := 0
 		for step := range 40 {
 			before := map[int]bool{}
 			for e := range m.All("s") {
@@ -179,7 +180,10 @@ func TestSetWithTwoVersionsOfItsType(t *testing.T) {
 				default: // the elements expire together
 					must(t, other.AddTTL(ctx, "s", time.Duration(step/5*5+5)*time.Millisecond, e, wide{A: e.A}))
 				}
-				exchange(a, b)
+				for _, u := range slices.Concat(a.Log[delivered:], b.Log[delivered:]) { // each once, or it expires twice
+					map[string]*testhost.Host{"a": b, "b": a}[u.Replica.Node].Receive(u)
+				}
+				delivered = len(a.Log)
 				a.Expire(step)
 				b.Expire(step)
 			}

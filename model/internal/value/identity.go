@@ -24,11 +24,17 @@ func (c Codec[V]) AppendIdentity(b []byte, v V) ([]byte, error) {
 	return all, err
 }
 
+// IsRegular reports whether V is a regular type, whose values read back without conversion.
+func (c Codec[V]) IsRegular() bool { return !c.shape.has.irregular }
+
 // IsIdentity reports whether AppendIdentity is sure to return b for the value that b decodes as, if
 // b can be decoded. It is much faster than decoding b, and recognizes the common forms only.
 func (c Codec[V]) IsIdentity(b []byte) bool {
 	if c.shape.has.walked || c.direct != nil && !c.direct.agrees() {
 		return false
+	}
+	if _, ok := integerBits(b); ok {
+		return isOwnScalar(b, c.shape.kind) || c.shape.kind == reflect.Interface && b[0] == msgpcode.Int64
 	}
 	r := identityReader{b}
 	return r.value(reflect.TypeFor[V](), c.shape, 0) && len(r.b) == 0
