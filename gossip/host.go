@@ -22,6 +22,7 @@ var (
 	_ model.ReleaseHost  = (*host)(nil)
 	_ model.ReportHost   = (*host)(nil)
 	_ model.SeedHost     = (*host)(nil)
+	_ model.SeenHost     = (*host)(nil)
 	_ model.SelfHost     = (*host)(nil)
 	_ model.StableHost   = (*host)(nil)
 	_ model.StandingHost = (*host)(nil)
@@ -188,6 +189,14 @@ func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime()
 
 // IsPruned implements model.PruningHost.
 func (h *host) IsPruned(d clock.Dot) bool { return h.node.core.Engine.IsVanished(d.Replica) }
+
+// HasSeen implements model.SeenHost. With Config.MayWrite, or among nodes of the earliest releases, even
+// a clean node can lack a live update.
+func (h *host) HasSeen(d clock.Dot) bool {
+	e := h.node.core.Engine
+	seen, void := e.HasSeen(d)
+	return seen && !void && e.Clean() && h.node.cfg.MayWrite == nil && e.Upgraded()
+}
 
 // Seed implements model.SeedHost.
 func (h *host) Seed() uint64 { return rand.Uint64() }

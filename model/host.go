@@ -203,11 +203,16 @@ type StableHost interface {
 	Stable() clock.Timestamp
 }
 
-// PruningHost is a [Host] that prunes the replicas that have ended and whose updates no member
-// retains. [Set] and [Register] use it to write smaller updates.
-type PruningHost interface {
+// HistoryHost is a [Host] that knows what became of updates that it does not retain. [List] and [Text]
+// use it to free late removals, and [Set] and [Register] to write smaller updates. Call its methods only
+// in a function passed to Write.
+type HistoryHost interface {
+	// HasSeen reports whether the model reflects the update d. If it does, but does not retain d, then
+	// d was superseded, possibly by a tombstone that has since been collected. The result is false if
+	// the host cannot be sure.
+	HasSeen(d clock.Dot) bool
 	// IsPruned reports whether the replica of d has been pruned, so that no member retains d or an
-	// earlier update of that replica. Call it only in a function passed to Write.
+	// earlier update of that replica.
 	IsPruned(d clock.Dot) bool
 }
 

@@ -26,10 +26,9 @@ var (
 //
 // The zero value is ready to attach. Once attached, a List is safe for concurrent use.
 //
-// An insert writes one update per 256 elements or 1 KiB. If the same node keeps inserting right
-// after those elements, it extends its last update, up to 256 bytes. An update's memory is freed
-// only when all of its elements have been removed. See gossip/docs/data-types.md for the cost of
-// deeply nested inserts.
+// An insert writes one update per 256 elements or 1 KiB. An update's memory is freed only when all
+// of its elements have been removed. See gossip/docs/data-types.md for the cost of deeply nested
+// inserts.
 type List[T any] struct {
 	// Codec encodes elements. If it is nil, []byte and string elements are stored unchanged and
 	// other types are stored as msgpack. Set it before attaching the list.
@@ -110,7 +109,11 @@ func (m *List[T]) chunks(list string, elems []T) ([]chunk, error) {
 			all = append(all, chunk{})
 		}
 		p := &all[len(all)-1]
-		p.value = appendString(p.value, unsafeString(b))
+		if p.count == 0 {
+			p.value = appendFirstElement(p.value, b)
+		} else {
+			p.value = appendString(p.value, unsafeString(b))
+		}
 		p.count++
 	}
 	return all, nil

@@ -19,21 +19,18 @@ import (
 // together form a run. All updates of a run have the same key, which consists of the sequence's
 // name and the run's path. There are three kinds:
 //
-//	insert     holds the elements; the author may extend the run with a longer insert
+//	insert     holds the elements
 //	remove     holds the set of all elements removed so far
-//	tombstone  all elements are removed, and the author will not extend the run
+//	tombstone  all elements are removed
 //
 // An update supersedes earlier ones whose effect it includes. A tombstone therefore leaves nothing
-// of its run, and can be collected, because no update depends on another to find its position.
-//
-// Only a node that knows that the author will not extend the run may write a tombstone. Otherwise a
-// later insert could bring the removed elements back. Other nodes write a remove of all elements,
-// and tend adds the tombstone when that is safe.
+// of its run, and can be collected, because no update depends on another to find its position. See
+// runs_tend.go for when a node may write one.
 type runStore struct {
 	author     author // zero until the handle is bound
 	byName     index.Tree[sequenceEntry]
 	malformed  index.Table[*run]      // updates with malformed keys; retained, but never read
-	lastInsert map[clock.Replica]*run // each replica's latest run, which it may still extend
+	lastLegacy map[clock.Replica]*run // each replica's latest legacy run, which it may still extend
 	empty      index.Tree[*run]       // by key: runs with no remaining elements that need a tombstone
 	superseded []*Update              // backs the last Effect's Superseded
 
@@ -58,6 +55,7 @@ const (
 	kindText   Kind = 1 << 2 // the value is text
 	kindRemove Kind = 1 << 3 // the update is a remove, not an insert
 	kindMoved  Kind = 1 << 4 // the insert moves one existing element
+	kindFinal  Kind = 1 << 5 // the text insert is never extended; see isLegacy
 )
 
 func isInsert(u *Update) bool { return u.Kind&(Tombstone|kindRemove) == 0 }
@@ -184,7 +182,7 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 	}
 	if was != rn.insert {
 		seq.resolveMoves(rn, was)
-		r.trackLastInsert(rn, was)
+		r.trackLastLegacy(rn, was)
 	}
 	if seq.runs.Len() == 0 {
 		r.byName.Delete(key.name)
@@ -197,22 +195,6 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		} else {
 			r.empty.Delete(keyOf(u))
 		}
-	}
-}
-
-// trackLastInsert updates r.lastInsert after rn's insert has changed from was.
-func (r *runStore) trackLastInsert(rn *run, was *Update) {
-	if was != nil && r.lastInsert[was.Replica] == rn {
-		delete(r.lastInsert, was.Replica)
-	}
-	if rn.insert == nil || isMoved(rn.insert) {
-		return
-	}
-	if last := r.lastInsert[rn.insert.Replica]; last == nil || last.insert.Version < rn.insert.Version {
-		if r.lastInsert == nil {
-			r.lastInsert = make(map[clock.Replica]*run)
-		}
-		r.lastInsert[rn.insert.Replica] = rn
 	}
 }
 
@@ -355,7 +337,7 @@ func (s *sequenceState) updateRun(rn *run, f func()) {
 	case rn.insert == was:
 	case rn.insert == nil:
 		rn.listed = nil
-	case was != nil && bytes.HasPrefix(rn.insert.Value, was.Value): // the author extended the run
+	case was != nil && bytes.HasPrefix(rn.insert.Value, was.Value): // a reissued insert, or an extended legacy run
 		rn.listed.Data.insert.Store(rn.insert)
 	default:
 		rn.listed = newSequenceRun(rn.insert)

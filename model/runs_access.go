@@ -122,28 +122,6 @@ func (r *runStore) snapshotAll(prefix string) iter.Seq2[string, sequence.List[ru
 	}
 }
 
-// tend implements Tender.Tend.
-func (r *runStore) tend(ctx context.Context) error {
-	a := r.author
-	if a.host == nil {
-		return ErrDetached
-	}
-	reader := a.host.RLock()
-	due := r.empty.Len() > 0
-	a.host.RUnlock(reader)
-	for next := ""; due; due = next != "" {
-		start := next
-		err := a.host.Write(ctx, true, func(tx *Tx) error {
-			next = r.putTombstones(tx, start)
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // remove removes a range of the named sequence. Given the sequence's length, where returns the start
 // and size of that range. A range that consists of many runs takes several writes. The later ones
 // remove the elements that were in the range at the time of the first.
@@ -240,9 +218,6 @@ const (
 	maxPath = 64 << 10
 	// maxRunBytes limits the size of an insert's value, unless a single element is larger.
 	maxRunBytes = 1 << 10
-	// maxExtendBytes is the size up to which an author extends a run. Each extension sends the
-	// whole run again.
-	maxExtendBytes = 256
 	// maxRemoveSpans is the number of spans that one write of a large removal covers. It is below
 	// maxBatch because each removal searches and copies a path in the list's tree.
 	maxRemoveSpans = 64
@@ -321,23 +296,18 @@ func (e edit) replace(at, n int, kind Kind, chunks []chunk) error {
 	if len(chunks) == 0 {
 		return nil
 	}
-	return e.insert(at, n == 0, kind, chunks)
+	return e.insert(at, kind, chunks)
 }
 
-// insert inserts elements before an index of the sequence as it was before the write. mayExtend
-// allows it to add them to the run that was written last.
+// insert inserts elements before an index of the sequence as it was before the write. Each chunk
+// becomes a new run.
 //
 // An insert never rewrites existing elements to shorten their paths. Two nodes could do so at the
 // same time, and both copies would stay.
-func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
+func (e edit) insert(at int, kind Kind, chunks []chunk) error {
 	after, before := e.list().Position(at-1), e.list().Position(at)
 	self := e.runs.author.self.Self()
 	next := func() clock.Version { return e.runs.author.version.Next() + clock.Version(len(e.tx.drafts)) }
-	if own := e.extendable(after, before, kind, chunks); mayExtend && own != nil {
-		e.runs.lastDot = clock.Dot{Replica: self, Version: next()}
-		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, chunks[0].value), Kind: kind})
-		return nil
-	}
 	slot := e.slot(after, before, kind, uint64(next()))
 	if slot.Len() > maxPath {
 		return fmt.Errorf("%w: index %d of %q needs a path of %d bytes, and the limit is %d", ErrTooDeep, at, e.name, slot.Len(), maxPath)
@@ -372,24 +342,6 @@ func (e edit) slot(after, before sequence.Position, kind Kind, version uint64) s
 // inLastRun reports whether p is in the run that this node wrote last.
 func (e edit) inLastRun(p sequence.Position) bool {
 	return e.runs.lastRun != nil && e.seq != nil && e.seq.runs.Get(p.Path) == e.runs.lastRun
-}
-
-// extendable returns this node's last insert if chunks can be appended to it between the two
-// neighbors, and nil otherwise.
-func (e edit) extendable(after, before sequence.Position, kind Kind, chunks []chunk) *Update {
-	rn := e.runs.lastRun
-	if e.seq == nil || rn == nil || rn.insert == nil || len(chunks) > 1 || e.seq.runs.Get(rn.listed.Path) != rn {
-		return nil
-	}
-	own := rn.insert
-	if own.Kind != kind || own.Dot != e.runs.lastDot || own.Replica != e.runs.author.self.Self() ||
-		rn.count+chunks[0].count > sequence.MaxRunLen || len(own.Value)+len(chunks[0].value) > maxExtendBytes {
-		return nil
-	}
-	if !(sequence.Position{Path: rn.listed.Path, Element: rn.count}).IsBetween(after, before) {
-		return nil
-	}
-	return own
 }
 
 // remove removes the n elements starting at index at, with one update per run.
@@ -436,11 +388,11 @@ func (e edit) removeFromRun(rn *run, which bitset) {
 		}
 		return
 	}
-	if rn.remaining().without(which) == (bitset{}) && (u.Replica == e.runs.author.self.Self() || e.runs.isSealed(rn)) {
+	if rn.remaining().without(which) == (bitset{}) && e.runs.isSealed(rn) {
 		e.tx.Put(Draft{Key: u.Key, Kind: Tombstone})
 		return
 	}
-	e.tx.Put(Draft{Key: u.Key, Kind: kindRemove, Value: rn.removed().union(which).bytes()})
+	e.tx.Put(Draft{Key: u.Key, Kind: kindRemove, Value: encodeRemove(rn.removed().union(which), u.Dot)})
 }
 
 // move moves the element at index from to index to. The drafts are joined, so that every node sees
@@ -466,7 +418,7 @@ func (e edit) move(from, to int) error {
 	if to > from {
 		to++
 	}
-	if err := e.insert(to, false, kind, []chunk{{value, 1}}); err != nil {
+	if err := e.insert(to, kind, []chunk{{value, 1}}); err != nil {
 		return err
 	}
 	for i := range e.tx.drafts[1:] {
@@ -489,38 +441,5 @@ func (e edit) moveText(at, n, to int) error {
 	if to > at {
 		to += n
 	}
-	return e.insert(to, false, kindText, chunks)
-}
-
-// isSealed reports whether the author can no longer extend rn, because the run is full or the
-// author has inserted another one since.
-func (r *runStore) isSealed(rn *run) bool {
-	return r.lastInsert[rn.insert.Replica] != rn || len(rn.insert.Value) >= maxExtendBytes
-}
-
-// putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
-// a node does so only if it wrote one of the run's updates or is the first member. It examines one
-// batch of runs, beginning at the key start, and returns the key of the next run, or "" at the end.
-func (r *runStore) putTombstones(tx *Tx, start string) (next string) {
-	members, _ := r.author.host.(MemberHost)
-	first, self, left := members == nil || members.First(), r.author.self.Self().Node, maxBatch
-	for key, rn := range r.empty.From(start) {
-		if left--; left < 0 {
-			return key
-		}
-		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
-		if (mine || first) && r.canTombstone(rn, self, members) {
-			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
-		}
-	}
-	return ""
-}
-
-// canTombstone reports whether no further insert can arrive for the empty run rn.
-func (r *runStore) canTombstone(rn *run, self string, members MemberHost) bool {
-	if rn.insert == nil { // only removes: they either preceded the insert, or raced with a tombstone
-		return slices.ContainsFunc(rn.updates, (*Update).IsTombstone)
-	}
-	author := rn.insert.Replica.Node
-	return author == self || r.isSealed(rn) || members != nil && members.Standing(author, rn.insert.Time) == Removed
+	return e.insert(to, kindText|kindFinal, chunks)
 }

@@ -31,10 +31,9 @@ var (
 //
 // The zero value is ready to attach. Once attached, a Text is safe for concurrent use.
 //
-// An insert writes one update per 256 runes. If the same node keeps inserting right after that
-// text, it extends its last update, up to 256 bytes, so typing uses little memory. An update's
-// memory is freed only when all of its runes have been removed. See gossip/docs/data-types.md for
-// the cost of deeply nested inserts.
+// An insert writes one update per 256 runes, so inserting a word at once takes much less memory than
+// inserting its runes one by one. An update's memory is freed only when all of its runes have been
+// removed. See gossip/docs/data-types.md for the cost of deeply nested inserts.
 type Text struct {
 	runs runStore
 }
@@ -76,7 +75,7 @@ func (m *Text) replace(ctx context.Context, wait bool, name string, at, n int, t
 	}
 	chunks := textChunks(text)
 	return m.runs.author.host.Write(ctx, wait, func(tx *Tx) error {
-		return m.runs.edit(tx, name).replace(at, n, kindText, chunks)
+		return m.runs.edit(tx, name).replace(at, n, kindText|kindFinal, chunks)
 	})
 }
 

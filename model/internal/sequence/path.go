@@ -257,10 +257,6 @@ func Between(after, before Position, author Author, version uint64) Slot {
 		return Slot{prefix: string(author[:])}
 	case after == (Position{}), isDescendant(before, after, right), ownRight > ownLeft && !isDescendant(after, before, left):
 		return childSlot(before, rights, left, author)
-	case ownRight > 0 && after.Path == before.Path && version > ownRight+1:
-		// A later update of the author may have added the right neighbor to this run. Authors that
-		// have not seen it insert on the right side of the left neighbor, and would come between.
-		return childSlot(before, rights, left, author)
 	}
 	return childSlot(after, lefts, right, author)
 }

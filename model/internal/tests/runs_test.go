@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
@@ -62,30 +60,23 @@ func findLateInsert(t *testing.T, seed uint64, fresh func() model.Handle) (inser
 	return nil, nil
 }
 
-// eagerText is a faulty Text that writes a tombstone as soon as all known elements of a run are
-// removed.
-type eagerText struct{ *model.Text }
+// extendingText is a faulty Text that appends to its last run, although other nodes take that run for
+// complete.
+type extendingText struct{ *model.Text }
 
-func (m eagerText) Bind(h model.Host) error { return m.Text.Bind(eagerHost{h.(*testhost.Host)}) }
+func (m extendingText) Bind(h model.Host) error {
+	return m.Text.Bind(extendingHost{h.(*testhost.Host)})
+}
 
-type eagerHost struct{ *testhost.Host }
+type extendingHost struct{ *testhost.Host }
 
-func (h eagerHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
+func (h extendingHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
 	return h.Host.Write(ctx, wait, func(tx *model.Tx) error {
 		err := f(tx)
-		drafts := tx.Drafts()
-		for i, d := range drafts {
-			length, removed := 0, 0
-			for _, u := range h.Log {
-				if string(u.Key) == string(d.Key) && u.Kind != kindRemove {
-					length = max(length, utf8.RuneCount(u.Value))
-				}
-			}
-			for _, b := range d.Value {
-				removed += bits.OnesCount8(b)
-			}
-			if d.Kind == kindRemove && removed == length {
-				drafts[i].Kind, drafts[i].Value = model.Tombstone, nil
+		if drafts := tx.Drafts(); len(drafts) == 1 && len(h.Log) > 0 {
+			d, last := &drafts[0], h.Log[len(h.Log)-1]
+			if last.Replica == h.Replica && last.Kind == d.Kind && d.Kind != kindRemove && d.Kind != model.Tombstone {
+				d.Key, d.Value = last.Key, slices.Concat(last.Value, d.Value)
 			}
 		}
 		return err
@@ -101,11 +92,11 @@ func TestNoInsertIsLaterThanItsTombstone(t *testing.T) {
 		}
 	}
 	for seed := uint64(20); seed > 0 && !found; seed-- {
-		insert, _ := findLateInsert(t, seed-1, func() model.Handle { return eagerText{new(model.Text)} })
+		insert, _ := findLateInsert(t, seed-1, func() model.Handle { return extendingText{new(model.Text)} })
 		found = insert != nil
 	}
 	if !found {
-		t.Error("no late insert was found for eagerText, want one")
+		t.Error("no late insert was found for extendingText, want one")
 	}
 }
 
@@ -581,9 +572,9 @@ func TestLargeTend(t *testing.T) {
 	a, b := attachBatched(t, &author), testhost.Attach(&other)
 	b.Replica.Node = "b"
 	for range size {
-		must(t, author.Insert(ctx, "s", 0, "x"))
+		must(t, author.Insert(ctx, "s", 0, "xy"))
 		b.Receive(a.Log[len(a.Log)-1])
-		must(t, other.Delete(ctx, "s")) // the author might still extend the run, so this is no tombstone
+		must(t, author.Remove(ctx, "s", 0, 1), other.Remove(ctx, "s", 1, 1)) // neither sees the run empty
 	}
 	exchange(a.Host, b)
 	before := a.Version

@@ -132,7 +132,7 @@ func typing(at int, text string) func(ctx context.Context, m *model.Text) error 
 	}
 }
 
-// Continued typing supersedes the previous update, and an insert is split only if it is long.
+// Each insert is a run, which is split only if it is long. A removed run leaves only a tombstone.
 func TestTextIsWrittenInRuns(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -140,8 +140,7 @@ func TestTextIsWrittenInRuns(t *testing.T) {
 		write func(ctx context.Context, m *model.Text) error
 		left  int // number of retained updates
 	}{
-		{"typed", typing(0, strings.Repeat("typed ", 40)), 1},
-		{"typed, longer than one run", typing(0, strings.Repeat("typed ", 50)), 2},
+		{"typed", typing(0, strings.Repeat("typed ", 40)), 240},
 		{"inserted at once", func(ctx context.Context, m *model.Text) error {
 			return m.Insert(ctx, "t", 0, strings.Repeat("世", 256))
 		}, 1},
@@ -158,10 +157,10 @@ func TestTextIsWrittenInRuns(t *testing.T) {
 				}
 			}
 			return nil
-		}, 2},
+		}, 80 + 40},
 		{"removed", func(ctx context.Context, m *model.Text) error {
 			return errors.Join(typing(0, "typed")(ctx, m), m.Insert(ctx, "t", 2, "more"), m.Remove(ctx, "t", 0, 9))
-		}, 2},
+		}, 5 + 1},
 	} {
 		var m model.Text
 		h := testhost.Attach(&m)

@@ -1,0 +1,147 @@
+package model
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
+)
+
+// This file decides when a run may get a tombstone.
+//
+// A tombstone supersedes every earlier update of its run, so its writer must know all of the run's
+// elements. That is why a run never grows after its insert. If its author could append to it, no
+// other node could ever free it: a tombstone would erase the elements that are still on their way,
+// and once the tombstone was collected, the longer insert would bring the removed ones back. The
+// author may be cut off for any length of time, so no timeout makes that safe.
+//
+// Releases 81a32fe and 627c2be do append to their latest run, with a longer insert under the same
+// key. Their runs are legacy runs. One that may still have grown gets a remove instead of a
+// tombstone, and stays. That is at most one run for each incarnation of such a release.
+
+// maxLegacyBytes is the size up to which the author of a legacy run extends it.
+const maxLegacyBytes = 256
+
+// isLegacy reports whether the insert u was written by a release that extends runs. A move is never
+// extended. Other inserts carry a mark that those releases ignore: kindFinal in a text, and a padded
+// length in a list, whose elements they would not decode with another Kind.
+func isLegacy(u *Update) bool {
+	if u.Kind&(kindText|kindMoved) != 0 {
+		return u.Kind&(kindFinal|kindMoved) == 0
+	}
+	_, size := binary.Uvarint(u.Value)
+	return size < 2 || u.Value[size-1] != 0
+}
+
+// appendFirstElement is like appendString, but pads the length with a zero byte. See isLegacy.
+func appendFirstElement(b, element []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(element)))
+	b[len(b)-1] |= 0x80
+	return append(append(b, 0), element...)
+}
+
+// trackLastLegacy updates r.lastLegacy after rn's insert has changed from was.
+func (r *runStore) trackLastLegacy(rn *run, was *Update) {
+	if was != nil && r.lastLegacy[was.Replica] == rn {
+		delete(r.lastLegacy, was.Replica)
+	}
+	if rn.insert == nil || !isLegacy(rn.insert) {
+		return
+	}
+	if last := r.lastLegacy[rn.insert.Replica]; last == nil || last.insert.Version < rn.insert.Version {
+		if r.lastLegacy == nil {
+			r.lastLegacy = make(map[clock.Replica]*run)
+		}
+		r.lastLegacy[rn.insert.Replica] = rn
+	}
+}
+
+// isSealed reports whether rn's insert holds all elements that the run will ever have. For a legacy
+// run, that is so if the run is full or its author has inserted another one since.
+func (r *runStore) isSealed(rn *run) bool {
+	return r.lastLegacy[rn.insert.Replica] != rn || len(rn.insert.Value) >= maxLegacyBytes
+}
+
+// bitsetSize is the size of a bitset without trimming. Readers of a bitset ignore any further bytes.
+const bitsetSize = sequence.MaxRunLen / 8
+
+// encodeRemove returns the value of a remove: the removed elements, followed by the dot of the insert
+// that its writer had.
+func encodeRemove(removed bitset, insert clock.Dot) []byte {
+	b := make([]byte, bitsetSize)
+	copy(b, removed.bytes())
+	b = appendString(b, insert.Replica.Node)
+	b = binary.AppendUvarint(b, insert.Replica.Epoch)
+	return binary.AppendUvarint(b, uint64(insert.Version))
+}
+
+// insertOf returns the dot of the insert that the remove u applies to. It returns false if u does not
+// name one, as in releases 81a32fe and 627c2be.
+func insertOf(u *Update) (d clock.Dot, ok bool) {
+	if u.Kind != kindRemove || len(u.Value) <= bitsetSize {
+		return d, false
+	}
+	r := reader{u.Value[bitsetSize:]}
+	d.Replica.Node = r.readString()
+	d.Replica.Epoch = r.readUvarint()
+	d.Version = clock.Version(r.readUvarint())
+	return d, r.buf != nil && d.Version > 0
+}
+
+// tend implements Tender.Tend.
+func (r *runStore) tend(ctx context.Context) error {
+	a := r.author
+	if a.host == nil {
+		return ErrDetached
+	}
+	reader := a.host.RLock()
+	due := r.empty.Len() > 0
+	a.host.RUnlock(reader)
+	for next := ""; due; due = next != "" {
+		start := next
+		err := a.host.Write(ctx, true, func(tx *Tx) error {
+			next = r.putTombstones(tx, start)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
+// a node does so only if it wrote one of the run's updates or is the first member. It examines one
+// batch of runs, beginning at the key start, and returns the key of the next run, or "" at the end.
+func (r *runStore) putTombstones(tx *Tx, start string) (next string) {
+	members, _ := r.author.host.(MemberHost)
+	first, self, left := members == nil || members.First(), r.author.self.Self().Node, maxBatch
+	for key, rn := range r.empty.From(start) {
+		if left--; left < 0 {
+			return key
+		}
+		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
+		if (mine || first) && r.canTombstone(rn) {
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
+		}
+	}
+	return ""
+}
+
+// canTombstone reports whether no further element can arrive for the empty run rn.
+//
+// If the run has removes but no insert, they either arrived before the insert, and must wait for it,
+// or after a tombstone had replaced it. That tombstone may have been collected long ago. The host
+// then tells the two cases apart, by whether it has seen the insert.
+func (r *runStore) canTombstone(rn *run) bool {
+	if rn.insert != nil {
+		return r.isSealed(rn)
+	}
+	host, _ := r.author.host.(SeenHost)
+	return slices.ContainsFunc(rn.updates, func(u *Update) bool {
+		insert, named := insertOf(u)
+		return u.IsTombstone() || named && host != nil && host.HasSeen(insert)
+	})
+}
