@@ -34,6 +34,8 @@ type runStore struct {
 	empty      index.Tree[*run]       // by key: runs with no remaining elements that need a tombstone
 	superseded []*Update              // backs the last Effect's Superseded
 
+	removedAnchors anchorCache
+
 	// lastRun is the run that this handle wrote last. lastDot identifies that write, which may not
 	// have been applied yet.
 	lastRun *run
@@ -175,6 +177,9 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 			rn.count = elementCount(rn.insert)
 		}
 	})
+	if was == nil && rn.insert == nil && u.IsTombstone() && slices.Contains(updates, u) { // the run's length is unknown
+		seq.noteRemoved(&sequence.Run[runData]{Path: strings.Clone(key.path)}, bitsetUpTo(sequence.MaxRunLen))
+	}
 	seq.runs.Delete(key.path)
 	if len(updates) > 0 {
 		_, path, _ := splitKey(updates[0].Key)
@@ -185,6 +190,7 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		r.trackLastLegacy(rn, was)
 	}
 	if seq.runs.Len() == 0 {
+		r.removedAnchors.add(key.name, seq.gaps.Last(sequence.Position{}, sequence.Position{}))
 		r.byName.Delete(key.name)
 	} else if !entry.list.Identical(seq.list) {
 		r.byName.Edit(key.name).list = seq.list
@@ -315,8 +321,9 @@ type sequenceState struct {
 	moves      index.Table[[]*run] // by origin: the concurrent moves of one element
 	movedAway  index.Table[bitset] // by path: the elements of a run that are origins in moves
 	list       sequence.List[runData]
-	shared     atomic.Bool // a snapshot of list was taken since its last change
-	generation uint64      // of runStore.byName, at the last change
+	gaps       sequence.Gaps // where elements were removed from list; see edit.lastAnchor
+	shared     atomic.Bool   // a snapshot of list was taken since its last change
+	generation uint64        // of runStore.byName, at the last change
 }
 
 // snapshot returns a copy of the list that later changes do not affect. A nil receiver is empty.
@@ -358,11 +365,22 @@ func (s *sequenceState) updateRun(rn *run, f func()) {
 	for from, to := range now.without(before).ranges() {
 		s.list.Insert(sequence.Span[runData]{Run: rn.listed, From: from, To: to})
 	}
+	if rn.listed != shown { // some elements may have been removed before they arrived
+		s.noteRemoved(rn.listed, bitsetUpTo(rn.count).without(now))
+	}
 }
 
 func (s *sequenceState) hide(run *sequence.Run[runData], which bitset) {
 	for from, to := range which.ranges() {
 		s.list.Remove(sequence.Span[runData]{Run: run, From: from, To: to})
+	}
+	s.noteRemoved(run, which)
+}
+
+// noteRemoved records elements that are not in the list in s.gaps.
+func (s *sequenceState) noteRemoved(run *sequence.Run[runData], which bitset) {
+	for from, to := range which.ranges() {
+		sequence.NoteRemoved(&s.gaps, s.list, sequence.Span[runData]{Run: run, From: from, To: to})
 	}
 }
 

@@ -3,7 +3,6 @@ package model
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,44 +16,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// Cursor is a position between two elements of a [List] or [Text]. Unlike an index, it keeps its
-// place when elements are inserted or removed around it. Elements inserted exactly at the cursor
-// come after it. The zero value is the start of the sequence.
-//
-// A Cursor means the same on every node and stays valid even if its neighbors are removed. It can
-// be compared with ==, stored, and sent to other nodes.
-type Cursor struct{ after sequence.Position }
-
-var errCursor = errors.New("model: invalid cursor: the text was not produced by Cursor.MarshalText")
-
-// MarshalText implements [encoding.TextMarshaler]. The text is URL-safe base64, typically 10
-// characters or more. It is empty for the zero Cursor.
-func (c Cursor) MarshalText() ([]byte, error) {
-	if c == (Cursor{}) {
-		return nil, nil
-	}
-	return base64.RawURLEncoding.AppendEncode(nil, append([]byte(c.after.Path), byte(c.after.Element))), nil
-}
-
-// UnmarshalText implements [encoding.TextUnmarshaler]. It returns an error if text is not a valid
-// cursor in the format of [Cursor.MarshalText].
-func (c *Cursor) UnmarshalText(text []byte) error {
-	b, err := base64.RawURLEncoding.AppendDecode(nil, text)
-	switch {
-	case err != nil:
-		return errCursor
-	case len(b) == 0:
-		*c = Cursor{}
-		return nil
-	}
-	path := string(b[:len(b)-1])
-	if sequence.Check(path) != nil {
-		return errCursor
-	}
-	c.after = sequence.Position{Path: path, Element: int(b[len(b)-1])}
-	return nil
-}
-
 // view calls f with the named sequence while holding the read lock.
 func (r *runStore) view(name string, f func(list sequence.List[runData])) {
 	var list sequence.List[runData]
@@ -67,18 +28,6 @@ func (r *runStore) view(name string, f func(list sequence.List[runData])) {
 
 func (r *runStore) length(name string) (n int) {
 	r.view(name, func(list sequence.List[runData]) { n = list.Len() })
-	return n
-}
-
-// cursor returns the cursor before index at, which is clamped to the sequence.
-func (r *runStore) cursor(name string, at int) (c Cursor) {
-	r.view(name, func(list sequence.List[runData]) { c.after = list.Position(min(at, list.Len()) - 1) })
-	return c
-}
-
-// index returns the number of elements before c.
-func (r *runStore) index(name string, c Cursor) (n int) {
-	r.view(name, func(list sequence.List[runData]) { n = list.CountThrough(c.after) })
 	return n
 }
 
@@ -292,11 +241,15 @@ func (e edit) replace(at, n int, kind Kind, chunks []chunk) error {
 	if err := e.checkRange(at, n); err != nil {
 		return err
 	}
-	e.remove(at, n)
-	if len(chunks) == 0 {
-		return nil
+	// The insert goes first. Otherwise the gaps on both sides of the range would merge, and forget
+	// the removed positions before the new elements.
+	if len(chunks) > 0 {
+		if err := e.insert(at, kind, chunks); err != nil {
+			return err
+		}
 	}
-	return e.insert(at, kind, chunks)
+	e.remove(at, n)
+	return nil
 }
 
 // insert inserts elements before an index of the sequence as it was before the write. Each chunk
@@ -324,13 +277,23 @@ func (e edit) insert(at int, kind Kind, chunks []chunk) error {
 	return nil
 }
 
-// slot chooses where to insert between two neighbors. It avoids a long path if it can, so that
-// paths do not keep growing in a sequence that is edited for a long time. An insert next to this
-// node's previous one is exempt, because the two must stay together. A move is not.
+// slot chooses where to insert between two neighbors, after any cursors between them. It avoids a
+// long path if it can, so that paths do not keep growing in a sequence that is edited for a long
+// time. An insert next to this node's previous one is exempt, because the two must stay together. A
+// move is not.
 func (e edit) slot(after, before sequence.Position, kind Kind, version uint64) sequence.Slot {
 	author, moved := e.runs.author.id(), kind&kindMoved != 0
+	mayShorten := moved || !e.inLastRun(after) && !e.inLastRun(before)
 	slot := sequence.Between(after, before, author, version)
-	if slot.Len() <= longPath || !moved && (e.inLastRun(after) || e.inLastRun(before)) {
+	if anchor := e.lastAnchor(after, before); anchor != after {
+		if after = anchor; !(sequence.Position{Path: slot.Path(version)}).IsBetween(after, before) {
+			slot = sequence.Between(after, before, author, version)
+			if mayShorten {
+				slot = slot.Shorten(after, before, author, version)
+			}
+		}
+	}
+	if slot.Len() <= longPath || !mayShorten {
 		return slot
 	}
 	if slot = slot.Shorten(after, before, author, version); moved {

@@ -10,5 +10,6 @@
 // new insert.
 //
 // Elements that are inserted together form a [Run] and share a path. A [List] holds runs, or parts
-// of them, and finds elements by index or by position. [Diff] compares two lists.
+// of them, and finds elements by index or by position. [Diff] compares two lists, and
+// [Gaps] remembers where elements were removed.
 package sequence

@@ -115,7 +115,11 @@ func (l List[D]) CountThrough(p Position) int {
 	if p == (Position{}) {
 		return 0
 	}
-	c, count := boundary{p, true}, 0
+	return l.countBefore(boundary{p, true})
+}
+
+// countBefore returns the number of elements before c.
+func (l List[D]) countBefore(c boundary) (count int) {
 	for n := l.root; n != nil; {
 		s := n.span()
 		switch at := s.at(c); at {

@@ -571,10 +571,11 @@ func TestLargeTend(t *testing.T) {
 	var author, other model.Text
 	a, b := attachBatched(t, &author), testhost.Attach(&other)
 	b.Replica.Node = "b"
-	for range size {
-		must(t, author.Insert(ctx, "s", 0, "xy"))
+	for i := range size {
+		name := fmt.Sprint(i)
+		must(t, author.Insert(ctx, name, 0, "xy"))
 		b.Receive(a.Log[len(a.Log)-1])
-		must(t, author.Remove(ctx, "s", 0, 1), other.Remove(ctx, "s", 1, 1)) // neither sees the run empty
+		must(t, author.Remove(ctx, name, 0, 1), other.Remove(ctx, name, 1, 1)) // neither sees the run empty
 	}
 	exchange(a.Host, b)
 	before := a.Version
