@@ -18,11 +18,10 @@ var (
 	_ model.Host         = (*host)(nil)
 	_ model.DraftHost    = (*host)(nil)
 	_ model.LineageHost  = (*host)(nil)
-	_ model.PruningHost  = (*host)(nil)
+	_ model.HistoryHost  = (*host)(nil)
 	_ model.ReleaseHost  = (*host)(nil)
 	_ model.ReportHost   = (*host)(nil)
 	_ model.SeedHost     = (*host)(nil)
-	_ model.SeenHost     = (*host)(nil)
 	_ model.SelfHost     = (*host)(nil)
 	_ model.StableHost   = (*host)(nil)
 	_ model.StandingHost = (*host)(nil)
@@ -187,10 +186,10 @@ func (h *host) Upgraded() bool { return h.node.core.Engine.Upgraded() }
 // Stable implements model.StableHost.
 func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime() }
 
-// IsPruned implements model.PruningHost.
+// IsPruned implements model.HistoryHost.
 func (h *host) IsPruned(d clock.Dot) bool { return h.node.core.Engine.IsVanished(d.Replica) }
 
-// HasSeen implements model.SeenHost. With Config.MayWrite, or among nodes of the earliest releases, even
+// HasSeen implements model.HistoryHost. With Config.MayWrite, or among nodes of the earliest releases, even
 // a clean node can lack a live update.
 func (h *host) HasSeen(d clock.Dot) bool {
 	e := h.node.core.Engine

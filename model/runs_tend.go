@@ -139,7 +139,7 @@ func (r *runStore) canTombstone(rn *run) bool {
 	if rn.insert != nil {
 		return r.isSealed(rn)
 	}
-	host, _ := r.author.host.(SeenHost)
+	host, _ := r.author.host.(HistoryHost)
 	return slices.ContainsFunc(rn.updates, func(u *Update) bool {
 		insert, named := insertOf(u)
 		return u.IsTombstone() || named && host != nil && host.HasSeen(insert)

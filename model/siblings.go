@@ -89,7 +89,7 @@ func (s *siblings) put(u *Update, old, group []*Update) {
 // stability is what a writer knows about the updates that the other members retain.
 type stability struct {
 	through clock.Timestamp // see StableHost; 0 if it is unknown
-	pruned  PruningHost     // nil if the host does not prune
+	pruned  HistoryHost     // nil if the host does not prune
 }
 
 // stableTime returns what h knows about stable updates. Call it only in a function passed to Write.
@@ -97,7 +97,7 @@ func stableTime(h Host) (s stability) {
 	if stable, ok := h.(StableHost); ok {
 		s.through = stable.Stable()
 	}
-	s.pruned, _ = h.(PruningHost)
+	s.pruned, _ = h.(HistoryHost)
 	return s
 }
 
