@@ -85,5 +85,5 @@ func (e *Engine) announce(now time.Time) {
 		e.Hurry(now)
 		return
 	}
-	e.rounds.Wake() // rounds recover what links lose
+	e.rounds.WakeSoon(now) // rounds recover what links lose
 }

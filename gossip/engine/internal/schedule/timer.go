@@ -64,6 +64,15 @@ func (t *Timer) Wake() {
 	}
 }
 
+// WakeSoon is like [Timer.Wake], but brings the round no closer than the minimum interval from now. That
+// gives updates in flight time to arrive, which the round would otherwise find missing.
+func (t *Timer) WakeSoon(now time.Time) {
+	if t.interval > t.normal {
+		t.interval = t.normal
+		t.advanceTo(now.Add(max(t.min, t.last.Add(t.interval).Sub(now))))
+	}
+}
+
 // Relax doubles the interval beyond the normal one, because a peer was in sync.
 func (t *Timer) Relax() {
 	if t.interval >= t.normal {

@@ -33,3 +33,15 @@ func TestTimer(t *testing.T) {
 	timer.CheckClock(now.Add(-time.Hour))
 	check("after the clock was set back", 0, 4)
 }
+
+// A round that a live update makes overdue waits until that update has had time to arrive.
+func TestWakeSoon(t *testing.T) {
+	start := time.UnixMilli(0)
+	for after, want := range map[time.Duration]time.Duration{0: time.Second, 1500 * time.Millisecond: 1520 * time.Millisecond} {
+		timer := NewTimer(start, 0, 20*time.Millisecond, time.Second, 4*time.Second)
+		timer.Relax()
+		if timer.WakeSoon(start.Add(after)); timer.Next().Sub(start) != want {
+			t.Errorf("woken after %v, the next round is at %v, want %v", after, timer.Next().Sub(start), want)
+		}
+	}
+}
