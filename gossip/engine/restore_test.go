@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -121,5 +122,42 @@ func TestAccountsSurviveRestart(t *testing.T) {
 				t.Errorf("dead: %v, want %v", got, want)
 			}
 		})
+	}
+}
+
+// A dirty node prunes a replica, revives it, and then becomes clean. Its store must keep the revived entry,
+// although the node still refers to the one that it had released.
+func TestRevivedReplicaSurvivesRestart(t *testing.T) {
+	now, id := time.UnixMilli(1000), clock.Replica{Node: "x", Epoch: 1}
+	cfg := Config{Self: clock.Replica{Node: "a", Epoch: 1}, Codec: wire.New(""), Rand: rand.New(rand.NewSource(1)), Persist: true}
+	e, err := New(now, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pruned := Retirement{Node: id.Node, Vanished: []uint64{id.Epoch}, Prunings: []message.Pruning{{Epoch: id.Epoch, Version: 3}}}
+	revived := Retirement{Node: id.Node, Prunings: []message.Pruning{{Epoch: id.Epoch, Version: 3, Turn: 1}}}
+	var log []byte
+	for _, step := range []func(){
+		e.state.requireResync,
+		func() { e.state.advance(e.state.getOrAddReplica(id), 3) },
+		func() { e.mergeRetirement(pruned, new(Output)) },
+		func() { e.mergeRetirement(revived, new(Output)) },
+		e.state.clearResyncNeed,
+		e.state.advanceAccounted,
+	} {
+		step()
+		if c := e.Changes(); c != nil {
+			log = new(record.Encoder).Append(log, c)
+		}
+	}
+	restored, err := New(now, cfg)
+	if err == nil {
+		err = record.Decode(log, restored.Restore)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if version, floor := restored.Vector().Version(id), restored.Floors().Version(id); version != 3 || floor != 3 {
+		t.Errorf("the restored replica has version %d and floor %d, want 3 and 3", version, floor)
 	}
 }

@@ -276,6 +276,9 @@ func LastEpoch(t *message.Retirement) uint64 {
 // union returns the sorted epochs of both lists for which keep returns true.
 func union(a, b []uint64, keep func(uint64) bool) []uint64 {
 	all := slices.DeleteFunc(slices.Concat(a, b), func(epoch uint64) bool { return !keep(epoch) })
+	if len(all) == 0 {
+		return nil // as in a decoded record
+	}
 	slices.Sort(all)
 	return slices.Clip(slices.Compact(all))
 }
