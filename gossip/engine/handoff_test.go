@@ -47,3 +47,15 @@ func TestHandoffIncludesCollectedDeletes(t *testing.T) {
 		})
 	}
 }
+
+// A node that rejoins after it began to leave takes the handoffs of other nodes again.
+func TestRejoinEndsHandoff(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, collecting)
+	receiver, leaver := w.nodes[0], w.nodes[1]
+	receiver.e.BeginHandoff(w.now)
+	receiver.e.Rejoin()
+	w.mustWrite(leaver, "s", "k", "value")
+	leaver.e.BeginHandoff(w.now)
+	w.until(10*time.Second, "the handoff is done", func() bool { return leaver.e.Handoff().Done })
+}
