@@ -87,6 +87,10 @@ func (vs *voters) view(now time.Time) members.View {
 	return v
 }
 
+// HasMajority reports whether the members are a majority of the voters (R16). Without one, this node
+// neither collects tombstones nor concludes a survey. It is not safe for concurrent readers.
+func (e *Engine) HasMajority(now time.Time) bool { return e.voters.view(now).HasMajority() }
+
 // canConfirm reports whether a peer counts toward [Copies]: it is a member, is not a stream peer, and
 // has not left or been declared lost. A member that has restarted counts even if this node has not heard
 // from its new incarnation.

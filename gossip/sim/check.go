@@ -25,19 +25,19 @@ type checker struct {
 	expected      map[uint64]*expectation // keyed by vector hash plus pruned hash
 	expectedOrder []uint64                // keys of expected, oldest first
 	scratch       []*record
-	pruned        []clock.Entry // final versions of the replicas that any node has pruned, in order
 
-	majorityAtPruning map[clock.Replica]clock.Version // for each pruned replica, the version that a majority had at the time
+	prunings  map[clock.Replica]*pruning
+	decisions int                    // the number of versions in prunings
+	retracted map[clock.Replica]bool // incarnations that have retracted their last updates
+	lost      clock.Vector           // the updates that nodes knew of when they lost their state
 }
 
 // observation is the checker's view of one incarnation of a node.
 type observation struct {
 	vector          clock.Vector
-	hash            uint64        // hash of vector
-	pruned          clock.Vector  // final versions of the replicas that this node has pruned
-	prunedHash      uint64        // hash of the replica IDs in pruned
-	prunedElsewhere []clock.Entry // replicas that only other nodes have pruned
-	prunedSeen      int           // number of entries of checker.pruned processed so far
+	hash            uint64 // hash of vector
+	pruned          prunedView
+	incoming        *engine.Message // the message that the node is handling, or nil
 	clean           bool
 	changed         bool // a model has been called since the last event
 	probes          map[string]*probe
@@ -48,12 +48,14 @@ type observation struct {
 	parts           map[multipartKey]*multipart
 	nextEngineCheck uint64 // event number at which Engine.Check is due
 	epoch           uint64
-	resets          uint64 // last seen value of Stats.Resets
-	collected       uint64 // last seen value of Stats.Collected
-	openHoles       uint64 // last seen value of Stats.OpenHoles
+	resets          uint64       // last seen value of Stats.Resets
+	collected       uint64       // last seen value of Stats.Collected
+	openHoles       uint64       // last seen value of Stats.OpenHoles
+	trimmed         uint64       // last seen value of Stats.Trimmed
+	givenUp         uint64       // last seen value of Stats.GivenUp
+	surveyed        clock.Vector // the deletes that an incomplete survey may have missed; see recordSurvey
 	ledger          ledger
 	reported        map[clock.Replica]bool    // incarnations whose reports the node has received
-	prunedEarly     map[clock.Replica]bool    // replicas pruned before the node had all their updates
 	withdrawn       clock.Vector              // union of the node's vectors just before each withdrawal
 	depWaits        map[clock.Replica]depWait // replicas whose next update waits for a dependency
 }
@@ -64,6 +66,7 @@ type senderState struct {
 	vector   clock.Vector
 	dirty    bool
 	horizon  clock.Vector // set only if dirty; a clean node's vector covers its horizon
+	surveyed clock.Vector
 	lastUsed time.Duration
 }
 
@@ -91,7 +94,10 @@ type multipart struct {
 const exchangeTTL = time.Minute
 
 func newChecker(s *Sim) *checker {
-	return &checker{sim: s, history: newHistory(), expected: map[uint64]*expectation{}, majorityAtPruning: map[clock.Replica]clock.Version{}}
+	return &checker{
+		sim: s, history: newHistory(), expected: map[uint64]*expectation{},
+		prunings: map[clock.Replica]*pruning{}, retracted: map[clock.Replica]bool{},
+	}
 }
 
 // attach wraps a model in a probe.
@@ -106,10 +112,15 @@ func (c *checker) attach(n *Node, space string, m model.Model) model.Model {
 
 // reset starts observing a new incarnation of a node.
 func (c *checker) reset(n *Node) {
+	var surveyed clock.Vector
+	if n.engine.Replicas() > 0 { // the store keeps the result of a survey
+		surveyed = n.observed.surveyed
+	}
 	n.observed = observation{
+		surveyed: surveyed, pruned: prunedView{early: map[clock.Replica]bool{}},
 		clean: true, probes: map[string]*probe{}, epoch: n.engine.Self().Epoch,
 		snapshots: map[snapshotKey]*senderState{}, parts: map[multipartKey]*multipart{},
-		reported: map[clock.Replica]bool{}, prunedEarly: map[clock.Replica]bool{}, depWaits: map[clock.Replica]depWait{},
+		reported: map[clock.Replica]bool{}, depWaits: map[clock.Replica]depWait{},
 		ledger: ledger{applied: map[*record]bool{}, awaited: n.engine.Horizon()},
 	}
 	c.observe(n) // pick up the state restored from its store
@@ -138,14 +149,7 @@ func (c *checker) recordUpdate(n *Node, u *model.Update) *record {
 	}
 	if fresh {
 		r.at = c.sim.now
-	}
-	if fresh && u.Replica == n.engine.Self() {
-		r.writerVector = n.observed.vector
-		reissued := false // an incarnation may begin by reissuing updates of the previous one
-		if o := c.original(n, u); o != nil && n.engine.Self().Epoch != n.observed.epoch {
-			reissued, r.writerVector = true, o.writerVector
-		}
-		c.checkTime(n, r, reissued)
+		c.checkWrite(n, r)
 	}
 	if u.Deps.Len() > 0 {
 		c.checkDeps(n, u)
@@ -197,13 +201,18 @@ func (c *checker) checkEvent(n *Node, before priorState, p *packet, m *engine.Me
 		c.checkCollected(n, m)
 	}
 	c.checkLedger(n)
+	if trimmed := n.engine.Stats().Trimmed; trimmed != w.trimmed {
+		w.trimmed = trimmed
+		c.checkRelayed(n)
+	}
+	c.recordReceived(n)
 	switch {
 	case c.sim.cfg.Check == Every || c.sim.events%checkAllEvery == 0:
 		c.checkAll()
 	case before.moved || w.changed || n.clean != w.clean:
 		c.checkNode(n)
 	}
-	w.changed, w.clean = false, n.clean
+	w.changed, w.clean, w.incoming = false, n.clean, nil
 }
 
 // observe updates the recorded vector and epoch of a node, and returns their previous values.
@@ -261,6 +270,7 @@ func (c *checker) checkNode(n *Node) {
 		if err := n.engine.Check(); err != nil {
 			_ = c.sim.violate("I9", n, "%v", err)
 		}
+		c.checkHasSeen(n)
 		retained := 0
 		for _, s := range n.engine.Spaces() {
 			retained += s.Updates

@@ -1,12 +1,12 @@
 package sim
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -85,17 +85,17 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 		return
 	}
 	for _, t := range c.history.writesTo(e) {
-		if (l.applied[t] || l.cleanVector.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(p.Model, t, e) {
+		if (l.applied[t] || l.cleanVector.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(n, p.Model, t, e) {
 			_ = c.sim.violate("I7", n, "accepted %s after it had known of its deletion by %s", describe(&e.Update), describe(&t.Update))
 			return
 		}
 	}
 }
 
-// isExcused reports whether a documented limit allows e to outlive its deletion by t.
-func (c *checker) isExcused(m model.Model, t, e *record) bool {
+// isExcused reports whether a documented limit allows e to outlive its deletion by t on a node.
+func (c *checker) isExcused(n *Node, m model.Model, t, e *record) bool {
 	switch {
-	case c.sim.mixedReleases && c.hasSurveyed(): // earlier releases give no verdicts in a survey
+	case c.sim.lacksVerdicts && n.observed.surveyed.Covers(t.Dot):
 		c.sim.counts.add(countExcusedMixed, 1)
 	case t.forgotten:
 		c.sim.counts.add(countExcusedForgotten, 1)
@@ -107,8 +107,47 @@ func (c *checker) isExcused(m model.Model, t, e *record) bool {
 	return true
 }
 
-// hasSurveyed reports whether any node has concluded a survey.
-func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countSurvey]] > 0 }
+// recordSurvey records which deletes a node may have missed because of an incomplete survey. A survey is
+// incomplete if streams hide some nodes, or if a node in it runs a release that gives no verdicts. It
+// concerns only the deletes that the node's vector covered when it ended. Other nodes are affected only
+// once they have taken state from that node. p is the packet that the node has just handled, or nil.
+func (c *checker) recordSurvey(n *Node, before priorState, p *packet) {
+	w := &n.observed
+	if c.sim.cfg.Knows == nil && !c.sim.lacksVerdicts {
+		return
+	}
+	extend := func(v clock.Vector) {
+		if !contains(w.surveyed, v) {
+			w.surveyed, w.sender = w.surveyed.Clone(), nil // packets share the old one
+			w.surveyed.Merge(v)
+		}
+	}
+	if p != nil && p.sender != nil && (before.moved || w.changed || !w.clean) {
+		extend(p.sender.surveyed)
+	}
+	givenUp := n.engine.Stats().GivenUp
+	if givenUp == w.givenUp {
+		return
+	}
+	w.givenUp = givenUp
+	isOld := func(o *Node) bool { return o.formats <= int(message.FormatJoin) && (o == n || c.sim.isMember(n, o)) }
+	if c.sim.cfg.Knows != nil || slices.ContainsFunc(c.sim.nodes, isOld) {
+		extend(w.vector)
+	}
+}
+
+// recordLoss records that a node has lost its state, or has taken it away without a handoff.
+func (c *checker) recordLoss(n *Node) {
+	c.sim.counts.add(countStateLost, 1)
+	c.lost.Merge(n.observed.vector)
+}
+
+// mayBeLost reports whether a majority may no longer know of an update that it once knew: a node has
+// lost its state after it had the update, a node was declared lost, or Config.Knows hides nodes from
+// each other. A crash, or a restart with all state, is no worse than a partition.
+func (c *checker) mayBeLost(r *record) bool {
+	return c.lost.Covers(r.Dot) || c.sim.counts[countRetire] > 0 || c.sim.cfg.Knows != nil
+}
 
 // coversDelete reports whether a node's vector covers a delete of e to which no exception applies
 // (I7).
@@ -122,8 +161,8 @@ func (c *checker) coversDelete(n *Node, m model.Model, e *record) bool {
 				continue
 			}
 			knows := func(p *Node) bool { return p != n && c.sim.isAlive(n, p) && p.observed.knowsDeleted(t, e) }
-			t.forgotten = t.forgotten || c.sim.hasLostNodes() && !slices.ContainsFunc(c.sim.nodes, knows)
-			if !c.isExcused(m, t, e) {
+			t.forgotten = t.forgotten || c.mayBeLost(t) && !slices.ContainsFunc(c.sim.nodes, knows)
+			if !c.isExcused(n, m, t, e) {
 				return true
 			}
 		}
@@ -148,7 +187,7 @@ type collection struct {
 }
 
 // recordCollection records that a node has collected some updates. A single node is never a
-// majority unless nodes were lost, so its collections justify no exception.
+// majority unless nodes have left or were lost, so its collections justify no exception.
 func (c *checker) recordCollection(n *Node, collected []*record) {
 	first := &collection{known: n.observed.vector}
 	for _, p := range c.sim.nodes {
@@ -156,8 +195,9 @@ func (c *checker) recordCollection(n *Node, collected []*record) {
 			first.members = append(first.members, p.engine.Self())
 		}
 	}
+	hasShrunk := c.sim.counts[countLeave]+c.sim.counts[countStateLost] > 0
 	for _, t := range collected {
-		if t.collected == nil && (len(first.members) > 1 || c.sim.hasLostNodes()) {
+		if t.collected == nil && (len(first.members) > 1 || hasShrunk || c.mayBeLost(t)) {
 			t.collected = first
 		}
 	}
@@ -179,23 +219,16 @@ func (c *checker) checkLoss(n *Node, e *record) {
 		return // a writer withdraws its own updates in order to reissue them
 	}
 	replaces := func(w *record) bool {
-		reissued := w.Replica.Node == e.Replica.Node && w.Replica != e.Replica && w.Kind == e.Kind && bytes.Equal(w.Key, e.Key) && bytes.Equal(w.Value, e.Value)
+		reissued := w.isReissue && w.isCopyOf(e)
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
-		counts := !w.withdrawn || w.IsTombstone() || c.sim.hasLostNodes()
+		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w)
 		return w.Space == e.Space && (reissued || counts && p.Supersedes(&w.Update, &e.Update))
 	}
-	if slices.ContainsFunc(c.history.writesTo(e), replaces) {
+	if slices.ContainsFunc(c.history.writesTo(e), replaces) || c.history.contains(replaces) {
 		return
 	}
-	for _, a := range c.history.replicas { // order: any match will do
-		for _, w := range a.written {
-			if replaces(w) {
-				return
-			}
-		}
-	}
-	// The replica was pruned while most running nodes lacked the write.
-	if held, ok := c.majorityAtPruning[e.Replica]; ok && e.Version > held {
+	// The replica cannot be revived, and was pruned while most running nodes lacked the write.
+	if n.observed.pruned.isSealed(e.Replica) && e.Version > c.prunings[e.Replica].majority {
 		c.sim.counts.add(countExcusedPrunedWrite, 1)
 		return
 	}
@@ -207,6 +240,9 @@ func (c *checker) majorityVersion(id clock.Replica) clock.Version {
 	var versions []clock.Version
 	for _, p := range c.sim.upNodes {
 		versions = append(versions, p.observed.vector.Version(id))
+	}
+	if len(versions) == 0 {
+		return 0
 	}
 	slices.Sort(versions)
 	return versions[(len(versions)-1)/2]

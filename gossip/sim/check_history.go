@@ -32,6 +32,7 @@ type record struct {
 	writerVector clock.Vector  // the writer's vector at the time of the write
 	at           time.Duration // virtual time of the write
 	withdrawn    bool          // some node removed it because its writer's incarnation had ended
+	isReissue    bool          // it is a copy of an update of an earlier incarnation
 
 	stranded  bool        // its writer is gone, and a node has stopped waiting for it
 	forgotten bool        // it is a delete that one node missed, and that none of its live peers still knew of
@@ -57,6 +58,18 @@ func (h *history) replica(id clock.Replica) *replicaHistory {
 	}
 	h.last = a
 	return a
+}
+
+// contains reports whether any update satisfies match.
+func (h *history) contains(match func(*record) bool) bool {
+	for _, a := range h.replicas { // order: any match will do
+		for _, r := range a.written { // order: any match will do
+			if match(r) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // get returns the record with the given dot, or nil.
@@ -101,6 +114,12 @@ func (r *record) equals(u *model.Update) bool {
 	return r.Time == u.Time && r.Space == u.Space && r.Kind == u.Kind && r.Expires == u.Expires &&
 		bytes.Equal(r.Key, u.Key) && bytes.Equal(r.Value, u.Value) &&
 		slices.Equal(r.Deps.All(), u.Deps.All()) && r.Context.Compare(u.Context) == clock.Equal
+}
+
+// isCopyOf reports whether r has the content of o, which another incarnation of the same node wrote.
+func (r *record) isCopyOf(o *record) bool {
+	return r.Replica.Node == o.Replica.Node && r.Replica != o.Replica &&
+		r.Space == o.Space && r.Kind == o.Kind && bytes.Equal(r.Key, o.Key) && bytes.Equal(r.Value, o.Value)
 }
 
 // compareByTime orders records by timestamp, so that an update follows its dependencies.

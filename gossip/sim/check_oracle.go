@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -113,14 +114,14 @@ func (c *checker) checkValue(n *Node) {
 	if n.engine.IsUnsure() {
 		return
 	}
-	a := c.expected[w.hash+w.prunedHash]
-	if a == nil || a.prunedHash != w.prunedHash || a.vector.Compare(w.vector) != clock.Equal {
+	a := c.expected[w.hash+w.pruned.hash]
+	if a == nil || a.prunedHash != w.pruned.hash || a.vector.Compare(w.vector) != clock.Equal {
 		w.oracle.advance(c, w.vector)
-		a = &expectation{vector: w.vector, prunedHash: w.prunedHash, retained: make([]setHash, len(c.sim.spaces)), stateHashes: make([]stateHash, len(c.sim.spaces))}
+		a = &expectation{vector: w.vector, prunedHash: w.pruned.hash, retained: make([]setHash, len(c.sim.spaces)), stateHashes: make([]stateHash, len(c.sim.spaces))}
 		for i := range a.retained {
 			a.retained[i] = w.oracle.spaces[i].retained.hash
 		}
-		c.cacheExpectation(w.hash+w.prunedHash, a)
+		c.cacheExpectation(w.hash+w.pruned.hash, a)
 	}
 	var excused []string // spaces whose state hashes may differ
 	for i, space := range c.sim.spaces {
@@ -208,7 +209,7 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 		case late && n.isCollectable(e): // it supersedes nothing that the collected update did not
 			continue
 		case !n.clean && c.isExplained(n, p.Model, e):
-		case c.isCleanTooEarly(n, p.Model, e, late, missing):
+		case c.isCleanTooEarly(n, p.Model, floors, e):
 			c.sim.counts.add(countExcusedStream, 1)
 		case late && c.coversDelete(n, p.Model, e):
 			return "I7", fmt.Sprintf("retains %s, which was deleted by a node that had seen it", describe(&e.Update)), false
@@ -224,11 +225,61 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 
 // isCleanTooEarly reports whether a survey with streams explains why a node still has e. Such a survey
 // cannot reach every node, so it may end before the node hears that e is dead. The update that
-// superseded e must be gone: either it was collected, which late indicates, or it belongs to a pruned
-// replica and the node lacks it.
-func (c *checker) isCleanTooEarly(n *Node, m model.Model, e *record, late bool, lacks []*record) bool {
-	pruned := func(o *record) bool { return n.engine.IsVanished(o.Replica) && m.Supersedes(&o.Update, &e.Update) }
-	return c.sim.cfg.Knows != nil && (late || slices.ContainsFunc(lacks, pruned)) && c.hasSurveyed()
+// superseded e must be among those that the survey may have missed, and must be gone: it was collected,
+// or belongs to a pruned replica.
+func (c *checker) isCleanTooEarly(n *Node, m model.Model, floors clock.Vector, e *record) bool {
+	if c.sim.cfg.Knows == nil {
+		return false
+	}
+	return c.history.contains(func(t *record) bool {
+		gone := n.engine.IsVanished(t.Replica) || n.isCollectable(t) && floors.Covers(t.Dot)
+		return gone && n.observed.surveyed.Covers(t.Dot) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update)
+	})
+}
+
+// checkRelayed checks the spaces that a node only relays, after it has trimmed them. A model that is
+// given the remaining updates must agree with the oracle, like that of any other node (I3, I7).
+func (c *checker) checkRelayed(n *Node) {
+	if n.engine.IsUnsure() {
+		return
+	}
+	var relayed []*record
+	for _, u := range n.engine.RetainedAfter(clock.Dot{}, math.MaxInt) {
+		if n.models[u.Space] == nil {
+			relayed = append(relayed, c.recordUpdate(n, u))
+		}
+	}
+	slices.SortFunc(relayed, compareByTime)
+	n.observed.oracle.advance(c, n.observed.vector)
+	for i, s := range c.newOracleSpaces() {
+		space := c.sim.spaces[i]
+		if n.models[space] != nil {
+			continue
+		}
+		for _, r := range relayed {
+			if r.Space == space {
+				s.retained.apply(c.history, s.model, &r.Update, r)
+			}
+		}
+		c.checkSpace(n, &probe{Model: s.model, retained: s.retained}, i)
+	}
+}
+
+// checkHasSeen checks Engine.HasSeen on both sides of each entry of the vector at which the node is
+// compared with the oracle (I22).
+func (c *checker) checkHasSeen(n *Node) {
+	for id, version := range n.observed.vector.All() {
+		last, next := clock.Dot{Replica: id, Version: version}, clock.Dot{Replica: id, Version: version + 1}
+		if seen, _ := n.engine.HasSeen(next); seen {
+			_ = c.sim.violate("I22", n, "claims to have seen %v, but has the vector %v", next, n.observed.vector)
+		}
+		switch seen, void := n.engine.HasSeen(last); {
+		case seen && !n.clean && id != n.engine.Self():
+			_ = c.sim.violate("I22", n, "claims to have seen %v, but is dirty", last)
+		case !seen && n.clean && !(void && n.observed.pruned.isSealed(id)):
+			_ = c.sim.violate("I22", n, "is clean with the vector %v, but denies having seen %v", n.observed.vector, last)
+		}
+	}
 }
 
 // isExplained reports whether e is superseded by an update that the node lacks and that is

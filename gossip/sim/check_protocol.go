@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"time"
@@ -22,7 +21,7 @@ func (c *checker) checkGrowth(n *Node, before priorState) {
 	for r, version := range before.vector.All() {
 		switch {
 		case now.Version(r) >= version:
-		case r == self && before.epoch != n.observed.epoch, c.isTruncated(n, r), n.engine.IsVanished(r) && !n.engine.Clean(): // the last case: updates that arrived after pruning
+		case r == self && before.epoch != n.observed.epoch, c.isTruncated(n, r), n.observed.pruned.isSealed(r) && !n.engine.Clean():
 			c.markWithdrawn(r, now.Version(r), version)
 			n.observed.withdrawn.Merge(before.vector)
 		default:
@@ -61,15 +60,45 @@ func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batc
 	}
 }
 
-// original returns the update of the node's previous incarnation that u reissues, or nil.
-func (c *checker) original(n *Node, u *model.Update) *record {
-	var found *record
-	for _, r := range c.history.replica(clock.Replica{Node: n.name, Epoch: n.observed.epoch}).written { // order: the highest version wins
-		if r.Space == u.Space && r.Kind == u.Kind && bytes.Equal(r.Key, u.Key) && bytes.Equal(r.Value, u.Value) && (found == nil || found.Version < r.Version) {
-			found = r
+// checkWrite checks the timestamp of an update that the checker sees for the first time, on the node n.
+// That is its writer, unless it was handed off, or was reissued by a node without a model.
+func (c *checker) checkWrite(n *Node, r *record) {
+	isOwn := r.Replica == n.engine.Self() && !n.observed.vector.Covers(r.Dot)
+	o := c.original(r)
+	if r.isReissue = o != nil && (!c.sim.writing || r.Replica.Epoch != n.observed.epoch && r.Time <= o.Time); r.isReissue {
+		c.checkReissue(n, r, o)
+	}
+	if !isOwn {
+		return
+	}
+	if r.writerVector = n.observed.vector; r.isReissue {
+		r.writerVector = o.writerVector
+	}
+	c.checkTime(n, r, r.isReissue)
+}
+
+// original returns the update that r may reissue, or nil: the one with the same timestamp, or else the
+// latest one with the same content.
+func (c *checker) original(r *record) (found *record) {
+	for _, o := range c.history.writesTo(r) {
+		if r.isCopyOf(o) && (found == nil || found.Time != r.Time && (o.Time == r.Time || o.Time > found.Time)) {
+			found = o
 		}
 	}
 	return found
+}
+
+// checkReissue checks that r has the timestamp of the update o that it reissues, and so keeps its place in
+// the order (I20). A timestamp that was ahead of the true time may be corrected to an earlier one.
+func (c *checker) checkReissue(n *Node, r, o *record) {
+	c.sim.counts.add(countReissue, 1)
+	switch {
+	case r.Time == o.Time:
+	case r.Time < o.Time && c.sim.counts[countSkew] > 0:
+		c.sim.counts.add(countExcusedCorrected, 1)
+	default:
+		_ = c.sim.violate("I20", n, "%s reissues %s with another timestamp", describe(&r.Update), describe(&o.Update))
+	}
 }
 
 // checkTime checks that a write's timestamp is later than that of every update that the writer's
@@ -87,7 +116,7 @@ func (c *checker) checkTime(n *Node, r *record, reissued bool) {
 		known := c.history.replica(id).written[version]
 		switch {
 		case known == nil, id == r.Replica, known.Time < r.Time:
-		case reissued && (id.Node == r.Replica.Node || known.Time > latestValid), clocksDiffer && n.observed.prunedEarly[id]:
+		case reissued && (id.Node == r.Replica.Node || known.Time > latestValid), clocksDiffer && n.observed.pruned.early[id]:
 			c.sim.counts.add(countExcusedClock, 1)
 		default:
 			_ = c.sim.violate("HLC", n, "%s is not later than %s, which its writer's vector covered", describe(&r.Update), describe(&known.Update))
@@ -214,14 +243,14 @@ func (c *checker) checkRepeated(n *Node, before priorState, m *engine.Message) {
 func (c *checker) senderState(n *Node, to string, m *engine.Message) *senderState {
 	w := &n.observed
 	if w.sender == nil {
-		w.sender = &senderState{vector: n.engine.Vector()}
+		w.sender = &senderState{vector: n.engine.Vector(), surveyed: w.surveyed}
 	}
 	if m.From != n.engine.Self() {
 		return nil // m was built by the previous incarnation, in the same event
 	}
 	k := w.sender
 	if !n.clean {
-		k = &senderState{vector: w.sender.vector, dirty: true, horizon: n.advertisedHorizon()}
+		k = &senderState{vector: w.sender.vector, surveyed: w.surveyed, dirty: true, horizon: n.advertisedHorizon()}
 	}
 	key := snapshotKey{m.From.Epoch, to, m.Exchange}
 	switch {

@@ -5,95 +5,171 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// knownVector returns a node's vector, extended with the final versions of the replicas that it has
-// pruned. It also checks each replica that the node has just pruned.
-func (c *checker) knownVector(n *Node) clock.Vector {
-	now, before, i := n.engine.Vector(), n.observed.vector, 0
-	for j := range before.Len() {
-		e := before.At(j)
-		for i < now.Len() && now.At(i).Replica.Compare(e.Replica) < 0 {
-			i++
-		}
-		present := i < now.Len() && now.At(i).Replica == e.Replica
-		if !present && e.Version > 0 && n.observed.pruned.Version(e.Replica) == 0 && n.engine.IsVanished(e.Replica) {
-			c.checkPruned(n, e.Replica, e.Version)
-		}
-	}
-	return c.withPruned(n, now)
+// pruning is the checker's record of a replica that some node has pruned.
+type pruning struct {
+	versions []clock.Version // the versions at which nodes have decided to prune it, oldest first
+	majority clock.Version   // the version that a majority of the running nodes had at the latest decision
 }
 
-// withPruned extends v with the final versions of the replicas that a node has pruned.
+// prunedView is the checker's view of the replicas that one node has pruned.
+type prunedView struct {
+	versions clock.Vector             // the version at which each was pruned
+	hash     uint64                   // hash of the replica IDs in versions
+	records  map[clock.Replica]uint64 // the Turn of each one's pruning
+	early    map[clock.Replica]bool   // those pruned before the node had all their updates
+
+	named     uint64 // Engine.Named at the last refresh, which grows when a retirement changes
+	decisions int    // checker.decisions at the last refresh
+}
+
+// isSealed reports whether the node has pruned a replica in a way that cannot be undone.
+func (v *prunedView) isSealed(id clock.Replica) bool { return v.records[id] == message.Sealed }
+
+// knownVector returns a node's vector, extended with the versions of the replicas that it has pruned.
+// It also checks each replica that the node has just pruned. A revived replica is
+// back in the engine's vector, so I1 requires that it resumes from the version at which it was pruned.
+func (c *checker) knownVector(n *Node) clock.Vector {
+	if v := &n.observed.pruned; v.named != n.engine.Named() || v.decisions != c.decisions {
+		c.refreshPruned(n)
+	}
+	return c.withPruned(n, n.engine.Vector())
+}
+
+// withPruned extends v with the versions of the replicas that a node has pruned.
 func (c *checker) withPruned(n *Node, v clock.Vector) clock.Vector {
-	w := &n.observed
-	w.prunedElsewhere = append(w.prunedElsewhere, c.pruned[w.prunedSeen:]...)
-	w.prunedSeen = len(c.pruned)
-	w.prunedElsewhere = slices.DeleteFunc(w.prunedElsewhere, func(e clock.Entry) bool {
-		if !n.engine.IsVanished(e.Replica) {
-			return false
-		}
-		w.pruned.Set(e.Replica, e.Version)
-		if w.vector.Version(e.Replica) < e.Version {
-			w.prunedEarly[e.Replica] = true
-		}
-		w.prunedHash += c.entryHash(clock.Entry{Replica: e.Replica})
-		w.sender = nil // digests omit the replica from now on
-		return true
-	})
-	v.Merge(w.pruned)
+	v.Merge(n.observed.pruned.versions)
 	return v
 }
 
-// checkPruned checks a replica that a node has just pruned at the given version (I17).
-//
-// If the node is the first to prune it, no live member may retain a live update of the replica.
-// Otherwise, a clean node that retains anything must have had the same version as the first node. A
-// node that received a late update after the members had agreed has a higher version, and must be
-// dirty.
-func (c *checker) checkPruned(n *Node, id clock.Replica, version clock.Version) {
-	k := slices.IndexFunc(c.pruned, func(e clock.Entry) bool { return e.Replica == id })
-	if k < 0 {
-		c.pruned = append(c.pruned, clock.Entry{Replica: id, Version: version})
-		c.majorityAtPruning[id] = c.majorityVersion(id)
-		for _, p := range c.sim.nodes { // a node may already know of the pruning, and now gets the final version
-			if p != n && p.Up() {
-				c.observe(p)
-			}
+// refreshPruned updates the view of the replicas that a node has pruned.
+func (c *checker) refreshPruned(n *Node) {
+	w, decisions := &n.observed, c.decisions
+	old := w.pruned
+	now := prunedView{records: map[clock.Replica]uint64{}, early: old.early, named: n.engine.Named()}
+	var entries []clock.Entry
+	for _, t := range n.engine.Retired() {
+		if t.Retracted {
+			c.retracted[clock.Replica{Node: t.Node, Epoch: t.Gone}] = true
 		}
-		for _, p := range c.sim.nodes {
-			if p == n || p.engine.IsVanished(id) || !c.sim.isAlive(n, p) {
-				continue
+		for _, epoch := range c.prunedEpochs(&t) {
+			id, p := clock.Replica{Node: t.Node, Epoch: epoch}, pruningIn(&t, epoch)
+			if p.Turn == message.Sealed && !c.sim.sealsPrunings && !c.retracted[id] && epoch > t.Before {
+				_ = c.sim.violate("I17", n, "sealed the pruning of %v, although it was not retracted and all nodes can revive it", id)
 			}
-			if !c.hasHeard(n, p) || p.observed.vector.Version(id) > version {
-				c.sim.counts.add(countExcusedNotAgreed, 1)
-				continue // p has not agreed, or has received more since; it will resync
-			}
-			for _, probe := range p.observed.probes { // order: any match will do
-				for r := range probe.retained.records { // order: any match will do
-					switch {
-					case !p.Up() || r.Replica != id || r.Collectable():
-					case c.knowsSuperseder(n, probe.Model, r):
-						c.sim.counts.add(countExcusedSuperseded, 1)
-					default:
-						_ = c.sim.violate("I17", n, "pruned %v, but %s retains %s", id, p.name, describe(&r.Update))
-						return
-					}
+			version := c.prunedVersion(n, id, p)
+			now.records[id], now.hash = p.Turn, now.hash+c.entryHash(clock.Entry{Replica: id})
+			now.early[id] = now.early[id] || w.vector.Version(id) < version
+			entries = append(entries, clock.Entry{Replica: id, Version: version})
+		}
+	}
+	now.versions, now.decisions = clock.NewVector(entries), c.decisions
+	if w.pruned = now; now.hash != old.hash {
+		w.sender = nil // digests omit other replicas from now on
+	}
+	if c.decisions == decisions {
+		return
+	}
+	for _, p := range c.sim.upNodes { // a node may already know of a sealed pruning, and now gets its version
+		if p != n {
+			c.observe(p)
+		}
+	}
+}
+
+// prunedEpochs returns the epochs that t prunes. Of those that it only summarizes, it returns the ones
+// that have written.
+func (c *checker) prunedEpochs(t *engine.Retirement) []uint64 {
+	if t.Before == 0 {
+		return t.Vanished
+	}
+	epochs := slices.Clone(t.Vanished)
+	for id := range c.history.replicas { // order: sorted below
+		if id.Node == t.Node && id.Epoch <= t.Before && prunes(t, id) {
+			epochs = append(epochs, id.Epoch)
+		}
+	}
+	slices.Sort(epochs)
+	return slices.Compact(epochs)
+}
+
+// prunes reports whether t prunes a replica.
+func prunes(t *engine.Retirement, id clock.Replica) bool {
+	return t.Node == id.Node && (slices.Contains(t.Vanished, id.Epoch) || id.Epoch <= t.Before && !slices.Contains(t.Kept, id.Epoch))
+}
+
+// pruningIn returns the record of an epoch that t prunes.
+func pruningIn(t *engine.Retirement, epoch uint64) message.Pruning {
+	if i := slices.IndexFunc(t.Prunings, func(p message.Pruning) bool { return p.Epoch == epoch }); i >= 0 {
+		return t.Prunings[i]
+	}
+	return message.Pruning{Epoch: epoch, Turn: message.Sealed}
+}
+
+// prunedVersion returns the version at which a node has pruned a replica, given its record p of that.
+// It checks the pruning if it is new to the node (I17).
+//
+// A sealed record may lack the version, or have an outdated one, so the checker supplies its own.
+func (c *checker) prunedVersion(n *Node, id clock.Replica, p message.Pruning) clock.Version {
+	w := &n.observed
+	own := w.vector.Version(id)
+	_, known := w.pruned.records[id]
+	told := w.incoming != nil && slices.ContainsFunc(w.incoming.Retired, func(t engine.Retirement) bool { return prunes(&t, id) })
+	if c.prunings[id] == nil || !known && !told && own > 0 {
+		c.checkPruned(n, id, own)
+	}
+	decided, version := c.prunings[id].versions, p.Version
+	if version > 0 && !slices.Contains(decided, version) {
+		_ = c.sim.violate("I17", n, "recorded that %v was pruned at version %d, but it was pruned at %v", id, version, decided)
+	}
+	if p.Turn == message.Sealed {
+		version = max(version, decided[len(decided)-1], w.pruned.versions.Version(id))
+	}
+	if isNew := !known || p.Version > own; !isNew || !n.engine.Clean() {
+		return version
+	}
+	retains := slices.ContainsFunc(n.engine.Spaces(), func(s engine.SpaceStatus) bool { return s.Updates > 0 })
+	if own > version && !c.isTruncated(n, id) || own > 0 && own < version && retains {
+		_ = c.sim.violate("I17", n, "is clean after pruning %v at version %d, but another node pruned it at version %d", id, own, version)
+	}
+	return version
+}
+
+// checkPruned records that a node has decided to prune a replica at the given version, and checks that
+// no live member retains a live update of it (I17).
+func (c *checker) checkPruned(n *Node, id clock.Replica, version clock.Version) {
+	if c.prunings[id] == nil {
+		c.prunings[id] = new(pruning)
+	}
+	record := c.prunings[id]
+	if k := len(record.versions); k > 0 && record.versions[k-1] == version {
+		return // several members reach the same decision
+	}
+	record.versions, record.majority = append(record.versions, version), c.majorityVersion(id)
+	c.decisions++
+	for _, p := range c.sim.nodes {
+		if p == n || p.engine.IsVanished(id) || !c.sim.isAlive(n, p) {
+			continue
+		}
+		if !c.hasHeard(n, p) || p.observed.vector.Version(id) > version {
+			c.sim.counts.add(countExcusedNotAgreed, 1)
+			continue // p has not agreed, or has received more since; it will resync or revive the replica
+		}
+		for _, probe := range p.observed.probes { // order: any match will do
+			for r := range probe.retained.records { // order: any match will do
+				switch {
+				case r.Replica != id || r.Collectable():
+				case c.knowsSuperseder(n, probe.Model, r):
+					c.sim.counts.add(countExcusedSuperseded, 1)
+				default:
+					_ = c.sim.violate("I17", n, "pruned %v, but %s retains %s", id, p.name, describe(&r.Update))
+					return
 				}
 			}
 		}
-		return
-	}
-	if c.sim.cfg.Disk != nil && !slices.ContainsFunc(c.sim.nodes, func(p *Node) bool { return p != n && p.Up() && p.engine.IsVanished(id) }) {
-		c.sim.counts.add(countExcusedNotAgreed, 1)
-		c.pruned[k].Version = version // all nodes have restarted from older copies of their disks
-		return
-	}
-	retains := slices.ContainsFunc(n.engine.Spaces(), func(s engine.SpaceStatus) bool { return s.Updates > 0 })
-	final := c.pruned[k].Version
-	if version > final && !c.isTruncated(n, id) && n.engine.Clean() || version < final && n.engine.Clean() && retains {
-		_ = c.sim.violate("I17", n, "pruned %v at version %d, but another node pruned it at version %d", id, version, final)
 	}
 }
 

@@ -53,6 +53,22 @@ func TestChecksDetectViolations(t *testing.T) {
 		{"I17", func(s *Sim, n *Node) { // as if n had pruned a replica whose value is live
 			s.check.checkPruned(n, s.nodes[1].engine.Self(), 1)
 		}},
+		{"I19", func(s *Sim, n *Node) { // as if n had dropped a late write instead of reviving its replica
+			late, _ := s.check.history.add(&model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Space: "s", Key: []byte("late")})
+			s.check.prunings[unknown] = &pruning{versions: []clock.Version{1}, majority: 1}
+			n.observed.pruned.records[unknown] = 0
+			s.check.checkLoss(n, late)
+		}},
+		{"I20", func(s *Sim, n *Node) { s.check.recordUpdate(n, reissued(n, time.Second)) }},
+		{"I20", func(s *Sim, n *Node) { s.check.recordUpdate(n, reissued(n, -time.Second)) }}, // no clock is wrong
+		{"I20", func(s *Sim, n *Node) {
+			n.SetClock(0)
+			s.check.recordUpdate(n, reissued(n, time.Second))
+		}},
+		{"I22", func(s *Sim, n *Node) {
+			n.observed.vector.Set(unknown, 1)
+			s.check.checkHasSeen(n)
+		}},
 		{"Deps", func(s *Sim, n *Node) {
 			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
 			s.check.checkDeps(n, u)
@@ -83,6 +99,71 @@ func TestChecksDetectViolations(t *testing.T) {
 			t.Errorf("Step after a violation = %v, want %v, naming %s", err, v, tt.invariant)
 		}
 	}
+}
+
+// reissued returns the node's update of the key "a" under another incarnation, with its timestamp moved by d.
+func reissued(n *Node, d time.Duration) *model.Update {
+	u := *n.models["s"].(*Register).Get("a")
+	u.Replica.Epoch++
+	u.Time = clock.TimestampOf(u.Time.Time().Add(d))
+	return &u
+}
+
+// Only a loss of state excuses a forgotten delete, and only one that the node had.
+func TestLossExcusesOnlyWhatWasLost(t *testing.T) {
+	s, err := New(Config{Seed: 1, Nodes: 3, Disk: &Disk{Lag: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, before := s.nodes[1], deleteEverywhere(t, s)
+	s.Crash(n)
+	s.Restart(n, true)
+	s.Leave(n)
+	if err := s.Until(time.Minute, "the node has left", func() bool { return !n.Up() }); err != nil {
+		t.Fatal(err)
+	}
+	if s.Restart(n, true); s.check.mayBeLost(before) {
+		t.Error("a delete may be lost after restarts with all state")
+	}
+	s.Restart(n, false)
+	if after := deleteEverywhere(t, s); !s.check.mayBeLost(before) || s.check.mayBeLost(after) {
+		t.Errorf("the deletes before and after a loss of state may be lost: %t and %t; want true and false", s.check.mayBeLost(before), s.check.mayBeLost(after))
+	}
+}
+
+// A survey with an earlier release excuses only the deletes that it may have missed, and only on the
+// nodes that it has affected. Release 627c2be gives verdicts, so it excuses none.
+func TestSurveyExcusesOnlyWhatItMissed(t *testing.T) {
+	for newest, want := range map[engine.Format]bool{engine.FormatProofs: true, engine.FormatPrefixes: false} {
+		s, err := New(Config{Seed: 1, Nodes: 3, Engine: engine.Config{Formats: int(newest) + 1}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, other := s.nodes[1], s.nodes[2]
+		isExcused := func(n *Node, t *record) bool { return s.check.isExcused(n, n.models["s"], t, t) }
+		before := deleteEverywhere(t, s)
+		n.observed.givenUp++ // as if n had concluded a survey
+		s.check.recordSurvey(n, priorState{}, nil)
+		if here, there := isExcused(n, before), isExcused(other, before); here != want || there {
+			t.Errorf("format %d: excused on the node that surveyed: %t, and on another: %t; want %t and false", newest, here, there, want)
+		}
+		if isExcused(n, deleteEverywhere(t, s)) {
+			t.Errorf("format %d: a delete after the survey is excused", newest)
+		}
+	}
+}
+
+// deleteEverywhere deletes a key on the first node, and returns the delete once all nodes have it.
+func deleteEverywhere(t *testing.T, s *Sim) *record {
+	t.Helper()
+	n := s.nodes[0]
+	if err := s.Write(n, "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Converge(0); err != nil {
+		t.Fatal(err)
+	}
+	return s.check.history.get(clock.Dot{Replica: n.engine.Self(), Version: n.engine.LastVersion()})
 }
 
 // An oracle that advances step by step has the same state as a new one, even if the vector goes

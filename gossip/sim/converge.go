@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -14,10 +13,9 @@ import (
 // Converged reports whether the running nodes agree within each connected part of the cluster: they
 // have equal vectors, have equal state in the spaces that they attach, and are clean.
 //
-// There is one exception. The updates that a dirty node is waiting for may have been lost with the
-// nodes that held them, or may be behind a partition. In that case, dirty nodes count as converged
-// if no clean node in their part attaches all spaces, and so none could repair them. A node that
-// does not attach all spaces may then be dirty regardless of the others.
+// There is one exception. A dirty node needs a clean peer or a survey, and a survey needs a majority of
+// the voters and an answer from every live member. So a dirty node counts as converged if no clean node
+// in its part attaches all spaces, and the nodes outside its part keep it from concluding a survey.
 func (s *Sim) Converged() bool { return s.disagreement() == "" }
 
 // Converge runs the simulation until [Sim.Converged] is true, checks all invariants, and returns
@@ -35,6 +33,7 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 		}
 		_ = s.Step() // the error is kept in s.err
 	}
+	s.counts.addIf(countExcusedDirty, slices.ContainsFunc(s.upNodes, func(n *Node) bool { return n.state == running && !n.clean }))
 	return s.now - begin, s.Check()
 }
 
@@ -51,7 +50,8 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 //
 // Otherwise there is no theoretical bound, and the result is generous: that many rounds again for
 // each budget's worth of missing updates, and at least two minutes. With checking [Off], the
-// missing updates are unknown and are not counted.
+// missing updates are unknown and are not counted. A survey waits for failed members, so if a dirty node
+// has one, its RemoveAfter is added.
 func (s *Sim) Bound() time.Duration {
 	interval, budget := time.Duration(0), math.MaxInt
 	restored := s.cfg.Disk != nil && s.counts[countRestartWithState] > 0
@@ -71,7 +71,17 @@ func (s *Sim) Bound() time.Duration {
 		return time.Duration(rounds)
 	}
 	messages := min(bytes/max(budget, 1), updates)
-	return max(2*time.Minute, time.Duration(rounds*float64(1+messages)))
+	return max(2*time.Minute, time.Duration(rounds*float64(1+messages))) + s.removalDelay()
+}
+
+// removalDelay returns how long a dirty node may have to wait until a failed member is removed.
+func (s *Sim) removalDelay() (d time.Duration) {
+	for _, n := range s.upNodes {
+		if !n.clean && slices.ContainsFunc(s.nodes, func(p *Node) bool { return !s.isAlive(n, p) && s.isMember(n, p) }) {
+			d = max(d, n.removeAfter)
+		}
+	}
+	return d
 }
 
 // digestFits reports whether a node's full digest and its largest update fit in one message.
@@ -166,22 +176,11 @@ func (s *Sim) vectorMismatch(a, b *Node) string {
 // stateMismatch describes why connected nodes with equal vectors have not converged. It returns ""
 // if they have.
 func (s *Sim) stateMismatch(part []*Node) string {
-	var clean, dirty *Node // among the nodes that attach all spaces
-	allClean := true
+	canRepair := slices.ContainsFunc(part, func(n *Node) bool { return n.clean && len(n.models) == len(s.spaces) })
 	for _, n := range part {
-		allClean = allClean && n.clean
-		if len(n.models) < len(s.spaces) {
-			continue
+		if !n.clean && (canRepair || s.canSurvey(n, part)) {
+			return n.name + " is dirty"
 		}
-		if n.clean {
-			clean = cmp.Or(clean, n)
-		} else {
-			dirty = cmp.Or(dirty, n)
-		}
-	}
-	if !allClean && (!s.hasUnreachableState() || clean != nil && dirty != nil) {
-		i := slices.IndexFunc(part, func(n *Node) bool { return !n.clean })
-		return part[i].name + " is dirty"
 	}
 	for _, space := range s.spaces {
 		var first *Node
@@ -208,10 +207,19 @@ func (s *Sim) stateHash(n *Node, space string) [16]byte {
 	return [16]byte{}
 }
 
-// hasUnreachableState reports whether some incarnation may have held updates that the running nodes
-// cannot fetch.
-func (s *Sim) hasUnreachableState() bool {
-	return s.incarnations > len(s.upNodes) || len(s.cuts) > 0 || s.counts[countRetire] > 0
+// canSurvey reports whether a node can conclude a survey within its part of the cluster, at the latest
+// when its failed members have been removed. Only the engine knows who the voters are, but it is not
+// believed if the part has every node.
+func (s *Sim) canSurvey(n *Node, part []*Node) bool {
+	if len(part) == len(s.nodes) {
+		return true
+	}
+	for p, view := range n.peers { // order: any match will do
+		if view.state == engine.PeerAlive && !slices.Contains(part, p) {
+			return false // a partition or a pause has not been detected
+		}
+	}
+	return n.engine.HasMajority(n.Clock())
 }
 
 // components groups the running nodes into the connected components that the cuts leave.

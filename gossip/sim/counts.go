@@ -76,6 +76,12 @@ const (
 	countSketch
 	countSketchUndecoded
 	countSketchUnknown
+	countRevived
+	countTrimmed
+	countReissue
+	countHandoffDone
+	countHandoffAbandoned
+	countStateLost
 	countExcusedWithdrawn
 	countExcusedStranded
 	countExcusedForgotten
@@ -91,6 +97,8 @@ const (
 	countExcusedSuperseded
 	countExcusedDeps
 	countExcusedClock
+	countExcusedCorrected
+	countExcusedDirty
 	numCounters
 )
 
@@ -116,6 +124,8 @@ var countNames = [numCounters]string{
 	countLiveLost: "link broke with updates under way", countLiveApplied: "live update applied", countLiveGap: "live message with a gap",
 	countPrune: "prune", countGraft: "graft",
 	countSketch: "sketch", countSketchUndecoded: "sketch that is not read", countSketchUnknown: "sketch with a replica that is not known",
+	countRevived: "replica revived", countTrimmed: "relayed update trimmed", countReissue: "update reissued",
+	countHandoffDone: "handoff done", countHandoffAbandoned: "handoff abandoned", countStateLost: "state lost",
 
 	// The checker applied one of the exceptions that gossip/docs/simulator.md lists.
 	countExcusedWithdrawn:   "I3 exception: withdrawn update",
@@ -133,6 +143,8 @@ var countNames = [numCounters]string{
 	countExcusedNotAgreed:   "I17 exception: member has not agreed",
 	countExcusedDeps:        "Deps exception: incarnation has ended",
 	countExcusedClock:       "HLC exception: clock far ahead",
+	countExcusedCorrected:   "I20 exception: corrected timestamp",
+	countExcusedDirty:       "I10 exception: dirty without a majority",
 }
 
 // counts holds the value of each counter. It excludes the statistics of the current engines, which
@@ -213,6 +225,8 @@ func (c *counts) addEngine(e *engine.Engine) {
 	c.add(countReset, s.Resets)
 	c.add(countSurvey, s.GivenUp)
 	c.add(countReplicaPruned, s.Vanished)
+	c.add(countRevived, s.Revived)
+	c.add(countTrimmed, s.Trimmed)
 	c.add(countReincarnated, s.Anew)
 	c.add(countTimesCorrected, s.Redated)
 }

@@ -36,13 +36,14 @@ type Disk struct {
 
 // storage is a node's store and the simulated disk under it.
 type storage struct {
-	rand    *rand.Rand
-	disk    *storetest.Disk
-	store   *store.Store
-	encoder records.Encoder
-	copies  []*storetest.Disk
-	written uint64 // the engine's Stats.UpdatesWritten at the last sync
-	scan    uint64 // scan ID of the latest snapshot
+	rand     *rand.Rand
+	disk     *storetest.Disk
+	store    *store.Store
+	encoder  records.Encoder
+	copies   []*storetest.Disk
+	written  uint64 // the engine's Stats.UpdatesWritten at the last sync
+	unsynced bool   // some changes have not been synced
+	scan     uint64 // scan ID of the latest snapshot
 }
 
 // maxOldCopies is the number of old copies of a disk that are kept.
@@ -60,13 +61,25 @@ func newStorage(seed int64) *storage {
 	return &storage{rand: r, disk: storetest.NewDisk(r)}
 }
 
-// crash simulates a power failure. Sometimes it also replaces the disk with an old copy.
-func (d *storage) crash(s *Sim) {
+// crash simulates a power failure. Sometimes it also replaces the disk with an old copy. It reports
+// whether any change may have been lost.
+func (d *storage) crash(s *Sim) (lost bool) {
+	lost, d.unsynced = d.unsynced, false
 	if old := s.cfg.Disk.Old; old > 0 && len(d.copies) > 0 && d.rand.Intn(old) == 0 {
 		s.counts.add(countOldCopy, 1)
-		d.disk = d.copies[d.rand.Intn(len(d.copies))]
+		d.disk, lost = d.copies[d.rand.Intn(len(d.copies))], true
 	}
 	d.disk = d.disk.Crash()
+	return lost
+}
+
+// sync makes all changes durable. It does nothing if d is nil.
+func (d *storage) sync() error {
+	if d == nil {
+		return nil
+	}
+	d.unsynced = false
+	return d.store.Commit(nil, true)
 }
 
 // load restores a node's engine from its disk. If forget is not nil, it filters each record first.
@@ -114,6 +127,7 @@ func (d *storage) persist(s *Sim, n *Node) error {
 	if err := d.store.Commit(b, sync); err != nil {
 		return err
 	}
+	d.unsynced = !sync && (d.unsynced || c != nil)
 	if d.rand.Intn(100) == 0 {
 		d.copies = append(d.copies[max(0, len(d.copies)+1-maxOldCopies):], d.disk.Crash())
 	}
@@ -154,7 +168,7 @@ func (d *storage) verify(s *Sim, n *Node) error {
 	if err != nil {
 		return err
 	}
-	if err := d.store.Commit(nil, true); err != nil {
+	if err := d.sync(); err != nil {
 		return err
 	}
 	_, err = store.Open(d.disk.Crash(), d.config(), func(b []byte) error { return records.Decode(b, e.Restore) })

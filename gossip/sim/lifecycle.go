@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// ErrDown is returned by [Sim.Write] if the node is stopped or paused.
+// ErrDown is returned by [Sim.Write] if the node is stopped, paused, or leaving.
 var ErrDown = errors.New("sim: the node is not running")
 
 // Join starts an empty node and announces it to the others. If a node with that name exists, Join
@@ -59,7 +59,9 @@ func (s *Sim) newIncarnation(n *Node) error {
 		return fmt.Errorf("sim: node %q: %w", n.name, err)
 	}
 	cfg = cfg.WithDefaults()
-	s.mixedReleases = s.mixedReleases || cfg.Formats < int(message.Formats)
+	s.lacksVerdicts = s.lacksVerdicts || cfg.Formats <= int(message.FormatJoin)
+	s.sealsPrunings = s.sealsPrunings || cfg.Formats <= int(message.FormatPrunings)
+	n.formats, n.minInterval = cfg.Formats, cfg.MinInterval
 	n.engine, n.codec = e, cfg.Codec
 	if n.storage != nil {
 		if err := n.storage.load(n, s.cfg.Disk.Forget); err != nil {
@@ -74,8 +76,7 @@ func (s *Sim) newIncarnation(n *Node) error {
 		n.budget = min(n.budget, cfg.Window)
 	}
 	n.epochs = append(n.epochs, epoch)
-	s.incarnations++
-	n.models, n.peer, n.leaving, n.backlog = map[string]model.Model{}, nil, false, nil
+	n.models, n.peer, n.backlog = map[string]model.Model{}, nil, nil
 	n.clean, n.startedAt, n.peers = true, s.now, map[*Node]peerView{}
 	n.conns = map[*Node]*liveConn{}
 	n.removeAfter, n.zone = cfg.RemoveAfter, cfg.Zone
@@ -144,7 +145,7 @@ func (s *Sim) bringUp(n *Node) {
 // takeDown stops a node without notifying the others.
 func (s *Sim) takeDown(n *Node) {
 	n.state = down
-	n.backlog = nil
+	n.backlog, n.handoff = nil, nil
 	s.ticks.drop(n)
 	last := s.upNodes[len(s.upNodes)-1]
 	s.upNodes[n.upIndex], last.upIndex = last, n.upIndex
@@ -176,15 +177,17 @@ func (s *Sim) Restart(n *Node, keep bool) *Node {
 		s.counts.addEngine(n.engine)
 		if !keep {
 			n.storage = nil
-		} else {
-			n.storage.crash(s)
+		}
+		// A node that needs a resync keeps some of what it knows of deletes only in memory.
+		if lost := !keep || n.storage.crash(s) || n.engine.IsUnsure(); lost && s.check != nil {
+			s.check.recordLoss(n)
 		}
 		if err := s.newIncarnation(n); err != nil {
 			s.fail(err)
 			return n
 		}
 	}
-	n.left, n.leaving = false, false
+	n.left = false
 	n.engine.Rejoin()
 	if keep {
 		s.counts.add(countRestartWithState, 1)
@@ -230,41 +233,6 @@ func (s *Sim) Resume(n *Node) {
 	s.after(0, func() { s.notifyLinks(n) })
 }
 
-// leaveTimeout limits how long a node takes to leave.
-const leaveTimeout = 5 * time.Second
-
-// Leave makes a node leave gracefully. It hands off its writes and stops within five seconds, at
-// which point the other nodes remove it.
-func (s *Sim) Leave(n *Node) {
-	if n.state != running || n.leaving {
-		return
-	}
-	s.counts.add(countLeave, 1)
-	s.trace.event(s, "leave", n)
-	n.leaving = true
-	process := n.engine
-	s.after(leaveTimeout, func() {
-		if n.leaving && n.engine == process {
-			s.depart(n)
-		}
-	})
-	n.engine.Hurry(n.Clock())
-	n.reschedule()
-}
-
-// departIfDone advances a graceful leave. Once a peer has the node's writes, the node announces its
-// departure. Once a peer knows of the departure, the node stops.
-func (s *Sim) departIfDone(n *Node) {
-	switch {
-	case n.state != running:
-	case n.engine.HasDeparted():
-		s.depart(n)
-	case n.engine.Published() >= n.engine.Vector().Version(n.engine.Self()):
-		n.engine.Depart(n.Clock())
-		n.reschedule()
-	}
-}
-
 // Retire makes the node at declare the node lost permanently gone, even if it is still running. It
 // returns the error of [engine.Engine.Retire].
 func (s *Sim) Retire(at, lost *Node) error {
@@ -275,17 +243,6 @@ func (s *Sim) Retire(at, lost *Node) error {
 	s.trace.event(s, "retire", at, lost)
 	s.handleOutput(at, nil, nil, engine.Output{})
 	return nil
-}
-
-func (s *Sim) depart(n *Node) {
-	n.leaving = false
-	if !n.Up() {
-		return
-	}
-	n.left = true
-	s.trace.event(s, "left", n)
-	s.takeDown(n)
-	s.announce(n)
 }
 
 // Skew steps a node's clock by d. Unlike [Node.SetClock], it also affects timers, so a step

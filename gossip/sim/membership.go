@@ -124,12 +124,6 @@ func (s *Sim) isAlive(at, peer *Node) bool {
 	return at == peer || known && b.state == engine.PeerAlive && peer.Up()
 }
 
-// hasLostNodes reports whether anything has happened that a majority cannot compensate for: a node
-// has stopped or was declared lost, or Config.Knows hides nodes from each other.
-func (s *Sim) hasLostNodes() bool {
-	return s.incarnations > len(s.upNodes) || s.counts[countRetire] > 0 || s.cfg.Knows != nil
-}
-
 // Forget makes the node at remove peer from its membership, even if peer is still running.
 func (s *Sim) Forget(at, peer *Node) {
 	s.counts.add(countForget, 1)

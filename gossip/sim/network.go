@@ -302,6 +302,7 @@ func (s *Sim) deliver(p *packet) {
 		cloneUpdates(m)
 		n.engine.Intake().Own(m)
 	}
+	n.observed.incoming = m
 	out, err := n.engine.Step(n.Clock(), m)
 	if errors.Is(err, engine.ErrMessage) {
 		s.counts.add(countRefused, 1)

@@ -27,7 +27,9 @@ type Node struct {
 	maxStream   int
 	maxUpdate   int
 	budget      int // bytes that every exchange and every catch-up window can carry
+	formats     int // the number of message formats that it supports
 	interval    time.Duration
+	minInterval time.Duration
 	timeout     time.Duration
 	removeAfter time.Duration
 
@@ -43,7 +45,7 @@ type Node struct {
 	startedAt  time.Duration // virtual time at which the current incarnation started
 	epochs     []uint64      // epochs used so far, which must not be reused
 	clean      bool
-	leaving    bool
+	handoff    *handoff  // nil unless the node is leaving
 	left       bool      // the node left gracefully, and the others have removed it
 	backlog    []*packet // packets that arrived while it was paused
 	conns      map[*Node]*liveConn
@@ -72,7 +74,7 @@ func (n *Node) Zone() string { return n.zone }
 func (n *Node) Up() bool { return n.state != down }
 
 // Leaving reports whether [Sim.Leave] has been called and the node has not stopped yet.
-func (n *Node) Leaving() bool { return n.leaving }
+func (n *Node) Leaving() bool { return n.handoff != nil }
 
 // Vector returns the node's version vector. Unless checking is [Off], it includes the final
 // versions of pruned replicas.

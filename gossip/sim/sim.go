@@ -33,7 +33,6 @@ type Sim struct {
 	byName         map[string]*Node
 	spaces         []string // keys of Config.Models, sorted
 	upNodes        []*Node  // running and paused nodes, in no particular order
-	incarnations   int      // number started so far
 	cuts           []Cut
 	idleAt         map[[2]*Node]time.Duration // when each path with limited bandwidth has transmitted its queue
 	lastMismatch   [2]*Node                   // the last pair of nodes found to differ
@@ -47,7 +46,9 @@ type Sim struct {
 	err            error
 
 	stepping      bool // an event is running
-	mixedReleases bool // some node has acted as an earlier release
+	writing       bool // an engine is handling a call of Write
+	lacksVerdicts bool // some node has acted as a release that gives no verdicts in a resync
+	sealsPrunings bool // some node has acted as a release that cannot revive a pruned replica
 	clocksSet     bool // SetClock has been called, so engines may reject a node's clock
 }
 
@@ -181,10 +182,12 @@ func (s *Sim) tick(n *Node) {
 // Write writes drafts to a space on a node, in one step. It returns [ErrDown] or the error of
 // [engine.Engine.Write]. If the write violates an invariant, the next [Sim.Step] reports that.
 func (s *Sim) Write(n *Node, space string, drafts ...model.Draft) error {
-	if n.state != running {
+	if n.state != running || n.Leaving() {
 		return ErrDown
 	}
+	s.writing = true
 	out, err := n.engine.Write(n.Clock(), space, drafts)
+	s.writing = false
 	if err != nil {
 		return err
 	}
@@ -210,6 +213,7 @@ func (s *Sim) handleOutput(n *Node, p *packet, m *engine.Message, out engine.Out
 	if s.check != nil {
 		s.check.recordReports(n, m)
 		before = s.check.observe(n)
+		s.check.recordSurvey(n, before, p)
 	}
 	for i := range out.Send {
 		s.send(n, &out.Send[i])
@@ -220,9 +224,6 @@ func (s *Sim) handleOutput(n *Node, p *packet, m *engine.Message, out engine.Out
 	}
 	if err := n.storage.persist(s, n); err != nil {
 		s.fail(err)
-	}
-	if n.leaving {
-		s.departIfDone(n)
 	}
 	if out.Fresh {
 		s.feed(n)

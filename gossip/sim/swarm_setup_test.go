@@ -25,6 +25,7 @@ type swarmOptions struct {
 	sketches  func(node string) engine.Sketches // configures when each node sends sketches
 	busy      bool                              // nodes always write in the background
 	signing   *signing                          // if not nil, nodes sign their updates
+	revivals  bool                              // a short recovery swarm with many relays, and with any earlier release
 	mainFault func(*swarm)                      // the main fault of a recovery swarm
 }
 
@@ -34,6 +35,7 @@ type swarm struct {
 	rng          *rand.Rand
 	seen         map[string]uint64
 	padding      string // appended to node names
+	release      string // the earlier release that some nodes act as, if any
 	joined       int
 	steps        int
 	pace         time.Duration // maximum time between steps
@@ -128,6 +130,11 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	if opts.mainFault != nil {
 		s.drawRecovery(&cfg, opts.mainFault)
 	}
+	if opts.revivals {
+		s.steps, s.pace, s.relays, cfg.Spaces = 12, time.Second, 3, s.spacesOf
+		s.faults[2] = opts.mainFault
+		cfg.Link.Loss /= 4 // pruning takes several complete rounds of reports
+	}
 	cfg.Trace = trace
 	cfg.Engine.Window = windows[uint64(seed)%uint64(len(windows))]
 	cfg.Engine.Unsafe = opts.unsafe
@@ -143,8 +150,14 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	s.drawZones(&cfg)
 	s.drawFeatures(&cfg)
 	s.drawBandwidth(&cfg)
-	if opts.mainFault == nil { // deleted values may come back in a cluster with earlier releases
-		s.drawReleases(&cfg)
+	isEven := func(node string) bool { return node[1]%2 == 0 }
+	switch {
+	case opts.revivals: // an incarnation is revived only if no such node has learned of its pruning
+		s.drawReleases(&cfg, releases, func(node string) bool { return node == s.name(0) })
+	case opts.mainFault != nil: // deleted values may come back in a cluster with the first two releases
+		s.drawReleases(&cfg, releases[2:], isEven)
+	default:
+		s.drawReleases(&cfg, releases, isEven)
 	}
 	if opts.sketches != nil {
 		adjustEngines(&cfg, func(node string, e *engine.Config) { e.Sketches = opts.sketches(node) })
@@ -259,16 +272,25 @@ func (s *swarm) drawFar(cfg *sim.Config) {
 	}
 }
 
-// drawReleases makes some nodes in some clusters support only the first message format, like an
-// earlier release.
-func (s *swarm) drawReleases(cfg *sim.Config) {
+// release is an earlier release, which an engine imitates by supporting fewer message formats.
+type release struct {
+	name   string
+	newest engine.Format
+}
+
+var releases = []release{{"a77ffdc", engine.FormatBase}, {"81a32fe", engine.FormatProofs}, {"627c2be", engine.FormatPrefixes}}
+
+// drawReleases makes the nodes that isOld selects, in some clusters, act as one of the given releases.
+func (s *swarm) drawReleases(cfg *sim.Config, from []release, isOld func(node string) bool) {
 	if cfg.Seed%4 != 1 || cfg.Tamper != nil {
 		return // chosen from the seed itself, which leaves the random choices unchanged
 	}
+	r := from[cfg.Seed/4%int64(len(from))]
 	s.seen["mixed releases"]++
+	s.release = r.name
 	adjustEngines(cfg, func(node string, e *engine.Config) {
-		if node[1]%2 == 0 {
-			e.Formats, e.Codec = 1, baseFormatCodec{wire.New("sim")}
+		if isOld(node) {
+			e.Formats, e.Codec = int(r.newest)+1, releaseCodec{wire.New("sim"), r.newest}
 		}
 	})
 }
@@ -287,12 +309,15 @@ func adjustEngines(cfg *sim.Config, adjust func(node string, e *engine.Config)) 
 	}
 }
 
-// baseFormatCodec is the codec of a release that supports only the first format.
-type baseFormatCodec struct{ *wire.Codec }
+// releaseCodec is the codec of a release that supports the formats up to newest.
+type releaseCodec struct {
+	*wire.Codec
+	newest engine.Format
+}
 
-func (c baseFormatCodec) Decode(b []byte) (*engine.Message, error) {
+func (c releaseCodec) Decode(b []byte) (*engine.Message, error) {
 	m, err := c.Codec.Decode(b)
-	if err == nil && m.Format > engine.FormatBase {
+	if err == nil && m.Format > c.newest {
 		return nil, fmt.Errorf("received a %v in format %d, which this node does not support", m.Kind, m.Format)
 	}
 	return m, err

@@ -63,6 +63,11 @@ func (s *swarm) counts() map[string]uint64 {
 	for event, n := range s.seen {
 		all[event] += n
 	}
+	if s.release != "" {
+		for _, event := range []string{"replica vanished", "replica revived", "relayed update trimmed"} {
+			all[event+" beside "+s.release] = all[event]
+		}
+	}
 	return all
 }
 

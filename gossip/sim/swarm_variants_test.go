@@ -162,6 +162,72 @@ func (s *swarm) replaceUnderNewName() {
 	}
 }
 
+var revivalSeeds = flag.Int("revival-seeds", 2, "how many seeds TestSwarmOfRevivals tries")
+
+// Incarnations are pruned while a node that is cut off holds more of their writes, or relays some. All
+// invariants hold as they are revived and pruned again, or as an earlier release seals them.
+func TestSwarmOfRevivals(t *testing.T) {
+	t.Parallel()
+	events := []string{"replica revived", "relayed update trimmed", "update reissued", "I19 exception: vanished replica"}
+	for _, r := range releases {
+		events = append(events, "replica revived beside "+r.name, "relayed update trimmed beside "+r.name)
+	}
+	eachSeed(t, "revival-seeds", *revivalSeeds, swarmOptions{}.runRevivals).expect(t, 60, events...)
+}
+
+// runRevivals is the scenario of TestSwarmOfRevivals.
+func (w swarmOptions) runRevivals(seed int64, trace io.Writer) (*swarm, error) {
+	w.mainFault, w.revivals = (*swarm).strandWrites, true
+	if seed%5 < 2 {
+		w.disk = &disks[seed/5%int64(len(disks))]
+	}
+	return w.run(seed, trace)
+}
+
+// strandWrites cuts off a new incarnation and one other node, makes the incarnation write, and ends it.
+// The partition lasts long enough for the other nodes to prune the incarnation.
+func (s *swarm) strandWrites() {
+	for s.numStaying() < 5 && s.joined < 10 {
+		s.join()
+	}
+	s.Heal()
+	s.stoppedNodes = true
+	author, holder := s.Restart(pick(s.rng, s.Nodes()[0], s.randomUpNode()), false), s.randomUpNode()
+	write := func(d model.Draft) {
+		d.Key = fmt.Append(nil, "k", s.rng.Intn(s.keys))
+		space := pick(s.rng, "a", "b")
+		if g, ok := author.Model(space).(*siblings); ok {
+			d.Context = g.context(d.Key)
+		}
+		_ = s.Write(author, space, d) // the author may be joining, or only relay the space
+	}
+	_ = s.Run(time.Second)
+	write(model.Draft{Kind: model.Tombstone})
+	_ = s.Run(time.Second)
+	isAway := func(node string) bool { return node == holder.Name() || node == author.Name() }
+	s.Cut(func(from, to string) bool { return isAway(from) != isAway(to) })
+	for range 3 {
+		write(pick(s.rng, model.Draft{Value: []byte("late")}, model.Draft{Value: []byte("later")}, model.Draft{Kind: model.Tombstone}))
+	}
+	_ = s.Run(time.Second)
+	s.Heal()
+	s.Cut(sim.Isolate(holder.Name()))
+	if author != holder {
+		s.Crash(author)
+	}
+	retired := author == holder || chance(s.rng, 2)
+	if retired {
+		_ = s.Retire(s.randomUpNode(), author) // fails if that node regards the author as alive
+	} else {
+		s.Restart(author, false)
+	}
+	s.work(pick(s.rng, 4*time.Second, 8*time.Second))
+	s.Heal()
+	if !author.Up() {
+		s.Restart(author, true)
+	}
+}
+
 var replacedSeeds = flag.Int("replaced-seeds", 1, "how many seeds the swarm of replaced nodes tries")
 
 // replacement repeatedly replaces a process and hands off the updates that only that process has.
