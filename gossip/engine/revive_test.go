@@ -100,6 +100,26 @@ func TestSecondPruningNeedsResync(t *testing.T) {
 	}
 }
 
+// A node whose vector is full keeps an incarnation pruned. Otherwise it would forget that the updates up
+// to the pruned version are dead, and could accept them again once it has room.
+func TestRevivalWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	cfg := collecting
+	cfg.MaxReplicas = 2
+	w := newWorld(t, 1, 1, cfg)
+	w.skipChecks = true // the oracle does not know the injected updates
+	n, former := w.nodes[0], clock.Replica{Node: "former", Epoch: 1}
+	first, _, _ := shadowHistory()
+	inject(t, w, n, message(engine.Push, 1, batch(first.Replica, first)))
+	m := message(engine.Push, 0)
+	m.Retired = []engine.Retirement{{Node: former.Node, Vanished: []uint64{1}, Prunings: []wiremsg.Pruning{{Epoch: 1, Version: 3}}}}
+	inject(t, w, n, m)
+	m.Retired = []engine.Retirement{{Node: former.Node, Prunings: []wiremsg.Pruning{{Epoch: 1, Version: 3, Turn: 1}}}}
+	if inject(t, w, n, m); !n.e.IsVanished(former) {
+		t.Errorf("%v is no longer pruned, and the vector is %v", former, n.e.Vector())
+	}
+}
+
 // A pruning by an earlier release is sealed. The author then reissues its late writes when it returns
 // with its store, however long it takes to attach their space. They keep their timestamps.
 func TestAuthorReissuesAfterSealedPruning(t *testing.T) {

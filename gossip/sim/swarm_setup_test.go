@@ -133,6 +133,9 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	if opts.revivals {
 		s.steps, s.pace, s.relays, cfg.Spaces = 12, time.Second, 3, s.spacesOf
 		s.faults[2] = opts.mainFault
+		if seed%20 == 7 { // too few for some revivals
+			cfg.Engine.MaxReplicas = 7
+		}
 		cfg.Link.Loss /= 4 // pruning takes several complete rounds of reports
 	}
 	cfg.Trace = trace
