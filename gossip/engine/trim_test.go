@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -65,6 +66,37 @@ func TestRelayKeepsTombstoneOfPrunedIncarnation(t *testing.T) {
 	w.advance(2 * time.Minute)
 	if got := n.valueOf("k"); got != "" || !n.e.Clean() {
 		t.Errorf("a new node has k = %q, clean %t; want the key deleted, and clean", got, n.e.Clean())
+	}
+}
+
+// A peer that prunes an incarnation during a trim no longer answers for it. The relay must then keep the
+// tombstone too, because it has not learned that the incarnation's value is dead.
+func TestTrimEndsIfPeerPrunes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	author, deleter, relay := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.detach(relay)
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	w.mustWrite(author, "s", "k", "value")
+	w.converge(time.Minute)
+	w.mustWrite(deleter, "s", "k", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return relay.status().Updates == 2 && w.tombstones() == 1 })
+	w.advance(10 * time.Second)
+
+	pruned := false
+	w.intercept = func(m *engine.Message, d *delivery) bool {
+		if m.Kind == engine.Repair && m.Repair.Phase == engine.RepairDiffer {
+			pruned = true
+			m.Repair.Hashes = slices.DeleteFunc(m.Repair.Hashes, func(h engine.ReplicaHash) bool { return h.Replica == author.e.Self() })
+		} else if pruned && m.Kind == engine.Ack && m.From != relay.e.Self() {
+			m.RetiredSum++
+		}
+		d.bytes = w.codec.Encode(m)
+		return true
+	}
+	w.until(5*time.Minute, "the relay has started a trim", func() bool { return pruned })
+	if w.advance(10 * time.Second); relay.status().Updates != 2 {
+		t.Errorf("the relay retains %d updates, want the value and its tombstone", relay.status().Updates)
 	}
 }
 
