@@ -218,3 +218,20 @@ func TestMaxSpacesBlocksOnlyOneReplica(t *testing.T) {
 		t.Errorf("x has version %d of the replica whose space has no room, want 0", got)
 	}
 }
+
+// A refused batch does not answer the request for a gap. If it did, the next batch would cause another
+// request, and two nodes would repeat the same transfer without a pause.
+func TestRefusedBatchCausesNoPullLoop(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, collecting)
+	refused := engine.Batch{Replica: writer, Through: 2} // an open hole, outside any exchange
+	afterGap := engine.Batch{Replica: writer, From: 2, Through: 3}
+	pulls := func() uint64 {
+		inject(t, w, w.nodes[0], message(engine.Push, 1, refused))
+		inject(t, w, w.nodes[0], message(engine.Push, 1, afterGap))
+		return w.nodes[0].e.Stats().Pulls
+	}
+	if first, total := pulls(), pulls(); first != 1 || total != 1 {
+		t.Errorf("%d pulls after the first transfer and %d after the second, want 1 and 1", first, total)
+	}
+}

@@ -77,9 +77,9 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 
 // applyBatch applies an applicable batch of r, unless it has holes that must be refused.
 func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch, out *Output) {
-	delete(a.from.pulls, r.id)
 	e.findForks(now, r, b, out)
 	if b.Through <= r.version || e.state.isHeld(now, r) {
+		delete(a.from.pulls, r.id)
 		e.stats.UpdatesRedundant += uint64(len(b.Updates))
 		return
 	}
@@ -102,6 +102,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 			}
 		}
 	}
+	delete(a.from.pulls, r.id) // not for a refused batch, which another pull would only fetch again
 	version, changes := r.version, e.state.changes
 	if e.broadcast.relaying {
 		e.broadcast.markFresh(r, out)
