@@ -101,9 +101,9 @@ func stableTime(h Host) (s stability) {
 	return s
 }
 
-// smallContext is the number of entries up to which a context keeps those of pruned replicas. A node
-// that skips from an update to a replacement with a shorter context needs a resync, so entries are
-// dropped several at a time.
+// smallContext is the largest number of entries at which a context still keeps those of pruned
+// replicas. A node that skips from an update to a replacement with a shorter context needs a resync,
+// so entries are dropped several at a time.
 const smallContext = 8
 
 // contextAfter returns the context for a new update that supersedes all of group. It always includes

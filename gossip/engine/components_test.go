@@ -96,7 +96,8 @@ func TestStateCollects(t *testing.T) {
 	}
 }
 
-// A stands still while the node is behind its horizon, so a hole does not count as a delete.
+// The accounted vector does not advance while the node is behind its horizon, so a hole does not count
+// as a delete.
 func TestStateAccountsOnlyWhileClean(t *testing.T) {
 	c := newComponents(t)
 	c.state.noteCollection()

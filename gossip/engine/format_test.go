@@ -8,8 +8,8 @@ import (
 )
 
 // Only a SYN or an ACK shows which formats its sender reads. Other messages may use the oldest format
-// whatever the release. A node that took their sender for an earlier release would let repairs ignore
-// its accounted vector, and accept a value that it knows to be deleted.
+// in any release. A node that took their sender for an earlier release would let repairs ignore its
+// accounted vector, and accept a value that it knows to be deleted.
 func TestOldFormatAloneDoesNotMeanOldRelease(t *testing.T) {
 	t.Parallel()
 	for name, contact := range map[string]func(w *world, n, other *node){

@@ -15,7 +15,7 @@ import (
 )
 
 // A node that attaches a space after its tombstones were collected shows no deleted keys, whether
-// it relayed the space or joined late. It then collects the tombstones that it had to keep as a
+// it relayed the space or joined late. It then collects the tombstones that it had not trimmed as a
 // relay (R14).
 func TestAttachAfterCollection(t *testing.T) {
 	t.Parallel()

@@ -22,7 +22,7 @@ type voters struct {
 	peers  *peerTable
 	hasher *updates.Hasher
 
-	census         members.Census // whoever changes the input of describe must touch the node here
+	census         members.Census // call Touch for a node whenever an input of describe changes
 	reports        members.Reports
 	seats          members.Seats
 	maxSafe        clock.Timestamp   // the highest safe time that any node reported (R6)

@@ -77,7 +77,7 @@ type Pruning struct {
 }
 
 // Sealed is the Turn of an incarnation that can never be revived, because a node that does not read
-// [FormatPrunings] has pruned it.
+// [FormatPrunings] has pruned it, or because its last updates were retracted.
 const Sealed uint64 = math.MaxUint64 - 1
 
 // IsRevived reports whether the incarnation is back in the version vectors.

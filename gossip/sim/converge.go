@@ -208,8 +208,8 @@ func (s *Sim) stateHash(n *Node, space string) [16]byte {
 }
 
 // canSurvey reports whether a node can conclude a survey within its part of the cluster, at the latest
-// when its failed members have been removed. Only the engine knows who the voters are, but it is not
-// believed if the part has every node.
+// when its failed members have been removed. Only the engine knows who the voters are, but its answer
+// is ignored if the part has every node.
 func (s *Sim) canSurvey(n *Node, part []*Node) bool {
 	if len(part) == len(s.nodes) {
 		return true

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// Each scenario violates nothing with correct engines. With a defect, which is imitated by changing
-// messages, no exception hides the violation.
+// With correct engines, no scenario violates an invariant. With a defect, which is imitated by
+// changing messages, no exception hides the violation.
 func TestExceptionsHideNoDefect(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

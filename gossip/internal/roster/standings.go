@@ -51,7 +51,7 @@ func (s *Standings) Of(node string, heard clock.Timestamp) model.Standing {
 	return model.Removed
 }
 
-// MarkSynced records that this node has caught up with its cluster, and misses no member that it
+// MarkSynced records that this node has caught up with its cluster, and has found every member that it
 // remembers from before its start.
 func (s *Standings) MarkSynced() { s.synced = true }
 

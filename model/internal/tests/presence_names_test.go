@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
-// A node meets the value of a namesake that started later, and takes a new epoch. Its own latest
-// value then wins.
+// A node meets the value of a node with the same name that started later, and takes a new epoch. Its
+// own latest value then wins.
 func TestPresenceOutlivesNamesake(t *testing.T) {
 	t.Parallel()
 	for _, want := range []string{"before", "between"} {

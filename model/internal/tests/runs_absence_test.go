@@ -23,7 +23,7 @@ func collect(h *testhost.Host) {
 func TestInsertAfterConcurrentRemoval(t *testing.T) {
 	t.Parallel()
 	for kind := range editorKinds {
-		for _, remover := range []string{"b", "a"} { // a restarted author, or a namesake in another cluster
+		for _, remover := range []string{"b", "a"} { // a restarted author, or a node with the same name in another cluster
 			for _, collected := range []bool{false, true} {
 				g := newEditorGroup(t, kind, 2)
 				a, b := g.editors[0], g.editors[1]

@@ -41,7 +41,7 @@ func (c Codec[V]) IsIdentity(b []byte) bool {
 }
 
 // identityReader holds the bytes that IsIdentity has not checked. Its methods consume one value, and
-// report whether it has the very form that the reader's type would write.
+// report whether it has exactly the form that the reader's type would write.
 type identityReader struct{ b []byte }
 
 // value checks a value of type t, whose shape is s.

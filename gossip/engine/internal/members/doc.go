@@ -44,8 +44,8 @@
 //     has a final version, which any node that holds later updates raises.
 //   - An incarnation is pruned (Vanished, in the record) when none of its updates is retained and all
 //     members know that. It is then left out of version vectors. A pinned incarnation is never pruned.
-//   - A pruned incarnation is revived when a node turns out to need it. A [message.Pruning] records the
-//     version at which it was pruned, and counts the changes between the two states.
+//   - A pruned incarnation is revived when a node holds later updates of it, or relays some. A
+//     [message.Pruning] records the version at which it was pruned, and counts its prunings and revivals.
 //
 // Each retirement carries the hash of the view on which the members agreed, called its proof. A
 // node remembers which views it agreed to, and when ([Retirements.Agree]).

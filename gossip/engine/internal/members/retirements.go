@@ -19,7 +19,7 @@ const (
 	retirementsPerMessage = 32
 	// maxListedEpochs limits the pruned epochs that a retirement lists; see [Retirements.Compact].
 	maxListedEpochs = 8192
-	// listedEpochSize is the encoded size of a listed epoch in bytes, with some to spare.
+	// listedEpochSize is the encoded size of a listed epoch in bytes, with a margin.
 	listedEpochSize = 32
 	// maxAgreements is the number of recent proofs that a node remembers having agreed to.
 	maxAgreements = 64
@@ -320,7 +320,8 @@ func mergePrunings(t, o *message.Retirement, before uint64) (all []message.Pruni
 	return all
 }
 
-// Covers reports whether t prunes every incarnation that o prunes, and at no lower a version.
+// Covers reports whether t prunes every incarnation that o prunes, at the same version or a higher
+// one.
 func Covers(t *message.Retirement, o message.Retirement) bool {
 	exceeds := func(p message.Pruning) bool {
 		own, _ := PruningOf(t, p.Epoch)

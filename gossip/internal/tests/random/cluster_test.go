@@ -205,7 +205,8 @@ const (
 	byCrash exit = "crash"
 )
 
-// stop stops n. If it returns, it is listed in c.down, and keeps its directory if it has one.
+// stop stops n. If its machine will start again, the machine is listed in c.down, and keeps its
+// directory if it has one.
 func (c *cluster) stop(n *node, how exit, returns bool) {
 	m := n.machine
 	c.observe()

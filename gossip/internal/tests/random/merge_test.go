@@ -10,7 +10,7 @@ import (
 const (
 	// sharedName is the name that both clusters use for a node that is deployed repeatedly.
 	sharedName = "web"
-	// manyDeployments exceeds the number of pruned incarnations that a node lists for one name.
+	// manyDeployments exceeds the 64 pruned incarnations that releases up to 627c2be list for one name.
 	manyDeployments = 75
 	fewDeployments  = 3
 )
