@@ -170,3 +170,25 @@ func TestNoAcknowledgmentBeyondFinalVersion(t *testing.T) {
 		t.Errorf("the node sent %+v, want no answer until it has the write", out.Send[0].Message)
 	}
 }
+
+// Members that have agreed to a pruning need no resync, whatever was pruned under that name before. If
+// the record kept the proof of an earlier pruning, they would take themselves for absent nodes, and an
+// absent node would take itself for one that had agreed.
+func TestEachPruningCarriesItsOwnProof(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	stays, n := w.nodes[0], w.nodes[2]
+	for range 10 {
+		former := n.e.Self()
+		w.mustWrite(n, "s", "k", "")
+		w.converge(time.Minute)
+		n = w.restart(n, former.Epoch+1)
+		w.announce()
+		w.until(time.Minute, "the incarnation is pruned", func() bool {
+			if stays.e.IsUnsure() {
+				t.Fatalf("a member needs a resync after the pruning of %v", former)
+			}
+			return !slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.e.IsVanished(former) })
+		})
+	}
+}
