@@ -59,3 +59,30 @@ func TestRejoinEndsHandoff(t *testing.T) {
 	leaver.e.BeginHandoff(w.now)
 	w.until(10*time.Second, "the handoff is done", func() bool { return leaver.e.Handoff().Done })
 }
+
+// A receiver's resync with the leaving node counts as progress, however long its comparison takes. One
+// that starts over again and again does not, or the node would never stop.
+func TestHandoffProgressesDuringResync(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, collecting)
+	n := w.nodes[0]
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	n.e.BeginHandoff(w.now)
+	progresses := func(exchange uint64) bool {
+		before, m := n.e.Handoff().Progress, message(engine.Repair, exchange)
+		m.Repair = &engine.RepairStep{Phase: engine.RepairAsk, Space: "s"}
+		inject(t, w, n, m)
+		return n.e.Handoff().Progress > before
+	}
+	for step := range 100 {
+		if !progresses(1) {
+			t.Fatalf("step %d of the first resync is not progress", step)
+		}
+	}
+	for exchange := range uint64(100) {
+		progresses(exchange + 2)
+	}
+	if progresses(200) {
+		t.Error("a step still counts as progress after 100 resyncs")
+	}
+}
