@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
@@ -84,11 +84,10 @@ func (e edit) lastAnchor(after, before sequence.Position) sequence.Position {
 const maxAnchors = 64
 
 // anchorCache holds recent positions of removed elements that sequenceState.gaps may lack: those of
-// resolved cursors, and the last one of a sequence that was freed. It has its own lock, because
-// readers add to it.
+// resolved cursors, and the last one of a sequence that was freed. Concurrent readers add to it, so each
+// change replaces the whole list.
 type anchorCache struct {
-	mu     sync.Mutex
-	recent []anchor // oldest first
+	recent atomic.Pointer[[]anchor] // oldest first
 }
 
 // anchor is a position in the named sequence.
@@ -102,21 +101,27 @@ func (c *anchorCache) add(name string, p sequence.Position) {
 	if p == (sequence.Position{}) {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if i := slices.Index(c.recent, anchor{name, p}); i >= 0 {
-		c.recent = slices.Delete(c.recent, i, i+1)
-	} else if len(c.recent) == maxAnchors {
-		c.recent = slices.Delete(c.recent, 0, 1)
+	added := anchor{strings.Clone(name), p}
+	for {
+		old := c.recent.Load()
+		var all []anchor
+		if old != nil {
+			all = slices.DeleteFunc(slices.Clone(*old), func(a anchor) bool { return a == added })
+		}
+		all = append(all[max(0, len(all)+1-maxAnchors):], added)
+		if c.recent.CompareAndSwap(old, &all) {
+			return
+		}
 	}
-	c.recent = append(c.recent, anchor{strings.Clone(name), p})
 }
 
 // last returns the last position between two neighbors, or after if there is none.
 func (c *anchorCache) last(name string, after, before sequence.Position) sequence.Position {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, a := range c.recent {
+	recent := c.recent.Load()
+	if recent == nil {
+		return after
+	}
+	for _, a := range *recent {
 		if a.name == name && a.pos.IsBetween(after, before) {
 			after = a.pos
 		}

@@ -147,7 +147,8 @@ var pure = []string{
 var impure = []string{"sync", "net", "os", "log", "crypto/rand", "hash/maphash", "runtime", "syscall"}
 
 // excepted maps the name of a pure package to an impure import that it may use. The models use
-// atomics so that reads need no lock. Those never block, and don't affect the results of writes.
+// atomics so that reads need no lock. Those never block, and the same calls in the same order give
+// the same results.
 var excepted = map[string]string{"model": "sync/atomic", "index": "sync/atomic"}
 
 // impureFuncs are functions that a pure package must not use: they read a clock
