@@ -32,7 +32,6 @@ func (n *Node) handle(out engine.Output, changes *record.Changes) (at disk.Posit
 	}
 	n.watches.Notify(out.Changed)
 	n.maintenance.Notify(out.Changed)
-	n.metadata.Notify(out.Changed)
 	n.monitor.Observe(out.Changed)
 	n.metrics.ObserveStaleness(out.Changed)
 	return at
@@ -193,7 +192,6 @@ func (n *Node) notifyStandings(changes []roster.Change) {
 	}
 	for _, c := range changes {
 		n.watches.NotifyMember(c.Name)
-		n.metadata.NotifyMember(c.Name)
 	}
 	if len(changes) > 0 {
 		n.maintenance.Wake()

@@ -23,6 +23,7 @@ type Member struct {
 
 	// Metadata is the value that the member set with [Config.Metadata] or [Node.SetMetadata]. It is
 	// nil if the member has none, if it has not arrived yet, or if the member has failed or left.
+	// The local node's entry has this process's value from the start, even before it is written.
 	// The caller may keep and modify the slice.
 	Metadata []byte
 }
@@ -50,7 +51,7 @@ func (n *Node) withMetadata(members []transport.Member) []Member {
 	}
 	all := make([]Member, len(members))
 	for i, m := range members {
-		all[i] = Member{Member: m, Metadata: n.metadata.Get(m.Name)}
+		all[i] = Member{Member: m, Metadata: n.metadata.Get(m)}
 	}
 	return all
 }
@@ -109,7 +110,7 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 // seenMembers holds the members as one MemberEvents iteration last reported them.
 type seenMembers struct {
 	byName   map[string]Member
-	metadata func(node string) []byte // returns the current metadata
+	metadata func(transport.Member) []byte // returns the current metadata
 }
 
 // update returns the events, sorted by name, for changes of membership and for the nodes whose
@@ -118,13 +119,13 @@ func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string
 	for _, name := range c.Forgotten {
 		if old, ok := s.byName[name]; ok && old.State <= transport.Suspect {
 			before := old.State
-			old.State = transport.Left
+			old.State, old.Metadata = transport.Left, nil
 			events = append(events, MemberEvent{Member: old, Before: before})
 		}
 		delete(s.byName, name)
 	}
 	compare := func(listed transport.Member) {
-		m := Member{Member: listed, Metadata: s.metadata(listed.Name)}
+		m := Member{Member: listed, Metadata: s.metadata(listed)}
 		old, ok := s.byName[m.Name]
 		s.byName[m.Name] = m
 		if !ok || old.State != m.State || old.Addr != m.Addr || old.Zone != m.Zone || !bytes.Equal(old.Metadata, m.Metadata) {
@@ -148,7 +149,9 @@ func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string
 // removes it.
 //
 // Metadata replicates like any other write. It is limited by [Config.MaxUpdate], and SetMetadata
-// returns the same errors as [model.Presence.Set].
+// returns the same errors as [model.Presence.Set]. Once it has returned nil, only another call
+// changes the value. A call that fails is not retried, but it may have taken effect, for example if
+// the context ended during the wait for the disk. This node's entry in Members shows whether it did.
 func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 	return n.metadata.Set(ctx, metadata)
 }
@@ -156,18 +159,11 @@ func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 // initMetadata attaches the metadata space, and writes Config.Metadata. If the node is still
 // joining or its store is failing, a later maintenance pass does the write.
 func (n *Node) initMetadata() error {
-	if err := n.attach(metadata.Space, n.metadata.Handle(), SpaceConfig{}); err != nil || n.cfg.Metadata == nil {
+	if err := n.attach(metadata.Space, n.metadata.Handle(n.cfg.Metadata), SpaceConfig{}); err != nil || n.startup.IsJoining() {
 		return err
 	}
-	if n.startup.IsJoining() {
-		n.metadata.SetLater(n.cfg.Metadata)
-		n.maintenance.Wake()
-		return nil
-	}
-	switch err := n.metadata.Set(context.Background(), n.cfg.Metadata); {
-	case errors.Is(err, ErrStore), errors.Is(err, ErrNotDurable):
-		n.maintenance.Wake()
-	case err != nil:
+	err := n.metadata.WriteInitial(context.Background())
+	if err != nil && !errors.Is(err, ErrStore) && !errors.Is(err, ErrNotDurable) {
 		return fmt.Errorf("gossip: Config.Metadata: %w", err)
 	}
 	return nil

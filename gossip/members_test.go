@@ -12,7 +12,7 @@ import (
 func TestMemberEventsTimeline(t *testing.T) {
 	member := func(name string, s transport.State) transport.Member { return transport.Member{Name: name, State: s} }
 	a, b := member("a", transport.Alive), member("b", transport.Alive)
-	seen := seenMembers{map[string]Member{}, func(string) []byte { return nil }}
+	seen := seenMembers{map[string]Member{}, func(transport.Member) []byte { return nil }}
 	for i, step := range []struct {
 		changed   []transport.Member
 		forgotten []string
@@ -42,5 +42,15 @@ func TestMemberEventsTimeline(t *testing.T) {
 	}
 	if got, want := slices.Sorted(maps.Keys(seen.byName)), []string{"a", "me"}; !slices.Equal(got, want) {
 		t.Errorf("remembered members %q, want %q", got, want)
+	}
+}
+
+// The event for a live member that the transport forgets has no metadata.
+func TestForgottenMemberHasNoMetadata(t *testing.T) {
+	seen := seenMembers{map[string]Member{}, func(transport.Member) []byte { return []byte("web") }}
+	seen.update(transport.Changes{Members: []transport.Member{{Name: "a"}}}, maps.Keys(seen.byName))
+	got := seen.update(transport.Changes{Forgotten: []string{"a"}}, maps.Keys(seen.byName))
+	if len(got) != 1 || got[0].State != transport.Left || got[0].Metadata != nil {
+		t.Errorf("events %+v, want one that says left, without metadata", got)
 	}
 }

@@ -189,7 +189,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n.watches = watch.NewHub(n.core)
 	n.waiters = waiters.New(n.core, cfg.Cluster)
 	n.maintenance = maintenance.New(n.core, maintenance.Config{
-		Delay: cfg.MinInterval, Retry: cfg.Interval, Period: cfg.RemoveAfter, Before: n.metadata.Retry, Log: n.log,
+		Delay: cfg.MinInterval, Retry: cfg.Interval, Period: cfg.RemoveAfter, Log: n.log,
 	})
 	n.monitor = monitor.New(n.core, logs, cfg.Name)
 	n.counters = pipeline.NewCounters(logs)

@@ -22,8 +22,6 @@ type Config struct {
 	Retry time.Duration
 	// Period is the time until the next pass if nothing changes.
 	Period time.Duration
-	// Before runs at the start of each pass.
-	Before func(context.Context) error
 	Log    *slog.Logger
 }
 
@@ -101,7 +99,7 @@ func (s *Scheduler) pass(ctx context.Context) error {
 	s.core.LockOrder()
 	models := slices.Collect(maps.Values(s.models))
 	s.core.UnlockOrder()
-	err := s.cfg.Before(ctx)
+	var err error
 	for _, m := range models {
 		err = errors.Join(err, m.Tend(ctx))
 	}

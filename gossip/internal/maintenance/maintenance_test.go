@@ -49,7 +49,7 @@ func TestSchedule(t *testing.T) {
 		c, start := coretest.New(t, "a").Core, time.Now()
 		s := New(c, Config{
 			Delay: time.Second, Retry: 10 * time.Second, Period: time.Minute,
-			Before: func(context.Context) error { return nil }, Log: slog.New(slog.DiscardHandler),
+			Log: slog.New(slog.DiscardHandler),
 		})
 		var passes []time.Duration
 		s.Add("a", tender{tend: func() error {

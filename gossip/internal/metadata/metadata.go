@@ -11,9 +11,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -25,80 +24,190 @@ const maxChanged = 10_000
 
 // A Table holds the metadata of all members. The zero value is ready once its Handle is attached to
 // Space. A Table is safe for concurrent use.
+//
+// Every write decides what to write inside its transaction, and takes effect when its update is
+// applied. The node runs both steps under one lock, so the initial value is either written before a
+// call of Set, or not at all.
 type Table struct {
-	values model.Presence[[]byte]
+	presence model.Presence[[]byte] // orders the updates, and withdraws those of departed nodes
+	host     model.Host
+	self     model.SelfHost
 
-	mu            sync.Mutex
+	mu     sync.Mutex               // taken after the node's locks
+	values map[string]*model.Update // by node: the update that presence retains, unless it is a withdrawal
+	// own is this process's metadata. It is not read from values, which can hold the metadata of
+	// an earlier process, or lack a value that another node has withdrawn.
+	own       []byte
+	unwritten bool // own is the initial value, and has not been written yet
+	// proposed is the value of the latest transaction, which may still fail. It becomes own when
+	// its update is applied.
+	proposed      []byte
 	subscriptions []*Subscription
-	unwritten     []byte // this node's metadata, if it still has to be written
 }
 
-// Handle returns the model that stores the metadata.
-func (t *Table) Handle() model.Handle { return &t.values }
-
-// Get returns a copy of a node's metadata, or nil if it has none.
-func (t *Table) Get(node string) []byte {
-	value, _ := t.values.Get(node)
-	return value
+// Handle returns the model that stores the metadata. Call it once. The initial value, which may be
+// nil, is this node's metadata from now on, and the model's Tend method writes it.
+func (t *Table) Handle(initial []byte) model.Handle {
+	t.values = map[string]*model.Update{}
+	t.own, t.unwritten = bytes.Clone(initial), initial != nil
+	return handle{&t.presence, t}
 }
 
-// Set replaces this node's metadata, or removes it if value is nil. If the node is still joining or
-// its store is failing, Set returns the error and keeps the value for Retry.
-func (t *Table) Set(ctx context.Context, value []byte) error {
-	if value == nil {
-		t.SetLater(nil)
-		return t.values.Delete(ctx)
-	}
-	err := t.values.Set(ctx, bytes.Clone(value))
-	if !errors.Is(err, engine.ErrJoining) && !errors.Is(err, persist.ErrStore) {
-		value = nil
-	}
-	t.SetLater(value)
-	return err
-}
-
-// SetLater keeps a value for Retry to write, in place of any earlier one.
-func (t *Table) SetLater(value []byte) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.unwritten = bytes.Clone(value)
-}
-
-// Retry writes the value that could not be written earlier, if there is one.
-func (t *Table) Retry(ctx context.Context) error {
-	t.mu.Lock()
-	value := t.unwritten
-	t.mu.Unlock()
-	if value == nil {
+// Get returns a copy of a member's metadata. It returns nil if the member has none, or if m says
+// that it has failed or left.
+func (t *Table) Get(m transport.Member) []byte {
+	if m.State != transport.Alive && m.State != transport.Suspect {
 		return nil
 	}
-	return t.Set(ctx, value)
-}
-
-// Notify tells the subscribers about the changes that are in Space.
-func (t *Table) Notify(changes []model.Change) {
-	for _, c := range changes {
-		if core.SpaceOf(c) != Space {
-			continue
-		}
-		for _, u := range [...]*model.Update{c.Old, c.New} {
-			if u != nil {
-				t.NotifyMember(u.Replica.Node)
-			}
-		}
-	}
-}
-
-// NotifyMember tells the subscribers that Get may return something else for a node.
-func (t *Table) NotifyMember(node string) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	own, u := t.own, t.values[m.Name]
+	t.mu.Unlock()
+	switch {
+	case m.Self:
+		return bytes.Clone(own)
+	case u == nil:
+		return nil
+	}
+	return append([]byte{}, u.Value...)
+}
+
+// Set replaces this node's metadata, or removes it if value is nil. A Set that fails is not retried.
+func (t *Table) Set(ctx context.Context, value []byte) error {
+	if value == nil {
+		return t.remove(ctx)
+	}
+	value = bytes.Clone(value)
+	return t.host.Write(ctx, true, func(tx *model.Tx) error {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.propose(tx, value)
+		return nil
+	})
+}
+
+// remove drops the initial value if it has not been written, and then withdraws any written value.
+func (t *Table) remove(ctx context.Context) error {
+	err := t.host.Write(ctx, true, func(*model.Tx) error {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.unwritten {
+			t.setOwn(nil)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return t.presence.Delete(ctx)
+}
+
+// WriteInitial writes the initial value, unless it has been written or replaced.
+func (t *Table) WriteInitial(ctx context.Context) error {
+	t.mu.Lock()
+	unwritten := t.unwritten
+	t.mu.Unlock()
+	if !unwritten { // even an empty transaction waits for the throttle
+		return nil
+	}
+	return t.host.Write(ctx, true, func(tx *model.Tx) error {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.unwritten {
+			t.propose(tx, t.own)
+		}
+		return nil
+	})
+}
+
+// propose adds a write of this node's metadata to tx. The caller holds t.mu.
+func (t *Table) propose(tx *model.Tx, value []byte) {
+	t.proposed = value
+	tx.Put(model.Draft{Value: value})
+}
+
+// setOwn changes this process's metadata. The caller holds the node's lock and t.mu.
+func (t *Table) setOwn(value []byte) {
+	t.own, t.unwritten, t.proposed = value, false, nil
+	t.notify(t.self.Self().Node)
+}
+
+// notify tells the subscribers that Get may return something else for a node. The caller holds t.mu.
+func (t *Table) notify(node string) {
 	for _, s := range t.subscriptions {
 		if len(s.changed) < maxChanged {
 			s.changed[node] = true
 		}
 		core.Signal(s.wake)
 	}
+}
+
+// handle is a Presence that keeps a Table up to date.
+type handle struct {
+	*model.Presence[[]byte]
+	table *Table
+}
+
+// Bind implements model.Handle.
+func (h handle) Bind(host model.Host) error {
+	if err := h.Presence.Bind(host); err != nil {
+		return err
+	}
+	h.table.host, h.table.self = host, host.(model.SelfHost) // a Presence binds to no other host
+	return nil
+}
+
+// Apply implements model.Model.
+func (h handle) Apply(u *model.Update) model.Effect {
+	effect := h.Presence.Apply(u)
+	t, node := h.table, nodeOf(u)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// A local write counts even if it is redundant, as it is while an earlier process has a higher
+	// epoch. The Presence repeats it later.
+	switch self := t.self.Self(); {
+	case u.Replica != self || node != self.Node:
+	case u.IsTombstone():
+		if !t.unwritten { // otherwise u withdraws the value of an earlier process
+			t.setOwn(nil)
+		}
+	case t.proposed != nil && bytes.Equal(u.Value, t.proposed):
+		t.setOwn(t.proposed)
+	}
+	if effect.Redundant {
+		return effect
+	}
+	if u.IsTombstone() {
+		delete(t.values, node)
+	} else {
+		t.values[node] = u
+	}
+	t.notify(node)
+	return effect
+}
+
+// Discard implements model.Model.
+func (h handle) Discard(u *model.Update) {
+	h.Presence.Discard(u)
+	t, node := h.table, nodeOf(u)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if old := t.values[node]; old != nil && old.Dot == u.Dot {
+		delete(t.values, node)
+		t.notify(node)
+	}
+}
+
+// Tend implements model.Tender.
+func (h handle) Tend(ctx context.Context) error {
+	return errors.Join(h.table.WriteInitial(ctx), h.Presence.Tend(ctx))
+}
+
+// nodeOf returns the node that an update of a Presence applies to.
+func nodeOf(u *model.Update) string {
+	if u.IsTombstone() {
+		return string(u.Key)
+	}
+	return u.Replica.Node
 }
 
 // A Subscription collects the names of the nodes whose metadata may have changed.

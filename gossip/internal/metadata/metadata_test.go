@@ -1,25 +1,178 @@
 package metadata
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var everyone = slices.Values([]string{"everyone"})
+var (
+	everyone = slices.Values([]string{"everyone"})
+	me       = transport.Member{Name: "me", Self: true}
+)
+
+// A scriptedHost applies writes to one table, on the caller's goroutine.
+type scriptedHost struct {
+	model.Host
+	table   Table
+	handle  model.Handle
+	written []*model.Update
+
+	before func() // runs once, before the next transaction
+	reject error  // fails a transaction after it has run
+	after  error  // fails a write after it has been applied
+}
+
+func newHost(t *testing.T, initial []byte) *scriptedHost {
+	h := new(scriptedHost)
+	h.handle = h.table.Handle(initial)
+	must(t, h.handle.Bind(h))
+	return h
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (*scriptedHost) RLock() int          { return 0 }
+func (*scriptedHost) RUnlock(int)         {}
+func (*scriptedHost) Self() clock.Replica { return clock.Replica{Node: me.Name, Epoch: 5} }
+
+func (h *scriptedHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
+	if before := h.before; before != nil {
+		h.before = nil
+		before()
+	}
+	var tx model.Tx
+	if err := errors.Join(f(&tx), h.reject); err != nil {
+		return err
+	}
+	for _, d := range tx.Drafts() {
+		v := len(h.written) + 1
+		u := d.Update(clock.Dot{Replica: h.Self(), Version: clock.Version(v)}, clock.Timestamp(v), Space)
+		h.written = append(h.written, u)
+		h.handle.Apply(u)
+	}
+	return h.after
+}
+
+func (h *scriptedHost) tend() error { return h.handle.(model.Tender).Tend(context.Background()) }
+
+// receive applies a value that another process wrote.
+func (h *scriptedHost) receive(node string, epoch uint64, value string) *model.Update {
+	u := &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: node, Epoch: epoch}, Version: 1}, Space: Space, Value: []byte(value)}
+	h.handle.Apply(u)
+	return u
+}
+
+// check compares the node's own metadata, and what a peer makes of its writes, with want.
+func (h *scriptedHost) check(t *testing.T, want []byte) {
+	t.Helper()
+	var peer Table
+	handle := peer.Handle(nil)
+	must(t, handle.Bind(peerHost{}))
+	for _, u := range h.written {
+		handle.Apply(u)
+	}
+	for view, got := range map[string][]byte{"own": h.table.Get(me), "published": peer.Get(transport.Member{Name: me.Name})} {
+		if string(got) != string(want) || (got == nil) != (want == nil) {
+			t.Errorf("%s metadata = %q (nil: %t), want %q (nil: %t)", view, got, got == nil, want, want == nil)
+		}
+	}
+}
+
+type peerHost struct{ model.Host }
+
+func (peerHost) Self() clock.Replica { return clock.Replica{Node: "peer", Epoch: 1} }
+
+// A Set that overtakes the write of the initial value stays.
+func TestSetOvertakesInitialMetadata(t *testing.T) {
+	for _, value := range [][]byte{[]byte("ready"), {}, nil} {
+		h := newHost(t, []byte("starting"))
+		h.before = func() { must(t, h.table.Set(t.Context(), value)) }
+		must(t, h.tend())
+		must(t, h.tend())
+		h.check(t, value)
+	}
+}
+
+// A Set that is rejected neither displaces the initial value nor is written later.
+func TestRejectedMetadata(t *testing.T) {
+	h := newHost(t, []byte("starting"))
+	h.reject = errors.New("rejected")
+	if h.tend() == nil || h.table.Set(t.Context(), []byte("rejected")) == nil {
+		t.Fatal("a rejected write returned nil")
+	}
+	h.reject = nil
+	must(t, h.tend())
+	h.check(t, []byte("starting"))
+}
+
+// A Set that fails after its update was applied has taken effect.
+func TestMetadataAppliedDespiteError(t *testing.T) {
+	h := newHost(t, []byte("starting"))
+	h.after = context.Canceled
+	if err := h.table.Set(t.Context(), []byte("ready")); !errors.Is(err, h.after) {
+		t.Fatalf("Set = %v, want %v", err, h.after)
+	}
+	h.after = nil
+	must(t, h.tend())
+	h.check(t, []byte("ready"))
+}
+
+// An earlier process can have any epoch, because clocks can go back.
+func TestOwnMetadataIgnoresPredecessor(t *testing.T) {
+	for _, epoch := range []uint64{4, 5, 6} {
+		for _, initial := range [][]byte{[]byte("new"), nil} {
+			h := newHost(t, initial)
+			expect := func(when string, want []byte) {
+				t.Helper()
+				if got := h.table.Get(me); string(got) != string(want) {
+					t.Errorf("predecessor of epoch %d, %s: own metadata = %q, want %q", epoch, when, got, want)
+				}
+			}
+			h.receive(me.Name, epoch, "old")
+			expect("at first", initial)
+			must(t, h.tend())
+			expect("after Tend", initial)
+			must(t, h.table.Set(t.Context(), []byte("newer")))
+			expect("after Set", []byte("newer"))
+			must(t, h.table.Set(t.Context(), nil))
+			expect("after removal", nil)
+		}
+	}
+}
+
+func TestMetadataByState(t *testing.T) {
+	h := newHost(t, nil)
+	h.receive("a", 1, "web")
+	for state, want := range map[transport.State]string{transport.Alive: "web", transport.Suspect: "web", transport.Failed: "", transport.Left: ""} {
+		if got := h.table.Get(transport.Member{Name: "a", State: state}); string(got) != want {
+			t.Errorf("metadata in state %v = %q, want %q", state, got, want)
+		}
+	}
+}
 
 func TestNotify(t *testing.T) {
-	update := func(node, space string) *model.Update {
-		return &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: node}}, Space: space}
-	}
-	var table Table
-	active, stopped := table.Subscribe(), table.Subscribe()
+	h := newHost(t, []byte("starting"))
+	h.receive("a", 2, "current")
+	c := h.receive("c", 1, "discarded")
+	active, stopped := h.table.Subscribe(), h.table.Subscribe()
 	stopped.Stop()
-	table.Notify([]model.Change{{New: update("a", "other")}, {New: update("b", Space)}, {Old: update("c", Space)}})
-	if got, want := slices.Sorted(active.Take(everyone)), []string{"b", "c"}; !slices.Equal(got, want) {
+	h.receive("a", 1, "redundant")
+	h.receive("b", 1, "new")
+	h.handle.Discard(c)
+	must(t, h.table.Set(t.Context(), nil))
+	if got, want := slices.Sorted(active.Take(everyone)), []string{"b", "c", "me"}; !slices.Equal(got, want) {
 		t.Errorf("Take = %q, want %q", got, want)
 	}
 	if len(active.Ready()) != 1 || len(stopped.Ready()) != 0 {
@@ -32,10 +185,10 @@ func TestSlowSubscriber(t *testing.T) {
 	var table Table
 	s := table.Subscribe()
 	for i := range 2 * maxChanged {
-		table.NotifyMember(fmt.Sprint(i))
+		table.notify(fmt.Sprint(i))
 	}
 	kept, first := len(s.changed), slices.Collect(s.Take(everyone))
-	table.NotifyMember("one")
+	table.notify("one")
 	if got, want := fmt.Sprint(first, slices.Collect(s.Take(everyone))), "[everyone] [one]"; kept > maxChanged || got != want {
 		t.Errorf("kept %d names and took %.80s, want at most %d and %s", kept, got, maxChanged, want)
 	}

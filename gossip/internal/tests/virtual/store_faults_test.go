@@ -217,7 +217,8 @@ func TestStartOnFullDisk(t *testing.T) {
 		}
 		disk.set(nil)
 		fixture.Eventually(t, 10*time.Second, "there is room", func() bool { return a.Map.Set(t.Context(), "k", "new") == nil })
-		fixture.Eventually(t, 10*time.Second, "the metadata is written", func() bool { return string(a.Members()[0].Metadata) == "here" })
+		b := fixture.Start(t, net, "b")
+		fixture.Eventually(t, 10*time.Second, "the metadata is written", func() bool { return metadata(b) == "a=here" })
 	})
 }
 
