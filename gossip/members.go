@@ -159,7 +159,13 @@ func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 // initMetadata attaches the metadata space, and writes Config.Metadata. If the node is still
 // joining or its store is failing, a later maintenance pass does the write.
 func (n *Node) initMetadata() error {
-	if err := n.attach(metadata.Space, n.metadata.Handle(n.cfg.Metadata), SpaceConfig{}); err != nil || n.startup.IsJoining() {
+	var self transport.Member
+	for _, m := range n.members() {
+		if m.Self {
+			self = m
+		}
+	}
+	if err := n.attach(metadata.Space, n.metadata.Handle(self, n.cfg.Metadata), SpaceConfig{}); err != nil || n.startup.IsJoining() {
 		return err
 	}
 	err := n.metadata.WriteInitial(context.Background())

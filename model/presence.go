@@ -166,7 +166,7 @@ func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next
 	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
 	case m.ownValue != nil && !sameUpdate(u, m.ownValue):
-		put(Draft{Value: m.ownValue.Value, Kind: m.ownValue.Kind})
+		put(Draft{Key: m.ownValue.Key, Value: m.ownValue.Value, Kind: m.ownValue.Kind})
 	case m.ownValue == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
 		put(withdrawal(u))
 	}
@@ -333,7 +333,8 @@ func (m *Presence[V]) value(u *Update) (v V, ok bool) {
 	return v, true
 }
 
-// An update that sets a value has no key, and applies to the node that wrote it. A withdrawal is a
+// An update that sets a value applies to the node that wrote it. Set gives it no key. A node's
+// metadata has one, which a Presence ignores, but keeps when it restores the value. A withdrawal is a
 // tombstone that any node may write. Its key is the node's name, and its value is the rank of the
 // last update that it withdraws.
 

@@ -80,6 +80,10 @@ type Member struct {
 	Format uint8
 	// Zone is the zone that the node announced through [Zoner], or empty if it has none.
 	Zone string
+	// Incarnation identifies the process that this entry describes. It is opaque, stays the same
+	// while the process runs, and is the same in every member's list, including the process's own.
+	// Zero means that the transport does not know it.
+	Incarnation [16]byte `json:"-"`
 }
 
 // Packet is a received message.

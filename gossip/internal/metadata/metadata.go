@@ -28,10 +28,15 @@ const maxChanged = 10_000
 // Every write decides what to write inside its transaction, and takes effect when its update is
 // applied. The node runs both steps under one lock, so the initial value is either written before a
 // call of Set, or not at all.
+//
+// Membership and metadata travel separately, so either can be the first to report a restart. The key
+// of a value is therefore the writer's [transport.Member.Incarnation], and Get returns the value only
+// for that process. Releases a77ffdc, 81a32fe, and 627c2be ignore the key and write none.
 type Table struct {
 	presence model.Presence[[]byte] // orders the updates, and withdraws those of departed nodes
 	host     model.Host
 	self     model.SelfHost
+	key      []byte // of the values that this process writes
 
 	mu     sync.Mutex               // taken after the node's locks
 	values map[string]*model.Update // by node: the update that presence retains, unless it is a withdrawal
@@ -45,16 +50,18 @@ type Table struct {
 	subscriptions []*Subscription
 }
 
-// Handle returns the model that stores the metadata. Call it once. The initial value, which may be
-// nil, is this node's metadata from now on, and the model's Tend method writes it.
-func (t *Table) Handle(initial []byte) model.Handle {
+// Handle returns the model that stores the metadata. Call it once, with this node's entry in the
+// member list. The initial value, which may be nil, is this node's metadata from now on, and the
+// model's Tend method writes it.
+func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
+	t.key = keyOf(&self)
 	t.values = map[string]*model.Update{}
 	t.own, t.unwritten = bytes.Clone(initial), initial != nil
 	return handle{&t.presence, t}
 }
 
-// Get returns a copy of a member's metadata. It returns nil if the member has none, or if m says
-// that it has failed or left.
+// Get returns a copy of a member's metadata. It returns nil if the process that m describes has
+// none, or if m says that it has failed or left.
 func (t *Table) Get(m transport.Member) []byte {
 	if m.State != transport.Alive && m.State != transport.Suspect {
 		return nil
@@ -67,8 +74,18 @@ func (t *Table) Get(m transport.Member) []byte {
 		return bytes.Clone(own)
 	case u == nil:
 		return nil
+	case len(u.Key) > 0 && keyOf(&m) != nil && !bytes.Equal(u.Key, keyOf(&m)):
+		return nil
 	}
 	return append([]byte{}, u.Value...)
+}
+
+// keyOf returns the key of the values that a process writes, or nil if its incarnation is unknown.
+func keyOf(m *transport.Member) []byte {
+	if m.Incarnation == [len(m.Incarnation)]byte{} {
+		return nil
+	}
+	return m.Incarnation[:]
 }
 
 // Set replaces this node's metadata, or removes it if value is nil. A Set that fails is not retried.
@@ -122,7 +139,7 @@ func (t *Table) WriteInitial(ctx context.Context) error {
 // propose adds a write of this node's metadata to tx. The caller holds t.mu.
 func (t *Table) propose(tx *model.Tx, value []byte) {
 	t.proposed = value
-	tx.Put(model.Draft{Value: value})
+	tx.Put(model.Draft{Key: t.key, Value: value})
 }
 
 // setOwn changes this process's metadata. The caller holds the node's lock and t.mu.

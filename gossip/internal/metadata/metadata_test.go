@@ -14,7 +14,7 @@ import (
 
 var (
 	everyone = slices.Values([]string{"everyone"})
-	me       = transport.Member{Name: "me", Self: true}
+	me       = transport.Member{Name: "me", Self: true, Incarnation: [16]byte{1}}
 )
 
 // A scriptedHost applies writes to one table, on the caller's goroutine.
@@ -31,7 +31,7 @@ type scriptedHost struct {
 
 func newHost(t *testing.T, initial []byte) *scriptedHost {
 	h := new(scriptedHost)
-	h.handle = h.table.Handle(initial)
+	h.handle = h.table.Handle(me, initial)
 	must(t, h.handle.Bind(h))
 	return h
 }
@@ -78,12 +78,12 @@ func (h *scriptedHost) receive(node string, epoch uint64, value string) *model.U
 func (h *scriptedHost) check(t *testing.T, want []byte) {
 	t.Helper()
 	var peer Table
-	handle := peer.Handle(nil)
+	handle := peer.Handle(transport.Member{}, nil)
 	must(t, handle.Bind(peerHost{}))
 	for _, u := range h.written {
 		handle.Apply(u)
 	}
-	for view, got := range map[string][]byte{"own": h.table.Get(me), "published": peer.Get(transport.Member{Name: me.Name})} {
+	for view, got := range map[string][]byte{"own": h.table.Get(me), "published": peer.Get(transport.Member{Name: me.Name, Incarnation: me.Incarnation})} {
 		if string(got) != string(want) || (got == nil) != (want == nil) {
 			t.Errorf("%s metadata = %q (nil: %t), want %q (nil: %t)", view, got, got == nil, want, want == nil)
 		}
@@ -159,6 +159,32 @@ func TestMetadataByState(t *testing.T) {
 		if got := h.table.Get(transport.Member{Name: "a", State: state}); string(got) != want {
 			t.Errorf("metadata in state %v = %q, want %q", state, got, want)
 		}
+	}
+}
+
+// A value belongs to the process that wrote it, also after it has been withdrawn and restored.
+func TestMetadataByIncarnation(t *testing.T) {
+	h := newHost(t, []byte("web"))
+	must(t, h.tend())
+	h.handle.Discard(h.written[0])
+	must(t, h.tend())
+	if len(h.written) != 2 {
+		t.Fatalf("got %d writes, want the value and its restoration", len(h.written))
+	}
+	for i, u := range h.written {
+		var peer Table
+		handle := peer.Handle(transport.Member{}, nil)
+		must(t, handle.Bind(peerHost{}))
+		handle.Apply(u)
+		for listed, want := range map[[16]byte]string{me.Incarnation: "web", {2}: "", {}: "web"} {
+			if got := peer.Get(transport.Member{Name: me.Name, Incarnation: listed}); string(got) != want {
+				t.Errorf("write %d, listed incarnation %x: metadata = %q, want %q", i, listed, got, want)
+			}
+		}
+	}
+	h.receive("legacy", 1, "db")
+	if got := h.table.Get(transport.Member{Name: "legacy", Incarnation: [16]byte{3}}); string(got) != "db" {
+		t.Errorf("metadata without a key = %q, want %q", got, "db")
 	}
 }
 

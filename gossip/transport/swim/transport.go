@@ -166,7 +166,7 @@ func (t *Transport) start(ctx context.Context) error {
 // newComponents creates the components that need the advertised address.
 func (t *Transport) newComponents() {
 	cfg := &t.cfg
-	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone}
+	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone, Incarnation: [16]byte(t.incarnation)}
 	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
 	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, func(nodes int) time.Duration {
 		return mlwire.MaxSuspicion(nodes, mult, interval)

@@ -238,7 +238,9 @@ func (r *Roster) all() []transport.Member {
 }
 
 func (p *Peer) member() transport.Member {
-	return transport.Member{Name: p.Node.Name, Addr: p.addrText, State: p.State, Format: meta.Format(p.Node.Meta), Zone: p.Details.Zone}
+	m := transport.Member{Name: p.Node.Name, Addr: p.addrText, State: p.State, Format: meta.Format(p.Node.Meta), Zone: p.Details.Zone}
+	copy(m.Incarnation[:], meta.Incarnation(p.Node.Meta))
+	return m
 }
 
 // Find returns a copy of the named peer, unless it is unknown or has left.
