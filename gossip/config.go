@@ -72,13 +72,14 @@ type Config struct {
 	// is alone. Any seeds returned along with an error are still used.
 	//
 	// Discover is called with no locks held, one call at a time. A slow call does not delay the
-	// seeds in Join, and its result is used by a later attempt. It must return when its context
+	// seeds in Join, and its result is used when it arrives. It must return when its context
 	// ends, which happens after one minute or when the node closes. By default only Join is used.
 	Discover func(context.Context) ([]string, error)
 
 	// JoinTimeout is how long a node waits for its seeds, and for the members stored in Dir, if it
 	// cannot reach them. After that it serves alone: [Node.Synced] returns, although the cluster may
-	// have data that the node lacks. The node keeps trying its seeds. The default is 5 seconds.
+	// have data that the node lacks. The node finds a seed that becomes reachable at least two seconds
+	// before the timeout, and keeps trying its seeds afterward. The default is 5 seconds.
 	JoinTimeout time.Duration
 
 	// Detector sets how quickly the node declares an unresponsive member failed. Use [DetectorLAN],

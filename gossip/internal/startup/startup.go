@@ -21,7 +21,8 @@ const (
 
 // Config describes a starting node. The durations are those of gossip.Config.
 type Config struct {
-	// Transport is asked about its seeds, and is told when the node is synced.
+	// Transport is asked about its seeds, and is told how long the node waits for them and when
+	// it is synced.
 	Transport transport.Transport
 	// HasPeers reports whether the transport knows another live member.
 	HasPeers func() bool
@@ -62,6 +63,9 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 	c.Engine.SetStarting(true)
 	if joining || cfg.HasSeeds || c.Engine.MissesMembers(now) {
 		t.aloneAt = now.Add(cfg.JoinTimeout)
+		if s, ok := cfg.Transport.(interface{ AwaitSeeds(time.Time) }); ok {
+			s.AwaitSeeds(t.aloneAt)
+		}
 	}
 	c.Poll(now, t.poll)
 	return t

@@ -76,9 +76,9 @@ type Config struct {
 	Join []string
 
 	// Discover, if set, returns more seeds in the same forms as Join. It is called for each
-	// attempt to reach the seeds, one call at a time and with no lock held. A result that takes
-	// longer than JoinTimeout is used by a later attempt. Discover must return when its context
-	// ends, which happens after one minute or when the transport stops.
+	// attempt to reach the seeds, one call at a time and with no lock held. The result of a slow
+	// call is used when it arrives. Discover must return when its context ends, which happens after
+	// one minute or when the transport stops.
 	Discover func(context.Context) ([]string, error)
 
 	// Format is the newest message format that this node reads. Peers see it as Format in
@@ -148,7 +148,7 @@ type Config struct {
 	JoinInterval time.Duration
 
 	// JoinMax is the maximum backoff, before jitter, while the node has no live peers. The default
-	// is 30 seconds.
+	// is 30 seconds. See also [Transport.AwaitSeeds].
 	JoinMax time.Duration
 
 	// RedialInterval is how often, on average, a node that has live peers retries some of its

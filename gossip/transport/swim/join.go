@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,7 +25,7 @@ import (
 
 const (
 	parallelDials = 8
-	slowDial      = 250 * time.Millisecond // a slower dial no longer delays others
+	slowCall      = 250 * time.Millisecond // a slower dial or lookup no longer delays others
 	redials       = 2                      // addresses per RedialInterval
 	// maxSeedResyncs is about how many of the nodes that start together contact their seed again.
 	// The seed knows them all, but has to send the whole list to each one.
@@ -69,7 +68,7 @@ func (j *joiner) first(ctx context.Context, hasConflict func() bool) {
 	finished := make(chan struct{})
 	j.wg.Go(func() {
 		defer close(finished)
-		j.trySeeds(func() {
+		j.seeds.tryAll(func() {
 			select {
 			case answered <- struct{}{}:
 			default: // a signal is already pending
@@ -88,27 +87,18 @@ func (j *joiner) first(ctx context.Context, hasConflict func() bool) {
 	}
 }
 
-// trySeeds contacts all seeds concurrently, and returns when all have answered or failed. It calls
-// answered, if not nil, for each node that answers.
-func (j *joiner) trySeeds(answered func()) {
-	failures, tried := j.contact(j.ctx, j.seeds.names, j.timeout, j.seeds.resolve, answered)
-	if j.ctx.Err() == nil {
-		j.seeds.recordAttempt(failures, tried)
-	}
-}
-
 // join makes one attempt to join through the given seeds, as described by Transport.Join. Exchanges
 // cannot be interrupted, so those in flight when ctx ends continue in the background.
 func (j *joiner) join(ctx context.Context, seeds []string) (int, error) {
-	attempt, cancel := context.WithCancel(j.ctx)
+	searching, cancel := context.WithCancel(j.ctx)
 	defer cancel()
-	resolve := func(ctx context.Context, seed string) ([]netip.AddrPort, error) { return j.seeds.lookUp(ctx, seed) }
 	var answered atomic.Int64
 	finished := make(chan []transport.SeedFailure, 1)
 	j.spawn(func() {
-		// Wait for slow lookups, because no later attempt would use their results.
-		failures, _ := j.contact(attempt, seeds, lookupTimeout, resolve, func() { answered.Add(1) })
-		finished <- failures
+		s := newSearch(searching, j.seeds.search.env, seeds, nil)
+		s.begin(&attempt{scope: allAddrs, answered: func() { answered.Add(1) }})
+		s.wg.Wait()
+		finished <- s.failures()
 	})
 	var err error
 	select {
@@ -138,52 +128,18 @@ func (j *joiner) spawn(f func()) {
 	}
 }
 
-// contact resolves seeds and exchanges member lists with all of their addresses, as trySeeds
-// describes. It returns the sorted failures, and whether there was any address to try. The timeout
-// bounds lookups and explanations. Once ctx is done, contact starts no more exchanges.
-func (j *joiner) contact(ctx context.Context, seeds []string, timeout time.Duration, resolve resolver, answered func()) (failures []transport.SeedFailure, anyTried bool) {
-	limited, cancel := context.WithTimeout(ctx, timeout)
+// greet exchanges member lists with the address of a seed. The context bounds only the explanation
+// of a failure.
+func (j *joiner) greet(ctx context.Context, a netip.AddrPort) greeting {
+	err := j.meet(meta.Contact{Addr: a})
+	if err == nil {
+		return greeting{answered: true}
+	}
+	ctx, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
-	var (
-		wg    sync.WaitGroup
-		mu    sync.Mutex
-		tried = map[netip.AddrPort]bool{}
-	)
-	fail := func(f transport.SeedFailure) {
-		mu.Lock()
-		defer mu.Unlock()
-		failures = append(failures, f)
-	}
-	for _, seed := range seeds {
-		wg.Go(func() {
-			addrs, err := resolve(limited, seed)
-			if err != nil {
-				fail(transport.SeedFailure{Seed: seed, Cause: err.Error()})
-			}
-			mu.Lock()
-			addrs = slices.DeleteFunc(addrs, func(a netip.AddrPort) bool {
-				again := tried[a]
-				tried[a] = true
-				return again
-			})
-			mu.Unlock()
-			j.pushPullAll(ctx, shuffled(contactsAt(addrs)), func(c meta.Contact, err error) {
-				if err != nil {
-					cause, foreign := j.explainFailure(limited, c.Addr, err)
-					fail(transport.SeedFailure{Seed: seed, Addr: c.Addr.String(), Cause: cause, Foreign: foreign})
-				} else if answered != nil {
-					answered()
-				}
-			})
-		})
-	}
-	wg.Wait()
-	slices.SortFunc(failures, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
-	return failures, len(tried) > 0
+	cause, foreign := j.explainFailure(ctx, a, err)
+	return greeting{cause: cause, foreign: foreign}
 }
-
-// A resolver returns the addresses of a seed. It may return some along with an error.
-type resolver func(ctx context.Context, seed string) ([]netip.AddrPort, error)
 
 // explainFailure returns a short reason why a push/pull with a seed failed. A node that rejects it
 // just closes the connection, so a link handshake then finds out whether the keys and cluster names
@@ -255,7 +211,7 @@ func (j *joiner) redial(recent bool) {
 	if live == 0 {
 		var wg sync.WaitGroup
 		wg.Go(func() { j.pushPullAll(j.ctx, failed[:min(len(failed), redials)], nil) })
-		j.trySeeds(nil)
+		j.seeds.tryAll(nil)
 		wg.Wait()
 		return
 	}
@@ -263,19 +219,16 @@ func (j *joiner) redial(recent bool) {
 	if j.unlisted.Load() {
 		j.pushPullAll(j.ctx, sample(j.roster.Live(), redials), nil)
 	}
-	var informed []meta.Contact
-	missing := failed
-	for _, c := range j.seeds.contacts(j.timeout) {
-		switch {
-		case !j.roster.IsLive(c.Addr):
-			missing = append(missing, c)
-		case rand.IntN(live) < maxSeedResyncs:
-			informed = []meta.Contact{c}
-		}
-	}
-	missing = slices.DeleteFunc(missing, func(c meta.Contact) bool { return j.roster.IsLive(c.Addr) })
-	targets := sample(missing, redials)
+	failed = slices.DeleteFunc(failed, func(c meta.Contact) bool { return j.roster.IsLive(c.Addr) })
+	retried := j.seeds.search.retry(redials - min(len(failed), 1))
+	targets := sample(failed, redials-retried)
 	if recent {
+		var informed []meta.Contact
+		for _, a := range j.seeds.search.others() {
+			if j.roster.IsLive(a) && rand.IntN(live) < maxSeedResyncs {
+				informed = append(informed, meta.Contact{Addr: a})
+			}
+		}
 		if informed == nil {
 			informed = j.roster.Live()
 		}
@@ -289,30 +242,32 @@ func (j *joiner) redial(recent bool) {
 // count toward the limit. Once ctx is done, it skips the remaining targets.
 func (j *joiner) pushPullAll(ctx context.Context, targets []meta.Contact, done func(c meta.Contact, err error)) {
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, parallelDials)
+	dials := make(limiter, parallelDials)
 	for _, c := range targets {
-		slots <- struct{}{}
-		release := sync.OnceFunc(func() { <-slots })
-		slow := time.AfterFunc(slowDial, release)
+		release := dials.acquire()
 		wg.Go(func() {
 			defer release()
-			defer slow.Stop()
 			if ctx.Err() != nil {
 				return
 			}
-			gone := j.listedGone.Load()
-			err := j.pushPull(mlwire.JoinTarget(c))
-			// If either side listed the other as failed or left, the first exchange provokes a
-			// refutation, and a second one delivers it.
-			if err == nil && (j.listedGone.Load() != gone || !j.roster.IsLive(c.Addr)) {
-				_ = j.pushPull(mlwire.JoinTarget(c))
-			}
+			err := j.meet(c)
 			if done != nil {
 				done(c, err)
 			}
 		})
 	}
 	wg.Wait()
+}
+
+// meet exchanges member lists with a node. If either side listed the other as failed or left, the
+// first exchange provokes a refutation, and a second one delivers it.
+func (j *joiner) meet(c meta.Contact) error {
+	gone := j.listedGone.Load()
+	err := j.pushPull(mlwire.JoinTarget(c))
+	if err == nil && (j.listedGone.Load() != gone || !j.roster.IsLive(c.Addr)) {
+		_ = j.pushPull(mlwire.JoinTarget(c))
+	}
+	return err
 }
 
 // pushPull exchanges member lists with the node at addr.
@@ -451,7 +406,7 @@ func (j *joiner) wait() {
 	j.spawning.Lock()
 	defer j.spawning.Unlock()
 	j.wg.Wait()
-	j.seeds.wg.Wait()
+	j.seeds.search.wg.Wait()
 }
 
 // jitter returns a random duration between 0.5 and 1.5 times d, so that nodes that started together
@@ -460,10 +415,10 @@ func jitter(d time.Duration) time.Duration {
 	return d/2 + time.Duration(rand.Int64N(int64(d)+1))
 }
 
-// sample returns up to n random contacts. It reorders a.
-func sample(a []meta.Contact, n int) []meta.Contact { return shuffled(a)[:min(len(a), n)] }
+// sample returns up to n random elements. It reorders a.
+func sample[T any](a []T, n int) []T { return shuffled(a)[:min(len(a), n)] }
 
-func shuffled(a []meta.Contact) []meta.Contact {
+func shuffled[T any](a []T) []T {
 	rand.Shuffle(len(a), func(i, j int) { a[i], a[j] = a[j], a[i] })
 	return a
 }

@@ -143,7 +143,7 @@ func (t *Transport) start(ctx context.Context) error {
 	t.wg.Go(func() { t.outbox.run(t.stopped) })
 	t.wg.Go(t.sweep)
 	t.wg.Go(t.router.run)
-	if len(t.joiner.seeds.names) > 0 {
+	if t.joiner.seeds.exist {
 		t.joiner.first(ctx, t.conflicts.hasClaim)
 		if t.conflicts.checkWaiting() {
 			t.stop(doneContext(), ErrNameTaken)
@@ -152,6 +152,7 @@ func (t *Transport) start(ctx context.Context) error {
 	}
 	t.conflicts.standings.start(time.Now())
 	t.wg.Go(t.joiner.run)
+	t.wg.Go(t.joiner.seeds.await)
 	t.wg.Go(func() {
 		if t.conflicts.watch() {
 			t.fail(ErrNameTaken)
@@ -183,11 +184,10 @@ func (t *Transport) newComponents() {
 		ctx: t.ctx, list: &t.list, roster: t.roster, count: t.count, log: t.log, dial: t.socks.dial, checkLink: t.links.Check,
 		timeout: cfg.JoinTimeout, minBackoff: cfg.JoinInterval, maxBackoff: cfg.JoinMax, redialInterval: cfg.RedialInterval,
 		alone: make(chan struct{}, 1),
-		seeds: &seeds{
-			ctx: t.ctx, names: seedNames(cfg), discover: cfg.Discover, port: t.socks.bound().Port(), isOwn: t.socks.isOwn,
-			roster: t.roster, count: t.count, log: t.log, lookups: map[string]*lookup{},
-		},
 	}
+	t.joiner.seeds = newSeeds(t.ctx, cfg, searchEnv{
+		port: t.socks.bound().Port(), isOwn: t.socks.isOwn, isLive: t.roster.IsLive, greet: t.joiner.greet, count: t.count, log: t.log,
+	}, t.roster.IsAlone)
 	t.conflicts = &conflicts{
 		ctx: t.ctx, name: cfg.Name, self: meta.Contact{Addr: t.socks.addr, Incarnation: t.incarnation},
 		timeout: max(cfg.ProbeTimeout, minQueryTimeout), log: t.log, list: &t.list, replies: t.outbox.replies,
@@ -280,8 +280,12 @@ func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.Next() }
 func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.Members() }
 
 // MarkReady records that the node serves clients, so that it counts as a replacement in a name
-// conflict even if it has never had a peer. It implements [transport.ReadyMarker].
-func (t *Transport) MarkReady() { t.conflicts.standings.markReady() }
+// conflict even if it has never had a peer. It also ends the wait that [Transport.AwaitSeeds] began.
+// It implements [transport.ReadyMarker].
+func (t *Transport) MarkReady() {
+	t.conflicts.standings.markReady()
+	t.joiner.seeds.markReady()
+}
 
 // Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
 // stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
@@ -337,7 +341,13 @@ func (t *Transport) FailedSeeds() []transport.SeedFailure { return t.joiner.seed
 
 // MissesSeeds reports whether some seed has not answered and is not a live member. That is also so
 // while the first attempt to join is in progress.
-func (t *Transport) MissesSeeds() bool { return t.joiner.seeds.anyMissing() }
+func (t *Transport) MissesSeeds() bool { return t.joiner.seeds.search.anyMissing() }
+
+// AwaitSeeds tells the transport that its node waits for the seeds until the deadline, or until
+// [Transport.MarkReady]. Meanwhile, the transport retries the missing seeds about once a second, and
+// a last time 1.5 seconds before the deadline. AwaitSeeds does not block, and only the first call has
+// an effect. A gossip.Node calls it when it starts.
+func (t *Transport) AwaitSeeds(deadline time.Time) { t.joiner.seeds.awaitUntil(deadline) }
 
 // renameContacts is how many of its former peers a renamed transport contacts.
 const renameContacts = 4

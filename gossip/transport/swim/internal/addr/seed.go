@@ -7,16 +7,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
-	"sync"
 )
 
-const (
-	srvScheme       = "srv://"
-	parallelLookups = 16
-)
+const srvScheme = "srv://"
 
 // CheckSeed validates a seed without resolving it.
 func CheckSeed(seed string) error {
@@ -43,14 +38,16 @@ func srvName(seed string) (name string, ok bool) {
 	return strings.CutPrefix(strings.TrimSpace(seed), srvScheme)
 }
 
-// ResolveSeed returns the addresses of a seed that can be dialed. If only some targets of an SRV
-// name resolve, it returns both their addresses and an error.
-func ResolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error) {
+// IsSRV reports whether a seed names SRV records.
+func IsSRV(seed string) bool {
+	_, ok := srvName(seed)
+	return ok
+}
+
+// ResolveHost returns the addresses that can be dialed, for a seed that does not name SRV records.
+func ResolveHost(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error) {
 	if err := CheckSeed(seed); err != nil {
 		return nil, err
-	}
-	if name, ok := srvName(seed); ok {
-		return resolveSRV(ctx, name, defaultPort)
 	}
 	host, port, _ := split(seed)
 	ips, err := lookupHost(ctx, host)
@@ -69,26 +66,13 @@ func ResolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.
 	return list, nil
 }
 
-// ResolveSeeds returns the addresses of all seeds that resolve, and the error of the first one that
-// does not.
-func ResolveSeeds(ctx context.Context, seeds []string, defaultPort uint16) ([]netip.AddrPort, error) {
-	found, errs := make([][]netip.AddrPort, len(seeds)), make([]error, len(seeds))
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, parallelLookups)
-	for i, seed := range seeds {
-		slots <- struct{}{}
-		wg.Go(func() {
-			found[i], errs[i] = ResolveSeed(ctx, seed, defaultPort)
-			<-slots
-		})
+// ResolveSRV returns the targets of a seed's SRV records as host:port, possibly along with an error.
+// It ignores priorities and weights, because a node contacts all of its seeds.
+func ResolveSRV(ctx context.Context, seed string) ([]string, error) {
+	if err := CheckSeed(seed); err != nil {
+		return nil, err
 	}
-	wg.Wait()
-	return slices.Concat(found...), cmp.Or(errs...)
-}
-
-// resolveSRV returns the addresses of all targets of a name's SRV records. It ignores priorities and
-// weights, because a node contacts all of its seeds.
-func resolveSRV(ctx context.Context, name string, defaultPort uint16) ([]netip.AddrPort, error) {
+	name, _ := srvName(seed)
 	_, records, lookupErr := net.DefaultResolver.LookupSRV(ctx, "", "", name) // may return both
 	var targets []string
 	for _, r := range records {
@@ -99,6 +83,5 @@ func resolveSRV(ctx context.Context, name string, defaultPort uint16) ([]netip.A
 	if len(targets) == 0 {
 		return nil, cmp.Or(lookupErr, errors.New("the SRV records name no host"))
 	}
-	list, err := ResolveSeeds(ctx, targets, defaultPort)
-	return list, cmp.Or(lookupErr, err)
+	return targets, lookupErr
 }

@@ -39,11 +39,13 @@ func routeLookups() {
 }
 
 // nameServer answers every DNS query with the same address or SRV records. Names that start with
-// "missing" do not exist.
+// "missing" do not exist, and queries for those that start with "mute" block until the server closes.
 type nameServer struct {
 	conn net.PacketConn
 	ip   atomic.Pointer[netip.Addr]
 	srv  atomic.Pointer[[]net.SRV]
+
+	closing chan struct{} // closed by close
 
 	mu     sync.Mutex
 	closed bool
@@ -53,7 +55,16 @@ type nameServer struct {
 // dnsConn is a connection to a nameServer that reports when it is closed.
 type dnsConn struct {
 	*net.UDPConn
-	done func()
+	done    func()
+	closing <-chan struct{}
+}
+
+func (c dnsConn) Write(query []byte) (int, error) {
+	if bytes.HasPrefix(query[dnsHeader+1:], []byte("mute")) {
+		<-c.closing
+		return 0, net.ErrClosed
+	}
+	return c.UDPConn.Write(query)
 }
 
 func (c dnsConn) Close() error {
@@ -72,7 +83,7 @@ func (s *nameServer) dial(context.Context, string, string) (net.Conn, error) {
 		return nil, err
 	}
 	s.open.Add(1)
-	return dnsConn{conn, sync.OnceFunc(s.open.Done)}, nil
+	return dnsConn{conn, sync.OnceFunc(s.open.Done), s.closing}, nil
 }
 
 // close stops the server once all queries are answered. An unanswered lookup would wait for
@@ -81,6 +92,7 @@ func (s *nameServer) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
+	close(s.closing)
 	s.open.Wait()
 	s.conn.Close()
 }
@@ -96,7 +108,7 @@ func serveNames(t *testing.T, ip netip.Addr) *nameServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &nameServer{conn: conn}
+	s := &nameServer{conn: conn, closing: make(chan struct{})}
 	s.set(ip)
 	s.setSRV()
 	done := make(chan struct{})
@@ -114,14 +126,13 @@ func serveNames(t *testing.T, ip netip.Addr) *nameServer {
 }
 
 func (s *nameServer) serve() {
-	const header = 12
 	buf := make([]byte, 512)
 	for {
 		n, from, err := s.conn.ReadFrom(buf)
 		if err != nil {
 			return
 		}
-		end := header
+		end := dnsHeader
 		for end < n && buf[end] != 0 {
 			end += 1 + int(buf[end])
 		}
@@ -137,16 +148,16 @@ func (s *nameServer) serve() {
 			kind = 28
 		}
 		switch asked := binary.BigEndian.Uint16(answer[end-4:]); {
-		case bytes.HasPrefix(answer[header+1:], []byte("missing")):
+		case bytes.HasPrefix(answer[dnsHeader+1:], []byte("missing")):
 			answer[3] = 3 // no such name
 		case asked == typeSRV:
 			for _, r := range *s.srv.Load() {
 				answer[7]++
-				answer = appendSRV(append(answer, 0xc0, header), r)
+				answer = appendSRV(append(answer, 0xc0, dnsHeader), r)
 			}
 		case asked == kind:
-			answer[7] = 1                                        // one answer
-			answer = append(answer, 0xc0, header, 0, byte(kind)) // a pointer to the name in the question
+			answer[7] = 1                                           // one answer
+			answer = append(answer, 0xc0, dnsHeader, 0, byte(kind)) // a pointer to the name in the question
 			answer = append(answer, 0, 1, 0, 0, 0, 0, 0, byte(ip.BitLen()/8))
 			answer = append(answer, ip.AsSlice()...)
 		}
@@ -154,7 +165,10 @@ func (s *nameServer) serve() {
 	}
 }
 
-const typeSRV = 33
+const (
+	dnsHeader = 12 // bytes
+	typeSRV   = 33
+)
 
 // appendSRV appends the part of an SRV record that follows its name.
 func appendSRV(b []byte, r net.SRV) []byte {

@@ -1,0 +1,114 @@
+package tests
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
+)
+
+// defaults returns the configuration of a node on the network, with the default timeouts.
+func (nw network) defaults(name string, join ...string) swim.Config {
+	return nw.attach(swim.Config{Name: name, Bind: "127.0.0.1:0", Join: join})
+}
+
+// A seed that becomes reachable two seconds before JoinTimeout ends is found in time, however the
+// earlier attempts failed.
+func TestSeedIsFoundBeforeJoinTimeout(t *testing.T) {
+	t.Parallel()
+	const joinTimeout = 2 * time.Minute
+	for _, how := range []string{"refused", "hanging", "undiscovered", "beside a silent seed", "with a peer"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				seed := start(t, nw.defaults("seed"))
+				var reachable atomic.Bool
+				cfg := nw.defaults("node", seed.Addr())
+				switch how {
+				case "undiscovered":
+					cfg.Join, cfg.Discover = nil, func(context.Context) ([]string, error) {
+						if !reachable.Load() {
+							return nil, nil
+						}
+						return []string{seed.Addr()}, nil
+					}
+				case "beside a silent seed":
+					cfg.Join = append(cfg.Join, nw.silent())
+				case "with a peer":
+					cfg.Join = append(cfg.Join, start(t, nw.defaults("peer")).Addr())
+					for range 10 {
+						cfg.Join = append(cfg.Join, nw.NewAddr().String())
+					}
+				}
+				var hanging atomic.Int32
+				testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+					if addr != seed.Addr() || reachable.Load() {
+						return nw.Dial(ctx, addr)
+					}
+					if how == "hanging" {
+						if n := hanging.Add(1); n > 1 {
+							t.Errorf("%d dials to the seed overlap, want 1", n)
+						}
+						defer hanging.Add(-1)
+						<-ctx.Done()
+					}
+					return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+				}
+				tr := start(t, cfg)
+				node, err := startWaiting(t, tr, joinTimeout)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer node.Close()
+				time.Sleep(joinTimeout - 2*time.Second)
+				reachable.Store(true)
+				time.Sleep(time.Second)
+				if !listsAt(tr, "seed", seed.Addr()) {
+					t.Errorf("a second before JoinTimeout, members are %q, want the seed among them", liveNames(tr))
+				}
+			})
+		})
+	}
+}
+
+// startWaiting starts a node that has seeds on a transport.
+func startWaiting(t *testing.T, tr *testNode, joinTimeout time.Duration) (*gossip.Node, error) {
+	n, err := nodehook.StartUnchecked(t.Context(), &gossip.Config{Name: "node", Transport: tr.Transport, Join: []string{"seed"}, JoinTimeout: joinTimeout})
+	node, _ := n.(*gossip.Node)
+	return node, err
+}
+
+// Names that get no answer do not delay the other names of the same list, even if there are more of
+// them than run concurrently.
+func TestSlowNameInList(t *testing.T) {
+	for _, source := range []string{"SRV", "Discover"} {
+		t.Run(source, func(t *testing.T) {
+			names := serveNames(t, netip.MustParseAddr("127.0.0.1"))
+			seed := start(t, realConfig("seed"))
+			port := netip.MustParseAddrPort(seed.Addr()).Port()
+			records, hosts := []net.SRV{{Target: "seed.example.", Port: port}}, []string{fmt.Sprint("seed.example.:", port)}
+			for i := range 18 {
+				name := fmt.Sprintf("mute%d.", i)
+				records, hosts = append(records, net.SRV{Target: name, Port: port}), append(hosts, name)
+			}
+			names.setSRV(records...)
+			cfg := realConfig("node", "srv://_gossip._tcp.example.")
+			if source == "Discover" {
+				cfg.Join, cfg.Discover = nil, func(context.Context) ([]string, error) { return hosts, nil }
+			}
+			node := start(t, cfg)
+			if failed := node.Counters()["joins_failed"]; failed > 0 || !listsAt(node, "seed", seed.Addr()) {
+				t.Errorf("after Start, members are %q and %d lookups have failed, want the seed before any failure", liveNames(node), failed)
+			}
+		})
+	}
+}

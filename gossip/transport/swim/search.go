@@ -1,0 +1,430 @@
+package swim
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/addr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
+)
+
+const (
+	lookupTimeout   = time.Minute // resolvers have shorter timeouts of their own
+	parallelLookups = 16
+)
+
+// A search resolves a list of seeds, contacts their addresses, and keeps the latest result for each
+// name and address.
+//
+// Every lookup and exchange runs by itself, and an address is contacted as soon as it resolves.
+// Attempts may overlap. They skip the lookups and exchanges that are still in flight, so a slow one
+// neither delays the others nor multiplies.
+type search struct {
+	ctx context.Context // once it is done, lookups end and no exchange starts
+	env searchEnv
+	wg  sync.WaitGroup // lookups and exchanges
+
+	mu    sync.Mutex // guards all names, addresses, and attempts
+	seeds []*seedName
+	addrs map[netip.AddrPort]*seedAddr
+}
+
+// searchEnv is what a search needs from its transport.
+type searchEnv struct {
+	port   uint16 // for seeds without one
+	isOwn  func(netip.AddrPort) bool
+	isLive func(netip.AddrPort) bool
+	greet  func(context.Context, netip.AddrPort) greeting
+	count  *stats.Counters
+	log    *slog.Logger
+}
+
+// A greeting is the result of an exchange with a seed's address.
+type greeting struct {
+	answered bool
+	cause    string // why the exchange failed
+	foreign  bool   // see transport.SeedFailure
+}
+
+// A seedName is a host, which resolves to addresses, or a list, which resolves to more names. SRV
+// names and Config.Discover are lists.
+type seedName struct {
+	text string
+	list func(context.Context) ([]string, error) // nil for a host
+
+	lookup   chan struct{} // closed when the lookup in flight ends; nil if there is none
+	resolved bool          // a lookup has ended, and the fields below hold the latest result
+	names    []*seedName
+	addrs    []*seedAddr
+	err      error
+}
+
+// A seedAddr is an address of one or more hosts.
+type seedAddr struct {
+	addr     netip.AddrPort
+	own      bool          // this node listens there, so it is never contacted
+	exchange chan struct{} // closed when the latest exchange ends; nil once it has
+	latest   greeting
+}
+
+// A scope says which addresses an attempt contacts.
+type scope int
+
+const (
+	allAddrs     scope = iota
+	awaitedAddrs       // those that have not answered and are not live members
+	someAddrs          // a few of those that are not live members
+)
+
+// An attempt is one pass over the seeds.
+type attempt struct {
+	scope    scope
+	answered func()             // called for each answer; may be nil
+	picked   map[*seedName]bool // with someAddrs, the hosts to retry at one address each
+	spare    int                // with someAddrs, how many new addresses may still be contacted
+	tried    map[*seedAddr]bool
+}
+
+// A pass is the part of an attempt that covers one configured seed.
+type pass struct {
+	attempt        *attempt
+	lookups, dials limiter
+}
+
+func newPass(a *attempt) pass {
+	if a.tried == nil {
+		a.tried = map[*seedAddr]bool{}
+	}
+	return pass{a, make(limiter, parallelLookups), make(limiter, parallelDials)}
+}
+
+// newSearch returns a search for the given seeds, and for the results of discover unless it is nil.
+func newSearch(ctx context.Context, env searchEnv, seeds []string, discover func(context.Context) ([]string, error)) *search {
+	s := &search{ctx: ctx, env: env, seeds: namesFor(seeds, nil), addrs: map[netip.AddrPort]*seedAddr{}}
+	if discover != nil {
+		s.seeds = append(s.seeds, &seedName{text: discoverSeed, list: discover})
+	}
+	return s
+}
+
+// namesFor returns a name for each distinct text. It reuses those in old.
+func namesFor(texts []string, old []*seedName) (names []*seedName) {
+	known := map[string]*seedName{}
+	for _, n := range old {
+		known[n.text] = n
+	}
+	for _, text := range slices.Compact(slices.Sorted(slices.Values(texts))) {
+		n := known[text]
+		if n == nil {
+			n = &seedName{text: text}
+			if addr.IsSRV(text) {
+				n.list = func(ctx context.Context) ([]string, error) { return addr.ResolveSRV(ctx, text) }
+			}
+		}
+		names = append(names, n)
+	}
+	return names
+}
+
+// flatten returns the names, and all names that they have resolved to.
+func flatten(names ...*seedName) (all []*seedName) {
+	for _, n := range names {
+		all = append(append(all, n), flatten(n.names...)...)
+	}
+	return all
+}
+
+// begin starts an attempt, and returns without waiting for it.
+func (s *search) begin(a *attempt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	listed := map[netip.AddrPort]*seedAddr{}
+	for _, n := range flatten(s.seeds...) {
+		for _, at := range n.addrs {
+			listed[at.addr] = at
+		}
+	}
+	s.addrs = listed
+	for _, n := range s.seeds {
+		s.visit(newPass(a), n)
+	}
+}
+
+// retry starts an attempt for a node that has peers. It retries up to limit hosts that are not live
+// members, and returns their number.
+func (s *search) retry(limit int) int {
+	s.mu.Lock()
+	var missing []*seedName
+	for _, n := range flatten(s.seeds...) {
+		if n.list == nil && !n.isCovered(s.isMember) {
+			missing = append(missing, n)
+		}
+	}
+	s.mu.Unlock()
+	a := &attempt{scope: someAddrs, picked: map[*seedName]bool{}, spare: limit}
+	missing = sample(missing, limit)
+	for _, n := range missing {
+		a.picked[n] = true
+	}
+	s.begin(a)
+	return len(missing)
+}
+
+// lastCall contacts the known addresses that are still awaited, even those with an exchange in
+// flight. That exchange may have begun while the address was unreachable, and may not fail in time
+// for another attempt.
+func (s *search) lastCall() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := &attempt{scope: awaitedAddrs}
+	for _, seed := range s.seeds {
+		p := newPass(a)
+		for _, n := range flatten(seed) {
+			for _, at := range n.addrs {
+				if !a.tried[at] && !s.hasAnswered(at) {
+					s.contact(p, at)
+				}
+			}
+		}
+	}
+}
+
+// visit looks up a name in the background, and then visits or contacts the results. The caller
+// holds s.mu.
+func (s *search) visit(p pass, n *seedName) {
+	if n.lookup != nil || s.ctx.Err() != nil {
+		return
+	}
+	done := make(chan struct{})
+	n.lookup = done
+	s.wg.Go(func() {
+		defer close(done)
+		release := p.lookups.acquire()
+		texts, addrs, err := s.lookUp(n)
+		release()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		n.lookup, n.resolved, n.names, n.addrs, n.err = nil, true, namesFor(texts, n.names), addrs, err
+		for _, next := range n.names {
+			s.visit(p, next)
+		}
+		for i, at := range addrs {
+			if s.addrs[at.addr] == nil {
+				s.addrs[at.addr] = at
+			}
+			addrs[i] = s.addrs[at.addr]
+		}
+		for _, i := range rand.Perm(len(addrs)) {
+			if s.choose(p.attempt, n, addrs[i]) {
+				s.contact(p, addrs[i])
+			}
+		}
+	})
+}
+
+// lookUp resolves a name. A list may yield both names and an error.
+func (s *search) lookUp(n *seedName) (texts []string, addrs []*seedAddr, err error) {
+	ctx, cancel := context.WithTimeout(s.ctx, lookupTimeout)
+	defer cancel()
+	var found []netip.AddrPort
+	if n.list != nil {
+		texts, err = n.list(ctx)
+	} else {
+		found, err = addr.ResolveHost(ctx, n.text, s.env.port)
+	}
+	if err != nil {
+		s.env.count.Inc(stats.JoinsFailed)
+		s.env.log.Debug("swim: cannot resolve seed", "seed", n.text, "err", err)
+	}
+	for _, a := range found {
+		addrs = append(addrs, &seedAddr{addr: a, own: s.env.isOwn(a)})
+	}
+	return texts, addrs, err
+}
+
+// choose reports whether an attempt contacts an address of a host, and if so, charges it to the
+// attempt's limits. The caller holds s.mu.
+func (s *search) choose(a *attempt, host *seedName, at *seedAddr) bool {
+	switch {
+	case at.own || at.exchange != nil || a.tried[at]:
+		return false
+	case a.scope == allAddrs:
+		return true
+	case a.scope == awaitedAddrs:
+		return !s.hasAnswered(at)
+	case s.isMember(at):
+		return false
+	case a.picked[host]:
+		delete(a.picked, host)
+		return true
+	case at.latest == greeting{} && a.spare > 0:
+		a.spare--
+		return true
+	}
+	return false
+}
+
+// contact exchanges member lists with an address in the background. The caller holds s.mu.
+func (s *search) contact(p pass, at *seedAddr) {
+	done := make(chan struct{})
+	at.exchange, p.attempt.tried[at] = done, true
+	s.wg.Go(func() {
+		defer close(done)
+		defer p.dials.acquire()()
+		var g greeting
+		if s.ctx.Err() == nil {
+			g = s.env.greet(s.ctx, at.addr)
+		}
+		s.mu.Lock()
+		if at.exchange == done {
+			at.exchange, at.latest = nil, g
+		} else if g.answered { // a failure is outdated once lastCall has begun another exchange
+			at.latest = g
+		}
+		s.mu.Unlock()
+		if g.answered && p.attempt.answered != nil {
+			p.attempt.answered()
+		}
+	})
+}
+
+// settle waits up to timeout for the lookups in flight, and then for the exchanges in flight.
+func (s *search) settle(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+	lookups, exchanges := s.inFlight()
+	for len(lookups) > 0 && ctx.Err() == nil {
+		for _, done := range lookups {
+			select {
+			case <-done:
+			case <-ctx.Done():
+			}
+		}
+		lookups, exchanges = s.inFlight() // a list starts more lookups
+	}
+	for _, done := range exchanges {
+		select {
+		case <-done:
+		case <-s.ctx.Done():
+		}
+	}
+}
+
+// inFlight returns channels that are closed when the current lookups and exchanges end.
+func (s *search) inFlight() (lookups, exchanges []chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, n := range flatten(s.seeds...) {
+		if n.lookup != nil {
+			lookups = append(lookups, n.lookup)
+		}
+	}
+	for _, at := range s.addrs {
+		if at.exchange != nil {
+			exchanges = append(exchanges, at.exchange)
+		}
+	}
+	return lookups, exchanges
+}
+
+// isMember reports whether an address is that of this node or of a live peer.
+func (s *search) isMember(at *seedAddr) bool { return at.own || s.env.isLive(at.addr) }
+
+// hasAnswered reports whether an address is a member's, or answered in its latest exchange.
+func (s *search) hasAnswered(at *seedAddr) bool { return at.latest.answered || s.isMember(at) }
+
+// isCovered reports whether a name has resolved, and all of its addresses are ok.
+func (n *seedName) isCovered(ok func(*seedAddr) bool) bool {
+	return n.resolved && n.err == nil && !slices.ContainsFunc(n.addrs, func(at *seedAddr) bool { return !ok(at) })
+}
+
+// anyMissing reports whether some seed has neither answered nor become a live member.
+func (s *search) anyMissing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(flatten(s.seeds...), func(n *seedName) bool { return !n.isCovered(s.hasAnswered) })
+}
+
+// others returns the known addresses that are not this node's.
+func (s *search) others() (list []netip.AddrPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, n := range flatten(s.seeds...) {
+		for _, at := range n.addrs {
+			if !at.own {
+				list = append(list, at.addr)
+			}
+		}
+	}
+	return list
+}
+
+// failures returns the latest failure of each address, and one lookup failure for each seed, sorted.
+func (s *search) failures() (list []transport.SeedFailure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seen := map[*seedAddr]bool{}
+	for _, seed := range s.seeds {
+		unresolved := ""
+		for _, n := range flatten(seed) {
+			if unresolved == "" {
+				unresolved = n.lookupFailure(seed.text)
+			}
+			for _, at := range n.addrs {
+				if g := at.latest; g.cause != "" && !seen[at] {
+					seen[at] = true
+					list = append(list, transport.SeedFailure{Seed: seed.text, Addr: at.addr.String(), Cause: g.cause, Foreign: g.foreign})
+				}
+			}
+		}
+		if unresolved != "" {
+			list = append(list, transport.SeedFailure{Seed: seed.text, Cause: unresolved})
+		}
+	}
+	slices.SortFunc(list, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
+	return list
+}
+
+// lookupFailure returns why a name of the given seed has not resolved, or "" if it has.
+func (n *seedName) lookupFailure(seed string) string {
+	var dns *net.DNSError
+	switch {
+	case !n.resolved && n.text == discoverSeed:
+		return "discovery has not finished yet"
+	case !n.resolved && n.text == seed:
+		return "the name is still being resolved"
+	case !n.resolved:
+		return "the name is still being resolved (" + n.text + ")"
+	case n.err == nil:
+		return ""
+	case !errors.As(n.err, &dns):
+		return n.err.Error()
+	case strings.Contains(seed, dns.Name):
+		return "the name does not resolve: " + dns.Err
+	}
+	return "the name does not resolve: " + dns.Err + " (" + dns.Name + ")"
+}
+
+// A limiter limits concurrent calls to its capacity. A call stops counting after slowCall, so that
+// calls that get no answer cannot hold up the others.
+type limiter chan struct{}
+
+// acquire waits until a call may begin. The caller must call release when it ends.
+func (l limiter) acquire() (release func()) {
+	l <- struct{}{}
+	free := sync.OnceFunc(func() { <-l })
+	slow := time.AfterFunc(slowCall, free)
+	return func() {
+		slow.Stop()
+		free()
+	}
+}
