@@ -13,10 +13,11 @@ import (
 // keep their data. The addresses have the same forms as those in [Config.Join].
 //
 // Join makes one attempt, at all addresses concurrently, and returns the number that answered. If
-// any did, [Node.Members] includes the new members. Join skips this node's own address, and returns
-// 0 and nil if there is no other. Joining a node that is already a member is harmless. The addresses
-// do not become seeds; for addresses that the node should keep trying, use Config.Join or
-// [Config.Discover].
+// any did, [Node.Members] includes the new members. An address that leads to this node does not
+// count, and Join returns 0 and nil if there is no other.
+//
+// Joining a node that is already a member is harmless. The addresses do not become seeds; for
+// addresses that the node should keep trying, use Config.Join or [Config.Discover].
 //
 // If the node is already synced, for example because it started without seeds, [Node.Synced] does
 // not wait for the new members' data. Join waits for that data instead, by the same rules. If the

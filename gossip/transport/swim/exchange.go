@@ -56,13 +56,15 @@ func (x *exchange) Write(b []byte) (int, error) {
 	if x.tls != nil {
 		to = x.tls
 	}
-	if _, err := to.Write(x.s.envelope.SealStream(b, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
+	msg := mlwire.AddSender(b, x.s.incarnation)
+	if _, err := to.Write(x.s.envelope.SealStream(msg, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
-// receive reads the peer's message into x.msg.
+// receive reads the peer's message into x.msg. If the peer is this process, both ends of the
+// connection return mlwire.ErrSelf, and memberlist sees neither message.
 func (x *exchange) receive() error {
 	x.received = true
 	in := &mlwire.Reader{From: x.conn, Reserve: x.reserve}
@@ -82,6 +84,12 @@ func (x *exchange) receive() error {
 			x.s.reject(x.RemoteAddr(), err)
 		}
 		return fmt.Errorf("swim: from %s: %w", x.RemoteAddr(), err)
+	}
+	if mlwire.IsFrom(msg, x.s.incarnation) {
+		if !x.dialed {
+			_, _ = x.Write(mlwire.EmptyList()) // if this fails, so does the dialer's read
+		}
+		return fmt.Errorf("swim: %w", mlwire.ErrSelf)
 	}
 	x.msg = msg
 	return nil

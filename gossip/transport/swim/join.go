@@ -135,6 +135,9 @@ func (j *joiner) greet(ctx context.Context, a netip.AddrPort) greeting {
 	if err == nil {
 		return greeting{answered: true}
 	}
+	if mlwire.IsSelf(err) {
+		return greeting{self: true}
+	}
 	ctx, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
 	cause, foreign := j.explainFailure(ctx, a, err)
@@ -273,7 +276,7 @@ func (j *joiner) meet(c meta.Contact) error {
 // pushPull exchanges member lists with the node at addr.
 func (j *joiner) pushPull(addr string) error {
 	_, err := j.list.Load().Join([]string{addr})
-	if err != nil {
+	if err != nil && !mlwire.IsSelf(err) {
 		j.count.Inc(stats.JoinsFailed)
 		j.log.Debug("swim: join failed", "addr", addr, "err", err)
 	}

@@ -50,7 +50,8 @@ type searchEnv struct {
 
 // A greeting is the result of an exchange with a seed's address.
 type greeting struct {
-	answered bool
+	answered bool   // another process answered
+	self     bool   // this process answered; behind a load balancer, another one may answer next time
 	cause    string // why the exchange failed
 	foreign  bool   // see transport.SeedFailure
 }
@@ -339,8 +340,11 @@ func (s *search) inFlight() (lookups, exchanges []chan struct{}) {
 // isMember reports whether an address is that of this node or of a live peer.
 func (s *search) isMember(at *seedAddr) bool { return at.own || s.env.isLive(at.addr) }
 
-// hasAnswered reports whether an address is a member's, or answered in its latest exchange.
-func (s *search) hasAnswered(at *seedAddr) bool { return at.latest.answered || s.isMember(at) }
+// hasAnswered reports whether an address is a member's, or whether any process, even this one,
+// answered in its latest exchange.
+func (s *search) hasAnswered(at *seedAddr) bool {
+	return at.latest.answered || at.latest.self || s.isMember(at)
+}
 
 // isCovered reports whether a name has resolved, and all of its addresses are ok.
 func (n *seedName) isCovered(ok func(*seedAddr) bool) bool {
@@ -354,13 +358,13 @@ func (s *search) anyMissing() bool {
 	return slices.ContainsFunc(flatten(s.seeds...), func(n *seedName) bool { return !n.isCovered(s.hasAnswered) })
 }
 
-// others returns the known addresses that are not this node's.
+// others returns the known addresses that do not lead to this node.
 func (s *search) others() (list []netip.AddrPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, n := range flatten(s.seeds...) {
 		for _, at := range n.addrs {
-			if !at.own {
+			if !at.own && !at.latest.self {
 				list = append(list, at.addr)
 			}
 		}

@@ -12,6 +12,7 @@
 //   - envelope.go: the label header, encryption version 1 and its authenticated data, and the bytes
 //     that memberlist adds to a packet beyond UDPBufferSize. No new message type may equal markType.
 //   - reader.go: each side of a connection must still write one message, in one call to Write.
+//   - sender.go: a push/pull header must still be a short map whose unknown fields are skipped.
 //   - probe.go: the SeqNo and Node fields of a ping and an ack. Only a TCP probe may dial with a
 //     timeout other than TCPTimeout, and memberlist must wait for its result.
 //   - log.go: the wording of Join's errors and of log lines, especially that for a failed probe.

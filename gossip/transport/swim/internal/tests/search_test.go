@@ -3,6 +3,7 @@ package tests
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
@@ -109,6 +111,56 @@ func TestSlowNameInList(t *testing.T) {
 			if failed := node.Counters()["joins_failed"]; failed > 0 || !listsAt(node, "seed", seed.Addr()) {
 				t.Errorf("after Start, members are %q and %d lookups have failed, want the seed before any failure", liveNames(node), failed)
 			}
+		})
+	}
+}
+
+// A node whose seed is a load balancer does not take its own answer for that of another node, and
+// joins once the balancer picks another one.
+func TestSeedLeadsBack(t *testing.T) {
+	t.Parallel()
+	for name, secure := range map[string]func(*swim.Config){
+		"plain":       func(*swim.Config) {},
+		"key":         func(c *swim.Config) { c.Key = []byte("0123456789abcdef") },
+		"certificate": withCertificate,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				balancer, own := nw.NewAddr().String(), nw.NewAddr().String()
+				var backend atomic.Value
+				backend.Store(own)
+				var logs syncBuffer
+				cfg, otherCfg := nw.defaults("node", balancer), nw.defaults("other")
+				secure(&cfg)
+				secure(&otherCfg)
+				cfg.Bind, cfg.Logger = own, slog.New(slog.NewTextHandler(&logs, nil))
+				testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+					if addr == balancer {
+						addr = backend.Load().(string)
+					}
+					return nw.Dial(ctx, addr)
+				}
+				node, other := start(t, cfg), start(t, otherCfg)
+				join := func(to string, want int) {
+					t.Helper()
+					backend.Store(to)
+					if n, err := node.Join(t.Context(), balancer); n != want || err != nil {
+						t.Errorf("Join through a balancer that picks %s = %d, %v; want %d, nil", to, n, err, want)
+					}
+				}
+				join(own, 0)
+				if failed := node.FailedSeeds(); len(failed) > 0 || node.MissesSeeds() || rejections(node) > 0 {
+					t.Errorf("FailedSeeds = %v, MissesSeeds = %v, and %d rejections; want none", failed, node.MissesSeeds(), rejections(node))
+				}
+				if want := "all seeds are this node itself"; len(logs.lines(want)) != 1 {
+					t.Errorf("the log is %q, want one line with %q", logs.bytes(), want)
+				}
+				backend.Store(other.Addr())
+				await(t, node, "other", transport.Alive)
+				join(own, 0)
+				join(other.Addr(), 1)
+			})
 		})
 	}
 }
