@@ -40,12 +40,14 @@ type search struct {
 
 // searchEnv is what a search needs from its transport.
 type searchEnv struct {
-	port   uint16 // for seeds without one
-	isOwn  func(netip.AddrPort) bool
-	isLive func(netip.AddrPort) bool
-	greet  func(context.Context, netip.AddrPort) greeting
-	count  *stats.Counters
-	log    *slog.Logger
+	port        uint16 // for seeds without one
+	ipv4        bool   // the advertised address is IPv4
+	resolveHost func(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error)
+	isOwn       func(netip.AddrPort) bool
+	isLive      func(netip.AddrPort) bool
+	greet       func(context.Context, netip.AddrPort) greeting
+	count       *stats.Counters
+	log         *slog.Logger
 }
 
 // A greeting is the result of an exchange with a seed's address.
@@ -166,7 +168,7 @@ func (s *search) retry(limit int) int {
 	s.mu.Lock()
 	var missing []*seedName
 	for _, n := range flatten(s.seeds...) {
-		if n.list == nil && !n.isCovered(s.isMember) {
+		if n.list == nil && !s.isCovered(n, s.isMember) {
 			missing = append(missing, n)
 		}
 	}
@@ -240,7 +242,7 @@ func (s *search) lookUp(n *seedName) (texts []string, addrs []*seedAddr, err err
 	if n.list != nil {
 		texts, err = n.list(ctx)
 	} else {
-		found, err = addr.ResolveHost(ctx, n.text, s.env.port)
+		found, err = s.env.resolveHost(ctx, n.text, s.env.port)
 	}
 	if err != nil {
 		s.env.count.Inc(stats.JoinsFailed)
@@ -346,16 +348,41 @@ func (s *search) hasAnswered(at *seedAddr) bool {
 	return at.latest.answered || at.latest.self || s.isMember(at)
 }
 
-// isCovered reports whether a name has resolved, and all of its addresses are ok.
-func (n *seedName) isCovered(ok func(*seedAddr) bool) bool {
-	return n.resolved && n.err == nil && !slices.ContainsFunc(n.addrs, func(at *seedAddr) bool { return !ok(at) })
+// isUnusable reports whether an address is of an IP version that this machine cannot reach. The same
+// errors for the version that the node itself uses only mean that the network is not up yet.
+func (s *search) isUnusable(at *seedAddr) bool {
+	return at.addr.Addr().Is4() != s.env.ipv4 && addr.IsUnroutable(at.latest.cause)
+}
+
+// isCovered reports whether a name has resolved, and each machine behind it has an address that is
+// ok.
+//
+// DNS does not say which addresses belong to one machine. Two addresses of one IP version count as
+// two machines, as in a headless service. The addresses of the other version count as those of the
+// same machines, unless there are more of them.
+func (s *search) isCovered(n *seedName, ok func(*seedAddr) bool) bool {
+	type tally struct{ usable, ok int }
+	var v4, v6 tally
+	for _, at := range n.addrs {
+		version := &v6
+		if at.addr.Addr().Is4() {
+			version = &v4
+		}
+		if ok(at) {
+			version.ok++
+			version.usable++
+		} else if !s.isUnusable(at) {
+			version.usable++
+		}
+	}
+	return n.resolved && n.err == nil && max(v4.ok, v6.ok) == max(v4.usable, v6.usable)
 }
 
 // anyMissing reports whether some seed has neither answered nor become a live member.
 func (s *search) anyMissing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(flatten(s.seeds...), func(n *seedName) bool { return !n.isCovered(s.hasAnswered) })
+	return slices.ContainsFunc(flatten(s.seeds...), func(n *seedName) bool { return !s.isCovered(n, s.hasAnswered) })
 }
 
 // others returns the known addresses that do not lead to this node.

@@ -185,8 +185,13 @@ func (t *Transport) newComponents() {
 		timeout: cfg.JoinTimeout, minBackoff: cfg.JoinInterval, maxBackoff: cfg.JoinMax, redialInterval: cfg.RedialInterval,
 		alone: make(chan struct{}, 1),
 	}
+	resolveHost := cfg.hooks.ResolveHost
+	if resolveHost == nil {
+		resolveHost = addr.ResolveHost
+	}
 	t.joiner.seeds = newSeeds(t.ctx, cfg, searchEnv{
-		port: t.socks.bound().Port(), isOwn: t.socks.isOwn, isLive: t.roster.IsLive, greet: t.joiner.greet, count: t.count, log: t.log,
+		port: t.socks.bound().Port(), ipv4: t.socks.addr.Addr().Is4(), resolveHost: resolveHost,
+		isOwn: t.socks.isOwn, isLive: t.roster.IsLive, greet: t.joiner.greet, count: t.count, log: t.log,
 	}, t.roster.IsAlone)
 	t.conflicts = &conflicts{
 		ctx: t.ctx, name: cfg.Name, self: meta.Contact{Addr: t.socks.addr, Incarnation: t.incarnation},
@@ -340,7 +345,8 @@ func (t *Transport) Join(ctx context.Context, addrs ...string) (int, error) {
 func (t *Transport) FailedSeeds() []transport.SeedFailure { return t.joiner.seeds.failed() }
 
 // MissesSeeds reports whether some seed has not answered and is not a live member. That is also so
-// while the first attempt to join is in progress.
+// while a seed has not been resolved yet. A host with IPv4 and IPv6 addresses needs to answer on only
+// one of them, and addresses of an IP version that this machine lacks do not count.
 func (t *Transport) MissesSeeds() bool { return t.joiner.seeds.search.anyMissing() }
 
 // AwaitSeeds tells the transport that its node waits for the seeds until the deadline, or until

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 var (
@@ -220,6 +221,18 @@ func IsOwn(a, bound, advertised netip.AddrPort) bool {
 	}
 	for _, i := range ifs {
 		if p, err := netip.ParsePrefix(i.String()); err == nil && p.Addr().Unmap() == a.Addr() {
+			return true
+		}
+	}
+	return false
+}
+
+// IsUnroutable reports whether the cause of a failed dial is that this machine has no route, source
+// address, or support for the destination's IP version. It takes text, because memberlist keeps only
+// the text of errors.
+func IsUnroutable(cause string) bool {
+	for _, errno := range []error{syscall.ENETUNREACH, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT} {
+		if strings.Contains(cause, errno.Error()) {
 			return true
 		}
 	}

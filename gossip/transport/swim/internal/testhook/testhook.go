@@ -27,6 +27,8 @@ type Hooks struct {
 	// Listen and Dial replace the operating system's sockets.
 	Listen func(bind netip.AddrPort) (net.Listener, PacketConn, error)
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
+	// ResolveHost replaces the DNS lookup of a seed that does not name SRV records.
+	ResolveHost func(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error)
 
 	KeyRotations <-chan time.Time // replaces the ticker that rotates the packet key
 	Legacy       bool             // offer no session keys or detours, like release 81a32fe

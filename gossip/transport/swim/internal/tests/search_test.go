@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -161,6 +162,58 @@ func TestSeedLeadsBack(t *testing.T) {
 				join(own, 0)
 				join(other.Addr(), 1)
 			})
+		})
+	}
+}
+
+// A node waits for every machine behind a name, but not for every address.
+func TestDualStackSeed(t *testing.T) {
+	t.Parallel()
+	const (
+		own, up4, down4, noRoute4   = "127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1", "127.0.0.5:1"
+		up6, down6, also6, noRoute6 = "[fd00::3]:1", "[fd00::4]:1", "[fd00::6]:1", "[fd00::5]:1"
+	)
+	for _, tt := range []struct {
+		addrs   []string
+		missing bool
+	}{
+		{[]string{up4, down6}, false},
+		{[]string{down4, up6}, false},
+		{[]string{own, down6}, false},
+		{[]string{own, up4, down6, also6}, false},
+		{[]string{noRoute6}, false},
+		{[]string{noRoute4}, true},
+		{[]string{down6}, true},
+		{[]string{up4, down4}, true},
+		{[]string{up4, down4, up6}, true},
+		{[]string{own, down6, also6}, true},
+	} {
+		virtual(t, func(t *testing.T, nw network) {
+			for i, at := range []string{up4, up6} {
+				cfg := nw.defaults(fmt.Sprint("seed", i))
+				cfg.Bind = at
+				start(t, cfg)
+			}
+			cfg := nw.defaults("node", "seeds.example")
+			cfg.Bind = own
+			hooks := testhook.HooksOf(&cfg)
+			hooks.ResolveHost = func(context.Context, string, uint16) (list []netip.AddrPort, _ error) {
+				for _, a := range tt.addrs {
+					list = append(list, netip.MustParseAddrPort(a))
+				}
+				return list, nil
+			}
+			hooks.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				if addr == noRoute4 || addr == noRoute6 {
+					return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ENETUNREACH)}
+				}
+				return nw.Dial(ctx, addr)
+			}
+			node := start(t, cfg)
+			time.Sleep(time.Second)
+			if got := node.MissesSeeds(); got != tt.missing {
+				t.Errorf("a seed with the addresses %q: MissesSeeds = %v, want %v", tt.addrs, got, tt.missing)
+			}
 		})
 	}
 }
