@@ -93,6 +93,7 @@ type attempt struct {
 	scope    scope
 	answered func()             // called for each answer; may be nil
 	picked   map[*seedName]bool // with someAddrs, the hosts to retry at one address each
+	refresh  *seedName          // with someAddrs, a host to look up although it is a live member
 	spare    int                // with someAddrs, how many new addresses may still be contacted
 	tried    map[*seedAddr]bool
 }
@@ -163,17 +164,26 @@ func (s *search) begin(a *attempt) {
 }
 
 // retry starts an attempt for a node that has peers. It retries up to limit hosts that are not live
-// members, and returns their number.
+// members, and returns their number. It also looks up one of the other hosts, whose name may have
+// gained an address. Looking up all of them would cost a cluster in which every node is a seed a
+// number of queries that grows with the square of its size.
 func (s *search) retry(limit int) int {
 	s.mu.Lock()
-	var missing []*seedName
+	var missing, present []*seedName
 	for _, n := range flatten(s.seeds...) {
-		if n.list == nil && !s.isCovered(n, s.isMember) {
+		switch {
+		case n.list != nil:
+		case !s.isCovered(n, s.isMember):
 			missing = append(missing, n)
+		case addr.IsName(n.text):
+			present = append(present, n)
 		}
 	}
 	s.mu.Unlock()
 	a := &attempt{scope: someAddrs, picked: map[*seedName]bool{}, spare: limit}
+	if len(present) > 0 {
+		a.refresh = present[rand.IntN(len(present))]
+	}
 	missing = sample(missing, limit)
 	for _, n := range missing {
 		a.picked[n] = true
@@ -204,7 +214,7 @@ func (s *search) lastCall() {
 // visit looks up a name in the background, and then visits or contacts the results. The caller
 // holds s.mu.
 func (s *search) visit(p pass, n *seedName) {
-	if n.lookup != nil || s.ctx.Err() != nil {
+	if n.lookup != nil || s.ctx.Err() != nil || !s.needsLookup(p.attempt, n) {
 		return
 	}
 	done := make(chan struct{})
@@ -232,6 +242,18 @@ func (s *search) visit(p pass, n *seedName) {
 			}
 		}
 	})
+}
+
+// needsLookup reports whether an attempt looks up a name. It must do that before it contacts a host,
+// because an old address may belong to another cluster by now. The caller holds s.mu.
+func (s *search) needsLookup(a *attempt, n *seedName) bool {
+	switch {
+	case a.scope == allAddrs || n.list != nil || !n.resolved:
+		return true
+	case a.scope == awaitedAddrs:
+		return !s.isCovered(n, s.hasAnswered)
+	}
+	return a.picked[n] || n == a.refresh
 }
 
 // lookUp resolves a name. A list may yield both names and an error.
