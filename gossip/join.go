@@ -12,9 +12,9 @@ import (
 // Join contacts the nodes at addrs, and merges their cluster with this node's cluster. Both sides
 // keep their data. The addresses have the same forms as those in [Config.Join].
 //
-// Join makes one attempt, at all addresses concurrently, and returns the number that answered. If
-// any did, [Node.Members] includes the new members. An address that leads to this node does not
-// count, and Join returns 0 and nil if there is no other.
+// Join makes one attempt, at all addresses concurrently, and returns the number that answered. If any
+// did, [Node.Members] includes the new members. An address that leads back to this node does not
+// count. If all of them do, Join returns 0 and nil.
 //
 // Joining a node that is already a member is harmless. The addresses do not become seeds; for
 // addresses that the node should keep trying, use Config.Join or [Config.Discover].

@@ -21,10 +21,10 @@ import (
 type Member struct {
 	transport.Member
 
-	// Metadata is the value that the member set with [Config.Metadata] or [Node.SetMetadata]. It is
-	// nil if the member has none, if it has not arrived yet, or if the member has failed or left.
-	// The local node's entry has this process's value from the start, even before it is written.
-	// The caller may keep and modify the slice.
+	// Metadata is the value that the member set with [Config.Metadata] or [Node.SetMetadata]. It is nil if
+	// the member has none, if it has not arrived yet, or if the member has failed or left. The local
+	// node's entry has the current process's value as soon as Start returns, even if the node has not
+	// published it yet. The caller may keep and modify the slice.
 	Metadata []byte
 }
 
@@ -149,9 +149,9 @@ func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string
 // removes it.
 //
 // Metadata replicates like any other write. It is limited by [Config.MaxUpdate], and SetMetadata
-// returns the same errors as [model.Presence.Set]. Once it has returned nil, only another call
-// changes the value. A call that fails is not retried, but it may have taken effect, for example if
-// the context ended during the wait for the disk. This node's entry in Members shows whether it did.
+// returns the same errors as [model.Presence.Set]. After a successful call, only another call changes
+// the value. A call that fails is not retried, but it may have taken effect, for example if the
+// context ended while it was waiting for the disk. This node's entry in Members shows whether it did.
 func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 	return n.metadata.Set(ctx, metadata)
 }

@@ -27,7 +27,7 @@ const maxChanged = 10_000
 //
 // Every write decides what to write inside its transaction, and takes effect when its update is
 // applied. The node runs both steps under one lock, so the initial value is either written before a
-// call of Set, or not at all.
+// call to Set, or not at all.
 //
 // Membership and metadata travel separately, so either can be the first to report a restart. The key
 // of a value is therefore the writer's [transport.Member.Incarnation], and Get returns the value only
@@ -36,7 +36,7 @@ type Table struct {
 	presence model.Presence[[]byte] // orders the updates, and withdraws those of departed nodes
 	host     model.Host
 	self     model.SelfHost
-	key      []byte // of the values that this process writes
+	key      []byte // the key of the values that this process writes
 
 	mu     sync.Mutex               // taken after the node's locks
 	values map[string]*model.Update // by node: the update that presence retains, unless it is a withdrawal
@@ -51,7 +51,7 @@ type Table struct {
 }
 
 // Handle returns the model that stores the metadata. Call it once, with this node's entry in the
-// member list. The initial value, which may be nil, is this node's metadata from now on, and the
+// member list. The initial value, which may be nil, is this node's metadata immediately, and the
 // model's Tend method writes it.
 func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
 	t.key = keyOf(&self)
@@ -60,8 +60,8 @@ func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
 	return handle{&t.presence, t}
 }
 
-// Get returns a copy of a member's metadata. It returns nil if the process that m describes has
-// none, or if m says that it has failed or left.
+// Get returns a copy of a member's metadata. It returns nil if the process that m describes has none,
+// or if m has failed or left.
 func (t *Table) Get(m transport.Member) []byte {
 	if m.State != transport.Alive && m.State != transport.Suspect {
 		return nil
@@ -179,8 +179,8 @@ func (h handle) Apply(u *model.Update) model.Effect {
 	t, node := h.table, nodeOf(u)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// A local write counts even if it is redundant, as it is while an earlier process has a higher
-	// epoch. The Presence repeats it later.
+	// A local write counts even if it is redundant, which happens while an earlier process has a higher
+	// epoch. The Presence writes the value again later.
 	switch self := t.self.Self(); {
 	case u.Replica != self || node != self.Node:
 	case u.IsTombstone():

@@ -74,7 +74,7 @@ func (h *scriptedHost) receive(node string, epoch uint64, value string) *model.U
 	return u
 }
 
-// check compares the node's own metadata, and what a peer makes of its writes, with want.
+// check verifies that the node's metadata is want, both locally and on a peer that applies its writes.
 func (h *scriptedHost) check(t *testing.T, want []byte) {
 	t.Helper()
 	var peer Table
@@ -94,7 +94,7 @@ type peerHost struct{ model.Host }
 
 func (peerHost) Self() clock.Replica { return clock.Replica{Node: "peer", Epoch: 1} }
 
-// A Set that overtakes the write of the initial value stays.
+// The initial value does not overwrite a Set that commits first.
 func TestSetOvertakesInitialMetadata(t *testing.T) {
 	for _, value := range [][]byte{[]byte("ready"), {}, nil} {
 		h := newHost(t, []byte("starting"))

@@ -21,8 +21,8 @@ const (
 
 // Config describes a starting node. The durations are those of gossip.Config.
 type Config struct {
-	// Transport is asked about its seeds, and is told how long the node waits for them and when
-	// it is synced.
+	// Transport reports on the seeds. The Tracker tells it how long the node waits for them, and when the
+	// node is synced.
 	Transport transport.Transport
 	// HasPeers reports whether the transport knows another live member.
 	HasPeers func() bool

@@ -128,8 +128,8 @@ func (j *joiner) spawn(f func()) {
 	}
 }
 
-// greet exchanges member lists with the address of a seed. The context bounds only the explanation
-// of a failure.
+// greet exchanges member lists with the address of a seed. The context applies only to diagnosing a
+// failure, not to the exchange.
 func (j *joiner) greet(ctx context.Context, a netip.AddrPort) greeting {
 	err := j.meet(meta.Contact{Addr: a})
 	if err == nil {

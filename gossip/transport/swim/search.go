@@ -25,9 +25,10 @@ const (
 // A search resolves a list of seeds, contacts their addresses, and keeps the latest result for each
 // name and address.
 //
-// Every lookup and exchange runs by itself, and an address is contacted as soon as it resolves.
-// Attempts may overlap. They skip the lookups and exchanges that are still in flight, so a slow one
-// neither delays the others nor multiplies.
+// Every lookup and member list exchange runs on its own goroutine, and a host is contacted as soon as
+// its name resolves. Attempts may overlap. They skip the lookups and exchanges that are still in
+// flight, so a slow one does not delay the others and is not duplicated. Only lastCall repeats an
+// exchange that is in flight.
 type search struct {
 	ctx context.Context // once it is done, lookups end and no exchange starts
 	env searchEnv
@@ -40,7 +41,7 @@ type search struct {
 
 // searchEnv is what a search needs from its transport.
 type searchEnv struct {
-	port        uint16 // for seeds without one
+	port        uint16 // the default port of seeds
 	ipv4        bool   // the advertised address is IPv4
 	resolveHost func(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error)
 	isOwn       func(netip.AddrPort) bool
@@ -75,7 +76,7 @@ type seedName struct {
 type seedAddr struct {
 	addr     netip.AddrPort
 	own      bool          // this node listens there, so it is never contacted
-	exchange chan struct{} // closed when the latest exchange ends; nil once it has
+	exchange chan struct{} // closed when the latest exchange ends; nil after that
 	latest   greeting
 }
 
@@ -88,12 +89,12 @@ const (
 	someAddrs          // a few of those that are not live members
 )
 
-// An attempt is one pass over the seeds.
+// An attempt is one round of lookups and exchanges for all seeds.
 type attempt struct {
 	scope    scope
 	answered func()             // called for each answer; may be nil
 	picked   map[*seedName]bool // with someAddrs, the hosts to retry at one address each
-	refresh  *seedName          // with someAddrs, a host to look up although it is a live member
+	refresh  *seedName          // with someAddrs, a live member's host name to look up again
 	spare    int                // with someAddrs, how many new addresses may still be contacted
 	tried    map[*seedAddr]bool
 }
@@ -165,8 +166,8 @@ func (s *search) begin(a *attempt) {
 
 // retry starts an attempt for a node that has peers. It retries up to limit hosts that are not live
 // members, and returns their number. It also looks up one of the other hosts, whose name may have
-// gained an address. Looking up all of them would cost a cluster in which every node is a seed a
-// number of queries that grows with the square of its size.
+// gained an address. It does not look up all of them, because the number of queries would be quadratic
+// in the cluster size if every node is a seed.
 func (s *search) retry(limit int) int {
 	s.mu.Lock()
 	var missing, present []*seedName
@@ -192,9 +193,9 @@ func (s *search) retry(limit int) int {
 	return len(missing)
 }
 
-// lastCall contacts the known addresses that are still awaited, even those with an exchange in
-// flight. That exchange may have begun while the address was unreachable, and may not fail in time
-// for another attempt.
+// lastCall makes the final attempt before the node stops waiting for its seeds. It contacts the known
+// addresses that have not answered, even those with an exchange in flight. That exchange may have
+// begun while the address was unreachable, and may not fail in time for another attempt.
 func (s *search) lastCall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -244,8 +245,8 @@ func (s *search) visit(p pass, n *seedName) {
 	})
 }
 
-// needsLookup reports whether an attempt looks up a name. It must do that before it contacts a host,
-// because an old address may belong to another cluster by now. The caller holds s.mu.
+// needsLookup reports whether an attempt looks up a name. An attempt must look up a host before
+// contacting it, because an old address may belong to another cluster by now. The caller holds s.mu.
 func (s *search) needsLookup(a *attempt, n *seedName) bool {
 	switch {
 	case a.scope == allAddrs || n.list != nil || !n.resolved:
@@ -370,18 +371,18 @@ func (s *search) hasAnswered(at *seedAddr) bool {
 	return at.latest.answered || at.latest.self || s.isMember(at)
 }
 
-// isUnusable reports whether an address is of an IP version that this machine cannot reach. The same
-// errors for the version that the node itself uses only mean that the network is not up yet.
+// isUnusable reports whether an address is of an IP version that this machine cannot reach. For the IP
+// version that the node advertises, a routing error only means that the network is not up yet.
 func (s *search) isUnusable(at *seedAddr) bool {
 	return at.addr.Addr().Is4() != s.env.ipv4 && addr.IsUnroutable(at.latest.cause)
 }
 
-// isCovered reports whether a name has resolved, and each machine behind it has an address that is
-// ok.
+// isCovered reports whether a name has resolved, and each machine behind it has an address for which
+// ok returns true.
 //
-// DNS does not say which addresses belong to one machine. Two addresses of one IP version count as
-// two machines, as in a headless service. The addresses of the other version count as those of the
-// same machines, unless there are more of them.
+// DNS does not say which addresses belong to one machine. Two addresses of one IP version count as two
+// machines, as in a headless service. IPv4 and IPv6 addresses are assumed to belong to the same
+// machines, so the version with more usable addresses determines the number of machines.
 func (s *search) isCovered(n *seedName, ok func(*seedAddr) bool) bool {
 	type tally struct{ usable, ok int }
 	var v4, v6 tally

@@ -57,7 +57,7 @@ func (s *seeds) tryAll(answered func()) {
 	}
 }
 
-// awaitUntil gives await its deadline. Only the first call has an effect.
+// awaitUntil sets the deadline of the await method. Only the first call has an effect.
 func (s *seeds) awaitUntil(deadline time.Time) {
 	select {
 	case s.deadline <- deadline:
@@ -65,8 +65,9 @@ func (s *seeds) awaitUntil(deadline time.Time) {
 	}
 }
 
-// await retries the missing seeds without backoff for as long as the node waits for them. A node
-// that gives up serves without its cluster's data, so it must not do that between two attempts.
+// await retries the missing seeds without backoff for as long as the node waits for them. A node that
+// stops waiting serves without its cluster's data, so a long backoff must not make it miss a seed that
+// has become reachable.
 func (s *seeds) await() {
 	var last time.Time
 	select {

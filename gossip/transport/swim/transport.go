@@ -344,15 +344,16 @@ func (t *Transport) Join(ctx context.Context, addrs ...string) (int, error) {
 // empty while the node has live peers. It implements [transport.Seeker].
 func (t *Transport) FailedSeeds() []transport.SeedFailure { return t.joiner.seeds.failed() }
 
-// MissesSeeds reports whether some seed has not answered and is not a live member. That is also so
-// while a seed has not been resolved yet. A host with IPv4 and IPv6 addresses needs to answer on only
-// one of them, and addresses of an IP version that this machine lacks do not count.
+// MissesSeeds reports whether some seed has not answered and is not a live member. It also returns
+// true while a seed is unresolved. A host with both IPv4 and IPv6 addresses needs to answer over only
+// one IP version. Unroutable addresses do not count, unless this node advertises an address of the
+// same version.
 func (t *Transport) MissesSeeds() bool { return t.joiner.seeds.search.anyMissing() }
 
 // AwaitSeeds tells the transport that its node waits for the seeds until the deadline, or until
-// [Transport.MarkReady]. Meanwhile, the transport retries the missing seeds about once a second, and
-// a last time 1.5 seconds before the deadline. AwaitSeeds does not block, and only the first call has
-// an effect. A gossip.Node calls it when it starts.
+// [Transport.MarkReady] is called. Meanwhile, the transport retries the missing seeds about once a
+// second, and one last time 1.5 seconds before the deadline. AwaitSeeds does not block, and only the
+// first call has an effect. A gossip.Node calls it when it starts.
 func (t *Transport) AwaitSeeds(deadline time.Time) { t.joiner.seeds.awaitUntil(deadline) }
 
 // renameContacts is how many of its former peers a renamed transport contacts.

@@ -146,9 +146,9 @@ var pure = []string{
 // impure lists the import path prefixes that a pure package must not use.
 var impure = []string{"sync", "net", "os", "log", "crypto/rand", "hash/maphash", "runtime", "syscall"}
 
-// excepted maps the name of a pure package to an impure import that it may use. The models use
-// atomics so that reads need no lock. Those never block, and the same calls in the same order give
-// the same results.
+// excepted maps the name of a pure package to an impure import that it may use. The models use atomics
+// so that reads need no lock. Atomics never block, and the same calls in the same order give the same
+// results.
 var excepted = map[string]string{"model": "sync/atomic", "index": "sync/atomic"}
 
 // impureFuncs are functions that a pure package must not use: they read a clock

@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// withMetadata sets Config.Metadata, to nil if value is empty.
+// withMetadata sets Config.Metadata to value, or to nil if value is empty.
 func withMetadata(value string) fixture.Option {
 	return func(c *gossip.Config) { c.Metadata = append([]byte(nil), value...) }
 }

@@ -44,14 +44,14 @@ func IsSRV(seed string) bool {
 	return ok
 }
 
-// IsName reports whether resolving a seed takes a DNS lookup.
+// IsName reports whether resolving a seed requires a DNS lookup.
 func IsName(seed string) bool {
 	host, _, _ := split(seed)
 	_, err := netip.ParseAddr(host)
 	return IsSRV(seed) || host != "" && err != nil
 }
 
-// ResolveHost returns the addresses that can be dialed, for a seed that does not name SRV records.
+// ResolveHost returns the addresses of a seed that can be dialed. The seed must not name SRV records.
 func ResolveHost(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error) {
 	if err := CheckSeed(seed); err != nil {
 		return nil, err

@@ -12,8 +12,8 @@ import (
 // ErrSelf means that a connection leads back to the process that opened it.
 var ErrSelf = errors.New("the address leads back to this node")
 
-// IsSelf reports whether an error of Memberlist.Join, which keeps only the text of its cause, is
-// [ErrSelf].
+// IsSelf reports whether [ErrSelf] caused an error from Memberlist.Join. It compares text, because
+// Join does not wrap errors.
 func IsSelf(err error) bool { return err != nil && strings.Contains(err.Error(), ErrSelf.Error()) }
 
 // senderField returns the header field that names the sender of a member list. A list does not
@@ -24,7 +24,8 @@ func senderField(incarnation []byte) []byte {
 	return append(append(b, msgpcode.FixedStrLow|byte(len(incarnation))), incarnation...)
 }
 
-// isList reports whether msg is a member list whose header is a short map.
+// isList reports whether msg is a member list whose header is a MessagePack fixmap (at most 15
+// fields).
 func isList(msg []byte) bool {
 	return len(msg) >= 2 && msg[0] == typePushPull && msgpcode.IsFixedMap(msg[1])
 }

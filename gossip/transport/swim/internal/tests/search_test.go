@@ -92,8 +92,8 @@ func startWaiting(t *testing.T, tr *testNode, joinTimeout time.Duration) (*gossi
 	return node, err
 }
 
-// Names that get no answer do not delay the other names of the same list, even if there are more of
-// them than run concurrently.
+// Names that get no answer do not delay the other names of the same list, even if their number exceeds
+// the limit on concurrent lookups.
 func TestSlowNameInList(t *testing.T) {
 	for _, source := range []string{"SRV", "Discover"} {
 		t.Run(source, func(t *testing.T) {
@@ -118,8 +118,8 @@ func TestSlowNameInList(t *testing.T) {
 	}
 }
 
-// A node whose seed is a load balancer does not take its own answer for that of another node, and
-// joins once the balancer picks another one.
+// A node whose seed is a load balancer does not mistake its own answer for another node's, and joins
+// once the balancer picks another one.
 func TestSeedLeadsBack(t *testing.T) {
 	t.Parallel()
 	for name, secure := range map[string]func(*swim.Config){
@@ -220,8 +220,9 @@ func TestDualStackSeed(t *testing.T) {
 	}
 }
 
-// In a cluster where every node is a seed, a node's lookups do not depend on the number of seeds.
-// The seeds still heal a partition, and a name that moves to another node is still followed.
+// In a cluster where every node is a seed, the number of lookups per node does not depend on the
+// number of seeds. The seeds still heal a partition, and a name that moves to another node is still
+// followed.
 func TestSettledClusterLooksUpLittle(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
