@@ -172,8 +172,8 @@ func TestNoAcknowledgmentBeyondFinalVersion(t *testing.T) {
 }
 
 // Members that have agreed to a pruning need no resync, whatever was pruned under that name before. If
-// the record kept the proof of an earlier pruning, they would take themselves for absent nodes, and an
-// absent node would take itself for one that had agreed.
+// the record kept the proof of an earlier pruning, they would mistake themselves for absent nodes, and an
+// absent node would mistake itself for one that had agreed.
 func TestEachPruningCarriesItsOwnProof(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
