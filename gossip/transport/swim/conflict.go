@@ -3,7 +3,6 @@ package swim
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"log/slog"
 	"net/netip"
 	"sync/atomic"
@@ -14,35 +13,45 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
 )
 
-// conflicts resolves name conflicts. When memberlist reports another process with this node's name,
-// it asks that process for its standing, from which both ends conclude which of them must stop.
+// conflicts decides what to do about other processes with this node's name. It supersedes one that
+// has ended. It asks any other for its standing, from which both ends conclude which of them must stop.
 type conflicts struct {
-	ctx     context.Context // canceled when the transport stops
-	name    string
-	self    meta.Contact
-	timeout time.Duration // for each query
-	log     *slog.Logger
+	ctx          context.Context // canceled when the transport stops
+	name         string
+	self         meta.Contact
+	timeout      time.Duration // for each query
+	maxSuspicion func(nodes int) time.Duration
+	log          *slog.Logger
+	count        *stats.Counters
 
 	list         *listRef
+	publisher    *publisher
 	replies      chan<- reply
 	sessions     *certs.Sessions // may be nil
 	isOwn        func(netip.AddrPort) bool
 	markUnlisted func()
 	pushPull     func(addr string) error
+	announce     func(predecessor mlwire.News)
 
 	standings   standingTracker
-	claims      chan claim                   // capacity 1
-	pending     atomic.Pointer[query]        // the query that waits for a reply, if any
-	replacement atomic.Pointer[meta.Contact] // the later process that took this node's name, if any
+	claims      chan claim                                 // capacity 1
+	pending     atomic.Pointer[query]                      // the query that waits for a reply, if any
+	asker       atomic.Pointer[[meta.IncarnationSize]byte] // the process whose query was answered last, if any
+	replacement atomic.Pointer[meta.Contact]               // the later process that took this node's name, if any
+
+	// The process that has superseded this one but does not answer, and since when. Only mustYield
+	// uses them.
+	usurper      meta.Process
+	usurpedSince time.Time
 }
 
-// A claim is a report that a process at another address has this node's name.
+// A claim is news that another process has this node's name.
 type claim struct {
-	addr   string
-	meta   []byte
-	failed bool // peers have already declared that process failed
+	news    mlwire.News
+	process meta.Process
 }
 
 const (
@@ -52,23 +61,36 @@ const (
 	minQueryTimeout = 500 * time.Millisecond
 )
 
-// report queues a claim without blocking. If one is already waiting, it drops the new one, which
-// memberlist will report again.
-func (c *conflicts) report(n *memberlist.Node, failed bool) {
+// process returns this process, as its peers see it.
+func (c *conflicts) process() meta.Process {
+	return meta.Process{Incarnation: meta.IDOf(c.self.Incarnation), After: c.publisher.current().After}
+}
+
+// observeOther handles news about another process with this node's name, without waiting for the
+// network. If a claim is already waiting, it may drop the news, which peers will repeat.
+func (c *conflicts) observeOther(n mlwire.News) {
+	n.Meta = bytes.Clone(n.Meta)
+	cl := claim{n, meta.ProcessOf(n.Meta)}
+	switch {
+	case n.State == memberlist.StateLeft, !n.IsLive() && c.process().Supersedes(cl.process), c.isOwn(n.Addr) && c.mayTakeOver(cl):
+		c.publisher.supersede(cl.process, n.Revision)
+		return
+	case n.IsLive():
+		c.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: this node's name is claimed by another process", "addr", n.Addr)
+	}
 	select {
-	case c.claims <- claim{addr: n.Address(), meta: bytes.Clone(n.Meta), failed: failed}:
+	case c.claims <- cl:
 	default:
 	}
 }
 
-// observeOther handles an entry in a peer's member list that has this node's name but describes
-// another process. memberlist reports a conflict only if that process is listed as alive, so
-// observeOther reports the other cases during Start.
-func (c *conflicts) observeOther(n *memberlist.Node) {
-	failed := n.State == memberlist.StateDead
-	if (failed || n.State == memberlist.StateSuspect) && c.standings.isStarting() {
-		c.report(n, failed)
-	}
+// mayTakeOver reports whether this process may supersede one that does not answer. The other one may
+// only be out of reach and ask the same question, so for two running processes at most one answer is
+// yes, except during Start. A process that has asked this one and then falls silent has yielded.
+func (c *conflicts) mayTakeOver(cl claim) bool {
+	asker := c.asker.Load()
+	return c.standings.isStarting() || !cl.news.IsLive() || cl.process.Rank() < c.process().Rank() ||
+		asker != nil && *asker == cl.process.Incarnation
 }
 
 // hasClaim reports whether a claim is waiting.
@@ -93,139 +115,75 @@ func (c *conflicts) watch() bool {
 	}
 }
 
-// mustYield investigates a claim, and reports whether this node must give up its name. It never
-// yields to a process that does not answer, because a claim can also stem from this node's previous
-// incarnation or from a replayed packet.
+// mustYield investigates a claim, and reports whether this node must give up its name. A claim alone
+// is never enough, because it can stem from this node's predecessor or from a replayed packet.
 func (c *conflicts) mustYield(cl claim) bool {
-	addr, err := netip.ParseAddrPort(cl.addr)
-	if err != nil || c.isOwn(addr) {
+	c.markUnlisted() // peers that believe the claim do not list this process
+	addr := cl.news.Addr
+	other, answered := c.ask(cl)
+	switch {
+	case c.ctx.Err() != nil:
 		return false
-	}
-	c.markUnlisted()        // peers that believe the claim do not list this process
-	c.sessions.Retire(addr) // they may belong to an earlier process at that address
-	tag := byte(queryTag)
-	if meta.Incarnation(cl.meta) != nil {
-		tag = standingTag
-	}
-	queries := maxQueries
-	if cl.failed {
-		queries = 1
-	}
-	for range queries {
-		if c.ctx.Err() != nil {
-			return false
-		}
-		other, ok := c.query(addr, meta.PacketKey(cl.meta), tag)
-		if !ok {
-			continue
-		}
-		if c.standings.yieldTo(time.Now(), c.self.Incarnation, other) {
-			if bytes.Compare(c.self.Incarnation, other.incarnation) < 0 {
-				c.replacement.Store(&meta.Contact{Addr: addr, Incarnation: other.incarnation})
-			}
-			return true
-		}
-		c.log.Info("swim: another process has this node's name", "addr", cl.addr)
-		_ = c.pushPull(cl.addr) // lets the other process discover the conflict, so that it yields
+	case answered && c.standings.yieldTo(time.Now(), c.self.Incarnation, other):
+		c.recordReplacement(meta.Contact{Addr: addr, Incarnation: other.incarnation})
+		return true
+	case answered:
+		c.log.Info("swim: another process has this node's name", "addr", addr)
+		c.publisher.supersede(cl.process, cl.news.Revision)
+		_ = c.pushPull(addr.String()) // lets the other process discover the conflict, so that it yields
 		return false
+	case !c.mayTakeOver(cl):
+		return c.isUsurped(cl)
 	}
-	c.standings.recordSilent(meta.Incarnation(cl.meta))
-	c.log.Info("swim: this node's name is listed at an address that does not answer", "addr", cl.addr)
+	c.standings.recordSilent(meta.Incarnation(cl.news.Meta))
+	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr)
+	c.publisher.supersede(cl.process, cl.news.Revision)
+	if cl.news.IsLive() {
+		c.announce(cl.news)
+	}
 	return false
 }
 
-const nonceBytes = 16
-
-// A query asks the process at an address for its incarnation, if it has this node's name.
-// memberlist's probes cannot be used for that: their sequence numbers start at 1 in every process,
-// so a recorded reply could be replayed to make a node give up its name. Each query has a random
-// nonce, which the reply repeats.
-//
-//	query  nonce, the sender's incarnation, length of its name, its name, its address
-//	reply  nonce, the replier's incarnation, and the flags of its standing if they were requested
-type query struct {
-	nonce []byte
-	reply chan standing // capacity 1
-}
-
-// reply is the reply to a query, waiting to be sent.
-type reply struct {
-	to      string
-	payload []byte
-}
-
-// query returns the standing of the process at addr, and whether one with this node's name replied
-// in time. The key is its packet key, or nil. Calls must not be concurrent.
-func (c *conflicts) query(addr netip.AddrPort, key []byte, tag byte) (other standing, ok bool) {
-	q := &query{nonce: make([]byte, nonceBytes), reply: make(chan standing, 1)}
-	_, _ = rand.Read(q.nonce) // never fails
-	c.pending.Store(q)
-	defer c.pending.Store(nil)
-	msg := append(bytes.Clone(q.nonce), c.self.Incarnation...)
-	msg = append(msg, byte(len(c.name)))
-	msg = append(append(msg, c.name...), c.self.Addr.String()...)
-	to := memberlist.Address{Addr: addr.String(), Name: c.name}
-	if key != nil {
-		to.Name = mlwire.KeyName(key)
-	}
-	if err := c.list.Load().SendToAddress(to, append(msg, tag)); err != nil {
+// ask returns the standing of the process that a claim is about, and whether it answered.
+func (c *conflicts) ask(cl claim) (other standing, answered bool) {
+	if c.isOwn(cl.news.Addr) { // two hosts behind different NATs can have the same address
 		return standing{}, false
 	}
-	timeout := time.NewTimer(c.timeout)
-	defer timeout.Stop()
-	select {
-	case other := <-q.reply:
-		return other, true
-	case <-timeout.C:
-	case <-c.ctx.Done():
+	c.sessions.Retire(cl.news.Addr) // they may belong to an earlier process at that address
+	tag, queries := byte(queryTag), 1
+	if meta.Incarnation(cl.news.Meta) != nil {
+		tag = standingTag
 	}
-	return standing{}, false
+	if cl.news.IsLive() {
+		queries = maxQueries
+	}
+	for ; queries > 0 && !answered && c.ctx.Err() == nil; queries-- {
+		other, answered = c.query(cl.news.Addr, meta.PacketKey(cl.news.Meta), tag)
+	}
+	return other, answered
 }
 
-// handleQuery replies to a query from another process with this node's name. It reports whether b
-// is well-formed.
-func (c *conflicts) handleQuery(b []byte, tag byte) bool {
-	const head = nonceBytes + meta.IncarnationSize + 1
-	if len(b) < head || len(b) < head+int(b[head-1]) {
+// isUsurped reports whether this node must give up its name to a process that it cannot reach, as
+// when both are behind a NAT. That process must have superseded this one, and peers must still list it
+// as alive long after they would have detected its failure.
+func (c *conflicts) isUsurped(cl claim) bool {
+	if cl.news.State != memberlist.StateAlive || !cl.process.Supersedes(c.process()) {
 		return false
 	}
-	nonce, theirs, name, from := b[:nonceBytes], b[nonceBytes:head-1], b[head:head+int(b[head-1])], b[head+int(b[head-1]):]
-	addr, err := netip.ParseAddrPort(string(from))
-	if err != nil {
+	if c.usurper != cl.process {
+		c.usurper, c.usurpedSince = cl.process, time.Now()
+		c.log.Warn("swim: another process has taken this node's name and cannot be reached: stopping unless it fails", "addr", cl.news.Addr)
+	}
+	if live, _ := c.standings.counts(); time.Since(c.usurpedSince) < 2*c.maxSuspicion(live+1) {
 		return false
 	}
-	if string(name) != c.name || bytes.Equal(theirs, c.self.Incarnation) {
-		return true
-	}
-	mine := c.standings.standing(time.Now(), c.self.Incarnation, theirs).encode()
-	if tag == queryTag {
-		mine = c.self.Incarnation
-	}
-	payload := append(append(bytes.Clone(nonce), mine...), replyTag)
-	select {
-	case c.replies <- reply{addr.String(), payload}:
-	default: // the sender will ask again
-	}
+	c.recordReplacement(meta.Contact{Addr: cl.news.Addr, Incarnation: cl.process.Incarnation[:]})
 	return true
 }
 
-// handleReply accepts the reply to the pending query, and ignores late and replayed ones. It
-// reports whether b is well-formed.
-func (c *conflicts) handleReply(b []byte) bool {
-	if len(b) < nonceBytes {
-		return false
+// recordReplacement records the process to which this one yields, if it started later.
+func (c *conflicts) recordReplacement(other meta.Contact) {
+	if bytes.Compare(c.self.Incarnation, other.Incarnation) < 0 {
+		c.replacement.Store(&other)
 	}
-	other, ok := decodeStanding(b[nonceBytes:])
-	if !ok {
-		return false
-	}
-	q := c.pending.Load()
-	if q == nil || !bytes.Equal(q.nonce, b[:nonceBytes]) {
-		return true
-	}
-	select {
-	case q.reply <- other:
-	default: // a duplicate
-	}
-	return true
 }

@@ -1,7 +1,6 @@
 package swim
 
 import (
-	"bytes"
 	"net/netip"
 	"sync"
 	"time"
@@ -56,16 +55,17 @@ func (d *delegate) cut(from, to string, ch transport.Channel) bool {
 // withRouter calls f with the router, unless the delegate is detached.
 func (d *delegate) withRouter(f func(*router)) { d.do(func(t *Transport) { f(t.router) }) }
 
+// withScreen calls f with the screen, unless the delegate is detached.
+func (d *delegate) withScreen(f func(*screen)) { d.do(func(t *Transport) { f(t.screen) }) }
+
 // suspect records that a node did not answer a probe.
 func (d *delegate) suspect(name string) { d.do(func(t *Transport) { t.roster.Suspect(name) }) }
 
 var (
-	_ memberlist.Delegate         = (*delegate)(nil)
-	_ memberlist.EventDelegate    = (*delegate)(nil)
-	_ memberlist.AliveDelegate    = (*delegate)(nil)
-	_ memberlist.ConflictDelegate = (*delegate)(nil)
-	_ memberlist.MergeDelegate    = (*delegate)(nil)
-	_ memberlist.PingDelegate     = (*delegate)(nil)
+	_ memberlist.Delegate      = (*delegate)(nil)
+	_ memberlist.EventDelegate = (*delegate)(nil)
+	_ memberlist.AliveDelegate = (*delegate)(nil)
+	_ memberlist.PingDelegate  = (*delegate)(nil)
 )
 
 // NodeMeta implements memberlist.Delegate.
@@ -80,59 +80,61 @@ func (d *delegate) LocalState(bool) []byte          { return nil }
 func (d *delegate) MergeRemoteState([]byte, bool)   {}
 func (d *delegate) AckPayload() []byte              { return nil }
 
-// NotifyMerge is called with a peer's member list when either side called Join.
-func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	d.do(func(t *Transport) {
-		for _, n := range nodes {
-			if n.Name != t.cfg.Name {
-				continue
-			}
-			own := t.isSelf(n)
-			if !own {
-				t.conflicts.observeOther(n)
-			}
-			t.joiner.observeSelf(n.State, own)
-		}
-	})
-	return nil
-}
-
 // NotifyMsg is called with the payload of each user message.
 func (d *delegate) NotifyMsg(b []byte) { d.do(func(t *Transport) { t.handlePayload(b) }) }
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (d *delegate) NotifyJoin(n *memberlist.Node) { d.do(func(t *Transport) { t.roster.Join(n) }) }
+func (d *delegate) NotifyJoin(n *memberlist.Node) {
+	d.do(func(t *Transport) {
+		if n.Name == t.cfg.Name {
+			return
+		}
+		if old, ok := t.roster.Join(n, mlwire.Revision(t.list.Load(), n.Name)); ok {
+			t.release(&old.Node)
+		}
+	})
+}
 
-// NotifyUpdate is called when a node restarted before its failure was detected.
+// NotifyUpdate is called when the metadata of a live node changes, or another process replaces it.
 func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 
-// NotifyLeave is called both for nodes that failed and for nodes that left.
+// NotifyLeave is called both for nodes that failed and for nodes that left. The roster has already
+// heard of a departure from the screen.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	d.do(func(t *Transport) {
-		s := transport.Failed
-		if m := t.list.Load(); m != nil && mlwire.HasLeft(m, n.Name) {
-			s = transport.Left
-		}
-		t.roster.Set(n.Name, s)
-		t.socks.dedup.Invalidate() // its address may be taken over now
-		t.links.Drop(n.Name)
-		t.router.paths.forget(n.Name)
-		t.socks.probes.forget(n.Name)
-		if ip, ok := netip.AddrFromSlice(n.Addr); ok {
-			t.socks.sessions.DropLegacy(netip.AddrPortFrom(ip.Unmap(), n.Port))
-		}
+		t.roster.Fail(n)
+		t.release(n)
 		t.joiner.peerGone()
 	})
+}
+
+// release drops the state that belongs to a process that has failed, left, or been replaced.
+func (t *Transport) release(n *memberlist.Node) {
+	t.socks.dedup.Invalidate() // its address may be taken over now
+	if linked, ok := t.links.Instance(n.Name); ok && (linked == meta.IDOf(n.Meta) || meta.Incarnation(n.Meta) == nil) {
+		t.links.Drop(n.Name)
+	}
+	t.router.paths.forget(n.Name)
+	for _, seq := range t.socks.probes.forget(n.Name) { // a failed probe would count against its successor
+		t.joiner.spawn(func() { t.socks.admit(mlwire.Ack(seq), t.socks.addr) })
+	}
+	if ip, ok := netip.AddrFromSlice(n.Addr); ok {
+		t.socks.sessions.DropLegacy(netip.AddrPortFrom(ip.Unmap(), n.Port))
+	}
 }
 
 // NotifyAlive is called for every alive message, even an outdated one. memberlist logs the error,
 // and the log adapter counts it.
 func (d *delegate) NotifyAlive(n *memberlist.Node) (err error) {
 	d.do(func(t *Transport) {
-		if err = t.roster.Admit(n); err == nil {
+		var isNew bool
+		switch isNew, err = t.roster.Admit(n); {
+		case err != nil:
+			t.socks.dedup.Invalidate() // it may be admitted next time
+		case !isNew:
 			t.roster.Trust(n.Name)
-		} else {
-			t.socks.dedup.Invalidate() // there may be room next time
+		case meta.DetailsOf(n.Meta).Tracks:
+			mlwire.Vacate(t.list.Load(), n)
 		}
 	})
 	return err
@@ -142,17 +144,3 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) (err error) {
 func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
 	d.do(func(t *Transport) { t.roster.Trust(n.Name) })
 }
-
-// NotifyConflict is called when a name is claimed at two addresses. memberlist also logs the
-// conflict, and the log adapter counts it.
-func (d *delegate) NotifyConflict(_, other *memberlist.Node) {
-	d.do(func(t *Transport) {
-		t.socks.dedup.Invalidate() // one of the two will yield
-		if other.Name == t.cfg.Name && !t.isSelf(other) {
-			t.conflicts.report(other, false)
-		}
-	})
-}
-
-// isSelf reports whether n describes this process.
-func (t *Transport) isSelf(n *memberlist.Node) bool { return bytes.HasPrefix(n.Meta, t.meta) }

@@ -23,7 +23,7 @@ import (
 var errCertificate = errors.New("the certificate is refused")
 
 // exchange is a membership connection, on which each side sends one message. memberlist can read
-// the peer's message only after all of it has arrived and has been decrypted and validated.
+// the peer's message only after all of it has arrived and has been decrypted, validated, and screened.
 type exchange struct {
 	*conn
 	s        *sockets
@@ -33,6 +33,8 @@ type exchange struct {
 	session  *certs.Session // waits for the peer's introduction; may be nil
 	received bool
 	msg      []byte // the unread part of the peer's message
+
+	corrections []mlwire.News // for the reply to the peer's member list
 }
 
 // Read implements net.Conn.
@@ -56,7 +58,9 @@ func (x *exchange) Write(b []byte) (int, error) {
 	if x.tls != nil {
 		to = x.tls
 	}
-	msg := mlwire.AddSender(b, x.s.incarnation)
+	msg := b
+	x.s.withScreen(func(s *screen) { msg = s.outgoing(b, x.corrections) })
+	msg = mlwire.AddSender(msg, x.s.incarnation)
 	if _, err := to.Write(x.s.envelope.SealStream(msg, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
 		return 0, err
 	}
@@ -91,7 +95,7 @@ func (x *exchange) receive() error {
 		}
 		return fmt.Errorf("swim: %w", mlwire.ErrSelf)
 	}
-	x.msg = msg
+	x.s.withScreen(func(s *screen) { x.msg, x.corrections = s.incoming(msg) })
 	return nil
 }
 

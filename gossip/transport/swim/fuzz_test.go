@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/memberlist"
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -75,9 +74,7 @@ func startFuzzTarget(f *testing.F) *Transport {
 func FuzzPacket(f *testing.F) {
 	t := startFuzzTarget(f)
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		if mlwire.CheckPacket(b, t.socks.maxDatagram) == nil {
-			t.socks.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
-		}
+		t.socks.admit(bytes.Clone(b), t.socks.addr)
 	})
 }
 
@@ -97,7 +94,7 @@ func FuzzConnection(f *testing.F) {
 			_ = near.SetDeadline(time.Now().Add(10 * time.Millisecond)) // ends the wait for a truncated message
 			x := &exchange{s: t.socks, conn: &conn{Conn: near, table: &t.socks.conns}, dialed: dialed}
 			err := x.receive()
-			if err == nil && len(x.msg) > len(b) {
+			if added := len((&mlwire.List{}).Encode()) + t.cfg.MaxMembers*2048; err == nil && len(x.msg) > len(b)+added { // a header, and departures of members
 				ft.Errorf("read a message of %d bytes from %d bytes of input", len(x.msg), len(b))
 			}
 			if err == nil && !dialed {

@@ -35,12 +35,14 @@ const (
 // joiner joins the cluster, rejoins it after failures and partitions, and leaves it. It does all of
 // that by push/pull, memberlist's exchange of full member lists.
 type joiner struct {
-	ctx    context.Context // canceled when the transport stops
-	list   *listRef
-	roster *roster.Roster
-	seeds  *seeds
-	count  *stats.Counters
-	log    *slog.Logger
+	ctx       context.Context // canceled when the transport stops
+	list      *listRef
+	roster    *roster.Roster
+	seeds     *seeds
+	publisher *publisher
+	send      func(packet []byte, to memberlist.Address) (time.Time, error)
+	count     *stats.Counters
+	log       *slog.Logger
 
 	// These find out why a seed hung up; see explainFailure.
 	dial      func(ctx context.Context, addr string) (*conn, error)
@@ -50,12 +52,13 @@ type joiner struct {
 	minBackoff     time.Duration // Config.JoinInterval
 	maxBackoff     time.Duration // Config.JoinMax
 	redialInterval time.Duration
+	reclaimTime    time.Duration // memberlist's DeadNodeReclaimTime
 
-	wg         sync.WaitGroup
-	spawning   sync.Mutex    // keeps spawn from adding to wg during wait
-	alone      chan struct{} // signals that the last live peer is gone
-	unlisted   atomic.Bool   // peers may list this node as failed, or its name at another address
-	listedGone atomic.Int64  // how often a peer's list had this node as failed or left
+	wg          sync.WaitGroup
+	spawning    sync.Mutex    // keeps spawn from adding to wg during wait
+	alone       chan struct{} // signals that the last live peer is gone
+	unlisted    atomic.Bool   // peers may list this node as failed, or its name at another address
+	introducing atomic.Bool   // introduce has an exchange in flight
 }
 
 // first makes the first attempt to join. It returns when a seed has answered and either this node
@@ -262,15 +265,52 @@ func (j *joiner) pushPullAll(ctx context.Context, targets []meta.Contact, done f
 	wg.Wait()
 }
 
-// meet exchanges member lists with a node. If either side listed the other as failed or left, the
-// first exchange provokes a refutation, and a second one delivers it.
+// meet exchanges member lists with a node. If either side listed the other as failed or left, or
+// listed its predecessor, the first exchange provokes a new announcement, and a second one delivers it.
 func (j *joiner) meet(c meta.Contact) error {
-	gone := j.listedGone.Load()
+	revision := j.publisher.revision.Load()
 	err := j.pushPull(mlwire.JoinTarget(c))
-	if err == nil && (j.listedGone.Load() != gone || !j.roster.IsLive(c.Addr)) {
+	if err == nil && (j.publisher.revision.Load() != revision || !j.roster.IsLive(c.Addr)) {
 		_ = j.pushPull(mlwire.JoinTarget(c))
 	}
 	return err
+}
+
+// introduce exchanges member lists with a process in the background, unless an earlier call is still
+// doing so.
+func (j *joiner) introduce(c meta.Contact) {
+	if j.introducing.CompareAndSwap(false, true) {
+		j.spawn(func() {
+			defer j.introducing.Store(false)
+			_ = j.pushPull(mlwire.JoinTarget(c))
+		})
+	}
+}
+
+// announceSuccession tells a few peers, in the background, that this process has superseded one that
+// they list at another address. Gossip does the rest.
+//
+// Earlier releases accept a new address only some time after the process at the old one has failed.
+// They would be slow to find that out, because the other members no longer probe it.
+func (j *joiner) announceSuccession(predecessor mlwire.News) {
+	var current, earlier []meta.Contact
+	for _, p := range shuffled(j.roster.LivePeers()) {
+		c := meta.Contact{Addr: p.Addr, Incarnation: meta.Incarnation(p.Node.Meta)}
+		if p.Details.Tracks {
+			current = append(current, c)
+		} else if len(earlier) < parallelDials {
+			earlier = append(earlier, c)
+			_, _ = j.send(mlwire.Failure(predecessor.Name, predecessor.Revision), p.Node.FullAddress()) // if it is lost, they report the predecessor again
+		}
+	}
+	j.spawn(func() {
+		j.pushPullAll(j.ctx, sample(current, redials), nil)
+		select {
+		case <-time.After(j.reclaimTime * 3 / 2):
+			j.pushPullAll(j.ctx, sample(earlier, redials), nil)
+		case <-j.ctx.Done():
+		}
+	})
 }
 
 // pushPull exchanges member lists with the node at addr.
@@ -316,98 +356,13 @@ func (j *joiner) peerGone() {
 // markUnlisted records that peers may not list this process as alive.
 func (j *joiner) markUnlisted() { j.unlisted.Store(true) }
 
-// observeSelf records the state that a peer's member list has for this node's name. The own
-// argument reports whether that entry describes this process.
-func (j *joiner) observeSelf(state memberlist.NodeStateType, own bool) {
-	switch {
-	case state == memberlist.StateDead || state == memberlist.StateLeft:
-		j.listedGone.Add(1)
-	case state == memberlist.StateAlive && own:
-		j.unlisted.Store(false)
-	}
-}
-
-// leavePeers is how many peers a leaving node informs directly. They tell the others.
-const leavePeers = 3
-
-// leave announces that this node is leaving. memberlist gossips that. In addition, leave
-// exchanges member lists with a few peers, whose replies acknowledge the announcement. It returns
-// when they have replied or no peer is left to try, so nodes that leave together do not wait for
-// each other. Once one peer has replied, the others have only the grace period left.
-func (j *joiner) leave(ctx context.Context, grace time.Duration) {
-	if ctx.Err() != nil {
-		return
-	}
-	// Leave marks this node as left and queues the gossip. Its error only says that it did not wait
-	// for the packets to be sent, possibly to nodes that are gone.
-	_ = j.list.Load().Leave(time.Nanosecond)
-	targets := j.roster.LivePeers()
-	rand.Shuffle(len(targets), func(a, b int) { targets[a], targets[b] = targets[b], targets[a] })
-	slices.SortStableFunc(targets, func(a, b roster.Peer) int { return len(a.Details.Relays) - len(b.Details.Relays) })
-	next := make(chan roster.Peer, len(targets))
-	for _, a := range targets {
-		next <- a
-	}
-	close(next)
-	acked := make(chan struct{}, leavePeers) // one element for each acknowledgment
-	finished := make(chan struct{})
-	var wg sync.WaitGroup
-	for range leavePeers {
-		wg.Go(func() {
-			if j.announceLeave(ctx, next) {
-				acked <- struct{}{}
-			}
-		})
-	}
-	j.wg.Go(func() { // exchanges in flight end when the sockets are closed
-		wg.Wait()
-		close(finished)
-	})
-	select {
-	case <-finished:
-		return
-	case <-ctx.Done():
-		return
-	case <-acked: // the others may never answer
-	}
-	timer := time.NewTimer(grace)
-	defer timer.Stop()
-	select {
-	case <-finished:
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-}
-
-// announceLeave informs targets until one of them acknowledges it, and reports whether one did. A
-// peer that is also leaving does not count, because it might not pass the news on.
-func (j *joiner) announceLeave(ctx context.Context, targets <-chan roster.Peer) bool {
-	for p := range targets {
-		if ctx.Err() != nil {
-			return false
-		}
-		if j.inform(p) == nil && j.roster.IsLive(p.Addr) {
-			return true
-		}
-	}
-	return false
-}
-
-// inform exchanges member lists with a peer. A peer that cannot be dialed is sent a ping instead,
-// which takes a detour and carries the latest membership changes.
-func (j *joiner) inform(p roster.Peer) (err error) {
-	if len(p.Details.Relays) > 0 {
-		_, err = j.list.Load().Ping(p.Node.Name, net.UDPAddrFromAddrPort(p.Addr))
-	} else {
-		_, err = j.list.Load().Join([]string{mlwire.JoinTarget(meta.Contact{Addr: p.Addr, Incarnation: meta.Incarnation(p.Node.Meta)})})
-	}
-	return err
-}
+// markListed records that a peer lists this process as alive.
+func (j *joiner) markListed() { j.unlisted.Store(false) }
 
 // wait waits for the goroutines of the joiner and its seeds. The sockets must be closed.
 func (j *joiner) wait() {
-	j.spawning.Lock()
-	defer j.spawning.Unlock()
+	j.spawning.Lock()   // later calls of spawn see that the transport has stopped
+	j.spawning.Unlock() //nolint:staticcheck // the lock is only a barrier
 	j.wg.Wait()
 	j.seeds.search.wg.Wait()
 }

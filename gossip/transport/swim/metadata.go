@@ -3,20 +3,78 @@ package swim
 import (
 	"bytes"
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+)
+
+const (
+	// The first revision of a process is random, so that an accusation of one process does not fit
+	// another one. The range leaves room below for earlier releases, which start at 1, and above for
+	// millions of restarts.
+	minFirstRevision = 1 << 16
+	maxFirstRevision = 1 << 30
+	// outbidMargin is how far a process moves beyond the revisions of another one.
+	outbidMargin = 4 * roster.RevisionWindow
+	// maxOutbid is the highest revision that a process outbids, so that its own never wraps around.
+	maxOutbid = math.MaxUint32 - 1<<24
 )
 
 // publisher holds the details in this node's metadata, and announces changes to them.
 type publisher struct {
 	list     *listRef
-	announce sync.Mutex // memberlist's UpdateNode is not safe for concurrent use
+	revision *atomic.Uint32 // of the latest announcement; set by start
+	announce sync.Mutex     // memberlist's UpdateNode is not safe for concurrent use
 
 	mu      sync.Mutex
 	details meta.Details
+}
+
+// start announces the first revision. Peers must not be able to reach memberlist yet.
+func (p *publisher) start() {
+	p.revision = mlwire.OwnRevision(p.list.Load())
+	p.revision.Store(minFirstRevision + rand.Uint32N(maxFirstRevision-minFirstRevision))
+	p.publish()
+}
+
+// outbid announces a higher revision if the given one exceeds this node's. Such a revision is another
+// process's, but earlier releases apply news about it to this one.
+func (p *publisher) outbid(revision uint32) {
+	if revision > p.revision.Load() && p.raise(revision) {
+		p.publish()
+	}
+}
+
+// supersede announces that this process takes the place of another one, whose latest known revision
+// is given.
+func (p *publisher) supersede(other meta.Process, revision uint32) {
+	p.mu.Lock()
+	changed := p.details.After < other.Rank()
+	p.details.After = max(p.details.After, other.Rank())
+	p.mu.Unlock()
+	if p.raise(revision) || changed {
+		p.publish()
+	}
+}
+
+// raise moves this node's revision well beyond the given one, and reports whether that was necessary.
+func (p *publisher) raise(revision uint32) bool {
+	for {
+		own := p.revision.Load()
+		if revision > maxOutbid || own >= revision+outbidMargin {
+			return false
+		}
+		if p.revision.CompareAndSwap(own, revision+outbidMargin) {
+			return true
+		}
+	}
 }
 
 // current returns the details to publish.

@@ -74,12 +74,22 @@ func (t *probeTable) history(peer string) probeHistory {
 	return t.peers[peer]
 }
 
-// forget drops all that is known about a peer.
-func (t *probeTable) forget(peer string) {
+// forget drops all that is known about a peer. It treats the peer's outstanding probes as answered,
+// and returns their sequence numbers.
+func (t *probeTable) forget(peer string) (outstanding []uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.peers, peer)
-	maps.DeleteFunc(t.pending, func(_ uint32, p *probe) bool { return p.peer == peer })
+	for seq, p := range t.pending {
+		if p.peer == peer {
+			if p.answered.Err() == nil {
+				outstanding = append(outstanding, seq)
+			}
+			p.answer()
+			delete(t.pending, seq)
+		}
+	}
+	return outstanding
 }
 
 // A fallback is the second stage of a probe, which memberlist starts when the first has had no

@@ -52,12 +52,14 @@ type sockets struct {
 	legacy        bool // see testhook.Hooks
 
 	count    *stats.Counters
-	roster   *roster.Roster // set by run
+	roster   *roster.Roster // set by attach
 	envelope *mlwire.Envelope
 	dedup    *mlwire.Dedup
 	probes   *probeTable
 
-	withRouter func(f func(*router)) // calls f, unless the transport has stopped; set by run
+	// These call f, unless the transport has stopped. They are set by attach.
+	withRouter func(f func(*router))
+	withScreen func(f func(*screen))
 
 	// These are nil if the node has no certificate.
 	tls        *tls.Config
@@ -146,10 +148,14 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 	return s, nil
 }
 
+// attach connects the sockets to the components that are created after them.
+func (s *sockets) attach(peers *roster.Roster, d *delegate) {
+	s.roster, s.withRouter, s.withScreen = peers, d.withRouter, d.withScreen
+}
+
 // run starts reading. It passes link connections to serve, and all other connections and packets to
 // memberlist.
-func (s *sockets) run(peers *roster.Roster, serve func(net.Conn), withRouter func(func(*router))) {
-	s.roster, s.withRouter = peers, withRouter
+func (s *sockets) run(serve func(net.Conn)) {
 	if s.sessions != nil {
 		s.wg.Go(s.sessions.Run)
 	}
@@ -182,10 +188,14 @@ func (s *sockets) readPackets() {
 	}
 }
 
-// admit passes the message of a packet to memberlist, if it is valid and not a repetition.
+// admit passes the message of a packet to memberlist, if it is valid, without repeated and outdated
+// news.
 func (s *sockets) admit(msg []byte, from netip.AddrPort) {
 	now, sender := time.Now(), net.UDPAddrFromAddrPort(from)
-	msg, err := s.dedup.Filter(now, msg, s.maxDatagram)
+	msg, err := s.dedup.Filter(now, msg, s.maxDatagram, func(n mlwire.News) (pass bool) {
+		s.withScreen(func(s *screen) { pass = s.gossip(n) })
+		return pass
+	})
 	if err != nil {
 		s.reject(sender, err)
 	}
@@ -452,7 +462,7 @@ func (s *sockets) reject(from net.Addr, err error) {
 	case s.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 		return // closed by this node
 	case errors.Is(err, mlwire.ErrWrongRecipient), errors.Is(err, mlwire.ErrNoSession): // the sender will find out by itself
-		reason, level = stats.RejectLabel, slog.LevelDebug
+		reason, level = stats.RejectRecipient, slog.LevelDebug
 	case errors.Is(err, mlwire.ErrLabel):
 		reason = stats.RejectLabel
 	case errors.Is(err, errCertificate), secure.IsAlert(err, secure.RemoteAlert):

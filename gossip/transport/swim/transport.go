@@ -56,6 +56,7 @@ type Transport struct {
 	publisher *publisher
 	socks     *sockets
 	router    *router
+	screen    *screen
 	roster    *roster.Roster
 	joiner    *joiner
 	conflicts *conflicts
@@ -96,7 +97,7 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	t := &Transport{
 		cfg:         cfg,
 		logs:        logqueue.New(cfg.Logger),
-		incarnation: meta.NewIncarnation(time.Now()),
+		incarnation: meta.NewIncarnation(time.Now().Add(cfg.hooks.ClockOffset)),
 		stopped:     make(chan struct{}),
 		done:        make(chan struct{}),
 	}
@@ -130,16 +131,17 @@ func (t *Transport) start(ctx context.Context) error {
 		return err
 	}
 	t.newComponents()
-	t.socks.run(t.roster, t.links.Serve, t.delegate.withRouter)
+	t.socks.attach(t.roster, t.delegate)
 	list, err := memberlist.Create(t.memberlistConfig())
 	if err != nil {
 		t.inbox.Close()
-		t.socks.cancel() // releases the links that wait for memberlist
 		t.links.Close()
 		_ = t.socks.Shutdown()
 		return fmt.Errorf("swim: %w", err)
 	}
 	t.list.Store(list)
+	t.publisher.start()
+	t.socks.run(t.links.Serve)
 	t.wg.Go(func() { t.outbox.run(t.stopped) })
 	t.wg.Go(t.sweep)
 	t.wg.Go(t.router.run)
@@ -169,10 +171,9 @@ func (t *Transport) newComponents() {
 	cfg := &t.cfg
 	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone, Incarnation: [16]byte(t.incarnation)}
 	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
-	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, func(nodes int) time.Duration {
-		return mlwire.MaxSuspicion(nodes, mult, interval)
-	})
-	t.publisher = &publisher{list: &t.list, details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy}}
+	maxSuspicion := func(nodes int) time.Duration { return mlwire.MaxSuspicion(nodes, mult, interval) }
+	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, maxSuspicion)
+	t.publisher = &publisher{list: &t.list, details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy, Tracks: !cfg.hooks.Legacy}}
 	t.router = &router{
 		ctx: t.ctx, name: cfg.Name, roster: t.roster, links: t.links, socks: t.socks, publisher: t.publisher,
 		paths: newPathTable(cfg), warnings: &pathWarnings{log: t.log, addr: t.Addr(), delay: cfg.TCPTimeout},
@@ -183,7 +184,7 @@ func (t *Transport) newComponents() {
 	t.joiner = &joiner{
 		ctx: t.ctx, list: &t.list, roster: t.roster, count: t.count, log: t.log, dial: t.socks.dial, checkLink: t.links.Check,
 		timeout: cfg.JoinTimeout, minBackoff: cfg.JoinInterval, maxBackoff: cfg.JoinMax, redialInterval: cfg.RedialInterval,
-		alone: make(chan struct{}, 1),
+		publisher: t.publisher, send: t.socks.WriteToAddress, reclaimTime: cfg.ProbeInterval, alone: make(chan struct{}, 1),
 	}
 	resolveHost := cfg.hooks.ResolveHost
 	if resolveHost == nil {
@@ -197,7 +198,12 @@ func (t *Transport) newComponents() {
 		ctx: t.ctx, name: cfg.Name, self: meta.Contact{Addr: t.socks.addr, Incarnation: t.incarnation},
 		timeout: max(cfg.ProbeTimeout, minQueryTimeout), log: t.log, list: &t.list, replies: t.outbox.replies,
 		sessions: t.socks.sessions, isOwn: t.socks.isOwn, markUnlisted: t.joiner.markUnlisted, pushPull: t.joiner.pushPull,
+		publisher: t.publisher, announce: t.joiner.announceSuccession, count: t.count, maxSuspicion: maxSuspicion,
 		standings: standingTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
+	}
+	t.screen = &screen{
+		name: cfg.Name, incarnation: self.Incarnation, roster: t.roster, count: t.count,
+		outbid: t.publisher.outbid, observeOther: t.conflicts.observeOther, markListed: t.joiner.markListed, introduce: t.joiner.introduce,
 	}
 }
 
@@ -218,11 +224,11 @@ func (t *Transport) memberlistConfig() *memberlist.Config {
 	c.RetransmitMult = 8 // with 4, one node of 8 occasionally misses a change
 	c.PushPullInterval = t.cfg.PushPullInterval
 	c.GossipToTheDeadTime = t.cfg.GossipToTheDead
-	// A failed node may return at another address as soon as the news of its failure has spread.
-	// Before that, nodes that still believe in the old process would accuse the new one.
+	// A failed node of an earlier release may return at another address as soon as the news of its
+	// failure has spread. Before that, nodes that still believe in the old process would accuse the new one.
 	c.DeadNodeReclaimTime = t.cfg.ProbeInterval
 	d := t.delegate
-	c.Delegate, c.Events, c.Alive, c.Conflict, c.Merge, c.Ping = d, d, d, d, d, d
+	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
 	return c
 }
 

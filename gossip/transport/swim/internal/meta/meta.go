@@ -1,7 +1,7 @@
 // Package meta encodes the metadata that a node publishes through memberlist:
 //
 //	incarnation (16 bytes), version (1), Config.Format (1), packet key (32, only with certificates),
-//	details: flags (1), the zone and each relay after its length (1)
+//	details: flags (1), the zone and each relay after its length (1), optionally 255 and After (8)
 //
 // An incarnation identifies a process. It consists of the start time and 8 random bytes, so
 // [bytes.Compare] tells which of two processes with the same name started later. Earlier releases
@@ -91,6 +91,8 @@ type Details struct {
 	Routes   bool     // the node accepts packets over links, and control packets
 	LacksUDP bool     // others must not assume that UDP reaches the node
 	Relays   []string // if the node cannot be dialed, the peers to which it keeps links
+	Tracks   bool     // the node tracks processes; see Process
+	After    uint64   // see Process; published only with Tracks
 }
 
 // MaxRelays is the maximum length of Details.Relays.
@@ -100,7 +102,11 @@ const (
 	flagFiller = 1 << iota // the field for the packet key holds no key
 	flagRoutes
 	flagLacksUDP
+	flagTracks
 )
+
+// afterMark precedes Details.After. To earlier releases, it is the length of a truncated relay.
+const afterMark = 255
 
 // Encode returns the encoding of d.
 func (d Details) Encode() []byte {
@@ -111,9 +117,15 @@ func (d Details) Encode() []byte {
 	if d.LacksUDP {
 		flags |= flagLacksUDP
 	}
+	if d.Tracks {
+		flags |= flagTracks
+	}
 	b := appendString([]byte{flags}, d.Zone)
 	for _, name := range d.Relays {
 		b = appendString(b, name)
+	}
+	if d.Tracks && d.After != 0 {
+		b = binary.BigEndian.AppendUint64(append(b, afterMark), d.After)
 	}
 	return b
 }
@@ -136,7 +148,7 @@ func DetailsOf(meta []byte) (d Details) {
 	if len(b) == 0 {
 		return d
 	}
-	d.Routes, d.LacksUDP = b[0]&flagRoutes != 0, b[0]&flagLacksUDP != 0
+	d.Routes, d.LacksUDP, d.Tracks = b[0]&flagRoutes != 0, b[0]&flagLacksUDP != 0, b[0]&flagTracks != 0
 	d.Zone, b, _ = cutString(b[1:])
 	for len(d.Relays) < MaxRelays {
 		name, rest, ok := cutString(b)
@@ -144,6 +156,9 @@ func DetailsOf(meta []byte) (d Details) {
 			break
 		}
 		d.Relays, b = append(d.Relays, name), rest
+	}
+	if d.Tracks && len(b) > 8 && b[0] == afterMark {
+		d.After = binary.BigEndian.Uint64(b[1:])
 	}
 	return d
 }

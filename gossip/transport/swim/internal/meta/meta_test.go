@@ -32,6 +32,9 @@ func TestDetails(t *testing.T) {
 			if size >= 30 && size%2 == 0 {
 				want.LacksUDP, want.Relays = true, []string{"a", strings.Repeat("b", 128)}
 			}
+			if want.Tracks = true; size > 30 && size%3 == 0 {
+				want.After = 1 << 60
+			}
 			b := Complete(base, key, want)
 			if got := DetailsOf(b); !reflect.DeepEqual(got, want) || !bytes.Equal(PacketKey(b), key) || Format(b) != 4 {
 				t.Errorf("got %+v, key %v, format %d; want %+v, %v, 4", got, PacketKey(b), Format(b), want, key)

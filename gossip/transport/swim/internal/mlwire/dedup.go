@@ -2,7 +2,6 @@ package mlwire
 
 import (
 	"hash/maphash"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,9 +35,10 @@ func NewDedup() *Dedup { return &Dedup{seed: maphash.MakeSeed()} }
 // Invalidate makes the Dedup forget all messages, because a repetition may now have an effect.
 func (d *Dedup) Invalidate() { d.stale.Store(true) }
 
-// Filter returns the new parts of a packet's message, after [CheckPacket] has accepted them. It
-// returns nil if there are none, or after an error.
-func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int) ([]byte, error) {
+// Filter returns the parts of a packet's message that are new, after [CheckPacket] has accepted them,
+// without the news for which keep returns false. It returns nil if nothing is left, or after an error.
+// Rejected news is not remembered, so each repetition is judged again.
+func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int, keep func(News) bool) ([]byte, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if msg = d.Strip(now, msg); msg == nil {
@@ -47,6 +47,7 @@ func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int) ([]byte, erro
 	if err := CheckPacket(msg, maxDatagram); err != nil {
 		return nil, err
 	}
+	msg = SelectNews(msg, keep)
 	d.Add(msg)
 	return msg, nil
 }
@@ -57,20 +58,7 @@ func (d *Dedup) Strip(now time.Time, msg []byte) []byte {
 	if d.stale.Swap(false) || now.Sub(d.since) >= dedupWindow {
 		d.seen, d.since = [dedupSlots]uint64{}, now
 	}
-	parts, ok := splitCompound(msg)
-	if !ok {
-		return msg // CheckPacket rejects it
-	}
-	n := len(parts)
-	switch parts = slices.DeleteFunc(parts, d.has); len(parts) {
-	case n:
-		return msg
-	case 0:
-		return nil
-	case 1:
-		return parts[0]
-	}
-	return compound(parts)
+	return deleteParts(msg, msg, d.has)
 }
 
 // Add remembers the parts of a message that has passed CheckPacket.

@@ -16,10 +16,14 @@
 //   - probe.go: the SeqNo and Node fields of a ping and an ack. Only a TCP probe may dial with a
 //     timeout other than TCPTimeout, and memberlist must wait for its result.
 //   - log.go: the wording of Join's errors and of log lines, especially that for a failed probe.
-//   - node.go: the nodeMap and State fields, the suspicion timeout, and the "name/address" syntax of
-//     Join, whose name must reach the transport unchanged.
+//   - news.go and list.go: the fields of alive, suspect, and dead messages and of list entries.
+//     Entries in an unknown state must still be ignored.
+//   - node.go: the suspicion timeout, and the "name/address" syntax of Join, whose name must reach the
+//     transport unchanged.
+//   - state.go: the unexported fields. NotifyAlive must still run under the lock, before the address
+//     and the incarnation number are compared.
 //
 // Then run the tests of swim and all packages below it. TestPhrases compares the log lines with
 // memberlist's source, TestPlainMemberlist checks the wire format against an unmodified node, and
-// TestLeftIsSeen checks [HasLeft].
+// TestSuccessorReplacesAtOnce checks [Vacate].
 package mlwire

@@ -49,7 +49,7 @@ var phrases = []struct {
 	{"Too many pending push/pull", stats.RejectOverload, slog.LevelWarn, noError},
 	{"ignoring alive message", stats.RejectMember, slog.LevelWarn, noError}, // Roster.Admit's error, or no version
 	{"Ignoring an alive message", stats.RejectMember, slog.LevelWarn, noError},
-	{"Conflicting address for", stats.NameConflicts, slog.LevelDebug, noError}, // NotifyConflict starts the resolution
+	{"Conflicting address for", stats.NameConflicts, slog.LevelDebug, noError},
 
 	{"Push/Pull with", stats.RejectMalformed, slog.LevelWarn, dialed},
 	{"failed to join", stats.RejectMalformed, slog.LevelWarn, dialed},
@@ -100,6 +100,8 @@ func (l *LogAdapter) Write(b []byte) (int, error) {
 func classify(line string, reason stats.Counter, level slog.Level, from source) (stats.Counter, slog.Level) {
 	has := func(text string) bool { return strings.Contains(line, text) }
 	switch {
+	case has(ErrOutdated.Error()):
+		return none, slog.LevelDebug
 	case from == noError:
 		return reason, level
 	case has("swim: "):

@@ -21,6 +21,10 @@ var (
 	ErrWrongRecipient = errors.New("the message is corrupt, or meant for a process that previously had this address")
 )
 
+// ErrOutdated is the error with which NotifyAlive rejects a process that does not have its name. It
+// is not counted as a rejection.
+var ErrOutdated = errors.New("another process has this name")
+
 // memberlist's message types, which are the first byte of a message. Types that nodes never send,
 // such as compressed messages, are omitted here and rejected.
 const (

@@ -3,7 +3,6 @@ package mlwire
 import (
 	"encoding/hex"
 	"math"
-	"reflect"
 	"strings"
 	"time"
 
@@ -55,23 +54,4 @@ func MaxSuspicion(nodes, suspicionMult int, probeInterval time.Duration) time.Du
 	scale := max(1, math.Log10(float64(max(1, nodes))))
 	intervals := scale * float64(suspicionMult*memberlist.DefaultLANConfig().SuspicionMaxTimeoutMult)
 	return time.Duration(intervals * float64(probeInterval))
-}
-
-// HasLeft reports whether memberlist has the named node as left rather than failed. memberlist
-// tells delegates only that a node is gone, so HasLeft reads its unexported state. It must be
-// called from NotifyLeave, where memberlist's lock is held.
-//
-// If the fields differ in another version, every node counts as failed. That is safe, because it
-// only makes other nodes wait for its return.
-func HasLeft(m *memberlist.Memberlist, name string) bool {
-	nodes := reflect.ValueOf(m).Elem().FieldByName("nodeMap")
-	if nodes.Kind() != reflect.Map || nodes.Type().Key().Kind() != reflect.String {
-		return false
-	}
-	node := nodes.MapIndex(reflect.ValueOf(name))
-	if node.Kind() != reflect.Pointer || node.Elem().Kind() != reflect.Struct {
-		return false
-	}
-	state := node.Elem().FieldByName("State")
-	return state.IsValid() && state.CanInt() && state.Int() == int64(memberlist.StateLeft)
 }

@@ -1,5 +1,6 @@
-// Package roster keeps a node's member list. Unlike memberlist, it distinguishes suspect, failed,
-// and departed members, remembers them for a configured time, and reports changes incrementally.
+// Package roster keeps a node's member list. Unlike memberlist, it tracks which process has each
+// name, and remembers the processes that have left. It also distinguishes suspect, failed, and
+// departed members, lists them for a configured time, and reports changes incrementally.
 package roster
 
 import (
@@ -15,6 +16,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
 const MaxName = 128 // MaxName is the maximum length of a node's name, in bytes.
@@ -34,6 +36,7 @@ type Roster struct {
 	mu       sync.Mutex
 	self     transport.Member
 	peers    map[string]*Peer
+	departed departures
 	count    [transport.Left + 1]int  // peers by state
 	gone     list.List                // of *Peer: failed or left, oldest first
 	suspects list.List                // of *Peer: suspect, oldest first
@@ -52,6 +55,7 @@ type Peer struct {
 	addrText string       // Addr as a string
 	Details  meta.Details // from Node.Meta
 	State    transport.State
+	revision uint32        // the highest that is known for this process; see mlwire.News
 	since    time.Time     // when State last changed
 	elem     *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
 }
@@ -73,26 +77,51 @@ func New(self transport.Member, maxPeers int, removeAfter time.Duration, maxSusp
 	return r
 }
 
-// Admit returns an error if memberlist must not add or keep n.
-func (r *Roster) Admit(n *memberlist.Node) error {
+// Admit returns an error if memberlist must not add or keep n. The isNew result reports that n is
+// not the listed process of its name.
+func (r *Roster) Admit(n *memberlist.Node) (isNew bool, err error) {
 	if n.Name == "" || len(n.Name) > MaxName || n.Port == 0 || len(n.Addr) != 4 && len(n.Addr) != 16 {
-		return errBadMember
+		return false, errBadMember
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n.Name == r.self.Name || r.peers[n.Name] != nil || len(r.peers) < r.max || r.gone.Len() > 0 { // Join evicts a gone peer
-		return nil
+	switch p := r.peers[n.Name]; {
+	case n.Name == r.self.Name || p != nil && p.is(n.Meta):
+		return false, nil
+	case p == nil && len(r.peers) >= r.max && r.gone.Len() == 0: // Join evicts a gone peer
+		return false, errTooMany
+	case p != nil && !p.admits(meta.ProcessOf(n.Meta), addrOf(n)):
+		return false, mlwire.ErrOutdated
 	}
-	return errTooMany
+	return true, nil
 }
 
-// Join records that a node is alive, possibly at a new address.
-func (r *Roster) Join(n *memberlist.Node) {
+func addrOf(n *memberlist.Node) netip.AddrPort {
+	ip, _ := netip.AddrFromSlice(n.Addr)
+	return netip.AddrPortFrom(ip.Unmap(), n.Port)
+}
+
+// Join records that memberlist has accepted an announcement of n with the given revision. If n
+// replaces another process, Join returns that one.
+func (r *Roster) Join(n *memberlist.Node, revision uint32) (replaced Peer, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n.Name == r.self.Name {
-		return
+		return Peer{}, false
 	}
+	if p := r.peers[n.Name]; p != nil && !p.is(n.Meta) {
+		replaced, ok = *p, true
+	}
+	state := transport.Alive
+	if last, left := r.departed.find(n.Meta, revision); left { // memberlist had queued the announcement
+		state, revision = transport.Left, last
+	}
+	r.put(n, revision, state)
+	return replaced, ok
+}
+
+// put makes n the listed process of its name.
+func (r *Roster) put(n *memberlist.Node, revision uint32, s transport.State) {
 	r.markChanged(n.Name)
 	p := r.peers[n.Name]
 	if p == nil {
@@ -104,15 +133,14 @@ func (r *Roster) Join(n *memberlist.Node) {
 	} else {
 		r.unindex(p)
 	}
-	ip, _ := netip.AddrFromSlice(n.Addr)
-	if addr := netip.AddrPortFrom(ip.Unmap(), n.Port); addr != p.Addr {
+	if addr := addrOf(n); addr != p.Addr {
 		p.Addr, p.addrText = addr, addr.String()
 	}
-	p.Node, p.Details = *n, meta.DetailsOf(n.Meta)
+	p.Node, p.Details, p.revision = *n, meta.DetailsOf(n.Meta), revision
 	if len(p.Details.Zone) > transport.MaxZone {
 		p.Details.Zone = ""
 	}
-	r.index(p, transport.Alive)
+	r.index(p, s)
 }
 
 // SetZone sets the zone of the local node.
@@ -176,12 +204,13 @@ func (r *Roster) unindex(p *Peer) {
 	}
 }
 
-// Set changes the state of a node. It ignores unknown names.
-func (r *Roster) Set(name string, s transport.State) {
+// Fail records that memberlist no longer has n as live. It has no effect if n has left, or if another
+// process has its name.
+func (r *Roster) Fail(n *memberlist.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p := r.peers[name]; p != nil && p.State != s {
-		r.move(p, s)
+	if p := r.peers[n.Name]; p != nil && p.is(n.Meta) && p.isLive() {
+		r.move(p, transport.Failed)
 	}
 }
 

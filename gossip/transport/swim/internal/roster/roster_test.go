@@ -13,10 +13,25 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
 func newRoster(removeAfter time.Duration) *Roster {
 	return New(transport.Member{Name: "self", Self: true}, 8, removeAfter, func(int) time.Duration { return 6 * time.Second })
+}
+
+// report tells r that the listed process of a name is in a state.
+func report(r *Roster, name string, s transport.State) {
+	switch s {
+	case transport.Alive:
+		r.Trust(name)
+	case transport.Suspect:
+		r.Suspect(name)
+	case transport.Failed:
+		r.Fail(&memberlist.Node{Name: name})
+	case transport.Left:
+		r.Judge(mlwire.News{Name: name, State: memberlist.StateLeft, Revision: 1, Accusation: true})
+	}
 }
 
 // After any sequence of events, the reported changes add up to the member list, and IsLive agrees
@@ -35,9 +50,9 @@ func TestChangesAddUp(t *testing.T) {
 					t.Fatalf("step %d: an hour later members are in the states %v, want all alive", step, r.count)
 				}
 			case 1, 2, 3:
-				r.Join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: uint16(rng.Intn(ports))})
+				r.Join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: uint16(rng.Intn(ports))}, 1)
 			default:
-				r.Set(name, transport.State(rng.Intn(len(r.count))))
+				report(r, name, transport.State(rng.Intn(len(r.count))))
 			}
 		}
 		if step == steps-1 {
@@ -70,7 +85,7 @@ func TestChangesAddUp(t *testing.T) {
 func TestTrackers(t *testing.T) {
 	t.Parallel()
 	r := newRoster(0)
-	join := func(name string) { r.Join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: 1}) }
+	join := func(name string) { r.Join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: 1}, 1) }
 	expect := func(of *tracker, want string) {
 		t.Helper()
 		c, _ := of.Changes()
@@ -88,7 +103,7 @@ func TestTrackers(t *testing.T) {
 	expect(fast, "[self 0] []")
 	expect(slow, "[self 0] []")
 	for i := range 100 {
-		r.Set(fmt.Sprint(i), transport.Left)
+		report(r, fmt.Sprint(i), transport.Left)
 		r.Sweep(time.Now())
 		join(fmt.Sprint(i + 1))
 		expect(fast, fmt.Sprintf("[%d] [%d]", i+1, i))

@@ -29,6 +29,7 @@ const (
 	DropSendFailed
 	DropNoPeer
 	RejectLabel
+	RejectRecipient
 	RejectKey
 	RejectCertificate
 	RejectMalformed
@@ -57,6 +58,7 @@ var counterNames = [numCounters]string{
 	DropSendFailed:    "drop_send_failed",
 	DropNoPeer:        "drop_no_peer",
 	RejectLabel:       "reject_label",
+	RejectRecipient:   "reject_recipient",
 	RejectKey:         "reject_key",
 	RejectCertificate: "reject_certificate",
 	RejectMalformed:   "reject_malformed",

@@ -66,7 +66,7 @@ func TestCertificates(t *testing.T) {
 			}
 		}
 		for name, n := range nodes {
-			if c := n.Counters(); c["reject_certificate"]+c["reject_key"]+c["reject_label"]+c["reject_malformed"] > 0 {
+			if c := n.Counters(); c["reject_certificate"]+c["reject_key"]+c["reject_label"]+c["reject_recipient"]+c["reject_malformed"] > 0 {
 				t.Errorf("%s rejected traffic, want none: %v", name, c)
 			}
 		}

@@ -172,8 +172,8 @@ func TestReplaced(t *testing.T) {
 	})
 }
 
-// A process replaces another while a peer still lists the old address. The peer's messages arrive
-// over the link that the new process opened.
+// A process of an earlier release replaces another while a peer still lists the old address. The
+// peer's messages arrive over the link that the new process opened.
 func TestSendToReplacedPeer(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
@@ -184,7 +184,9 @@ func TestSendToReplacedPeer(t *testing.T) {
 		await(t, a, "x", transport.Alive)
 		await(t, old, "a", transport.Alive)
 		kill(old)
-		replacement := start(t, nw.config("x", a.Addr()))
+		cfg = nw.config("x", a.Addr())
+		legacy(&cfg)
+		replacement := start(t, cfg)
 		replacement.Link([]string{"a"})
 		testutil.Eventually(t, "they are connected", func() bool { return len(a.Links(nil)) == 1 })
 		for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {

@@ -203,7 +203,7 @@ func drained(tr *testNode) <-chan struct{} {
 // rejections returns the number of packets and connections that a node has rejected.
 func rejections(tr *testNode) uint64 {
 	c := tr.Counters()
-	return c["reject_label"] + c["reject_key"] + c["reject_malformed"] + c["reject_stalled"] + c["reject_certificate"]
+	return c["reject_label"] + c["reject_recipient"] + c["reject_key"] + c["reject_malformed"] + c["reject_stalled"] + c["reject_certificate"]
 }
 
 func first[A, B any](a A, _ B) A { return a }

@@ -1,0 +1,150 @@
+package roster
+
+import (
+	"bytes"
+	"net/netip"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+)
+
+// RevisionWindow is how far the revision of an accusation may exceed the highest known revision of a
+// process, and still be about that process. The announcements in between were missed.
+//
+// Each process starts at a random revision, and moves several windows beyond any other process with
+// its name that it hears of. The windows of two processes therefore do not overlap.
+const RevisionWindow = 64
+
+// A Verdict says what to do with news.
+type Verdict struct {
+	// Pass reports that the news is about the process that has the name, or about one that may take
+	// it, so that memberlist may see it.
+	Pass bool
+	// Rival reports that the news announces a later process, at another address than a live one that
+	// it has not superseded.
+	Rival bool
+	// Correction, if not nil, is the end of a process that the source of the news does not know about.
+	// memberlist may have forgotten it, and then does not include it in member lists.
+	Correction *mlwire.News
+}
+
+// Judge decides which process some news about another node is about, and records departures.
+func (r *Roster) Judge(n mlwire.News) Verdict {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peers[n.Name]
+	if n.Accusation {
+		if p == nil || p.revision != 0 && n.Revision-p.revision >= RevisionWindow { // a lower revision wraps around
+			return Verdict{}
+		}
+		n.Meta = p.Node.Meta
+	}
+	last, left := r.departed.find(n.Meta, n.Revision)
+	switch {
+	case n.State == memberlist.StateLeft:
+		r.departed.add(n.Meta, n.Revision)
+	case left:
+		n.State, n.Revision = memberlist.StateLeft, last
+		return Verdict{Correction: &n}
+	}
+	switch {
+	case p == nil:
+		return Verdict{Pass: n.State == memberlist.StateAlive}
+	case p.is(n.Meta):
+		r.update(p, n)
+		return Verdict{Pass: true}
+	}
+	return r.judgeOther(p, n)
+}
+
+// update applies news about the listed process, as far as memberlist may not report it.
+func (r *Roster) update(p *Peer, n mlwire.News) {
+	switch {
+	case n.State == memberlist.StateLeft && n.Revision >= p.revision && p.State != transport.Left:
+		r.move(p, transport.Left)
+	case n.State == memberlist.StateAlive && n.Revision > p.revision && p.State == transport.Left && n.Addr == p.Addr:
+		r.move(p, transport.Alive) // an earlier release took another process's departure for this one's
+	}
+	if !n.Accusation {
+		p.revision = max(p.revision, n.Revision)
+	}
+}
+
+// judgeOther judges news about another process than p, the listed one.
+func (r *Roster) judgeOther(p *Peer, n mlwire.News) (v Verdict) {
+	other, listed := meta.ProcessOf(n.Meta), p.process()
+	switch {
+	case n.State == memberlist.StateAlive:
+		v.Pass = p.admits(other, n.Addr)
+		v.Rival = !v.Pass && p.isLive() && other.Rank() >= listed.Rank()
+		if other.Tracks && !p.isLive() && !other.Supersedes(listed) {
+			v.Correction = new(p.news())
+		}
+	case n.State == memberlist.StateLeft && n.Addr.IsValid() && p.yieldsTo(other, n.Addr):
+		// This node missed the successor's whole run. memberlist finds out by itself that p is gone.
+		r.put(&memberlist.Node{Name: n.Name, Addr: n.Addr.Addr().AsSlice(), Port: n.Addr.Port(), Meta: bytes.Clone(n.Meta)}, n.Revision, transport.Left)
+	}
+	return v
+}
+
+// yieldsTo reports whether another process, at the given address, takes p's place. A later start is
+// not enough while p may be running, because the other process may be a duplicate.
+func (p *Peer) yieldsTo(other meta.Process, addr netip.AddrPort) bool {
+	listed := p.process()
+	return other.Supersedes(listed) || other.Rank() >= listed.Rank() && (!p.isLive() || addr == p.Addr)
+}
+
+// admits reports whether memberlist may see the announcement of another process with p's name. A
+// process of an earlier release cannot raise its rank if its clock is behind, so memberlist's own rules
+// decide, unless p is live and could have superseded it.
+func (p *Peer) admits(other meta.Process, addr netip.AddrPort) bool {
+	return p.yieldsTo(other, addr) || !other.Tracks && (!p.isLive() || !p.Details.Tracks)
+}
+
+// is reports whether the metadata is that of p's process.
+func (p *Peer) is(metadata []byte) bool { return meta.IDOf(metadata) == meta.IDOf(p.Node.Meta) }
+
+func (p *Peer) isLive() bool { return p.State <= transport.Suspect }
+
+func (p *Peer) process() meta.Process {
+	return meta.Process{Incarnation: meta.IDOf(p.Node.Meta), After: p.Details.After, Tracks: p.Details.Tracks}
+}
+
+// news returns the list entry for a peer that has failed or left.
+func (p *Peer) news() mlwire.News {
+	n := mlwire.News{Name: p.Node.Name, State: memberlist.StateDead, Revision: p.revision, Addr: p.Addr, Meta: p.Node.Meta}
+	if p.State == transport.Left {
+		n.State = memberlist.StateLeft
+	}
+	return n
+}
+
+// Departures returns the encoding of the latest departures, in at most limit bytes. The caller must
+// not modify it.
+func (r *Roster) Departures(limit int) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	b := r.departed.encode()
+	return b[:min(len(b), limit-limit%departureSize)]
+}
+
+// MergeDepartures records the result of another node's [Roster.Departures]. It returns news for
+// memberlist about the listed processes that turn out to have left.
+func (r *Roster) MergeDepartures(b []byte) (left []mlwire.News) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.departed.merge(b) {
+		return nil
+	}
+	for _, p := range r.peers {
+		if last, ok := r.departed.find(p.Node.Meta, p.revision); ok && p.State != transport.Left {
+			p.revision = last
+			r.move(p, transport.Left)
+			left = append(left, p.news())
+		}
+	}
+	return left
+}

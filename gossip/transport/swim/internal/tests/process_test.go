@@ -1,0 +1,260 @@
+package tests
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
+)
+
+// entryOf returns the entry that n lists for a name, or the zero Member.
+func entryOf(n *testNode, name string) transport.Member {
+	list, _ := n.Members()
+	if i := slices.IndexFunc(list, func(m transport.Member) bool { return m.Name == name }); i >= 0 {
+		return list[i]
+	}
+	return transport.Member{}
+}
+
+// watchEntry returns a function that returns every entry that n has listed for a name since the call.
+func watchEntry(n *testNode, name string) func() []transport.Member {
+	var mu sync.Mutex
+	seen := []transport.Member{entryOf(n, name)}
+	go func() {
+		for list, changed := n.Members(); len(list) > 0; list, changed = n.Members() {
+			mu.Lock()
+			if m := entryOf(n, name); m != seen[len(seen)-1] {
+				seen = append(seen, m)
+			}
+			mu.Unlock()
+			<-changed
+		}
+	}()
+	return func() []transport.Member {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(seen)
+	}
+}
+
+// isolate cuts n off from the others, and returns a function that ends that.
+func isolate(n *testNode, others ...*testNode) (heal func()) {
+	n.block(func(string) bool { return true })
+	for _, o := range others {
+		o.block(func(addr string) bool { return addr == n.Addr() })
+	}
+	return func() {
+		for _, o := range append(others, n) {
+			o.block(nil)
+		}
+	}
+}
+
+// However a process ends, and wherever its successor starts, all members list the successor within a
+// few rounds of gossip, and only as alive. No message for the old process looks foreign.
+func TestSuccessorReplacesAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name                string
+		leaves, sameAddress bool
+		probeInterval       time.Duration
+		clock               time.Duration // of the successor
+		down                time.Duration
+	}{
+		{name: "crash"},
+		{name: "crash, no detector", probeInterval: time.Hour},
+		{name: "crash, same address", sameAddress: true},
+		{name: "crash, suspected", down: 3 * time.Second},
+		{name: "crash, clock behind", clock: -time.Hour},
+		{name: "crash, same address, clock behind", sameAddress: true, clock: -time.Hour},
+		{name: "crash, forgotten by memberlist, clock behind", down: time.Minute, clock: -time.Hour},
+		{name: "leave", leaves: true},
+		{name: "leave, same address", leaves: true, sameAddress: true},
+		{name: "leave, forgotten by memberlist, clock behind", leaves: true, down: time.Minute, clock: -time.Hour},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				config := func(name string, join ...string) swim.Config {
+					cfg := nw.defaults(name, join...)
+					cfg.ProbeInterval = tt.probeInterval
+					return cfg
+				}
+				old := start(t, config("x"))
+				var peers []*testNode
+				for i := range 8 {
+					peers = append(peers, start(t, config(fmt.Sprint(i), old.Addr())))
+				}
+				time.Sleep(5 * time.Second)
+				var histories []func() []transport.Member
+				for _, p := range peers {
+					histories = append(histories, watchEntry(p, "x"))
+				}
+				if tt.leaves {
+					_ = old.Close(t.Context())
+				}
+				kill(old)
+				time.Sleep(tt.down)
+				cfg := config("x", peers[0].Addr())
+				testhook.HooksOf(&cfg).ClockOffset = tt.clock
+				if tt.sameAddress {
+					cfg.Bind = old.Addr()
+				}
+				successor := start(t, cfg)
+				want := entryOf(successor, "x")
+				want.Self = false
+				time.Sleep(1500 * time.Millisecond)
+				for i, p := range peers {
+					if got := entryOf(p, "x"); got != want {
+						t.Errorf("node %d lists %+v, want %+v", i, got, want)
+					}
+				}
+				time.Sleep(40 * time.Second)
+				for i, history := range histories {
+					all := history()
+					if slices.IndexFunc(all, func(m transport.Member) bool { return m.Incarnation == want.Incarnation }) != len(all)-1 {
+						t.Errorf("node %d listed %+v, want no change after %+v", i, all, want)
+					}
+				}
+				if c := successor.Counters(); c["reject_label"]+c["reject_key"] > 0 {
+					t.Errorf("the successor counts foreign traffic: %v", c)
+				}
+			})
+		})
+	}
+}
+
+// A node that missed a departure revives the process nowhere, not even on a node that joined later,
+// and learns that it has left.
+func TestLeftStaysLeft(t *testing.T) {
+	t.Parallel()
+	for _, away := range []time.Duration{time.Second, 40 * time.Second, 11 * time.Minute} {
+		t.Run(away.String(), func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				a := start(t, nw.defaults("a"))
+				gone := start(t, nw.defaults("gone", a.Addr()))
+				cfg := nw.defaults("sleeper", a.Addr())
+				cfg.ProbeInterval = time.Hour
+				sleeper := start(t, cfg)
+				await(t, sleeper, "gone", transport.Alive)
+				heal := isolate(sleeper, a, gone)
+				_ = gone.Close(t.Context())
+				await(t, a, "gone", transport.Left)
+				time.Sleep(away)
+				late := start(t, nw.defaults("late", a.Addr()))
+				histories := []func() []transport.Member{watchEntry(a, "gone"), watchEntry(late, "gone")}
+				heal()
+				for _, n := range []*testNode{late, a} {
+					if err := sleeper.parts.PushPull(n.Addr()); err != nil {
+						t.Fatal(err)
+					}
+					if got := entryOf(sleeper, "gone"); got.State != transport.Left {
+						t.Errorf("the sleeper lists %+v, want it left", got)
+					}
+				}
+				time.Sleep(time.Minute)
+				for _, history := range histories {
+					if all := history(); slices.ContainsFunc(all, func(m transport.Member) bool { return m.Name != "" && m.State != transport.Left }) {
+						t.Errorf("a node listed %+v, want only left", all)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A node that still lists a crashed process cannot accuse its successor, and learns of the successor
+// even if the rest of the cluster has forgotten the old process.
+func TestOutdatedNews(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.defaults("a"))
+		old := start(t, nw.defaults("x", a.Addr()))
+		cfg := nw.defaults("sleeper", a.Addr())
+		cfg.ProbeInterval = time.Hour
+		sleeper := start(t, cfg)
+		await(t, sleeper, "x", transport.Alive)
+		heal := isolate(sleeper, a, old)
+		kill(old)
+		time.Sleep(11 * time.Minute)
+		successor := start(t, nw.defaults("x", a.Addr()))
+		await(t, a, "x", transport.Alive)
+		history := watchEntry(a, "x")
+
+		_, udp := nw.listen()
+		for _, revision := range []uint32{mlwire.OwnRevision(old.parts.Memberlist).Load(), 1 << 31} {
+			if _, err := udp.WriteToUDPAddrPort(a.parts.Envelope.Seal(mlwire.Failure("x", revision)), netip.MustParseAddrPort(a.Addr())); err != nil {
+				t.Fatal(err)
+			}
+		}
+		heal()
+		if err := sleeper.parts.PushPull(a.Addr()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if !listsAt(sleeper, "x", successor.Addr()) {
+			t.Errorf("the sleeper lists %+v, want the successor at %s", entryOf(sleeper, "x"), successor.Addr())
+		}
+		if all := history(); len(all) != 1 {
+			t.Errorf("a listed %+v, want no change", all)
+		}
+	})
+}
+
+// Two processes with one name that cannot reach each other do not both keep running.
+func TestDuplicatesOutOfReach(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		var log syncBuffer
+		cfg := nw.config("x", a.Addr())
+		cfg.Logger = log.logger()
+		first := start(t, cfg)
+		first.block(func(addr string) bool { return addr != a.Addr() })
+		await(t, a, "x", transport.Alive)
+		cfg = nw.config("x", a.Addr())
+		cfg.Cut = func(_, to string, _ transport.Channel) bool { return to != a.Addr() }
+		second := start(t, cfg)
+		testutil.Eventually(t, "a lists the second x", func() bool { return listsAt(a, "x", second.Addr()) })
+		history := watchEntry(a, "x")
+		wantReplaced(t, first, second)
+		<-drained(first)
+		kill(first) // flushes the log
+		if len(log.lines(second.Addr())) == 0 {
+			t.Errorf("no warning names %s:\n%s", second.Addr(), log.bytes())
+		}
+		if all := history(); len(all) != 1 {
+			t.Errorf("a listed %+v, want no change", all)
+		}
+	})
+}
+
+// A process that was replaced while it was cut off gets its name back if the successor has crashed.
+func TestSuccessorCrashes(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		old := start(t, nw.config("x", a.Addr()))
+		await(t, a, "x", transport.Alive)
+		heal := isolate(old, a)
+		successor := start(t, nw.config("x", a.Addr()))
+		testutil.Eventually(t, "a lists the successor", func() bool { return listsAt(a, "x", successor.Addr()) })
+		kill(successor)
+		heal()
+		testutil.Eventually(t, "a lists the old process", func() bool { return listsAt(a, "x", old.Addr()) })
+		time.Sleep(10 * time.Second)
+		if err := old.Err(); errors.Is(err, swim.ErrNameTaken) || !listsAt(a, "x", old.Addr()) {
+			t.Errorf("the old process has error %v, and a lists %+v; want it running and alive", err, entryOf(a, "x"))
+		}
+	})
+}

@@ -1,0 +1,90 @@
+package swim
+
+import (
+	"bytes"
+	"log/slog"
+	"math"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
+)
+
+// screen keeps news about the wrong process from memberlist, which knows members only by name. All
+// incoming membership news passes through it. See "Processes" in gossip/docs/transports.md.
+//
+// Its methods may call memberlist, so they must not be called from a delegate.
+type screen struct {
+	name        string
+	incarnation [meta.IncarnationSize]byte
+	roster      *roster.Roster
+	count       *stats.Counters
+
+	outbid       func(revision uint32) // see publisher.outbid
+	observeOther func(mlwire.News)     // another process has this node's name
+	markListed   func()                // a peer lists this process as alive
+	introduce    func(meta.Contact)    // tells a process what this node knows
+}
+
+// gossip reports whether memberlist may see news that arrived in a packet.
+func (s *screen) gossip(n mlwire.News) bool { return s.judge(n).Pass }
+
+func (s *screen) judge(n mlwire.News) roster.Verdict {
+	switch {
+	case n.Name != s.name:
+		v := s.roster.Judge(n)
+		if v.Rival {
+			s.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: a name is claimed at two addresses", "name", n.Name, "addr", n.Addr)
+		}
+		return v
+	case !n.Accusation && meta.IDOf(n.Meta) != s.incarnation:
+		s.observeOther(n)
+		return roster.Verdict{}
+	}
+	s.outbid(n.Revision) // memberlist ignores the news if that had an effect, and refutes it otherwise
+	return roster.Verdict{Pass: true}
+}
+
+// incoming returns the part of a peer's stream message that memberlist may see. For a member list,
+// it also returns the entries that the peer must be told in the reply.
+func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.News) {
+	list, ok := mlwire.ParseList(msg)
+	if !ok {
+		return msg, nil
+	}
+	departures := list.Select(func(n mlwire.News) bool {
+		v := s.judge(n)
+		if v.Correction != nil {
+			corrections = append(corrections, *v.Correction)
+		}
+		if incarnation := meta.Incarnation(n.Meta); v.Rival && !bytes.Equal(incarnation, list.From) {
+			// The sender has admitted it, so it may never hear of the process that this node lists.
+			s.introduce(meta.Contact{Addr: n.Addr, Incarnation: bytes.Clone(incarnation)})
+		}
+		if v.Pass && n.Name == s.name && n.State == memberlist.StateAlive {
+			s.markListed()
+		}
+		return v.Pass
+	})
+	list.Add(s.roster.MergeDepartures(departures)...)
+	return list.Encode(), corrections
+}
+
+// outgoing completes a stream message from memberlist. A member list gains the corrections and the
+// known departures: all of them in a join, and the latest ones in a periodic exchange.
+func (s *screen) outgoing(msg []byte, corrections []mlwire.News) []byte {
+	list, ok := mlwire.ParseList(msg)
+	if !ok {
+		return msg
+	}
+	limit := mlwire.AttachmentChunk
+	if list.Join {
+		limit = math.MaxInt
+	}
+	list.Add(corrections...)
+	list.Attach(s.roster.Departures(limit))
+	return list.Encode()
+}
