@@ -108,6 +108,7 @@ func (n *Node) trackMembers() {
 		n.counters.SetZones(n.cfg.Zone, members)
 		states := peers.Update(now, members)
 		n.setPeers(states, peers.NewDetails(members), peers.Alive())
+		n.membersChanged.Store(&changed)
 		if flushed != nil {
 			close(flushed)
 			flushed = nil
@@ -143,6 +144,20 @@ func (n *Node) flushMembers() {
 	select {
 	case <-flushed:
 	case <-n.Done():
+	}
+}
+
+// hasPendingMembers reports whether the transport has membership changes that the engine may not know.
+func (n *Node) hasPendingMembers() bool {
+	changed := n.membersChanged.Load()
+	if changed == nil {
+		return true
+	}
+	select {
+	case <-*changed:
+		return true
+	default:
+		return false
 	}
 }
 

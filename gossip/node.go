@@ -84,11 +84,13 @@ type Node struct {
 
 	undecodable atomic.Uint64 // reads of values that a model could not decode
 
-	loops    sync.WaitGroup     // the background goroutines
-	flushes  chan chan struct{} // requests from flushMembers to trackMembers
-	stopped  chan struct{}      // closed after the transport is
-	graceful context.Context    // ends when Close is called, which interrupts Leave and other waits
-	abort    context.CancelFunc // ends graceful
+	loops   sync.WaitGroup     // the background goroutines
+	flushes chan chan struct{} // requests from flushMembers to trackMembers
+	// membersChanged is closed at the first change that trackMembers has not passed on.
+	membersChanged atomic.Pointer[<-chan struct{}]
+	stopped        chan struct{}      // closed after the transport is
+	graceful       context.Context    // ends when Close is called, which interrupts Leave and other waits
+	abort          context.CancelFunc // ends graceful
 }
 
 // Start starts a node. It returns once the node has loaded the state in [Config.Dir], is listening,

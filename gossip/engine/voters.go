@@ -91,14 +91,11 @@ func (vs *voters) view(now time.Time) members.View {
 // neither collects tombstones nor concludes a survey. It is not safe for concurrent readers.
 func (e *Engine) HasMajority(now time.Time) bool { return e.voters.view(now).HasMajority() }
 
-// canConfirm reports whether a peer counts toward [Copies]: it is a member, is not a stream peer, and
-// has not left or been declared lost. A member that has restarted counts even if this node has not heard
-// from its new incarnation.
+// canConfirm reports whether a peer counts toward [Copies]: it is a member, and not a stream peer. A
+// live member counts even if its last known incarnation has left, because membership may be listing
+// the next one.
 func (vs *voters) canConfirm(now time.Time, p *peer) bool {
-	if p.isStreamPeer() || !vs.isMember(now, p) {
-		return false
-	}
-	return p.epoch == 0 || !vs.state.retired.HasLeft(clock.Replica{Node: p.name, Epoch: max(p.epoch, vs.state.lastEpoch(p.name))})
+	return !p.isStreamPeer() && vs.isMember(now, p)
 }
 
 // isCurrent reports whether r is the current incarnation of this node or of a member.

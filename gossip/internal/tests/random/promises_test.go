@@ -68,7 +68,7 @@ func (c *cluster) startConfirm(n *node, copies gossip.Copies, mustSucceed bool) 
 		}
 		last := writes[len(writes)-1]
 		c.report.tracef("%v has confirmed %v with copies=%v", n, last.dot, copies)
-		if got, want := c.holders(writes, begin), c.minCopies(n, copies, begin); len(got) < want {
+		if got, want := c.holders(writes, begin), minCopies(n, copies); len(got) < want {
 			c.report.fail(falseConfirm, "the writes up to %v are on %v, want %d nodes for copies=%v", last, got, want, copies)
 		}
 		c.observe() // the nodes that answered are now known to hold the writes
@@ -78,14 +78,9 @@ func (c *cluster) startConfirm(n *node, copies gossip.Copies, mustSucceed bool) 
 	})
 }
 
-// minCopies returns the fewest nodes that can satisfy copies in a call that began at the given time.
-// Failed members may raise the number. So may a member that stopped during the call: if it left, its
-// next process is a new member, which counts only once n has heard from it.
-func (c *cluster) minCopies(n *node, copies gossip.Copies, begin time.Time) int {
-	live := len(filter(n.Members(), func(m gossip.Member) bool {
-		stopped := func(o *node) bool { return o.machine.name == m.Name && !o.stopped.Before(begin) }
-		return m.State == transport.Alive && !slices.ContainsFunc(c.nodes, stopped)
-	}))
+// minCopies returns the fewest nodes that can satisfy copies. Failed members may raise the number.
+func minCopies(n *node, copies gossip.Copies) int {
+	live := len(filter(n.Members(), func(m gossip.Member) bool { return m.State == transport.Alive }))
 	switch copies {
 	case gossip.All:
 		return live

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -235,5 +236,61 @@ func TestConfirmCountsRememberedMembers(t *testing.T) {
 		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, &backup))
 		restart()
 		want("restored from a backup", a, gossip.All)
+	})
+}
+
+// hidesDepartures is a transport that lists every member as alive, as when a node restarts before its
+// departure is known.
+type hidesDepartures struct{ transport.Transport }
+
+func (h hidesDepartures) Members() ([]transport.Member, <-chan struct{}) {
+	all, changed := h.Transport.Members()
+	for i := range all {
+		all[i].State = transport.Alive
+	}
+	return all, changed
+}
+
+// All counts every member that Members lists as alive, even if the node has heard only from a
+// predecessor that left.
+func TestConfirmCountsListedMembers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Transport = hidesDepartures{c.Transport} })
+		b, c := fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
+		c.Set(t, "k", "v")
+		fixture.Eventually(t, time.Minute, "the nodes agree", fixture.Agree(a, b, c))
+		fixture.Must(t, c.Leave(t.Context()))
+		time.Sleep(time.Minute)
+		net.Partition([]string{"a", "b"}, []string{"c"})
+		c = fixture.Start(t, net, "c")
+		a.Set(t, "k", "w")
+		if err := a.Confirm(within(t, time.Second), gossip.All); err == nil {
+			t.Error("Confirm(All) succeeded without the restarted member")
+		}
+		net.Heal()
+		if err := a.Confirm(within(t, time.Minute), gossip.All); err != nil || !c.Has("k", "w")() {
+			t.Errorf("Confirm(All) = %v, want nil and the write on c", err)
+		}
+	})
+}
+
+// All counts a member as soon as Members lists it, although the engine hears of changes in batches.
+func TestConfirmCountsNewMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a")
+		fixture.Must(t, a.Synced(t.Context()))
+		_, err := net.Join("b")
+		fixture.Must(t, err)
+		for e := range a.MemberEvents(t.Context()) {
+			if e.Name == "b" {
+				break
+			}
+		}
+		a.Set(t, "k", "v")
+		if err := a.Confirm(within(t, time.Second), gossip.All); err == nil {
+			t.Errorf("Confirm(All) succeeded without b, although the members are %v", a.Members())
+		}
 	})
 }
