@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +36,7 @@ type conflicts struct {
 	isOwn        func(netip.AddrPort) bool
 	markUnlisted func()
 	pushPull     func(addr string) error
+	pingTCP      func(ctx context.Context, to memberlist.Address, seq uint32) error
 	announce     func(predecessor mlwire.News)
 
 	standings   standingTracker
@@ -120,7 +123,7 @@ func (c *conflicts) watch() bool {
 func (c *conflicts) mustYield(cl claim) bool {
 	c.markUnlisted() // peers that believe the claim do not list this process
 	addr := cl.news.Addr
-	other, answered := c.ask(cl)
+	other, answered, running := c.ask(cl)
 	switch {
 	case c.ctx.Err() != nil:
 		return false
@@ -132,7 +135,9 @@ func (c *conflicts) mustYield(cl claim) bool {
 		c.publisher.supersede(cl.process, cl.news.Revision)
 		_ = c.pushPull(addr.String()) // lets the other process discover the conflict, so that it yields
 		return false
-	case !c.mayTakeOver(cl):
+	case running && c.standings.isStarting():
+		return true // whatever its standing, because this process is not settled
+	case running || !c.mayTakeOver(cl):
 		return c.isUsurped(cl)
 	}
 	c.standings.recordSilent(meta.Incarnation(cl.news.Meta))
@@ -144,23 +149,33 @@ func (c *conflicts) mustYield(cl claim) bool {
 	return false
 }
 
-// ask returns the standing of the process that a claim is about, and whether it answered.
-func (c *conflicts) ask(cl claim) (other standing, answered bool) {
-	if c.isOwn(cl.news.Addr) { // two hosts behind different NATs can have the same address
-		return standing{}, false
+// ask returns the standing of the process that a claim is about, and whether it answered. Queries
+// need UDP, so if the process lacks that, ask also reports whether it answered a probe over TCP.
+func (c *conflicts) ask(cl claim) (other standing, answered, running bool) {
+	addr := cl.news.Addr
+	if c.isOwn(addr) { // two hosts behind different NATs can have the same address
+		return standing{}, false, false
 	}
-	c.sessions.Retire(cl.news.Addr) // they may belong to an earlier process at that address
+	c.sessions.Retire(addr) // they may belong to an earlier process at that address
+	ctx, cancel := context.WithCancel(c.ctx)
+	var probe sync.WaitGroup
 	tag, queries := byte(queryTag), 1
 	if meta.Incarnation(cl.news.Meta) != nil {
 		tag = standingTag
 	}
+	if meta.DetailsOf(cl.news.Meta).LacksUDP {
+		to := memberlist.Address{Addr: addr.String(), Name: mlwire.ProcessName(cl.process.Incarnation[:])}
+		probe.Go(func() { running = c.pingTCP(ctx, to, rand.Uint32()) == nil }) // a recorded answer has another number
+	}
 	if cl.news.IsLive() {
 		queries = maxQueries
 	}
-	for ; queries > 0 && !answered && c.ctx.Err() == nil; queries-- {
-		other, answered = c.query(cl.news.Addr, meta.PacketKey(cl.news.Meta), tag)
+	for ; queries > 0 && !answered && ctx.Err() == nil; queries-- {
+		other, answered = c.query(addr, meta.PacketKey(cl.news.Meta), tag)
 	}
-	return other, answered
+	cancel()
+	probe.Wait()
+	return other, answered, running
 }
 
 // isUsurped reports whether this node must give up its name to a process that it cannot reach, as

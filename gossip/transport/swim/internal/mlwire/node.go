@@ -23,10 +23,15 @@ func JoinTarget(c meta.Contact) string {
 	if c.Incarnation == nil {
 		return c.Addr.String()
 	}
-	return incarnationPrefix + hex.EncodeToString(c.Incarnation) + "/" + c.Addr.String()
+	return ProcessName(c.Incarnation) + "/" + c.Addr.String()
 }
 
-// IncarnationInName returns the incarnation that [JoinTarget] encoded in a name, or nil.
+// ProcessName returns a name that stands for one process, which need not be a member.
+func ProcessName(incarnation []byte) string {
+	return incarnationPrefix + hex.EncodeToString(incarnation)
+}
+
+// IncarnationInName returns the incarnation that [ProcessName] encoded in a name, or nil.
 func IncarnationInName(name string) []byte {
 	return decodeName(name, incarnationPrefix, meta.IncarnationSize)
 }

@@ -22,8 +22,12 @@ func seqOf(msg []byte, typ byte) (seq uint32, ok bool) {
 	return uint32(n), err == nil
 }
 
-// Ping returns a probe for the named node.
+// Ping returns a probe for the named node. If the name is a [ProcessName], only the recipient mark
+// says who must answer.
 func Ping(seq uint32, name string) []byte {
+	if IncarnationInName(name) != nil {
+		name = ""
+	}
 	return encode(typePing, map[string]any{"SeqNo": seq, "Node": name})
 }
 

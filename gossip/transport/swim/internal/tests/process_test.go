@@ -258,3 +258,25 @@ func TestSuccessorCrashes(t *testing.T) {
 		}
 	})
 }
+
+// A duplicate is refused even if the original can be reached only over TCP.
+func TestDuplicateWithoutUDP(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		cfg := nw.config("x", a.Addr())
+		cfg.Cut = func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram }
+		start(t, cfg)
+		time.Sleep(10 * time.Second)
+		await(t, a, "x", transport.Alive)
+		history := watchEntry(a, "x")
+		if tr, err := swim.Start(t.Context(), cfg); !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("Start of a duplicate: %v, want %v", err, swim.ErrNameTaken)
+			kill(tr)
+		}
+		time.Sleep(10 * time.Second)
+		if all := history(); len(all) != 1 {
+			t.Errorf("a listed %+v, want no change", all)
+		}
+	})
+}
