@@ -314,6 +314,7 @@ func (n *Node) run(t transport.Transport) (err error) {
 	n.loops.Go(n.receive)
 	n.loops.Go(func() { n.core.RunTimer(n.tick) })
 	n.loops.Go(n.trackMembers)
+	n.loops.Go(func() { n.startup.AwaitSeeds(n.flushMembers) })
 	n.loops.Go(n.maintenance.Run)
 	n.loops.Go(n.router.Run)
 	n.loops.Go(func() {

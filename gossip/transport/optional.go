@@ -132,6 +132,18 @@ type Seeker interface {
 	FailedSeeds() []SeedFailure
 }
 
+// SeedWaiter is a [Transport] that decides how long a starting node waits for its seeds.
+type SeedWaiter interface {
+	Transport
+	// AwaitSeeds makes the transport retry its missing seeds without backoff until ctx is done. It
+	// returns a channel that is closed when the wait is over: the node has a peer and every seed has
+	// answered, there are no seeds, or ctx is done. By then, Members includes the nodes that answered.
+	//
+	// A node calls AwaitSeeds at most once, with a deadline of gossip.Config.JoinTimeout, and cancels
+	// ctx when it is synced. AwaitSeeds must not wait for the network.
+	AwaitSeeds(ctx context.Context) <-chan struct{}
+}
+
 // Joiner is a [Transport] that can be told to contact other nodes while it runs. Node.Join in package
 // gossip needs a Joiner.
 type Joiner interface {

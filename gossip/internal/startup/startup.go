@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
@@ -15,14 +16,13 @@ const (
 	// AdmissionTimeout is how long a node that has found peers waits for one of them to admit it.
 	// After that it accepts writes anyway, like one side of a partition.
 	AdmissionTimeout = 5 * time.Second
-	// seedPoll is how often a node that waits for its seeds checks whether they have answered.
-	seedPoll = 100 * time.Millisecond
+	// peerPoll is how often a node checks whether the engine knows the peers that the transport has found.
+	peerPoll = 100 * time.Millisecond
 )
 
 // Config describes a starting node. The durations are those of gossip.Config.
 type Config struct {
-	// Transport reports on the seeds. The Tracker tells it how long the node waits for them, and when the
-	// node is synced.
+	// Transport decides when the wait for the seeds is over. The Tracker tells it when the node is synced.
 	Transport transport.Transport
 	// HasPeers reports whether the transport knows another live member.
 	HasPeers func() bool
@@ -40,11 +40,12 @@ type Tracker struct {
 	core    *core.Core
 	cfg     Config
 	synced  chan struct{} // closed when the initial sync is complete
-	aloneAt time.Time     // when the node stops waiting for its seeds
+	aloneAt time.Time     // when the node stops waiting for peers and stored members
 
 	// Guarded by core.Mu.
 	admitted   chan struct{} // closed on admission, and nil from then on
 	foundPeers bool          // the engine is waiting for the state of its peers
+	seeking    bool          // the transport is waiting for its seeds
 	refilling  bool
 	alive      int      // the number of live peers
 	catchUp    *catchUp // nil unless CatchUp has started one
@@ -63,12 +64,37 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 	c.Engine.SetStarting(true)
 	if joining || cfg.HasSeeds || c.Engine.MissesMembers(now) {
 		t.aloneAt = now.Add(cfg.JoinTimeout)
-		if s, ok := cfg.Transport.(interface{ AwaitSeeds(time.Time) }); ok {
-			s.AwaitSeeds(t.aloneAt)
-		}
+		_, t.seeking = cfg.Transport.(transport.SeedWaiter)
 	}
 	c.Poll(now, t.poll)
 	return t
+}
+
+// AwaitSeeds runs the transport's wait for its seeds, and returns when the node is synced or closed.
+// It must be called once. The flush function must return once the engine knows the transport's current
+// members. Otherwise the node could finish its sync without the seed that has just answered.
+func (t *Tracker) AwaitSeeds(flush func()) {
+	w, ok := t.cfg.Transport.(transport.SeedWaiter)
+	if !ok || !t.seeking { // only this method changes seeking
+		return
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), t.aloneAt)
+	defer cancel()
+	for over := w.AwaitSeeds(ctx); ; over = nil {
+		select {
+		case <-over:
+		case <-t.synced:
+			return
+		case <-t.core.Done():
+			return
+		}
+		flush()
+		// The only error is that the core is closed.
+		_ = t.core.Do(func(time.Time, *engine.Engine) (engine.Output, error) {
+			t.seeking = false
+			return engine.Output{}, nil
+		})
+	}
 }
 
 // poll ends each wait once its condition is met.
@@ -102,23 +128,17 @@ func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
 	// If no member is synced, a seed or a stored member that has not answered may hold the state.
 	switch answered, synced := e.SyncSources(); {
 	case synced:
-	case answered && now.Before(t.aloneAt) && (missesSeeds(t.cfg.Transport) || e.MissesMembers(now)):
-		return false, now.Add(min(seedPoll, t.aloneAt.Sub(now)))
-	case answered:
-	case now.Before(t.aloneAt):
+	case t.seeking:
+		return false, time.Time{}
+	case now.Before(t.aloneAt) && (!answered || e.MissesMembers(now)):
 		return false, t.aloneAt
+	case answered:
 	case !t.foundPeers && t.cfg.HasPeers(): // the engine has not been told about the peers yet
-		return false, now.Add(seedPoll)
+		return false, now.Add(peerPoll)
 	case t.refilling, isForeign(t.cfg.Transport):
 		return false, now.Add(t.cfg.Interval)
 	}
 	return true, time.Time{}
-}
-
-// missesSeeds reports whether a transport has seeds that have not answered.
-func missesSeeds(in transport.Transport) bool {
-	t, ok := in.(interface{ MissesSeeds() bool })
-	return ok && t.MissesSeeds()
 }
 
 // isForeign reports whether a seed is reachable but rejects the node, for example because it has a

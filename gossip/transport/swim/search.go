@@ -193,7 +193,7 @@ func (s *search) retry(limit int) int {
 	return len(missing)
 }
 
-// lastCall makes the final attempt before the node stops waiting for its seeds. It contacts the known
+// lastCall makes an extra attempt shortly before the node stops waiting for its seeds. It contacts the known
 // addresses that have not answered, even those with an exchange in flight. That exchange may have
 // begun while the address was unreachable, and may not fail in time for another attempt.
 func (s *search) lastCall() {

@@ -17,11 +17,14 @@ const (
 
 	// awaitInterval is the average time between attempts while the node waits for its seeds.
 	awaitInterval = time.Second
-	// lastCallLead is how long before the end of that wait the last attempt begins.
+	// awaitPoll is how often that wait checks whether the seeds have answered or become members.
+	awaitPoll = 50 * time.Millisecond
+	// lastCallLead is how long before the end of that wait all missing seeds are dialed afresh.
 	lastCallLead = 1500 * time.Millisecond
 )
 
-// seeds looks for the configured seeds, and reports why they failed.
+// seeds looks for the configured seeds, decides when a starting node has waited long enough for them,
+// and reports why they failed.
 type seeds struct {
 	search    *search
 	isAlone   func() bool
@@ -30,21 +33,15 @@ type seeds struct {
 	exist     bool          // Config.Join or Config.Discover is set
 	discovers bool          // Config.Discover is set
 
-	deadline  chan time.Time  // receives the end of the node's wait for its seeds; capacity 1
-	waiting   context.Context // canceled when the node is ready or the transport stops
-	markReady context.CancelFunc
-
 	mu       sync.Mutex
 	reminder stats.Reminder
 }
 
 func newSeeds(ctx context.Context, cfg *Config, env searchEnv, isAlone func() bool) *seeds {
-	s := &seeds{
+	return &seeds{
 		search: newSearch(ctx, env, cfg.Join, cfg.Discover), isAlone: isAlone, log: env.log, timeout: cfg.JoinTimeout,
-		exist: len(cfg.Join) > 0 || cfg.Discover != nil, discovers: cfg.Discover != nil, deadline: make(chan time.Time, 1),
+		exist: len(cfg.Join) > 0 || cfg.Discover != nil, discovers: cfg.Discover != nil,
 	}
-	s.waiting, s.markReady = context.WithCancel(ctx)
-	return s
 }
 
 // tryAll contacts all seeds, and returns when they have answered or failed. A lookup that outlasts
@@ -57,42 +54,50 @@ func (s *seeds) tryAll(answered func()) {
 	}
 }
 
-// awaitUntil sets the deadline of the await method. Only the first call has an effect.
-func (s *seeds) awaitUntil(deadline time.Time) {
-	select {
-	case s.deadline <- deadline:
-	default:
+// await implements Transport.AwaitSeeds. It calls over, possibly more than once, when the wait is over.
+// It retries without backoff, because a node that stops waiting serves without its cluster's data.
+//
+// The retries go on after all seeds have answered, because the node may lose them again before it
+// is synced.
+func (s *seeds) await(ctx context.Context, over func()) {
+	if !s.exist {
+		over()
+		return
+	}
+	var lastCall <-chan time.Time
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) > lastCallLead {
+		lastCall = time.After(time.Until(deadline) - lastCallLead)
+	}
+	retry, poll := time.After(jitter(awaitInterval)), time.Tick(awaitPoll)
+	for {
+		if !s.isAlone() && !s.search.anyMissing() {
+			over()
+			poll = nil
+		}
+		select {
+		case <-poll:
+		case <-retry:
+			retry = time.After(jitter(awaitInterval))
+			s.retryMissing()
+		case <-lastCall:
+			s.search.lastCall()
+			s.retryMissing()
+		case <-ctx.Done():
+			over()
+			return
+		case <-s.search.ctx.Done():
+			return
+		}
 	}
 }
 
-// await retries the missing seeds without backoff for as long as the node waits for them. A node that
-// stops waiting serves without its cluster's data, so a long backoff must not make it miss a seed that
-// has become reachable.
-func (s *seeds) await() {
-	var last time.Time
-	select {
-	case deadline := <-s.deadline:
-		last = deadline.Add(-lastCallLead)
-	case <-s.waiting.Done():
-	}
-	for isLast := time.Now().After(last); !isLast; {
-		delay := jitter(awaitInterval)
-		if left := time.Until(last); left <= delay {
-			delay, isLast = left, true
-		}
-		select {
-		case <-time.After(delay):
-		case <-s.waiting.Done():
-			return
-		}
-		if isLast {
-			s.search.lastCall()
-		}
-		if s.isAlone() {
-			s.search.begin(&attempt{scope: allAddrs})
-		} else if s.search.anyMissing() {
-			s.search.begin(&attempt{scope: awaitedAddrs})
-		}
+// retryMissing begins an attempt for the seeds that have not answered, or for all seeds if the node
+// is alone.
+func (s *seeds) retryMissing() {
+	if s.isAlone() {
+		s.search.begin(&attempt{scope: allAddrs})
+	} else if s.search.anyMissing() {
+		s.search.begin(&attempt{scope: awaitedAddrs})
 	}
 }
 
@@ -136,4 +141,16 @@ func (s *seeds) failed() []transport.SeedFailure {
 		return nil
 	}
 	return s.search.failures()
+}
+
+var _ transport.SeedWaiter = (*Transport)(nil)
+
+// AwaitSeeds retries the missing seeds about once a second until ctx is done, and dials them afresh
+// 1.5 seconds before its deadline. It returns a channel that is closed when the node has a peer and
+// [Transport.MissesSeeds] is false, or when ctx is done, unless the transport stops first. It implements
+// [transport.SeedWaiter].
+func (t *Transport) AwaitSeeds(ctx context.Context) <-chan struct{} {
+	over := make(chan struct{})
+	t.joiner.spawn(func() { t.joiner.seeds.await(ctx, sync.OnceFunc(func() { close(over) })) })
+	return over
 }

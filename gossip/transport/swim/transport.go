@@ -154,7 +154,6 @@ func (t *Transport) start(ctx context.Context) error {
 	}
 	t.conflicts.standings.start(time.Now())
 	t.wg.Go(t.joiner.run)
-	t.wg.Go(t.joiner.seeds.await)
 	t.wg.Go(func() {
 		if t.conflicts.watch() {
 			t.fail(ErrNameTaken)
@@ -291,12 +290,8 @@ func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.Next() }
 func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.Members() }
 
 // MarkReady records that the node serves clients, so that it counts as a replacement in a name
-// conflict even if it has never had a peer. It also ends the wait that [Transport.AwaitSeeds] began.
-// It implements [transport.ReadyMarker].
-func (t *Transport) MarkReady() {
-	t.conflicts.standings.markReady()
-	t.joiner.seeds.markReady()
-}
+// conflict even if it has never had a peer. It implements [transport.ReadyMarker].
+func (t *Transport) MarkReady() { t.conflicts.standings.markReady() }
 
 // Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
 // stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
@@ -355,12 +350,6 @@ func (t *Transport) FailedSeeds() []transport.SeedFailure { return t.joiner.seed
 // one IP version. Unroutable addresses do not count, unless this node advertises an address of the
 // same version.
 func (t *Transport) MissesSeeds() bool { return t.joiner.seeds.search.anyMissing() }
-
-// AwaitSeeds tells the transport that its node waits for the seeds until the deadline, or until
-// [Transport.MarkReady] is called. Meanwhile, the transport retries the missing seeds about once a
-// second, and one last time 1.5 seconds before the deadline. AwaitSeeds does not block, and only the
-// first call has an effect. A gossip.Node calls it when it starts.
-func (t *Transport) AwaitSeeds(deadline time.Time) { t.joiner.seeds.awaitUntil(deadline) }
 
 // renameContacts is how many of its former peers a renamed transport contacts.
 const renameContacts = 4

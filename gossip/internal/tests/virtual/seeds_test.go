@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -18,7 +19,7 @@ import (
 // missingSeed is a transport with a seed that never answers.
 type missingSeed struct{ *memnet.Endpoint }
 
-func (missingSeed) MissesSeeds() bool { return true }
+func (missingSeed) AwaitSeeds(ctx context.Context) <-chan struct{} { return ctx.Done() }
 
 // startWithSeeds starts a node that has seeds, although its transport is in memory.
 func startWithSeeds(t *testing.T, name string, tr transport.Transport, joinTimeout time.Duration) *fixture.Node {
@@ -97,6 +98,34 @@ func TestSyncedWhenFoundLate(t *testing.T) {
 		net.Heal()
 		if err := young.Synced(t.Context()); err != nil || young.Map.Len() != 100 {
 			t.Errorf("Synced returned %v with %d keys, want nil with 100", err, young.Map.Len())
+		}
+	})
+}
+
+// lateSeed is a transport whose wait for its seeds ends when the test says so.
+type lateSeed struct {
+	*memnet.Endpoint
+	over chan struct{}
+}
+
+func (s lateSeed) AwaitSeeds(context.Context) <-chan struct{} { return s.over }
+
+// Two empty nodes wait for a seed. They also wait for its state, even if the transport ends the wait in
+// the same instant in which it lists the seed.
+func TestSyncedWithLastSeed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, over := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}}), make(chan struct{})
+		a := startWithSeeds(t, "a", lateSeed{newEndpoint(t, net, "a"), over}, time.Hour)
+		startWithSeeds(t, "b", lateSeed{newEndpoint(t, net, "b"), over}, time.Hour)
+		time.Sleep(time.Minute)
+		if a.Status().Synced {
+			t.Fatal("the node is synced before its transport has ended the wait")
+		}
+		newEndpoint(t, net, "seed") // it never answers
+		close(over)
+		time.Sleep(time.Second)
+		if a.Status().Synced {
+			t.Error("the node is synced without an answer from the seed")
 		}
 	})
 }
