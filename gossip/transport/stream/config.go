@@ -55,6 +55,10 @@ type Config struct {
 	// but it must return when ctx is done, because Close waits for it.
 	Dial func(ctx context.Context, peer string) (net.Conn, error)
 
+	// OnDial, if set, receives the result of each attempt to connect to a peer, including the
+	// handshake. It is called concurrently and must not block.
+	OnDial func(peer string, err error)
+
 	// Deliver receives each incoming message and takes ownership of msg. It is required. It is
 	// called concurrently and may call methods of [Links]. While it blocks, nothing more is read
 	// from that connection. It must return when the node shuts down, because Close waits for it.

@@ -25,6 +25,9 @@ func (l *Links) redial(k *link) {
 // dial makes one attempt to connect, after the backoff from the previous one.
 func (l *Links) dial(k *link) {
 	err := l.attempt(k)
+	if l.cfg.OnDial != nil && l.ctx.Err() == nil {
+		l.cfg.OnDial(k.peer, err)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k.dialing = false
