@@ -95,6 +95,7 @@ func (x *exchange) receive() error {
 		}
 		return fmt.Errorf("swim: %w", mlwire.ErrSelf)
 	}
+	x.s.onMessage(msg)
 	x.s.withScreen(func(s *screen) { x.msg, x.corrections = s.incoming(msg) })
 	return nil
 }

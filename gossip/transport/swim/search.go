@@ -65,11 +65,13 @@ type seedName struct {
 	text string
 	list func(context.Context) ([]string, error) // nil for a host
 
-	lookup   chan struct{} // closed when the lookup in flight ends; nil if there is none
-	resolved bool          // a lookup has ended, and the fields below hold the latest result
-	names    []*seedName
-	addrs    []*seedAddr
-	err      error
+	lookup     chan struct{} // closed when the lookup in flight ends; nil if there is none
+	resolved   bool          // a lookup has ended, and the fields below hold the latest result
+	names      []*seedName
+	addrs      []*seedAddr
+	err        error
+	resolvedAt time.Time
+	known      []*seedAddr // the latest addrs that were not empty
 }
 
 // A seedAddr is an address of one or more hosts.
@@ -78,6 +80,7 @@ type seedAddr struct {
 	own      bool          // this node listens there, so it is never contacted
 	exchange chan struct{} // closed when the latest exchange ends; nil after that
 	latest   greeting
+	latestAt time.Time
 }
 
 // A scope says which addresses an attempt contacts.
@@ -228,6 +231,7 @@ func (s *search) visit(p pass, n *seedName) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		n.lookup, n.resolved, n.names, n.addrs, n.err = nil, true, namesFor(texts, n.names), addrs, err
+		n.resolvedAt = time.Now()
 		for _, next := range n.names {
 			s.visit(p, next)
 		}
@@ -236,6 +240,9 @@ func (s *search) visit(p pass, n *seedName) {
 				s.addrs[at.addr] = at
 			}
 			addrs[i] = s.addrs[at.addr]
+		}
+		if len(addrs) > 0 {
+			n.known = addrs
 		}
 		for _, i := range rand.Perm(len(addrs)) {
 			if s.choose(p.attempt, n, addrs[i]) {
@@ -312,7 +319,7 @@ func (s *search) contact(p pass, at *seedAddr) {
 		}
 		s.mu.Lock()
 		if at.exchange == done {
-			at.exchange, at.latest = nil, g
+			at.exchange, at.latest, at.latestAt = nil, g, time.Now()
 		} else if g.answered { // a failure is outdated once lastCall has begun another exchange
 			at.latest = g
 		}
@@ -426,25 +433,59 @@ func (s *search) others() (list []netip.AddrPort) {
 func (s *search) failures() (list []transport.SeedFailure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, f := range s.failuresOf(func(*seedName) bool { return true }, func(*seedAddr) bool { return true }) {
+		list = append(list, f.SeedFailure)
+	}
+	return list
+}
+
+// A seedFailure is a failure and its time, which is zero while a name's first lookup is in flight.
+type seedFailure struct {
+	transport.SeedFailure
+	at time.Time
+}
+
+// missing is like failures, but omits the machines that have answered at any address, that are live
+// members, or that are excused. A name that no longer resolves is excused if one of its last addresses is.
+func (s *search) missing(isExcused func(netip.AddrPort) bool) []seedFailure {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isMissing := func(at *seedAddr) bool { return !s.hasAnswered(at) && !isExcused(at.addr) }
+	return s.failuresOf(func(n *seedName) bool {
+		if n.err != nil && len(n.known) > 0 {
+			return !slices.ContainsFunc(n.known, func(at *seedAddr) bool { return isExcused(at.addr) })
+		}
+		// A host whose addresses are all unusable is not worth waiting for, but is still missing.
+		isAnswered := func(at *seedAddr) bool { return !isMissing(at) }
+		return !s.isCovered(n, isAnswered) || !slices.ContainsFunc(n.addrs, isAnswered)
+	}, isMissing)
+}
+
+// failuresOf returns the failures of the selected names and addresses. The caller holds s.mu.
+func (s *search) failuresOf(wantName func(*seedName) bool, wantAddr func(*seedAddr) bool) (list []seedFailure) {
 	seen := map[*seedAddr]bool{}
 	for _, seed := range s.seeds {
-		unresolved := ""
+		unresolved, resolvedAt := "", time.Time{}
 		for _, n := range flatten(seed) {
+			if !wantName(n) {
+				continue
+			}
 			if unresolved == "" {
-				unresolved = n.lookupFailure(seed.text)
+				unresolved, resolvedAt = n.lookupFailure(seed.text), n.resolvedAt
 			}
 			for _, at := range n.addrs {
-				if g := at.latest; g.cause != "" && !seen[at] {
+				if g := at.latest; g.cause != "" && !seen[at] && wantAddr(at) {
 					seen[at] = true
-					list = append(list, transport.SeedFailure{Seed: seed.text, Addr: at.addr.String(), Cause: g.cause, Foreign: g.foreign})
+					f := transport.SeedFailure{Seed: seed.text, Addr: at.addr.String(), Cause: g.cause, Foreign: g.foreign}
+					list = append(list, seedFailure{f, at.latestAt})
 				}
 			}
 		}
 		if unresolved != "" {
-			list = append(list, transport.SeedFailure{Seed: seed.text, Cause: unresolved})
+			list = append(list, seedFailure{transport.SeedFailure{Seed: seed.text, Cause: unresolved}, resolvedAt})
 		}
 	}
-	slices.SortFunc(list, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(list, func(a, b seedFailure) int { return strings.Compare(a.String(), b.String()) })
 	return list
 }
 

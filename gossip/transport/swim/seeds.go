@@ -3,8 +3,8 @@ package swim
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -33,6 +33,8 @@ type seeds struct {
 	exist     bool          // Config.Join or Config.Discover is set
 	discovers bool          // Config.Discover is set
 
+	awaited atomic.Bool // see isAwaited
+
 	mu       sync.Mutex
 	reminder stats.Reminder
 }
@@ -54,16 +56,21 @@ func (s *seeds) tryAll(answered func()) {
 	}
 }
 
-// await implements Transport.AwaitSeeds. It calls over, possibly more than once, when the wait is over.
+// await implements Transport.AwaitSeeds. It calls over when the wait is over.
 // It retries without backoff, because a node that stops waiting serves without its cluster's data.
 //
 // The retries go on after all seeds have answered, because the node may lose them again before it
 // is synced.
 func (s *seeds) await(ctx context.Context, over func()) {
-	if !s.exist {
+	end := sync.OnceFunc(func() {
+		s.awaited.Store(false)
 		over()
+	})
+	if !s.exist {
+		end()
 		return
 	}
+	s.awaited.Store(true)
 	var lastCall <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) > lastCallLead {
 		lastCall = time.After(time.Until(deadline) - lastCallLead)
@@ -71,7 +78,7 @@ func (s *seeds) await(ctx context.Context, over func()) {
 	retry, poll := time.After(jitter(awaitInterval)), time.Tick(awaitPoll)
 	for {
 		if !s.isAlone() && !s.search.anyMissing() {
-			over()
+			end()
 			poll = nil
 		}
 		select {
@@ -83,7 +90,7 @@ func (s *seeds) await(ctx context.Context, over func()) {
 			s.search.lastCall()
 			s.retryMissing()
 		case <-ctx.Done():
-			over()
+			end()
 			return
 		case <-s.search.ctx.Done():
 			return
@@ -101,31 +108,24 @@ func (s *seeds) retryMissing() {
 	}
 }
 
-// explain logs why this node is alone, with backoff.
+// isAwaited reports whether the node is waiting for its seeds.
+func (s *seeds) isAwaited() bool { return s.awaited.Load() }
+
+// explain logs, with backoff, that this node is alone because it has nobody to contact. That is normal
+// for the first node of a cluster. Seeds that fail are problems, which the diagnosis logs.
 func (s *seeds) explain() {
-	failures, anyOther := s.search.failures(), len(s.search.others()) > 0
+	anyOther := len(s.search.failures())+len(s.search.others()) > 0
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case anyOther && len(failures) == 0 || !s.reminder.IsDue(time.Now()):
+	case anyOther || !s.reminder.IsDue(time.Now()):
 	case !s.exist:
 		s.log.Info("swim: there are no seeds: waiting for others to join")
-	case len(failures) == 0 && s.discovers:
+	case s.discovers:
 		s.log.Info("swim: Discover found no other node: waiting for others to join")
-	case len(failures) == 0:
-		s.log.Info("swim: all seeds are this node itself: waiting for others to join")
 	default:
-		s.log.Warn("swim: cannot join the cluster through any seed: serving alone, trying again", "seeds", describe(failures))
+		s.log.Info("swim: all seeds are this node itself: waiting for others to join")
 	}
-}
-
-// describe returns the failures on one line.
-func describe(failures []transport.SeedFailure) string {
-	lines := make([]string, len(failures))
-	for i, f := range failures {
-		lines[i] = f.String()
-	}
-	return strings.Join(lines, "; ")
 }
 
 // recordJoined records that this node has live peers.
@@ -151,6 +151,11 @@ var _ transport.SeedWaiter = (*Transport)(nil)
 // [transport.SeedWaiter].
 func (t *Transport) AwaitSeeds(ctx context.Context) <-chan struct{} {
 	over := make(chan struct{})
-	t.joiner.spawn(func() { t.joiner.seeds.await(ctx, sync.OnceFunc(func() { close(over) })) })
+	t.joiner.spawn(func() {
+		t.joiner.seeds.await(ctx, func() {
+			t.diagnosis.review() // a node that serves alone can say why from the start
+			close(over)
+		})
+	})
 	return over
 }

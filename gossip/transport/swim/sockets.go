@@ -57,9 +57,10 @@ type sockets struct {
 	dedup    *mlwire.Dedup
 	probes   *probeTable
 
-	// These call f, unless the transport has stopped. They are set by attach.
-	withRouter func(f func(*router))
-	withScreen func(f func(*screen))
+	// These are set by attach, and do nothing once the transport has stopped.
+	withRouter func(f func(*router)) // calls f
+	withScreen func(f func(*screen)) // calls f
+	onMessage  func(msg []byte)      // sees each message that arrives on a membership connection
 
 	// These are nil if the node has no certificate.
 	tls        *tls.Config
@@ -150,7 +151,7 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 
 // attach connects the sockets to the components that are created after them.
 func (s *sockets) attach(peers *roster.Roster, d *delegate) {
-	s.roster, s.withRouter, s.withScreen = peers, d.withRouter, d.withScreen
+	s.roster, s.withRouter, s.withScreen, s.onMessage = peers, d.withRouter, d.withScreen, d.hear
 }
 
 // run starts reading. It passes link connections to serve, and all other connections and packets to

@@ -60,6 +60,8 @@ type Transport struct {
 	roster    *roster.Roster
 	joiner    *joiner
 	conflicts *conflicts
+	problems  *problemList
+	diagnosis *diagnosis
 	inbox     *inbox.Inbox
 	outbox    *outbox
 	links     *stream.Links
@@ -104,6 +106,7 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	t.meta = meta.Encode(t.incarnation, cfg.Format)
 	t.log, t.count = t.logs.Logger(), stats.New(t.logs)
 	t.cfg.Logger = t.log // only the queue may call the user's handler
+	t.problems = newProblemList(t.log)
 	t.delegate = &delegate{to: t}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if err := t.start(ctx); err != nil {
@@ -131,6 +134,7 @@ func (t *Transport) start(ctx context.Context) error {
 		return err
 	}
 	t.newComponents()
+	t.diagnosis = t.newDiagnosis()
 	t.socks.attach(t.roster, t.delegate)
 	list, err := memberlist.Create(t.memberlistConfig())
 	if err != nil {
@@ -154,6 +158,7 @@ func (t *Transport) start(ctx context.Context) error {
 	}
 	t.conflicts.standings.start(time.Now())
 	t.wg.Go(t.joiner.run)
+	t.wg.Go(func() { t.diagnosis.run(t.ctx) })
 	t.wg.Go(func() {
 		if t.conflicts.watch() {
 			t.fail(ErrNameTaken)

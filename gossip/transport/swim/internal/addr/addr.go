@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 )
 
@@ -215,16 +217,29 @@ func IsOwn(a, bound, advertised netip.AddrPort) bool {
 	if a.Addr().IsLoopback() || a.Addr().IsUnspecified() {
 		return true
 	}
-	ifs, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, i := range ifs {
-		if p, err := netip.ParsePrefix(i.String()); err == nil && p.Addr().Unmap() == a.Addr() {
-			return true
+	return slices.Contains(interfaceAddrs(), a.Addr())
+}
+
+// FindRemote returns the least of the addresses that do not belong to this machine, if there are any.
+func FindRemote(addrs []netip.AddrPort) (remote netip.AddrPort, ok bool) {
+	local := sync.OnceValue(interfaceAddrs)
+	for _, a := range addrs {
+		if ip := a.Addr(); !ip.IsLoopback() && !ip.IsUnspecified() && !slices.Contains(local(), ip) && (!ok || a.Compare(remote) < 0) {
+			remote, ok = a, true
 		}
 	}
-	return false
+	return remote, ok
+}
+
+// interfaceAddrs returns the addresses of this machine's interfaces, or nil if they are unavailable.
+func interfaceAddrs() (ips []netip.Addr) {
+	ifs, _ := net.InterfaceAddrs()
+	for _, i := range ifs {
+		if p, err := netip.ParsePrefix(i.String()); err == nil {
+			ips = append(ips, p.Addr().Unmap())
+		}
+	}
+	return ips
 }
 
 // IsUnroutable reports whether the cause of a failed dial is that this machine has no route, source

@@ -330,6 +330,7 @@ func TestJoinFails(t *testing.T) {
 				t.Errorf("%v: Foreign = %v, want the opposite", f, f.Foreign)
 			}
 		}
+		testutil.Eventually(t, "the failure is logged", func() bool { return len(logs.lines("serving alone, trying again")) > 0 })
 		before := node.Counters()["joins_failed"]
 		testutil.Eventually(t, "there were more attempts", func() bool { return node.Counters()["joins_failed"] > before+2*uint64(len(want)) })
 		logged := logs.lines("serving alone, trying again")
