@@ -62,6 +62,11 @@ type Status struct {
 	// It is empty if the node has found other members or has no seeds.
 	FailedSeeds []transport.SeedFailure
 
+	// Problems lists what currently keeps this node from working with the rest of its cluster, such as
+	// a seed that does not answer or a member that cannot be dialed. It is empty on a healthy node. The
+	// node also logs each problem. With a custom transport, it needs a [transport.Diagnoser].
+	Problems []transport.Problem
+
 	// Links is the number of open connections that carry live updates.
 	Links int
 
@@ -168,6 +173,9 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 		}
 	}
 	s.FailedSeeds = n.failedSeeds()
+	if t, ok := n.transport.(transport.Diagnoser); ok {
+		s.Problems = t.Problems()
+	}
 	s.Zone, s.Unreachable = n.cfg.Zone, n.router.Unreachable()
 	s.Store = StoreStatus(n.store.Status())
 	for source, err := range n.reloads.Results() {
@@ -223,7 +231,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Stats: s.Stats, Spaces: s.Spaces, CatchUp: s.CatchUp, Store: persist.Status(s.Store), Clean: s.Clean, Synced: s.Synced,
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
 		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
-		Zone: s.Zone, Unreachable: s.Unreachable, Lag: s.Lag, LaggingPeers: map[string]Lag{},
+		Zone: s.Zone, Unreachable: s.Unreachable, Problems: s.Problems, Lag: s.Lag, LaggingPeers: map[string]Lag{},
 
 		Members:     n.members(),
 		Replicas:    replicas,

@@ -99,6 +99,10 @@ type View struct {
 	// FailedSeeds is the member's [Status.FailedSeeds].
 	FailedSeeds []transport.SeedFailure
 
+	// Problems is the member's [Status.Problems]. It is nil if the member's release or transport does
+	// not report problems, and otherwise not nil even if it is empty.
+	Problems []transport.Problem
+
 	// FailedReloads is the member's [Status.FailedReloads].
 	FailedReloads []ReloadFailure
 
@@ -185,6 +189,9 @@ func (n *Node) ownView() View {
 		News: n.monitor.Delay(s.ClockAhead), Lacks: s.Pending, Lag: s.Lag, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
 		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, Writers: writers,
 		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: n.strangers(),
+	}
+	if _, ok := n.transport.(transport.Diagnoser); ok {
+		v.Problems = append([]transport.Problem{}, s.Problems...)
 	}
 	v.RecentStrangers = n.monitor.RecentStrangers(v.Strangers)
 	for _, m := range n.members() {

@@ -57,6 +57,7 @@ func TestAlarms(t *testing.T) {
 		{Name: "eve", State: "alive", Error: "no answer"},
 		{Name: "fay", State: "suspect", Writers: 2, Lacks: 7, Lag: gossip.Lag{Versions: 7, Time: time.Minute}},
 		{Name: "gus", State: "alive", FailedSeeds: []transport.SeedFailure{{Seed: "x", Cause: "refused"}}, FailedReloads: []gossip.ReloadFailure{{Source: "tls", Cause: "bad file"}}},
+		{Name: "hal", State: "alive", Problems: []transport.Problem{{Kind: transport.ProblemLink, Text: "gus is not at y:1"}}},
 	}
 	repaired := []gossip.View{
 		{Name: "amy", State: "alive", Members: []gossip.ViewMember{{Name: "dan", State: "failed"}}},
@@ -66,12 +67,14 @@ func TestAlarms(t *testing.T) {
 		{Name: "eve", State: "left"},
 		{Name: "fay", State: "alive", Lacks: 7},
 		{Name: "gus", State: "alive"},
+		{Name: "hal", State: "alive", Problems: []transport.Problem{}, FailedSeeds: []transport.SeedFailure{{Seed: "eve", Cause: "refused"}}},
 	}
 	checkPage(t, listen(t, serveViews(t, faulty)),
 		"The clock of amy is 1 h behind.", "amy cannot reach bob. Check the network between them.", "Tombstone collection is waiting for old,",
 		"bob is catching up from amy.", "bob cannot write to its disk and is rejecting writes: no space left on device",
 		"cid rejected 2 messages", "the space s is full there", "map at cid and counter at eve", "dan is down", "eve is not responding: no answer",
-		"fay has missed a probe", "Writes on fay are throttled", "fay is 1 min behind", "It could not join x: refused", "gus cannot reload tls: bad file")
+		"fay has missed a probe", "Writes on fay are throttled", "fay is 1 min behind", "It could not join x: refused", "gus cannot reload tls: bad file",
+		"hal reports: gus is not at y:1")
 	checkPage(t, listen(t, serveViews(t, repaired, nil)), "Cannot query the node that serves this page: status 502", `class="stale"`)
 
 	dom := browser(t, "--dump-dom", listen(t, serveViews(t, faulty, nil, repaired)))

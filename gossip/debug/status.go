@@ -58,6 +58,9 @@ type Status struct {
 	// FailedSeeds says why each seed failed. It is set only while the node has found no other
 	// member.
 	FailedSeeds []string `json:"failed_seeds,omitempty"`
+	// Problems lists what keeps the node from working with the rest of its cluster. See
+	// [gossip.Status].
+	Problems []Problem `json:"problems,omitempty"`
 	// FailedReloads names each source of configuration whose latest reload failed, with the cause.
 	// See [gossip.Config.Reload].
 	FailedReloads []string `json:"failed_reloads,omitempty"`
@@ -66,6 +69,16 @@ type Status struct {
 	Collection Collection `json:"collection"`
 	// Store describes the on-disk state. It is nil unless Config.Dir is set.
 	Store *Store `json:"store,omitempty"`
+}
+
+// Problem describes a lasting fault with a node's seeds, links, or address.
+type Problem struct {
+	// Kind classifies the problem. See gossip/docs/monitoring.md.
+	Kind string `json:"kind"`
+	// Addr is the host:port that the problem is about, or the seed if it did not resolve.
+	Addr string `json:"addr"`
+	// Text describes the problem, including the address and the cause.
+	Text string `json:"text"`
 }
 
 // Lag describes how far a node is behind. See [gossip.Status].
@@ -168,6 +181,9 @@ func status(n *gossip.Node) Status {
 	}
 	for _, seed := range s.FailedSeeds {
 		out.FailedSeeds = append(out.FailedSeeds, seed.String())
+	}
+	for _, p := range s.Problems {
+		out.Problems = append(out.Problems, Problem{Kind: string(p.Kind), Addr: p.Addr, Text: p.Text})
 	}
 	for _, f := range s.FailedReloads {
 		out.FailedReloads = append(out.FailedReloads, f.String())

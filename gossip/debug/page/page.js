@@ -58,6 +58,11 @@ const byName = (a, b) => compare(a.Name, b.Name)
 const isUnhealthy = node => node.level === 'bad' || node.level === 'wait'
 const isLagging = node => milliseconds(node.Lag?.Time) >= 5000
 
+// problemNames holds the short names of the kinds in View.Problems.
+const problemNames = new Map(Object.entries({
+  alone: 'Failed to join', isolated: 'Isolated', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', seed: 'Seed missing'
+}))
+
 // findProblems returns the current faults, most urgent first. Each has a level, a short name for its
 // kind, the names of the affected nodes, and a sentence. A problem must end with its fault, so none may
 // depend on a cumulative counter.
@@ -86,7 +91,9 @@ function findProblems (nodes) {
       if (s.Full) say('bad', 'Space full', `${name} has no room for new data: the space ${s.Space} is full there, with ${count(s.Updates - s.Tombstones - s.Expired, 'key')} and ${count(s.Bytes, 'byte')}.`)
       if (s.Conflict && here.some(n => s.Conflict.endsWith(` at ${n.Name}`))) say('bad', 'Type conflict', `The space ${s.Space} has conflicting model types: ${s.Type} at ${name} and ${s.Conflict}.`)
     }
-    for (const s of node.FailedSeeds || []) say('bad', 'Failed to join', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
+    for (const p of node.Problems || []) say(p.Kind === 'seed' ? 'wait' : 'bad', problemNames.get(p.Kind) || 'Network problem', `${name} reports: ${p.Text}`)
+    // A node that reports problems includes its failed seeds, unless they may just be starting.
+    for (const s of (!node.Problems && node.FailedSeeds) || []) say('bad', 'Failed to join', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
     for (const f of node.FailedReloads || []) say('bad', 'Reload failing', `${name} cannot reload ${f.Source}: ${f.Cause}`)
     if (node.RecentStrangers) say('wait', 'Foreign traffic', `In the last minute, ${name} rejected ${count(node.RecentStrangers, 'message')} from nodes with a different key or cluster name.`)
     if (node.State === 'suspect') say('wait', 'Suspect', `${name} has missed a probe, and may be down.`)

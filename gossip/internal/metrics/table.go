@@ -29,6 +29,7 @@ type Snapshot struct {
 	Waiting, WaitingFor         []string
 	Zone                        string
 	Unreachable                 []string
+	Problems                    []transport.Problem
 	Lag                         engine.Lag
 	LaggingPeers                map[string]engine.Lag
 
@@ -155,6 +156,19 @@ var nodeMetrics = []metric{
 		[]string{"zone"}, func(s *Snapshot, emit emitFunc) { emit(1, s.Zone) }),
 	gauge("failed_seeds", "Seed addresses through which this node failed to join; 0 when it has other members.",
 		func(s *Snapshot) float64 { return float64(s.FailedSeeds) }),
+	family("problems", "Current problems with seeds, links, and addresses, by kind, up to 10 of each. The log and the status name the causes.",
+		[]string{"kind"}, func(s *Snapshot, emit emitFunc) {
+			counts := map[transport.ProblemKind]int{
+				transport.ProblemAlone: 0, transport.ProblemIsolated: 0, transport.ProblemLink: 0,
+				transport.ProblemLoopback: 0, transport.ProblemName: 0, transport.ProblemSeed: 0,
+			}
+			for _, p := range s.Problems {
+				counts[p.Kind]++
+			}
+			for kind, n := range counts {
+				emit(float64(n), string(kind))
+			}
+		}),
 	gauge("replicas", "Replicas (node incarnations) that this node tracks.",
 		func(s *Snapshot) float64 { return float64(s.Replicas) }),
 	gauge("retired_nodes", "Node names with a retired incarnation: the node left, was retired, or restarted.",
