@@ -76,6 +76,7 @@ routes:
                                   counts toward the majority needed to collect
                                   tombstones, and no daemon waits for its writes
   GET /readyz                     503 until the daemon has the keys that the others had
+  GET /readyz?verbose             the same, with a line for each problem with seeds and peers
                                   when it started, then 200. Also 200 without -join, or
                                   if no -join address responds for -join-timeout. Until
                                   then, listings, backups, conditional writes, and a GET

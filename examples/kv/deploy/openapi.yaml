@@ -333,8 +333,18 @@ paths:
       summary: Check that the daemon has caught up with the cluster
       description: It also succeeds without `-join`, or once no `-join` address has responded for `-join-timeout`.
       security: []
+      parameters:
+        - name: verbose
+          in: query
+          description: If present, a line for each of the daemon's problems follows `ok`.
+          allowEmptyValue: true
+          schema: {$ref: "#/components/schemas/Flag"}
       responses:
-        "200": {$ref: "#/components/responses/OK"}
+        "200":
+          description: The daemon has caught up. Without `verbose`, the body is exactly `ok`.
+          content:
+            text/plain:
+              schema: {type: string, pattern: "^ok"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Refused"}
 
@@ -715,6 +725,16 @@ components:
           description: Why each `-join` address failed, while the daemon is alone.
           type: array
           items: {type: string}
+        problems:
+          description: What keeps this daemon from working with the rest of its cluster.
+          type: array
+          items:
+            type: object
+            required: [kind, addr, text]
+            properties:
+              kind: {type: string, description: "`alone`, `isolated`, `link`, `loopback`, `name`, or `seed`. Later releases may add kinds."}
+              addr: {type: string, description: The address that the problem is about.}
+              text: {type: string, description: "The problem, with its address and cause."}
         failed_reloads:
           description: The files that could not be reloaded, with the causes.
           type: array

@@ -105,7 +105,7 @@ func checkKeys(c *contract, d *daemon) {
 
 func checkViews(c *contract, d *daemon) {
 	for _, path := range []string{
-		"/healthz", "/readyz", "/metrics", "/v1/status", "/v1/members", "/v1/backup", "/nodes",
+		"/healthz", "/readyz", "/readyz?verbose", "/metrics", "/v1/status", "/v1/members", "/v1/backup", "/nodes",
 		"/?space=kv&key=empty&node=full", "/page.js", "/page.css",
 		"/explain?space=kv&key=empty&node=full", "/explain?space=kv&key=missing",
 		"/spaces/kv?cut=1KiB", "/spaces/kv?prefix=a&limit=1&writers=true",

@@ -44,13 +44,14 @@ func runCommand(t *testing.T, args ...string) (stdout, stderr string, code int) 
 	return out.String(), errs.String(), code
 }
 
-// The status shows the zone, the lag of this daemon and its peers, and the unreachable members.
+// The status shows the zone, the lag of this daemon and its peers, the unreachable members, and the problems.
 func TestStatusRowsNetwork(t *testing.T) {
 	got := fmt.Sprint(statusRows(debug.Status{
 		Zone: "east", Lag: &debug.Lag{Versions: 7, Seconds: 1.5}, Unreachable: []string{"c", "d"},
+		Problems:     []debug.Problem{{Kind: "seed", Addr: "x:1", Text: "x:1 is silent"}},
 		LaggingPeers: map[string]debug.Lag{"b": {Versions: 900, Seconds: 30}},
 	}))
-	want := "[zone east] [behind by 7 versions, 1.5 s] [lagging peer b: 900 versions, 30.0 s] [unreachable c, d]"
+	want := "[zone east] [behind by 7 versions, 1.5 s] [lagging peer b: 900 versions, 30.0 s] [unreachable c, d] [problem x:1 is silent]"
 	if !strings.Contains(got, want) {
 		t.Errorf("rows = %s, want them to contain %s", got, want)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 func (c *caller) members(ctx context.Context) error {
@@ -65,6 +66,11 @@ func statusRows(s debug.Status) [][]string {
 	}
 	addIfSet("unreachable", strings.Join(s.Unreachable, ", "))
 	addIfSet("not joined", strings.Join(s.FailedSeeds, ", "))
+	for _, p := range s.Problems {
+		if p.Kind != string(transport.ProblemAlone) { // which repeats a failed seed
+			addIfSet("problem", p.Text)
+		}
+	}
 	addIfSet("conflict", keys.Conflict)
 	if keys.Tombstones > 0 || keys.Expired > 0 {
 		addIfSet("waiting for", strings.Join(s.Collection.WaitingFor, ", "))

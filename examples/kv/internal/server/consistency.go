@@ -11,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // syncTimeout is how long a request waits for the daemon to catch up. It is longer than the default
@@ -20,9 +21,19 @@ const syncTimeout = 8 * time.Second
 
 // ready reports whether this daemon has caught up with the cluster. It does not wait, because load
 // balancers probe with short timeouts.
+//
+// A daemon with problems can still be ready. It lists them only on request, because clients compare the
+// body with "ok".
 func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
-	if h.awaitSynced(w, r, 0) {
-		h.health(w, r)
+	if !h.awaitSynced(w, r, 0) {
+		return
+	}
+	h.health(w, r)
+	if r.URL.Query().Has("verbose") {
+		for _, p := range h.node.Status().Problems {
+			fmt.Fprintf(w, "\n%s: %s", p.Kind, p.Text)
+		}
+		fmt.Fprintln(w)
 	}
 }
 
@@ -41,15 +52,26 @@ func (h *handler) awaitSynced(w http.ResponseWriter, r *http.Request, wait time.
 	if err == nil {
 		return true
 	}
-	switch seeds := h.node.Status().FailedSeeds; {
-	case errors.Is(err, gossip.ErrClosed), h.shutdown.Err() != nil:
+	if errors.Is(err, gossip.ErrClosed) || h.shutdown.Err() != nil {
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
-	case len(seeds) > 0:
-		writeUnavailable(w, busyRetry, fmt.Sprintf("this daemon is not caught up: it has not found the others at its -join addresses: %v", seeds))
-	default:
-		writeUnavailable(w, busyRetry, "this daemon is still catching up with the cluster")
+	} else {
+		writeUnavailable(w, busyRetry, whyNotSynced(h.node.Status()))
 	}
 	return false
+}
+
+// whyNotSynced explains why a daemon has not caught up.
+func whyNotSynced(s gossip.Status) string {
+	causes := []string{"this daemon is still catching up with the cluster"}
+	if len(s.FailedSeeds) > 0 {
+		causes[0] = fmt.Sprintf("this daemon is not caught up: it has not found the others at its -join addresses: %v", s.FailedSeeds)
+	}
+	for _, p := range s.Problems {
+		if p.Kind != transport.ProblemAlone { // which repeats a failed seed
+			causes = append(causes, p.Text)
+		}
+	}
+	return strings.Join(causes, "; ")
 }
 
 const (

@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // serveBehind serves the API of a node whose only seed is down. Calling catchUp starts that seed,
@@ -198,5 +200,34 @@ func TestConfirmWithoutPeers(t *testing.T) {
 		if code, body, _ := kvtest.Do(t, "GET", url, nil, api.TokenHeader, tt.token); code != tt.want {
 			t.Errorf("%s: %s: got %d %s, want %d", api.TokenHeader, tt.token, code, body, tt.want)
 		}
+	}
+}
+
+// A daemon that serves alone is ready, and says why it is alone wherever an operator may look.
+func TestProblemsAreShown(t *testing.T) {
+	t.Parallel()
+	const seed = "bad name" // a seed from Discover is rejected without a lookup
+	discover := func(context.Context) ([]string, error) { return []string{seed}, nil }
+	base, _ := serveConfig(t, newConfig(t, gossip.Config{Discover: discover, JoinTimeout: time.Millisecond}))
+	for path, want := range map[string]string{
+		"/readyz?verbose": "ok\nalone: ", "/v1/status": `"problems"`, "/nodes": `"alone"`,
+	} {
+		gossiptest.Eventually(t, path+" names the seed", func() error {
+			if code, body, _ := kvtest.Do(t, "GET", base+path, nil); code != 200 || !strings.Contains(string(body), want) || !strings.Contains(string(body), seed) {
+				return fmt.Errorf("got %d %s, want %q and the seed", code, body, want)
+			}
+			return nil
+		})
+	}
+	if code, body, _ := kvtest.Do(t, "GET", base+"/readyz", nil); code != 200 || string(body) != "ok" {
+		t.Errorf("GET /readyz = %d %q, want 200 and exactly ok", code, body)
+	}
+}
+
+// A daemon that cannot catch up because of a problem names that problem.
+func TestWhyNotSynced(t *testing.T) {
+	const text = "cannot connect to b at x:1"
+	if got := whyNotSynced(gossip.Status{Problems: []transport.Problem{{Kind: transport.ProblemLink, Text: text}}}); !strings.Contains(got, text) {
+		t.Errorf("whyNotSynced = %q, want it to contain %q", got, text)
 	}
 }

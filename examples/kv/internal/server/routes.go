@@ -41,7 +41,7 @@ var routes = []route{
 	{Route{"POST", "/v1/members/{name}/retire", nil}, (*handler).retire},
 	{Route{"POST", "/v1/join", []string{"addr"}}, (*handler).join},
 	{Route{"GET", healthPath, nil}, (*handler).health},
-	{Route{"GET", readyPath, nil}, (*handler).ready},
+	{Route{"GET", readyPath, []string{"verbose"}}, (*handler).ready},
 	{Route{"GET", "/metrics", nil}, (*handler).serveMetrics},
 	{Route{"GET", "/", []string{"space", "key", "node"}}, (*handler).servePage},
 	{Route{"GET", "/page.js", nil}, (*handler).servePage},
