@@ -18,12 +18,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding to scrapes"
       - alert: NodeAlone
-        expr: scuttlebutt_failed_seeds > 0
+        expr: scuttlebutt_failed_seeds > 0 unless ignoring (kind) scuttlebutt_problems{kind="alone"} == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot reach any of its seeds"
           description: The node is isolated and serves only its own state. Its log says why each address in Config.Join failed.
+      - alert: NodeHasProblem
+        expr: scuttlebutt_problems{kind!="alone"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} has a problem of the kind {{ $labels.kind }}"
+          description: Its log, status, and debug page name the address and the cause.
       - alert: NodeBehind
         expr: scuttlebutt_pending > 0 or scuttlebutt_synced == 0
         for: 10m

@@ -101,3 +101,33 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: a, counter: reject_key}
             exp_annotations: {summary: "a is rejecting messages that use a different key or cluster name"}
+  # The only seed of a is down for good, that of b has left, and c is of an earlier release. A seed of d
+  # never answers. The only peer of e crashes, and restarts after two minutes.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_failed_seeds{node="a"}', values: "1x10"}
+      - {series: 'scuttlebutt_problems{node="a",kind="alone"}', values: "1x10"}
+      - {series: 'scuttlebutt_failed_seeds{node="b"}', values: "1x10"}
+      - {series: 'scuttlebutt_problems{node="b",kind="alone"}', values: "0x10"}
+      - {series: 'scuttlebutt_failed_seeds{node="c"}', values: "1x10"}
+      - {series: 'scuttlebutt_problems{node="d",kind="seed"}', values: "1x10"}
+      - {series: 'scuttlebutt_failed_seeds{node="e"}', values: "0x3 1 1 1 0x3"}
+      - {series: 'scuttlebutt_problems{node="e",kind="alone"}', values: "0x4 1 1 0x3"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: NodeAlone
+        exp_alerts:
+          - exp_labels: {severity: critical, node: a}
+            exp_annotations:
+              summary: a cannot reach any of its seeds
+              description: &alone The node is isolated and serves only its own state. Its log says why each address in Config.Join failed.
+          - exp_labels: {severity: critical, node: c}
+            exp_annotations: {summary: c cannot reach any of its seeds, description: *alone}
+      - {eval_time: 4m, alertname: NodeHasProblem, exp_alerts: []}
+      - eval_time: 6m
+        alertname: NodeHasProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, node: d, kind: seed}
+            exp_annotations:
+              summary: d has a problem of the kind seed
+              description: Its log, status, and debug page name the address and the cause.
