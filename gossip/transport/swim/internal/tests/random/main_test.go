@@ -17,7 +17,7 @@ var (
 	seedsFlag   = flag.Uint64("seeds", 4, "number of seeds")
 	roundsFlag  = flag.Int("rounds", 2, "number of rounds of faults in each run")
 	pauseFlag   = flag.Duration("pause", 2*time.Minute, "longest wait during a fault, in virtual time; RemoveAfter is at most half of it")
-	historyFlag = flag.Bool("history", false, "print every change in every member list")
+	historyFlag = flag.Bool("history", false, "print the logs, and every change in every member list")
 )
 
 func TestMain(m *testing.M) { fixture.Main(m) }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -38,6 +39,9 @@ func (p *process) start() error {
 	hooks.Listen, hooks.Dial = p.host.listen, p.host.dial
 	p.cfg.Name, p.cfg.Bind, p.cfg.Format, p.cfg.MaxStream = p.name, p.addr.String(), uint8(message.Formats-1), 16<<20
 	p.metadata = p.id + "/0"
+	if *historyFlag {
+		p.cfg.Logger = slog.New(slog.NewTextHandler(p, nil))
+	}
 
 	var err error
 	if p.transport, err = swim.Start(context.Background(), p.cfg); err == nil {
@@ -62,6 +66,13 @@ func (p *process) start() error {
 	p.observers.Go(func() { p.recordEvents(event) })
 	p.observers.Go(func() { p.recordMembers(event) })
 	return nil
+}
+
+// Write adds a line of the transport's log to the history.
+func (p *process) Write(line []byte) (int, error) {
+	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
+	p.history.notef("    %s logs %s", p.id, text)
+	return len(line), nil
 }
 
 // checkStop checks the reason for which the process stopped by itself.
