@@ -105,15 +105,18 @@ var allowedImports = map[string][]string{
 	"gossip/transport/swim/internal/stats":    {"gossip/internal/logqueue"},
 	"gossip/transport/swim/internal/testhook": {"gossip/transport/swim/internal/certs", "gossip/transport/swim/internal/mlwire", "gossip/transport/swim/internal/roster"},
 	"gossip/transport/swim/internal/tests":    {},
-	"gossip/transport/transporttest":          {"gossip/internal/testutil", "gossip/transport"},
-	"gossip/wire":                             {"clock", "gossip/message", "model"},
-	"model":                                   {"clock"},
-	"model/internal/index":                    {},
-	"model/internal/sequence":                 {},
-	"model/internal/testhost":                 {"clock", "model"},
-	"model/internal/tests":                    {},
-	"model/internal/value":                    {},
-	"model/modeltest":                         {"clock", "model"},
+
+	"gossip/transport/swim/internal/tests/random": {},
+
+	"gossip/transport/transporttest": {"gossip/internal/testutil", "gossip/transport"},
+	"gossip/wire":                    {"clock", "gossip/message", "model"},
+	"model":                          {"clock"},
+	"model/internal/index":           {},
+	"model/internal/sequence":        {},
+	"model/internal/testhost":        {"clock", "model"},
+	"model/internal/tests":           {},
+	"model/internal/value":           {},
+	"model/modeltest":                {"clock", "model"},
 }
 
 // thirdParty maps the import path prefix of each third-party module to the directories whose
