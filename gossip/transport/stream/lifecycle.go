@@ -13,6 +13,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
+// maxDials limits the dials in flight, including their handshakes. Further ones wait. Kept links are
+// exempt, so that peers that do not answer cannot hold them up.
+const maxDials = 64
+
 // redial starts dialing a peer, unless it is connected or already being dialed. The caller holds
 // l.mu.
 func (l *Links) redial(k *link) {
@@ -49,7 +53,7 @@ func (l *Links) dial(k *link) {
 
 func (l *Links) attempt(k *link) error {
 	l.mu.Lock()
-	wait := time.Until(k.retry)
+	wait, kept := time.Until(k.retry), k.kept
 	l.mu.Unlock()
 	timer := time.NewTimer(max(wait, 0))
 	defer timer.Stop()
@@ -57,6 +61,14 @@ func (l *Links) attempt(k *link) error {
 	case <-timer.C:
 	case <-l.ctx.Done():
 		return l.ctx.Err()
+	}
+	if !kept {
+		select {
+		case l.dials <- struct{}{}:
+			defer func() { <-l.dials }()
+		case <-l.ctx.Done():
+			return l.ctx.Err()
+		}
 	}
 	l.mu.Lock()
 	connected := k.conn != nil // the peer may have dialed in the meantime

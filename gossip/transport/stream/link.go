@@ -34,6 +34,17 @@ type link struct {
 	wake    chan struct{} // capacity 1; tells the writer that conn or failed has changed
 }
 
+// isUnused reports whether the link has no connection, and none is being opened.
+func (k *link) isUnused() bool { return k.conn == nil && !k.dialing && !k.writing }
+
+// isOnDemand reports whether this node has opened the link, or is opening it, and neither end keeps it.
+func (k *link) isOnDemand() bool {
+	if k.conn == nil {
+		return !k.kept && !k.isUnused()
+	}
+	return !k.kept && k.conn.dialed && !k.conn.wanted
+}
+
 // outgoing is a queued message.
 type outgoing struct {
 	msg    []byte
@@ -86,6 +97,34 @@ func (l *Links) evictLink() bool {
 		l.detach(victim)
 		l.wg.Go(c.retire)
 	}
+	return true
+}
+
+// maxOnDemand is the number of links that a node opens on demand before new ones replace old ones.
+// Gossip goes to random peers, and would otherwise connect all pairs.
+const maxOnDemand = 32
+
+// makeRoomOnDemand reports whether there is room to open a link on demand. If necessary, it closes the
+// least recently used one, provided that it has been idle for minIdle. The caller holds l.mu.
+func (l *Links) makeRoomOnDemand(minIdle time.Duration) bool {
+	var victim *link
+	n := 0
+	for _, k := range l.links {
+		if !k.isOnDemand() {
+			continue
+		}
+		if n++; !k.writing && !k.dialing && (victim == nil || k.lastUsed.Before(victim.lastUsed)) {
+			victim = k
+		}
+	}
+	if n < maxOnDemand {
+		return true
+	}
+	if victim == nil || time.Since(victim.lastUsed) < minIdle {
+		return false
+	}
+	l.retireConn(victim)
+	l.forget(victim)
 	return true
 }
 

@@ -27,6 +27,7 @@ type Links struct {
 	ctx    context.Context // canceled when Close begins
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // all goroutines
+	dials  chan struct{}  // has an element for each dial in flight, except those of kept links
 
 	compressor *compressor
 	pool       bufferPool
@@ -54,7 +55,7 @@ func New(cfg Config) (*Links, error) {
 		return nil, err
 	}
 	l := &Links{cfg: cfg.withDefaults(), logs: logqueue.New(cfg.Logger), compressor: comp, links: map[string]*link{}, conns: map[net.Conn]uint64{}, changed: make(chan struct{}, 1), rekeyAfter: rekeyBytes}
-	l.keys = keysOf(cfg)
+	l.keys, l.dials = keysOf(cfg), make(chan struct{}, maxDials)
 	if l.instance = cfg.Instance; l.instance == (instance{}) {
 		_, _ = rand.Read(l.instance[:]) // never fails
 	}
@@ -99,6 +100,8 @@ func (l *Links) send(peer string, m outgoing) error {
 	} else if k == nil || len(k.queue) >= l.cfg.SendQueue || len(k.queue) > 0 && k.bytes+m.size > l.cfg.SendBytes {
 		l.count.inc(dropSendFull)
 		return fmt.Errorf("stream: to %s: %w", peer, transport.ErrQueueFull)
+	} else if k.isUnused() {
+		l.makeRoomOnDemand(l.cfg.Timeout / timeoutTicks) // unlike a packet, a message opens a link in any case
 	}
 	k.queue = append(k.queue, m)
 	k.bytes += m.size

@@ -18,7 +18,8 @@ const packetFlags = compressedFlag | heartbeatFlag
 
 // SendPacket queues a packet for Config.DeliverPacket of a peer, connecting if necessary. The packet
 // is dropped unless the peer has the given Config.Instance. Packets may fill only half of the send
-// queue. In all other respects, SendPacket is like [Links.Send].
+// queue. If this node has 32 links that it opened on demand, a new one replaces the least recently
+// used, and SendPacket fails if all are busy. In all other respects, it is like [Links.Send].
 func (l *Links) SendPacket(peer string, to [16]byte, packet []byte) error {
 	return l.send(peer, outgoing{msg: packet, size: len(packet), packetFor: (*instance)(&to)})
 }
@@ -26,10 +27,14 @@ func (l *Links) SendPacket(peer string, to [16]byte, packet []byte) error {
 // admitPacket returns an error if a link, which may be nil, has no room for a packet. The caller
 // holds l.mu.
 func (l *Links) admitPacket(k *link, peer string) error {
-	if k == nil || 2*len(k.queue) >= l.cfg.SendQueue {
-		return fmt.Errorf("stream: packet to %s: %w", peer, transport.ErrQueueFull)
+	switch {
+	case k == nil, 2*len(k.queue) >= l.cfg.SendQueue:
+	case !k.isUnused(), l.makeRoomOnDemand(0):
+		return nil
+	default:
+		l.forget(k)
 	}
-	return nil
+	return fmt.Errorf("stream: packet to %s: %w", peer, transport.ErrQueueFull)
 }
 
 // appendPacket adds a packet to the write buffer, unless it is meant for another process.
