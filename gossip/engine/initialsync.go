@@ -9,7 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// maxConcurrentQueries is the maximum number of members that a starting or leaving node queries at a time.
+// maxConcurrentQueries is the maximum number of members that a starting or leaving node queries at a
+// time. It is also the number of unanswered exchanges at which any node backs off; see [Engine.spareQueries].
 const maxConcurrentQueries = 16
 
 // initialSync is the state of the initial sync. See "Catching up" in gossip/docs/membership.md.
@@ -229,15 +230,16 @@ func (e *Engine) queryMembers(now time.Time, out *Output) {
 
 // querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted
 // returns true, beginning at a random index. Exchanges that are already in progress count toward
-// the limit.
+// the limit, and it starts no more than [Engine.spareQueries] allows.
 func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool, out *Output) {
 	if len(all) == 0 {
 		return
 	}
-	first, left := e.cfg.Rand.Intn(len(all)), maxConcurrentQueries
-	for i := 0; i < len(all) && left > 0; i++ {
+	first, left, spare := e.cfg.Rand.Intn(len(all)), maxConcurrentQueries, e.spareQueries(now)
+	for i := 0; i < len(all) && left > 0 && spare > 0; i++ {
 		if p := all[(first+i)%len(all)]; p.state == PeerAlive && wanted(p) {
 			if left--; !e.isBusy(now, p) {
+				spare--
 				e.startExchange(now, p, out)
 			}
 		}

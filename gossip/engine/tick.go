@@ -59,10 +59,11 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.updateBridge(now, &out)
 	p, alone := e.chooseRoundPeer(now)
 	e.rounds.Start(now, alone)
-	if p != nil {
+	if p != nil && (e.spareQueries(now) > 0 || now.Sub(e.lastRound).Abs() >= e.cfg.Interval) {
+		e.lastRound = now
 		e.startExchange(now, p, &out)
 	}
-	if p != nil && e.rounds.Interval() < e.cfg.Interval && !e.broadcast.isLinked() {
+	if p != nil && e.rounds.Interval() < e.cfg.Interval && !e.broadcast.isLinked() && e.spareQueries(now) > 0 {
 		if p = e.choosePartner(now, 1); p != nil {
 			e.startExchange(now, p, &out)
 		}

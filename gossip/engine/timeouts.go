@@ -10,6 +10,12 @@ import (
 func (e *Engine) recordReply(now time.Time, p *peer, exchange uint64) {
 	x := p.outgoing
 	isLate := x == nil || x.id != exchange
+	if delay := e.replyTimeout(p); exchange > p.lastReplied && !p.isStreamPeer() {
+		if !isLate {
+			delay = now.Sub(x.lastActive)
+		}
+		e.replyDelay = max(delay, (e.replyDelay+delay)/2)
+	}
 	switch {
 	case exchange <= p.lastReplied:
 	case isLate:
@@ -50,6 +56,21 @@ func (e *Engine) isBusy(now time.Time, p *peer) bool {
 		return true
 	}
 	return x != nil && (!x.done || x.expectsPull) && now.Sub(x.lastActive) < e.replyTimeout(p)
+}
+
+// spareQueries returns how many more exchanges this node may start beyond one round per Interval. Each
+// unanswered SYN to a live peer takes up one, until it is presumed lost. That takes longer while other
+// answers are late, so a node in an overloaded cluster sends less instead of trying more peers.
+func (e *Engine) spareQueries(now time.Time) int {
+	spare := maxConcurrentQueries
+	for _, p := range e.peers.active {
+		x := p.outgoing
+		if x != nil && x.theirs == nil && p.state == PeerAlive && !p.isStreamPeer() &&
+			now.Sub(x.lastActive) < max(e.replyTimeout(p), 2*e.replyDelay) {
+			spare--
+		}
+	}
+	return spare
 }
 
 // expireExchanges ends the exchanges and digests that have timed out, drops silent non-members, and
