@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -27,6 +28,13 @@ const (
 	// minUnpinged is the number of unanswered requests after which a node searches for a peer that it
 	// cannot ping. Fewer may just have been lost.
 	minUnpinged = 3
+	// maxUnrouted is the number of silent peers without a route that a node probes at a time. When a node
+	// is overloaded, most peers seem silent.
+	maxUnrouted = 4
+	// A search costs every member some messages, so the wait before one grows by searchDelayPerMember
+	// for each member, up to maxSearchDelay. The time between the searches of Probe grows without limit.
+	searchDelayPerMember = 100 * time.Millisecond
+	maxSearchDelay       = 30 * time.Second
 	// forgetAfter is how long a router remembers a search, and a peer that answers on no path.
 	forgetAfter = time.Minute
 )
@@ -42,6 +50,11 @@ type probeState struct {
 }
 
 func (s *probeState) isUnreachable() bool { return s.proofs >= minProofs }
+
+// hasIgnored reports whether pings have gone unanswered on all paths for d.
+func (s *probeState) hasIgnored(now time.Time, d time.Duration) bool {
+	return !s.unanswered.IsZero() && now.Sub(s.unanswered) >= d
+}
 
 func (s *probeState) recordReply(now time.Time, epoch uint64) {
 	if epoch != s.epoch && !s.isUnreachable() {
@@ -69,41 +82,65 @@ func (r *Router) Probe(unconnected []string) {
 	for _, name := range unconnected {
 		r.expectReply(now, name)
 	}
-	for name, p := range r.peers {
-		if c := r.contact(name); c.Member && now.Sub(p.active) < forgetAfter {
-			r.probe(now, c, p)
-		} else {
-			delete(r.peers, name)
+	if !r.probed.IsZero() && now.Sub(r.probed) > ProbeInterval+minPatience {
+		r.holdFrom = now // this node is slow
+	}
+	r.probed = now
+	delay := max(time.Duration(r.livePeers())*searchDelayPerMember, probeAfter)
+	maySearch := now.Sub(r.holdFrom) >= delay
+	for _, name := range r.chooseProbed(now) {
+		p := r.peers[name]
+		if maySearch && p.probes.hasIgnored(now, min(delay, maxSearchDelay)) && !now.Before(p.nextSearch) {
+			r.holdFrom = now
+			r.scheduleSearch(now, p)
 		}
+		r.probe(now, r.contact(name), p)
 	}
 }
 
-// probe continues to probe one peer. r.mu is held.
+// chooseProbed ends an interval for all peers, and returns those to probe in the next one: the silent
+// peers that have a route, and the others that have been silent the longest. r.mu is held.
+func (r *Router) chooseProbed(now time.Time) (names []string) {
+	var unrouted []string
+	for name, p := range r.peers {
+		c := r.contact(name)
+		if !c.Member || now.Sub(p.active) >= forgetAfter {
+			delete(r.peers, name)
+			continue
+		}
+		if p.since.IsZero() || now.Sub(p.since) < probeAfter {
+			continue
+		}
+		switch p.probes.endInterval(now); {
+		case p.route != nil:
+			names = append(names, name)
+		case c.Failed.IsZero() && (c.ReadsAsk || p.requests >= minUnpinged):
+			unrouted = append(unrouted, name)
+		}
+	}
+	slices.SortFunc(unrouted, func(a, b string) int {
+		return cmp.Or(r.peers[a].since.Compare(r.peers[b].since), cmp.Compare(a, b))
+	})
+	return append(names, unrouted[:min(len(unrouted), maxUnrouted)]...)
+}
+
+// probe pings one peer, if that is due. r.mu is held.
 func (r *Router) probe(now time.Time, c engine.Contact, p *silentPeer) {
 	s := &p.probes
-	if p.since.IsZero() || now.Sub(p.since) < probeAfter {
-		return
-	}
-	s.endInterval(now)
-	canPing := c.ReadsAsk
-	if p.route == nil && (!c.Failed.IsZero() || !canPing && p.requests < minUnpinged) {
-		return
-	}
-	if !s.unanswered.IsZero() && now.Sub(s.unanswered) >= probeAfter && !now.Before(p.nextSearch) {
-		r.scheduleSearch(now, p)
-	}
 	if now.Before(s.next) {
 		return
 	}
 	if s.isUnreachable() {
 		s.next = now.Add(slowProbeInterval)
 	}
+	if c.ReadsAsk {
+		r.ping(c.Life, false)
+		if p.route != nil || !s.unanswered.IsZero() { // this opens a connection, and usually a datagram was just lost
+			r.ping(c.Life, true)
+		}
+	}
 	if s.unanswered.IsZero() {
 		s.unanswered = now
-	}
-	if canPing {
-		r.ping(c.Life, false)
-		r.ping(c.Life, true)
 	}
 	if p.route != nil {
 		r.sendAlong(p.route, opPing, nil)

@@ -21,9 +21,9 @@ const (
 	// searchTick is the time between two checks for searches that are due.
 	searchTick = 50 * time.Millisecond
 
-	// Searches for one peer are at least minBackoff apart, or backoffPerMember for each member if
-	// that is longer, so that the searches that a node forwards don't grow with the cluster. The time
-	// doubles after each of the first maxDoublings.
+	// A node's searches are backoffPerMember apart for each member, so that the searches that a node
+	// forwards don't grow with the cluster. Those for one peer are also at least minBackoff apart, and
+	// their distance doubles after each of the first maxDoublings.
 	minBackoff       = 500 * time.Millisecond
 	backoffPerMember = 10 * time.Millisecond
 	maxDoublings     = 3
@@ -61,7 +61,12 @@ type Router struct {
 	mu         sync.Mutex // taken before core.Mu, and after the ordering lock
 	peers      map[string]*silentPeer
 	lastSearch uint64
-	seen       map[searchID]time.Time // the searches that this node has forwarded recently
+	searched   time.Time // when that search began
+	probed     time.Time // the latest call of Probe
+	// holdFrom is when Probe last scheduled a search, or this node last saw a sign of overload. Probe
+	// schedules no search for a while after that.
+	holdFrom time.Time
+	seen     map[searchID]time.Time // the searches that this node has forwarded recently
 }
 
 // A silentPeer is a peer that has not replied directly since this node sent it a request, or since one
@@ -164,10 +169,7 @@ func (r *Router) keepWaiting(now time.Time, name string, p *silentPeer) {
 
 // scheduleSearch makes Run search for a peer at the given time. r.mu is held.
 func (r *Router) scheduleSearch(at time.Time, p *silentPeer) {
-	reader := r.cfg.Core.Mu.RLock()
-	members := r.cfg.Core.Engine.LivePeers()
-	r.cfg.Core.Mu.RUnlock(reader)
-	backoff := max(minBackoff, time.Duration(members)*backoffPerMember) << min(p.searches, maxDoublings)
+	backoff := max(minBackoff, time.Duration(r.livePeers())*backoffPerMember) << min(p.searches, maxDoublings)
 	p.searchAt, p.nextSearch = at, at.Add(backoff)
 	p.searches++
 	core.Signal(r.wake)
@@ -196,6 +198,9 @@ func (r *Router) Run() {
 func (r *Router) startSearch(now time.Time) (more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if now.Sub(r.searched) < time.Duration(r.livePeers())*backoffPerMember {
+		return true
+	}
 	var targets []string
 	for name, p := range r.peers {
 		switch {
@@ -209,7 +214,7 @@ func (r *Router) startSearch(now time.Time) (more bool) {
 	}
 	if len(targets) > 0 {
 		slices.Sort(targets)
-		r.lastSearch++
+		r.lastSearch, r.searched = r.lastSearch+1, now
 		r.flood(packet{Op: opSearch, From: r.self(), Path: []string{r.cfg.Name}, ID: r.lastSearch, Targets: targets})
 	}
 	return more
@@ -228,6 +233,9 @@ func (r *Router) Receive(m *engine.Message) (handled bool, err error) {
 	case provesContact(m.Kind):
 		r.mu.Lock()
 		defer r.mu.Unlock()
+		if p := r.peers[m.From.Node]; p != nil && p.route == nil && p.probes.hasIgnored(time.Now(), probeAfter) {
+			r.holdFrom = time.Now() // the peer was only slow, and so may the others be
+		}
 		delete(r.peers, m.From.Node)
 	case isRequest(m):
 		r.mu.Lock()
@@ -263,6 +271,11 @@ func (r *Router) contact(name string) engine.Contact {
 	defer r.cfg.Core.Mu.RUnlock(r.cfg.Core.Mu.RLock())
 	c, _ := r.cfg.Core.Engine.Contact(name)
 	return c
+}
+
+func (r *Router) livePeers() int {
+	defer r.cfg.Core.Mu.RUnlock(r.cfg.Core.Mu.RLock())
+	return r.cfg.Core.Engine.LivePeers()
 }
 
 func (r *Router) self() clock.Replica {
