@@ -189,6 +189,10 @@ func IsProbeReply(msg []byte) bool {
 // IsUser reports whether an outgoing packet starts with a user message.
 func IsUser(msg []byte) bool { return firstPart(msg)[0] == typeUser }
 
+// IsGossip reports whether an outgoing packet holds only membership changes, which any member can use.
+// memberlist puts any other message first.
+func IsGossip(msg []byte) bool { return isChange(firstPart(msg)) }
+
 // firstPart strips the checksum and the compound header from a packet's message.
 func firstPart(msg []byte) []byte {
 	msg = stripChecksum(msg)
