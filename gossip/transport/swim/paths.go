@@ -18,6 +18,7 @@ import (
 //	doubted -> blocked  checks were echoed over the link, but not over UDP
 //	doubted -> direct   a check was echoed over UDP
 //	blocked -> direct   likewise
+//	blocked -> doubted  UDP was so late on some path that the echoes may still come
 //	direct  -> unknown  another path became blocked, so this one may have too
 //	any     -> unknown  the peer failed, left, or restarted, or its detour is no longer used
 type pathState uint8
@@ -33,6 +34,10 @@ const (
 	blockedMisses = 3 // missing echoes that make a path blocked
 	warningMisses = 6 // and that make it worth a warning
 	maxCheckShift = 6 // the time between checks doubles this often
+
+	// lagFactor is how much longer than its lag a node waits for UDP. All of its UDP packets wait in one
+	// queue, whereas each link has its own reader, so on a slow node the links are far ahead.
+	lagFactor = 16
 )
 
 // path is the state for one peer.
@@ -42,14 +47,24 @@ type path struct {
 	since       time.Time // when the path became doubted or direct
 	used        time.Time // when a packet last took the detour
 
-	checks    int // sent over the link
-	misses    int // echoes that arrived over the link
+	checks    int       // sent over the link
+	misses    int       // echoes that arrived over the link
+	missed    time.Time // when the first of those did
 	nextCheck time.Time
+	rtt       time.Duration // of the latest echo over the link
+
+	heardStamp time.Duration // of the peer's latest check that arrived over the link
+	heard      time.Time     // when it did
 
 	anchor   bool      // see pathTable
+	anchored time.Time // when the peer was first asked for a test
 	tested   time.Time // when the peer was last asked to test this node's address
 	reported time.Time // when it last reported success
 }
+
+// slowRoundTrips is the number of round trips over the link that a node allows for an echo over UDP,
+// and for a test. A link that is slow is a sign that the peer is.
+const slowRoundTrips = 4
 
 // pathTable tracks to which peers UDP works, and concludes how others can reach this node.
 //
@@ -60,11 +75,13 @@ type pathTable struct {
 	start   time.Time
 	period  time.Duration // between reviews, and between the first checks of a path
 	timeout time.Duration // Config.TCPTimeout
+	lag     lagMeter      // of the reviews, and of UDP behind the links
 
 	mu        sync.Mutex
 	direct    map[string]*path
 	detours   map[string]*path // doubted and blocked
 	voided    time.Time        // when the direct paths were last forgotten
+	tried     time.Time        // when the latest trial began
 	lacksUDP  bool             // the latest verdict's lacksUDP
 	isRelayed bool             // the latest verdict has relays
 }
@@ -73,7 +90,29 @@ func newPathTable(cfg *Config) *pathTable {
 	return &pathTable{
 		start: time.Now(), period: max(min(cfg.ProbeTimeout/2, cfg.TCPTimeout/8), time.Millisecond), timeout: cfg.TCPTimeout,
 		direct: map[string]*path{}, detours: map[string]*path{},
+		lag: lagMeter{limit: cfg.TCPTimeout / 4, halfLife: cfg.TCPTimeout / 4},
 	}
+}
+
+// isSlow reports whether this node has recently been too slow to take on optional work.
+func (t *pathTable) isSlow() bool { return t.lag.current() > t.period }
+
+// allowance returns how much longer than usual UDP may take, because this node is slow.
+func (t *pathTable) allowance() time.Duration { return lagFactor * t.lag.current() }
+
+// patience returns the least time to wait for a peer's echo over UDP, or for its test.
+func (t *pathTable) patience(p *path) time.Duration { return slowRoundTrips*p.rtt + t.allowance() }
+
+// beginTrial reports whether this node may open a link only to check a path. Trials are far enough
+// apart that each link is closed before the next one, unless its path is blocked.
+func (t *pathTable) beginTrial() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Since(t.tried) < t.timeout || t.isSlow() {
+		return false
+	}
+	t.tried = time.Now()
+	return true
 }
 
 // lookup returns the path to a peer, or nil if it is unknown. The caller holds t.mu.
@@ -137,11 +176,22 @@ func (t *pathTable) nextCheck(peer roster.Peer, linked bool) (stamp time.Duratio
 	return now.Sub(t.start), true
 }
 
-// hurryCheck brings the next check forward, because a UDP packet from the peer has arrived.
-func (t *pathTable) hurryCheck(peer roster.Peer) {
+// recordCheck records a check from a peer. One that arrives over UDP brings this node's next check
+// forward, and shows how far UDP is behind the link.
+func (t *pathTable) recordCheck(peer roster.Peer, stamp time.Duration, overLink bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p, soon := t.lookup(peer), time.Now().Add(t.period); p != nil && soon.Before(p.nextCheck) {
+	p, now := t.lookup(peer), time.Now()
+	switch {
+	case p == nil:
+		return
+	case overLink:
+		p.heardStamp, p.heard = stamp, now
+		return
+	case !p.heard.IsZero() && stamp <= p.heardStamp:
+		t.recordLate(now.Sub(p.heard) + p.heardStamp - stamp)
+	}
+	if soon := now.Add(t.period); soon.Before(p.nextCheck) {
 		p.nextCheck = soon
 	}
 }
@@ -156,12 +206,28 @@ func (t *pathTable) recordEcho(peer roster.Peer, stamp time.Duration, overLink b
 	case p == nil || p.state == pathDirect || stamp < p.since.Sub(t.start):
 		return 0
 	case overLink:
-		p.misses++
+		p.rtt = min(time.Since(t.start)-stamp, t.timeout)
+		if p.misses++; p.misses == 1 {
+			p.missed = time.Now()
+		}
 		return p.misses
+	case p.misses > 0: // if UDP has just returned, the check is more recent than the first miss
+		t.recordLate(min(time.Since(p.missed), time.Since(t.start)-stamp))
 	}
 	delete(t.detours, peer.Node.Name)
 	t.direct[peer.Node.Name] = &path{incarnation: p.incarnation, state: pathDirect, since: time.Now()}
 	return 0
+}
+
+// recordLate records that a packet over UDP was behind its copy over the link. The paths whose echoes
+// may be just as late no longer count as blocked. The caller holds t.mu.
+func (t *pathTable) recordLate(by time.Duration) {
+	t.lag.observe(by)
+	for _, p := range t.detours {
+		if p.state == pathBlocked && time.Since(p.missed) < lagFactor*min(by, t.lag.limit) {
+			p.state, p.anchor, p.tested = pathDoubted, false, time.Time{}
+		}
+	}
 }
 
 // recordReached records that a peer has connected to this node's advertised address.
@@ -205,7 +271,7 @@ func (t *pathTable) review(linked func(name string) (roster.Peer, bool)) (v verd
 			continue
 		}
 		v.check = append(v.check, peer)
-		if p.state == pathDoubted && p.misses >= blockedMisses {
+		if p.state == pathDoubted && p.misses >= blockedMisses && now.Sub(p.missed) >= t.patience(p) {
 			p.state, broke = pathBlocked, true
 		}
 		if p.state == pathBlocked {
@@ -240,7 +306,7 @@ func (t *pathTable) isToBlame(now time.Time, blocked []candidate) bool {
 		if t.lacksUDP { // otherwise two nodes could keep deferring to each other
 			return len(c.peer.Details.Relays) == 0
 		}
-		return !c.peer.Details.LacksUDP && now.Sub(c.since) >= t.timeout/2
+		return !c.peer.Details.LacksUDP && now.Sub(c.since) >= t.timeout/2+t.allowance()
 	})
 }
 
@@ -266,6 +332,9 @@ func (t *pathTable) chooseAnchors(now time.Time, blocked []candidate, v *verdict
 		}
 		names = append(names, c.peer.Node.Name)
 		if c.tested.IsZero() {
+			c.anchored = now
+		}
+		if now.Sub(c.anchored) <= t.patience(c.path) && c.reported.Before(c.anchored) {
 			unreached = unreached || t.isRelayed // until the first test has had its time
 		} else {
 			unreached = unreached || now.Sub(c.reported) > t.timeout

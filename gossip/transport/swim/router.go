@@ -2,6 +2,7 @@ package swim
 
 import (
 	"context"
+	"math/rand/v2"
 	"net/netip"
 	"sync"
 	"time"
@@ -56,16 +57,27 @@ func (r *router) route(msg []byte, to memberlist.Address) (udp bool) {
 	if addr, _ := netip.ParseAddrPort(to.Addr); !ok || addr != p.Addr {
 		return true
 	}
-	state, lacksUDP := r.paths.state(p), r.publisher.current().LacksUDP
-	switch {
-	case state == pathDirect:
+	state := r.paths.state(p)
+	lacksUDP := r.publisher.current().LacksUDP
+	if state == pathDirect || lacksUDP && r.redirect(p, msg) || !r.detour(p, msg) {
 		return true
-	case state == pathUnknown && !p.Details.LacksUDP && !lacksUDP && !r.isLinked(p):
-		return true // a link costs more than finding out from a probe
 	}
-	r.detour(p, msg)
 	// If a request arrived first over UDP, the peer would also answer that way.
 	return state != pathBlocked && !lacksUDP
+}
+
+// redirect sends gossip to a random neighbor instead of a peer without a link, and reports whether it
+// did. memberlist has picked the peer at random too, and the kept links connect all nodes.
+func (r *router) redirect(p roster.Peer, msg []byte) bool {
+	if !mlwire.IsGossip(msg) || p.State != transport.Alive || len(p.Details.Relays) > 0 || r.isLinked(p) {
+		return false
+	}
+	kept := r.links.Links(nil)
+	if len(kept) == 0 {
+		return false
+	}
+	neighbor, ok := r.find(kept[rand.IntN(len(kept))].Peer)
+	return ok && r.sendLink(neighbor, msg)
 }
 
 // resend repeats a probe that has had no answer.
@@ -75,18 +87,29 @@ func (r *router) resend(name string, ping []byte) {
 	}
 }
 
-// detour sends a packet without UDP, and checks whether that is necessary.
-func (r *router) detour(p roster.Peer, msg []byte) {
-	r.paths.doubt(p, 0)
+// detour sends a packet without UDP, and checks whether that is necessary. It reports whether it has
+// queued the packet.
+func (r *router) detour(p roster.Peer, msg []byte) (sent bool) {
 	linked := r.isLinked(p)
-	r.check(p, linked)
-	if linked || !r.relay(p, msg) {
-		r.sendLink(p, msg)
+	if !linked && len(p.Details.Relays) == 0 && !r.needsLink(p) {
+		return false
 	}
+	r.paths.doubt(p, 0)
+	r.check(p, linked)
+	return !linked && r.relay(p, msg) || r.sendLink(p, msg)
 }
 
-func (r *router) sendLink(p roster.Peer, msg []byte) {
-	_ = r.links.SendPacket(p.Node.Name, incarnationOf(p), msg) // packets may be lost
+// needsLink reports whether a packet to a peer is worth a new link. That takes evidence that UDP does
+// not work. A late answer is none: links would slow down an overloaded cluster further, and so cause
+// more late answers.
+func (r *router) needsLink(p roster.Peer) bool {
+	return r.paths.state(p) == pathBlocked || (p.Details.LacksUDP || r.publisher.current().LacksUDP) && !r.paths.isSlow()
+}
+
+// sendLink sends a packet over the link to a peer, which it opens if necessary. It reports whether it
+// has queued the packet, which may still be lost.
+func (r *router) sendLink(p roster.Peer, msg []byte) bool {
+	return r.links.SendPacket(p.Node.Name, incarnationOf(p), msg) == nil
 }
 
 func (r *router) sendUDP(p roster.Peer, msg []byte) {
@@ -139,9 +162,15 @@ func (r *router) isBusyWith(name string) bool {
 	return ok && r.paths.state(p) == pathBlocked && r.isLinked(p) && r.links.IsReceiving(name)
 }
 
-// noteTCPProbe warns if UDP keeps failing with a peer that cannot be sent checks.
+// noteTCPProbe handles a probe that only a TCP connection has answered. Checks can tell whether UDP is
+// blocked or just late, but they need a link. If the peer cannot be sent checks, noteTCPProbe warns
+// once UDP has failed repeatedly.
 func (r *router) noteTCPProbe(name string) {
-	if _, ok := r.find(name); !ok && r.socks.probes.history(name).tcpOnly >= blockedMisses {
+	switch p, ok := r.find(name); {
+	case ok && !r.isLinked(p) && r.paths.beginTrial():
+		r.paths.doubt(p, 0)
+		r.links.Connect(name)
+	case !ok && r.socks.probes.history(name).tcpOnly >= blockedMisses:
 		r.warnings.lacksUDP(name, 1)
 	}
 }
@@ -164,7 +193,7 @@ func (r *router) deliver(from string, packet []byte) {
 		return
 	}
 	if known { // the peer has had no answer over UDP, unless the packet crossed a recent echo
-		r.paths.doubt(p, max(r.socks.probeTimeout, 2*r.socks.probes.history(from).rtt))
+		r.paths.doubt(p, max(r.socks.probeTimeout, 2*r.socks.probes.history(from).rtt)+r.paths.allowance())
 	}
 	r.socks.admit(msg, addr)
 }
@@ -178,12 +207,11 @@ func (r *router) handle(c control, overLink bool) {
 	switch c.kind {
 	case kindCheck:
 		echo := control{kind: kindEcho, stamp: c.stamp, name: r.name}.encode()
-		if overLink {
+		if r.paths.recordCheck(p, c.stamp, overLink); overLink {
 			r.sendLink(p, echo)
-			return
+		} else {
+			r.sendUDP(p, echo)
 		}
-		r.sendUDP(p, echo)
-		r.paths.hurryCheck(p)
 	case kindEcho:
 		if r.paths.recordEcho(p, c.stamp, overLink) == blockedMisses-1 {
 			r.socks.sessions.Retire(p.Addr) // the peer may have lost the session
@@ -224,7 +252,8 @@ func (r *router) run() {
 	defer ticker.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case due := <-ticker.C:
+			r.paths.lag.observe(time.Since(due))
 			r.review()
 		case <-r.ctx.Done():
 			return

@@ -30,6 +30,8 @@ type Network struct {
 	listeners map[netip.AddrPort]*listener
 	sockets   map[netip.AddrPort]*PacketConn
 	delays    map[netip.AddrPort]time.Duration
+
+	tcpLag, udpLag time.Duration // see SetLag
 }
 
 // NewNetwork returns an empty network.
@@ -42,6 +44,14 @@ func (n *Network) SetDelay(addr netip.AddrPort, d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delays[addr] = d
+}
+
+// SetLag delays all data that is sent from now on, even on open connections, as if every receiver were
+// slow to read it.
+func (n *Network) SetLag(tcp, udp time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tcpLag, n.udpLag = tcp, udp
 }
 
 // NewAddr returns an address that the network has not handed out before.
@@ -102,6 +112,7 @@ func (n *Network) DialFrom(ctx context.Context, dialer netip.AddrPort, addr stri
 	}
 	there, back := n.newQueue(), n.newQueue()
 	there.delay, back.delay = delay, delay
+	there.streamLag, back.streamLag = &n.tcpLag, &n.tcpLag
 	l.backlog = append(l.backlog, &conn{mu: &n.mu, local: to, remote: from, in: there, out: back})
 	l.changed.Broadcast()
 	return &conn{mu: &n.mu, local: from, remote: to, in: back, out: there}, nil
@@ -119,6 +130,8 @@ type queue struct {
 	size    int
 	delay   time.Duration // in addition to Latency
 	closed  bool          // by the reader
+
+	streamLag *time.Duration // a further delay; nil if the queue holds packets, which may overtake each other
 }
 
 // chunk is one write, one packet, or the end of a stream.
@@ -134,7 +147,10 @@ func (n *Network) newQueue() *queue { return &queue{changed: sync.NewCond(&n.mu)
 func (q *queue) push(c chunk) {
 	c.data, c.arrival = bytes.Clone(c.data), time.Now().Add(Latency+q.delay)
 	at := len(q.chunks)
-	for at > 0 && q.chunks[at-1].arrival.After(c.arrival) { // a packet from a distant sender
+	if q.streamLag != nil {
+		c.arrival = c.arrival.Add(*q.streamLag)
+	}
+	for q.streamLag == nil && at > 0 && q.chunks[at-1].arrival.After(c.arrival) { // a packet from a distant sender
 		at--
 	}
 	q.chunks = slices.Insert(q.chunks, at, c)
@@ -352,7 +368,7 @@ func (p *PacketConn) WriteToUDPAddrPort(b []byte, addr netip.AddrPort) (int, err
 		return 0, opError("write", "udp", net.ErrClosed)
 	}
 	if to := p.net.sockets[addr]; to != nil && to.in.size < bufferSize {
-		to.in.delay = p.net.delays[p.addr] + p.net.delays[addr]
+		to.in.delay = p.net.delays[p.addr] + p.net.delays[addr] + p.net.udpLag
 		to.in.push(chunk{data: b, from: p.addr})
 	}
 	return len(b), nil
