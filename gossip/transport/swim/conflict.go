@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
@@ -28,6 +29,7 @@ type conflicts struct {
 	maxSuspicion func(nodes int) time.Duration
 	log          *slog.Logger
 	count        *stats.Counters
+	problems     *problemList
 
 	list         *listRef
 	publisher    *publisher
@@ -76,7 +78,7 @@ func (c *conflicts) observeOther(n mlwire.News) {
 	cl := claim{n, meta.ProcessOf(n.Meta)}
 	switch {
 	case n.State == memberlist.StateLeft, !n.IsLive() && c.process().Supersedes(cl.process), c.isOwn(n.Addr) && c.mayTakeOver(cl):
-		c.publisher.supersede(cl.process, n.Revision)
+		c.supersede(cl)
 		return
 	case n.IsLive():
 		c.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: this node's name is claimed by another process", "addr", n.Addr)
@@ -85,6 +87,14 @@ func (c *conflicts) observeOther(n mlwire.News) {
 	case c.claims <- cl:
 	default:
 	}
+}
+
+// supersede takes the name from the process that a claim is about.
+func (c *conflicts) supersede(cl claim) {
+	if !c.process().Supersedes(cl.process) {
+		c.problems.set(transport.ProblemName, 0)
+	}
+	c.publisher.supersede(cl.process, cl.news.Revision)
 }
 
 // mayTakeOver reports whether this process may supersede one that does not answer. The other one may
@@ -132,7 +142,7 @@ func (c *conflicts) mustYield(cl claim) bool {
 		return true
 	case answered:
 		c.log.Info("swim: another process has this node's name", "addr", addr)
-		c.publisher.supersede(cl.process, cl.news.Revision)
+		c.supersede(cl)
 		_ = c.pushPull(addr.String()) // lets the other process discover the conflict, so that it yields
 		return false
 	case running && c.standings.isStarting():
@@ -142,7 +152,7 @@ func (c *conflicts) mustYield(cl claim) bool {
 	}
 	c.standings.recordSilent(meta.Incarnation(cl.news.Meta))
 	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr)
-	c.publisher.supersede(cl.process, cl.news.Revision)
+	c.supersede(cl)
 	if cl.news.IsLive() {
 		c.announce(cl.news)
 	}
@@ -187,8 +197,9 @@ func (c *conflicts) isUsurped(cl claim) bool {
 	}
 	if c.usurper != cl.process {
 		c.usurper, c.usurpedSince = cl.process, time.Now()
-		c.log.Warn("swim: another process has taken this node's name and cannot be reached: stopping unless it fails", "addr", cl.news.Addr)
 	}
+	addr := cl.news.Addr.String()
+	c.problems.set(transport.ProblemName, 0, fault{addr: addr, text: "the process at " + addr + " has taken this node's name and cannot be reached; this node will stop unless that process fails"})
 	if live, _ := c.standings.counts(); time.Since(c.usurpedSince) < 2*c.maxSuspicion(live+1) {
 		return false
 	}

@@ -227,6 +227,9 @@ func TestDuplicatesOutOfReach(t *testing.T) {
 		second := start(t, cfg)
 		testutil.Eventually(t, "a lists the second x", func() bool { return listsAt(a, "x", second.Addr()) })
 		history := watchEntry(a, "x")
+		testutil.Eventually(t, "the first x reports the problem", func() bool {
+			return slices.ContainsFunc(first.Problems(), func(p transport.Problem) bool { return p.Kind == transport.ProblemName && p.Addr == second.Addr() })
+		})
 		wantReplaced(t, first, second)
 		<-drained(first)
 		kill(first) // flushes the log
