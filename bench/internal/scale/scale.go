@@ -43,6 +43,9 @@ const help = `scale measures the cost per node in a large cluster, in three step
 
 Each step is measured with sketches (rateless IBLTs) and with full version vectors.
 
+With -overload, a fourth step measures how real nodes recover from a CPU shortage, a pause, and a
+mass restart. It needs a Unix shell, and takes all CPUs.
+
 In a simulated cluster of more than 2,000 nodes, only one node in 99 knows all members. The
 others know their neighbors and the writers. Each writer takes about 1.4 KB on each node, or
 14 GB with -nodes 10000 -writers 1000, so set GOMEMLIMIT for such a run.
@@ -61,6 +64,7 @@ type options struct {
 	json         bool
 	exchangeTime time.Duration // minimum time for measuring each kind of exchange
 	duration     time.Duration // how long the real cluster settles, and how long each of its loads is measured
+	overload     time.Duration // length of a CPU shortage or pause; 0 skips the disturbances
 }
 
 const (
@@ -74,6 +78,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	sizes := fs.String("nodes", "100,1000", "comma-separated `sizes` of the simulated clusters")
 	fs.IntVar(&o.real, "real", 50, "number of real `nodes`; 0 skips them")
 	fs.DurationVar(&o.duration, "rest", 10*time.Second, "how long the real nodes settle, and how long each load is then measured")
+	fs.DurationVar(&o.overload, "overload", 0, "also disturb the real nodes, with CPU shortages and a pause of this `duration`")
 	digests := fs.String("digests", "sketch,vector", "comma-separated digest `kinds` to measure: sketch, vector, or both")
 	fs.IntVar(&o.writers, "writers", 0, "number of `nodes` that write under the heaviest load, capped at the cluster size; 0 means a tenth, or 20 in a cluster of more than 2,000")
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the idle real nodes to this `file`; needs exactly one kind in -digests")
@@ -118,6 +123,9 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	if o.profile != "" && (o.real == 0 || len(o.digests) != 1) {
 		return o, cli.Usagef("scale: -cpuprofile needs real nodes and exactly one kind in -digests")
 	}
+	if o.overload < 0 || o.overload > 0 && o.real == 0 {
+		return o, cli.Usagef("scale: -overload: %v, want 0, or a positive duration and real nodes", o.overload)
+	}
 	if o.duration <= 0 {
 		return o, cli.Usagef("scale: -rest: %v, want more than 0", o.duration)
 	}
@@ -154,10 +162,18 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		}
 		clusters, loads = append(clusters, r), append(loads, r.loads...)
 	}
-	return errors.Join(
+	err = errors.Join(
 		printRows(stdout, o.json, report.Table{Title: "a cluster of real nodes in one process", Header: realHeader}, clusters),
 		printRows(stdout, o.json, report.Table{Title: "one of these real nodes, while some write once a second", Header: loadHeader}, loads),
 	)
+	if err != nil || o.overload == 0 {
+		return err
+	}
+	recoveries, err := o.measureOverload(ctx, stderr)
+	if err != nil {
+		return err
+	}
+	return printRows(stdout, o.json, report.Table{Title: "real nodes in one process, after a disturbance", Header: overloadHeader}, recoveries)
 }
 
 // runSimulated measures the simulated clusters.
