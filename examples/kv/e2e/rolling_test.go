@@ -58,8 +58,11 @@ func TestRollingRestartAtNewAddresses(t *testing.T) {
 
 	eventuallyAll(t, "every daemon lists the new addresses", procs, func(p *process) error {
 		members, err := p.members()
-		if err != nil || len(members) != size {
-			return fmt.Errorf("%s lists %v, %v; want %d members", p.name, members, err, size)
+		if err != nil {
+			return err
+		}
+		if len(members) != size {
+			return fmt.Errorf("%s lists %v, want %d members", p.name, members, size)
 		}
 		for i, m := range members {
 			if m.Addr != procs[i].gossip || m.State != "alive" {

@@ -1,5 +1,5 @@
 // Package random tests membership under random restarts and faults. It runs whole nodes on the swim
-// transport in virtual time, records what really happens to each process and what each node lists,
+// transport in virtual time. It records what really happens to each process and what each node lists,
 // and compares the two when the run has ended. The rules are in oracle_test.go.
 //
 //	go test ./gossip/transport/swim/internal/tests/random -run TestRandomMembership -first 7 -seeds 1 -history
