@@ -85,6 +85,9 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 		seen := seenMembers{byName: map[string]Member{}, metadata: n.metadata.Get}
 		for {
 			changes, changed := tracker.Changes()
+			if slices.Contains(changes.Forgotten, n.cfg.Name) { // the transport has stopped, and no member has left
+				changes = transport.Changes{}
+			}
 			select {
 			case <-n.Done():
 				return

@@ -42,10 +42,9 @@ type conflicts struct {
 	announce     func(predecessor mlwire.News)
 
 	standings   standingTracker
-	claims      chan claim                                 // capacity 1
-	pending     atomic.Pointer[query]                      // the query that waits for a reply, if any
-	asker       atomic.Pointer[[meta.IncarnationSize]byte] // the process whose query was answered last, if any
-	replacement atomic.Pointer[meta.Contact]               // the later process that took this node's name, if any
+	claims      chan claim                   // capacity 1
+	pending     atomic.Pointer[query]        // the query that waits for a reply, if any
+	replacement atomic.Pointer[meta.Contact] // the later process that took this node's name, if any
 
 	// The process that has superseded this one but does not answer, and since when. Only mustYield
 	// uses them.
@@ -76,8 +75,10 @@ func (c *conflicts) process() meta.Process {
 func (c *conflicts) observeOther(n mlwire.News) {
 	n.Meta = bytes.Clone(n.Meta)
 	cl := claim{n, meta.ProcessOf(n.Meta)}
+	// A superseded process that still runs asks this one when it hears of it, unless it runs an earlier release.
+	settled := c.process().Supersedes(cl.process) && (cl.process.Tracks || !n.IsLive())
 	switch {
-	case n.State == memberlist.StateLeft, !n.IsLive() && c.process().Supersedes(cl.process), c.isOwn(n.Addr) && c.mayTakeOver(cl):
+	case settled, n.State == memberlist.StateLeft, c.isOwn(n.Addr) && c.mayTakeOver(cl):
 		c.supersede(cl)
 		return
 	case n.IsLive():
@@ -98,12 +99,10 @@ func (c *conflicts) supersede(cl claim) {
 }
 
 // mayTakeOver reports whether this process may supersede one that does not answer. The other one may
-// only be out of reach and ask the same question, so for two running processes at most one answer is
-// yes, except during Start. A process that has asked this one and then falls silent has yielded.
+// only be out of reach and ask the same question, so for two processes that are listed as live, at most
+// one answer is yes, except during Start.
 func (c *conflicts) mayTakeOver(cl claim) bool {
-	asker := c.asker.Load()
-	return c.standings.isStarting() || !cl.news.IsLive() || cl.process.Rank() < c.process().Rank() ||
-		asker != nil && *asker == cl.process.Incarnation
+	return c.standings.isStarting() || !cl.news.IsLive() || cl.process.Rank() < c.process().Rank()
 }
 
 // hasClaim reports whether a claim is waiting.

@@ -300,7 +300,7 @@ func (j *joiner) announceSuccession(predecessor mlwire.News) {
 			current = append(current, c)
 		} else if len(earlier) < parallelDials {
 			earlier = append(earlier, c)
-			_, _ = j.send(mlwire.Failure(predecessor.Name, predecessor.Revision), p.Node.FullAddress()) // if it is lost, they report the predecessor again
+			_, _ = j.send(mlwire.Failure(predecessor.Name, predecessor.Revision), p.Node.FullAddress()) // they gossip it to each other
 		}
 	}
 	j.spawn(func() {

@@ -75,11 +75,7 @@ func (c *conflicts) handleQuery(b []byte, tag byte) bool {
 	if string(name) != c.name || bytes.Equal(theirs, c.self.Incarnation) {
 		return true
 	}
-	own := c.standings.standing(time.Now(), c.self.Incarnation, theirs)
-	if !own.returned { // otherwise the query may be old, and its sender need not yield
-		c.asker.Store(new([meta.IncarnationSize]byte(theirs)))
-	}
-	mine := own.encode()
+	mine := c.standings.standing(time.Now(), c.self.Incarnation, theirs).encode()
 	if tag == queryTag {
 		mine = c.self.Incarnation
 	}

@@ -101,7 +101,7 @@ var allowedImports = map[string][]string{
 	"gossip/transport/swim/internal/inbox":    {"gossip/transport"},
 	"gossip/transport/swim/internal/meta":     {},
 	"gossip/transport/swim/internal/mlwire":   {"gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/stats"},
-	"gossip/transport/swim/internal/roster":   {"gossip/transport", "gossip/transport/swim/internal/meta"},
+	"gossip/transport/swim/internal/roster":   {"gossip/transport", "gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/mlwire"},
 	"gossip/transport/swim/internal/stats":    {"gossip/internal/logqueue"},
 	"gossip/transport/swim/internal/testhook": {"gossip/transport/swim/internal/certs", "gossip/transport/swim/internal/mlwire", "gossip/transport/swim/internal/roster"},
 	"gossip/transport/swim/internal/tests":    {},

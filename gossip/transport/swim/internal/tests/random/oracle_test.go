@@ -147,7 +147,8 @@ func (h *history) checkSuccessors(o *record, limit time.Duration) {
 		if !isSuccessor || from == never || o.started > p.ready || !p.joined.cover(p.ready, from+limit) || !o.joined.cover(from, from+limit) {
 			continue
 		}
-		if s := o.listed(p.name, from+limit); h.identify(s) != p {
+		s := o.listed(p.name, from+limit)
+		if q := h.identify(s); q == nil || q.started < p.started { // an even later process may have taken the name
 			h.failf(slowSuccessor, from+limit, p.name, "%s lists %s, %v after the start of %s", o.id, h.describe(s), from+limit-p.ready, p.id)
 		}
 	}
