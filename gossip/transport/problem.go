@@ -1,6 +1,6 @@
 package transport
 
-// Diagnoser is a [Transport] that reports what keeps its node from working with the rest of its cluster.
+// Diagnoser is a [Transport] that reports the faults that keep its node from working with its cluster.
 type Diagnoser interface {
 	Transport
 	// Problems returns the current problems, sorted by kind. A problem is listed until its cause ends.
@@ -30,8 +30,8 @@ type ProblemKind string
 const (
 	// ProblemAlone means that the node has no live peer, and cannot join through a seed.
 	ProblemAlone ProblemKind = "alone"
-	// ProblemIsolated means that a member has failed, and that the node has neither a live peer nor a
-	// failing seed.
+	// ProblemIsolated means that the node has no live peer and at least one member has failed, but
+	// no seed is failing.
 	ProblemIsolated ProblemKind = "isolated"
 	// ProblemLink means that a member is running, but that the node cannot connect to the address that
 	// the member advertises.

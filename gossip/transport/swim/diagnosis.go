@@ -38,7 +38,7 @@ type diagnosis struct {
 	changed <-chan struct{}
 }
 
-// newDiagnosis returns the diagnosis for a transport whose other components exist.
+// newDiagnosis returns the diagnosis for t. The other components of t must already exist.
 func (t *Transport) newDiagnosis() *diagnosis {
 	dials := &failedDials{
 		roster: t.roster, peers: map[string]*dialHistory{},
@@ -75,9 +75,9 @@ func (d *diagnosis) review() {
 	var alone, isolated, silent []fault
 	live, failed := d.roster.Counts()
 	d.hadPeer = d.hadPeer || live+failed > 0
-	grace := time.Duration(0) // of alone
+	grace := time.Duration(0) // for ProblemAlone
 	if live > 0 {
-		// A seed that has failed or left is no mystery, because the member list shows it.
+		// Skip seeds that have failed or left, because the member list already shows them.
 		silent, _ = d.seedFaults("cannot join through the seed ", transport.Failed, transport.Left)
 	} else {
 		var foreign bool
@@ -102,7 +102,7 @@ func (d *diagnosis) review() {
 }
 
 // seedFaults returns a fault for each seed that is missing, unless it is a member in one of the excused
-// states. It also reports whether one of them belongs to another cluster.
+// states. It also reports whether any of those seeds belongs to another cluster.
 func (d *diagnosis) seedFaults(prefix string, excused ...transport.State) (faults []fault, foreign bool) {
 	isExcused := func(a netip.AddrPort) bool {
 		text := a.String()

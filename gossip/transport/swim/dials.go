@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// minContradictions is how often a dial must fail after a member list from the same process. The
-	// first ones may have begun before the network healed.
+	// minContradictions is the number of dials that must fail after a member list has arrived from the
+	// same process. One is not enough, because it may have begun before the network healed.
 	minContradictions = 3
-	// minDialFault is the least time for which dials must have failed to a peer that is listed as live.
+	// minDialFault is the minimum time that dials to a live peer must fail before that is a fault.
 	minDialFault = 5 * time.Second
-	// minDetection is a lower bound for the time that the detection of a crash is assumed to take.
+	// minDetection is the minimum time to allow for the detection of a crash.
 	minDetection = 30 * time.Second
 	// dialMemory is how long a failed dial, or a sign of life, remains relevant.
 	dialMemory = time.Minute
@@ -30,9 +30,9 @@ const (
 // failedDials finds the peers that are running, but to which no link can be opened. It is safe for
 // concurrent use.
 //
-// A failed dial alone means nothing, because a crashed process is listed as alive for a while. The
-// process must also be known to run. Either it keeps sending member lists between the failed dials, or
-// it stays listed for longer than a crashed one could.
+// A failed dial alone proves nothing, because a crashed process is listed as alive for a while. A
+// process counts as running only if it keeps sending member lists between the failed dials, or if it
+// stays listed for longer than a crashed one could.
 type failedDials struct {
 	roster       *roster.Roster
 	isLinked     func(name string) bool
@@ -74,7 +74,7 @@ func (f *failedDials) record(name string, err error) {
 	h.err, h.failedAt, h.heard = err, time.Now(), false
 }
 
-// hear records the message of a membership connection. A member list is a sign of life from its sender.
+// hear inspects a message from a membership connection. A member list shows that its sender is running.
 func (f *failedDials) hear(msg []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -105,9 +105,9 @@ func (f *failedDials) review(interval time.Duration) (faults []fault) {
 			h.listedFor += interval
 			h.seenAt = now
 		}
-		// A peer that cannot be dialed may be declared failed again and again, so the fault outlasts that.
+		// A peer that cannot be dialed may repeatedly be declared failed, which must not end the fault.
 		isRunning := h.listedFor > detection || h.listedFor > minDialFault && h.contradictions >= minContradictions
-		hasRelays := len(p.Details.Relays) > 0 // it knows that it cannot be dialed, and works without
+		hasRelays := len(p.Details.Relays) > 0 // the peer knows that it cannot be dialed, and uses relays
 		if isRunning && now.Sub(h.seenAt) <= dialMemory && !hasRelays {
 			faults = append(faults, linkFault(name, p.Addr, h.err))
 		}

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// A lagMeter estimates how late this node handles what arrives, for example because it is short of
-// processor time. The estimate rises at once and decays. It is safe for concurrent use.
+// A lagMeter estimates this node's delay in handling input, for example when it is short of CPU. The
+// estimate rises immediately and decays exponentially. It is safe for concurrent use.
 type lagMeter struct {
-	limit    time.Duration // of the estimate, so that a long suspension is soon forgotten
+	limit    time.Duration // caps the estimate, so that a long suspension is soon forgotten
 	halfLife time.Duration
 
 	mu   sync.Mutex
@@ -17,7 +17,7 @@ type lagMeter struct {
 	at   time.Time // when peak was observed
 }
 
-// observe records that something happened late by d.
+// observe records a delay of d.
 func (m *lagMeter) observe(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// The first revision of a process is random, so that an accusation of one process does not fit
-	// another one. The range leaves room below for earlier releases, which start at 1, and above for
+	// The first revision of a process is random, so that an accusation against one process does not
+	// match another. The range leaves room below for earlier releases, which start at 1, and above for
 	// millions of restarts.
 	minFirstRevision = 1 << 16
 	maxFirstRevision = 1 << 30
-	// outbidMargin is how far a process moves beyond the revisions of another one.
+	// outbidMargin is how far a process raises its revision above that of another process.
 	outbidMargin = 4 * roster.RevisionWindow
-	// maxOutbid is the highest revision that a process outbids, so that its own never wraps around.
+	// maxOutbid is the highest revision that a process tries to exceed, so that its own never wraps around.
 	maxOutbid = math.MaxUint32 - 1<<24
 )
 
@@ -44,8 +44,8 @@ func (p *publisher) start() {
 	p.publish()
 }
 
-// outbid announces a higher revision if the given one exceeds this node's. Such a revision is another
-// process's, but earlier releases apply news about it to this one.
+// outbid announces a higher revision if the given one exceeds this node's. Such a revision belongs to
+// another process, but earlier releases would apply news about that process to this one.
 func (p *publisher) outbid(revision uint32) {
 	if revision > p.revision.Load() && p.raise(revision) {
 		p.publish()
@@ -64,7 +64,8 @@ func (p *publisher) supersede(other meta.Process, revision uint32) {
 	}
 }
 
-// raise moves this node's revision well beyond the given one, and reports whether that was necessary.
+// raise makes this node's revision at least outbidMargin higher than the given one, and reports
+// whether it changed.
 func (p *publisher) raise(revision uint32) bool {
 	for {
 		own := p.revision.Load()

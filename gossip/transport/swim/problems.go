@@ -15,7 +15,7 @@ import (
 const (
 	// maxProblems limits the problems of one kind that are listed and logged.
 	maxProblems = 10
-	// newProblemDelay is how soon after a warning a further problem of its kind may cause another one.
+	// newProblemDelay is the minimum time after a warning before a new problem of that kind causes another.
 	newProblemDelay = time.Minute
 )
 
@@ -57,9 +57,9 @@ func newProblemList(log *slog.Logger) *problemList {
 	return &problemList{log: log, kinds: map[transport.ProblemKind]problemGroup{}}
 }
 
-// set replaces the faults of one kind. A fault becomes a problem if its address has been in every call
-// for the grace period, and it is seen again after that. It ends with the first call that omits it. Calls
-// for a lasting problem repeat its warning, with backoff.
+// set replaces the faults of one kind. A fault becomes a problem once every call during the grace period
+// has included its address, and it has been observed again since. The problem ends with the first call
+// that omits the address. While it lasts, set repeats its warning with backoff.
 func (l *problemList) set(kind transport.ProblemKind, grace time.Duration, faults ...fault) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,7 +105,7 @@ func hasAddr(list []transport.Problem, addr string) bool {
 	return slices.ContainsFunc(list, func(p transport.Problem) bool { return p.Addr == addr })
 }
 
-// describe returns a list on one line.
+// describe formats a list as one line.
 func describe[T interface{ String() string }](list []T) string {
 	lines := make([]string, len(list))
 	for i, v := range list {

@@ -13,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
 )
 
-// screen keeps news about the wrong process from memberlist, which knows members only by name. All
-// incoming membership news passes through it. See "Processes" in gossip/docs/transports.md.
+// screen filters all incoming membership news. memberlist knows members only by name, so it must not
+// see news about the wrong process. See "Processes" in gossip/docs/transports.md.
 //
 // Its methods may call memberlist, so they must not be called from a delegate.
 type screen struct {
@@ -24,9 +24,9 @@ type screen struct {
 	count       *stats.Counters
 
 	outbid       func(revision uint32) // see publisher.outbid
-	observeOther func(mlwire.News)     // another process has this node's name
-	markListed   func()                // a peer lists this process as alive
-	introduce    func(meta.Contact)    // tells a process what this node knows
+	observeOther func(mlwire.News)     // called if another process has this node's name
+	markListed   func()                // called if a peer lists this process as alive
+	introduce    func(meta.Contact)    // exchanges member lists with a process
 }
 
 // gossip reports whether memberlist may see news that arrived in a packet.
@@ -44,12 +44,12 @@ func (s *screen) judge(n mlwire.News) roster.Verdict {
 		s.observeOther(n)
 		return roster.Verdict{}
 	}
-	s.outbid(n.Revision) // memberlist ignores the news if that had an effect, and refutes it otherwise
+	s.outbid(n.Revision) // memberlist ignores the news if this raised the revision, and refutes it otherwise
 	return roster.Verdict{Pass: true}
 }
 
 // incoming returns the part of a peer's stream message that memberlist may see. For a member list,
-// it also returns the entries that the peer must be told in the reply.
+// it also returns the corrections to include in the reply.
 func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.News) {
 	list, ok := mlwire.ParseList(msg)
 	if !ok {
@@ -61,7 +61,7 @@ func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.New
 			corrections = append(corrections, *v.Correction)
 		}
 		if incarnation := meta.Incarnation(n.Meta); v.Rival && !bytes.Equal(incarnation, list.From) {
-			// The sender has admitted it, so it may never hear of the process that this node lists.
+			// The sender has accepted the rival, which may otherwise never learn of the conflict.
 			s.introduce(meta.Contact{Addr: n.Addr, Incarnation: bytes.Clone(incarnation)})
 		}
 		if v.Pass && n.Name == s.name && n.State == memberlist.StateAlive {

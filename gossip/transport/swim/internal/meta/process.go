@@ -4,10 +4,10 @@ import "encoding/binary"
 
 // A Process is one run of a node. Its rank orders it among the processes with the same name.
 //
-// Start times alone cannot do that. Clocks differ between machines, and a process that started later
-// may be a duplicate that must not displace the original. A process therefore states whom it
-// supersedes: once it has found that another one has ended or must give up the name, it publishes that
-// one's rank as After, which also raises its own rank above it.
+// Start times alone cannot order processes. Clocks differ between machines, and a process that started
+// later may be a duplicate that must not displace the original. A process therefore announces which
+// process it supersedes. Once it finds that another one has ended or must give up the name, it
+// publishes the other's rank as After, which also raises its own rank above that value.
 type Process struct {
 	// Incarnation is zero for a plain memberlist node, whose processes cannot be told apart.
 	Incarnation [IncarnationSize]byte
@@ -23,7 +23,7 @@ func ProcessOf(meta []byte) Process {
 	return Process{Incarnation: IDOf(meta), After: d.After, Tracks: d.Tracks}
 }
 
-// IDOf returns the Incarnation of [ProcessOf]. Unlike [Incarnation], it covers all releases.
+// IDOf returns the Incarnation of [ProcessOf]. Unlike [Incarnation], it works for all releases.
 func IDOf(meta []byte) (incarnation [IncarnationSize]byte) {
 	if len(meta) >= IncarnationSize {
 		incarnation = [IncarnationSize]byte(meta)
@@ -34,6 +34,6 @@ func IDOf(meta []byte) (incarnation [IncarnationSize]byte) {
 // Rank returns the start time of p in Unix nanoseconds, or After + 1 if that is greater.
 func (p Process) Rank() uint64 { return max(binary.BigEndian.Uint64(p.Incarnation[:]), p.After+1) }
 
-// Supersedes reports whether p has stated that it takes the place of another process. No two
-// statements can contradict each other, because a rank exceeds the After of its process.
+// Supersedes reports whether p has announced that it replaces another process. Two processes cannot
+// supersede each other, because a process's rank always exceeds its After.
 func (p Process) Supersedes(other Process) bool { return p.After >= other.Rank() }

@@ -7,9 +7,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// stateAttachment is the state of a list entry that describes no member, and whose metadata is part
-// of the list's attachment. memberlist ignores entries in unknown states, but all releases reject its
-// own field for user data.
+// stateAttachment marks a list entry whose metadata is part of the list's attachment, and does not
+// describe a member. memberlist ignores entries in unknown states. Its own field for user data cannot
+// hold the attachment, because all releases reject lists that use that field.
 const stateAttachment = 100
 
 // AttachmentChunk is how many bytes of an attachment one list entry carries.
@@ -18,7 +18,7 @@ const AttachmentChunk = maxFieldBytes
 // protocolVersions is the Vsn field of an entry. memberlist rejects a list if an entry lacks it.
 var protocolVersions = memberlist.DefaultLANConfig().BuildVsnArray()
 
-// A List is a member list, as the two ends of a push/pull send it.
+// A List is a member list, as sent by either end of a push/pull exchange.
 type List struct {
 	Join bool   // the exchange is a join, rather than one of memberlist's periodic ones
 	From []byte // see [AddSender]; nil for earlier releases

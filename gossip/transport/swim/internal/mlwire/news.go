@@ -22,8 +22,8 @@ type News struct {
 	// raises it with each announcement. All other news repeats the revision of an announcement.
 	Revision uint32
 
-	// An accusation is gossip that a member is suspect, has failed, or has left. It has neither an
-	// address nor metadata, so only its revision tells which process it is about.
+	// Accusation is true for gossip that a member is suspect, has failed, or has left. Such news has
+	// neither an address nor metadata, so only its revision identifies the process.
 	Accusation bool
 	Addr       netip.AddrPort
 	Meta       []byte

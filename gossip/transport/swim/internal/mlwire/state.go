@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// memberlist keeps one entry for each name, and has no way to say that an entry now stands for
-// another process. The functions in this file reach its unexported state instead. If that differs in
-// another version they do nothing, and a process replaces its predecessor only after the predecessor's
-// departure or failure is known.
+// memberlist keeps one entry for each name, and has no API to assign an entry to another process. The
+// functions in this file access its unexported fields instead. If a version of memberlist lacks those
+// fields, the functions do nothing, and a process replaces its predecessor only after the predecessor
+// is known to have left or failed.
 
 // field returns a pointer to the named field of a struct, or nil if it has no such field of type T.
 func field[T any](v reflect.Value, name string) *T {

@@ -19,15 +19,15 @@ const (
 )
 
 // departures remembers the processes that have left. It has no time limit, because a node that was
-// suspended repeats old news whenever it resumes. The zero value is empty.
+// suspended repeats old news when it resumes, however late. The zero value is empty.
 type departures struct {
 	byID    map[uint64]departure
 	encoded []byte // a cache; nil after a change
 }
 
 type departure struct {
-	// revision is the last one of the process. A higher one proves that the process has not left, which
-	// corrects an earlier release that mistook it for another process.
+	// revision is the process's last revision. A higher one proves that the process has not left, as
+	// when an earlier release has attributed another process's departure to it.
 	revision uint32
 	at       uint32 // Unix time; it only decides which departures are forgotten first
 }
@@ -38,7 +38,7 @@ func idOf(metadata []byte) uint64 {
 	return binary.BigEndian.Uint64(incarnation[8:])
 }
 
-// find reports whether a process has left since it announced a revision, and returns its last one.
+// find reports whether a process has left at or after the given revision, and returns its last revision.
 func (d *departures) find(metadata []byte, revision uint32) (last uint32, left bool) {
 	e, ok := d.byID[idOf(metadata)]
 	return e.revision, ok && revision <= e.revision

@@ -11,27 +11,27 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
-// RevisionWindow is how far the revision of an accusation may exceed the highest known revision of a
-// process, and still be about that process. The announcements in between were missed.
+// RevisionWindow is the number of revisions, starting at the highest known one of a process, for which
+// an accusation applies to that process. It allows for announcements that this node has missed.
 //
-// Each process starts at a random revision, and moves several windows beyond any other process with
-// its name that it hears of. The windows of two processes therefore do not overlap.
+// Each process starts at a random revision, and raises it by several windows above that of any other
+// process with its name that it hears of. The windows of two processes therefore do not overlap.
 const RevisionWindow = 64
 
 // A Verdict says what to do with news.
 type Verdict struct {
-	// Pass reports that the news is about the process that has the name, or about one that may take
-	// it, so that memberlist may see it.
+	// Pass reports that memberlist may see the news, because it is about the listed process or about
+	// one that may replace it.
 	Pass bool
-	// Rival reports that the news announces a later process, at another address than a live one that
-	// it has not superseded.
+	// Rival reports that the news announces a possible duplicate: a later process at another address,
+	// which has not superseded the live, listed one.
 	Rival bool
-	// Correction, if not nil, is the end of a process that the source of the news does not know about.
-	// memberlist may have forgotten it, and then does not include it in member lists.
+	// Correction, if not nil, is a departure or failure that the sender of the news does not know
+	// about. memberlist may have forgotten that process, and then omits it from member lists.
 	Correction *mlwire.News
 }
 
-// Judge decides which process some news about another node is about, and records departures.
+// Judge returns the verdict for news about another node, and records any departure that it reports.
 func (r *Roster) Judge(n mlwire.News) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,7 +60,7 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	return r.judgeOther(p, n)
 }
 
-// update applies news about the listed process, as far as memberlist may not report it.
+// update applies the changes to the listed process that memberlist might not report.
 func (r *Roster) update(p *Peer, n mlwire.News) {
 	switch {
 	case n.State == memberlist.StateLeft && n.Revision >= p.revision && p.State != transport.Left:
@@ -73,7 +73,7 @@ func (r *Roster) update(p *Peer, n mlwire.News) {
 	}
 }
 
-// judgeOther judges news about another process than p, the listed one.
+// judgeOther judges news about a process other than p, the listed one.
 func (r *Roster) judgeOther(p *Peer, n mlwire.News) (v Verdict) {
 	other, listed := meta.ProcessOf(n.Meta), p.process()
 	switch {
@@ -84,7 +84,7 @@ func (r *Roster) judgeOther(p *Peer, n mlwire.News) (v Verdict) {
 			v.Correction = new(p.news())
 		}
 	case n.State == memberlist.StateLeft && n.Addr.IsValid() && p.yieldsTo(other, n.Addr):
-		// This node missed the successor's whole run. memberlist finds out by itself that p is gone.
+		// The successor started and left without this node noticing. memberlist detects by itself that p is gone.
 		r.put(&memberlist.Node{Name: n.Name, Addr: n.Addr.Addr().AsSlice(), Port: n.Addr.Port(), Meta: bytes.Clone(n.Meta)}, n.Revision, transport.Left)
 	}
 	return v
@@ -98,8 +98,8 @@ func (p *Peer) yieldsTo(other meta.Process, addr netip.AddrPort) bool {
 }
 
 // admits reports whether memberlist may see the announcement of another process with p's name. A
-// process of an earlier release cannot raise its rank if its clock is behind, so memberlist's own rules
-// decide, unless p is live and could have superseded it.
+// process of an earlier release cannot raise its rank if its clock is behind. Its announcement is
+// therefore left to memberlist's own rules, unless p is live and could have superseded it.
 func (p *Peer) admits(other meta.Process, addr netip.AddrPort) bool {
 	return p.yieldsTo(other, addr) || !other.Tracks && (!p.isLive() || !p.Details.Tracks)
 }
