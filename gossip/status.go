@@ -55,7 +55,8 @@ type Status struct {
 	Peers int
 
 	// Unreachable lists the members that are running, but that this node reaches only through other
-	// nodes, sorted by name. A member appears 15 to 25 seconds after its first unanswered message.
+	// nodes, sorted by name. A member appears 15 to 25 seconds after its first unanswered message, or
+	// later in a large or overloaded cluster.
 	Unreachable []string
 
 	// FailedSeeds lists the seeds that the latest attempt to join tried, and why each one failed.
