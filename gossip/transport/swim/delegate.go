@@ -102,6 +102,10 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 // heard of a departure from the screen.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	d.do(func(t *Transport) {
+		list := t.list.Load()
+		if own, ok := t.roster.IsMisattributed(n, mlwire.Revision(list, n.Name)); ok && mlwire.Restore(list, n.Name, own) {
+			return
+		}
 		t.roster.Fail(n)
 		t.release(n)
 		t.joiner.peerGone()

@@ -1,7 +1,10 @@
 package swim
 
 import (
+	"net"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -21,7 +24,10 @@ func (t *Transport) parts() testhook.Parts {
 		Sessions:    t.socks.sessions,
 		PacketKeys:  t.socks.packetKeys,
 		PushPull:    t.joiner.pushPull,
-		Unlisted:    t.joiner.unlisted.Load,
+		Inject: func(packet []byte) {
+			t.socks.packets <- &memberlist.Packet{Buf: packet, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
+		},
+		Unlisted: t.joiner.unlisted.Load,
 		Buffered: func() int {
 			t.socks.conns.mu.Lock()
 			defer t.socks.conns.mu.Unlock()

@@ -21,7 +21,7 @@
 //   - node.go: the suspicion timeout, and the "name/address" syntax of Join, whose name must reach the
 //     transport unchanged.
 //   - state.go: the unexported fields. NotifyAlive must still run under the lock, before the address
-//     and the incarnation number are compared.
+//     and the incarnation number are compared. NotifyLeave must still be the last step of a failure.
 //
 // Then run the tests of swim and all packages below it. TestPhrases compares the log lines with
 // memberlist's source, TestPlainMemberlist checks the wire format against an unmodified node, and

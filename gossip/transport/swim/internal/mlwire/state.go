@@ -61,3 +61,15 @@ func Vacate(m *memberlist.Memberlist, n *memberlist.Node) {
 		*ip, *port, *revision = n.Addr, n.Port, 0
 	}
 }
+
+// Restore makes memberlist's entry for a name alive again, with the given revision, and reports whether
+// it could. It must be called from NotifyLeave, while memberlist's lock is held.
+func Restore(m *memberlist.Memberlist, name string, revision uint32) bool {
+	e := entry(m, name)
+	state, current := field[memberlist.NodeStateType](e, "State"), field[uint32](e, "Incarnation")
+	if state == nil || current == nil {
+		return false
+	}
+	*state, *current = memberlist.StateAlive, revision
+	return true
+}

@@ -60,6 +60,19 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	return r.judgeOther(p, n)
 }
 
+// IsMisattributed reports whether memberlist has applied an accusation with the given revision to the
+// live process n, although it was about another one. If so, it also returns the revision of n. That
+// happens if n replaces its predecessor after Judge has passed the accusation.
+func (r *Roster) IsMisattributed(n *memberlist.Node, revision uint32) (own uint32, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peers[n.Name]
+	if p == nil || !p.is(n.Meta) || !p.isLive() || p.revision == 0 {
+		return 0, false
+	}
+	return p.revision, revision > p.revision && revision-p.revision >= RevisionWindow
+}
+
 // update applies the changes to the listed process that memberlist might not report.
 func (r *Roster) update(p *Peer, n mlwire.News) {
 	switch {

@@ -52,6 +52,7 @@ type Parts struct {
 	PacketKeys  *certs.PacketKeys
 
 	PushPull func(addr string) error         // exchanges member lists with the node at addr
+	Inject   func(packet []byte)             // passes a packet to memberlist, without screening it
 	Unlisted func() bool                     // whether peers may list this node's name at another address
 	Buffered func() int                      // bytes held for incoming membership messages
 	Standing func() (settled, returned bool) // toward a process that starts now

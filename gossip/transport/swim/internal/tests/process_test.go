@@ -283,3 +283,22 @@ func TestDuplicateWithoutUDP(t *testing.T) {
 		}
 	})
 }
+
+// An accusation that was still in memberlist's queue when a successor arrived does not count against the
+// successor, whose own failure is still detected.
+func TestAccusationOvertakenBySuccessor(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		x := start(t, nw.config("x", a.Addr()))
+		await(t, a, "x", transport.Alive)
+		history := watchEntry(a, "x")
+		a.parts.Inject(mlwire.Failure("x", 1<<31))
+		time.Sleep(10 * time.Second)
+		if all := history(); len(all) != 1 {
+			t.Errorf("a listed %+v, want no change", all)
+		}
+		kill(x)
+		await(t, a, "x", transport.Failed)
+	})
+}
