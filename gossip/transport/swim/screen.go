@@ -55,8 +55,14 @@ func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.New
 	if !ok {
 		return msg, nil
 	}
+	var missed []mlwire.News
 	departures := list.Select(func(n mlwire.News) bool {
 		v := s.judge(n)
+		if v.Missed {
+			announcement := n
+			announcement.State = memberlist.StateAlive // the roster knows that it has left, and never lists it as alive
+			missed = append(missed, announcement, n)
+		}
 		if v.Correction != nil {
 			corrections = append(corrections, *v.Correction)
 		}
@@ -70,6 +76,7 @@ func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.New
 		return v.Pass
 	})
 	list.Add(s.roster.MergeDepartures(departures)...)
+	list.Add(missed...)
 	return list.Encode(), corrections
 }
 

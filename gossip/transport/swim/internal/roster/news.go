@@ -1,7 +1,6 @@
 package roster
 
 import (
-	"bytes"
 	"net/netip"
 
 	"github.com/hashicorp/memberlist"
@@ -26,6 +25,9 @@ type Verdict struct {
 	// Rival reports that the news announces a possible duplicate: a later process at another address,
 	// which has not superseded the live, listed one.
 	Rival bool
+	// Missed reports that the news is the departure of a successor that this node never listed.
+	// memberlist must see an announcement first, or it would apply the news to the predecessor.
+	Missed bool
 	// Correction, if not nil, is a departure or failure that the sender of the news does not know
 	// about. memberlist may have forgotten that process, and then omits it from member lists.
 	Correction *mlwire.News
@@ -52,12 +54,15 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	}
 	switch {
 	case p == nil:
+		if last := r.former[n.Name]; last != nil && n.State == memberlist.StateAlive && !last.is(n.Meta) && !last.admits(meta.ProcessOf(n.Meta), n.Addr) {
+			return Verdict{Correction: new(last.news())}
+		}
 		return Verdict{Pass: n.State == memberlist.StateAlive}
 	case p.is(n.Meta):
 		r.update(p, n)
 		return Verdict{Pass: true}
 	}
-	return r.judgeOther(p, n)
+	return p.judgeOther(n)
 }
 
 // IsMisattributed reports whether memberlist has applied an accusation with the given revision to the
@@ -87,7 +92,7 @@ func (r *Roster) update(p *Peer, n mlwire.News) {
 }
 
 // judgeOther judges news about a process other than p, the listed one.
-func (r *Roster) judgeOther(p *Peer, n mlwire.News) (v Verdict) {
+func (p *Peer) judgeOther(n mlwire.News) (v Verdict) {
 	other, listed := meta.ProcessOf(n.Meta), p.process()
 	switch {
 	case n.State == memberlist.StateAlive:
@@ -96,9 +101,8 @@ func (r *Roster) judgeOther(p *Peer, n mlwire.News) (v Verdict) {
 		if other.Tracks && !p.isLive() && !other.Supersedes(listed) {
 			v.Correction = new(p.news())
 		}
-	case n.State == memberlist.StateLeft && n.Addr.IsValid() && p.yieldsTo(other, n.Addr):
-		// The successor started and left without this node noticing. memberlist detects by itself that p is gone.
-		r.put(&memberlist.Node{Name: n.Name, Addr: n.Addr.Addr().AsSlice(), Port: n.Addr.Port(), Meta: bytes.Clone(n.Meta)}, n.Revision, transport.Left)
+	case n.State == memberlist.StateLeft:
+		v.Missed = p.yieldsTo(other, n.Addr)
 	}
 	return v
 }

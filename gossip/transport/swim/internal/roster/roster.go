@@ -21,6 +21,10 @@ import (
 
 const MaxName = 128 // MaxName is the maximum length of a node's name, in bytes.
 
+// maxFormer limits the unlisted names whose last process is remembered, so that outdated news cannot
+// bring back its predecessors.
+const maxFormer = 1024
+
 var (
 	errBadMember = errors.New("invalid member name or address")
 	errTooMany   = errors.New("too many members")
@@ -36,6 +40,7 @@ type Roster struct {
 	mu       sync.Mutex
 	self     transport.Member
 	peers    map[string]*Peer
+	former   map[string]*Peer // the last process of up to maxFormer names that are no longer listed
 	departed departures
 	count    [transport.Left + 1]int  // peers by state
 	gone     list.List                // of *Peer: failed or left, oldest first
@@ -70,6 +75,7 @@ func New(self transport.Member, maxPeers int, removeAfter time.Duration, maxSusp
 		maxSuspicion: maxSuspicion,
 		self:         self,
 		peers:        map[string]*Peer{},
+		former:       map[string]*Peer{},
 		liveAt:       map[netip.AddrPort]int32{},
 		changed:      make(chan struct{}),
 	}
@@ -130,6 +136,7 @@ func (r *Roster) put(n *memberlist.Node, revision uint32, s transport.State) {
 		}
 		p = &Peer{}
 		r.peers[n.Name] = p
+		delete(r.former, n.Name)
 	} else {
 		r.unindex(p)
 	}
@@ -159,6 +166,13 @@ func (r *Roster) forget(p *Peer) {
 	r.unindex(p)
 	r.markForgotten(p.Node.Name)
 	delete(r.peers, p.Node.Name)
+	for name := range r.former {
+		if len(r.former) < maxFormer {
+			break
+		}
+		delete(r.former, name) // an arbitrary one
+	}
+	r.former[p.Node.Name] = p
 	r.notify()
 }
 

@@ -1,8 +1,10 @@
 package tests
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"sync"
@@ -301,4 +303,49 @@ func TestAccusationOvertakenBySuccessor(t *testing.T) {
 		kill(x)
 		await(t, a, "x", transport.Failed)
 	})
+}
+
+// A node that missed the whole run of a successor, which has left, takes neither that departure for the
+// predecessor's nor brings the predecessor back, even after the others have stopped listing the name.
+func TestMissedSuccessor(t *testing.T) {
+	t.Parallel()
+	for _, away := range []time.Duration{time.Second, 11 * time.Minute} {
+		t.Run(away.String(), func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				a := start(t, nw.defaults("a"))
+				old := start(t, nw.defaults("x", a.Addr()))
+				cfg := nw.defaults("sleeper", a.Addr())
+				cfg.ProbeInterval = time.Hour
+				sleeper := start(t, cfg)
+				crashed := await(t, sleeper, "x", transport.Alive)
+				heal := isolate(sleeper, a, old)
+				kill(old)
+				cfg = nw.defaults("x", a.Addr())
+				cfg.Cut = func(_, to string, _ transport.Channel) bool { return to == sleeper.Addr() }
+				successor := start(t, cfg)
+				_ = successor.Close(t.Context())
+				want := await(t, a, "x", transport.Left)
+				time.Sleep(away)
+				history := watchEntry(a, "x")
+				heal()
+				for range 3 {
+					if err := sleeper.parts.PushPull(a.Addr()); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Second)
+				}
+				if got := entryOf(sleeper, "x"); got != want {
+					t.Errorf("the sleeper lists %+v, want %+v", got, want)
+				}
+				if all := history(); len(all) != 1 {
+					t.Errorf("a listed %+v, want no change", all)
+				}
+				id := crashed.Incarnation[8:]
+				if bytes.Contains(a.parts.Roster.Departures(math.MaxInt), id) {
+					t.Error("a has recorded a departure of the process that crashed")
+				}
+			})
+		})
+	}
 }
