@@ -67,7 +67,7 @@ func runAndReport(t *testing.T, p profile, seed int64) *report {
 	}
 	defer func() {
 		if t.Failed() {
-			t.Logf("replay: go test ./gossip/internal/tests/random -run TestRandomNodes %s -trace", flags)
+			t.Logf("replay: go test ./gossip/internal/tests/random -run TestRandomNodes %s -args -trace", flags)
 		}
 	}()
 	found := play(t, p, seed, hooks{})
