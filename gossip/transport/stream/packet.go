@@ -80,6 +80,15 @@ func (l *Links) Connect(peer string) {
 	}
 }
 
+// IsOpening reports whether a connection to a peer is being opened, so that a packet needs no
+// additional one.
+func (l *Links) IsOpening(peer string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k := l.links[peer]
+	return k != nil && k.dialing
+}
+
 // IsReceiving reports whether data from a peer has arrived within the last tenth or two of
 // Config.Timeout, or is waiting for Config.Deliver. An open connection alone does not show that the
 // peer is running, because the kernel keeps it open for a suspended process.

@@ -91,7 +91,7 @@ func (r *router) resend(name string, ping []byte) {
 // queued the packet.
 func (r *router) detour(p roster.Peer, msg []byte) (sent bool) {
 	linked := r.isLinked(p)
-	if !linked && len(p.Details.Relays) == 0 && !r.needsLink(p) {
+	if !linked && len(p.Details.Relays) == 0 && !r.links.IsOpening(p.Node.Name) && !r.needsLink(p) {
 		return false
 	}
 	r.paths.doubt(p, 0)
