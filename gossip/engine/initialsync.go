@@ -228,6 +228,14 @@ func (e *Engine) queryMembers(now time.Time, out *Output) {
 	e.querySome(now, is.silent, func(p *peer) bool { return !is.hasSyncedState || p.goal.epoch == 0 }, out)
 }
 
+// relaxRounds lengthens the time between rounds because a peer was in sync, unless the initial sync still
+// waits for answers. Only a round repeats a query that was lost.
+func (e *Engine) relaxRounds() {
+	if len(e.initialSync.silent) == 0 {
+		e.rounds.Relax()
+	}
+}
+
 // querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted
 // returns true, beginning at a random index. Exchanges that are already in progress count toward
 // the limit, and it starts no more than [Engine.spareQueries] allows.
