@@ -102,11 +102,8 @@ func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
 	i := s.home(h)
 	for range s.groups {
 		g := &s.groups[i]
-		for j := range g.entries {
-			e := g.entries[j].Load()
-			if uint32(e>>32) != h {
-				continue
-			}
+		for found := g.matches(h); found != 0; found &= found - 1 {
+			e := g.entries[bits.TrailingZeros(found)].Load()
 			if item := x.items.at(uint32(e)); item != nil && x.key(item) == key {
 				return uint32(e), item
 			}
@@ -119,20 +116,29 @@ func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
 	return 0, nil
 }
 
-// Prefetch loads the cache line that a lookup of key reads first, so that the cache misses of
-// several lookups overlap. The caller must use the result, or the load may be optimized away.
-func (x *Index[T, K]) Prefetch(key string) uint32 {
-	dir := x.segments.Load()
-	if dir == nil {
-		return 0
+// Prefetch starts loading the cache lines that a lookup of key reads first, so that the cache misses
+// of several lookups overlap. It does nothing if the index is small enough to stay in the cache.
+func (x *Index[T, K]) Prefetch(key string) {
+	if dir := x.segments.Load(); dir != nil && len(*dir) > 1 {
+		h := x.hasher.hash(key)
+		s := dir.at(h)
+		i := s.home(h)
+		prefetch(&s.groups[i], &s.groups[s.next(i)])
 	}
-	h := x.hasher.hash(key)
-	s := dir.at(h)
-	return s.groups[s.home(h)].overflow.Load()
 }
 
 // Add adds an item, whose key must not be in the index.
 func (x *Index[T, K]) Add(item *T) { x.addHash(x.hasher.hash(x.key(item)), item) }
+
+// FindOrAdd is like Find for the key of item, but adds item if that key is not in the index.
+func (x *Index[T, K]) FindOrAdd(item *T) (pos uint32, old *T) {
+	key := x.key(item)
+	h := x.hasher.hash(key)
+	if pos, old = x.findHash(h, key); old == nil {
+		x.addHash(h, item)
+	}
+	return pos, old
+}
 
 func (x *Index[T, K]) addHash(h uint32, item *T) {
 	dir := x.segments.Load()
@@ -275,8 +281,8 @@ func (s *segment) next(i int) int {
 func (s *segment) add(e uint64) {
 	for i := s.home(uint32(e >> 32)); ; i = s.next(i) {
 		g := &s.groups[i]
-		if j := g.find(0); j < groupSize {
-			g.entries[j].Store(e)
+		if free := g.matches(0); free != 0 {
+			g.entries[bits.TrailingZeros(free)].Store(e)
 			s.count++
 			return
 		}
@@ -329,6 +335,17 @@ func (s *segment) resized(n int) *segment {
 	}
 	return other
 }
+
+// matches returns a bit for each entry of g that has hash h. It is unrolled and free of branches,
+// because a processor cannot predict where an entry is.
+func (g *group) matches(h uint32) uint {
+	e := &g.entries
+	return hasHash(&e[0], h) | hasHash(&e[1], h)<<1 | hasHash(&e[2], h)<<2 | hasHash(&e[3], h)<<3 |
+		hasHash(&e[4], h)<<4 | hasHash(&e[5], h)<<5 | hasHash(&e[6], h)<<6
+}
+
+// hasHash returns 1 if an entry has hash h, and otherwise 0.
+func hasHash(e *atomic.Uint64, h uint32) uint { return uint(((e.Load()>>32 ^ uint64(h)) - 1) >> 63) }
 
 // find returns the index of e in g, or groupSize if it is not there.
 func (g *group) find(e uint64) int {
