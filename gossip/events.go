@@ -15,10 +15,18 @@ import (
 // write (see host.go), an incoming message, a timer tick, and a change of membership. The output of
 // every call goes to handle.
 
-// handle persists the changes of one call to the engine, sends its messages, and notifies the
-// components that observe it, in that order. It returns the position of the changes in the store.
-// The ordering lock is held, and core.Mu is not.
-func (n *Node) handle(out engine.Output, changes *record.Changes) (at disk.Position) {
+// handle publishes the output of one call to the engine, and lets the monitor and the metrics examine
+// it. The ordering lock is held, and core.Mu is not.
+func (n *Node) handle(out engine.Output, changes *record.Changes) {
+	n.publish(&out, changes)
+	n.monitor.Observe(out.Changed)
+	n.metrics.ObserveStaleness(out.Changed)
+}
+
+// publish persists the changes of one call to the engine, sends its messages, and notifies the
+// components that depend on the data, in that order. It returns the position of the changes in the
+// store. The ordering lock is held, and core.Mu is not.
+func (n *Node) publish(out *engine.Output, changes *record.Changes) (at disk.Position) {
 	if changes != nil {
 		at = n.store.Append(changes)
 	}
@@ -32,8 +40,6 @@ func (n *Node) handle(out engine.Output, changes *record.Changes) (at disk.Posit
 	}
 	n.watches.Notify(out.Changed)
 	n.maintenance.Notify(out.Changed)
-	n.monitor.Observe(out.Changed)
-	n.metrics.ObserveStaleness(out.Changed)
 	return at
 }
 

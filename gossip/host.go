@@ -81,13 +81,13 @@ func (h *host) write(ctx context.Context, wait bool, r writeRequest) error {
 		return err
 	}
 	at, err := h.tryWrite(&r, false)
-	for wait && errors.Is(err, ErrJoining) {
+	for err != nil && wait && errors.Is(err, ErrJoining) {
 		if err := n.startup.WaitAdmitted(ctx); err != nil {
 			return err
 		}
 		at, err = h.tryWrite(&r, false)
 	}
-	if errors.Is(err, ErrThrottled) {
+	if err != nil && errors.Is(err, ErrThrottled) {
 		if !wait {
 			n.throttle.CountRejected()
 			return err
@@ -111,9 +111,9 @@ func (h *host) writeThrottled(ctx context.Context, r *writeRequest) (at disk.Pos
 	return at, err
 }
 
-// tryWrite makes a write and handles its output. It returns ErrThrottled if the write has to wait,
-// unless it has already waited. It calls handle itself, instead of using core.Do, to get the
-// position of the write in the store.
+// tryWrite makes a write and publishes its output. It returns ErrThrottled if the write has to wait,
+// unless it has already waited. It does not use core.Do, because it needs the position of the write
+// in the store, and a local write gives the monitor nothing to report.
 func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	n := h.node
 	if err := n.store.Err(); err != nil {
@@ -144,7 +144,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		n.throttle.Charge(now, e, out.Changed)
 		return out, err
 	})
-	return n.handle(out, changes), err
+	return n.publish(&out, changes), err
 }
 
 // Watch implements model.Host.

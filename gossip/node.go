@@ -34,7 +34,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/watch"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/proof"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
@@ -185,7 +184,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gossip: start: %w", err)
 	}
-	n.core = core.New(e, func(out engine.Output, changes *record.Changes) { n.handle(out, changes) })
+	n.core = core.New(e, n.handle)
 	n.verifier = verify.NewVerifier(n.core, logs, cfg.Cluster, cfg.Verify, cfg.SignedFrom)
 	n.store = persist.New(n.core, logs)
 	n.watches = watch.NewHub(n.core)

@@ -81,17 +81,19 @@ type Draft struct {
 // space. The update has its own copies of the key and value. If it expires, it does so at least one
 // millisecond after its timestamp.
 func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update {
-	u := Update{
-		Dot: dot, Time: at, Space: space, Key: d.Key, Value: d.Value,
-		Kind: d.Kind, Context: d.Context, Deps: clock.NewDots(d.Deps),
-	}
+	u, buf := allocUpdate(len(d.Key) + len(d.Value))
+	u.Dot, u.Time, u.Space = dot, at, space
+	u.Kind, u.Context, u.Deps = d.Kind, d.Context, clock.NewDots(d.Deps)
+	n := copy(buf, d.Key)
+	copy(buf[n:], d.Value)
+	u.Key, u.Value = buf[:n:n], buf[n:]
 	switch {
 	case d.TTL > 0:
 		u.Expires = at.Add(d.TTL)
 	case d.Expires > 0:
 		u.Expires = max(d.Expires, at.Add(time.Millisecond)) // an update never expires before its timestamp
 	}
-	return u.Clone()
+	return u
 }
 
 // record holds an update and the buffer for its key and value. They have the same lifetime, and a

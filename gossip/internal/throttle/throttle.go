@@ -273,13 +273,14 @@ func (t *Throttle) Charge(now time.Time, e *engine.Engine, changed []model.Chang
 		t.lastBytes.Store(int64(bytes))
 		t.noteFull(now)
 	}
+	if cost == 0 {
+		return
+	}
 	if now.Sub(t.acceptedAt) >= demandStep {
 		t.accepted, t.acceptedAt = t.demand(now), now
 	}
 	t.accepted += float64(cost) / demandWindow.Seconds()
-	if cost > 0 {
-		t.limiter.ReserveN(now, min(cost, t.limiter.Burst()))
-	}
+	t.limiter.ReserveN(now, min(cost, t.limiter.Burst()))
 }
 
 // noteFull records that the links have no room. A gap between writes ends a burst only if the links

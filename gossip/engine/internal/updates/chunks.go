@@ -182,8 +182,10 @@ func (l *chunks) removeAt(i, j int, h *Hasher) Hashed {
 	case len(c.entries):
 		c.last = c.entries[j-1].Update.Version
 	}
-	l.merge(i)
-	l.merge(i - 1)
+	if len(c.entries) < ChunkLen/2 { // otherwise neither pair is small enough
+		l.merge(i)
+		l.merge(i - 1)
+	}
 	return o
 }
 

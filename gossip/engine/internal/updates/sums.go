@@ -21,13 +21,24 @@ type spaceSum struct {
 
 // search returns the index at which the sum of a space is, or would be inserted.
 func (s Sums) search(space string) (int, bool) {
-	if len(s) == 1 && s[0].space == space { // the common case
-		return 0, true
-	}
 	return slices.BinarySearchFunc(s, space, func(sum spaceSum, space string) int { return strings.Compare(sum.space, space) })
 }
 
-func (s *Sums) add(o Hashed) { s.include(spaceSum{o.Update.Space, o.Member, 1}) }
+// only returns the sum of a space if it is the only one, which is the common case, and otherwise nil.
+func (s Sums) only(space string) *spaceSum {
+	if len(s) == 1 && s[0].space == space {
+		return &s[0]
+	}
+	return nil
+}
+
+func (s *Sums) add(o Hashed) {
+	if sum := s.only(o.Update.Space); sum != nil {
+		sum.hash, sum.count = sum.hash.Plus(o.Member), sum.count+1
+		return
+	}
+	s.include(spaceSum{o.Update.Space, o.Member, 1})
+}
 
 // include adds the updates that another sum covers.
 func (s *Sums) include(more spaceSum) {
@@ -41,7 +52,9 @@ func (s *Sums) include(more spaceSum) {
 }
 
 func (s *Sums) remove(o Hashed) {
-	if i, ok := s.search(o.Update.Space); ok {
+	if sum := s.only(o.Update.Space); sum != nil && sum.count > 1 {
+		sum.hash, sum.count = sum.hash.Minus(o.Member), sum.count-1
+	} else if i, ok := s.search(o.Update.Space); ok {
 		sum := &(*s)[i]
 		if sum.hash, sum.count = sum.hash.Minus(o.Member), sum.count-1; sum.count == 0 {
 			*s = slices.Delete(*s, i, i+1)
