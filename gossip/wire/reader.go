@@ -146,6 +146,11 @@ func (r *reader) null() bool {
 }
 
 func (r *reader) uint(field string) uint64 {
+	if r.off < len(r.b) && r.b[r.off] <= maxFixInt { // the common case
+		r.off++
+		r.n++
+		return uint64(r.b[r.off-1])
+	}
 	c := r.code(field)
 	switch c {
 	case codeUint8:
@@ -224,6 +229,12 @@ func (r *reader) bool(field string) bool {
 
 // bin reads a byte slice that aliases the input. It returns nil for an empty slice.
 func (r *reader) bin(field string) []byte {
+	if b := r.b[r.off:]; len(b) > 2 && b[0] == codeBin8 && b[1] > 0 && int(b[1]) <= len(b)-2 { // the common case
+		end := 2 + int(b[1])
+		r.off += end
+		r.n++
+		return b[2:end:end]
+	}
 	n := uint64(0)
 	switch r.code(field) {
 	case codeBin8:

@@ -79,7 +79,11 @@ func (w *writer) update(u *model.Update) {
 	head := s.packed<<flagBits | s.form
 	gap := u.Version - w.run.version - 1
 	refs := u.Context.Len() > 0 || u.Deps.Len() > 0
-	proof, proofSize, shared := w.proof(u)
+	var proof []byte
+	var proofSize, shared int
+	if w.prover != nil || u.ProofSize() > 0 {
+		proof, proofSize, shared = w.proof(u)
+	}
 	kind := uint64(u.Kind) | uint64(proofSize)<<kindBits | uint64(shared)<<(kindBits+proofBits)
 	if u.Space != w.run.space {
 		head |= flagSpace
@@ -121,7 +125,11 @@ func (w *writer) update(u *model.Update) {
 		w.refs(u)
 	}
 	w.run.recordKey(u.Key, w.key(u.Key), len(u.Value))
-	w.valueWithProof(u.Value, proof, proofSize-shared)
+	if proofSize == 0 {
+		w.bin(u.Value)
+	} else {
+		w.valueWithProof(u.Value, proof, proofSize-shared)
+	}
 	w.run.version, w.run.time, w.run.back = u.Version, u.Time, false
 }
 

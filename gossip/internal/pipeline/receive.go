@@ -94,7 +94,6 @@ func (r *Receiver) Receive(src Source) {
 	}
 	finish := func(d decoded) {
 		r.apply(d)
-		free <- d.buffer
 		if src.Done != nil {
 			src.Done(d.err)
 		}
@@ -106,16 +105,22 @@ func (r *Receiver) Receive(src Source) {
 	applier.Go(func() {
 		for d := range queue {
 			finish(d)
+			free <- d.buffer
 			queued.Add(-1)
 		}
 	})
 	filter := r.NewFilter()
+	var buf *decodeBuffer // small messages reuse one buffer, which stays in the processor's cache
 	for p := range src.Packets {
-		if d := decode(p, <-free, src.Check, filter); len(p.Bytes) < largeMessage && queued.Load() == 0 {
+		if buf == nil {
+			buf = <-free
+		}
+		if d := decode(p, buf, src.Check, filter); len(p.Bytes) < largeMessage && queued.Load() == 0 {
 			finish(d)
 		} else {
 			queued.Add(1)
 			queue <- d
+			buf = nil
 		}
 	}
 	close(queue)

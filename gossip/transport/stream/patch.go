@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"encoding/binary"
+	"math/bits"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -67,8 +69,8 @@ func (h *lastHeader) appendPatch(b, header []byte) []byte {
 	old := (*h)[:min(len(*h), len(header))]
 	for i := 0; i < len(header); {
 		begin := i
-		for end := min(len(old), i+maxUnchanged); i < end && header[i] == old[i]; {
-			i++
+		if end := min(len(old), i+maxUnchanged); i < end {
+			i += commonPrefix(header[i:end], old[i:end])
 		}
 		changed := i
 		for end := min(len(header), i+maxNew); i < end && (i >= len(old) || header[i] != old[i]); {
@@ -101,4 +103,17 @@ func (h *lastHeader) restore(body []byte, limit int) ([]byte, error) {
 		}
 	}
 	return nil, errMalformed
+}
+
+// commonPrefix returns the number of leading bytes that are equal in two slices of the same length.
+func commonPrefix(a, b []byte) (n int) {
+	for ; n+8 <= len(a); n += 8 {
+		if diff := binary.LittleEndian.Uint64(a[n:]) ^ binary.LittleEndian.Uint64(b[n:]); diff != 0 {
+			return n + bits.TrailingZeros64(diff)/8
+		}
+	}
+	for n < len(a) && a[n] == b[n] {
+		n++
+	}
+	return n
 }

@@ -33,6 +33,7 @@ type Links[R Replica] struct {
 	usedBits   linkSet // the bits of all links
 	generation uint32  // grows when a link is added, reset, or removed
 	room       writeRoom
+	missing    []Cursor[R] // backs the result of Next
 }
 
 // To returns the link to a peer, or nil.
@@ -45,7 +46,7 @@ func (ls *Links[R]) All() []*Link[R] { return ls.sorted }
 // Set reports whether that link had unacknowledged or unsent updates.
 func (ls *Links[R]) Set(peer string, up bool) (lost bool) {
 	i, ok := slices.BinarySearchFunc(ls.sorted, peer, func(l *Link[R], n string) int { return strings.Compare(l.Peer, n) })
-	lost = ok && (ls.sorted[i].weight > 0 || len(ls.sorted[i].Missing()) > 0)
+	lost = ok && (ls.sorted[i].weight > 0 || ls.sorted[i].HasMissing())
 	switch {
 	case !up && ok:
 		for r := range ls.sorted[i].delivers { // order: the routes are independent
@@ -131,15 +132,15 @@ func (ls *Links[R]) Forget(r R) {
 }
 
 // Next returns the cursors from which the link to a peer should send now. It returns none if the
-// link is down, full, or paused.
+// link is down, full, or paused. The result is valid until the next call.
 func (ls *Links[R]) Next(now time.Time, peer string) []Cursor[R] {
 	l := ls.links[peer]
 	if l == nil || l.IsFull() {
 		return nil
 	}
 	l.progressAt = now
-	missing := l.Missing()
-	if len(missing) > 0 && now.Before(l.pausedUntil) {
+	missing := l.appendMissing(ls.missing[:0])
+	if ls.missing = missing; len(missing) > 0 && now.Before(l.pausedUntil) {
 		if ls.resumeAt.IsZero() || l.pausedUntil.Before(ls.resumeAt) {
 			ls.resumeAt = l.pausedUntil
 		}
@@ -257,15 +258,19 @@ type Cursor[R Replica] struct {
 	From    clock.Version
 }
 
-// Missing returns a cursor for each fresh replica of which the link has updates to send.
-func (l *Link[R]) Missing() []Cursor[R] {
-	var all []Cursor[R]
+// appendMissing appends a cursor for each fresh replica of which the link has updates to send.
+func (l *Link[R]) appendMissing(all []Cursor[R]) []Cursor[R] {
 	for _, r := range l.owner.fresh {
 		if from := l.cursor(r); from < r.Known() && l.carries(r) {
 			all = append(all, Cursor[R]{r, from})
 		}
 	}
 	return all
+}
+
+// HasMissing reports whether the link has updates to send.
+func (l *Link[R]) HasMissing() bool {
+	return slices.ContainsFunc(l.owner.fresh, func(r R) bool { return l.cursor(r) < r.Known() && l.carries(r) })
 }
 
 // carries reports whether updates of r are sent over the link.

@@ -82,7 +82,7 @@ func TestMissingMatchesModel(t *testing.T) {
 			}
 			for _, l := range ls.All() {
 				got := map[*fakeReplica]clock.Version{}
-				for _, c := range l.Missing() {
+				for _, c := range l.appendMissing(nil) {
 					got[c.Replica] = c.From
 				}
 				for _, r := range all {
@@ -173,7 +173,7 @@ func TestBorrowTrees(t *testing.T) {
 		ls.MarkFresh(r)
 		r.version = 1
 		for _, l := range ls.All() {
-			if len(l.Missing()) > 0 {
+			if l.HasMissing() {
 				all = append(all, l.Peer)
 			}
 		}

@@ -18,14 +18,14 @@ func TestWithholdUntilLiveCopy(t *testing.T) {
 	ls.MarkFresh(r)
 	r.version++
 	ls.RecordMiss(r, true)
-	if child, stream := ls.To("child").Missing(), ls.To("stream").Missing(); len(child) != 0 || len(stream) != 1 {
+	if child, stream := ls.To("child").appendMissing(nil), ls.To("stream").appendMissing(nil); len(child) != 0 || len(stream) != 1 {
 		t.Fatalf("after an exchange, the child is sent %v and the stream peer %v, want only the stream peer", child, stream)
 	}
 	ls.To("stream").Advance(r, r.version)
 	ls.DropSettled()
 	ls.RecordFirst(r, "parent")
 	ls.Resend(r, 0)
-	if child, stream := ls.To("child").Missing(), ls.To("stream").Missing(); len(child) != 1 || child[0].From != 0 || len(stream) != 0 {
+	if child, stream := ls.To("child").appendMissing(nil), ls.To("stream").appendMissing(nil); len(child) != 1 || child[0].From != 0 || len(stream) != 0 {
 		t.Errorf("after the live copy, the child is sent %v and the stream peer %v, want only the child, from version 0", child, stream)
 	}
 }
@@ -58,12 +58,12 @@ func TestStandbySkipsUpdates(t *testing.T) {
 	l.SetStandby(true)
 	ls.MarkFresh(r)
 	r.version++
-	if got := l.Missing(); len(got) != 0 {
-		t.Errorf("on standby, Missing() = %v, want none", got)
+	if got := l.appendMissing(nil); len(got) != 0 {
+		t.Errorf("on standby, the missing cursors are %v, want none", got)
 	}
 	l.SetStandby(false)
 	r.version++
-	if got := l.Missing(); len(got) != 1 || got[0].From != 1 {
-		t.Errorf("after standby, Missing() = %v, want the updates after version 1", got)
+	if got := l.appendMissing(nil); len(got) != 1 || got[0].From != 1 {
+		t.Errorf("after standby, the missing cursors are %v, want the updates after version 1", got)
 	}
 }

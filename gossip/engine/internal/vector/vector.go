@@ -26,8 +26,14 @@ type Vector struct {
 // than twice as many.
 const fanout = 16
 
+// empty is shared by all callers of Of, which is safe because vectors are immutable.
+var empty Vector
+
 // Of returns the vector with these entries, which must be sorted. It keeps the slice.
 func Of(entries []message.DigestEntry) *Vector {
+	if len(entries) == 0 {
+		return &empty
+	}
 	var one [1]*Vector // most digests are short
 	return rootOf(appendLeaves(one[:0], entries))
 }

@@ -99,7 +99,9 @@ func (b *Inbox) Next() (transport.Packet, bool) {
 	p := b.ring[b.head]
 	b.ring[b.head] = transport.Packet{}
 	b.head = (b.head + 1) % len(b.ring)
-	b.n--
+	if b.n--; b.n == 0 {
+		b.head = 0 // a mostly empty inbox then stays in the processor's cache
+	}
 	b.bytes -= len(p.Bytes)
 	if b.waiting > 0 {
 		b.notFull.Broadcast() // the longest waiter may need more room than there is
