@@ -27,6 +27,7 @@ type initialSync struct {
 	reachedAt      time.Time        // when this node had received everything and began waiting to become clean, or zero
 	answers        int              // the number of peers that have sent their vectors
 	asked          bool             // queryMembers has started exchanges
+	retryAt        time.Time        // when to query the members that have not answered, or zero
 	hasSyncedState bool             // this node has everything that some synced peer had
 	lost           map[string]*goal // the unreached goals of nodes that are no longer peers
 }
@@ -216,24 +217,24 @@ func (is *initialSync) isIncomplete(now time.Time) bool {
 
 // queryMembers starts exchanges with members whose vectors the initial sync still needs. The first
 // exchange with any peer brings most of the state, so the others wait until that has arrived.
-func (e *Engine) queryMembers(now time.Time, out *Output) {
+//
+// A member that has sent a partial vector is asked again only with repeat set, which each round does.
+// Members that have never answered are considered several times per Interval, so that a lost query is
+// repeated soon after its timeout.
+func (e *Engine) queryMembers(now time.Time, repeat bool, out *Output) {
 	is := &e.initialSync
+	is.retryAt = time.Time{}
 	if !is.active || is.answers == 0 || is.hasSyncedState && is.hasAskedEnough(now) {
 		return
+	}
+	if slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 }) {
+		is.retryAt = now.Add(e.cfg.Interval / 4)
 	}
 	if is.dropReached(now); slices.ContainsFunc(is.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
 		return
 	}
 	is.asked = true
-	e.querySome(now, is.silent, func(p *peer) bool { return !is.hasSyncedState || p.goal.epoch == 0 }, out)
-}
-
-// relaxRounds lengthens the time between rounds because a peer was in sync, unless the initial sync still
-// waits for answers. Only a round repeats a query that was lost.
-func (e *Engine) relaxRounds() {
-	if len(e.initialSync.silent) == 0 {
-		e.rounds.Relax()
-	}
+	e.querySome(now, is.silent, func(p *peer) bool { return p.goal.epoch == 0 || repeat && !is.hasSyncedState }, out)
 }
 
 // querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted

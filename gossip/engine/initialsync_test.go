@@ -120,3 +120,44 @@ func TestSynced(t *testing.T) {
 		})
 	}
 }
+
+// A query that was lost is repeated soon after its timeout, wherever that falls between two rounds.
+func TestLostQueryIsRepeated(t *testing.T) {
+	t.Parallel()
+	const interval = time.Second
+	for offset := time.Duration(0); offset < interval; offset += interval / 10 {
+		w := newWorld(t, 1, 1, engine.Config{Interval: interval, MinInterval: interval})
+		e, start := w.nodes[0].e, w.now
+		e.SetPeer(start, "peer", engine.PeerAlive)
+		e.SetPeer(start, "silent", engine.PeerAlive)
+		e.Await(start)
+		var queries []time.Duration
+		record := func(out engine.Output) {
+			for _, env := range out.Send {
+				if env.To == "silent" && env.Message.Kind == engine.Syn {
+					queries = append(queries, w.now.Sub(start))
+				}
+			}
+		}
+		runUntil := func(d time.Duration) {
+			for e.Next().Before(start.Add(d)) {
+				w.now = e.Next()
+				record(e.Tick(w.now))
+			}
+			w.now = start.Add(d)
+		}
+		runUntil(offset)
+		out, err := e.Step(w.now, syn(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		record(out)
+		runUntil(4 * interval)
+		for i, at := range append(queries[1:], 4*interval) {
+			if at-queries[i] > interval+interval/4 {
+				t.Errorf("with the first answer at %v, the silent member was queried at %v, want gaps of at most 1.25s", offset, queries)
+				break
+			}
+		}
+	}
+}

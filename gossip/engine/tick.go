@@ -22,6 +22,9 @@ func (e *Engine) Next() time.Time {
 	if again := e.acks.Next(); !again.IsZero() && again.Before(next) {
 		next = again
 	}
+	if again := e.initialSync.retryAt; !again.IsZero() && again.Before(next) {
+		next = again
+	}
 	return next
 }
 
@@ -41,6 +44,10 @@ func (e *Engine) Tick(now time.Time) Output {
 	if now.Before(e.rounds.Next()) {
 		if e.collector.unfinished {
 			e.runCollection(now)
+		}
+		if again := e.initialSync.retryAt; !again.IsZero() && !now.Before(again) {
+			e.queryMembers(now, false, &out)
+			e.broadcast.preferLinks(&out)
 		}
 		e.answerAckRequests(now, &out)
 		return out
@@ -69,7 +76,7 @@ func (e *Engine) Tick(now time.Time) Output {
 		}
 	}
 	e.syncStreamPeers(now, &out)
-	e.queryMembers(now, &out)
+	e.queryMembers(now, true, &out)
 	e.findHandoffPeers(now, &out)
 	e.broadcast.preferLinks(&out)
 	return out
