@@ -13,7 +13,7 @@ import (
 
 // This file connects the engine to the components. Four kinds of event drive the engine: a local
 // write (see host.go), an incoming message, a timer tick, and a change of membership. The output of
-// every call goes to handle.
+// every call goes to publish: directly for a local write, and otherwise through handle.
 
 // handle publishes the output of one call to the engine, and lets the monitor and the metrics examine
 // it. The ordering lock is held, and core.Mu is not.

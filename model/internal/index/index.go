@@ -57,6 +57,7 @@ type group struct {
 func entry(h, pos uint32) uint64 { return uint64(h)<<32 | uint64(pos) }
 
 const (
+	// groupSize is the number of entries in a group. The method matches is unrolled for this size.
 	groupSize = 7
 	// minGroups is the initial size of the first segment.
 	minGroups = 3
