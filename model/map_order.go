@@ -8,10 +8,8 @@ import (
 
 // These limits bound how long an ordered read blocks writers.
 const (
-	maxPageKeys   = 128      // keys per page, including deleted ones
-	maxPageBytes  = 64 << 10 // value bytes per page; the last value may exceed it
-	sortBatch     = 128      // keys that are added to the order at a time
-	maxLockedSort = 4096     // a larger backlog is sorted without the lock
+	maxPageKeys  = 128      // keys per page, including deleted ones
+	maxPageBytes = 64 << 10 // value bytes per page; the last value may exceed it
 )
 
 // From returns an iterator over the keys that start with prefix and are greater than or equal to
@@ -27,36 +25,12 @@ func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
 			return
 		}
 		w := &mapWatcher{prefix: prefix, reading: true, nextKey: max(prefix, key)}
-		for w.reading && m.withSortedIndex(context.Background(), func() { m.readPage(w) }) {
+		for w.reading && withSortedIndex(context.Background(), m.host, &m.index, func() { m.readPage(w) }) {
 			for _, u := range w.page {
 				if v, ok := m.value(u); ok && !yield(string(u.Key), v) {
 					return
 				}
 			}
-		}
-	}
-}
-
-// withSortedIndex brings the index's order up to date, and then calls f as whileFrozen does. It
-// returns false if the map is detached or ctx is done.
-func (m *Map[V]) withSortedIndex(ctx context.Context, f func()) bool {
-	for first := true; ; first = false {
-		done := false
-		var backlog *mapSorter
-		if !whileFrozen(ctx, m.host, func() {
-			if sorted := m.index.SortedLen(); first && m.index.Len()-sorted > maxLockedSort+sorted {
-				backlog = m.index.NewSorter()
-			} else if done = m.index.Sort(sortBatch); done {
-				f()
-			}
-		}) {
-			return false
-		}
-		if done {
-			return true
-		}
-		if backlog != nil && backlog.Sort() {
-			whileFrozen(ctx, m.host, backlog.Commit)
 		}
 	}
 }
@@ -84,20 +58,3 @@ func (m *Map[V]) readPage(w *mapWatcher) {
 	w.Take()
 	w.takenLen += len(w.page)
 }
-
-// whileFrozen calls f at a point where the model cannot change and every watch has received all
-// changes. Such calls never overlap. It returns false if the space is detached or ctx is done.
-func whileFrozen(ctx context.Context, h Host, f func()) bool {
-	for range h.Watch(ctx, &startHook{f}) {
-		return true
-	}
-	return false
-}
-
-// startHook is a Watcher that only calls a function from Start.
-type startHook struct{ start func() }
-
-func (p *startHook) Start()      { p.start() }
-func (p *startHook) Note(Change) {}
-func (p *startHook) Take() bool  { return true }
-func (p *startHook) Len() int    { return 0 }

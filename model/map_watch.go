@@ -83,7 +83,7 @@ func (m *Map[V]) yieldBatch(ctx context.Context, w *mapWatcher, yield func(MapCh
 	var next MapChange[V]
 	found := false
 	for more := true; more; more = w.reading {
-		if w.reading && !m.withSortedIndex(ctx, func() { m.readPage(w) }) {
+		if w.reading && !withSortedIndex(ctx, m.host, &m.index, func() { m.readPage(w) }) {
 			return false
 		}
 		for c := range w.drain {

@@ -3,7 +3,6 @@ package model
 import (
 	"bytes"
 	"cmp"
-	"slices"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -293,8 +292,4 @@ func compareUpdates(a, b *Update) int {
 		return c
 	}
 	return a.Dot.Compare(b.Dot)
-}
-
-func sortByKey(us []*Update) {
-	slices.SortFunc(us, func(a, b *Update) int { return bytes.Compare(a.Key, b.Key) })
 }

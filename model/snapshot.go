@@ -1,0 +1,225 @@
+package model
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+)
+
+// A snapshot of many keys is read in steps, so that writes can proceed in between. Meanwhile the
+// model records the states that those writes replace in an undoLog, and the snapshot restores them at
+// the end. A key that is not in the log has not changed, so it does not matter when it was read.
+
+// snapshotStep is the number of keys that a snapshot reads each time it holds the lock.
+const snapshotStep = 1024
+
+// undoLog records the earlier states of the keys that change while any snapshot is open. The zero S
+// is the state of a missing key.
+//
+// The log is a list, of which the model knows only the end. Each snapshot knows the entry at which it
+// was opened, so the garbage collector frees the entries that no snapshot needs.
+type undoLog[S any] struct {
+	open atomic.Int32                 // number of open snapshots
+	end  atomic.Pointer[undoEntry[S]] // an empty entry, which the next change fills
+}
+
+type undoEntry[S any] struct {
+	key    string
+	before S
+	next   *undoEntry[S]
+}
+
+// isActive reports whether changes must be recorded.
+func (l *undoLog[S]) isActive() bool { return l.open.Load() > 0 }
+
+// record notes the state that key has before a change. Call it only if the log is active. Neither
+// argument may be modified afterward.
+func (l *undoLog[S]) record(key string, before S) {
+	e := l.end.Load()
+	*e = undoEntry[S]{key, before, new(undoEntry[S])}
+	l.end.Store(e.next)
+}
+
+// snapshot reads the items of an index as they were when it was opened. It sees each item as a state
+// of type S, which later writes must not affect.
+//
+// Writes are slower and take memory while a snapshot is open, so close it before calling code that
+// may be slow, such as the body of a caller's loop.
+type snapshot[T any, K index.Keyer[T], S any] struct {
+	host    Host
+	index   *index.Index[T, K]
+	undo    *undoLog[S]
+	stateOf func(*T) S     // called with writers excluded
+	keyOf   func(S) string // called only for states that exist
+	// exists reports whether a key with the given state belongs in the snapshot, given the time through
+	// which updates have expired. It is false for the zero S.
+	exists func(state S, expiredThrough clock.Timestamp) bool
+	expiry *clock.Timestamp // the model's current value of that time; nil if exists ignores it
+
+	first          *undoEntry[S]   // the first change since the snapshot was opened; nil if it is closed
+	size           int             // the length of the index at that time
+	expiredThrough clock.Timestamp // the value of *expiry at that time
+}
+
+// open fixes the moment that s shows. It takes constant time. The caller must hold the lock, at least
+// for reading. Opening s again moves that moment.
+func (s *snapshot[T, K, S]) open() {
+	if s.first == nil {
+		s.undo.open.Add(1)
+	}
+	if s.undo.end.Load() == nil {
+		s.undo.end.CompareAndSwap(nil, new(undoEntry[S])) // another reader may be first
+	}
+	s.first, s.size = s.undo.end.Load(), s.index.Len()
+	if s.expiry != nil {
+		s.expiredThrough = *s.expiry
+	}
+}
+
+// lockAndOpen is like open, but takes the lock itself.
+func (s *snapshot[T, K, S]) lockAndOpen() {
+	defer s.host.RUnlock(s.host.RLock())
+	s.open()
+}
+
+// close releases s, if it is open. It needs no lock.
+func (s *snapshot[T, K, S]) close() {
+	if s.first != nil {
+		s.first = nil
+		s.undo.open.Add(-1)
+	}
+}
+
+// take opens s, reads the keys that start with prefix, and closes it. No lock may be held.
+func (s *snapshot[T, K, S]) take(prefix string) []S {
+	s.lockAndOpen()
+	return s.readAndClose(context.Background(), prefix)
+}
+
+// readAndClose calls read, and then close.
+func (s *snapshot[T, K, S]) readAndClose(ctx context.Context, prefix string) []S {
+	defer s.close()
+	return s.read(ctx, prefix)
+}
+
+// read returns the states of the keys that start with prefix, sorted by key. It may return nil if
+// ctx is done. No lock may be held.
+func (s *snapshot[T, K, S]) read(ctx context.Context, prefix string) []S {
+	var found []S
+	if prefix == "" {
+		found = make([]S, 0, s.size)
+	}
+	if s.size > snapshotStep {
+		if sorted, ok := s.appendSorted(ctx, found, prefix); ok {
+			return s.restore(sorted, prefix)
+		} else if ctx.Err() != nil {
+			return nil
+		}
+	}
+	return s.restore(s.scan(found, prefix), prefix)
+}
+
+// appendSorted appends the current states of the keys with prefix to found, using the order of the
+// index. It returns false if the space is detached or ctx is done.
+func (s *snapshot[T, K, S]) appendSorted(ctx context.Context, found []S, prefix string) (_ []S, ok bool) {
+	var page []S // separate from found, which is too large to grow under the lock
+	next, more := prefix, true
+	step := func() { page, next, more = s.appendPage(page[:0], prefix, next) }
+	// Keys that are added later are not part of the snapshot, so one sort is enough.
+	ok = withSortedIndex(ctx, s.host, s.index, step)
+	for found = append(found, page...); ok && more; found = append(found, page...) {
+		ok = whileFrozen(ctx, s.host, step)
+	}
+	return found, ok
+}
+
+// appendPage reads one step of the sorted keys that start with prefix, beginning at from, and
+// appends their states to page. It also returns the key to continue at, if there is one.
+func (s *snapshot[T, K, S]) appendPage(page []S, prefix, from string) (_ []S, next string, more bool) {
+	var keyer K
+	keys := 0
+	for item := range s.index.From(from) {
+		key := keyer.Key(item)
+		if !strings.HasPrefix(key, prefix) {
+			break
+		}
+		if keys == snapshotStep {
+			return page, key, true
+		}
+		keys++
+		page = s.appendState(page, item)
+	}
+	return page, "", false
+}
+
+func (s *snapshot[T, K, S]) appendState(states []S, item *T) []S {
+	if state := s.stateOf(item); s.exists(state, s.expiredThrough) {
+		return append(states, state)
+	}
+	return states
+}
+
+// scan is like appendSorted, but examines every key, and sorts the result itself. It needs only the
+// read lock, so it suits a small index, and also works once the space is detached.
+//
+// A delete moves the last item into the gap. So the scan goes backward, which may find an item twice,
+// but misses none.
+func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
+	var keyer K
+	for left := s.size; left > 0; {
+		if len(found) > snapshotStep { // too large to grow under the lock
+			found = slices.Grow(found, min(left, snapshotStep))
+		}
+		reader := s.host.RLock()
+		left = min(left, s.index.Len())
+		for end := max(0, left-snapshotStep); left > end; left-- {
+			if item := s.index.At(uint32(left - 1)); strings.HasPrefix(keyer.Key(item), prefix) {
+				found = s.appendState(found, item)
+			}
+		}
+		s.host.RUnlock(reader)
+	}
+	slices.SortFunc(found, func(a, b S) int { return strings.Compare(s.keyOf(a), s.keyOf(b)) })
+	return slices.CompactFunc(found, func(a, b S) bool { return s.keyOf(a) == s.keyOf(b) })
+}
+
+// changed returns the keys with prefix that have changed since s was opened, and their states at that
+// time.
+func (s *snapshot[T, K, S]) changed(prefix string) (before map[string]S) {
+	for e, end := s.first, s.undo.end.Load(); e != end; e = e.next {
+		if _, ok := before[e.key]; ok || !strings.HasPrefix(e.key, prefix) {
+			continue
+		}
+		if before == nil {
+			before = make(map[string]S)
+		}
+		before[e.key] = e.before
+	}
+	return before
+}
+
+// restore returns the states in found, which are sorted by key, with all changes to the keys with
+// prefix undone.
+func (s *snapshot[T, K, S]) restore(found []S, prefix string) []S {
+	before := s.changed(prefix)
+	if len(before) == 0 {
+		return found
+	}
+	restored := make([]S, 0, len(found))
+	for _, key := range slices.Sorted(maps.Keys(before)) {
+		i, ok := slices.BinarySearchFunc(found, key, func(state S, key string) int { return strings.Compare(s.keyOf(state), key) })
+		restored, found = append(restored, found[:i]...), found[i:]
+		if ok {
+			found = found[1:]
+		}
+		if state := before[key]; s.exists(state, s.expiredThrough) {
+			restored = append(restored, state)
+		}
+	}
+	return append(restored, found...)
+}
