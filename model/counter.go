@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -18,6 +19,7 @@ var (
 	_ Typed    = (*Counter)(nil)
 	_ Lister   = (*Counter)(nil)
 	_ Expirer  = (*Counter)(nil)
+	_ Preparer = (*Counter)(nil)
 	_ Verifier = (*Counter)(nil)
 )
 
@@ -44,10 +46,12 @@ var ErrOverflow = errors.New("model: counter overflow")
 type Counter struct {
 	host           Host
 	self           SelfHost
-	counters       index.Tree[counterEntry]
+	counters       index.Index[counterEntry, counterKey]
+	undo           undoLog[counterValue]
 	live           int             // number of counters that exist
 	expiredThrough clock.Timestamp // additions that expire at or before this time do not count
 	superseded     []*Update       // backs the last Effect's Superseded
+	scratch        counterState    // see load
 }
 
 // Add adds n, which may be negative, to the named counter. Adding 0 writes nothing.
@@ -79,7 +83,7 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(
 	if n == 0 {
 		return nil
 	}
-	c := m.counters.Get(name).load()
+	c := m.load(m.counters.Get(name))
 	sum := c.sum
 	if n > 0 {
 		sum.addSub(uint64(n), 0)
@@ -91,7 +95,7 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(
 	if !sum.fitsInt64() && awayFromZero || !t.add(n) {
 		return fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
 	}
-	tx.Put(Draft{Key: []byte(name), Value: t.append(nil), TTL: ttl})
+	tx.Put(Draft{Key: unsafeBytes(name), Value: t.append(make([]byte, 0, 3*binary.MaxVarintLen64)), TTL: ttl})
 	return nil
 }
 
@@ -101,7 +105,7 @@ func (m *Counter) Value(name string) int64 {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.counters.Get(name).value
+	return m.counters.Get(name).read().value
 }
 
 // Len returns the number of counters. It includes counters that were reset, but not those that were
@@ -121,20 +125,8 @@ func (m *Counter) All() iter.Seq2[string, int64] {
 		if m.host == nil {
 			return
 		}
-		reader := m.host.RLock()
-		all := m.snapshot("")
-		m.host.RUnlock(reader)
-		all(yield)
-	}
-}
-
-// snapshot returns the counters whose names start with prefix, in order. The caller holds the lock,
-// but need not hold it to use the result.
-func (m *Counter) snapshot(prefix string) iter.Seq2[string, int64] {
-	view := m.counters.Snapshot()
-	return func(yield func(string, int64) bool) {
-		for name, e := range view.Prefix(prefix) {
-			if e.exists && !yield(name, e.value) {
+		for _, c := range m.newSnapshot().take("") {
+			if !yield(c.name, c.value) {
 				return
 			}
 		}
@@ -146,12 +138,12 @@ func (m *Counter) Type() string { return "counter" }
 
 // Apply implements [Model].
 func (m *Counter) Apply(u *Update) Effect {
-	e := m.counters.Edit(keyOf(u))
+	e := m.counters.Get(keyOf(u))
 	if e == nil {
-		m.counters.Set(string(u.Key), counterEntry{}) // copy the key, which outlives u
-		e = m.counters.Edit(keyOf(u))
+		e = newCounterEntry(keyOf(u))
+		m.counters.Add(e)
 	}
-	c := e.load()
+	c := m.load(e)
 	defer m.store(e, c)
 	clear(m.superseded)
 	m.superseded = m.superseded[:0]
@@ -182,13 +174,16 @@ func (m *Counter) Apply(u *Update) Effect {
 	return Effect{Superseded: m.superseded}
 }
 
+// Prepare implements [Preparer].
+func (m *Counter) Prepare(u *Update) { m.counters.Prefetch(keyOf(u)) }
+
 // Discard implements [Model].
 func (m *Counter) Discard(u *Update) {
-	e := m.counters.Edit(keyOf(u))
+	e := m.counters.Get(keyOf(u))
 	if e == nil {
 		return
 	}
-	c := e.load()
+	c := m.load(e)
 	if u.Kind == kindReset {
 		c.resets = slices.DeleteFunc(c.resets, func(r reset) bool { return r.update.Dot == u.Dot })
 		m.recompute(c)
@@ -197,16 +192,13 @@ func (m *Counter) Discard(u *Update) {
 		c.adds = slices.Delete(c.adds, i, i+1)
 	}
 	m.store(e, c)
-	if len(c.adds) == 0 && len(c.resets) == 0 {
-		m.counters.Delete(keyOf(u))
-	}
 }
 
 // Verify implements [Verifier].
 func (m *Counter) Verify(u *Update) bool {
 	e := m.counters.Get(keyOf(u))
-	c := e.load()
-	if e.value != c.sum.clamp() {
+	c := e.load(new(counterState))
+	if e.read().value != c.sum.clamp() {
 		return false
 	}
 	if u.Kind == kindReset {
@@ -246,6 +238,7 @@ func (m *Counter) Bind(h Host) error {
 		return errNoSelf
 	}
 	m.host, m.self = h, self
+	m.counters.Seed(seedOf(h))
 	return nil
 }
 
@@ -299,7 +292,7 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		c := m.counters.Get(name).load()
+		c := m.load(m.counters.Get(name))
 		if !needed(c) {
 			return nil
 		}
@@ -320,8 +313,8 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 
 // Expire implements [Expirer].
 func (m *Counter) Expire(u *Update) {
-	if e := m.counters.Edit(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
-		c := e.load()
+	if e := m.counters.Get(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
+		c := m.load(e)
 		if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
 			c.account(c.adds[i], -1)
 			m.store(e, c)
@@ -351,14 +344,25 @@ type CounterChange struct {
 // latest. The watch keeps one number per counter in memory.
 func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
 	return func(yield func(CounterChange) bool) {
+		start := m.newSnapshot()
+		defer start.close()
 		w := &stateWatcher[int64]{
-			prefix:   cfg.Prefix,
-			nameOf:   keyOf,
-			snapshot: func() iter.Seq2[string, int64] { return m.snapshot(cfg.Prefix) },
-			key:      func(u *Update) (string, bool) { return string(u.Key), true },
+			prefix: cfg.Prefix,
+			nameOf: keyOf,
+			snapshot: func() iter.Seq2[string, int64] {
+				start.open()
+				return func(yield func(string, int64) bool) {
+					for _, c := range start.readAndClose(ctx, cfg.Prefix) {
+						if !yield(c.name, c.value) {
+							return
+						}
+					}
+				}
+			},
+			key: func(u *Update) (string, bool) { return string(u.Key), true },
 			read: func(name string) (int64, bool) {
-				e := m.counters.Get(name)
-				return e.value, e.exists
+				c := m.counters.Get(name).read()
+				return c.value, c.exists
 			},
 			equal:    func(a, b int64) bool { return a == b },
 			initial:  cfg.State,

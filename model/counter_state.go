@@ -10,43 +10,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// counterEntry is a counter in the index. Readers of a snapshot use only value and exists.
-type counterEntry struct {
-	value  int64
-	exists bool
-	// A counter that consists of a single reset may never be used again. To save memory, its state is
-	// nil, and is rebuilt from the reset when needed.
-	state *counterState
-	reset *Update
-}
-
-// load returns the counter's state, which is empty for the zero entry. After changing the state,
-// call Counter.store.
-func (e counterEntry) load() *counterState {
-	switch {
-	case e.state != nil:
-		return e.state
-	case e.reset != nil:
-		seen := parseTallies(e.reset)
-		return &counterState{resets: []reset{{e.reset, seen}}, resetTotals: seen}
-	}
-	return new(counterState)
-}
-
-// store makes c the state of e, and updates the number of counters.
-func (m *Counter) store(e *counterEntry, c *counterState) {
-	if e.exists {
-		m.live--
-	}
-	*e = counterEntry{value: c.sum.clamp(), exists: c.exists(), state: c}
-	if len(c.adds) == 0 && len(c.resets) == 1 {
-		e.state, e.reset = nil, c.resets[0].update
-	}
-	if e.exists {
-		m.live++
-	}
-}
-
 // counterState is the state of one counter.
 type counterState struct {
 	adds        []tally // sorted by replica; excludes those that resetTotals covers

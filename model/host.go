@@ -222,11 +222,19 @@ type DraftHost interface {
 	WriteDraft(ctx context.Context, wait bool, d Draft) error
 }
 
-// SeedHost is a [Host] that provides an unpredictable seed. [Map] seeds its hash table with it, so
-// that an attacker cannot choose keys that collide.
+// SeedHost is a [Host] that provides an unpredictable seed. The data types seed their hash tables
+// with it, so that an attacker cannot choose keys that collide.
 type SeedHost interface {
 	// Seed returns the seed. Call it in Bind.
 	Seed() uint64
+}
+
+// seedOf returns h.Seed() if h is a SeedHost, and otherwise 0.
+func seedOf(h Host) uint64 {
+	if s, ok := h.(SeedHost); ok {
+		return s.Seed()
+	}
+	return 0
 }
 
 // ReportHost is a [Host] that logs and counts values that a handle cannot decode.

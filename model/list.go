@@ -226,9 +226,8 @@ func (m *List[T]) Bind(h Host) error {
 	if err != nil {
 		return err
 	}
-	m.runs.author, err = newAuthor(h)
 	m.codec = codec
-	return err
+	return m.runs.bind(h)
 }
 
 // List implements [Lister]. It yields each list's name and its elements as a []T.

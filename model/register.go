@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
@@ -14,6 +13,7 @@ var (
 	_ Handle   = (*Register[int])(nil)
 	_ Typed    = (*Register[int])(nil)
 	_ Lister   = (*Register[int])(nil)
+	_ Preparer = (*Register[int])(nil)
 	_ Verifier = (*Register[int])(nil)
 )
 
@@ -33,6 +33,7 @@ type Register[V any] struct {
 
 	host  Host
 	codec Codec[V]
+	kind  Kind // kindOf(codec)
 	state siblings
 }
 
@@ -117,7 +118,7 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if len(distinctValues(m.state.groups.Get(name))) < 2 {
+		if len(distinctValues(m.state.group(name))) < 2 {
 			return nil
 		}
 		values, err := m.current(name)
@@ -171,7 +172,7 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 		return nil
 	}
 	reader := m.host.RLock()
-	group := m.state.groups.Get(name)
+	group := m.state.group(name)
 	m.host.RUnlock(reader)
 	return m.siblings(distinctValues(group))
 }
@@ -179,6 +180,20 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 // Get returns the newest value of the named register and reports whether there is one. It ignores
 // the other siblings; use [Register.Values] to merge them.
 func (m *Register[V]) Get(name string) (value V, ok bool) {
+	if m.host == nil {
+		return value, false
+	}
+	reader := m.host.RLock()
+	newest := m.state.newest.Get(name)
+	m.host.RUnlock(reader)
+	if newest == nil {
+		return value, false
+	}
+	if !newest.IsTombstone() { // fast path
+		if v, err := decodeValue(m.codec, m.kind, newest); err == nil {
+			return v, true
+		}
+	}
 	if all := m.Values(name); len(all) > 0 {
 		return all[0].Value, true
 	}
@@ -201,11 +216,9 @@ func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 		if m.host == nil {
 			return
 		}
-		reader := m.host.RLock()
-		view := m.state.snapshot()
-		m.host.RUnlock(reader)
-		for name, group := range view.visible("") {
-			if found := m.siblings(distinctValues(group)); len(found) > 0 && !yield(strings.Clone(name), found) {
+		s := m.state.newSnapshot(m.host)
+		for _, group := range s.take("") {
+			if found := m.siblings(distinctValues(group)); len(found) > 0 && !yield(string(group[0].Key), found) {
 				return
 			}
 		}
@@ -217,6 +230,9 @@ func (m *Register[V]) Type() string { return "register" }
 
 // Apply implements [Model].
 func (m *Register[V]) Apply(u *Update) Effect { return m.state.apply(u) }
+
+// Prepare implements [Preparer].
+func (m *Register[V]) Prepare(u *Update) { m.state.prepare(u) }
 
 // Discard implements [Model].
 func (m *Register[V]) Discard(u *Update) { m.state.discard(u) }
@@ -237,12 +253,13 @@ func (m *Register[V]) Bind(h Host) error {
 	if err != nil {
 		return err
 	}
-	m.host, m.codec = h, codec
+	m.host, m.codec, m.kind = h, codec, kindOf(codec)
+	m.state.newest.Seed(seedOf(h))
 	return nil
 }
 
 func (m *Register[V]) put(tx *Tx, name string, value []byte) {
-	tx.Put(Draft{Key: []byte(name), Value: value, Kind: kindOf(m.codec), Context: contextAfter(m.state.groups.Get(name), stableTime(m.host))})
+	tx.Put(Draft{Key: unsafeBytes(name), Value: value, Kind: m.kind, Context: contextAfter(m.state.group(name), stableTime(m.host))})
 }
 
 func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V) error {
@@ -257,14 +274,14 @@ func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V) error {
 // putTombstone deletes the values of the named register, if it has any.
 func (m *Register[V]) putTombstone(tx *Tx, name string) {
 	if m.state.has(name) {
-		tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: contextAfter(m.state.groups.Get(name), stableTime(m.host))})
+		tx.Put(Draft{Key: unsafeBytes(name), Kind: Tombstone, Context: contextAfter(m.state.group(name), stableTime(m.host))})
 	}
 }
 
 // current returns the values of the named register, newest first, or an error if any cannot be
 // decoded. The caller must hold the lock.
 func (m *Register[V]) current(name string) ([]V, error) {
-	found, err := m.decode(distinctValues(m.state.groups.Get(name)))
+	found, err := m.decode(distinctValues(m.state.group(name)))
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +292,11 @@ func (m *Register[V]) current(name string) ([]V, error) {
 	return values, nil
 }
 
+// encode returns the encoding of value, which may alias it.
 func (m *Register[V]) encode(name string, value V) ([]byte, error) {
+	if a, ok := m.codec.(aliaser[V]); ok {
+		return a.alias(value), nil
+	}
 	b, err := m.codec.Append(nil, value)
 	if err != nil {
 		return nil, fmt.Errorf("model: encode value of %q: %w", name, err)
@@ -294,7 +315,7 @@ func (m *Register[V]) siblings(shown []*Update) []Sibling[V] {
 func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable error) {
 	forms := map[string]bool{}
 	for _, u := range shown {
-		v, err := decodeValue(m.codec, kindOf(m.codec), u)
+		v, err := decodeValue(m.codec, m.kind, u)
 		if err != nil {
 			reportUndecodable(m.host, u, err)
 			undecodable = fmt.Errorf("%w: %q: %w", ErrUndecodable, u.Key, err)
@@ -347,14 +368,16 @@ type RegisterChange[V any] struct {
 // register.
 func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[RegisterChange[V]] {
 	return func(yield func(RegisterChange[V]) bool) {
+		start := m.state.newSnapshot(m.host)
+		defer start.close()
 		w := &stateWatcher[[]*Update]{
 			prefix: cfg.Prefix,
 			nameOf: keyOf,
 			snapshot: func() iter.Seq2[string, []*Update] {
-				view := m.state.snapshot()
+				start.open()
 				return func(yield func(string, []*Update) bool) {
-					for name, group := range view.visible(cfg.Prefix) {
-						if !yield(name, distinctValues(group)) {
+					for _, group := range start.readAndClose(ctx, cfg.Prefix) {
+						if !yield(keyOf(group[0]), distinctValues(group)) {
 							return
 						}
 					}
@@ -362,7 +385,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 			},
 			key: func(u *Update) (string, bool) { return string(u.Key), true },
 			read: func(name string) ([]*Update, bool) {
-				shown := distinctValues(m.state.groups.Get(name))
+				shown := distinctValues(m.state.group(name))
 				return shown, len(shown) > 0
 			},
 			equal:    slices.Equal[[]*Update],

@@ -28,11 +28,12 @@ import (
 // runs_tend.go for when a node may write one.
 type runStore struct {
 	author     author // zero until the handle is bound
-	byName     index.Tree[sequenceEntry]
-	malformed  index.Table[*run]      // updates with malformed keys; retained, but never read
-	lastLegacy map[clock.Replica]*run // each replica's latest legacy run, which it may still extend
-	empty      index.Tree[*run]       // by key: runs with no remaining elements that need a tombstone
-	superseded []*Update              // backs the last Effect's Superseded
+	byName     index.Index[sequenceState, sequenceKey]
+	undo       undoLog[namedList]                 // the earlier lists of byName
+	malformed  index.Table[*run]                  // updates with malformed keys; retained, but never read
+	lastLegacy map[clock.Replica]*run             // each replica's latest legacy run, which it may still extend
+	empty      index.Index[emptyRun, emptyRunKey] // always sorted
+	superseded []*Update                          // backs the last Effect's Superseded
 
 	removedAnchors anchorCache
 
@@ -40,6 +41,15 @@ type runStore struct {
 	// have been applied yet.
 	lastRun *run
 	lastDot clock.Dot
+}
+
+// bind gives r its host. It returns an error if h lacks an interface that writing requires.
+func (r *runStore) bind(h Host) (err error) {
+	if r.author, err = newAuthor(h); err == nil {
+		r.byName.Seed(seedOf(h))
+		r.empty.Seed(seedOf(h))
+	}
+	return err
 }
 
 // run holds the retained updates of one run.
@@ -90,7 +100,7 @@ type runKey struct {
 func (r *runStore) find(u *Update) (runKey, *run) {
 	name, path, ok := splitKey(u.Key)
 	key := runKey{name, unsafeString(path), ok}
-	if seq := r.byName.Get(name).state; ok && seq != nil {
+	if seq := r.byName.Get(name); ok && seq != nil {
 		if rn := seq.runs.Get(key.path); rn != nil {
 			return key, rn
 		}
@@ -160,15 +170,13 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		}
 		return
 	}
-	entry := r.byName.Get(key.name)
-	seq := entry.state
+	seq := r.byName.Get(key.name)
 	if seq == nil {
-		seq = new(sequenceState)
-		r.byName.Set(strings.Clone(key.name), sequenceEntry{state: seq})
+		seq = &sequenceState{name: strings.Clone(key.name)}
+		r.byName.Add(seq)
 	}
-	if g := r.byName.Generation(); g != seq.generation { // a snapshot of byName may hold the list
-		seq.generation = g
-		seq.shared.Store(true)
+	if r.undo.isActive() {
+		r.undo.record(seq.name, seq.namedList())
 	}
 	was := rn.insert
 	seq.updateRun(rn, func() {
@@ -192,12 +200,11 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 	if seq.runs.Len() == 0 {
 		r.removedAnchors.add(key.name, seq.gaps.Last(sequence.Position{}, sequence.Position{}))
 		r.byName.Delete(key.name)
-	} else if !entry.list.Identical(seq.list) {
-		r.byName.Edit(key.name).list = seq.list
 	}
 	if needed := rn.needsTombstone(); needed != rn.queued {
 		if rn.queued = needed; needed {
-			r.empty.Set(string(u.Key), rn)
+			r.empty.Add(&emptyRun{string(u.Key), rn})
+			r.empty.Sort(1)
 		} else {
 			r.empty.Delete(keyOf(u))
 		}
@@ -309,22 +316,30 @@ func (c *runData) text(from, to int) string {
 	return all[begin:]
 }
 
-// sequenceEntry is a sequence in the index of names. Readers of a snapshot use only list.
-type sequenceEntry struct {
-	state *sequenceState
-	list  sequence.List[runData] // a copy of state.list
-}
-
 // sequenceState is the state of one list or text: its runs, and their visible elements in order.
 type sequenceState struct {
-	runs       index.Table[*run]   // by path
-	moves      index.Table[[]*run] // by origin: the concurrent moves of one element
-	movedAway  index.Table[bitset] // by path: the elements of a run that are origins in moves
-	list       sequence.List[runData]
-	gaps       sequence.Gaps // where elements were removed from list; see edit.lastAnchor
-	shared     atomic.Bool   // a snapshot of list was taken since its last change
-	generation uint64        // of runStore.byName, at the last change
+	name      string              // never changes
+	runs      index.Table[*run]   // by path
+	moves     index.Table[[]*run] // by origin: the concurrent moves of one element
+	movedAway index.Table[bitset] // by path: the elements of a run that are origins in moves
+	list      sequence.List[runData]
+	gaps      sequence.Gaps // where elements were removed from list; see edit.lastAnchor
+	shared    atomic.Bool   // a snapshot of list was taken since its last change
 }
+
+// sequenceKey implements index.Keyer.
+type sequenceKey struct{}
+
+func (sequenceKey) Key(s *sequenceState) string { return s.name }
+
+// namedList is a snapshot of one sequence.
+type namedList struct {
+	name string
+	list sequence.List[runData]
+}
+
+// namedList is like snapshot, but includes the name.
+func (s *sequenceState) namedList() namedList { return namedList{s.name, s.snapshot()} }
 
 // snapshot returns a copy of the list that later changes do not affect. A nil receiver is empty.
 // The caller must exclude writers, usually by holding the host's lock.

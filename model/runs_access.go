@@ -21,7 +21,9 @@ func (r *runStore) view(name string, f func(list sequence.List[runData])) {
 	var list sequence.List[runData]
 	if h := r.author.host; h != nil {
 		defer h.RUnlock(h.RLock())
-		list = r.byName.Get(name).list
+		if seq := r.byName.Get(name); seq != nil {
+			list = seq.list
+		}
 	}
 	f(list)
 }
@@ -39,35 +41,28 @@ func (r *runStore) snapshot(name string) sequence.List[runData] {
 		return sequence.List[runData]{}
 	}
 	defer h.RUnlock(h.RLock())
-	return r.byName.Get(name).state.snapshot()
+	return r.byName.Get(name).snapshot()
 }
 
 // names iterates in order over the names of the nonempty sequences.
 func (r *runStore) names(yield func(string) bool) {
-	h := r.author.host
-	if h == nil {
+	if r.author.host == nil {
 		return
 	}
-	reader := h.RLock()
-	all := r.snapshotAll("")
-	h.RUnlock(reader)
-	for name := range all {
-		if !yield(name) {
+	for _, l := range r.newSnapshot().take("") {
+		if !yield(l.name) {
 			return
 		}
 	}
 }
 
-// snapshotAll returns the nonempty sequences whose names start with prefix, in order. The caller
-// holds the lock, but need not hold it to use the result.
-func (r *runStore) snapshotAll(prefix string) iter.Seq2[string, sequence.List[runData]] {
-	view := r.byName.Snapshot()
-	return func(yield func(string, sequence.List[runData]) bool) {
-		for name, e := range view.Prefix(prefix) {
-			if e.list.Len() > 0 && !yield(name, e.list) {
-				return
-			}
-		}
+// newSnapshot returns a snapshot of the nonempty sequences that is not open yet.
+func (r *runStore) newSnapshot() *snapshot[sequenceState, sequenceKey, namedList] {
+	return &snapshot[sequenceState, sequenceKey, namedList]{
+		host: r.author.host, index: &r.byName, undo: &r.undo,
+		stateOf: (*sequenceState).namedList,
+		keyOf:   func(l namedList) string { return l.name },
+		exists:  func(l namedList, _ clock.Timestamp) bool { return l.list.Len() > 0 },
 	}
 }
 
@@ -112,16 +107,27 @@ type runsChange struct {
 
 // watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
 func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
+	start := r.newSnapshot()
+	defer start.close()
 	w := &stateWatcher[sequence.List[runData]]{
-		prefix:   cfg.Prefix,
-		nameOf:   nameInKey,
-		snapshot: func() iter.Seq2[string, sequence.List[runData]] { return r.snapshotAll(cfg.Prefix) },
+		prefix: cfg.Prefix,
+		nameOf: nameInKey,
+		snapshot: func() iter.Seq2[string, sequence.List[runData]] {
+			start.open()
+			return func(yield func(string, sequence.List[runData]) bool) {
+				for _, l := range start.readAndClose(ctx, cfg.Prefix) {
+					if !yield(l.name, l.list) {
+						return
+					}
+				}
+			}
+		},
 		key: func(u *Update) (string, bool) {
 			at, _ := r.find(u)
 			return strings.Clone(at.name), at.valid
 		},
 		read: func(name string) (sequence.List[runData], bool) {
-			list := r.byName.Get(name).state.snapshot()
+			list := r.byName.Get(name).snapshot()
 			return list, list.Len() > 0
 		},
 		equal:    sequence.List[runData].Identical,
@@ -188,16 +194,13 @@ type author struct {
 
 // newAuthor returns an error if h lacks one of those interfaces.
 func newAuthor(h Host) (author, error) {
-	a := author{host: h}
+	a := author{host: h, seed: seedOf(h)}
 	var ok bool
 	if a.self, ok = h.(SelfHost); !ok {
 		return author{}, errNoSelf
 	}
 	if a.version, ok = h.(VersionHost); !ok {
 		return author{}, errNoVersion
-	}
-	if s, ok := h.(SeedHost); ok {
-		a.seed = s.Seed()
 	}
 	return a, nil
 }
@@ -218,7 +221,7 @@ type edit struct {
 	seq  *sequenceState // nil if the sequence is empty
 }
 
-func (r *runStore) edit(tx *Tx, name string) edit { return edit{r, tx, name, r.byName.Get(name).state} }
+func (r *runStore) edit(tx *Tx, name string) edit { return edit{r, tx, name, r.byName.Get(name)} }
 
 // list returns the sequence as it was before the write.
 func (e edit) list() sequence.List[runData] {

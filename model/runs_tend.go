@@ -90,6 +90,17 @@ func insertOf(u *Update) (d clock.Dot, ok bool) {
 	return d, r.buf != nil && d.Version > 0
 }
 
+// emptyRun is a run with no remaining elements that needs a tombstone.
+type emptyRun struct {
+	key string
+	run *run
+}
+
+// emptyRunKey implements index.Keyer.
+type emptyRunKey struct{}
+
+func (emptyRunKey) Key(e *emptyRun) string { return e.key }
+
 // tend implements Tender.Tend.
 func (r *runStore) tend(ctx context.Context) error {
 	a := r.author
@@ -118,7 +129,8 @@ func (r *runStore) tend(ctx context.Context) error {
 func (r *runStore) putTombstones(tx *Tx, start string) (next string) {
 	members, _ := r.author.host.(MemberHost)
 	first, self, left := members == nil || members.First(), r.author.self.Self().Node, maxBatch
-	for key, rn := range r.empty.From(start) {
+	for e := range r.empty.From(start) {
+		key, rn := e.key, e.run
 		if left--; left < 0 {
 			return key
 		}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/value"
 )
 
@@ -21,6 +19,7 @@ var (
 	_ Handle   = (*Set[int])(nil)
 	_ Typed    = (*Set[int])(nil)
 	_ Lister   = (*Set[int])(nil)
+	_ Preparer = (*Set[int])(nil)
 	_ Verifier = (*Set[int])(nil)
 	_ Expirer  = (*Set[int])(nil)
 )
@@ -49,9 +48,10 @@ type Set[T any] struct {
 
 	host    Host
 	codec   Codec[T]
-	kind    Kind            // of the adds that this handle writes
-	state   siblings        // the elements of all sets; updates with malformed keys are retained, but never read
-	sizes   index.Tree[int] // the number of elements in each nonempty set
+	aliaser aliaser[T] // codec, if it implements aliaser
+	kind    Kind       // of the adds that this handle writes
+	state   siblings   // the elements of all sets; updates with malformed keys are retained, but never read
+	sizes   setSizes
 	aliases aliases
 }
 
@@ -87,7 +87,7 @@ func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Durati
 			present = [][]byte{key}
 		}
 		for _, key := range present { // all of them, so that none keeps its earlier expiry time
-			tx.Put(Draft{Key: key, Kind: m.kind, Context: contextAfter(m.state.groups.Get(unsafeString(key)), stableTime(m.host)), TTL: ttl})
+			tx.Put(Draft{Key: key, Kind: m.kind, Context: contextAfter(m.state.group(unsafeString(key)), stableTime(m.host)), TTL: ttl})
 		}
 	})
 }
@@ -97,7 +97,7 @@ func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Durati
 func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
 	return m.write(ctx, true, set, elems, func(tx *Tx, _ []byte, present [][]byte) {
 		for _, key := range present {
-			m.putTombstone(tx, key, m.state.groups.Get(unsafeString(key)))
+			m.putTombstone(tx, key, m.state.group(unsafeString(key)))
 		}
 	})
 }
@@ -118,28 +118,26 @@ func (m *Set[T]) Delete(ctx context.Context, set string) error {
 	if m.host == nil {
 		return ErrDetached
 	}
-	// Take the snapshot in a write, which waits until a joining node can write.
-	var view siblingsView
+	// Open the snapshot in a write, which waits until a joining node can write.
+	s := m.state.newSnapshot(m.host)
+	defer s.close()
 	err := m.host.Write(ctx, true, func(*Tx) error {
-		view = m.state.snapshot()
+		s.open()
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	var batch [][]*Update
-	for _, group := range view.visible(setPrefix(set)) {
-		if batch = append(batch, group); len(batch) == maxBatch {
-			if err := m.cancel(ctx, batch); err != nil {
-				return err
-			}
-			batch = batch[:0]
+	groups := s.readAndClose(ctx, setPrefix(set))
+	if groups == nil {
+		return ctx.Err() // the read may have been cut short
+	}
+	for batch := range slices.Chunk(groups, maxBatch) {
+		if err := m.cancel(ctx, batch); err != nil {
+			return err
 		}
 	}
-	if len(batch) == 0 {
-		return nil
-	}
-	return m.cancel(ctx, batch)
+	return nil
 }
 
 // cancel writes a tombstone for each of the groups, which come from a snapshot, unless none of its
@@ -147,7 +145,7 @@ func (m *Set[T]) Delete(ctx context.Context, set string) error {
 func (m *Set[T]) cancel(ctx context.Context, groups [][]*Update) error {
 	return m.host.Write(ctx, true, func(tx *Tx) error {
 		for _, group := range groups {
-			current := m.state.groups.Get(keyOf(group[0]))
+			current := m.state.group(keyOf(group[0]))
 			remains := func(u *Update) bool { return isVisible(u, m.state.expiredThrough) && containsDot(current, u.Dot) }
 			if slices.ContainsFunc(group, remains) {
 				m.putTombstone(tx, bytes.Clone(group[0].Key), group)
@@ -197,6 +195,11 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 	if m.host == nil {
 		return false
 	}
+	if m.aliaser != nil { // the element is its own identity, and its key can be on the stack
+		key := append(appendString(make([]byte, 0, 128), set), m.aliaser.alias(elem)...)
+		defer m.host.RUnlock(m.host.RLock())
+		return m.hasKey(unsafeString(key))
+	}
 	key, err := m.key(set, elem)
 	if err != nil {
 		return false
@@ -211,13 +214,13 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 
 // hasKey reports whether key has a visible add that was written with this handle's encoding.
 func (m *Set[T]) hasKey(key string) bool {
-	return m.isReadable(m.state.groups.Get(key), m.state.expiredThrough)
+	return isReadable(m.state.group(key), m.kind, m.state.expiredThrough)
 }
 
-// isReadable reports whether group has a visible add that was written with this handle's encoding.
-func (m *Set[T]) isReadable(group []*Update, expiredThrough clock.Timestamp) bool {
+// isReadable reports whether group has a visible add that a codec of the given kind can read.
+func isReadable(group []*Update, kind Kind, expiredThrough clock.Timestamp) bool {
 	for _, u := range group {
-		if isVisible(u, expiredThrough) && (u.Kind == m.kind || u.Kind == 0 || m.kind == 0) {
+		if isVisible(u, expiredThrough) && (u.Kind == kind || u.Kind == 0 || kind == 0) {
 			return true
 		}
 	}
@@ -266,7 +269,7 @@ func (m *Set[T]) Len(set string) int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.sizes.Get(set)
+	return m.sizes.get(set)
 }
 
 // All returns an iterator over the elements of the named set, sorted by stored bytes, skipping
@@ -277,17 +280,18 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 		if m.host == nil {
 			return
 		}
+		s := m.newSnapshot()
 		reader := m.host.RLock()
-		view := m.snapshot()
+		s.open()
 		m.host.RUnlock(reader)
-		for key, group := range view.visible(setPrefix(set)) {
-			_, first, err := m.listed(view, key, group)
+		for _, group := range s.groups.readAndClose(context.Background(), setPrefix(set)) {
+			_, first, err := s.list(group)
 			var elem T
 			if first {
 				elem, err = m.elem(group[0].Key)
 			}
 			if err != nil {
-				reportUndecodable(m.host, newestVisible(group, view.expiredThrough), err)
+				reportUndecodable(m.host, newestVisible(group, s.groups.expiredThrough), err)
 			}
 			if err != nil || !first {
 				continue
@@ -299,62 +303,14 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 	}
 }
 
-// setView is the state of a Set at one moment. Reading it needs no lock.
-type setView struct {
-	siblingsView
-	ids  index.View[string]
-	keys index.View[[]string]
-}
-
-// snapshot returns the current state in constant time. The caller must hold the lock.
-func (m *Set[T]) snapshot() setView {
-	view := setView{siblingsView: m.state.snapshot()}
-	if m.aliases.used {
-		view.ids, view.keys = m.aliases.ids.Snapshot(), m.aliases.keys.Snapshot()
-	}
-	return view
-}
-
-var errUnwritable = errors.New("the element cannot be encoded again, so it could not be removed")
-
-// listed returns the identity of a visible key with the given group, and reports whether the element
-// is listed under that key. An element with several keys is listed under the first. The error says
-// why the key does not count as an element.
-func (m *Set[T]) listed(view setView, key string, group []*Update) (id string, first bool, err error) {
-	if !m.isReadable(group, view.expiredThrough) {
-		if m.kind == kindPlain {
-			return "", false, errNotPlain
-		}
-		return "", false, errPlain
-	}
-	if view.ids.Len() == 0 {
-		return key, true, nil
-	}
-	id, isAlias := view.ids.Lookup(key)
-	if !isAlias {
-		id = key
-	} else if id == noIdentity {
-		return "", false, errUnwritable
-	}
-	for _, other := range view.keys.Get(id) {
-		if m.isReadable(view.groups.Get(other), view.expiredThrough) {
-			return id, other == key, nil
-		}
-	}
-	return id, true, nil
-}
-
 // Names returns an iterator over the names of the nonempty sets, in sorted order.
 func (m *Set[T]) Names() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if m.host == nil {
 			return
 		}
-		reader := m.host.RLock()
-		sizes := m.sizes.Snapshot()
-		m.host.RUnlock(reader)
-		for name := range sizes.From("") {
-			if !yield(name) {
+		for _, set := range m.sizes.newSnapshot(m.host).take("") {
+			if !yield(set.name) {
 				return
 			}
 		}
@@ -369,6 +325,9 @@ func (m *Set[T]) Apply(u *Update) Effect {
 	defer m.resize(u, m.state.live)
 	return m.state.apply(u)
 }
+
+// Prepare implements [Preparer].
+func (m *Set[T]) Prepare(u *Update) { m.state.prepare(u) }
 
 // Discard implements [Model].
 func (m *Set[T]) Discard(u *Update) {
@@ -386,19 +345,17 @@ func (m *Set[T]) Expire(u *Update) {
 // is the earlier value of m.state.live.
 func (m *Set[T]) resize(u *Update, before int) {
 	growth := m.state.live - before
+	if growth == 0 {
+		return
+	}
 	name, ok := setName(u.Key)
-	if growth == 0 || !ok {
+	if !ok {
 		return
 	}
 	if growth > 0 && !m.aliases.add(keyOf(u), m.identity(u.Key), m.state.has) || growth < 0 && !m.aliases.remove(keyOf(u)) {
 		return // the element has another key
 	}
-	size := m.sizes.Edit(name)
-	if size == nil {
-		m.sizes.Set(strings.Clone(name), growth)
-	} else if *size += growth; *size == 0 {
-		m.sizes.Delete(name)
-	}
+	m.sizes.add(name, growth)
 }
 
 // Verify implements [Verifier].
@@ -418,6 +375,9 @@ func (m *Set[T]) Bind(h Host) error {
 		return err
 	}
 	m.host, m.codec, m.kind = h, codec, kindOf(codec)
+	m.aliaser, _ = codec.(aliaser[T])
+	m.state.newest.Seed(seedOf(h))
+	m.sizes.index.Seed(seedOf(h))
 	return nil
 }
 
@@ -517,10 +477,15 @@ type SetChange[T any] struct {
 // but always reaches the current state. The watch keeps the encoding of each element in memory.
 func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[T]] {
 	return func(yield func(SetChange[T]) bool) {
+		start := &setWatchStart{cfg.Prefix, m.newSnapshot(), m.sizes.newSnapshot(m.host)}
+		defer start.close()
 		w := &stateWatcher[struct{}]{
-			prefix:   cfg.Prefix,
-			nameOf:   nameInKey,
-			snapshot: func() iter.Seq2[string, struct{}] { return m.identities(m.snapshot(), cfg.Prefix) },
+			prefix: cfg.Prefix,
+			nameOf: nameInKey,
+			snapshot: func() iter.Seq2[string, struct{}] {
+				start.open()
+				return start.identities(ctx)
+			},
 			key: func(u *Update) (string, bool) {
 				if _, ok := setName(u.Key); !ok || !m.aliases.used {
 					return string(u.Key), ok
@@ -541,35 +506,5 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 			c.More = more
 			return yield(c)
 		})
-	}
-}
-
-// identities iterates over the identities of the elements in the sets whose names start with prefix,
-// in the order of All. Keys start with the length of the name, so it searches once for each length in
-// use.
-func (m *Set[T]) identities(view setView, prefix string) iter.Seq2[string, struct{}] {
-	// nextLength returns the encoded length in the first well-formed key from start on.
-	nextLength := func(start string) (string, bool) {
-		for key := range view.groups.From(start) {
-			if name, ok := setName(unsafeBytes(key)); ok {
-				return string(binary.AppendUvarint(nil, uint64(len(name)))), true
-			}
-		}
-		return "", false
-	}
-	return func(yield func(string, struct{}) bool) {
-		for length, ok := nextLength(""); ok; {
-			for key, group := range view.visible(length + prefix) {
-				if name, ok := setName(unsafeBytes(key)); !ok || !strings.HasPrefix(name, prefix) {
-					continue
-				}
-				if id, first, _ := m.listed(view, key, group); first && !yield(id, struct{}{}) {
-					return
-				}
-			}
-			after := []byte(length)
-			after[len(after)-1]++ // cannot overflow: the last byte of a varint is below 128
-			length, ok = nextLength(string(after))
-		}
 	}
 }

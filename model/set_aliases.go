@@ -22,10 +22,10 @@ const noIdentity = ""
 // A key is recorded from the call to add until the call to remove. That can be slightly longer than
 // it is visible, because updates that expire together are all hidden by the first call to Expire.
 type aliases struct {
-	ids index.Tree[string] // the identity of each alias
+	ids index.Table[string] // the identity of each alias
 	// keys holds the sorted keys of each element that has an alias, including the identity if it is a
-	// key too. A list is never modified in place, so snapshots may keep it.
-	keys index.Tree[[]string]
+	// key too.
+	keys index.Table[[]string]
 	used bool // there has been an alias
 }
 
@@ -82,7 +82,7 @@ func (a *aliases) remove(key string) bool {
 	if len(keys) == 0 || len(keys) == 1 && keys[0] == id {
 		a.keys.Delete(id)
 	} else {
-		*a.keys.Edit(id) = keys
+		a.keys.Set(strings.Clone(id), keys) // id may alias an update
 	}
 	return len(keys) == 0
 }

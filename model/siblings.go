@@ -2,7 +2,6 @@ package model
 
 import (
 	"bytes"
-	"iter"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -17,13 +16,43 @@ import (
 // intermediate updates are gone. The dots alone would not be enough. The engine's vector would be
 // too much, because it also covers updates that arrived for other keys.
 type siblings struct {
-	// Each group is sorted by compareUpdates and never modified in place, so readers may keep it. A
-	// tree key aliases the key of an update in its group.
-	groups         index.Tree[[]*Update]
+	// The updates of a key are its group, which is sorted by compareUpdates. Most groups have a single
+	// update, and take no memory beyond their entry in the index.
+	newest  index.Index[Update, updateKey] // the last update of each group
+	several index.Table[[]*Update]         // the groups of more than one update; never modified in place
+	undo    undoLog[[]*Update]             // the earlier groups
+
 	live           int             // number of groups with a visible update
 	expiredThrough clock.Timestamp // updates that expire at or before this time are hidden
 	superseded     []*Update       // backs the last Effect's Superseded
 }
+
+// group returns the updates of key. The caller may keep the result, but must not modify it.
+func (s *siblings) group(key string) []*Update {
+	// This function is inlined, so the buffer is on the stack of a caller that does not keep it.
+	return s.lookup(key, new([1]*Update))
+}
+
+func (s *siblings) lookup(key string, buf *[1]*Update) []*Update {
+	return s.groupOf(s.newest.Get(key), buf)
+}
+
+// groupOf returns the group that ends with newest, which may be nil. The result may be buf.
+func (s *siblings) groupOf(newest *Update, buf *[1]*Update) []*Update {
+	if newest == nil {
+		return nil
+	}
+	if s.several.Len() > 0 {
+		if group := s.several.Get(keyOf(newest)); group != nil {
+			return group
+		}
+	}
+	buf[0] = newest
+	return buf[:]
+}
+
+// prepare implements Preparer.Prepare.
+func (s *siblings) prepare(u *Update) { s.newest.Prefetch(keyOf(u)) }
 
 // supersedesSibling implements Model.Supersedes: a supersedes b if it has seen b.
 func supersedesSibling(a, b *Update) bool {
@@ -32,7 +61,8 @@ func supersedesSibling(a, b *Update) bool {
 
 // apply implements Model.Apply.
 func (s *siblings) apply(u *Update) Effect {
-	group := s.groups.Get(keyOf(u))
+	pos, newest := s.newest.Find(keyOf(u))
+	group := s.groupOf(newest, new([1]*Update))
 	for _, old := range group {
 		switch {
 		case old.Dot == u.Dot:
@@ -43,7 +73,7 @@ func (s *siblings) apply(u *Update) Effect {
 	}
 	clear(s.superseded)
 	s.superseded = s.superseded[:0]
-	kept := make([]*Update, 0, len(group)+1)
+	kept := make([]*Update, 0, 4) // usually stays on the stack
 	for _, old := range group {
 		if u.Context.Covers(old.Dot) {
 			s.superseded = append(s.superseded, old)
@@ -52,37 +82,51 @@ func (s *siblings) apply(u *Update) Effect {
 		}
 	}
 	i, _ := slices.BinarySearchFunc(kept, u, compareUpdates)
-	s.put(u, group, slices.Insert(kept, i, u))
+	s.put(keyOf(u), pos, group, slices.Insert(kept, i, u))
 	return Effect{Superseded: s.superseded}
 }
 
 // discard implements Model.Discard.
 func (s *siblings) discard(u *Update) {
-	group := s.groups.Get(keyOf(u))
+	pos, newest := s.newest.Find(keyOf(u))
+	group := s.groupOf(newest, new([1]*Update))
 	i := slices.IndexFunc(group, func(o *Update) bool { return o.Dot == u.Dot })
 	if i < 0 {
 		return
 	}
-	s.put(u, group, slices.Delete(slices.Clone(group), i, i+1))
+	s.put(keyOf(u), pos, group, slices.Concat(group[:i], group[i+1:]))
 }
 
 // verify implements Verifier.Verify.
 func (s *siblings) verify(u *Update) bool {
-	return slices.ContainsFunc(s.groups.Get(keyOf(u)), func(held *Update) bool { return sameUpdate(held, u) })
+	return slices.ContainsFunc(s.group(keyOf(u)), func(held *Update) bool { return sameUpdate(held, u) })
 }
 
-// put replaces old with group as the siblings of u's key.
-func (s *siblings) put(u *Update, old, group []*Update) {
+// put replaces old with group as the siblings of key. Unless old is empty, pos is the key's position in
+// the index. It copies the slices that it keeps, so that they can be on the caller's stack.
+func (s *siblings) put(key string, pos uint32, old, group []*Update) {
+	if s.undo.isActive() {
+		s.undo.record(key, slices.Concat(old))
+	}
 	if newestVisible(old, s.expiredThrough) != nil {
 		s.live--
 	}
 	if newestVisible(group, s.expiredThrough) != nil {
 		s.live++
 	}
-	if len(group) == 0 {
-		s.groups.Delete(keyOf(u))
-	} else {
-		s.groups.Set(keyOf(group[0]), group)
+	switch {
+	case len(group) == 0:
+		s.newest.Delete(key)
+	case len(old) == 0:
+		s.newest.Add(group[len(group)-1])
+	default:
+		s.newest.Replace(pos, group[len(group)-1])
+	}
+	if len(old) > 1 {
+		s.several.Delete(key) // the table's key aliases an update in old
+	}
+	if len(group) > 1 {
+		s.several.Set(keyOf(group[0]), slices.Concat(group))
 	}
 }
 
@@ -129,7 +173,7 @@ func contextAfter(group []*Update, stable stability) clock.Vector {
 
 // has reports whether key has a visible update.
 func (s *siblings) has(key string) bool {
-	return newestVisible(s.groups.Get(key), s.expiredThrough) != nil
+	return newestVisible(s.group(key), s.expiredThrough) != nil
 }
 
 // newestVisible returns the newest visible update in group, or nil if there is none.
@@ -151,7 +195,7 @@ func isVisible(u *Update, expiredThrough clock.Timestamp) bool {
 // adjusts the count.
 func (s *siblings) expire(u *Update) {
 	s.expiredThrough = u.Expires
-	group := s.groups.Get(keyOf(u))
+	group := s.group(keyOf(u))
 	if newestVisible(group, s.expiredThrough) != nil {
 		return
 	}
@@ -161,25 +205,15 @@ func (s *siblings) expire(u *Update) {
 	}
 }
 
-// siblingsView is the state of siblings at one moment. Reading it needs no lock.
-type siblingsView struct {
-	groups         index.View[[]*Update]
-	expiredThrough clock.Timestamp
-}
+// siblingsSnapshot is a snapshot of the groups that have a visible update.
+type siblingsSnapshot = snapshot[Update, updateKey, []*Update]
 
-// snapshot returns the current state in constant time. The caller must hold the lock.
-func (s *siblings) snapshot() siblingsView {
-	return siblingsView{s.groups.Snapshot(), s.expiredThrough}
-}
-
-// visible iterates in order over the keys that start with prefix and have a visible update, and
-// their groups. The keys alias updates.
-func (v siblingsView) visible(prefix string) iter.Seq2[string, []*Update] {
-	return func(yield func(string, []*Update) bool) {
-		for key, group := range v.groups.Prefix(prefix) {
-			if newestVisible(group, v.expiredThrough) != nil && !yield(key, group) {
-				return
-			}
-		}
+// newSnapshot returns a snapshot that is not open yet.
+func (s *siblings) newSnapshot(h Host) *siblingsSnapshot {
+	return &siblingsSnapshot{
+		host: h, index: &s.newest, undo: &s.undo, expiry: &s.expiredThrough,
+		stateOf: func(newest *Update) []*Update { return s.groupOf(newest, new([1]*Update)) },
+		keyOf:   func(group []*Update) string { return keyOf(group[0]) },
+		exists:  func(group []*Update, at clock.Timestamp) bool { return newestVisible(group, at) != nil },
 	}
 }

@@ -179,12 +179,11 @@ func (m *Text) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 func (m *Text) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
 
 // Bind implements [Handle].
-func (m *Text) Bind(h Host) (err error) {
+func (m *Text) Bind(h Host) error {
 	if m.runs.author.host != nil {
 		return errBound
 	}
-	m.runs.author, err = newAuthor(h)
-	return err
+	return m.runs.bind(h)
 }
 
 // List implements [Lister]. It yields each text's name and its contents as a string.

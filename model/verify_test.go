@@ -21,6 +21,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		mark   = &Update{Dot: dot, Time: 1, Key: []byte("n"), Kind: Tombstone, Value: cutoff{time: 7}.append(nil)}
 
 		counter, other Counter
+		shared         Counter
 		m              Map[string]
 		set            Set[string]
 		register       Register[string]
@@ -28,6 +29,9 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		presence       Presence[string]
 		text           Text
 	)
+	second := *adds
+	second.Replica.Node = "o"
+	shared.Apply(&second)
 	flipped := *value
 	flipped.Value = []byte("w")
 	for _, tt := range []struct {
@@ -36,12 +40,13 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		u       *Update
 		corrupt func()
 	}{
-		{"counter total", &counter, adds, func() { counter.counters.Get("k").state.adds[0].plus ^= 1 }},
-		{"counter reset", &other, resets, func() { other.counters.Edit("k").value ^= 1 }},
+		{"counter total", &counter, adds, func() { counter.counters.Get("k").value ^= 1 }},
+		{"one of several totals", &shared, adds, func() { shared.counters.Get("k").state.adds[0].plus ^= 1 }},
+		{"counter reset", &other, resets, func() { other.counters.Get("k").value ^= 1 }},
 		{"map key", &m, value, func() { m.index.Delete("k") }},
 		{"stale map value", &m, value, func() { m.index.Delete("k"); m.index.Add(&flipped) }},
-		{"set element", &set, elem, func() { set.state.groups.Delete(keyOf(elem)) }},
-		{"register value", &register, value, func() { register.state.groups.Delete("k") }},
+		{"set element", &set, elem, func() { set.state.newest.Delete(keyOf(elem)) }},
+		{"register value", &register, value, func() { register.state.newest.Delete("k") }},
 		{"log event", &log, event, func() { log.nodes.Delete("n") }},
 		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").truncations[0].cutoff.time++ }},
 		{"text insert", &text, insert, func() { text.runs.byName.Delete("k") }},

@@ -49,8 +49,8 @@ type stateWatcher[S any] struct {
 	prefix string               // only names that start with it are watched
 	nameOf func(*Update) string // returns an update's name, which may alias it
 	// snapshot is called once, by Start, and should take constant time. Its result iterates in order
-	// over the watched keys that had a state at that moment. The result is used without a lock, and
-	// possibly twice.
+	// over the watched keys that had a state at that moment. The loop uses it at most once, with no
+	// lock held, and before it yields anything.
 	snapshot func() iter.Seq2[string, S]
 	key      func(*Update) (string, bool) // returns a copy of an update's key, and whether it is watched
 	read     func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
@@ -68,6 +68,12 @@ type stateWatcher[S any] struct {
 	// up to date after each Take, and then sets settled. Note reads it only while settled is set.
 	reported index.Table[S]
 	settled  atomic.Bool
+}
+
+// keyState is a key and its state.
+type keyState[S any] struct {
+	key   string
+	state S
 }
 
 // stateChange is a key's current and previous state.
@@ -138,16 +144,22 @@ func (w *stateWatcher[S]) Take() bool {
 // Len implements [Watcher].
 func (w *stateWatcher[S]) Len() int { return len(w.index) + w.takenLen }
 
-// settle records the results of the last Take in w.reported. It returns the snapshot, if this is the
-// first call, and the changes that differ from the states reported before. It returns early if ctx
-// ends.
-func (w *stateWatcher[S]) settle(ctx context.Context) (start iter.Seq2[string, S], changes []stateChange[S]) {
-	if start, w.start = w.start, nil; start != nil {
+// settle records the results of the last Take in w.reported. It returns the changes that differ from
+// the states reported before. If this is the first call and w.initial is set, it also returns the
+// snapshot, which is not nil even if it is empty. It returns early if ctx ends.
+func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S], changes []stateChange[S]) {
+	if start := w.start; start != nil {
+		if w.start = nil; w.initial {
+			initial = []keyState[S]{}
+		}
 		for key, s := range start {
 			if ctx.Err() != nil {
 				return nil, nil
 			}
-			w.reported.Set(strings.Clone(key), s) // the key may alias an update
+			key = strings.Clone(key) // it may alias an update
+			if w.reported.Set(key, s); w.initial {
+				initial = append(initial, keyState[S]{key, s})
+			}
 		}
 	}
 	changes = make([]stateChange[S], 0, w.takenLen)
@@ -163,7 +175,7 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (start iter.Seq2[string, S
 		}
 	}
 	w.settled.Store(true)
-	return start, changes
+	return initial, changes
 }
 
 // watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
@@ -191,10 +203,10 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		return ok
 	}
 	for range h.Watch(ctx, watcher) {
-		start, changes := w.settle(ctx)
-		if start != nil && w.initial {
-			for key, s := range start {
-				if !report(stateChange[S]{key: strings.Clone(key), current: s, exists: true}) {
+		initial, changes := w.settle(ctx)
+		if initial != nil {
+			for _, s := range initial {
+				if !report(stateChange[S]{key: s.key, current: s.state, exists: true}) {
 					return
 				}
 			}

@@ -29,7 +29,9 @@ func TestMapSnapshotInSteps(t *testing.T) {
 	}
 	for _, call := range []string{"All", "Prefix", "GetAll"} {
 		var m model.Map[string]
-		h := testhost.Attach(&m)
+		h := testhost.New(&m)
+		pausing := newPausingHost(h)
+		must(t, m.Bind(pausing))
 		rng := rand.New(rand.NewPCG(1, 1))
 		want := map[string]string{}
 		for i := range keys {
@@ -45,7 +47,7 @@ func TestMapSnapshotInSteps(t *testing.T) {
 			want[key(i)] = "old"
 		}
 		steps := 0
-		h.OnWatch = func() {
+		pausing.pause = func() {
 			steps++
 			h.Expire(1000 * steps)
 			for range 100 {
@@ -96,8 +98,8 @@ func TestMapPrefixCost(t *testing.T) {
 			t.Fatalf("Prefix gives %v, want 10 keys", got)
 		}
 	}
-	if steps > 2 {
-		t.Errorf("Prefix started %d watches, want 2: the log of changes, and one step", steps)
+	if steps > 1 {
+		t.Errorf("Prefix took %d steps, want 1", steps)
 	}
 }
 
