@@ -51,7 +51,7 @@ type Set[T any] struct {
 	aliaser aliaser[T] // codec, if it implements aliaser
 	kind    Kind       // of the adds that this handle writes
 	state   siblings   // the elements of all sets; updates with malformed keys are retained, but never read
-	sizes   setSizes
+	sets    setDirectory
 	aliases aliases
 }
 
@@ -119,16 +119,16 @@ func (m *Set[T]) Delete(ctx context.Context, set string) error {
 		return ErrDetached
 	}
 	// Open the snapshot in a write, which waits until a joining node can write.
-	s := m.state.newSnapshot(m.host)
-	defer s.close()
+	s := m.newSnapshot()
+	defer s.groups.close()
 	err := m.host.Write(ctx, true, func(*Tx) error {
-		s.open()
+		s.openSet(set)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	groups := s.readAndClose(ctx, setPrefix(set))
+	groups := s.readSet(ctx, set)
 	if groups == nil {
 		return ctx.Err() // the read may have been cut short
 	}
@@ -269,7 +269,7 @@ func (m *Set[T]) Len(set string) int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.sizes.get(set)
+	return m.sets.size(set)
 }
 
 // All returns an iterator over the elements of the named set, sorted by stored bytes, skipping
@@ -282,9 +282,9 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 		}
 		s := m.newSnapshot()
 		reader := m.host.RLock()
-		s.open()
+		s.openSet(set)
 		m.host.RUnlock(reader)
-		for _, group := range s.groups.readAndClose(context.Background(), setPrefix(set)) {
+		for _, group := range s.readSet(context.Background(), set) {
 			_, first, err := s.list(group)
 			var elem T
 			if first {
@@ -309,7 +309,7 @@ func (m *Set[T]) Names() iter.Seq[string] {
 		if m.host == nil {
 			return
 		}
-		for _, set := range m.sizes.newSnapshot(m.host).take("") {
+		for _, set := range m.sets.newSnapshot(m.host).take("") {
 			if !yield(set.name) {
 				return
 			}
@@ -341,7 +341,7 @@ func (m *Set[T]) Expire(u *Update) {
 	m.state.expire(u)
 }
 
-// resize updates the aliases and the size of u's set after a change to u's key. The argument before
+// resize updates the aliases and the entry of u's set after a change to u's key. The argument before
 // is the earlier value of m.state.live.
 func (m *Set[T]) resize(u *Update, before int) {
 	growth := m.state.live - before
@@ -352,10 +352,12 @@ func (m *Set[T]) resize(u *Update, before int) {
 	if !ok {
 		return
 	}
-	if growth > 0 && !m.aliases.add(keyOf(u), m.identity(u.Key), m.state.has) || growth < 0 && !m.aliases.remove(keyOf(u)) {
-		return // the element has another key
+	key := keyOf(u)
+	if hash := m.state.newest.Hash(key); growth > 0 {
+		m.sets.addKey(name, hash, m.aliases.add(key, m.identity(u.Key), m.state.has))
+	} else {
+		m.sets.removeKey(name, hash, m.aliases.remove(key))
 	}
-	m.sizes.add(name, growth)
 }
 
 // Verify implements [Verifier].
@@ -377,7 +379,7 @@ func (m *Set[T]) Bind(h Host) error {
 	m.host, m.codec, m.kind = h, codec, kindOf(codec)
 	m.aliaser, _ = codec.(aliaser[T])
 	m.state.newest.Seed(seedOf(h))
-	m.sizes.index.Seed(seedOf(h))
+	m.sets.index.Seed(seedOf(h))
 	return nil
 }
 
@@ -477,7 +479,7 @@ type SetChange[T any] struct {
 // but always reaches the current state. The watch keeps the encoding of each element in memory.
 func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[T]] {
 	return func(yield func(SetChange[T]) bool) {
-		start := &setWatchStart{cfg.Prefix, m.newSnapshot(), m.sizes.newSnapshot(m.host)}
+		start := &setWatchStart{cfg.Prefix, m.newSnapshot(), m.sets.newSnapshot(m.host)}
 		defer start.close()
 		w := &stateWatcher[struct{}]{
 			prefix: cfg.Prefix,

@@ -13,23 +13,49 @@ import (
 // setSnapshot lists the elements that a Set had when the snapshot was opened.
 type setSnapshot struct {
 	groups   *siblingsSnapshot
+	sets     *setDirectory
 	aliases  *aliases
 	kind     Kind                    // Set.kind
 	identity func(key []byte) string // Set.identity
 
 	hasAliases bool            // when the snapshot was opened
+	small      [][]*Update     // the groups of the set, if openSet found it to be small; otherwise nil
 	listed     map[string]bool // the identities listed so far; used only with aliases
 }
 
 // newSnapshot returns a snapshot that is not open yet.
 func (m *Set[T]) newSnapshot() *setSnapshot {
-	return &setSnapshot{groups: m.state.newSnapshot(m.host), aliases: &m.aliases, kind: m.kind, identity: m.identity}
+	return &setSnapshot{groups: m.state.newSnapshot(m.host), sets: &m.sets, aliases: &m.aliases, kind: m.kind, identity: m.identity}
 }
 
 // open is like snapshot.open.
 func (s *setSnapshot) open() {
 	s.groups.open()
 	s.hasAliases = s.aliases.ids.Len() > 0
+}
+
+// openSet is like open, for a snapshot that is used only to read the named set. It reads a small set at
+// once.
+func (s *setSnapshot) openSet(name string) {
+	s.open()
+	s.small = nil
+	if hashes, isSmall := s.sets.hashes(name); isSmall {
+		updates := make([]*Update, 0, len(hashes))
+		for _, h := range hashes {
+			updates = s.groups.index.AppendHashed(updates, h)
+		}
+		s.small = s.groups.pick(updates, setPrefix(name))
+		s.groups.close()
+	}
+}
+
+// readSet returns the groups of the set that was passed to openSet, sorted by key, and closes s. It may
+// return nil if ctx is done. No lock may be held.
+func (s *setSnapshot) readSet(ctx context.Context, name string) [][]*Update {
+	if s.small != nil {
+		return s.groups.sortUnique(s.small)
+	}
+	return s.groups.readAndClose(ctx, setPrefix(name))
 }
 
 var errUnwritable = errors.New("the element cannot be encoded again, so it could not be removed")
@@ -61,7 +87,7 @@ func (s *setSnapshot) list(group []*Update) (id string, first bool, err error) {
 type setWatchStart struct {
 	prefix   string // of the names of the watched sets
 	elements *setSnapshot
-	names    *snapshot[setSize, setSizeKey, setSize]
+	names    *snapshot[setEntry, setKey, listedSet]
 }
 
 func (s *setWatchStart) open() {

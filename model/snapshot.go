@@ -184,8 +184,27 @@ func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
 		}
 		s.host.RUnlock(reader)
 	}
-	slices.SortFunc(found, func(a, b S) int { return strings.Compare(s.keyOf(a), s.keyOf(b)) })
-	return slices.CompactFunc(found, func(a, b S) bool { return s.keyOf(a) == s.keyOf(b) })
+	return s.sortUnique(found)
+}
+
+// pick returns the states of those items that have keys with prefix, in no particular order. The result
+// is not nil. A caller that can find the items itself may call pick instead of read, if it has held the
+// lock since it opened s.
+func (s *snapshot[T, K, S]) pick(items []*T, prefix string) []S {
+	var keyer K
+	found := make([]S, 0, len(items))
+	for _, item := range items {
+		if strings.HasPrefix(keyer.Key(item), prefix) {
+			found = s.appendState(found, item)
+		}
+	}
+	return found
+}
+
+// sortUnique sorts states by key, and removes duplicates.
+func (s *snapshot[T, K, S]) sortUnique(states []S) []S {
+	slices.SortFunc(states, func(a, b S) int { return strings.Compare(s.keyOf(a), s.keyOf(b)) })
+	return slices.CompactFunc(states, func(a, b S) bool { return s.keyOf(a) == s.keyOf(b) })
 }
 
 // changed returns the keys with prefix that have changed since s was opened, and their states at that

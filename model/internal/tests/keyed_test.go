@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
@@ -368,6 +370,50 @@ func TestSetDeleteReadsInSteps(t *testing.T) {
 	}
 }
 
+// A small set is read and deleted without the order of the whole space, even if keys in it and in other
+// sets have the same hash.
+func TestSmallSetsInLargeSpace(t *testing.T) {
+	t.Parallel()
+	var m model.Set[string]
+	h := testhost.Attach(&m)
+	var hasher index.Index[model.Update, updateKey]
+	hasher.Seed(0) // as for any host without a seed
+	want := map[string][]string{}
+	seen := map[uint32][2]string{}
+	for i, collided := 0, map[bool]bool{}; len(collided) < 2; i++ { // by whether the keys are in one set
+		set, elem := string(rune('a'+i%2)), fmt.Sprintf("%08d", i)
+		hash := hasher.Hash("\x01" + set + elem)
+		if other, ok := seen[hash]; ok && !collided[other[0] == set] {
+			collided[other[0] == set] = true
+			want[set] = append(want[set], elem)
+			want[other[0]] = append(want[other[0]], other[1])
+		}
+		seen[hash] = [2]string{set, elem}
+	}
+	want["full"] = numberedElems(256)
+	for set, elems := range want {
+		slices.Sort(elems)
+		must(t, m.Add(ctx, set, elems...))
+	}
+	must(t, m.Add(ctx, "large", numberedElems(2000)...))
+	h.OnWatch = func() { t.Fatal("a small set was read in steps") }
+	for set, elems := range want {
+		for ; len(elems) > 1; elems = elems[1:] {
+			if got := slices.Collect(m.All(set)); !slices.Equal(got, elems) {
+				t.Fatalf("All(%q) = %q, want %q", set, got, elems)
+			}
+			must(t, m.Remove(ctx, set, elems[0]))
+		}
+		if must(t, m.Delete(ctx, set)); m.Len(set) != 0 || len(slices.Collect(m.All(set))) != 0 {
+			t.Errorf("Delete(%q) leaves %d elements", set, m.Len(set))
+		}
+	}
+}
+
+type updateKey struct{}
+
+func (updateKey) Key(u *model.Update) string { return string(u.Key) }
+
 // Reads that end early leave nothing behind that would make writes allocate more.
 func TestAbandonedSnapshotsAreReleased(t *testing.T) {
 	var m model.Set[string]
@@ -376,10 +422,11 @@ func TestAbandonedSnapshotsAreReleased(t *testing.T) {
 	u := update("b", 1, 1, "\x01te", "x")
 	cost := func() float64 { return testing.AllocsPerRun(10, func() { m.Apply(u); m.Discard(u) }) }
 	want := cost()
+	h.Err = errors.New("refused") // so that Delete leaves the set as it is
 	for steps := range 4 {
 		for _, read := range []func(context.Context){
 			func(ctx context.Context) { _ = slices.Collect(m.Watch(ctx, model.WatchConfig{Prefix: "s"})) },
-			func(ctx context.Context) { _ = m.Delete(ctx, "r") },
+			func(ctx context.Context) { _ = m.Delete(ctx, "s") },
 		} {
 			ctx, cancel := context.WithCancel(ctx)
 			left := steps
@@ -392,11 +439,13 @@ func TestAbandonedSnapshotsAreReleased(t *testing.T) {
 			cancel()
 		}
 	}
+	got := -1.0
 	for range m.All("s") {
-		if got := cost(); got != want {
-			t.Errorf("a write makes %v allocations, want %v as before the reads", got, want)
-		}
+		got = cost()
 		break
+	}
+	if got != want {
+		t.Errorf("a write makes %v allocations, want %v as before the reads", got, want)
 	}
 }
 

@@ -1,0 +1,108 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+)
+
+// setDirectory holds the nonempty sets of a Set, by name.
+type setDirectory struct {
+	index index.Index[setEntry, setKey]
+	undo  undoLog[listedSet]
+}
+
+// maxSmallSet is the number of keys up to which a set knows its own keys. Reading a larger set requires
+// the order of the keys of all sets, which is slow to build and which only one reader can use at a time.
+const maxSmallSet = 256
+
+// setEntry describes one set.
+type setEntry struct {
+	name   string   // never changes
+	size   int      // number of elements
+	hashes []uint32 // of its visible keys, in siblings.newest; nil once it has had too many
+}
+
+// setKey implements index.Keyer.
+type setKey struct{}
+
+func (setKey) Key(e *setEntry) string { return e.name }
+
+// size returns the number of elements in the named set.
+func (d *setDirectory) size(name string) int {
+	if e := d.index.Get(name); e != nil {
+		return e.size
+	}
+	return 0
+}
+
+// hashes returns the hashes of the keys of the named set, or false if the set is not small. The result is
+// valid until the next change.
+func (d *setDirectory) hashes(name string) (_ []uint32, isSmall bool) {
+	if e := d.index.Get(name); e != nil {
+		return e.hashes, e.hashes != nil
+	}
+	return nil, true
+}
+
+// addKey records that a key of the named set has become visible. The argument isNew reports whether its
+// element has no other key.
+func (d *setDirectory) addKey(name string, hash uint32, isNew bool) {
+	e := d.index.Get(name)
+	switch {
+	case e == nil:
+		e = &setEntry{name: strings.Clone(name), hashes: []uint32{hash}}
+		d.willChange(e.name, false)
+		d.index.Add(e)
+	case len(e.hashes) == maxSmallSet:
+		e.hashes = nil
+	case e.hashes != nil:
+		e.hashes = append(e.hashes, hash)
+	}
+	if isNew {
+		e.size++
+	}
+}
+
+// removeKey records that a key of the named set is no longer visible. The argument wasLast reports whether
+// its element has no other key.
+func (d *setDirectory) removeKey(name string, hash uint32, wasLast bool) {
+	e := d.index.Get(name)
+	if e == nil {
+		return // only after corruption
+	}
+	if i := slices.Index(e.hashes, hash); i >= 0 {
+		e.hashes = slices.Delete(e.hashes, i, i+1)
+	}
+	if wasLast {
+		e.size--
+	}
+	if e.size == 0 {
+		d.willChange(e.name, true)
+		d.index.Delete(name)
+	}
+}
+
+func (d *setDirectory) willChange(name string, exists bool) {
+	if d.undo.isActive() {
+		d.undo.record(name, listedSet{name, exists})
+	}
+}
+
+// listedSet is what a snapshot of the directory sees of a set.
+type listedSet struct {
+	name   string
+	exists bool
+}
+
+// newSnapshot returns a snapshot of the names of the sets that is not open yet.
+func (d *setDirectory) newSnapshot(h Host) *snapshot[setEntry, setKey, listedSet] {
+	return &snapshot[setEntry, setKey, listedSet]{
+		host: h, index: &d.index, undo: &d.undo,
+		stateOf: func(e *setEntry) listedSet { return listedSet{e.name, true} },
+		keyOf:   func(s listedSet) string { return s.name },
+		exists:  func(s listedSet, _ clock.Timestamp) bool { return s.exists },
+	}
+}
