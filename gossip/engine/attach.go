@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -14,8 +13,8 @@ import (
 // An attachment identifies one call to Attach, and ends when the space is detached.
 type attachment struct{ ended bool }
 
-// attachBatch is the number of updates that AttachInSteps applies between pauses.
-const attachBatch = 128
+// attachBatch is the number of updates that AttachInSteps handles between pauses.
+const attachBatch = 256
 
 // Attachable returns the error that [Engine.Attach] would return, without attaching the model. The
 // error is [ErrAttached], [ErrModelType], or one for an invalid name or too many spaces.
@@ -31,7 +30,7 @@ func (e *Engine) Attachable(name string, m model.Model) error {
 	switch {
 	case s == nil && len(e.state.spaces) >= e.cfg.MaxSpaces:
 		return fmt.Errorf("engine: attach %q: the limit of %d spaces has been reached", name, e.cfg.MaxSpaces)
-	case s != nil && s.model != nil:
+	case s != nil && s.anyModel() != nil:
 		return fmt.Errorf("%w: %q", ErrAttached, name)
 	case s != nil && typesDiffer(s.modelType, t):
 		return fmt.Errorf("%w: %q was a %s on this node, but the new model is a %s; "+
@@ -56,68 +55,87 @@ func (e *Engine) Attach(name string, m model.Model) error {
 }
 
 // AttachInSteps is like [Engine.Attach], but calls pause between steps of bounded length, so that
-// the caller can let readers in. pause must call work. That function may be slow, but uses neither
-// the engine nor the model. No updates may be added or removed during a pause.
+// the caller can release its lock. pause must call work. That function may be slow, but uses neither
+// the engine nor the model.
+//
+// During a pause, the caller may make any call to the engine, also concurrently with work. Until the
+// model is complete, the space remains a relayed one that rejects local writes and other models, and
+// the model should not be read. If the space is detached during a pause, AttachInSteps returns
+// [ErrNotAttached].
 func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func())) error {
 	if err := e.Attachable(name, m); err != nil {
 		return err
 	}
-	e.state.attach(name, m, pause)
+	if !e.state.attach(name, m, pause) {
+		return fmt.Errorf("%w: %q was detached while it was being attached", ErrNotAttached, name)
+	}
 	return nil
 }
 
-// attach gives a space its model, and applies the retained updates to it.
-func (st *state) attach(name string, m model.Model, pause func(work func())) {
+// attach applies the retained updates of a space to a model, and then makes that the space's model.
+// It returns false if the space was detached meanwhile.
+func (st *state) attach(name string, m model.Model, pause func(work func())) bool {
 	s := st.getOrAddSpace(name)
-	var replay []*model.Update
-	resumes := st.hasModelState(s)
+	f := newFilling(m, st.hasModelState(s))
+	s.filling = f
+	resume := func(work func()) bool {
+		pause(work)
+		return !f.attachment.ended
+	}
+	var ordered backlog
 	if n := s.updates; n > 0 {
 		all := st.updatesIn(s)
-		pause(func() { replay = replayOrder(all, n) })
+		if !resume(func() { ordered = replayOrder(all, n) }) {
+			return false
+		}
 	}
-	s.model, s.attachment, s.hadModel = m, new(attachment), false
+	f.backlog, f.started = ordered, true
+	for !st.fill(s, attachBatch) {
+		if !resume(func() {}) {
+			return false
+		}
+	}
+	st.finishFilling(s)
+	for !st.expiries.Settle(attachBatch) || !st.collectable.Settle(attachBatch) {
+		if !resume(func() {}) {
+			return false
+		}
+	}
+	return true
+}
+
+// finishFilling attaches the model that has been filled for s.
+func (st *state) finishFilling(s *space) {
+	f, m := s.filling, s.filling.model
+	s.model, s.attachment, s.filling, s.hadModel = m, f.attachment, nil, false
 	st.relayed -= s.updates
 	s.expirer, _ = m.(model.Expirer)
 	s.verifier, _ = m.(model.Verifier)
 	s.preparer, _ = m.(model.Preparer)
+	s.finder, _ = m.(model.Finder)
 	if t := typeOf(m); t != "" {
 		s.modelType = t
 	}
 	st.journal.attach(s)
-	for i, u := range replay {
-		if i > 0 && i%attachBatch == 0 {
-			pause(func() {})
-		}
-		r, effect := st.lookup(u.Replica), m.Apply(u)
-		for _, d := range effect.Superseded {
-			st.dropSuperseded(s, d, r, u)
-		}
-		if effect.Redundant {
-			st.removeFromLog(s, r, u)
-		} else {
-			st.enqueue(r, u)
-		}
-	}
-	s.finder, _ = m.(model.Finder) // only now, because Find may be called during a pause
-	if s.updates > 0 && st.collecting && !resumes {
+	st.expiries.Merge(&f.expiries)
+	st.collectable.Merge(&f.collectable)
+	if s.updates > 0 && st.collecting && !f.resumes {
 		st.requireResync() // the tombstones that superseded some of them may have been collected
 	}
 }
 
-// replayOrder returns the n updates of a space in the order in which a new model applies them.
-// A context omits what every member has already seen superseded, so an update with a context must be
-// applied before its own replacement. Otherwise, the values that it superseded would reappear.
-func replayOrder(retained iter.Seq[*model.Update], n int) []*model.Update {
-	all := slices.AppendSeq(make([]*model.Update, 0, n), retained)
-	if slices.ContainsFunc(all, func(u *model.Update) bool { return u.Context.Len() > 0 }) {
-		slices.SortStableFunc(all, func(a, b *model.Update) int { return cmp.Compare(a.Time, b.Time) })
+// anyModel returns the model that s has or is about to get, or nil.
+func (s *space) anyModel() model.Model {
+	if s.filling != nil {
+		return s.filling.model
 	}
-	return all
+	return s.model
 }
 
 // Detach removes the model of a space and returns the space's retained updates, in no particular
 // order. The engine goes on relaying those updates and any new ones (R14). The model is not
-// modified.
+// modified. If [Engine.AttachInSteps] is still filling it, the result has only the updates that it
+// has received.
 func (e *Engine) Detach(name string) []*model.Update { return slices.Collect(e.DetachSeq(name)) }
 
 // DetachSeq is like [Engine.Detach], but returns the updates as an iterator, without visiting them.
@@ -126,8 +144,12 @@ func (e *Engine) DetachSeq(name string) iter.Seq[*model.Update] { return e.state
 
 func (st *state) detach(name string) iter.Seq[*model.Update] {
 	s := st.spaces[name]
-	if s == nil || s.model == nil {
+	if s == nil || s.anyModel() == nil {
 		return func(func(*model.Update) bool) {}
+	}
+	if f := s.filling; f != nil {
+		s.filling, f.attachment.ended = nil, true
+		return f.held(st.updatesIn(s))
 	}
 	st.journal.attach(s)
 	s.hadModel, s.attachment.ended = false, true

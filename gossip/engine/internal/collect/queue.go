@@ -40,8 +40,9 @@ func (i *Item[R]) before(other *Item[R]) bool {
 // operation takes O(log n). The zero value is empty. It is not safe for concurrent use.
 type Queue[R Replica] struct {
 	items   chunkedHeap[R]
-	adds    uint // counts the calls to Add
-	unswept int  // the sweep in progress has yet to check the items below this index
+	merged  *Queue[R] // the items that Merge has added and Settle has yet to move; nil if there are none
+	adds    uint      // counts the calls to Add
+	unswept int       // the sweep in progress has yet to check the items below this index
 }
 
 // A sweep removes the items whose updates are no longer retained, a few with each Add.
@@ -52,16 +53,63 @@ const (
 )
 
 // Len returns the number of items.
-func (q *Queue[R]) Len() int { return q.items.count }
+func (q *Queue[R]) Len() int {
+	n := 0
+	for ; q != nil; q = q.merged {
+		n += q.items.count
+	}
+	return n
+}
 
 // First returns the earliest item. The queue must not be empty.
-func (q *Queue[R]) First() Item[R] { return *q.items.at(0) }
+func (q *Queue[R]) First() Item[R] { return *q.firstHeap().at(0) }
+
+// firstHeap returns the heap that has the earliest item.
+func (q *Queue[R]) firstHeap() *chunkedHeap[R] {
+	first := &q.items
+	for q = q.merged; q != nil; q = q.merged {
+		if h := &q.items; h.count > 0 && (first.count == 0 || h.at(0).before(first.at(0))) {
+			first = h
+		}
+	}
+	return first
+}
+
+// Merge takes over the items of other, which must be settled, in constant time.
+// Call [Queue.Settle] afterward until it
+// returns true, because the queue is slower until then.
+func (q *Queue[R]) Merge(other *Queue[R]) {
+	if other.items.count > q.items.count { // move the smaller heap
+		q.items, other.items, q.unswept = other.items, q.items, 0
+	}
+	if other.items.count > 0 {
+		q.merged = &Queue[R]{items: other.items, merged: q.merged}
+	}
+	*other = Queue[R]{}
+}
+
+// Settle does the work that Merge has left for up to n items, and reports whether none remains.
+func (q *Queue[R]) Settle(n int) bool {
+	for q.merged != nil {
+		switch h := &q.merged.items; {
+		case h.count == 0:
+			q.merged = q.merged.merged
+		case n == 0:
+			return false
+		default:
+			q.items.push(*h.at(h.count - 1))
+			h.dropLast()
+			n--
+		}
+	}
+	return true
+}
 
 // Add adds an item. retained returns how many of the queued updates are still retained. If most are
 // not, this and the following calls remove their items.
 func (q *Queue[R]) Add(item Item[R], retained func() int) {
 	q.adds++
-	if n := q.Len(); q.unswept == 0 && q.adds%sweepEvery == 0 && n >= minSweep && n >= 2*retained() {
+	if n := q.items.count; q.unswept == 0 && q.adds%sweepEvery == 0 && n >= minSweep && n >= 2*retained() {
 		q.unswept = n
 	}
 	q.sweep()
@@ -71,7 +119,7 @@ func (q *Queue[R]) Add(item Item[R], retained func() int) {
 // sweep continues the sweep in progress, if any. It can miss an item that the heap moves meanwhile,
 // which is then left to the next sweep.
 func (q *Queue[R]) sweep() {
-	q.unswept = min(q.unswept, q.Len())
+	q.unswept = min(q.unswept, q.items.count)
 	for range min(sweepStep, q.unswept) {
 		if q.unswept--; !q.items.at(q.unswept).IsRetained() {
 			q.items.remove(q.unswept)
@@ -81,8 +129,9 @@ func (q *Queue[R]) sweep() {
 
 // Pop removes and returns the earliest item. The queue must not be empty.
 func (q *Queue[R]) Pop() Item[R] {
-	first := q.First()
-	q.items.remove(0)
+	h := q.firstHeap()
+	first := *h.at(0)
+	h.remove(0)
 	return first
 }
 

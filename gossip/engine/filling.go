@@ -1,0 +1,173 @@
+package engine
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A filling is a model that is receiving the retained updates of its space, a few at a time. The rest
+// of the engine sees a relayed space until the model has all of them (R14).
+//
+// Each retained update of the space is either in the model or waiting, and the model has no others.
+// Three things can break that, and each has its remedy:
+//
+//   - An update enters the log. It joins the waiting ones; see [state.addToFilling].
+//   - An update leaves the log. The model discards it; see [filling.remove].
+//   - The model finds that an update is superseded. It leaves the log, as in an attached space.
+//
+// A context omits what every member has already seen superseded, so an update with a context must be
+// applied before its own replacement, and after the values that it supersedes. Otherwise, those values
+// would reappear. Updates with contexts are therefore applied oldest first. A value that arrives too
+// late for that meets a shadow, as it would in an attached space; see [state.shadow].
+type filling struct {
+	model      model.Model
+	attachment *attachment
+	resumes    bool // an earlier model has seen all updates, and this one has missed nothing since
+
+	backlog backlog // the waiting updates that the space had at the start
+	started bool    // backlog has been set; no update is applied before that
+	removed bool    // backlog may have updates that are no longer retained
+
+	late      map[*model.Update]bool // the waiting updates that have arrived since the start
+	lateByAge collect.Queue[source]  // the same by timestamp, and some that are no longer retained
+
+	// These join the queues of the state at the end, because a relayed space neither collects nor
+	// expires updates.
+	collectable, expiries collect.Queue[source]
+}
+
+func newFilling(m model.Model, resumes bool) *filling {
+	return &filling{model: m, attachment: new(attachment), resumes: resumes, late: map[*model.Update]bool{}}
+}
+
+// A backlog lists updates in the order in which a new model applies them.
+type backlog struct {
+	updates []*model.Update
+	byTime  bool // they are sorted by timestamp and then by dot, rather than only by dot
+}
+
+// replayOrder returns the backlog for the n updates of a space, which are given in dot order. It
+// sorts them only if one has a context.
+func replayOrder(retained iter.Seq[*model.Update], n int) backlog {
+	b := backlog{updates: make([]*model.Update, 0, n)}
+	for u := range retained {
+		b.updates, b.byTime = append(b.updates, u), b.byTime || u.Context.Len() > 0
+	}
+	if b.byTime {
+		slices.SortFunc(b.updates, b.compare)
+	}
+	return b
+}
+
+func (b *backlog) compare(u, v *model.Update) int {
+	if b.byTime && u.Time != v.Time {
+		return cmp.Compare(u.Time, v.Time)
+	}
+	return u.Dot.Compare(v.Dot)
+}
+
+func (b *backlog) has(u *model.Update) bool {
+	i, ok := slices.BinarySearchFunc(b.updates, u, b.compare)
+	return ok && b.updates[i] == u
+}
+
+// holds reports whether the model has u, a retained update of its space.
+func (f *filling) holds(u *model.Update) bool { return f.started && !f.late[u] && !f.backlog.has(u) }
+
+// held returns the retained updates that the model has.
+func (f *filling) held(retained iter.Seq[*model.Update]) iter.Seq[*model.Update] {
+	return func(yield func(*model.Update) bool) {
+		for u := range retained {
+			if f.holds(u) && !yield(u) {
+				return
+			}
+		}
+	}
+}
+
+// remove must be called when u leaves the log for a reason that the model does not know.
+func (f *filling) remove(u *model.Update) {
+	if f.holds(u) {
+		f.model.Discard(u)
+	}
+	delete(f.late, u)
+	f.removed, f.resumes = true, false
+}
+
+// addToFilling must be called when u, an update of r, has entered the log of a space that is being
+// filled. It applies one waiting update, so that no stream of updates can keep the filling from ending.
+func (st *state) addToFilling(s *space, r *replica, u *model.Update) {
+	f := s.filling
+	f.late[u] = true
+	f.lateByAge.Add(collect.Item[source]{Time: u.Time, Replica: source{r, f.attachment}, Version: u.Version}, func() int { return len(f.late) })
+	if f.started {
+		st.fill(s, 1)
+	}
+}
+
+// fill applies waiting updates to the new model of s, until it has applied or dropped about n. It
+// reports whether none is left.
+func (st *state) fill(s *space, n int) (done bool) {
+	f := s.filling
+	preparer, _ := f.model.(model.Preparer)
+	for prepared := 0; ; n-- {
+		next := f.backlog.updates
+		switch {
+		case len(next) == 0 && len(f.late) == 0:
+			return true
+		case n <= 0:
+			return false
+		case len(next) == 0 || f.backlog.byTime && f.lateByAge.Len() > 0 && f.lateByAge.First().Time < next[0].Time:
+			item := f.lateByAge.Pop()
+			if en, ok := item.Replica.entry(item.Version); ok && f.late[en.Update] {
+				delete(f.late, en.Update)
+				n -= st.applyToFilling(s, item.Replica.replica, en.Update)
+			}
+			continue
+		}
+		if prepared == 0 && preparer != nil {
+			prepared = min(prefetchSize, len(next), n)
+			for _, u := range next[:prepared] {
+				preparer.Prepare(u)
+			}
+		}
+		f.backlog.updates, prepared = next[1:], prepared-1
+		if r := st.lookup(next[0].Replica); !f.removed || r.retains(next[0]) {
+			n -= st.applyToFilling(s, r, next[0])
+		}
+	}
+}
+
+// applyToFilling applies u, a retained update of r, to the new model of s. It returns the number of
+// updates that u has superseded.
+func (st *state) applyToFilling(s *space, r *replica, u *model.Update) int {
+	f := s.filling
+	effect := f.model.Apply(u)
+	for _, d := range effect.Superseded {
+		st.dropSuperseded(s, d, r, u)
+	}
+	switch item := (collect.Item[source]{Replica: source{r, f.attachment}, Version: u.Version}); {
+	case effect.Redundant:
+		st.removeFromLog(s, r, u)
+		st.applyContextOf(r, s, u, nil)
+		if st.lacksSome(u.Context, clock.Vector{}) { // as for an update from a relay; see [state.applyUpdates]
+			st.requireResync()
+			st.liftFloor(r, u.Version)
+			st.shadow(u)
+		}
+	case u.IsTombstone():
+		item.Time = deadSince(u)
+		f.collectable.Add(item, func() int { return s.tombstones })
+	case u.Expires != 0:
+		if _, ok := f.model.(model.Expirer); ok {
+			item.Time = u.Expires
+			f.expiries.Add(item, func() int { return s.expiring })
+		}
+	}
+	return len(effect.Superseded)
+}
