@@ -35,15 +35,35 @@ type host struct {
 	space string
 	model model.Model
 	gone  chan struct{} // closed when the model is detached
+	ready chan struct{} // closed when Attach returns
 
 	// Guarded by mu.
+	attaching  bool // ready is still open
 	detached   bool
 	onStanding []func(node string)
 	tx         model.Tx // reused for each write
 }
 
 // RLock implements model.Host.
-func (h *host) RLock() (reader int) { return h.mu.RLock() }
+func (h *host) RLock() (reader int) {
+	for reader = h.mu.RLock(); h.isBusy(); reader = h.mu.RLock() {
+		h.mu.RUnlock(reader)
+		h.await()
+	}
+	return reader
+}
+
+// isBusy reports whether the model is between the steps of a change that must seem atomic. Reads and
+// writes of its space then have to wait. mu is held.
+func (h *host) isBusy() bool { return h.attaching }
+
+// await waits for the end of the change that made the model busy. No lock may be held.
+func (h *host) await() {
+	<-h.ready
+}
+
+// errBusy makes a write wait until its model is not busy.
+var errBusy = errors.New("gossip: the model is busy")
 
 // RUnlock implements model.Host.
 func (h *host) RUnlock(reader int) { h.mu.RUnlock(reader) }
@@ -94,10 +114,14 @@ func (h *host) write(ctx context.Context, wait bool, r writeRequest) error {
 		}
 		at, err = h.writeThrottled(ctx, &r)
 	}
-	if err != nil {
-		return err
+	switch {
+	case err == nil:
+		return n.store.Wait(ctx, at)
+	case errors.Is(err, errBusy):
+		h.await()
+		return h.write(ctx, wait, r)
 	}
-	return n.store.Wait(ctx, at)
+	return err
 }
 
 // writeThrottled waits for the throttle, and then makes the write.
@@ -127,6 +151,8 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 			return engine.Output{}, ErrClosed
 		case h.detached:
 			return engine.Output{}, model.ErrDetached
+		case h.isBusy():
+			return engine.Output{}, errBusy
 		}
 		open := waited || n.throttle.IsOpen(now)
 		if !open && !n.throttle.HasUnsent(e) {
@@ -149,7 +175,10 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 
 // Watch implements model.Host.
 func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() bool) {
-	return func(yield func() bool) { h.node.watches.Run(ctx, h.space, h.gone, w, yield) }
+	return func(yield func() bool) {
+		<-h.ready
+		h.node.watches.Run(ctx, h.space, h.gone, w, yield)
+	}
 }
 
 // AwaitSynced implements model.SyncedHost.

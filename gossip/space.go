@@ -43,8 +43,9 @@ func (c SpaceConfig) Validate() error {
 
 // Attach makes h the model of the named space. A space is a named collection of replicated data,
 // and its model is the data type, such as [model.Map], through which the program reads and writes
-// it. When Attach returns, h holds everything that the node has received for the space. The
-// node's writes and gossip wait while h takes in that data, but most reads of other spaces continue.
+// it. When Attach returns, h holds everything that the node has received for the space. It
+// passes that data to h in short steps, between which the node goes on working. Another Attach or a
+// Detach of the same space waits for it.
 //
 // A node can attach a space at any time, and stores and relays the updates of spaces that it has
 // not attached. All nodes must attach the same type of model to a space. The name must be 1 to 128
@@ -73,53 +74,85 @@ func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 	return n.attach(space, h, cfg)
 }
 
-func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
-	var attachedAt clock.Timestamp
-	var more bool
-	// expire hides some of the values that had expired when the space was attached.
-	expire := func(now time.Time, e *engine.Engine) (engine.Output, error) {
-		out := e.Expire(now)
-		more = e.Overdue(now, attachedAt)
-		return out, nil
+func (n *Node) attach(space string, m model.Handle, cfg SpaceConfig) error {
+	h := &host{
+		node: n, mu: n.core.Mu, space: space, model: m,
+		gone: make(chan struct{}), ready: make(chan struct{}), attaching: true,
 	}
-	err := n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
-		if err := e.Attachable(space, h); err != nil { // check first, because Bind cannot be undone
-			return engine.Output{}, err
+	defer h.open()
+	var abandoned iter.Seq[*model.Update] // the contents of the model, if the node was closed before it was complete
+	err := n.core.DoInSteps(func(e *engine.Engine, pause func(work func())) error {
+		if err := n.awaitAttach(space, pause); err != nil {
+			return err
 		}
-		host := &host{node: n, mu: n.core.Mu, space: space, model: h, gone: make(chan struct{})}
-		if err := h.Bind(host); err != nil {
-			return engine.Output{}, err
+		if err := e.Attachable(space, m); err != nil { // check first, because Bind cannot be undone
+			return err
 		}
-		if err := e.AttachInSteps(space, h, n.admitReaders); err != nil {
-			return engine.Output{}, err
+		if err := m.Bind(h); err != nil {
+			return err
+		}
+		n.spaces[space] = h // the model needs the changes of membership from now on
+		err := e.AttachInSteps(space, m, func(work func()) {
+			if pause(work); n.core.IsClosed() {
+				abandoned = h.detach(e)
+			}
+		})
+		if err != nil {
+			return err
 		}
 		e.SetLimits(space, engine.Limits{MaxKeys: cfg.MaxKeys, MaxBytes: cfg.MaxBytes})
-		n.spaces[space] = host
-		if t, ok := h.(model.Tender); ok {
+		if t, ok := m.(model.Tender); ok {
 			n.maintenance.Add(space, t)
 		}
-		attachedAt = clock.TimestampOf(e.Time(now))
-		return expire(now, e)
+		return nil
 	})
-	for more {
-		more = false
-		_ = n.core.Do(expire) // the only error is ErrClosed
+	if abandoned != nil {
+		h.discard(abandoned)
+		return n.Err()
+	}
+	if err == nil {
+		n.expireOverdue()
 	}
 	return err
 }
 
-// admitReaders runs work with core.Mu released. Both locks are held, and the ordering lock keeps
-// out everything that adds or removes updates.
-func (n *Node) admitReaders(work func()) {
-	n.core.Mu.Unlock()
-	defer n.core.Mu.Lock()
-	work()
+// awaitAttach waits until no call to Attach is in progress for a space. It returns an error if the
+// node is closed meanwhile. It must be called in core.DoInSteps.
+func (n *Node) awaitAttach(space string, pause func(work func())) error {
+	for h := n.spaces[space]; h != nil && h.attaching; h = n.spaces[space] {
+		if pause(func() { <-h.ready }); n.core.IsClosed() {
+			return ErrClosed
+		}
+	}
+	return nil
+}
+
+// expireOverdue hides the values that have expired by now.
+func (n *Node) expireOverdue() {
+	var through clock.Timestamp
+	for more := true; more; core.Yield() {
+		more = false
+		_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) { // the only error is ErrClosed
+			through = cmp.Or(through, clock.TimestampOf(e.Time(now)))
+			out := e.Expire(now)
+			more = e.Overdue(now, through)
+			return out, nil
+		})
+	}
+}
+
+// open ends a call to Attach, and admits the calls that wait for it.
+func (h *host) open() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.attaching = false
+	close(h.ready)
 }
 
 // Model returns the model attached to the named space, or nil if there is none.
 func (n *Node) Model(space string) model.Model {
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
-	if h := n.spaces[space]; h != nil && !strings.HasPrefix(space, core.ReservedPrefix) {
+	if h := n.spaces[space]; h != nil && !h.attaching && !strings.HasPrefix(space, core.ReservedPrefix) {
 		return h.model
 	}
 	return nil
@@ -137,34 +170,46 @@ const discardBatch = 128
 func (n *Node) Detach(space string) error {
 	var h *host
 	var retained iter.Seq[*model.Update]
-	err := n.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) {
-		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, core.ReservedPrefix) {
-			return engine.Output{}, fmt.Errorf("%w: %q", ErrNotAttached, space)
+	err := n.core.DoInSteps(func(e *engine.Engine, pause func(work func())) error {
+		if err := n.awaitAttach(space, pause); err != nil {
+			return err
 		}
-		h.detached = true
-		close(h.gone)
-		delete(n.spaces, space)
-		n.watches.End(space)
-		n.maintenance.Remove(space)
-		n.monitor.Detached(space)
-		retained = e.DetachSeq(space)
-		return engine.Output{}, nil
+		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, core.ReservedPrefix) {
+			return fmt.Errorf("%w: %q", ErrNotAttached, space)
+		}
+		retained = h.detach(e)
+		return nil
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		h.discard(retained)
 	}
-	// Discard the newest updates first, because they may depend on older ones.
-	sorted := slices.SortedFunc(retained, func(a, b *model.Update) int {
+	return err
+}
+
+// detach removes the model from its space, and returns the updates that it has. Both locks are held.
+func (h *host) detach(e *engine.Engine) iter.Seq[*model.Update] {
+	n := h.node
+	h.detached = true
+	close(h.gone)
+	delete(n.spaces, h.space)
+	n.watches.End(h.space)
+	n.maintenance.Remove(h.space)
+	n.monitor.Detached(h.space)
+	return e.DetachSeq(h.space)
+}
+
+// discard removes updates from a detached model, newest first, because they may depend on older ones.
+func (h *host) discard(updates iter.Seq[*model.Update]) {
+	sorted := slices.SortedFunc(updates, func(a, b *model.Update) int {
 		return -cmp.Or(cmp.Compare(a.Time, b.Time), a.Dot.Compare(b.Dot))
 	})
 	for batch := range slices.Chunk(sorted, discardBatch) {
-		h.discard(batch)
+		h.discardStep(batch)
+		core.Yield()
 	}
-	return nil
 }
 
-// discard removes updates from a detached model.
-func (h *host) discard(updates []*model.Update) {
+func (h *host) discardStep(updates []*model.Update) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, u := range updates {
