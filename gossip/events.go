@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"errors"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -61,14 +62,22 @@ func (n *Node) apply(m *engine.Message) error {
 		n.queries.Handle(m)
 		return nil
 	}
-	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+	err := n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		out, err := e.Step(now, m)
+		if errors.Is(err, engine.ErrExpiring) {
+			return out, err
+		}
 		n.waiters.Check(now, m)
 		n.monitor.CheckConflicts()
 		n.monitor.CompareVectors(now, m)
 		n.throttle.CheckRoom(e)
 		return out, err
 	})
+	if errors.Is(err, engine.ErrExpiring) {
+		n.core.FinishExpiry()
+		return n.apply(m)
+	}
+	return err
 }
 
 // applyRelayed handles a request or reply that arrived through other nodes.

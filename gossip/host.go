@@ -55,11 +55,12 @@ func (h *host) RLock() (reader int) {
 
 // isBusy reports whether the model is between the steps of a change that must seem atomic. Reads and
 // writes of its space then have to wait. mu is held.
-func (h *host) isBusy() bool { return h.attaching }
+func (h *host) isBusy() bool { return h.attaching || h.node.core.Engine.Expiring(h.space) }
 
 // await waits for the end of the change that made the model busy. No lock may be held.
 func (h *host) await() {
 	<-h.ready
+	h.node.core.FinishExpiry()
 }
 
 // errBusy makes a write wait until its model is not busy.

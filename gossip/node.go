@@ -213,7 +213,7 @@ func (n *Node) engineConfig() engine.Config {
 		Interval: cfg.Interval, MinInterval: cfg.MinInterval, MaxInterval: cfg.MaxInterval,
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: startup.AdmissionTimeout,
-		Persist: cfg.Dir != "", Silent: cfg.temporary,
+		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true,
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: verify.Rules(cfg.MayWrite).ForEngine(cfg.Name, n.logs),
 	}
 	if cfg.WholeVectors {

@@ -82,7 +82,7 @@ func (n *Node) attach(space string, m model.Handle, cfg SpaceConfig) error {
 	defer h.open()
 	var abandoned iter.Seq[*model.Update] // the contents of the model, if the node was closed before it was complete
 	err := n.core.DoInSteps(func(e *engine.Engine, pause func(work func())) error {
-		if err := n.awaitAttach(space, pause); err != nil {
+		if err := n.awaitSpace(space, pause); err != nil {
 			return err
 		}
 		if err := e.Attachable(space, m); err != nil { // check first, because Bind cannot be undone
@@ -116,11 +116,11 @@ func (n *Node) attach(space string, m model.Handle, cfg SpaceConfig) error {
 	return err
 }
 
-// awaitAttach waits until no call to Attach is in progress for a space. It returns an error if the
+// awaitSpace waits until the model of a space, if there is one, is not busy. It returns an error if the
 // node is closed meanwhile. It must be called in core.DoInSteps.
-func (n *Node) awaitAttach(space string, pause func(work func())) error {
-	for h := n.spaces[space]; h != nil && h.attaching; h = n.spaces[space] {
-		if pause(func() { <-h.ready }); n.core.IsClosed() {
+func (n *Node) awaitSpace(space string, pause func(work func())) error {
+	for h := n.spaces[space]; h != nil && h.isBusy(); h = n.spaces[space] {
+		if pause(h.await); n.core.IsClosed() {
 			return ErrClosed
 		}
 	}
@@ -171,7 +171,7 @@ func (n *Node) Detach(space string) error {
 	var h *host
 	var retained iter.Seq[*model.Update]
 	err := n.core.DoInSteps(func(e *engine.Engine, pause func(work func())) error {
-		if err := n.awaitAttach(space, pause); err != nil {
+		if err := n.awaitSpace(space, pause); err != nil {
 			return err
 		}
 		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, core.ReservedPrefix) {

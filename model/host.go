@@ -80,8 +80,8 @@ type Watcher interface {
 	// its state is the one that precedes the first change passed to Note.
 	Start()
 	// Note records a change. Changes arrive in the order in which they happened. The model does not
-	// change during the call, so Note may read it without locking. The model already reflects every
-	// change in the same batch as c.
+	// change during the call, so Note may read it, and must not lock it. The model already reflects
+	// every change in the same batch as c.
 	Note(c Change)
 	// Take hands the recorded changes to the loop and reports whether there were any. The loop owns
 	// them until the next call to Take. The model may change during the call, so Take must not read

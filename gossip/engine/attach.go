@@ -151,11 +151,12 @@ func (st *state) detach(name string) iter.Seq[*model.Update] {
 		s.filling, f.attachment.ended = nil, true
 		return f.held(st.updatesIn(s))
 	}
+	st.finishExpiry(s, &st.split.unreported)
 	st.journal.attach(s)
 	s.hadModel, s.attachment.ended = false, true
 	s.model, s.attachment, s.expirer, s.verifier, s.preparer, s.finder = nil, nil, nil, nil, nil, nil
 	st.relayed += s.updates
-	s.limits, s.expiredThrough = Limits{}, 0
+	s.limits, s.expiredThrough, s.midExpiry = Limits{}, 0, false
 	s.expiring, s.expired = s.expiring+s.expired, 0
 	s.deadBytes = s.tombstoneBytes
 	if st.countDead() == 0 {

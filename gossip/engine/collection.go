@@ -87,7 +87,7 @@ func (st *state) skipSuperseded() (more bool) {
 // and become clean. So dropping an update raises the floor of its replica, every batch carries that
 // floor, and a node that receives an open hole below it resyncs; see [recovery.acceptBelowFloor].
 func (st *state) collect(through clock.Timestamp) (more bool) {
-	for n := 0; n < maxCollectPerTick && st.isDue(through); n++ {
+	for n := 0; n < maxCollectPerTick && st.split.at == 0 && st.isDue(through); n++ {
 		if item := st.collectable.Pop(); st.collectOne(item, through) {
 			st.collected = max(st.collected, item.Time)
 		}
@@ -121,7 +121,7 @@ func (st *state) collectOne(item collect.Item[source], through clock.Timestamp) 
 // collectThrough drops the tombstones and expired updates of a replica up to a version, because
 // other nodes have already collected them. An expired update is dropped only if it had expired by
 // the time hlc.
-func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Timestamp) {
+func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Timestamp, out *Output) {
 	if floor > r.version {
 		return
 	}
@@ -137,6 +137,7 @@ func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Times
 	}
 	for _, u := range dead {
 		s := st.spaces[u.Space]
+		st.finishExpiry(s, out)
 		s.model.Discard(u)
 		st.removeFromLog(s, r, u)
 		st.countCollected(u)
@@ -167,7 +168,7 @@ func (st *state) noteCollection() { st.collecting = true }
 // [state.requeue] when it is done.
 func (st *state) collectWithin(through clock.Timestamp, within *vector.Vector, kept *[]collect.Item[source]) (more bool) {
 	for n := 0; st.isDue(through); n++ {
-		if n == maxCollectPerTick {
+		if n == maxCollectPerTick || st.split.at != 0 {
 			return true
 		}
 		item := st.collectable.Pop()

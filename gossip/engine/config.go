@@ -27,6 +27,9 @@ var (
 	ErrQuota = errors.New("engine: space is full")
 	// ErrNotAttached is returned by [Engine.Write] if the space has no model.
 	ErrNotAttached = errors.New("engine: space has no model")
+	// ErrExpiring means that a write or a message concerns a space for which [Engine.Expiring] is true.
+	// Repeat the call when it is false.
+	ErrExpiring = errors.New("engine: space is expiring updates")
 	// ErrClock is returned by [Engine.Write] while this node's clock is more than Config.MaxDrift
 	// ahead of most peers, if Config.Formats is too low to allow clock correction.
 	ErrClock = errors.New("engine: this node's clock is too far ahead")
@@ -152,6 +155,10 @@ type Config struct {
 	// Persist makes the engine record its changes. The caller must then fetch them with
 	// [Engine.Changes] and store them.
 	Persist bool
+
+	// SplitExpiry lets several calls share the work if many updates expire at exactly the same time.
+	// The caller must then check [Engine.Expiring] before it reads a model, and handle [ErrExpiring].
+	SplitExpiry bool
 
 	// Silent marks a short-lived node. It writes no reports, so that other nodes don't wait for
 	// further ones.

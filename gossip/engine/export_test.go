@@ -165,3 +165,16 @@ func (e *Engine) StartExchange(now time.Time, peer string) (out Output) {
 	e.startExchange(now, e.peers.byName[peer], &out)
 	return out
 }
+
+// DiscardDamaged drops a retained update, as a scrub that finds it damaged does.
+func (e *Engine) DiscardDamaged(d clock.Dot) (out Output) {
+	en, _ := e.state.lookup(d.Replica).log.Get(d.Version)
+	e.state.discardDamaged([]updates.Entry{en}, &out)
+	return out
+}
+
+// DropWhilePacking drops a retained update, as the packer does if it finds it damaged.
+func (e *Engine) DropWhilePacking(d clock.Dot) {
+	en, _ := e.state.lookup(d.Replica).log.Get(d.Version)
+	e.packer.updates.Drop([]updates.Entry{en})
+}

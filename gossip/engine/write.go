@@ -21,6 +21,9 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if s == nil || s.model == nil {
 		return out, fmt.Errorf("%w: %q", ErrNotAttached, space)
 	}
+	if s.midExpiry {
+		return out, ErrExpiring
+	}
 	if e.IsJoining(now) || e.state.isRetired(e.state.self) {
 		return out, ErrJoining
 	}

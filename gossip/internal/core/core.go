@@ -44,6 +44,8 @@ type Core struct {
 	spare  spareMessages
 	done   chan struct{} // closed by Close
 
+	finishing sync.Mutex // held by FinishExpiry, before the other locks
+
 	order    sync.Mutex
 	hasFresh bool     // a call produced updates for the links; guarded by order
 	onOrder  observer // guarded by order

@@ -2,6 +2,7 @@ package core
 
 import (
 	"runtime"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
@@ -40,4 +41,34 @@ func (c *Core) DoInSteps(f func(e *engine.Engine, pause func(work func())) error
 		work()
 		Yield()
 	})
+}
+
+// FinishExpiry returns once the engine has been outside a split expiry; see [engine.Engine.Expiring]. It
+// does the remaining work in steps. No lock may be held.
+func (c *Core) FinishExpiry() {
+	c.finishing.Lock() // if every caller took a step in turn, other calls would wait for all of them
+	defer c.finishing.Unlock()
+	for c.continueExpiry() {
+		Yield()
+	}
+}
+
+// continueExpiry does one step of a split expiry, and reports whether more remain. It also works if the
+// core is closed, because the models can still be read then.
+func (c *Core) continueExpiry() (more bool) {
+	c.LockOrder()
+	defer c.UnlockOrder()
+	step := func(now time.Time, e *engine.Engine) (out engine.Output, _ error) {
+		if e.AnyExpiring() {
+			out = e.Expire(now)
+		}
+		more = e.AnyExpiring()
+		return out, nil
+	}
+	if c.DoOrdered(step) != nil {
+		c.Mu.Lock()
+		defer c.Mu.Unlock()
+		_, _ = step(time.Now(), c.Engine) // it cannot fail, and a closed core has no use for output
+	}
+	return more
 }

@@ -48,7 +48,10 @@ func (h *Hub) Stats() (active, pending int64) { return h.active.Load(), h.pendin
 // when yield returns false or ctx ends, or after the last change if the space is detached or the
 // core is closed. It does nothing if the detached channel is already closed.
 func (h *Hub) Run(ctx context.Context, space string, detached <-chan struct{}, watcher model.Watcher, yield func() bool) {
-	w := h.add(space, detached, watcher)
+	w, busy := h.add(space, detached, watcher)
+	for ; busy; w, busy = h.add(space, detached, watcher) {
+		h.core.FinishExpiry()
+	}
 	if w == nil {
 		return
 	}
@@ -59,7 +62,8 @@ func (h *Hub) Run(ctx context.Context, space string, detached <-chan struct{}, w
 
 // add starts a watch. While it holds the ordering lock, every change that the model shows has been
 // queued and no other can be made, so the watcher's initial state and later changes fit together.
-func (h *Hub) add(space string, detached <-chan struct{}, watcher model.Watcher) *watch {
+// It starts none if the space is detached, or is busy with a split expiry.
+func (h *Hub) add(space string, detached <-chan struct{}, watcher model.Watcher) (_ *watch, busy bool) {
 	h.core.LockOrder()
 	defer h.core.UnlockOrder()
 	// The only error is ErrClosed, and a closed node can still be watched.
@@ -67,8 +71,11 @@ func (h *Hub) add(space string, detached <-chan struct{}, watcher model.Watcher)
 	defer h.core.Mu.RUnlock(h.core.Mu.RLock())
 	select {
 	case <-detached:
-		return nil
+		return nil, false
 	default:
+	}
+	if h.core.Engine.Expiring(space) {
+		return nil, true
 	}
 	w := &watch{space: space, wake: make(chan struct{}, 1), ended: make(chan struct{}), watcher: watcher}
 	r := h.spaces[space]
@@ -85,7 +92,7 @@ func (h *Hub) add(space string, detached <-chan struct{}, watcher model.Watcher)
 	h.measure(w)
 	h.active.Add(1)
 	r.add(w)
-	return w
+	return w, false
 }
 
 func (h *Hub) remove(w *watch) {
