@@ -71,20 +71,28 @@ func watchOf[M model.Handle, C any](watch func(M, context.Context, model.WatchCo
 	}
 }
 
-// expiry returns a suite in which nearly all entries expire at the same time, and are then collected.
-// The first entries show how long it takes to write the rest.
+// expiry returns a suite in which all entries expire at the same time, and are then collected. The first
+// entries show how long it takes to write all. If that estimate is too short, it starts over.
 func expiry[M model.Handle](subject string, open func() model.Handle, add func(f *fixture, m M, key string, ttl time.Duration) error) *suite {
 	return &suite{subject: subject, open: open, cases: []testCase{once("expiry and collection", func(f *fixture, m M) error {
 		const sampleShare = 20
+		addUntil := func(n int, deadline time.Time) (added int, err error) {
+			for ; added < n && err == nil; added++ {
+				ttl := time.Until(deadline)
+				if ttl <= 0 {
+					break
+				}
+				err = add(f, m, key(added), ttl)
+			}
+			return added, err
+		}
 		start := time.Now()
-		deadline := start
-		for i := range f.size {
-			if i == f.size/sampleShare {
-				deadline = start.Add(2 * sampleShare * time.Since(start))
-			}
-			if err := add(f, m, key(i), max(time.Until(deadline), time.Millisecond)); err != nil {
-				return err
-			}
+		added, err := addUntil(f.size/sampleShare, start.Add(time.Hour))
+		for allowed := 2*sampleShare*time.Since(start) + time.Millisecond; added < f.size && err == nil; allowed *= 2 {
+			added, err = addUntil(f.size, time.Now().Add(allowed))
+		}
+		if err != nil {
+			return err
 		}
 		return f.awaitCollection()
 	})}}
@@ -141,6 +149,7 @@ func mapSuites() []*suite {
 				}
 				return err
 			}),
+			{name: "Attach with TTLs", detached: true, run: (*fixture).attach},
 			once("collection", deleteAndCollect),
 		},
 	}
@@ -155,6 +164,7 @@ func mapSuites() []*suite {
 				}
 				return f.node.Detach("other")
 			}),
+			once("Close", func(f *fixture, _ M) error { return f.node.Close() }),
 		},
 	}
 	return []*suite{inMemory, onDisk, expiry("Map", open, func(f *fixture, m M, key string, ttl time.Duration) error {
@@ -293,19 +303,26 @@ func logSuites() []*suite {
 
 func presenceSuites() []*suite {
 	type M = *crowd
-	tend := once("Tend", func(f *fixture, m M) error { // the node may also call Tend meanwhile
-		for i := range f.size / 2 {
+	open := func() model.Handle { return new(crowd) }
+	add := func(f *fixture, i int) error { return f.handle.(M).join(f.ctx, key(i)) }
+	remove := func(f *fixture, m M, n int) error { // the node may also call Tend meanwhile
+		for i := range n {
 			if err := m.remove(f.ctx, key(i)); err != nil {
 				return err
 			}
 		}
 		return m.Tend(f.ctx)
+	}
+	tend := once("Tend", func(f *fixture, m M) error { return remove(f, m, f.size/2) })
+	removeAll := once("removal and collection", func(f *fixture, m M) error {
+		if err := remove(f, m, f.size); err != nil {
+			return err
+		}
+		return f.awaitCollection()
 	})
-	return []*suite{{
-		subject: "Presence",
-		open:    func() model.Handle { return new(crowd) },
-		add:     func(f *fixture, i int) error { return f.handle.(M).join(f.ctx, key(i)) },
-		watch:   watchOf(M.Watch, func(c model.PresenceChange[string]) bool { return c.More }),
+	return []*suite{{subject: "Presence", layout: ", all removed", open: open, add: add, cases: []testCase{removeAll}}, {
+		subject: "Presence", open: open, add: add,
+		watch: watchOf(M.Watch, func(c model.PresenceChange[string]) bool { return c.More }),
 		cases: []testCase{
 			read("Get", func(f *fixture, m M) { m.Get(f.anyKey()) }),
 			read("Len", func(_ *fixture, m M) { m.Len() }),
