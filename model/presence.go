@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -43,15 +45,38 @@ type Presence[V any] struct {
 	self       SelfHost
 	members    MemberHost // if nil, every node is present
 	codec      Codec[V]
-	nodes      index.Table[*Update] // the retained update for each node
-	live       int                  // number of updates in nodes that have a value
-	ownValue   *Update              // the last value that this incarnation set; nil if none or deleted
-	superseded [1]*Update           // backs the last Effect's Superseded
+	nodes      nodeIndex  // the retained update for each node
+	ownValue   *Update    // the last value that this incarnation set; nil if none or deleted
+	superseded [1]*Update // backs the last Effect's Superseded
 
 	// present and absent hold the updates in nodes that have a value, by whether the node is present.
 	// If polled is set, the host does not report membership changes, and all of them are in absent.
-	present, absent index.Tree[*Update]
+	present, absent nodeIndex
 	polled          bool
+	undo            undoLog[*Update] // the earlier entries of present
+}
+
+// A nodeIndex holds updates by the node that they apply to.
+type nodeIndex = index.Index[Update, nodeKey]
+
+// nodeKey implements index.Keyer for the updates of a Presence.
+type nodeKey struct{}
+
+func (nodeKey) Key(u *Update) string { return nodeOf(u) }
+
+// setNode makes u, which may be nil, the update of node in x. It returns the previous one.
+func setNode(x *nodeIndex, node string, u *Update) *Update {
+	pos, old := x.Find(node)
+	switch {
+	case u == old:
+	case u == nil:
+		x.Delete(node)
+	case old == nil:
+		x.Add(u)
+	default:
+		x.Replace(pos, u)
+	}
+	return old
 }
 
 // Set sets this node's value. It blocks and fails as [Map.Set] does.
@@ -108,9 +133,9 @@ func (m *Presence[V]) All() iter.Seq2[string, V] {
 			return
 		}
 		reader := m.host.RLock()
-		present := m.snapshot()
+		present := m.openSnapshot(context.Background(), m.newSnapshot(), "")
 		m.host.RUnlock(reader)
-		for name, u := range present.From("") {
+		for name, u := range present {
 			if v, ok := m.value(u); ok && !yield(strings.Clone(name), v) {
 				return
 			}
@@ -126,7 +151,7 @@ func (m *Presence[V]) Len() int {
 	}
 	defer m.host.RUnlock(m.host.RLock())
 	if m.polled {
-		return m.snapshot().Len()
+		return len(m.poll(""))
 	}
 	return m.present.Len()
 }
@@ -139,7 +164,7 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 		return ErrDetached
 	}
 	// Each step examines a page of nodes under the read lock, and again in a write if it finds work.
-	for start := ""; ; {
+	for start := math.MaxInt; ; {
 		due := false
 		reader := m.host.RLock()
 		next := m.maintain(start, true, func(Draft) { due = true })
@@ -153,15 +178,16 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 				return err
 			}
 		}
-		if start = next; start == "" {
+		if start = next; start == 0 {
 			return nil
 		}
 	}
 }
 
 // maintain passes put the writes that are due for this node and, if others is set, for a page of
-// nodes from start on. It returns the start of the next page, or "" if there is none.
-func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next string) {
+// the absent nodes before position start. It returns the start of the next page, or 0 if there is none.
+// The pages go backward, because removing a node from an index moves the last one into its place.
+func (m *Presence[V]) maintain(start int, others bool, put func(Draft)) (next int) {
 	self := m.self.Self()
 	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
@@ -171,32 +197,31 @@ func (m *Presence[V]) maintain(start string, others bool, put func(Draft)) (next
 		put(withdrawal(u))
 	}
 	if m.members == nil || !others {
-		return ""
+		return 0
 	}
-	examined := 0
-	for name, u := range m.absent.From(start) {
-		if examined++; examined > maxBatch {
-			return name
-		}
-		if name != self.Node && m.members.Standing(name, u.Time) == Removed {
+	start = min(start, m.absent.Len())
+	next = max(start-maxBatch, 0)
+	for pos := next; pos < start; pos++ {
+		if u := m.absent.At(uint32(pos)); nodeOf(u) != self.Node && m.members.Standing(nodeOf(u), u.Time) == Removed {
 			put(withdrawal(u))
 		}
 	}
-	return ""
+	return next
 }
 
 // classify updates m.present and m.absent after the value or standing of node has changed.
 func (m *Presence[V]) classify(node string) {
+	var present, absent *Update
 	switch u := m.nodes.Get(node); {
 	case !isLive(u):
-		m.present.Delete(node)
-		m.absent.Delete(node)
 	case !m.polled && m.isPresent(u):
-		m.present.Set(nodeOf(u), u)
-		m.absent.Delete(node)
+		present = u
 	default:
-		m.present.Delete(node)
-		m.absent.Set(nodeOf(u), u)
+		absent = u
+	}
+	setNode(&m.absent, node, absent)
+	if old := setNode(&m.present, node, present); old != present && m.undo.isActive() {
+		m.undo.record(node, old)
 	}
 }
 
@@ -218,13 +243,7 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 			return Effect{}
 		}
 	}
-	if isLive(old) {
-		m.live--
-	}
-	if isLive(u) {
-		m.live++
-	}
-	m.nodes.Set(strings.Clone(name), u) // copy the key, which outlives u
+	setNode(&m.nodes, name, u)
 	m.classify(name)
 	m.noteOwn(u)
 	if old == nil {
@@ -246,9 +265,6 @@ func (m *Presence[V]) noteOwn(u *Update) {
 // Discard implements [Model].
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
-		if isLive(old) {
-			m.live--
-		}
 		m.nodes.Delete(nodeOf(u))
 		m.classify(nodeOf(u))
 	}
@@ -257,8 +273,7 @@ func (m *Presence[V]) Discard(u *Update) {
 // Verify implements [Verifier].
 func (m *Presence[V]) Verify(u *Update) bool {
 	name := nodeOf(u)
-	// Searching the trees is slow, so do it only if they have lost an entry.
-	classified := !isLive(u) || m.present.Len()+m.absent.Len() >= m.live || cmp.Or(m.present.Get(name), m.absent.Get(name)) != nil
+	classified := !isLive(u) || cmp.Or(m.present.Get(name), m.absent.Get(name)) != nil
 	return classified && sameUpdate(m.nodes.Get(name), u)
 }
 
@@ -283,6 +298,9 @@ func (m *Presence[V]) Bind(h Host) error {
 		return err
 	}
 	m.host, m.self, m.codec = h, self, codec
+	for _, x := range []*nodeIndex{&m.nodes, &m.present, &m.absent} {
+		x.Seed(seedOf(h))
+	}
 	if s, ok := h.(StandingHost); ok {
 		s.OnStanding(m.classify)
 	} else {
@@ -305,19 +323,52 @@ func (m *Presence[V]) isPresent(u *Update) bool {
 	return m.members == nil || m.members.Standing(nodeOf(u), u.Time) == Present
 }
 
-// snapshot returns the updates of the nodes that are present and have a value. It takes constant
-// time unless m.polled is set. The caller must hold the lock.
-func (m *Presence[V]) snapshot() index.View[*Update] {
-	if !m.polled {
-		return m.present.Snapshot()
+// presenceSnapshot is a snapshot of the nodes that are present and have a value.
+type presenceSnapshot = snapshot[Update, nodeKey, *Update]
+
+// newSnapshot returns a snapshot that is not open yet.
+func (m *Presence[V]) newSnapshot() *presenceSnapshot {
+	return &presenceSnapshot{
+		host: m.host, index: &m.present, undo: &m.undo, keyOf: nodeOf,
+		stateOf: func(u *Update) *Update { return u },
+		exists:  func(u *Update, _ clock.Timestamp) bool { return u != nil },
 	}
-	var present index.Tree[*Update]
-	for name, u := range m.absent.From("") {
-		if m.isPresent(u) {
-			present.Set(name, u)
+}
+
+// openSnapshot opens s, and returns an iterator over its nodes with a prefix, in order. It takes constant
+// time unless m.polled is set. The caller must hold the lock, and release it before using the iterator,
+// which closes s.
+func (m *Presence[V]) openSnapshot(ctx context.Context, s *presenceSnapshot, prefix string) iter.Seq2[string, *Update] {
+	var polled []*Update
+	if m.polled {
+		polled = m.poll(prefix)
+	} else {
+		s.open()
+	}
+	return func(yield func(string, *Update) bool) {
+		found := polled
+		if m.polled {
+			slices.SortFunc(found, func(a, b *Update) int { return strings.Compare(nodeOf(a), nodeOf(b)) })
+		} else {
+			found = s.readAndClose(ctx, prefix)
+		}
+		for _, u := range found {
+			if !yield(nodeOf(u), u) {
+				return
+			}
 		}
 	}
-	return present.Snapshot()
+}
+
+// poll asks the host about every node with a prefix, and returns the values of those that are present, in
+// no particular order. m.polled must be set, and the caller must hold the lock.
+func (m *Presence[V]) poll(prefix string) (found []*Update) {
+	for u := range m.absent.All() { // order: the callers sort or count the result
+		if strings.HasPrefix(nodeOf(u), prefix) && m.isPresent(u) {
+			found = append(found, u)
+		}
+	}
+	return found
 }
 
 // value decodes u's value. It returns false if u is nil or cannot be decoded.
@@ -408,10 +459,12 @@ type PresenceChange[V any] struct {
 // watch keeps one pointer per node in memory.
 func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceChange[V]] {
 	return func(yield func(PresenceChange[V]) bool) {
+		start := m.newSnapshot()
+		defer start.close()
 		w := &presenceWatcher{stateWatcher[*Update]{
 			prefix:   cfg.Prefix,
 			nameOf:   nodeOf,
-			snapshot: func() iter.Seq2[string, *Update] { return m.snapshot().Prefix(cfg.Prefix) },
+			snapshot: func() iter.Seq2[string, *Update] { return m.openSnapshot(ctx, start, cfg.Prefix) },
 			key:      func(u *Update) (string, bool) { return strings.Clone(nodeOf(u)), true },
 			read: func(node string) (*Update, bool) {
 				u := m.visible(node)

@@ -305,3 +305,40 @@ func TestPresenceOfManyNodes(t *testing.T) {
 		t.Errorf("Len = %d after all nodes returned, want 1000", n)
 	}
 }
+
+// betweenHolds is a model.StandingHost that calls a function before each step of a snapshot.
+type betweenHolds struct {
+	*standingHost
+	step func()
+}
+
+func (h *betweenHolds) Watch(ctx context.Context, w model.Watcher) func(func() bool) {
+	h.step()
+	return h.standingHost.Watch(ctx, w)
+}
+
+// All shows the nodes as they were at its start, although they come and go between its steps.
+func TestPresenceSnapshotInSteps(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	h := &betweenHolds{standingHost: &standingHost{memberHost: attachMember(new(model.Map[int]))}}
+	h.Model = &m
+	must(t, m.Bind(h))
+	nodes, want := numberedElems(3000), map[string]string{}
+	for _, node := range nodes {
+		m.Apply(presenceUpdate(node, 1, 1, "old"))
+		want[node] = "old"
+	}
+	steps := 0
+	h.step = func() {
+		steps++
+		gone, changed := nodes[len(nodes)-steps], nodes[len(nodes)/2+steps]
+		h.standing[gone] = model.Absent
+		h.changed(gone)
+		m.Apply(presenceUpdate(changed, 1, 2, "new"))
+		m.Apply(presenceUpdate(changed+"+", 1, 1, "new"))
+	}
+	if got := maps.Collect(m.All()); steps < 2 || !maps.Equal(got, want) {
+		t.Errorf("after %d steps, All yields %d nodes that differ from the %d at its start", steps, len(got), len(want))
+	}
+}
