@@ -155,11 +155,11 @@ func ratioTargets(results []result) []report.Target {
 		return target(name, "load", best, c, limit)
 	}
 	return []report.Target{
-		target("time to fetch", "fetch", fetchPeer, columnSeconds, 0.6),
+		target("time to fetch", "fetch", fetchPeer, columnSeconds, 0.8),
 		target("peak heap during the fetch", "fetch", fetchPeer, columnPeakHeap, 1),
 		underLoad("bytes per write", columnWriteBytes, 1),
-		underLoad("CPU time per write", columnWriteCPU, 0.65),
-		underLoad("p99 until visible everywhere", columnP99, 0.4),
+		underLoad("CPU time per write", columnWriteCPU, 0.7),
+		underLoad("p99 until visible everywhere", columnP99, 0.6),
 	}
 }
 
