@@ -26,6 +26,8 @@ type System struct {
 	Open func(ctx context.Context, name string, join []string, v Variant) (Node, error)
 	// NeedsQuorum means that the first node cannot accept writes until others have joined.
 	NeedsQuorum bool
+	// MaxState is the size in bytes of the largest map that a new node can fetch, or 0 if there is no limit.
+	MaxState int
 	// Variant is passed to Open.
 	Variant Variant
 }
@@ -68,8 +70,8 @@ type Systems []System
 func Builtin() Systems {
 	return Systems{
 		Network{}.Scuttlebutt(),
-		{Name: "memberlist", Open: openMemberlist},
-		{Name: "memberlist-tuned", Open: openTuned},
+		{Name: "memberlist", Open: openMemberlist, MaxState: maxMemberlistState},
+		{Name: "memberlist-tuned", Open: openTuned, MaxState: maxMemberlistState},
 	}
 }
 

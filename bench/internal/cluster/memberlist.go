@@ -17,6 +17,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
+// maxMemberlistState is the size of the largest state that memberlist accepts in an exchange.
+const maxMemberlistState = 20 << 20
+
 // memberlistNode is a last-writer-wins map as it is typically built on memberlist. Each write is a
 // broadcast, which a node forwards if it is new. Nodes also exchange the whole map with a peer when
 // they join, and periodically.

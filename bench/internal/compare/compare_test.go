@@ -71,6 +71,19 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+// A state that memberlist cannot exchange is reported at once, and does not count as converged.
+func TestCatchupAboveLimit(t *testing.T) {
+	systems, _ := cluster.Builtin().Parse("memberlist,memberlist-tuned")
+	for _, s := range systems {
+		var progress strings.Builder
+		s.Open = nil // no node may start
+		r, err := measureCatchup(t.Context(), options{n: 1_000_000, nodes: 2, progress: &progress}, s)
+		if err != nil || r.Converged || !strings.Contains(progress.String(), "at most 20 MiB") {
+			t.Errorf("%s: converged = %t, error %v, message %q; want only a message with the limit", s.Name, r.Converged, err, &progress)
+		}
+	}
+}
+
 // The search returns the highest rate that it tried and that converged.
 func TestMaxrateSearch(t *testing.T) {
 	for _, tt := range []struct {
