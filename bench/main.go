@@ -2,6 +2,7 @@
 //
 //	go run ./bench paper                 # the paper's experiments, in the simulator
 //	go run ./bench paper -quick          # a small version, without figures
+//	go run ./bench versus                # the working tree, compared with every release
 //	go run ./bench throttle              # flow control on real sockets
 //	go run ./bench catchup -runs 5       # time for a new node to fetch 100,000 keys
 //	go run ./bench latency -rate 16000   # time until a write is visible on all 8 nodes
@@ -36,12 +37,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/text"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/throttle"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/versus"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/wan"
 )
 
 // commands lists the subcommands in the order in which the help shows them.
 var commands = []cli.Command{
 	{Name: "paper", Summary: "the paper's experiments in the simulator, compared with the published results", Run: paper.Run},
+	{Name: "versus", Summary: "the main benchmarks of the working tree, compared with earlier releases", Run: versus.Run},
 	{Name: "throttle", Summary: "flow control on real sockets, with every node writing as fast as allowed", Run: throttle.Run},
 	{Name: "limit", Summary: "upper bounds for this machine: codec, loopback TCP, map, engine", Run: compare.Limit.Run},
 	{Name: "catchup", Summary: "time for a new node to fetch all data, compared with memberlist", Run: compare.Catchup.Run},

@@ -46,6 +46,7 @@ func TestUsageErrors(t *testing.T) {
 		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "501"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
 		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
 		{"holds", "more"}, {"holds", "-size", "99"}, {"holds", "-size", "10000001"}, {"holds", "-run", "("}, {"holds", "-run", "nonsense"},
+		{"versus", "more"}, {"versus", "-n", "99"}, {"versus", "-rounds", "0"}, {"versus", "-run", "("}, {"versus", "-run", "nonsense"}, {"versus", "-release", ""},
 		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
 		{"text"}, {"text", file}, {"text", "-trace", file}, {"text", "-trace", filepath.Join(file, "below")},
 		{"wan", "more"}, {"wan", "-cases", ""}, {"wan", "-cases", "far,near"}, {"wan", "-nodes", "5"}, {"wan", "-duration", "0s"},
@@ -77,6 +78,7 @@ func TestHelp(t *testing.T) {
 		{"maxrate -h", []string{"usage: bench maxrate", "-n ", "-nodes", "-rate", "-duration", "-p99", "-runs", "-refuse-streams", "-loss"}},
 		{"idle -h", []string{"usage: bench idle", "-n ", "-nodes", "-duration", "-runs"}},
 		{"scale -h", []string{"usage: bench scale", "-nodes", "-real", "-rest", "-quick", "-json"}},
+		{"versus -h", []string{"usage: bench versus", "-release", "-run", "-rounds", "-n ", "-json"}},
 		{"text -h", []string{"usage: bench text", "-trace file"}},
 		{"wan -h", []string{"usage: bench wan", "-cases", "-far path", "150ms,100Mbit", "-quick", "-json"}},
 	} {

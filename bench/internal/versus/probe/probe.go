@@ -1,0 +1,143 @@
+// Package probe measures the main benchmarks through the public API.
+//
+// The versus command copies this directory into the source of each release, so it must compile at
+// all of them. It may import only the standard library and the packages gossip and model, and must
+// use reflection for anything that the first release lacks.
+package probe
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// A Case is the work of one process.
+type Case struct {
+	Name       string
+	Benchmarks []string // names of its results
+	run        func(*session) error
+}
+
+// Cases lists all cases.
+var Cases = []Case{
+	{"catchup", []string{"catchup"}, catchup},
+	{"live", []string{"live"}, live},
+	{"hot", []string{"hot"}, hot},
+	{"struct", []string{"struct"}, hotStruct},
+	{"edit", []string{"edit"}, edit},
+	{"start", []string{"start"}, startFromLogs},
+	{"attach", []string{"attach"}, attach},
+	keyedCase("Map", newMap),
+	keyedCase("Set", newSet),
+	keyedCase("Register", newRegister),
+	keyedCase("Counter", newCounter),
+}
+
+// The metrics of a [Result]. Each is a cost per operation.
+const (
+	Elapsed = "elapsed_ns"
+	CPU     = "cpu_ns"
+	Allocs  = "allocs"
+	Bytes   = "bytes"      // allocated, including garbage
+	Heap    = "heap_bytes" // retained, apart from the key and the value
+)
+
+// Results maps the name of each benchmark to its result. It is empty if the release lacks a feature
+// that the case needs.
+type Results map[string]Result
+
+// A Result maps the metrics of one benchmark to their values.
+type Result map[string]float64
+
+// Main runs a case, prints its [Results] as JSON, and returns the exit status. The arguments are the
+// name of the case, the number of keys, and an empty directory, which the caller removes.
+func Main(args []string, stdout, stderr io.Writer) int {
+	results, err := run(args)
+	if err == nil {
+		err = json.NewEncoder(stdout).Encode(results)
+	}
+	if err != nil {
+		fmt.Fprintln(stderr, err)
+		return 1
+	}
+	return 0
+}
+
+func run(args []string) (Results, error) {
+	if len(args) != 3 {
+		return nil, errors.New("want the arguments CASE KEYS DIRECTORY")
+	}
+	i := slices.IndexFunc(Cases, func(c Case) bool { return c.Name == args[0] })
+	if i < 0 {
+		return nil, fmt.Errorf("unknown case %q", args[0])
+	}
+	n, err := strconv.Atoi(args[1])
+	if err != nil || n < 1 {
+		return nil, fmt.Errorf("invalid number of keys %q", args[1])
+	}
+	s := &session{n: n, dir: args[2], results: Results{}}
+	if err := Cases[i].run(s); err != nil && !errors.Is(err, errUnsupported) {
+		return nil, err
+	}
+	return s.results, nil
+}
+
+// errUnsupported means that the release lacks a feature that the case needs.
+var errUnsupported = errors.New("not supported by this release")
+
+// A session is one run of a case. Its nodes run until the process exits.
+type session struct {
+	n       int // number of keys
+	dir     string
+	results Results
+}
+
+// measure records the cost of f, which performs ops operations, to the whole process.
+func (s *session) measure(name string, ops int, f func() error) error {
+	runtime.GC()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	began, cpu := time.Now(), cpuTime()
+	if err := f(); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	elapsed, cpu := time.Since(began), cpuTime()-cpu
+	runtime.ReadMemStats(&after)
+	r := Result{
+		Elapsed: float64(elapsed) / float64(ops),
+		Allocs:  float64(after.Mallocs-before.Mallocs) / float64(ops),
+		Bytes:   float64(after.TotalAlloc-before.TotalAlloc) / float64(ops),
+	}
+	if cpu > 0 {
+		r[CPU] = float64(cpu) / float64(ops)
+	}
+	s.results[name] = r
+	return nil
+}
+
+// liveHeap returns the bytes of all reachable objects.
+func liveHeap() float64 {
+	runtime.GC()
+	runtime.GC() // the first collection only moves the contents of pools aside
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
+}
+
+// awaitTimeout limits every wait, so that a release that loses data fails instead of hanging.
+const awaitTimeout = 2 * time.Minute
+
+// await polls until done returns true.
+func await(what string, done func() bool) error {
+	for began := time.Now(); !done(); time.Sleep(time.Millisecond) {
+		if time.Since(began) > awaitTimeout {
+			return fmt.Errorf("timed out waiting for %s", what)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package versus
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/versus/probe"
+)
+
+// A comparison is one metric of one benchmark, in a release and in the working tree. Values that were
+// not measured are NaN.
+type comparison struct {
+	Release   string `json:"release"`
+	Benchmark string `json:"benchmark"`
+	Metric    string `json:"metric"`
+	Supported bool   `json:"supported"` // the release can run the benchmark
+
+	// Old and New are the medians of the release and the working tree.
+	Old report.Number `json:"old"`
+	New report.Number `json:"new"`
+	// Ratio is the median of the ratios within each round, and Min and Max are their range.
+	Ratio report.Number `json:"ratio"`
+	Min   report.Number `json:"min"`
+	Max   report.Number `json:"max"`
+}
+
+func compare(tree, release *side, benchmark, metric string) comparison {
+	c := comparison{Release: release.name, Benchmark: benchmark, Metric: metric}
+	var olds, news, ratios []float64
+	for i := range tree.rounds {
+		c.Supported = c.Supported || release.rounds[i][benchmark] != nil
+		before, hasBefore := release.rounds[i][benchmark][metric]
+		after, hasAfter := tree.rounds[i][benchmark][metric]
+		if hasBefore {
+			olds = append(olds, before)
+		}
+		if hasAfter {
+			news = append(news, after)
+		}
+		if hasBefore && hasAfter && before >= negligible {
+			ratios = append(ratios, after/before)
+		}
+	}
+	quantile := func(values []float64, q float64) report.Number { return report.Number(report.Quantile(values, q)) }
+	c.Old, c.New = quantile(olds, 0.5), quantile(news, 0.5)
+	c.Ratio, c.Min, c.Max = quantile(ratios, 0.5), quantile(ratios, 0), quantile(ratios, 1)
+	return c
+}
+
+// negligible is the cost per operation below which a ratio would only compare background work.
+const negligible = 0.05
+
+func (c comparison) measured() bool { return !math.IsNaN(float64(c.New)) }
+
+// print prints the comparisons with each release.
+func (o options) print(w io.Writer, tree *side, releases []*side) error {
+	var benchmarks []string
+	for _, c := range o.cases {
+		benchmarks = append(benchmarks, c.Benchmarks...)
+	}
+	for _, release := range releases {
+		if o.json {
+			if err := printJSON(w, tree, release, benchmarks); err != nil {
+				return err
+			}
+			continue
+		}
+		t := table(tree, release, benchmarks)
+		t.Title = fmt.Sprintf("working tree (new) ÷ %s (old), per operation; keys: %s, rounds: %d", release.name, report.Fixed(o.keys, 0), o.rounds)
+		t.Print(w)
+	}
+	return nil
+}
+
+func printJSON(w io.Writer, tree, release *side, benchmarks []string) error {
+	for _, name := range benchmarks {
+		for _, metric := range []string{probe.Elapsed, probe.CPU, probe.Allocs, probe.Bytes, probe.Heap} {
+			if c := compare(tree, release, name, metric); c.measured() {
+				if err := json.NewEncoder(w).Encode(c); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// table has a row for the main metric of each benchmark. That is CPU time if it was measured. A
+// catch-up also has a row for its elapsed time, because it runs on several cores.
+func table(tree, release *side, benchmarks []string) *report.Table {
+	t := &report.Table{Header: []string{"benchmark", "metric", "old", "new", "ratio", "range", "allocations", "bytes allocated"}, TextColumns: 1}
+	for _, name := range benchmarks {
+		get := func(metric string) comparison { return compare(tree, release, name, metric) }
+		add := func(label string, c comparison) {
+			spread := ""
+			if !c.Supported {
+				spread = "not in release"
+			} else if !math.IsNaN(float64(c.Ratio)) {
+				spread = report.Fixed(c.Min, 2) + " to " + report.Fixed(c.Max, 2)
+			}
+			t.Add(name, label, report.Fixed(c.Old, 0), report.Fixed(c.New, 0), report.Fixed(c.Ratio, 2), spread,
+				get(probe.Allocs).change(1), get(probe.Bytes).change(0))
+		}
+		elapsed, cpu, heap := get(probe.Elapsed), get(probe.CPU), get(probe.Heap)
+		if elapsed.measured() && (name == "catchup" || !cpu.measured()) {
+			add("elapsed ns", elapsed)
+		}
+		switch {
+		case heap.measured():
+			add("heap bytes", heap)
+		case cpu.measured() || !elapsed.measured():
+			add("CPU ns", cpu)
+		}
+	}
+	return t
+}
+
+// change formats both values and their ratio.
+func (c comparison) change(decimals int) string {
+	if !c.measured() {
+		return ""
+	}
+	return fmt.Sprintf("%s → %s %6s", report.Fixed(c.Old, decimals), report.Fixed(c.New, decimals), "("+report.Fixed(c.Ratio, 2)+")")
+}
