@@ -1,0 +1,125 @@
+package virtual
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// These tests limit the allocations on the paths that bench versus times. The limits are for 64-bit
+// systems; 32-bit systems need less. An update with one of these keys and values takes 256 bytes.
+
+const countedKeys = 10_000
+
+var countedValue = strings.Repeat("v", 100)
+
+// newCountedKeys returns keys of 20 bytes.
+func newCountedKeys() []string {
+	keys := make([]string, countedKeys)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("%020d", i)
+	}
+	return keys
+}
+
+// A cost is the number of allocations and of allocated bytes per operation.
+type cost struct{ allocs, bytes float64 }
+
+// checkCost fails the test if f, which performs ops operations, costs the whole process more than limit.
+func checkCost(t *testing.T, what string, ops int, limit cost, f func()) {
+	t.Helper()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	got := cost{float64(after.Mallocs-before.Mallocs) / float64(ops), float64(after.TotalAlloc-before.TotalAlloc) / float64(ops)}
+	if t.Logf("%s: %+v", what, got); got.allocs > limit.allocs || got.bytes > limit.bytes {
+		t.Errorf("%s costs %+v, want at most %+v", what, got, limit)
+	}
+}
+
+// countAlone runs f in virtual time, in a process of its own.
+func countAlone(t *testing.T, f func(t *testing.T, keys []string)) {
+	t.Parallel()
+	testutil.Subprocess(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) { f(t, newCountedKeys()) })
+	})
+}
+
+func setCounted(t *testing.T, n *fixture.Node, keys []string) {
+	ctx := t.Context()
+	for _, key := range keys {
+		fixture.Must(t, n.Map.Set(ctx, key, countedValue))
+	}
+}
+
+func TestCountsOfMap(t *testing.T) {
+	countAlone(t, func(t *testing.T, keys []string) {
+		n := fixture.StartAlone(t, "a")
+		before := fixture.LiveHeap()
+		checkCost(t, "an insert", len(keys), cost{1.05, 340}, func() { setCounted(t, n, keys) })
+		const maxOverhead = 190
+		overhead := (fixture.LiveHeap()-before)/countedKeys - int64(len(keys[0])+len(countedValue))
+		if t.Logf("overhead: %d", overhead); overhead > maxOverhead {
+			t.Errorf("a key retains %d bytes besides its key and value, want at most %d", overhead, maxOverhead)
+		}
+		checkCost(t, "an overwrite", len(keys), cost{1.05, 300}, func() { setCounted(t, n, keys) })
+		checkCost(t, "a read", len(keys), cost{0.01, 1}, func() {
+			for _, key := range keys {
+				if v, _ := n.Map.Get(key); v != countedValue {
+					t.Fatalf("Get(%s) = %q, want %q", key, v, countedValue)
+				}
+			}
+		})
+		fixture.Must(t, n.Detach("s"))
+		var m model.Map[string]
+		checkCost(t, "attaching a key", len(keys), cost{0.05, 60}, func() { fixture.Must(t, n.Attach("s", &m)) })
+		if m.Len() != len(keys) {
+			t.Errorf("Len after Attach = %d, want %d", m.Len(), len(keys))
+		}
+	})
+}
+
+func TestCountsOfCatchUp(t *testing.T) {
+	countAlone(t, func(t *testing.T, keys []string) {
+		net := memnet.New(memnet.Config{})
+		setCounted(t, fixture.Start(t, net, "a"), keys)
+		checkCost(t, "fetching a key", len(keys), cost{1.25, 720}, func() {
+			fixture.Eventually(t, time.Minute, "all keys", fixture.HaveLen(len(keys), fixture.Start(t, net, "b")))
+		})
+	})
+}
+
+func TestCountsOfLiveWrites(t *testing.T) {
+	countAlone(t, func(t *testing.T, keys []string) {
+		net := memnet.New(memnet.Config{})
+		var nodes []*fixture.Node
+		for _, name := range nodeNames(8) {
+			nodes = append(nodes, fixture.Start(t, net, name))
+		}
+		fixture.Eventually(t, time.Minute, "links", fixture.All(nodes, func(n *fixture.Node) bool { return n.Status().Links == len(nodes)-1 }))
+		write := func(keys []string) {
+			for i := range keys {
+				setCounted(t, nodes[i%len(nodes)], keys[i:i+1])
+				time.Sleep(time.Second / 4000)
+			}
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+		}
+		const writes = 400
+		write(keys[:writes])
+		checkCost(t, "a write to 8 nodes", writes, cost{72, 9800}, func() { write(keys[writes : 2*writes]) })
+		if !fixture.HaveLen(2*writes, nodes...)() {
+			t.Error("some writes did not arrive")
+		}
+	})
+}
