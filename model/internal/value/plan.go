@@ -11,7 +11,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// plan tells directDecoder how a type is laid out in memory.
+// plan tells directDecoder and directEncoder how a type is laid out in memory.
 type plan struct {
 	op     op
 	typ    reflect.Type
@@ -19,15 +19,19 @@ type plan struct {
 	key    *plan // key of a map
 	elem   *plan // element of a map, slice, array, or pointer
 	fields []planField
+
+	asArray bool // a struct is written without the names of its fields
+	compact bool // an integer is written in its shortest form, not in that of its size
 }
 
 type planField struct {
-	name   string // in msgpack, with its header
-	offset uintptr
-	plan   *plan
+	name      string // in msgpack, with its header
+	offset    uintptr
+	plan      *plan
+	omitEmpty bool
 }
 
-// op is the way in which a value is read.
+// op is the way in which a value is read and written.
 type op uint8
 
 const (
@@ -77,9 +81,9 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 	case k == reflect.Bool:
 		p.op = opBool
 	case k >= reflect.Int && k <= reflect.Int64:
-		p.op = opInt
+		p.op, p.compact = opInt, k == reflect.Int
 	case k >= reflect.Uint && k <= reflect.Uint64:
-		p.op = opUint
+		p.op, p.compact = opUint, k == reflect.Uint
 	case k == reflect.Float32:
 		p.op = opFloat32
 	case k == reflect.Float64:
@@ -87,13 +91,13 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 	case k == reflect.String:
 		p.op = opString
 	case k == reflect.Struct:
-		p.op = opStruct
+		p.op, p.asArray = opStruct, s.asArray
 		for _, f := range s.fields {
 			in, offset := t, uintptr(0)
 			for _, i := range f.index { // a regular struct embeds no pointers
 				in, offset = in.Field(i).Type, offset+in.Field(i).Offset
 			}
-			p.fields = append(p.fields, planField{encodeName(f.stored), offset, inner(in, f.shape)})
+			p.fields = append(p.fields, planField{encodeName(f.stored), offset, inner(in, f.shape), f.omitEmpty})
 		}
 	case k == reflect.Array && s.isBytes():
 		p.op = opByteArray

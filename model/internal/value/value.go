@@ -36,8 +36,9 @@ var ErrMalformed = errors.New("msgpack: malformed value")
 
 // Codec encodes and decodes values of type V. It is safe for concurrent use.
 type Codec[V any] struct {
-	shape  *shape
-	direct *directDecoder // may be nil
+	shape   *shape
+	direct  *directDecoder // may be nil
+	encoder *directEncoder // may be nil
 }
 
 // NewCodec returns the codec for V, and an error if no value of that type can be stored.
@@ -50,16 +51,24 @@ func NewCodec[V any]() (Codec[V], error) {
 // sync.OnceValue does. The caller supplies it, because this package has no shared state of its own.
 type OnceFunc func(f func() bool) func() bool
 
-// WithDirect returns a codec that gives the same results as c, but decodes the common forms of a
-// regular type in one pass.
+// WithDirect returns a codec that gives the same results as c, but encodes and decodes the common
+// forms of a regular type in one pass.
 func (c Codec[V]) WithDirect(once OnceFunc) Codec[V] {
 	c.direct = newDirectDecoder(reflect.TypeFor[V](), c.shape, once)
+	if c.direct != nil {
+		c.encoder = newDirectEncoder(c.direct.plan, c.shape, once)
+	}
 	return c
 }
 
 // Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
 // v would not read back correctly.
 func (c Codec[V]) Append(b []byte, v V) ([]byte, error) {
+	if c.encoder != nil {
+		if all, ok := c.encoder.append(b, unsafe.Pointer(&v)); ok {
+			return all, nil
+		}
+	}
 	if c.shape.isPlain() {
 		return encode(b, v)
 	}
