@@ -72,6 +72,16 @@ func kindOf[V any](codec Codec[V]) Kind {
 	return 0
 }
 
+// hasStableOutput reports whether an encoding from codec stays the same if the value is modified
+// later. That is not so for a []byte, which is its own encoding, and not known for a custom Codec.
+func hasStableOutput[V any](codec Codec[V]) bool {
+	switch any(codec).(type) {
+	case stringCodec, value.Codec[V]:
+		return true
+	}
+	return false
+}
+
 // decodeValue decodes u's value with a codec of the given kind. It returns an error if u was
 // written with a different encoding.
 func decodeValue[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {

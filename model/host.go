@@ -53,6 +53,18 @@ type Tx struct {
 // Put adds d to the transaction.
 func (tx *Tx) Put(d Draft) { tx.drafts = append(tx.drafts, d) }
 
+// putGroup adds drafts to the transaction as one group. It takes ownership of the slice.
+func (tx *Tx) putGroup(drafts []Draft) {
+	for i := range drafts {
+		drafts[i].Joined = len(tx.drafts)+i > 0
+	}
+	if len(tx.drafts) == 0 && len(drafts) > cap(tx.drafts) {
+		tx.drafts = drafts
+	} else {
+		tx.drafts = append(tx.drafts, drafts...)
+	}
+}
+
 // Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.
 func (tx *Tx) Reset() {
 	clear(tx.drafts)

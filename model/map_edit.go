@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -39,21 +40,48 @@ func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) erro
 		return ErrDetached
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		e := MapEdit[V]{m: m}
+		e := MapEdit[V]{m: m, room: m.lastEditSize}
 		if err := f(&e); err != nil {
 			return err
 		}
 		if e.err != nil {
 			return e.err
 		}
-		for _, d := range e.drafts {
-			if old := m.lookupLocked(unsafeString(d.Key)); !isNoOp(&d, old) {
-				d.Joined = len(tx.Drafts()) > 0
-				tx.Put(d)
-			}
+		drafts := e.drafts
+		e = MapEdit[V]{m: m} // f may have kept e, which must not reach the drafts again
+		if len(drafts) > smallEdit {
+			m.lastEditSize = min(len(drafts), maxEditSize)
 		}
+		tx.putGroup(m.resolve(drafts))
 		return nil
 	})
+}
+
+// maxEditSize is the largest number of keys that an edit can write.
+const maxEditSize = 2048
+
+// keepExpiry is the TTL of a draft in a MapEdit that inherits the expiry time of the key's value.
+const keepExpiry time.Duration = -1
+
+// resolve compares the drafts of an edit with the current values. It fills in inherited expiry times,
+// and removes the drafts that would change nothing. It modifies the slice.
+func (m *Map[V]) resolve(drafts []Draft) []Draft {
+	kept := 0
+	for i := range drafts {
+		d := &drafts[i]
+		old := m.lookupLocked(unsafeString(d.Key))
+		if d.TTL == keepExpiry {
+			if d.TTL = 0; old != nil {
+				d.Expires = old.Expires
+			}
+		}
+		if !isNoOp(d, old) {
+			drafts[kept] = *d
+			kept++
+		}
+	}
+	clear(drafts[kept:])
+	return drafts[:kept]
 }
 
 // isNoOp reports whether d sets the value that the key already has. The key's visible update is u,
@@ -68,6 +96,7 @@ type MapEdit[V any] struct {
 	m      *Map[V]
 	drafts []Draft        // at most one per key
 	byKey  map[string]int // index of each key in drafts
+	room   int            // expected number of keys
 	err    error          // first error from Get
 }
 
@@ -99,8 +128,7 @@ func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 // Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not
 // written again. Set returns an error if value cannot be encoded.
 func (e *MapEdit[V]) Set(key string, value V) error {
-	old, _ := e.draft(key)
-	return e.set(key, value, Draft{TTL: old.TTL, Expires: old.Expires})
+	return e.set(key, value, keepExpiry)
 }
 
 // SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an
@@ -109,16 +137,18 @@ func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	if ttl < 0 {
 		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
 	}
-	return e.set(key, value, Draft{TTL: ttl})
+	return e.set(key, value, ttl)
 }
 
-func (e *MapEdit[V]) set(key string, value V, d Draft) error {
+func (e *MapEdit[V]) set(key string, value V, ttl time.Duration) error {
 	b, err := e.m.encode(key, value)
 	if err != nil {
 		return err
 	}
-	d.Key, d.Kind, d.Value = unsafeBytes(key), e.m.kind, bytes.Clone(b) // b may alias the caller's value
-	e.put(d)
+	if !hasStableOutput(e.m.codec) {
+		b = bytes.Clone(b) // the caller may change value before the edit ends
+	}
+	e.put(Draft{Key: unsafeBytes(key), Value: b, Kind: e.m.kind, TTL: ttl})
 	return nil
 }
 
@@ -128,17 +158,36 @@ func (e *MapEdit[V]) Delete(key string) { e.put(Draft{Key: unsafeBytes(key), Kin
 func (e *MapEdit[V]) put(d Draft) {
 	key := unsafeString(d.Key)
 	if i, ok := e.byKey[key]; ok {
+		if d.TTL == keepExpiry {
+			d.TTL = e.drafts[i].TTL
+		}
 		e.drafts[i] = d
 		return
 	}
 	if e.byKey == nil {
 		e.byKey = make(map[string]int)
 	}
+	if len(e.drafts) == smallEdit && e.room > smallEdit {
+		e.grow()
+	}
 	e.byKey[key] = len(e.drafts)
 	e.drafts = append(e.drafts, d)
 }
 
-// draft returns the current state of key as a draft, and reports whether the key has a value.
+// smallEdit is the number of keys beyond which an edit is expected to be as large as the last
+// such edit.
+const smallEdit = 8
+
+// grow makes room for the expected number of keys at once, which costs far less than growing in steps.
+func (e *MapEdit[V]) grow() {
+	e.drafts = slices.Grow(e.drafts, e.room-len(e.drafts))
+	e.byKey = make(map[string]int, e.room)
+	for i := range e.drafts {
+		e.byKey[unsafeString(e.drafts[i].Key)] = i
+	}
+}
+
+// draft returns the current value of key as a draft, and reports whether the key has a value.
 func (e *MapEdit[V]) draft(key string) (Draft, bool) {
 	if i, ok := e.byKey[key]; ok {
 		return e.drafts[i], e.drafts[i].Kind != Tombstone
@@ -147,5 +196,5 @@ func (e *MapEdit[V]) draft(key string) (Draft, bool) {
 	if u == nil {
 		return Draft{}, false
 	}
-	return Draft{Kind: u.Kind, Value: u.Value, Expires: u.Expires}, true
+	return Draft{Kind: u.Kind, Value: u.Value}, true
 }
