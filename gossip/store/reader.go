@@ -57,10 +57,11 @@ func (r *reader) readFile(f file) (h *header, b []byte, err error) {
 		return nil, nil, err
 	}
 	defer in.Close()
-	var buf bytes.Buffer
+	buf := new(bytes.Buffer)
 	if file, ok := in.(interface{ Stat() (fs.FileInfo, error) }); ok {
 		if info, err := file.Stat(); err == nil {
-			buf.Grow(int(min(info.Size(), defaultLogSize)) + bytes.MinRead)
+			// Unlike Grow, make does not clear memory that is fresh from the operating system.
+			buf = bytes.NewBuffer(make([]byte, 0, min(info.Size(), defaultLogSize)+bytes.MinRead))
 		}
 	}
 	if n, err := buf.ReadFrom(in); err != nil {
@@ -202,6 +203,7 @@ func (r *reader) lastLog(f file, rest *[]byte) (durable, end int64, err error) {
 	if at < h.durable || syncedBeyond(b, h.tag(), at) {
 		return 0, 0, damaged(f, at, "records that were synced are corrupt or missing")
 	}
+	*rest = slices.Grow(*rest, int(max(0, at-durable)))
 	for _, f := range all {
 		if f.at >= durable {
 			*rest = append(*rest, f.records...)

@@ -112,17 +112,16 @@ func release() string {
 // loader returns the function with which disk.Open decodes records and applies them to the engine.
 func (s *Store) loader(ctx context.Context) func(records []byte) (apply func() error) {
 	updates, logged := 0, time.Now()
+	buffers := &sync.Pool{New: func() any { return new(record.Buffer) }}
 	return func(records []byte) func() error {
-		var all []*record.Changes
-		err := record.Decode(records, func(c *record.Changes) error {
-			all = append(all, c)
-			return nil
-		})
+		buf := buffers.Get().(*record.Buffer)
+		err := buf.Decode(records)
 		return func() error {
+			defer buffers.Put(buf)
 			if err := errors.Join(err, ctx.Err()); err != nil {
 				return err
 			}
-			for _, c := range all {
+			for c := range buf.All() {
 				if err := s.core.Engine.Restore(c); err != nil {
 					return err
 				}

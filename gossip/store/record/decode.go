@@ -16,8 +16,12 @@ import (
 // b is malformed, or one that wraps [store.ErrNewer] if b contains a required record of an unknown
 // type.
 func Decode(b []byte, f func(*Changes) error) error {
+	return new(decoder).all(b, func() *Changes { return new(Changes) }, f)
+}
+
+// all decodes each Changes value in b into an empty one that next returns, and passes it to f.
+func (d *decoder) all(b []byte, next func() *Changes, f func(*Changes) error) error {
 	var c *Changes
-	var d decoder
 	for len(b) > 0 {
 		t, data, rest, err := store.ReadRecord(b)
 		if err != nil {
@@ -29,7 +33,7 @@ func Decode(b []byte, f func(*Changes) error) error {
 					return err
 				}
 			}
-			c = new(Changes)
+			c = next()
 		}
 		if c == nil {
 			return fmt.Errorf("%w: a record of type %d precedes the first names record", store.ErrDamaged, t)
@@ -56,6 +60,7 @@ type decoder struct {
 	bad      bool
 	replicas []clock.Replica
 	spaces   []string
+	interned map[string]string // all names read so far
 }
 
 // record decodes the data of a record into c. It returns false if the type is unknown.
@@ -212,11 +217,26 @@ func (d *decoder) dot() clock.Dot         { return clock.Dot{Replica: d.replica(
 func (d *decoder) names() {
 	d.replicas, d.spaces = d.replicas[:0], d.spaces[:0]
 	for range d.count(func() { d.bytes(); d.uint() }) {
-		d.replicas = append(d.replicas, clock.Replica{Node: d.str(), Epoch: d.uint()})
+		d.replicas = append(d.replicas, clock.Replica{Node: d.name(), Epoch: d.uint()})
 	}
 	for d.more() {
-		d.spaces = append(d.spaces, d.str())
+		d.spaces = append(d.spaces, d.name())
 	}
+}
+
+// name is like str, but returns the same string for a name that it has read before. A log repeats
+// the names with every write, and every update retains them.
+func (d *decoder) name() string {
+	b := d.bytes()
+	name, ok := d.interned[string(b)]
+	if !ok {
+		if d.interned == nil {
+			d.interned = make(map[string]string)
+		}
+		name = string(b)
+		d.interned[name] = name
+	}
+	return name
 }
 
 func (d *decoder) replica() clock.Replica {

@@ -1,13 +1,17 @@
 package virtual
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
@@ -120,6 +124,70 @@ func TestCountsOfLiveWrites(t *testing.T) {
 		checkCost(t, "a write to 8 nodes", writes, cost{72, 9800}, func() { write(keys[writes : 2*writes]) })
 		if !fixture.HaveLen(2*writes, nodes...)() {
 			t.Error("some writes did not arrive")
+		}
+	})
+}
+
+func TestCountsOfStructs(t *testing.T) {
+	type server struct {
+		Seq        int
+		Name, Zone string
+		Healthy    bool
+		Since      time.Time
+		Token      []byte
+	}
+	countAlone(t, func(t *testing.T, keys []string) {
+		var m model.Map[server]
+		fixture.Must(t, fixture.StartAlone(t, "a").Attach("servers", &m))
+		ctx, token := t.Context(), make([]byte, 16)
+		checkCost(t, "inserting a struct", len(keys), cost{2.1, 450}, func() {
+			for i, key := range keys {
+				fixture.Must(t, m.Set(ctx, key, server{i, key, "east", true, time.Unix(1, 0), token}))
+			}
+		})
+	})
+}
+
+func TestCountsOfEdits(t *testing.T) {
+	countAlone(t, func(t *testing.T, keys []string) {
+		n := fixture.StartAlone(t, "a")
+		edit := func(keys []string, value string) error {
+			return n.Map.Edit(t.Context(), func(e *model.MapEdit[string]) error {
+				for _, key := range keys {
+					fixture.Must(t, e.Set(key, value))
+				}
+				return nil
+			})
+		}
+		checkCost(t, "a key in a large edit", len(keys), cost{1.1, 600}, func() {
+			for some := range slices.Chunk(keys, 1000) {
+				fixture.Must(t, edit(some, countedValue))
+			}
+		})
+		before := fixture.LiveHeap()
+		if err := edit(keys, "other"); !errors.Is(err, gossip.ErrTooLarge) {
+			t.Fatalf("an edit of %d keys returns %v, want %v", len(keys), err, gossip.ErrTooLarge)
+		}
+		if kept := fixture.LiveHeap() - before; kept > 32<<10 {
+			t.Errorf("a huge edit leaves %d bytes in use, want almost none", kept)
+		}
+		checkCost(t, "a small edit after a large one", 1, cost{20, 8 << 10}, func() { fixture.Must(t, edit(keys[:1], "other")) })
+	})
+}
+
+func TestCountsOfStart(t *testing.T) {
+	countAlone(t, func(t *testing.T, keys []string) {
+		dir := t.TempDir()
+		onDisk := func(c *gossip.Config) { c.Dir, c.Sync = dir, gossip.SyncNever }
+		n := fixture.StartAlone(t, "a", onDisk)
+		setCounted(t, n, keys)
+		fixture.Must(t, n.Close())
+		before := fixture.LiveHeap()
+		// The bytes depend on the size of the log file, and on how the writes were grouped.
+		checkCost(t, "loading a logged write", len(keys), cost{1.5, math.Inf(1)}, func() { n = fixture.StartAlone(t, "a", onDisk) })
+		kept := (fixture.LiveHeap() - before) / countedKeys
+		if t.Logf("kept: %d", kept); kept > 400 || n.Map.Len() != len(keys) {
+			t.Errorf("after loading, %d keys take %d bytes each; want %d keys with at most 400", n.Map.Len(), kept, len(keys))
 		}
 	})
 }
