@@ -53,8 +53,8 @@ func (h *host) RLock() (reader int) {
 	return reader
 }
 
-// isBusy reports whether the model is between the steps of a change that must seem atomic. Reads and
-// writes of its space then have to wait. mu is held.
+// isBusy reports whether the model is between the steps of a change that must appear atomic: Attach or
+// a split expiry. Reads and writes of its space then have to wait. mu is held.
 func (h *host) isBusy() bool { return h.attaching || h.node.core.Engine.Expiring(h.space) }
 
 // await waits for the end of the change that made the model busy. No lock may be held.
@@ -63,7 +63,7 @@ func (h *host) await() {
 	h.node.core.FinishExpiry()
 }
 
-// errBusy makes a write wait until its model is not busy.
+// errBusy is returned by tryWrite if the model is busy. The caller waits, and then tries again.
 var errBusy = errors.New("gossip: the model is busy")
 
 // RUnlock implements model.Host.

@@ -41,11 +41,11 @@ func (c SpaceConfig) Validate() error {
 	return nil
 }
 
-// Attach makes h the model of the named space. A space is a named collection of replicated data,
-// and its model is the data type, such as [model.Map], through which the program reads and writes
-// it. When Attach returns, h holds everything that the node has received for the space. It
-// passes that data to h in short steps, between which the node goes on working. Another Attach or a
-// Detach of the same space waits for it.
+// Attach makes h the model of the named space. A space is a named collection of replicated data, and
+// its model is the data type, such as [model.Map], through which the program reads and writes it. When
+// Attach returns, h holds everything that the node has received for the space. Attach passes that data
+// to h in short steps, so writes to other spaces and gossip continue meanwhile. A concurrent Attach or
+// Detach of the same space waits until it returns.
 //
 // A node can attach a space at any time, and stores and relays the updates of spaces that it has
 // not attached. All nodes must attach the same type of model to a space. The name must be 1 to 128
@@ -141,7 +141,7 @@ func (n *Node) expireOverdue() {
 	}
 }
 
-// open ends a call to Attach, and admits the calls that wait for it.
+// open marks the end of Attach, and unblocks the calls that are waiting for it.
 func (h *host) open() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

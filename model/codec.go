@@ -73,7 +73,8 @@ func kindOf[V any](codec Codec[V]) Kind {
 }
 
 // hasStableOutput reports whether an encoding from codec stays the same if the value is modified
-// later. That is not so for a []byte, which is its own encoding, and not known for a custom Codec.
+// later. It returns false for a []byte, which is its own encoding, and for a custom Codec, which might
+// return an alias.
 func hasStableOutput[V any](codec Codec[V]) bool {
 	switch any(codec).(type) {
 	case stringCodec, value.Codec[V]:

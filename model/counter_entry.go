@@ -31,7 +31,7 @@ type counterKey struct{}
 
 func (counterKey) Key(e *counterEntry) string { return e.name }
 
-// counterValue is what readers see of a counter.
+// counterValue is the part of a counter that readers see.
 type counterValue struct {
 	name   string
 	value  int64
@@ -46,8 +46,8 @@ func (e *counterEntry) read() counterValue {
 	return counterValue{e.name, e.value, e.exists}
 }
 
-// load returns the state of e, which may be nil. If e does not hold one, load builds it in scratch, and
-// reuses the memory of scratch.adds.
+// load returns the state of e, which may be nil. If e does not store its state, load builds it in
+// scratch, and reuses the memory of scratch.adds.
 func (e *counterEntry) load(scratch *counterState) *counterState {
 	if e != nil && e.state != nil {
 		return e.state

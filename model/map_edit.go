@@ -48,7 +48,7 @@ func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) erro
 			return e.err
 		}
 		drafts := e.drafts
-		e = MapEdit[V]{m: m} // f may have kept e, which must not reach the drafts again
+		e = MapEdit[V]{m: m} // f may have kept e, and must not be able to change the drafts through it
 		if len(drafts) > smallEdit {
 			m.lastEditSize = min(len(drafts), maxEditSize)
 		}
@@ -174,8 +174,8 @@ func (e *MapEdit[V]) put(d Draft) {
 	e.drafts = append(e.drafts, d)
 }
 
-// smallEdit is the number of keys beyond which an edit is expected to be as large as the last
-// such edit.
+// smallEdit is the number of keys up to which an edit is small. An edit that grows beyond it is
+// expected to be as large as the last large edit.
 const smallEdit = 8
 
 // grow makes room for the expected number of keys at once, which costs far less than growing in steps.

@@ -6,15 +6,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// willChange must be called for each change of the index at u's key, while the lock is held. The
-// argument old is the update that the key had before, or nil.
+// willChange records a change to u's key for any open snapshots. It must be called for each change to
+// the index, with the lock held. The argument old is the update that the key had before, or nil.
 func (m *Map[V]) willChange(u, old *Update) {
 	if m.undo.isActive() {
 		m.undo.record(keyOf(u), old)
 	}
 }
 
-// newSnapshot returns a snapshot of the visible updates that is not open yet.
+// newSnapshot returns an unopened snapshot of the visible updates.
 func (m *Map[V]) newSnapshot() *snapshot[Update, updateKey, *Update] {
 	return &snapshot[Update, updateKey, *Update]{
 		host: m.host, index: &m.index, undo: &m.undo, expiry: &m.expiredThrough,

@@ -335,9 +335,9 @@ func (m *Presence[V]) newSnapshot() *presenceSnapshot {
 	}
 }
 
-// openSnapshot opens s, and returns an iterator over its nodes with a prefix, in order. It takes constant
-// time unless m.polled is set. The caller must hold the lock, and release it before using the iterator,
-// which closes s.
+// openSnapshot opens s, and returns an iterator over the nodes whose names start with prefix, in
+// order. It takes constant time unless m.polled is set. The caller must hold the lock, and release it
+// before using the iterator, which closes s.
 func (m *Presence[V]) openSnapshot(ctx context.Context, s *presenceSnapshot, prefix string) iter.Seq2[string, *Update] {
 	var polled []*Update
 	if m.polled {
@@ -360,8 +360,8 @@ func (m *Presence[V]) openSnapshot(ctx context.Context, s *presenceSnapshot, pre
 	}
 }
 
-// poll asks the host about every node with a prefix, and returns the values of those that are present, in
-// no particular order. m.polled must be set, and the caller must hold the lock.
+// poll asks the host about every node whose name starts with prefix, and returns the values of those
+// that are present, in no particular order. m.polled must be set, and the caller must hold the lock.
 func (m *Presence[V]) poll(prefix string) (found []*Update) {
 	for u := range m.absent.All() { // order: the callers sort or count the result
 		if strings.HasPrefix(nodeOf(u), prefix) && m.isPresent(u) {

@@ -56,7 +56,7 @@ func (r *runStore) names(yield func(string) bool) {
 	}
 }
 
-// newSnapshot returns a snapshot of the nonempty sequences that is not open yet.
+// newSnapshot returns an unopened snapshot of the nonempty sequences.
 func (r *runStore) newSnapshot() *snapshot[sequenceState, sequenceKey, namedList] {
 	return &snapshot[sequenceState, sequenceKey, namedList]{
 		host: r.author.host, index: &r.byName, undo: &r.undo,

@@ -14,15 +14,16 @@ type setDirectory struct {
 	undo  undoLog[listedSet]
 }
 
-// maxSmallSet is the number of keys up to which a set knows its own keys. Reading a larger set requires
-// the order of the keys of all sets, which is slow to build and which only one reader can use at a time.
+// maxSmallSet is the largest number of keys for which a setEntry lists their hashes. Reading a larger
+// set requires the sorted order of the keys of all sets. That order is slow to build, and only one
+// reader can use it at a time.
 const maxSmallSet = 256
 
 // setEntry describes one set.
 type setEntry struct {
 	name   string   // never changes
 	size   int      // number of elements
-	hashes []uint32 // of its visible keys, in siblings.newest; nil once it has had too many
+	hashes []uint32 // hashes of its visible keys in siblings.newest; nil once it has exceeded maxSmallSet
 }
 
 // setKey implements index.Keyer.
@@ -91,13 +92,13 @@ func (d *setDirectory) willChange(name string, exists bool) {
 	}
 }
 
-// listedSet is what a snapshot of the directory sees of a set.
+// listedSet is the state of a set in a snapshot of the directory.
 type listedSet struct {
 	name   string
 	exists bool
 }
 
-// newSnapshot returns a snapshot of the names of the sets that is not open yet.
+// newSnapshot returns an unopened snapshot of the names of the sets.
 func (d *setDirectory) newSnapshot(h Host) *snapshot[setEntry, setKey, listedSet] {
 	return &snapshot[setEntry, setKey, listedSet]{
 		host: h, index: &d.index, undo: &d.undo,

@@ -18,7 +18,7 @@ type setSnapshot struct {
 	kind     Kind                    // Set.kind
 	identity func(key []byte) string // Set.identity
 
-	hasAliases bool            // when the snapshot was opened
+	hasAliases bool            // the Set had aliases when the snapshot was opened
 	small      [][]*Update     // the groups of the set, if openSet found it to be small; otherwise nil
 	listed     map[string]bool // the identities listed so far; used only with aliases
 }
@@ -122,8 +122,8 @@ func (s *setWatchStart) identities(ctx context.Context) iter.Seq2[string, struct
 	}
 }
 
-// keyPrefixes returns the sorted prefixes of the keys of the watched sets. A key starts with the length
-// of its name, so there is one for each length in use.
+// keyPrefixes returns the sorted prefixes of the keys of the watched sets. A key starts with the
+// length of its set's name, so there is one prefix for each length in use.
 func (s *setWatchStart) keyPrefixes(ctx context.Context) []string {
 	if s.prefix == "" {
 		return []string{""}

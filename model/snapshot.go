@@ -21,8 +21,8 @@ const snapshotStep = 1024
 // undoLog records the earlier states of the keys that change while any snapshot is open. The zero S
 // is the state of a missing key.
 //
-// The log is a list, of which the model knows only the end. Each snapshot knows the entry at which it
-// was opened, so the garbage collector frees the entries that no snapshot needs.
+// The log is a linked list, and the model points only to its end. Each snapshot points to the entry at
+// which it was opened, so the garbage collector frees the entries that no snapshot needs.
 type undoLog[S any] struct {
 	open atomic.Int32                 // number of open snapshots
 	end  atomic.Pointer[undoEntry[S]] // an empty entry, which the next change fills
@@ -66,8 +66,8 @@ type snapshot[T any, K index.Keyer[T], S any] struct {
 	expiredThrough clock.Timestamp // the value of *expiry at that time
 }
 
-// open fixes the moment that s shows. It takes constant time. The caller must hold the lock, at least
-// for reading. Opening s again moves that moment.
+// open starts the snapshot at the current state, in constant time. The caller must hold the lock, at
+// least for reading. Opening s again restarts it.
 func (s *snapshot[T, K, S]) open() {
 	if s.first == nil {
 		s.undo.open.Add(1)
@@ -167,8 +167,8 @@ func (s *snapshot[T, K, S]) appendState(states []S, item *T) []S {
 // scan is like appendSorted, but examines every key, and sorts the result itself. It needs only the
 // read lock, so it suits a small index, and also works once the space is detached.
 //
-// A delete moves the last item into the gap. So the scan goes backward, which may find an item twice,
-// but misses none.
+// A delete moves the last item into the gap, so the scan goes backward. It may then find an item
+// twice, but misses none.
 func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
 	var keyer K
 	for left := s.size; left > 0; {
@@ -187,9 +187,9 @@ func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
 	return s.sortUnique(found)
 }
 
-// pick returns the states of those items that have keys with prefix, in no particular order. The result
-// is not nil. A caller that can find the items itself may call pick instead of read, if it has held the
-// lock since it opened s.
+// pick returns the states of the items whose keys start with prefix, in no particular order. The
+// result is not nil. A caller that can find the items itself may call pick instead of read, if it has
+// held the lock since it opened s.
 func (s *snapshot[T, K, S]) pick(items []*T, prefix string) []S {
 	var keyer K
 	found := make([]S, 0, len(items))

@@ -54,13 +54,13 @@ func (e *Engine) Attach(name string, m model.Model) error {
 	return e.AttachInSteps(name, m, func(work func()) { work() })
 }
 
-// AttachInSteps is like [Engine.Attach], but calls pause between steps of bounded length, so that
-// the caller can release its lock. pause must call work. That function may be slow, but uses neither
+// AttachInSteps is like [Engine.Attach], but calls pause between steps of bounded length, so that the
+// caller can release its lock. The pause function must call work, which may be slow, but uses neither
 // the engine nor the model.
 //
-// During a pause, the caller may make any call to the engine, also concurrently with work. Until the
-// model is complete, the space remains a relayed one that rejects local writes and other models, and
-// the model should not be read. If the space is detached during a pause, AttachInSteps returns
+// During a pause, the caller may call any method of the engine, even while work is running. Until the
+// model is complete, it should not be read. The space is only relayed during that time, and rejects
+// local writes and other models. If the space is detached during a pause, AttachInSteps returns
 // [ErrNotAttached].
 func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func())) error {
 	if err := e.Attachable(name, m); err != nil {
@@ -72,8 +72,8 @@ func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func(
 	return nil
 }
 
-// attach applies the retained updates of a space to a model, and then makes that the space's model.
-// It returns false if the space was detached meanwhile.
+// attach applies the retained updates of a space to a model, and then makes it the space's model. It
+// returns false if the space was detached meanwhile.
 func (st *state) attach(name string, m model.Model, pause func(work func())) bool {
 	s := st.getOrAddSpace(name)
 	f := newFilling(m, st.hasModelState(s))
@@ -133,8 +133,8 @@ func (s *space) anyModel() model.Model {
 }
 
 // Detach removes the model of a space and returns the space's retained updates, in no particular
-// order. The engine goes on relaying those updates and any new ones (R14). The model is not
-// modified. If [Engine.AttachInSteps] is still filling it, the result has only the updates that it
+// order. The engine goes on relaying those updates and any new ones (R14). The model is not modified.
+// If [Engine.AttachInSteps] is still filling the model, the result has only the updates that the model
 // has received.
 func (e *Engine) Detach(name string) []*model.Update { return slices.Collect(e.DetachSeq(name)) }
 

@@ -190,7 +190,7 @@ func pushMany(t *testing.T, w *world, r clock.Replica, from, n int, edit func(*m
 }
 
 // A value, its tombstone, and a replacement that does not name the value arrive before or during the
-// attachment. Wherever the steps divide them, the value stays deleted.
+// attachment. Whichever steps they fall in, the value stays deleted.
 func TestAttachFollowsContextsAcrossSteps(t *testing.T) {
 	t.Parallel()
 	const step = 256
@@ -293,8 +293,8 @@ func TestDetachDuringAttach(t *testing.T) {
 	}
 }
 
-// The values of a new model expire in order, also while the queue that it brings is merged with that
-// of the other spaces.
+// The values of a new model expire in order, even while its expiry queue is being merged with that of
+// the other spaces.
 func TestExpiryDuringAttach(t *testing.T) {
 	t.Parallel()
 	const many = 1000

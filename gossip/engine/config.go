@@ -27,8 +27,8 @@ var (
 	ErrQuota = errors.New("engine: space is full")
 	// ErrNotAttached is returned by [Engine.Write] if the space has no model.
 	ErrNotAttached = errors.New("engine: space has no model")
-	// ErrExpiring means that a write or a message concerns a space for which [Engine.Expiring] is true.
-	// Repeat the call when it is false.
+	// ErrExpiring is returned by [Engine.Write] and [Engine.Step] if the write or message could change a
+	// space for which [Engine.Expiring] is true. Repeat the call once Expiring is false.
 	ErrExpiring = errors.New("engine: space is expiring updates")
 	// ErrClock is returned by [Engine.Write] while this node's clock is more than Config.MaxDrift
 	// ahead of most peers, if Config.Formats is too low to allow clock correction.
@@ -156,7 +156,7 @@ type Config struct {
 	// [Engine.Changes] and store them.
 	Persist bool
 
-	// SplitExpiry lets several calls share the work if many updates expire at exactly the same time.
+	// SplitExpiry spreads the work over several calls when many updates expire at exactly the same time.
 	// The caller must then check [Engine.Expiring] before it reads a model, and handle [ErrExpiring].
 	SplitExpiry bool
 

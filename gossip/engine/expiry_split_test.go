@@ -35,7 +35,7 @@ func TestSplitExpiry(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		event  func(scene)
-		keys   int  // that the map has in the end
+		keys   int  // the final number of keys in the map
 		atOnce bool // the event has to expire the rest in one call
 	}{
 		"writes": {event: func(s scene) {

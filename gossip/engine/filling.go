@@ -11,33 +11,33 @@ import (
 )
 
 // A filling is a model that is receiving the retained updates of its space, a few at a time. The rest
-// of the engine sees a relayed space until the model has all of them (R14).
+// of the engine sees a relayed space until the model has all of those updates (R14).
 //
 // Each retained update of the space is either in the model or waiting, and the model has no others.
-// Three things can break that, and each has its remedy:
+// The engine maintains this invariant through three kinds of change:
 //
-//   - An update enters the log. It joins the waiting ones; see [state.addToFilling].
+//   - An update enters the log. It joins the waiting updates; see [state.addToFilling].
 //   - An update leaves the log. The model discards it; see [filling.remove].
-//   - The model finds that an update is superseded. It leaves the log, as in an attached space.
+//   - The model finds that an update is superseded. The update leaves the log, as in an attached space.
 //
 // A context omits what every member has already seen superseded, so an update with a context must be
 // applied before its own replacement, and after the values that it supersedes. Otherwise, those values
-// would reappear. Updates with contexts are therefore applied oldest first. A value that arrives too
-// late for that meets a shadow, as it would in an attached space; see [state.shadow].
+// would reappear. Updates with contexts are therefore applied oldest first. A superseded value that
+// arrives later is rejected by a shadow, as in an attached space; see [state.shadow].
 type filling struct {
 	model      model.Model
 	attachment *attachment
-	resumes    bool // an earlier model has seen all updates, and this one has missed nothing since
+	resumes    bool // an earlier model saw all the initial updates, and remove has not been called
 
 	backlog backlog // the waiting updates that the space had at the start
 	started bool    // backlog has been set; no update is applied before that
 	removed bool    // backlog may have updates that are no longer retained
 
 	late      map[*model.Update]bool // the waiting updates that have arrived since the start
-	lateByAge collect.Queue[source]  // the same by timestamp, and some that are no longer retained
+	lateByAge collect.Queue[source]  // late, ordered by timestamp; may include updates that are no longer retained
 
-	// These join the queues of the state at the end, because a relayed space neither collects nor
-	// expires updates.
+	// These queues are merged into the state's queues when the model is complete, because a relayed
+	// space neither collects nor expires updates.
 	collectable, expiries collect.Queue[source]
 }
 
@@ -90,7 +90,8 @@ func (f *filling) held(retained iter.Seq[*model.Update]) iter.Seq[*model.Update]
 	}
 }
 
-// remove must be called when u leaves the log for a reason that the model does not know.
+// remove discards u from the model, or stops it from being applied. It must be called when u leaves
+// the log, unless the model reported u as superseded or redundant.
 func (f *filling) remove(u *model.Update) {
 	if f.holds(u) {
 		f.model.Discard(u)
@@ -99,8 +100,9 @@ func (f *filling) remove(u *model.Update) {
 	f.removed, f.resumes = true, false
 }
 
-// addToFilling must be called when u, an update of r, has entered the log of a space that is being
-// filled. It applies one waiting update, so that no stream of updates can keep the filling from ending.
+// addToFilling adds u, an update of r that has just entered the log, to the waiting updates of s. It
+// also applies one waiting update, so that a steady stream of updates cannot keep the model from being
+// completed.
 func (st *state) addToFilling(s *space, r *replica, u *model.Update) {
 	f := s.filling
 	f.late[u] = true

@@ -218,8 +218,8 @@ func (is *initialSync) isIncomplete(now time.Time) bool {
 // queryMembers starts exchanges with members whose vectors the initial sync still needs. The first
 // exchange with any peer brings most of the state, so the others wait until that has arrived.
 //
-// If repeat is false, it queries only the members that have never answered. Tick calls it that way
-// between rounds, so that a lost query is sent again soon after its timeout.
+// If repeat is false, it queries only the members that have never answered. Tick passes false between
+// rounds, so that a lost query is sent again soon after its timeout.
 func (e *Engine) queryMembers(now time.Time, repeat bool, out *Output) {
 	is := &e.initialSync
 	is.retryAt = time.Time{}

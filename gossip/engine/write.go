@@ -11,9 +11,9 @@ import (
 // Write turns drafts into updates of this replica and applies them to a space. If it returns an
 // error, none of the drafts was written.
 //
-// The errors include [ErrNotAttached], [ErrJoining], [ErrClock], [ErrTooLarge], [ErrNoRight], and
-// [ErrQuota]. Write also fails if a draft has a negative TTL, or has a TTL and the model is not a
-// [model.Expirer].
+// The errors include [ErrNotAttached], [ErrJoining], [ErrClock], [ErrTooLarge], [ErrNoRight],
+// [ErrQuota], and [ErrExpiring]. Write also fails if a draft has a negative TTL, or has a TTL and the
+// model is not a [model.Expirer].
 func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Output, error) {
 	var out Output
 	e.time.read(now)

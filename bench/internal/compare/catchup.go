@@ -64,7 +64,8 @@ const (
 // measureCatchup measures one new node. If the system fails to catch up, that is a result that has
 // not converged, and not an error.
 func measureCatchup(ctx context.Context, o options, s cluster.System) (result, error) {
-	// The size leaves out the encoding. If only that exceeds the limit, the system reports the error itself.
+	// The size excludes encoding overhead. If only the overhead puts the state over the limit, the
+	// system reports the error itself.
 	size := int64(o.n) * int64(cluster.KeySize+len(s.Variant.Encode(cluster.Key(0, 0), cluster.Value(1))))
 	if s.MaxState > 0 && size > int64(s.MaxState) {
 		fmt.Fprintf(o.progress, "catchup: %s cannot fetch %d MiB of keys and values: it exchanges at most %d MiB\n", s.Name, size>>20, s.MaxState>>20)

@@ -71,8 +71,9 @@ func watchOf[M model.Handle, C any](watch func(M, context.Context, model.WatchCo
 	}
 }
 
-// expiry returns a suite in which all entries expire at the same time, and are then collected. The first
-// entries show how long it takes to write all. If that estimate is too short, it starts over.
+// expiry returns a suite in which all entries expire at the same time, and are then collected. The
+// case times the first entries to estimate how long all writes take, and starts over if the estimate
+// is too short.
 func expiry[M model.Handle](subject string, open func() model.Handle, add func(f *fixture, m M, key string, ttl time.Duration) error) *suite {
 	return &suite{subject: subject, open: open, cases: []testCase{once("expiry and collection", func(f *fixture, m M) error {
 		const sampleShare = 20

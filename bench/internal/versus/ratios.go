@@ -88,7 +88,7 @@ func printJSON(w io.Writer, tree, release *side, benchmarks []string) error {
 	return nil
 }
 
-// table has a row for the main metric of each benchmark. That is CPU time if it was measured. A
+// table returns a table with a row for the main metric of each benchmark, which is usually CPU time. A
 // catch-up also has a row for its elapsed time, because it runs on several cores.
 func table(tree, release *side, benchmarks []string) *report.Table {
 	t := &report.Table{Header: []string{"benchmark", "metric", "old", "new", "ratio", "range", "allocations", "bytes allocated"}, TextColumns: 1}

@@ -77,7 +77,8 @@ func (r repository) releases(ctx context.Context, names []string, warnings io.Wr
 	return found, nil
 }
 
-// shallowHint returns advice to append to a message about a missing commit, if there is any.
+// shallowHint returns advice to append to a message about a missing commit, or "" if the clone is not
+// shallow.
 func (r repository) shallowHint(ctx context.Context) string {
 	if out, _ := r.git(ctx, "rev-parse", "--is-shallow-repository"); bytes.HasPrefix(out, []byte("true")) {
 		return "; this clone is shallow, so run git fetch --unshallow"

@@ -9,7 +9,8 @@ import (
 )
 
 // Yield lets the goroutines that wait for a lock take it. Call it between the steps of a long task,
-// with no lock held. A goroutine that unlocks a mutex and locks it again would otherwise come first.
+// with no lock held. A goroutine that unlocks a mutex and locks it again would otherwise usually get
+// it before the waiters do.
 func Yield() { runtime.Gosched() }
 
 // DoInSteps is like [Core.Do], for a long call that has no output and does not affect the timer. f is
@@ -43,10 +44,10 @@ func (c *Core) DoInSteps(f func(e *engine.Engine, pause func(work func())) error
 	})
 }
 
-// FinishExpiry returns once the engine has been outside a split expiry; see [engine.Engine.Expiring]. It
-// does the remaining work in steps. No lock may be held.
+// FinishExpiry completes the split expiry in progress, if any, in steps; see [engine.Engine.Expiring].
+// Another may have begun by the time it returns. No lock may be held.
 func (c *Core) FinishExpiry() {
-	c.finishing.Lock() // if every caller took a step in turn, other calls would wait for all of them
+	c.finishing.Lock() // one caller at a time, so that other calls do not queue behind a step of each caller
 	defer c.finishing.Unlock()
 	for c.continueExpiry() {
 		Yield()

@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A Buffer holds decoded [Changes] values compactly, in memory that it reuses. That speeds up loading a
-// log, which has one value for each write, because a Changes struct is larger than most updates.
+// A Buffer holds decoded [Changes] values compactly, in memory that it reuses. This speeds up loading
+// a log, because a log has one value for each write, and a Changes struct is larger than most updates.
 //
 // The zero value is ready to use. A Buffer keeps the memory that its largest input needed, and is not
 // safe for concurrent use.
@@ -50,8 +50,8 @@ func (buf *Buffer) add(c *Changes) error {
 }
 
 // All returns an iterator over the values in buf, in order. A value, and its slices Went, Came, and
-// Marks, are valid only until the loop body returns. The caller may retain everything else that it
-// refers to, including the updates.
+// Marks, are valid only until the loop body returns. The caller may retain everything else that the
+// value refers to, including the updates.
 func (buf *Buffer) All() iter.Seq[*Changes] {
 	return func(yield func(*Changes) bool) {
 		var c Changes
@@ -68,8 +68,8 @@ func (buf *Buffer) All() iter.Seq[*Changes] {
 	}
 }
 
-// push is like append, but at least doubles a slice that is too small. append would copy a large one
-// about five times on the way to its final size.
+// push is like append, but at least doubles a slice that is too small. With append alone, growing a
+// large slice would allocate about five times its final size.
 func push[T any](s []T, more ...T) []T {
 	if len(more) > cap(s)-len(s) {
 		s = slices.Grow(s, max(len(more), len(s)))

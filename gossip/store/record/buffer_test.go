@@ -9,7 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 )
 
-// A reused Buffer gives the results and errors of Decode, and leaves alone what a caller may retain.
+// A reused Buffer gives the results and errors of Decode, and does not modify the data that a caller
+// may retain.
 func TestBufferMatchesDecode(t *testing.T) {
 	seed := rand.Int63()
 	g := gen{rand.New(rand.NewSource(seed))}

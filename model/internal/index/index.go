@@ -2,7 +2,7 @@
 // grow and shrink incrementally, so that no single change takes long.
 //
 // [Index] is compact, allows lock-free reads, and can iterate in key order. [Table] is a plain map
-// that releases memory when it shrinks. [Tree] is sorted, and has snapshots that need no lock.
+// that releases memory when it shrinks.
 package index
 
 import (
@@ -18,8 +18,8 @@ type Keyer[T any] interface {
 	Key(item *T) string
 }
 
-// Index is an extendible hash table of immutable items, at most one per key. It stores no keys of
-// its own, so an entry takes about 20 bytes. The zero value is empty.
+// Index is an extendible hash table with at most one item per key. An item's key must not change. The
+// index stores no keys of its own, so an entry takes about 20 bytes. The zero value is empty.
 //
 // Get, Find, At, and Prefetch may run concurrently with one writer. An item that they return was in
 // the index at some point during the call. But they can miss an item that is being moved, so a
@@ -338,7 +338,7 @@ func (s *segment) resized(n int) *segment {
 }
 
 // matches returns a bit for each entry of g that has hash h. It is unrolled and free of branches,
-// because a processor cannot predict where an entry is.
+// because the processor cannot predict which entry matches.
 func (g *group) matches(h uint32) uint {
 	e := &g.entries
 	return hasHash(&e[0], h) | hasHash(&e[1], h)<<1 | hasHash(&e[2], h)<<2 | hasHash(&e[3], h)<<3 |

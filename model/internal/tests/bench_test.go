@@ -281,7 +281,7 @@ func BenchmarkLargeText(b *testing.B) {
 	}
 }
 
-// BenchmarkSetContains looks up random elements, which is the worst case for a sorted tree.
+// BenchmarkSetContains looks up random elements, which is the worst case for the processor's cache.
 func BenchmarkSetContains(b *testing.B) {
 	for _, size := range []int{1000, 1_000_000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {

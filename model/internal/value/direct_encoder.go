@@ -13,8 +13,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// directEncoder writes the same bytes as the msgpack package, without reflection. It leaves all
-// other cases to that package, which therefore defines the results and reports every error.
+// directEncoder writes the same bytes as the msgpack package, without reflection. It handles only the
+// common cases, and leaves the others to that package, which therefore defines the results and reports
+// every error.
 type directEncoder struct {
 	plan   *plan
 	agrees func() bool // agreesWithPackage, computed once
@@ -44,9 +45,9 @@ func (e *directEncoder) append(b []byte, v unsafe.Pointer) ([]byte, bool) {
 	return e.plan.append(b, v, len(b)+maxSize)
 }
 
-// agreesWithPackage reports whether the msgpack package uses its built-in encoders for the type. It
-// does not if the program has called msgpack.Register for one of the parts, which cannot be queried.
-// The check waits for the first write, so that it follows the registrations.
+// agreesWithPackage reports whether the msgpack package uses its built-in encoders for the type. The
+// program may have replaced some of them with msgpack.Register, and the package has no way to query
+// that. The check runs on the first write, so that it comes after the program's registrations.
 func (e *directEncoder) agreesWithPackage() bool {
 	agreesOn := func(v reflect.Value) bool {
 		want, err := encode(nil, v.Elem().Interface())
@@ -207,7 +208,7 @@ func (p *plan) appendEntries(b []byte, v unsafe.Pointer, limit int) ([]byte, boo
 }
 
 func appendMap[V string | bool](b []byte, m map[string]V, limit int) (_ []byte, ok bool) {
-	if 2*len(m) > limit-len(b) { // do not sort in vain
+	if 2*len(m) > limit-len(b) { // too large, so skip the sort
 		return b, false
 	}
 	keys := slices.Grow(make([]string, 0, 16), len(m))
@@ -230,7 +231,7 @@ func appendMap[V string | bool](b []byte, m map[string]V, limit int) (_ []byte, 
 	return b, ok
 }
 
-// integer returns the integer at v, extended to 64 bits with its sign, if it has one.
+// integer returns the integer at v, extended to 64 bits. A signed integer is sign-extended.
 func (p *plan) integer(v unsafe.Pointer) uint64 {
 	var n uint64
 	switch p.size {
@@ -297,8 +298,8 @@ func appendString(b []byte, s string, limit int) ([]byte, bool) {
 	return appendData(b, msgpcode.Str8, s, limit)
 }
 
-// appendData appends s after its length, unless s alone would make b longer than limit. code8 is the
-// code for a length of 8 bits, and is followed by those for 16 and 32 bits.
+// appendData appends s after its length, unless s alone would make b longer than limit. The argument
+// code8 is the format code for an 8-bit length. The next two codes are for 16-bit and 32-bit lengths.
 func appendData(b []byte, code8 byte, s string, limit int) ([]byte, bool) {
 	switch {
 	case len(s) > limit-len(b):

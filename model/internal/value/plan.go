@@ -21,7 +21,7 @@ type plan struct {
 	fields []planField
 
 	asArray bool // a struct is written without the names of its fields
-	compact bool // an integer is written in its shortest form, not in that of its size
+	compact bool // an integer is written in its shortest form instead of at its full width
 }
 
 type planField struct {

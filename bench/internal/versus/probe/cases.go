@@ -88,7 +88,7 @@ func live(s *session) error {
 	if err != nil {
 		return err
 	}
-	// arrived reports whether every node shows the values from first on, for all keys from an index on.
+	// arrived reports whether every node has value first+i for each key i, starting at i = from.
 	arrived := func(first, from int) bool {
 		for _, t := range tables {
 			for _, k := range keys {

@@ -56,12 +56,12 @@ func value(i int) string {
 	return noise[at : at+valueSize]
 }
 
-// A table gives the keyed data types a common form.
+// A table is a common interface to the keyed data types.
 type table struct {
 	handle  model.Handle
 	put     func(key string, i int) error // writes the i-th value
 	has     func(key string) bool
-	holds   func(key string, i int) bool // reports whether key shows its last write, of the i-th value
+	holds   func(key string, i int) bool // reports whether key reflects a write of the i-th value
 	len     func() int
 	payload int // bytes of an entry's key and value
 }

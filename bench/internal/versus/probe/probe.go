@@ -1,8 +1,8 @@
 // Package probe measures the main benchmarks through the public API.
 //
-// The versus command copies this directory into the source of each release, so it must compile at
-// all of them. It may import only the standard library and the packages gossip and model, and must
-// use reflection for anything that the first release lacks.
+// The versus command copies this directory into the source of each release, so the package must
+// compile in all of them. It may import only the standard library and the packages gossip and model,
+// and must use reflection for anything that the first release lacks.
 package probe
 
 import (
@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// A Case is the work of one process.
+// A Case is a group of benchmarks that run in one process.
 type Case struct {
 	Name       string
 	Benchmarks []string // names of its results
@@ -97,7 +97,7 @@ type session struct {
 	results Results
 }
 
-// measure records the cost of f, which performs ops operations, to the whole process.
+// measure runs f, which performs ops operations, and records the cost per operation to the whole process.
 func (s *session) measure(name string, ops int, f func() error) error {
 	runtime.GC()
 	var before, after runtime.MemStats

@@ -75,9 +75,8 @@ func (q *Queue[R]) firstHeap() *chunkedHeap[R] {
 	return first
 }
 
-// Merge takes over the items of other, which must be settled, in constant time.
-// Call [Queue.Settle] afterward until it
-// returns true, because the queue is slower until then.
+// Merge moves the items of other to q in constant time. Operations on q are then slower until
+// [Queue.Settle] has returned true. The other queue must not have such a merge pending.
 func (q *Queue[R]) Merge(other *Queue[R]) {
 	if other.items.count > q.items.count { // move the smaller heap
 		q.items, other.items, q.unswept = other.items, q.items, 0
@@ -88,7 +87,7 @@ func (q *Queue[R]) Merge(other *Queue[R]) {
 	*other = Queue[R]{}
 }
 
-// Settle does the work that Merge has left for up to n items, and reports whether none remains.
+// Settle moves up to n merged items into the main heap, and reports whether none remain.
 func (q *Queue[R]) Settle(n int) bool {
 	for q.merged != nil {
 		switch h := &q.merged.items; {

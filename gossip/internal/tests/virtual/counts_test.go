@@ -19,8 +19,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// These tests limit the allocations on the paths that bench versus times. The limits are for 64-bit
-// systems; 32-bit systems need less. An update with one of these keys and values takes 256 bytes.
+// These tests limit the allocations on the paths that the command "bench versus" measures. The limits
+// are for 64-bit systems; 32-bit systems need less. An update with one of these keys and values takes
+// 256 bytes.
 
 const countedKeys = 10_000
 

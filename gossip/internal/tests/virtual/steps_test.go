@@ -52,7 +52,8 @@ func (m *steppedMap) observe(other *steppedMap) {
 	other.host.(interface{ ObserveLocks(_, _, _ func(bool)) }).ObserveLocks(func(bool) { m.calls = 0; runtime.Gosched() }, nil, nil)
 }
 
-// setMany writes the keys 0 to n-1 in one call, to expire together unless ttl is 0. Each ten of them are an atomic write.
+// setMany writes the keys 0 to n-1 in one call, to expire together unless ttl is 0. Each group of ten
+// is an atomic write.
 func (m *steppedMap) setMany(t *testing.T, n int, ttl time.Duration) {
 	t.Helper()
 	var expires clock.Timestamp

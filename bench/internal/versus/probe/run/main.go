@@ -1,4 +1,4 @@
-// Command run measures one case of package probe. The versus command builds it at each release.
+// Command run measures one case of package probe. The versus command builds it for each release.
 package main
 
 import (
