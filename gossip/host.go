@@ -133,6 +133,10 @@ func (h *host) writeThrottled(ctx context.Context, r *writeRequest) (at disk.Pos
 		return err
 	})
 	n.metrics.ObserveWait(time.Since(start))
+	for errors.Is(err, errBusy) { // starting over would run the write's function a third time
+		h.await()
+		at, err = h.tryWrite(r, true)
+	}
 	return at, err
 }
 

@@ -136,7 +136,8 @@ func TestRouting(t *testing.T) {
 				h.remove(watches[i])
 				watches = slices.Delete(watches, i, i+1)
 			} else {
-				watches = append(watches, h.add(coretest.Space, nil, &recorder{prefix: word()}))
+				w, _ := h.add(coretest.Space, nil, &recorder{prefix: word()})
+				watches = append(watches, w)
 			}
 			update := func(space, name string) *model.Update { return &model.Update{Space: space, Value: []byte(name)} }
 			a, b := word(), word()
@@ -163,7 +164,7 @@ func TestRouting(t *testing.T) {
 func TestRemoveAfterEnd(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		e, h := newHub(t)
-		old := h.add(coretest.Space, nil, &recorder{prefix: "a"})
+		old, _ := h.add(coretest.Space, nil, &recorder{prefix: "a"})
 		h.End(coretest.Space)
 		r := &recorder{prefix: "a"}
 		h.add(coretest.Space, nil, r)
