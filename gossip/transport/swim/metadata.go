@@ -31,7 +31,9 @@ const (
 type publisher struct {
 	list     *listRef
 	revision *atomic.Uint32 // of the latest announcement; set by start
-	announce sync.Mutex     // memberlist's UpdateNode is not safe for concurrent use
+	// announcing is a lock, because memberlist's UpdateNode is not safe for concurrent use. UpdateNode
+	// waits for a timer, and in testing/synctest no timer fires while a goroutine waits for a mutex.
+	announcing chan struct{} // capacity 1
 
 	mu      sync.Mutex
 	details meta.Details
@@ -99,8 +101,8 @@ func (p *publisher) update(edit func(*meta.Details)) {
 
 // publish gossips the current metadata.
 func (p *publisher) publish() {
-	p.announce.Lock()
-	defer p.announce.Unlock()
+	p.announcing <- struct{}{}
+	defer func() { <-p.announcing }()
 	_ = p.list.Load().UpdateNode(time.Nanosecond) // the error only says that it did not wait for the broadcast
 }
 

@@ -177,7 +177,10 @@ func (t *Transport) newComponents() {
 	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
 	maxSuspicion := func(nodes int) time.Duration { return mlwire.MaxSuspicion(nodes, mult, interval) }
 	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, maxSuspicion)
-	t.publisher = &publisher{list: &t.list, details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy, Tracks: !cfg.hooks.Legacy}}
+	t.publisher = &publisher{
+		list: &t.list, announcing: make(chan struct{}, 1),
+		details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy, Tracks: !cfg.hooks.Legacy},
+	}
 	t.router = &router{
 		ctx: t.ctx, name: cfg.Name, roster: t.roster, links: t.links, socks: t.socks, publisher: t.publisher,
 		paths: newPathTable(cfg), warnings: &pathWarnings{log: t.log, addr: t.Addr(), delay: cfg.TCPTimeout},

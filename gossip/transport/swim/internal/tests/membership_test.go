@@ -354,3 +354,26 @@ func TestRoutineEventsLogNoWarnings(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+// Concurrent announcements wait for each other in a way that lets virtual time advance.
+func TestConcurrentAnnouncements(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		b := start(t, nw.config("b", a.Addr()))
+		await(t, a, "b", transport.Alive)
+		var calls sync.WaitGroup
+		for _, zone := range []string{"east", "west", "north"} {
+			calls.Go(func() {
+				if err := a.SetZone(zone); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		if err := a.SetZone("south"); err != nil {
+			t.Fatal(err)
+		}
+		testutil.Eventually(t, "b has the last zone", func() bool { return await(t, b, "a", transport.Alive).Zone == "south" })
+	})
+}
