@@ -14,7 +14,7 @@ import (
 type attachment struct{ ended bool }
 
 // attachBatch is the number of updates that AttachInSteps handles between pauses.
-const attachBatch = 256
+const attachBatch = 128
 
 // Attachable returns the error that [Engine.Attach] would return, without attaching the model. The
 // error is [ErrAttached], [ErrModelType], or one for an invalid name or too many spaces.
