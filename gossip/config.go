@@ -152,6 +152,10 @@ type Config struct {
 	// saves. Nodes may use different values. The default is 0, which disables compression.
 	CompressAbove int
 
+	// MaxCalls limits the calls to this node's services that are open at a time; see [Node.Listen].
+	// Further callers get [ErrTooManyCalls]. Each call takes a file descriptor. The default is 1,024.
+	MaxCalls int
+
 	// Transport replaces the built-in networking and failure detection, for example with the
 	// in-memory network of package memnet. If it is set, Bind, Advertise, Join, Discover, Detector,
 	// Key, Keys, TLS, and CompressAbove must be unset. Once Start succeeds, the node owns the
@@ -344,6 +348,8 @@ func (c Config) Validate() error {
 		return bad("SignedFrom", "requires Verify")
 	case c.CompressAbove < 0:
 		return bad("CompressAbove", "%d is negative", c.CompressAbove)
+	case c.MaxCalls < 0:
+		return bad("MaxCalls", "%d is negative", c.MaxCalls)
 	case c.Interval < 0:
 		return bad("Interval", "%v is negative", c.Interval)
 	case c.MinInterval < 0 || c.MinInterval > c.Interval:
@@ -447,6 +453,7 @@ func (c Config) withDefaults() Config {
 		c.Window = 0 // catch-ups use rounds, and keep to Budget
 	}
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1200)
+	c.MaxCalls = cmp.Or(c.MaxCalls, 1024)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamsync"
@@ -62,7 +63,7 @@ var (
 	// for each address.
 	ErrNotJoined = transport.ErrNotJoined
 
-	// ErrUnknownNode is returned by [Node.Retire] if no node with that name is known.
+	// ErrUnknownNode is returned by [Node.Retire] and [Node.Dial] if no node with that name is known.
 	ErrUnknownNode = engine.ErrUnknownNode
 
 	// ErrAlive is returned by [Node.Retire] if the named node has not failed or left.
@@ -103,6 +104,23 @@ var (
 
 	// ErrOwner is returned by [Start] if Config.Dir belongs to another node or cluster.
 	ErrOwner = engine.ErrOwner
+)
+
+// Errors returned by [Node.Dial] and [Node.Listen]. See gossip/docs/services.md.
+var (
+	// ErrNoService means that the member is running, but does not listen for the service.
+	ErrNoService = calls.ErrNoService
+
+	// ErrTooManyCalls means that the member has [Config.MaxCalls] open calls, or that the service has
+	// stopped accepting the calls that wait for it.
+	ErrTooManyCalls = calls.ErrTooManyCalls
+
+	// ErrUnreachable means that no connection to the member could be opened. The error also gives the
+	// cause.
+	ErrUnreachable = calls.ErrUnreachable
+
+	// ErrListening is returned by Listen if the service already has a listener on this node.
+	ErrListening = calls.ErrListening
 )
 
 // Errors returned by [Node.Await].

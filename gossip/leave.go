@@ -169,6 +169,7 @@ func (n *Node) stop(ctx context.Context, cause error) (first bool, err error) {
 	if !n.core.Close(cause) {
 		return false, nil
 	}
+	n.calls.Close()
 	err = n.transport.Close(ctx)
 	n.metrics.Unregister()
 	close(n.stopped)

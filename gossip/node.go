@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/lineage"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
@@ -74,6 +75,7 @@ type Node struct {
 	streams   *streamsync.Router
 	router    *query.Router // sends messages through sender
 	queries   *query.Service
+	calls     *calls.Table
 	metrics   *metrics.Collector // nil without Config.Metrics
 
 	// Guarded by core.Mu.
@@ -293,6 +295,8 @@ func (n *Node) connect(t transport.Transport) {
 	}
 	n.router = query.NewRouter(query.RouterConfig{Core: n.core, Codec: n.codec, Name: cfg.Name, Send: n.sender.Send, Deliver: n.applyRelayed})
 	n.queries = query.New(n.core, n.router, n.answer)
+	caller, _ := t.(transport.Caller)
+	n.calls = calls.New(calls.Config{Name: cfg.Name, Transport: caller, MaxCalls: cfg.MaxCalls})
 	if linker, ok := t.(transport.Linker); ok && !cfg.RoundsOnly {
 		n.linker, n.feeder = linker, pipeline.NewFeeder(n.core, linker, n.sender, n.throttle.NoteLive)
 	}

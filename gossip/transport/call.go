@@ -1,0 +1,35 @@
+package transport
+
+import (
+	"context"
+	"net"
+)
+
+// Caller is a [Transport] that opens calls, which are reliable byte streams between two members. A
+// node needs a Caller for gossip.Node.Dial and gossip.Node.Listen. It adds service names, limits, and
+// calls to itself.
+//
+// A call has the same authentication and encryption as the transport's messages, and must not delay
+// them. Its connection supports deadlines, and has a CloseWrite method like that of [net.TCPConn].
+//
+// The transport ends a call when it is closed, when it declares the other member failed, and when
+// another process takes that member's name. Pending and later reads and writes then fail. If the other
+// end closes the call, even just before it leaves the cluster, the bytes that it wrote can still be
+// read, followed by [io.EOF].
+type Caller interface {
+	Transport
+	// Call opens a call to another member. It may block, and is called with no lock held. The context
+	// limits only the opening. Nothing is retried.
+	//
+	// The error wraps [ErrNoPeer] if the member is unknown, has failed or left, or is this node;
+	// [errors.ErrUnsupported] if it runs a release without calls; [ErrClosed]; the context's error; or
+	// the network's error.
+	Call(ctx context.Context, member string) (net.Conn, error)
+
+	// HandleCalls sets the function that receives each incoming call, along with the caller's name. A
+	// node calls HandleCalls once. Calls that arrive earlier are closed.
+	//
+	// The function runs on its own goroutine and owns the connection. It may block, but returns soon
+	// after the call has ended. Close waits for it.
+	HandleCalls(f func(member string, conn net.Conn))
+}
