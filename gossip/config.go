@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -43,6 +44,11 @@ type Config struct {
 	// [Member]. It must be at least 512 bytes smaller than MaxUpdate. [Node.SetMetadata] changes it
 	// later. The default is no metadata.
 	Metadata []byte
+
+	// Tags are the node's initial tags, such as {"role": "cache"}, which other nodes see in [Member].
+	// Together they have the same size limit as Metadata. [Node.SetTags] changes them later. The
+	// default is no tags.
+	Tags map[string]string
 
 	// Bind is the host:port on which the node listens for both UDP and TCP. Port 0 selects a free
 	// port, and an empty host, as in ":7946", listens on all local addresses. The default is
@@ -340,6 +346,8 @@ func (c Config) Validate() error {
 		return bad("Zone", "%q is not valid UTF-8", c.Zone)
 	case c.Metadata != nil && len(c.Metadata) > c.MaxUpdate-metadataOverhead:
 		return bad("Metadata", "%d bytes exceeds the limit of %d that follows from Config.MaxUpdate (%d)", len(c.Metadata), c.MaxUpdate-metadataOverhead, c.MaxUpdate)
+	case c.Tags != nil && len(c.initialProfile()) > c.MaxUpdate-metadataOverhead:
+		return bad("Tags", "%d bytes exceeds the limit of %d that follows from Config.MaxUpdate (%d)", len(c.initialProfile()), c.MaxUpdate-metadataOverhead, c.MaxUpdate)
 	case len(c.Cluster) > engine.MaxName:
 		return bad("Cluster", "%d bytes exceeds the limit of %d", len(c.Cluster), engine.MaxName)
 	case c.Verify != nil && c.Sign == nil:
@@ -381,6 +389,9 @@ func (c Config) Validate() error {
 	case c.ReportInterval < 0:
 		return bad("ReportInterval", "%v is negative", c.ReportInterval)
 	}
+	if err := metadata.CheckTags(c.Tags); err != nil {
+		return bad("Tags", "%v", err)
+	}
 	for name, reload := range c.Reload {
 		if name == "" || !utf8.ValidString(name) || reload == nil {
 			return bad("Reload", "source %q needs a name in valid UTF-8 and a function", name)
@@ -390,6 +401,14 @@ func (c Config) Validate() error {
 		return c.validateNoSockets(bad)
 	}
 	return c.validateSockets(bad)
+}
+
+// initialProfile returns the encoded profile that holds c.Tags, or nil if there are none.
+func (c Config) initialProfile() []byte {
+	if len(c.Tags) == 0 {
+		return nil
+	}
+	return metadata.Profile{Tags: c.Tags}.Encode()
 }
 
 // Limits on the fields of Config, in bytes.

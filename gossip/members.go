@@ -26,10 +26,30 @@ type Member struct {
 	// node's entry has the current process's value as soon as Start returns, even if the node has not
 	// published it yet. The caller may keep and modify the slice.
 	Metadata []byte
+
+	// Tags holds the tags that the member set with [Config.Tags] or [Node.SetTags]. It is nil if there are
+	// none, and in the same cases as Metadata. The caller may keep and modify the map.
+	Tags map[string]string
+
+	// Ready and Draining report whether the member has called [Node.SetReady] and [Node.Drain]. Both are
+	// false until the news arrives, and if the member has failed or left.
+	Ready, Draining bool
 }
 
-// A MemberEvent reports a new member, or a change in a member's state, address, zone, or metadata. The
-// embedded [Member] holds the new values.
+// clone returns a copy of m that shares no memory with it.
+func (m Member) clone() Member {
+	m.Metadata, m.Tags = bytes.Clone(m.Metadata), maps.Clone(m.Tags)
+	return m
+}
+
+// differs reports whether a change from m to other is a [MemberEvent].
+func (m Member) differs(other Member) bool {
+	return m.State != other.State || m.Addr != other.Addr || m.Zone != other.Zone || !bytes.Equal(m.Metadata, other.Metadata) ||
+		!maps.Equal(m.Tags, other.Tags) || m.Ready != other.Ready || m.Draining != other.Draining
+}
+
+// A MemberEvent reports a new member, or a change in a member's state, address, zone, metadata, tags,
+// or readiness. The embedded [Member] holds the new values.
 type MemberEvent struct {
 	Member
 
@@ -43,20 +63,26 @@ type MemberEvent struct {
 // Members returns all known nodes, including this one, sorted by name. Nodes that have left or
 // failed stay in the list for some time. Members returns nil if the node is closed. See
 // gossip/docs/membership.md.
-func (n *Node) Members() []Member { return n.withMetadata(n.members()) }
+func (n *Node) Members() []Member { return n.describeAll(n.members()) }
 
-func (n *Node) withMetadata(members []transport.Member) []Member {
+func (n *Node) describeAll(members []transport.Member) []Member {
 	if members == nil {
 		return nil
 	}
 	all := make([]Member, len(members))
 	for i, m := range members {
-		all[i] = Member{Member: m, Metadata: n.metadata.Get(m)}
+		all[i] = n.describe(m)
 	}
 	return all
 }
 
-// members returns the members without their metadata.
+// describe adds what a member has published about itself to the transport's entry.
+func (n *Node) describe(m transport.Member) Member {
+	p := metadata.DecodeProfile(n.profiles.Get(m))
+	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining}
+}
+
+// members returns the transport's list of members.
 func (n *Node) members() []transport.Member {
 	select {
 	case <-n.Done():
@@ -79,10 +105,11 @@ func (n *Node) hasPeers() bool {
 // intermediate states, but always sees the latest one.
 func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 	return func(yield func(MemberEvent) bool) {
-		tracker, subscription := roster.Track(n.transport), n.metadata.Subscribe()
+		tracker, values, profiles := roster.Track(n.transport), n.metadata.Subscribe(), n.profiles.Subscribe()
 		defer tracker.Stop()
-		defer subscription.Stop()
-		seen := seenMembers{byName: map[string]Member{}, metadata: n.metadata.Get}
+		defer values.Stop()
+		defer profiles.Stop()
+		seen := seenMembers{byName: map[string]Member{}, describe: n.describe}
 		for {
 			changes, changed := tracker.Changes()
 			if slices.Contains(changes.Forgotten, n.cfg.Name) { // the transport has stopped, and no member has left
@@ -93,7 +120,8 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 				return
 			default:
 			}
-			for _, e := range seen.update(changes, subscription.Take(maps.Keys(seen.byName))) {
+			all := maps.Keys(seen.byName)
+			for _, e := range seen.update(changes, values.Take(all), profiles.Take(all)) {
 				if ctx.Err() != nil || !yield(e) {
 					return
 				}
@@ -104,7 +132,8 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 			case <-n.Done():
 				return
 			case <-changed:
-			case <-subscription.Ready():
+			case <-values.Ready():
+			case <-profiles.Ready():
 			}
 		}
 	}
@@ -113,34 +142,36 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 // seenMembers holds the members as one MemberEvents iteration last reported them.
 type seenMembers struct {
 	byName   map[string]Member
-	metadata func(transport.Member) []byte // returns the current metadata
+	describe func(transport.Member) Member // see Node.describe
 }
 
 // update returns the events, sorted by name, for changes of membership and for the nodes whose
-// metadata may have changed.
-func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string]) (events []MemberEvent) {
+// metadata or tags may have changed.
+func (s seenMembers) update(c transport.Changes, published ...iter.Seq[string]) (events []MemberEvent) {
 	for _, name := range c.Forgotten {
 		if old, ok := s.byName[name]; ok && old.State <= transport.Suspect {
 			before := old.State
-			old.State, old.Metadata = transport.Left, nil
-			events = append(events, MemberEvent{Member: old, Before: before})
+			old.State = transport.Left
+			events = append(events, MemberEvent{Member: Member{Member: old.Member}, Before: before})
 		}
 		delete(s.byName, name)
 	}
 	compare := func(listed transport.Member) {
-		m := Member{Member: listed, Metadata: s.metadata(listed)}
+		m := s.describe(listed)
 		old, ok := s.byName[m.Name]
 		s.byName[m.Name] = m
-		if !ok || old.State != m.State || old.Addr != m.Addr || old.Zone != m.Zone || !bytes.Equal(old.Metadata, m.Metadata) {
-			events = append(events, MemberEvent{Member: m, Before: old.State, Joined: !ok})
+		if !ok || old.differs(m) {
+			events = append(events, MemberEvent{Member: m.clone(), Before: old.State, Joined: !ok})
 		}
 	}
 	for _, m := range c.Members {
 		compare(m)
 	}
-	for name := range metadataChanged {
-		if m, ok := s.byName[name]; ok {
-			compare(m.Member)
+	for _, names := range published {
+		for name := range names {
+			if m, ok := s.byName[name]; ok {
+				compare(m.Member)
+			}
 		}
 	}
 	slices.SortStableFunc(events, func(a, b MemberEvent) int { return strings.Compare(a.Name, b.Name) })
@@ -148,8 +179,7 @@ func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string
 }
 
 // SetMetadata replaces this node's metadata, which other nodes see in [Node.Members]. Metadata is
-// opaque to the library; typical uses are a node's role or the address of its service. A nil value
-// removes it.
+// opaque to the library; for strings, [Node.SetTags] is more convenient. A nil value removes it.
 //
 // Metadata replicates like any other write. It is limited by [Config.MaxUpdate], and SetMetadata
 // returns the same errors as [model.Presence.Set]. After a successful call, only another call changes
@@ -159,8 +189,8 @@ func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 	return n.metadata.Set(ctx, metadata)
 }
 
-// initMetadata attaches the metadata space, and writes Config.Metadata. If the node is still
-// joining or its store is failing, a later maintenance pass does the write.
+// initMetadata attaches the spaces for metadata and tags, and writes Config.Metadata and Config.Tags.
+// If the node is still joining or its store is failing, a later maintenance pass does the writes.
 func (n *Node) initMetadata() error {
 	var self transport.Member
 	for _, m := range n.members() {
@@ -168,14 +198,20 @@ func (n *Node) initMetadata() error {
 			self = m
 		}
 	}
-	if err := n.attach(metadata.Space, n.metadata.Handle(self, n.cfg.Metadata), SpaceConfig{}); err != nil || n.startup.IsJoining() {
+	start := func(t *metadata.Table, space, field string, initial []byte) error {
+		if err := n.attach(space, t.Handle(self, initial), SpaceConfig{}); err != nil || n.startup.IsJoining() {
+			return err
+		}
+		err := t.WriteInitial(context.Background())
+		if err != nil && !errors.Is(err, ErrStore) && !errors.Is(err, ErrNotDurable) {
+			return fmt.Errorf("gossip: Config.%s: %w", field, err)
+		}
+		return nil
+	}
+	if err := start(&n.metadata, metadata.Space, "Metadata", n.cfg.Metadata); err != nil {
 		return err
 	}
-	err := n.metadata.WriteInitial(context.Background())
-	if err != nil && !errors.Is(err, ErrStore) && !errors.Is(err, ErrNotDurable) {
-		return fmt.Errorf("gossip: Config.Metadata: %w", err)
-	}
-	return nil
+	return start(&n.profiles, metadata.ProfileSpace, "Tags", n.cfg.initialProfile())
 }
 
 // Retire declares that a failed node is permanently gone. The node no longer counts toward the

@@ -12,7 +12,7 @@ import (
 func TestMemberEventsTimeline(t *testing.T) {
 	member := func(name string, s transport.State) transport.Member { return transport.Member{Name: name, State: s} }
 	a, b := member("a", transport.Alive), member("b", transport.Alive)
-	seen := seenMembers{map[string]Member{}, func(transport.Member) []byte { return nil }}
+	seen := seenMembers{map[string]Member{}, func(m transport.Member) Member { return Member{Member: m} }}
 	for i, step := range []struct {
 		changed   []transport.Member
 		forgotten []string
@@ -47,7 +47,7 @@ func TestMemberEventsTimeline(t *testing.T) {
 
 // The event for a live member that the transport forgets has no metadata.
 func TestForgottenMemberHasNoMetadata(t *testing.T) {
-	seen := seenMembers{map[string]Member{}, func(transport.Member) []byte { return []byte("web") }}
+	seen := seenMembers{map[string]Member{}, func(m transport.Member) Member { return Member{Member: m, Metadata: []byte("web")} }}
 	seen.update(transport.Changes{Members: []transport.Member{{Name: "a"}}}, maps.Keys(seen.byName))
 	got := seen.update(transport.Changes{Forgotten: []string{"a"}}, maps.Keys(seen.byName))
 	if len(got) != 1 || got[0].State != transport.Left || got[0].Metadata != nil {

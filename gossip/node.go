@@ -63,6 +63,7 @@ type Node struct {
 	monitor     *monitor.Monitor
 	counters    *pipeline.Counters
 	metadata    metadata.Table
+	profiles    metadata.Table // tags and readiness
 	reloads     reload.Set
 
 	// These components need the transport. See connect.
@@ -207,6 +208,9 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	return n, nil
 }
 
+// maxSpaces leaves 999 spaces for the program, besides those for metadata and tags.
+const maxSpaces = 1001
+
 func (n *Node) engineConfig() engine.Config {
 	cfg := &n.cfg
 	c := engine.Config{
@@ -215,7 +219,7 @@ func (n *Node) engineConfig() engine.Config {
 		Interval: cfg.Interval, MinInterval: cfg.MinInterval, MaxInterval: cfg.MaxInterval,
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: startup.AdmissionTimeout,
-		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true,
+		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true, MaxSpaces: maxSpaces,
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: verify.Rules(cfg.MayWrite).ForEngine(cfg.Name, n.logs),
 	}
 	if cfg.WholeVectors {

@@ -26,21 +26,52 @@ import (
 // If fewer than count members are live, Owners returns them all. It returns nil if count is not
 // positive or the node is closed. See gossip/docs/membership.md.
 func (n *Node) Owners(key string, count int) []Member {
-	return n.withMetadata(chooseOwners(n.members(), key, count, false))
+	return n.describeAll(chooseOwners(n.members(), key, count, false, nil))
 }
 
 // OwnersAcrossZones is like [Node.Owners], but spreads the owners over as many zones as possible;
 // see [Config.Zone]. A zone gets a second owner only when every zone has one, and so on. Members
 // without a zone count as one zone. The first owner is the same as that of Owners.
 func (n *Node) OwnersAcrossZones(key string, count int) []Member {
-	return n.withMetadata(chooseOwners(n.members(), key, count, true))
+	return n.describeAll(chooseOwners(n.members(), key, count, true, nil))
+}
+
+// ReadyOwners is like [Node.Owners], but considers only the members that are ready and not draining,
+// and for which match returns true; see [Node.SetReady] and [Node.Drain]. A nil match accepts them all.
+// Use it to choose the member that serves a request:
+//
+//	owners := node.ReadyOwners(key, 2, func(m gossip.Member) bool { return m.Tags["role"] == "cache" })
+//
+// The members are in the same order as in Owners. The result is empty if no member qualifies, because
+// this node gets no special treatment. ReadyOwners calls match with no locks held, and only for as many
+// members as it needs. See gossip/docs/services.md.
+func (n *Node) ReadyOwners(key string, count int, match func(Member) bool) []Member {
+	return n.readyOwners(key, count, false, match)
+}
+
+// ReadyOwnersAcrossZones is like [Node.ReadyOwners], but spreads the owners over as many zones as
+// possible, as [Node.OwnersAcrossZones] does.
+func (n *Node) ReadyOwnersAcrossZones(key string, count int, match func(Member) bool) []Member {
+	return n.readyOwners(key, count, true, match)
+}
+
+func (n *Node) readyOwners(key string, count int, acrossZones bool, match func(Member) bool) (owners []Member) {
+	chooseOwners(n.members(), key, count, acrossZones, func(listed transport.Member) bool {
+		m := n.describe(listed)
+		ok := m.Ready && !m.Draining && (match == nil || match(m))
+		if ok {
+			owners = append(owners, m) // as it was when it qualified
+		}
+		return ok
+	})
+	return owners
 }
 
 // chooseOwners returns up to count owners of key. The members must be sorted by name, which breaks
-// ties.
+// ties. If accept is not nil, it is called for each member that would be next, and can reject it.
 //
 // The result must never change, because nodes of different releases have to agree.
-func chooseOwners(members []transport.Member, key string, count int, acrossZones bool) (owners []transport.Member) {
+func chooseOwners(members []transport.Member, key string, count int, acrossZones bool, accept func(transport.Member) bool) (owners []transport.Member) {
 	type candidate struct {
 		member *transport.Member
 		score  uint64
@@ -62,7 +93,11 @@ func chooseOwners(members []transport.Member, key string, count int, acrossZones
 			}
 		}
 		owner := candidates[best].member
-		owners, candidates = append(owners, *owner), slices.Delete(candidates, best, best+1)
+		candidates = slices.Delete(candidates, best, best+1)
+		if accept != nil && !accept(*owner) {
+			continue
+		}
+		owners = append(owners, *owner)
 		for i, c := range candidates {
 			if acrossZones && c.member.Zone == owner.Zone {
 				candidates[i].inZone++

@@ -21,7 +21,7 @@ func membersIn(zones ...string) []transport.Member {
 }
 
 func ownerNames(members []transport.Member, key string, count int, acrossZones bool) (names []string) {
-	for _, m := range chooseOwners(members, key, count, acrossZones) {
+	for _, m := range chooseOwners(members, key, count, acrossZones, nil) {
 		names = append(names, m.Name)
 	}
 	return names
@@ -45,7 +45,7 @@ func TestOwnersGolden(t *testing.T) {
 	} {
 		for acrossZones, want := range map[bool][]int{false: tt.plain, true: tt.spread} {
 			var got []int
-			for _, m := range chooseOwners(members, tt.key, len(members), acrossZones) {
+			for _, m := range chooseOwners(members, tt.key, len(members), acrossZones, nil) {
 				got = append(got, slices.Index(members, m))
 			}
 			if !slices.Equal(got, want) {
@@ -69,7 +69,7 @@ func TestOwnersAreLive(t *testing.T) {
 			t.Errorf("all owners = %q, want alive and suspect", got)
 		}
 		for _, count := range []int{0, -1} {
-			if got := chooseOwners(members, "key", count, acrossZones); got != nil {
+			if got := chooseOwners(members, "key", count, acrossZones, nil); got != nil {
 				t.Errorf("%d owners = %v, want nil", count, got)
 			}
 		}
@@ -133,8 +133,8 @@ func TestOwnersSpreadOverZones(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for i := range 5000 {
 		members, key, count := randomMembers(r), fmt.Sprint(i), 1+r.IntN(7)
-		owners, perZone, most := chooseOwners(members, key, count, true), map[string]int{}, 0
-		if first := chooseOwners(members, key, 1, false)[0]; len(owners) != min(count, len(members)) || owners[0] != first {
+		owners, perZone, most := chooseOwners(members, key, count, true, nil), map[string]int{}, 0
+		if first := chooseOwners(members, key, 1, false, nil)[0]; len(owners) != min(count, len(members)) || owners[0] != first {
 			t.Fatalf("members %v, key %q: %d owners = %v, want as many as possible, starting with %v", members, key, count, owners, first)
 		}
 		for _, m := range owners {
@@ -154,7 +154,7 @@ func BenchmarkOwners(b *testing.B) {
 		members := membersIn(make([]string, size)...)
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			for b.Loop() {
-				chooseOwners(members, "key", 3, true)
+				chooseOwners(members, "key", 3, true, nil)
 			}
 		})
 	}

@@ -3,12 +3,14 @@ package gossip
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
@@ -70,6 +72,9 @@ type Status struct {
 
 	// Links is the number of open connections that carry live updates.
 	Links int
+
+	// Calls counts the calls between this node and the members. See [Node.Dial].
+	Calls CallStatus
 
 	// Rates holds this node's flow control rates, in updates per second. Rates.Maximum is infinite
 	// while no limit applies.
@@ -138,6 +143,18 @@ type PeerLag struct {
 	Lag Lag
 }
 
+// CallStatus counts a node's calls. A call to the node itself counts in both directions.
+type CallStatus struct {
+	// Incoming and Outgoing are the numbers of calls that are open.
+	Incoming, Outgoing int
+
+	// Accepted, NoService, and TooMany count the incoming calls since the node started, by its answer.
+	Accepted, NoService, TooMany uint64
+
+	// Dialed and Failed count the outgoing calls since the node started, by their result.
+	Dialed, Failed uint64
+}
+
 // StoreStatus describes a node's on-disk store. It is zero for a node without [Config.Dir].
 type StoreStatus struct {
 	// Dir is the value of Config.Dir.
@@ -178,7 +195,7 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 		s.Problems = t.Problems()
 	}
 	s.Zone, s.Unreachable = n.cfg.Zone, n.router.Unreachable()
-	s.Store = StoreStatus(n.store.Status())
+	s.Store, s.Calls = StoreStatus(n.store.Status()), CallStatus(n.calls.Stats())
 	for source, err := range n.reloads.Results() {
 		if err != nil {
 			s.FailedReloads = append(s.FailedReloads, ReloadFailure{Source: source, Cause: err.Error()})
@@ -198,7 +215,7 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 	s.Links = e.Links()
 	s.CatchUp = e.CatchUp(now)
 	s.Rates = n.throttle.Stats(now).Rates
-	s.Spaces = slices.DeleteFunc(e.Spaces(), func(s engine.SpaceStatus) bool { return s.Space == metadata.Space })
+	s.Spaces = slices.DeleteFunc(e.Spaces(), func(s engine.SpaceStatus) bool { return strings.HasPrefix(s.Space, core.ReservedPrefix) })
 	s.Stats = e.Stats()
 	s.Retired = len(e.Retired())
 	stable, waiting := e.Stable()
@@ -233,6 +250,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
 		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
 		Zone: s.Zone, Unreachable: s.Unreachable, Problems: s.Problems, Lag: s.Lag, LaggingPeers: map[string]Lag{},
+		Calls: calls.Stats(s.Calls),
 
 		Members:     n.members(),
 		Replicas:    replicas,

@@ -1,5 +1,6 @@
-// Package metadata holds the metadata of a cluster's members, which replicates in a reserved space,
-// and tells subscribers whose metadata may have changed.
+// Package metadata holds the values that the members of a cluster publish about themselves, and tells
+// subscribers whose value may have changed. A node has two tables of such values, each in a reserved
+// space. One has the program's metadata, and the other has encoded profiles.
 package metadata
 
 import (
@@ -23,7 +24,7 @@ const Space = core.ReservedPrefix + "metadata"
 const maxChanged = 10_000
 
 // A Table holds the metadata of all members. The zero value is ready once its Handle is attached to
-// Space. A Table is safe for concurrent use.
+// a space. A Table is safe for concurrent use.
 //
 // Every write decides what to write inside its transaction, and takes effect when its update is
 // applied. The node runs both steps under one lock, so the initial value is either written before a
@@ -98,6 +99,20 @@ func (t *Table) Set(ctx context.Context, value []byte) error {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.propose(tx, value)
+		return nil
+	})
+}
+
+// Update replaces this node's metadata with the result of f, which must not be nil. It writes nothing
+// if that changes nothing. f may be called twice, with the node locked, and must not modify or keep its
+// argument.
+func (t *Table) Update(ctx context.Context, f func(old []byte) []byte) error {
+	return t.host.Write(ctx, true, func(tx *model.Tx) error {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if value := f(t.own); t.unwritten || !bytes.Equal(value, t.own) {
+			t.propose(tx, value)
+		}
 		return nil
 	})
 }

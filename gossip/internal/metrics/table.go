@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
@@ -32,6 +33,7 @@ type Snapshot struct {
 	Problems                    []transport.Problem
 	Lag                         engine.Lag
 	LaggingPeers                map[string]engine.Lag
+	Calls                       calls.Stats
 
 	Members               []transport.Member
 	Replicas              int
@@ -136,6 +138,19 @@ var nodeMetrics = []metric{
 		}),
 	gauge("links", "Open connections that carry live updates.",
 		func(s *Snapshot) float64 { return float64(s.Links) }),
+	family("open_calls", "Open calls between this node and the members, by direction: incoming or outgoing.",
+		[]string{"direction"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.Calls.Incoming), "incoming")
+			emit(float64(s.Calls.Outgoing), "outgoing")
+		}),
+	family("calls_total", "Attempts to open a call, by result: accepted, no_service, or too_many for incoming calls, and dialed or failed for outgoing ones.",
+		[]string{"result"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.Calls.Accepted), "accepted")
+			emit(float64(s.Calls.NoService), "no_service")
+			emit(float64(s.Calls.TooMany), "too_many")
+			emit(float64(s.Calls.Dialed), "dialed")
+			emit(float64(s.Calls.Failed), "failed")
+		}),
 
 	// Members and replicas.
 	family("members", "Known nodes, including this one, by state.",

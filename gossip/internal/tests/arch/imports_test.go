@@ -59,7 +59,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/logqueue":                {},
 	"gossip/internal/maintenance":             {"gossip/internal/core", "model"},
 	"gossip/internal/metadata":                {"gossip/internal/core", "gossip/transport", "model"},
-	"gossip/internal/metrics":                 {"gossip/engine", "gossip/internal/persist", "gossip/internal/pipeline", "gossip/internal/throttle", "gossip/internal/verify", "gossip/transport", "model"},
+	"gossip/internal/metrics":                 {"gossip/engine", "gossip/internal/calls", "gossip/internal/persist", "gossip/internal/pipeline", "gossip/internal/throttle", "gossip/internal/verify", "gossip/transport", "model"},
 	"gossip/internal/monitor":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "model"},
 	"gossip/internal/persist":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "gossip/store", "gossip/store/disk", "gossip/store/record", "model"},
 	"gossip/internal/pipe":                    {},
