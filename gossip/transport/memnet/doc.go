@@ -40,6 +40,16 @@
 //
 // [Network.Tap] observes every message, and [Network.Inject] delivers a forged or replayed one.
 //
+// # Calls
+//
+// An endpoint is a [transport.Caller], so gossip.Node.Dial and gossip.Node.Listen work. A call is a
+// buffered in-memory connection. Delay, loss, duplication, and bandwidth limits do not apply to calls,
+// and neither [Network.Tap] nor [Network.Counters] sees them.
+//
+// Partitions and crashes do apply. They break the open calls that they affect immediately, like a TCP
+// reset, and discard the unread bytes. New calls fail without waiting. If one end has closed the call or
+// left the network, the other end still reads all of its bytes, followed by io.EOF.
+//
 // # Membership
 //
 // The failure detector is simulated, and loss and delay do not affect it. A reachable node is Alive

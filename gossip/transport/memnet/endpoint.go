@@ -3,32 +3,38 @@ package memnet
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 var (
+	_ transport.Caller = (*Endpoint)(nil)
 	_ transport.Linker = (*Endpoint)(nil)
 	_ transport.Zoner  = (*Endpoint)(nil)
 )
 
-// Endpoint is one node's connection to a [Network]. It implements [transport.Linker] and
-// [transport.Zoner]. All methods are safe for concurrent use.
+// Endpoint is one node's connection to a [Network]. It implements [transport.Caller],
+// [transport.Linker], and [transport.Zoner]. All methods are safe for concurrent use.
 type Endpoint struct {
 	net  *Network
 	name string
 
-	queue chan transport.Packet // written and closed under net.mu
+	queue    chan transport.Packet // written and closed under net.mu
+	handlers sync.WaitGroup        // the goroutines that run handleCall
 
 	// The rest is guarded by net.mu.
 	zone         string
-	wanted       map[string]bool // the peers requested with Link
-	linksChanged chan struct{}   // capacity 1; see Changed
-	views        map[string]view // of all other known nodes
-	changed      chan struct{}   // closed when views change
+	wanted       map[string]bool   // the peers requested with Link
+	linksChanged chan struct{}     // capacity 1; see Changed
+	views        map[string]view   // of all other known nodes
+	changed      chan struct{}     // closed when views change
+	calls        map[*callEnd]bool // the open ends that this endpoint owns
+	handleCall   func(string, net.Conn)
 	dropped      uint64
 	closed       bool
 }
@@ -40,6 +46,7 @@ func newEndpoint(n *Network, name string) *Endpoint {
 		queue:        make(chan transport.Packet, n.cfg.Queue),
 		linksChanged: make(chan struct{}, 1),
 		views:        map[string]view{},
+		calls:        map[*callEnd]bool{},
 		changed:      make(chan struct{}),
 	}
 }
@@ -116,9 +123,10 @@ func (e *Endpoint) Dropped() uint64 {
 
 // Close removes the endpoint from the network. Reachable nodes see it as Left, unless ctx is
 // already done, which simulates a crash. Messages already in the receive queue can still be read.
-// Close always returns nil.
+// Close waits for the function passed to [Endpoint.HandleCalls], and always returns nil.
 func (e *Endpoint) Close(ctx context.Context) error {
 	e.stop(ctx.Err() == nil)
+	e.handlers.Wait()
 	return nil
 }
 
@@ -133,6 +141,7 @@ func (e *Endpoint) stop(leave bool) {
 	e.closed = true
 	delete(n.nodes, e.name)
 	n.updateLinks(e.name)
+	e.endCalls(leave)
 	close(e.queue)
 	e.notifyMembers()
 	now := time.Now()

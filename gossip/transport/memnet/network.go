@@ -128,7 +128,7 @@ func (n *Network) ResetLink(from, to string) {
 
 // Partition splits the network into groups of named nodes that cannot reach each other. Nodes that
 // are not listed form one additional group. The partition replaces any earlier one. It also applies
-// to messages in flight and to nodes that join later.
+// to messages in flight, to open calls, and to nodes that join later.
 func (n *Network) Partition(groups ...[]string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -139,8 +139,9 @@ func (n *Network) Partition(groups ...[]string) {
 		}
 	}
 	n.scheduleRefresh(nil)
-	for name := range n.nodes {
+	for name, e := range n.nodes {
 		n.updateLinks(name)
+		e.cutCalls()
 	}
 }
 
