@@ -14,6 +14,9 @@
 //     signaled, and the name can rejoin in either case.
 //   - If the transport is a [transport.Linker], messages on a link arrive in order, and the link is
 //     reopened after the peer restarts. Order is not checked otherwise.
+//   - If the transport is a [transport.Caller], a call carries bytes intact in both directions, and
+//     supports deadlines and CloseWrite. It ends when either node stops. The bytes of a closed call can
+//     be read even after their writer has left.
 //
 // The suite waits on channels with a timeout. It resends datagrams, because they may be lost.
 // See [Transports] in the manual for the full contract.

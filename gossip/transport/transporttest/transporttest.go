@@ -53,6 +53,7 @@ func Run(t *testing.T, newCluster func(t *testing.T) Cluster) {
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, &suite{newCluster(t)}) })
 	}
+	testCalls(t, newCluster)
 }
 
 func testDelivery(t *testing.T, s *suite) {
