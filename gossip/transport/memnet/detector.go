@@ -8,9 +8,10 @@ import (
 
 // view is one node's belief about another.
 type view struct {
-	state transport.State
-	zone  string
-	since time.Time // when it became unreachable or left; zero while it is reachable
+	state       transport.State
+	zone        string
+	incarnation [16]byte
+	since       time.Time // when it became unreachable or left; zero while it is reachable
 }
 
 // scheduleRefresh calls refreshAll now, and again at each time when an unreachable node can change
@@ -51,7 +52,7 @@ func (e *Endpoint) refresh(name string, now time.Time) {
 	v := old
 	switch {
 	case e.net.nodes[name] != nil && e.net.connected(e.name, name):
-		v = view{state: transport.Alive, zone: e.net.nodes[name].zone}
+		v = view{state: transport.Alive, zone: e.net.nodes[name].zone, incarnation: e.net.nodes[name].incarnation}
 	case !known:
 		return
 	case v.state == transport.Left:
@@ -74,7 +75,7 @@ func (e *Endpoint) refresh(name string, now time.Time) {
 		}
 	}
 	e.views[name] = v
-	if !known || v.state != old.state || v.zone != old.zone {
+	if !known || v.state != old.state || v.zone != old.zone || v.incarnation != old.incarnation {
 		e.notifyMembers()
 	}
 }
@@ -82,7 +83,7 @@ func (e *Endpoint) refresh(name string, now time.Time) {
 // markLeft records in e's view that a node has left. The caller holds e.net.mu.
 func (e *Endpoint) markLeft(name string, now time.Time) {
 	if v, ok := e.views[name]; ok {
-		e.views[name] = view{state: transport.Left, zone: v.zone, since: now}
+		e.views[name] = view{state: transport.Left, zone: v.zone, incarnation: v.incarnation, since: now}
 		e.notifyMembers()
 	}
 }

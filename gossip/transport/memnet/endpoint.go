@@ -2,6 +2,7 @@ package memnet
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"net"
 	"slices"
@@ -21,8 +22,9 @@ var (
 // Endpoint is one node's connection to a [Network]. It implements [transport.Caller],
 // [transport.Linker], and [transport.Zoner]. All methods are safe for concurrent use.
 type Endpoint struct {
-	net  *Network
-	name string
+	net         *Network
+	name        string
+	incarnation [16]byte // see transport.Member
 
 	queue    chan transport.Packet // written and closed under net.mu
 	handlers sync.WaitGroup        // the goroutines that run handleCall
@@ -39,8 +41,15 @@ type Endpoint struct {
 	closed       bool
 }
 
+// newEndpoint returns an endpoint with a new incarnation. The caller holds n.mu.
 func newEndpoint(n *Network, name string) *Endpoint {
+	// The incarnation is not random, so that runs repeat. The time sets it apart from those of other networks.
+	var incarnation [16]byte
+	n.joins++
+	binary.BigEndian.PutUint64(incarnation[:], uint64(time.Now().UnixNano()))
+	binary.BigEndian.PutUint64(incarnation[8:], n.joins)
 	return &Endpoint{
+		incarnation:  incarnation,
 		net:          n,
 		name:         name,
 		queue:        make(chan transport.Packet, n.cfg.Queue),
@@ -92,9 +101,9 @@ func (e *Endpoint) Members() ([]transport.Member, <-chan struct{}) {
 		return nil, e.changed
 	}
 	list := make([]transport.Member, 0, len(e.views)+1)
-	list = append(list, transport.Member{Name: e.name, Addr: addr(e.name), State: transport.Alive, Self: true, Zone: e.zone})
+	list = append(list, transport.Member{Name: e.name, Addr: addr(e.name), State: transport.Alive, Self: true, Zone: e.zone, Incarnation: e.incarnation})
 	for name, v := range e.views {
-		list = append(list, transport.Member{Name: name, Addr: addr(name), State: v.state, Zone: v.zone})
+		list = append(list, transport.Member{Name: name, Addr: addr(name), State: v.state, Zone: v.zone, Incarnation: v.incarnation})
 	}
 	slices.SortFunc(list, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	return list, e.changed

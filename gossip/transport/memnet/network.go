@@ -21,6 +21,7 @@ type Network struct {
 	mu         sync.Mutex
 	idle       *sync.Cond                 // signaled when firing decreases
 	nodes      map[string]*Endpoint       // the open endpoints
+	joins      uint64                     // the number of endpoints ever created
 	group      map[string]int             // each node's side of the partition; the default is 0
 	faults     Faults                     // the default faults
 	overrides  map[direction]Faults       // set by SetLink

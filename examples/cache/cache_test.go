@@ -1,0 +1,280 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+)
+
+// TestMain turns the test binary into the cache if a test has started it as one.
+func TestMain(m *testing.M) {
+	if os.Getenv("CACHE_TEST_PROCESS") == "" {
+		os.Exit(m.Run())
+	}
+	go func() { // the input ends if the test dies
+		io.Copy(io.Discard, os.Stdin)
+		os.Exit(1)
+	}()
+	main()
+}
+
+// An origin is a server that counts the loads of each page.
+type origin struct {
+	*httptest.Server
+	mu    sync.Mutex
+	loads map[string]int
+}
+
+func startOrigin(t *testing.T) *origin {
+	o := &origin{loads: map[string]int{}}
+	o.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		o.mu.Lock()
+		o.loads[r.RequestURI]++
+		o.mu.Unlock()
+		switch r.URL.Path {
+		case "/missing":
+			http.NotFound(w, r)
+		case "/huge":
+			w.Write(make([]byte, maxBytes+1))
+		default:
+			fmt.Fprint(w, "page ", r.RequestURI)
+		}
+	}))
+	t.Cleanup(o.Close)
+	return o
+}
+
+func (o *origin) loadsOf(key string) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.loads[key]
+}
+
+// A process is a running cache.
+type process struct {
+	name, gossip, http string
+	cmd                *exec.Cmd
+	log                bytes.Buffer // may be read once the process has ended
+}
+
+// start starts a cache on free ports, and waits until it serves.
+func start(t *testing.T, o *origin, name string, seeds ...*process) *process {
+	t.Helper()
+	var join []string
+	for _, s := range seeds {
+		join = append(join, s.gossip)
+	}
+	p := &process{name: name}
+	p.cmd = exec.Command(os.Args[0], "-name", name, "-origin", o.URL, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
+	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), "CACHE_TEST_PROCESS=1", "GORACE=atexit_sleep_ms=0"), &p.log
+	out, err := p.cmd.StdoutPipe()
+	if err == nil {
+		_, err = p.cmd.StdinPipe()
+	}
+	if err == nil {
+		err = p.cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if p.stop(syscall.SIGKILL); t.Failed() {
+			t.Logf("log of %s:\n%s", name, &p.log)
+		}
+	})
+	line, _ := bufio.NewReader(out).ReadString('\n')
+	if _, err := fmt.Sscanf(line, "serving name="+name+" gossip=%s http=%s", &p.gossip, &p.http); err != nil {
+		t.Fatalf("%s prints %q: %v", name, line, err)
+	}
+	return p
+}
+
+func (p *process) stop(signal os.Signal) error {
+	p.cmd.Process.Signal(signal)
+	return p.cmd.Wait()
+}
+
+var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}, Timeout: gossiptest.Timeout}
+
+// get requests a page, checks it, and returns the name of the node that served it.
+func (p *process) get(key string) (servedBy string, err error) {
+	resp, err := client.Get("http://" + p.http + key)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK || string(body) != "page "+key {
+		return "", fmt.Errorf("GET %s at %s: %s %q (error: %v)", key, p.name, resp.Status, body, err)
+	}
+	return resp.Header.Get("Served-By"), nil
+}
+
+// awaitOwners waits until each process forwards requests to all of them, and to no others.
+func awaitOwners(t *testing.T, all ...*process) {
+	t.Helper()
+	for _, p := range all {
+		gossiptest.Eventually(t, p.name+" uses all owners", func() bool {
+			owners := map[string]bool{}
+			for i := range 30 {
+				name, err := p.get(fmt.Sprint("/probe/", i))
+				if err != nil {
+					t.Fatal(err)
+				}
+				owners[name] = true
+			}
+			return len(owners) == len(all) && !slices.ContainsFunc(all, func(p *process) bool { return !owners[p.name] })
+		})
+	}
+}
+
+// startCluster starts three caches. Not all of their names are valid host names.
+func startCluster(t *testing.T, o *origin) []*process {
+	a := start(t, o, "a")
+	all := []*process{a, start(t, o, "B:2", a), start(t, o, "c/3", a)}
+	awaitOwners(t, all...)
+	return all
+}
+
+// A balancer spreads requests over the processes in service, and never retries one.
+type balancer struct {
+	mu        sync.RWMutex // held for reading during a request
+	inService []*process
+	requests  atomic.Int64
+}
+
+func (b *balancer) use(processes ...*process) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.inService = slices.Clone(processes)
+}
+
+// run sends requests until the returned function is called.
+func (b *balancer) run(t *testing.T) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	for range 8 {
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				b.mu.RLock()
+				i := int(b.requests.Add(1))
+				_, err := b.inService[i%len(b.inService)].get(fmt.Sprint("/load/", i%997))
+				b.mu.RUnlock()
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	stop = func() {
+		cancel()
+		clients.Wait()
+	}
+	t.Cleanup(stop)
+	return stop
+}
+
+// awaitRequests waits for some more requests.
+func (b *balancer) awaitRequests(t *testing.T) {
+	t.Helper()
+	want := b.requests.Load() + 200
+	gossiptest.Eventually(t, "more requests are made", func() bool { return t.Failed() || b.requests.Load() >= want })
+}
+
+func TestLoadsOnce(t *testing.T) {
+	o := startOrigin(t)
+	all := startCluster(t, o)
+	for i := range 10 {
+		key := fmt.Sprintf("/a%%20page?n=%d", i)
+		var requests sync.WaitGroup
+		for j := range 24 {
+			requests.Go(func() {
+				if _, err := all[j%3].get(key); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if requests.Wait(); o.loadsOf(key) != 1 {
+			t.Errorf("%s was loaded %d times, want 1", key, o.loadsOf(key))
+		}
+	}
+	for key, want := range map[string]string{"/missing": "404 Not Found", "/huge": "is larger than"} {
+		for i, p := range all {
+			if _, err := p.get(key); err == nil || !strings.Contains(err.Error(), want) || o.loadsOf(key) != i+1 {
+				t.Errorf("request %d for %s: error %v after %d loads, want %q and a load for each request", i+1, key, err, o.loadsOf(key), want)
+			}
+		}
+	}
+}
+
+func TestRollingRestart(t *testing.T) {
+	o := startOrigin(t)
+	all := startCluster(t, o)
+	b := &balancer{inService: slices.Clone(all)}
+	stop := b.run(t)
+	for i, old := range all {
+		b.awaitRequests(t)
+		others := slices.Delete(slices.Clone(all), i, i+1)
+		b.use(others...)
+		if err := old.stop(syscall.SIGTERM); err != nil {
+			t.Fatalf("%s ends with %v", old.name, err)
+		}
+		b.awaitRequests(t)
+		all[i] = start(t, o, old.name, others...)
+		b.use(all...)
+		awaitOwners(t, all...)
+	}
+	stop()
+	t.Logf("%d requests", b.requests.Load())
+
+	// The whole cluster can stop at once, too.
+	var stops sync.WaitGroup
+	for _, p := range all {
+		stops.Go(func() {
+			if err := p.stop(syscall.SIGTERM); err != nil {
+				t.Errorf("%s ends with %v", p.name, err)
+			}
+		})
+	}
+	stops.Wait()
+}
+
+// Requests go to the next owner at once, without waiting for the failure detector.
+func TestKilledOwner(t *testing.T) {
+	all := startCluster(t, startOrigin(t))
+	survivors, killed := all[:2], all[2]
+	b := &balancer{inService: survivors}
+	b.run(t)
+	before := map[string]string{}
+	for i := range 30 {
+		key := fmt.Sprint("/probe/", i)
+		before[key], _ = all[0].get(key)
+	}
+	b.awaitRequests(t)
+	killed.stop(syscall.SIGKILL)
+	for key, old := range before {
+		first, err1 := survivors[0].get(key)
+		second, err2 := survivors[1].get(key)
+		if err1 != nil || err2 != nil || first != second || first == "" || (first == old) == (old == killed.name) {
+			t.Errorf("%s was served by %s, and now by %q (%v) and %q (%v); want one survivor, the same as before if possible", key, old, first, err1, second, err2)
+		}
+	}
+	b.awaitRequests(t)
+}
