@@ -131,6 +131,8 @@ var thirdParty = map[string][]string{
 	"github.com/vmihailenco/tagparser/v2": {"model/internal/value"},
 	"github.com/zeebo/xxh3":               {"gossip", "gossip/engine/internal/updates"},
 	"github.com/coder/websocket":          {"examples/board"},
+	"github.com/hashicorp/golang-lru":     {"examples/cache"},
+	"golang.org/x/net":                    {},
 	"golang.org/x/term":                   {"examples/..."},
 	"gonum.org/v1/plot":                   {"bench/internal/paper"},
 	"golang.org/x/time":                   {"gossip/internal/throttle", "examples/kv/..."},
