@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -158,7 +159,7 @@ func (c *cluster) start(m *machine) *node {
 		cfg.Sync = gossip.SyncNever
 	}
 	if c.metadata {
-		cfg.Metadata = []byte(m.name)
+		cfg.Metadata, cfg.Tags = []byte(m.name), map[string]string{"start": strconv.Itoa(len(c.nodes))}
 	}
 	n := &node{machine: m, history: c.history, report: c.report, attached: map[*space]*attachment{}}
 	m.latest = n

@@ -3,6 +3,7 @@ package random
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -215,11 +216,12 @@ func (c *cluster) uncollected() string {
 }
 
 // checkMembers checks that all nodes list the running nodes as owners, in the same order and with
-// their metadata.
+// the metadata and tags that they were started with.
 func (c *cluster) checkMembers() {
 	const key = "any key"
 	same := func(a, b gossip.Member) bool {
-		return a.Name == b.Name && (!c.metadata || string(a.Metadata) == a.Name)
+		start := slices.IndexFunc(c.nodes, func(n *node) bool { return n.machine.name == a.Name && n.machine.latest == n })
+		return a.Name == b.Name && (!c.metadata || string(a.Metadata) == a.Name && a.Tags["start"] == strconv.Itoa(start))
 	}
 	want := c.running[0].OwnersAcrossZones(key, len(c.machines))
 	for _, n := range c.running {
