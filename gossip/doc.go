@@ -50,6 +50,7 @@
 //   - [Consistency]: reads, confirmed writes, deletes, clocks, and expiry.
 //   - [Guarantees]: what is promised, and the known exceptions.
 //   - [Membership]: joining, leaving, restarts, node names, and key ownership.
+//   - [Services]: requests between members, with [Node.Listen], [Node.Dial], and [Node.ReadyOwners].
 //   - [Streams]: replication over any io.ReadWriter, with [Node.Sync].
 //   - [Persistence], [Security], and [Monitoring]: running a cluster in production.
 //   - [Errors] and [Limits]: reference tables.
@@ -59,6 +60,7 @@
 // [Consistency]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/consistency.md
 // [Guarantees]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/guarantees.md
 // [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
+// [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md
 // [Streams]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/streams.md
 // [Persistence]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md
 // [Security]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/security.md
