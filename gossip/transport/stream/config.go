@@ -68,6 +68,11 @@ type Config struct {
 	// the same rules as Deliver. Otherwise a packet is a protocol error.
 	DeliverPacket func(peer string, packet []byte)
 
+	// HandleCall, if set, receives each call that a peer opens with [Links.Call], and takes ownership of
+	// conn. It runs on its own goroutine. It must return soon after the call has ended, because Close
+	// waits for it. If it is nil, calls are closed.
+	HandleCall func(peer string, conn net.Conn)
+
 	// IsMember, if set, reports whether a peer is a known member. When MaxLinks is reached, links
 	// to non-members are evicted first. It is called under a lock from various goroutines, and must
 	// not block or call methods of [Links].
@@ -97,7 +102,7 @@ type Config struct {
 	// or is rejected if none is idle. The default is 512.
 	MaxLinks int
 
-	// MaxPending limits the number of incoming connections that are still in the handshake. At the
+	// MaxPending limits the number of incoming links that are still in the handshake. At the
 	// limit, the oldest one is closed. The default is 64.
 	MaxPending int
 

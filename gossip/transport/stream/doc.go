@@ -28,6 +28,9 @@
 // connection breaks, the messages in flight are lost, and queued messages use the next connection.
 // If the peer cannot be reached, its queue is dropped.
 //
+// A call is a separate connection that carries the program's own bytes, after the same handshake. See
+// [Links.Call]. Incoming calls begin with the byte [FirstCall], and go to [Links.ServeCall].
+//
 // With Config.Key or Config.TLS, both ends authenticate and traffic is encrypted. With neither,
 // anyone who can connect can use any name, and messages are sent in plaintext.
 //

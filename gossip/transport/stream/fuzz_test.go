@@ -49,10 +49,10 @@ func FuzzAccept(f *testing.F) {
 	f.Add(append(append([]byte{First, version, keyMode}, make([]byte, nonceBytes)...), 0, 0, 0, 16, 1, 2, 3))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, l := range []*Links{plain, sealed} {
-			if c, err := l.acceptHandshake(newScriptedConn(b)); err == nil {
+			if c, err := l.newHandshake(newScriptedConn(b), false).accept(); err == nil {
 				t.Errorf("acceptHandshake accepted the input as peer %q", c.peer)
 			}
-			if c, err := l.dialHandshake(newScriptedConn(b), "a"); err == nil {
+			if c, err := l.newHandshake(newScriptedConn(b), true).dial("a"); err == nil {
 				t.Errorf("dialHandshake accepted the input as peer %q", c.peer)
 			}
 		}

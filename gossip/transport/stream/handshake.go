@@ -20,6 +20,10 @@ import (
 // protocols can share a port.
 const First byte = 0xB5
 
+// FirstCall is the first byte that the dialer of a call sends, in place of [First]. It lets the acceptor
+// keep calls apart from links before it spends anything on them.
+const FirstCall byte = 0xB6
+
 const (
 	version         = 1
 	plainMode       = 0
@@ -72,14 +76,22 @@ type hello struct {
 	cluster, from, to string
 	instance          instance
 	echo              nonce
+	call              bool // the dialer opens a call; unlike FirstCall, this is authenticated
 }
 
+// callMark ends the hello of the dialer of a call.
+const callMark = 1
+
 func (h hello) encode() []byte {
-	b := make([]byte, 0, 3+len(h.cluster)+len(h.from)+len(h.to)+len(h.instance)+len(h.echo))
+	b := make([]byte, 0, 4+len(h.cluster)+len(h.from)+len(h.to)+len(h.instance)+len(h.echo))
 	for _, s := range []string{h.cluster, h.from, h.to} {
 		b = append(append(b, byte(len(s))), s...)
 	}
-	return append(append(b, h.instance[:]...), h.echo[:]...)
+	b = append(append(b, h.instance[:]...), h.echo[:]...)
+	if h.call {
+		b = append(b, callMark)
+	}
+	return b
 }
 
 func decodeHello(b []byte) (h hello, ok bool) {
@@ -89,7 +101,9 @@ func decodeHello(b []byte) (h hello, ok bool) {
 		}
 		*s, b = string(b[1:1+b[0]]), b[1+b[0]:]
 	}
-	if len(b) != len(h.instance)+len(h.echo) || h.from == "" || len(h.from) > maxName || len(h.to) > maxName {
+	size := len(h.instance) + len(h.echo)
+	h.call = len(b) == size+1 && b[size] == callMark
+	if len(b) != size && !h.call || h.from == "" || len(h.from) > maxName || len(h.to) > maxName {
 		return hello{}, false
 	}
 	copy(h.instance[:], b)
@@ -99,12 +113,13 @@ func decodeHello(b []byte) (h hello, ok bool) {
 
 // handshake is the state of one end during a handshake.
 type handshake struct {
-	ctx          context.Context // of Links
+	ctx          context.Context // for the callbacks of Config.TLS
 	cfg          *Config
 	keys         keyList
 	self         instance
 	mine, theirs nonce
 	conn         *conn
+	call         bool // the connection is a call, not a link
 }
 
 // noMode means that the two ends have no mode in common.
@@ -130,25 +145,36 @@ func (hs *handshake) chooseMode(theirs byte) byte {
 	return noMode
 }
 
+// newHandshake prepares the handshake of a link.
 func (l *Links) newHandshake(raw net.Conn, dialed bool) *handshake {
-	c := &conn{Conn: raw, dialed: dialed, timeout: l.cfg.Timeout, in: bufio.NewReaderSize(raw, readBuffer)}
-	limit := time.Now().Add(l.cfg.Timeout)
-	c.readEnd.Store(limit.UnixNano())
-	_ = raw.SetDeadline(limit)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return &handshake{ctx: l.ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
+	return l.handshakeOn(l.ctx, &conn{Conn: raw, dialed: dialed, in: bufio.NewReaderSize(raw, readBuffer)})
 }
 
-// dialHandshake runs the dialer's side of a handshake. The other end must be peer.
-func (l *Links) dialHandshake(raw net.Conn, peer string) (*conn, error) {
-	hs := l.newHandshake(raw, true)
+// newCallHandshake prepares the handshake of a call.
+func (l *Links) newCallHandshake(ctx context.Context, raw net.Conn, dialed bool) *handshake {
+	hs := l.handshakeOn(ctx, &conn{Conn: raw, dialed: dialed, in: bufio.NewReaderSize(raw, callReadBuffer)})
+	hs.call = true
+	return hs
+}
+
+func (l *Links) handshakeOn(ctx context.Context, c *conn) *handshake {
+	c.timeout = l.cfg.Timeout
+	limit := time.Now().Add(l.cfg.Timeout)
+	c.readEnd.Store(limit.UnixNano())
+	_ = c.SetDeadline(limit)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return &handshake{ctx: ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
+}
+
+// dial runs the dialer's side of a handshake. The other end must be peer.
+func (hs *handshake) dial(peer string) (*conn, error) {
 	sealed, err := hs.requestHello()
 	if err != nil {
 		return nil, err
 	}
 	h, err := hs.openHello(sealed)
-	if err == nil && !l.isExpected(peer, h) {
+	if err == nil && !hs.isExpected(peer, h) {
 		return nil, errWrongPeer // send no hello, so that it cannot mistake this node for its own peer
 	}
 	hs.sendHello(peer) // even after an error, so that both ends learn the cause
@@ -158,18 +184,18 @@ func (l *Links) dialHandshake(raw net.Conn, peer string) (*conn, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case h.from != peer || h.to != "":
+	case h.from != peer || h.to != "" || h.call:
 		return nil, errWrongPeer
 	}
 	return hs.finish(h)
 }
 
 // isExpected reports whether a hello can come from the peer that was dialed.
-func (l *Links) isExpected(peer string, h hello) bool {
-	if l.cfg.Expect == nil {
+func (hs *handshake) isExpected(peer string, h hello) bool {
+	if hs.cfg.Expect == nil {
 		return true
 	}
-	want, ok := l.cfg.Expect(peer)
+	want, ok := hs.cfg.Expect(peer)
 	return !ok || h.instance == want
 }
 
@@ -218,9 +244,8 @@ func (hs *handshake) requestHello() ([]byte, error) {
 	return sealed, truncatedAsMalformed(err)
 }
 
-// acceptHandshake runs the acceptor's side of a handshake.
-func (l *Links) acceptHandshake(raw net.Conn) (*conn, error) {
-	hs := l.newHandshake(raw, false)
+// accept runs the acceptor's side of a handshake.
+func (hs *handshake) accept() (*conn, error) {
 	mode, err := hs.readPreface()
 	if err != nil {
 		return nil, err
@@ -243,9 +268,11 @@ func (l *Links) acceptHandshake(raw net.Conn) (*conn, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case h.to != l.cfg.Name:
+	case h.call != hs.call:
+		return nil, errMalformed
+	case h.to != hs.cfg.Name:
 		return nil, errWrongPeer
-	case h.from == l.cfg.Name:
+	case h.from == hs.cfg.Name:
 		return nil, errSelf
 	}
 	return hs.finish(h)
@@ -279,8 +306,16 @@ func (hs *handshake) mismatch(theirs byte) error {
 	return ErrKey
 }
 
+// first returns the first byte that the dialer or the acceptor sends.
+func (hs *handshake) first(ofDialer bool) byte {
+	if hs.call && ofDialer {
+		return FirstCall
+	}
+	return First
+}
+
 func (hs *handshake) sendPreface(mode byte) {
-	hs.conn.buf = append(append(hs.conn.buf, First, version, mode), hs.mine[:]...)
+	hs.conn.buf = append(append(hs.conn.buf, hs.first(hs.conn.dialed), version, mode), hs.mine[:]...)
 }
 
 func (hs *handshake) readPreface() (mode byte, err error) {
@@ -288,7 +323,7 @@ func (hs *handshake) readPreface() (mode byte, err error) {
 	if _, err := io.ReadFull(hs.conn.in, b[:]); err != nil {
 		return 0, err
 	}
-	if b[0] != First || b[1] != version || b[2] > certificateMode {
+	if b[0] != hs.first(!hs.conn.dialed) || b[1] != version || b[2] > certificateMode {
 		return 0, errMalformed
 	}
 	hs.theirs = nonce(b[3:])
@@ -306,7 +341,7 @@ func (hs *handshake) deriveCiphers(key []byte, dialer, acceptor nonce, out, in s
 }
 
 func (hs *handshake) sendHello(to string) {
-	hs.conn.appendFrame(hello{hs.cfg.Cluster, cmp.Or(hs.cfg.claimedName, hs.cfg.Name), to, hs.self, hs.theirs}.encode())
+	hs.conn.appendFrame(hello{hs.cfg.Cluster, cmp.Or(hs.cfg.claimedName, hs.cfg.Name), to, hs.self, hs.theirs, hs.call && hs.conn.dialed}.encode())
 }
 
 // openHello decrypts and checks the acceptor's hello. The acceptor chose the key, so it tries each

@@ -83,7 +83,7 @@ func (l *Links) attempt(k *link) error {
 	if !l.track(raw) {
 		return l.ctx.Err()
 	}
-	c, err := l.dialHandshake(raw, k.peer)
+	c, err := l.newHandshake(raw, true).dial(k.peer)
 	if err != nil {
 		l.failHandshake(raw, err)
 		return err
@@ -93,7 +93,7 @@ func (l *Links) attempt(k *link) error {
 	return nil
 }
 
-// track registers an outgoing connection. If l is closed, it closes raw and returns false.
+// track registers a call or an outgoing link. If l is closed, it closes raw and returns false.
 func (l *Links) track(raw net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -205,7 +205,9 @@ func (l *Links) attach(c *conn) {
 	k.wakeWriter()
 	ctx, cancel := context.WithCancel(l.ctx)
 	c.stopGuard = cancel
-	l.wg.Go(func() { l.guard(ctx, c) })
+	l.wg.Go(func() {
+		l.guard(ctx, c, func(reason error) { l.revoke(c, reason) }, func() { _ = c.Close() }) // the reader cleans up
+	})
 	l.wg.Go(func() { l.read(c) })
 }
 
@@ -251,10 +253,10 @@ func (l *Links) read(c *conn) {
 // drainTimeout is how long a connection may drain once the peer's credentials have been refused.
 const drainTimeout = 10 * time.Second
 
-// guard verifies the peer's credentials periodically until ctx is done, and ends the connection if
-// they fail. The connection is drained first, so a peer that has new credentials loses no messages.
-func (l *Links) guard(ctx context.Context, c *conn) {
-	lease := time.AfterFunc(secure.Lease, func() { _ = c.Close() }) // the reader cleans up
+// guard verifies the peer's credentials periodically until ctx is done. If they fail, it calls revoke.
+// It calls expire if the connection outlives that by drainTimeout, or if a verification hangs.
+func (l *Links) guard(ctx context.Context, c *conn, revoke func(reason error), expire func()) {
+	lease := time.AfterFunc(secure.Lease, expire)
 	defer lease.Stop()
 	ticker := time.NewTicker(min(secure.RecheckInterval, l.cfg.Timeout/4))
 	defer ticker.Stop()
@@ -266,7 +268,7 @@ func (l *Links) guard(ctx context.Context, c *conn) {
 		}
 		if err := l.verify(ctx, c); err != nil {
 			lease.Reset(drainTimeout)
-			l.revoke(c, err)
+			revoke(err)
 			<-ctx.Done()
 			return
 		}
@@ -290,8 +292,9 @@ func (l *Links) verify(ctx context.Context, c *conn) error {
 	return nil
 }
 
-// revoke stops writing to a connection. It does not count a rejection: the peer may have renewed its
-// certificate, which the next handshake shows.
+// revoke stops writing to a link's connection, and lets it drain, so a peer that has new credentials
+// loses no messages. It does not count a rejection: the peer may have renewed its certificate, which
+// the next handshake shows.
 func (l *Links) revoke(c *conn, reason error) {
 	c.revoked.Store(true)
 	l.mu.Lock()

@@ -29,6 +29,7 @@ type Links struct {
 	wg     sync.WaitGroup // all goroutines
 	dials  chan struct{}  // has an element for each dial in flight, except those of kept links
 
+	calls      callTable
 	compressor *compressor
 	pool       bufferPool
 	headerFunc atomic.Pointer[transport.HeaderFunc]
@@ -146,7 +147,7 @@ func (l *Links) Serve(raw net.Conn) {
 	l.conns[raw] = l.arrived
 	l.pending++
 	l.wg.Go(func() {
-		c, err := l.acceptHandshake(raw)
+		c, err := l.newHandshake(raw, false).accept()
 		l.endPending(raw)
 		if err != nil {
 			l.failHandshake(raw, err)
@@ -194,9 +195,9 @@ func (l *Links) Flush(ctx context.Context, wanted func(peer string) bool) {
 	}
 }
 
-// Close closes all connections immediately and discards queued messages. It waits for running
-// callbacks and encode functions to return, however long they take. It also waits up to one second
-// for Config.Logger to handle the remaining records.
+// Close closes all connections immediately, including calls, and discards queued messages. It waits
+// for running callbacks and encode functions to return, however long they take. It also waits up to
+// one second for Config.Logger to handle the remaining records.
 //
 // After Close returns, no callback runs, nothing is logged, and no message is retained. Close may
 // be called more than once.

@@ -29,7 +29,7 @@ func TestValidate(t *testing.T) {
 
 func TestHello(t *testing.T) {
 	check := func(cluster, from, to string, i instance, n nonce) bool {
-		h := hello{cluster[:min(len(cluster), maxCluster)], "x" + from[:min(len(from), maxName-1)], to[:min(len(to), maxName)], i, n}
+		h := hello{cluster[:min(len(cluster), maxCluster)], "x" + from[:min(len(from), maxName-1)], to[:min(len(to), maxName)], i, n, false}
 		b := h.encode()
 		got, ok := decodeHello(b)
 		if !ok || got != h || len(b) > maxHello {

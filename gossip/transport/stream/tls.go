@@ -28,7 +28,7 @@ type recordConn struct {
 	in io.Reader // reads from Conn
 
 	mu       sync.Mutex // the reading side of TLS may also write
-	buffered bool       // collect writes in out; false during the handshake
+	buffered bool       // collect writes in out; false during the TLS handshake, and in a call
 	out      []byte
 }
 
@@ -56,6 +56,13 @@ func (t *tunnel) encrypt(frames []byte) ([]byte, error) {
 	return sealed, err
 }
 
+// writeThrough makes writes to the tunnel go straight to the connection.
+func (t *tunnel) writeThrough() {
+	t.records.mu.Lock()
+	defer t.records.mu.Unlock()
+	t.records.buffered, t.records.out = false, nil
+}
+
 // startTLS runs a TLS handshake. All later traffic goes through the tunnel.
 func (c *conn) startTLS(cfg *tls.Config, role secure.Role) error {
 	w := &recordConn{Conn: c.Conn, in: c.in}
@@ -67,7 +74,7 @@ func (c *conn) startTLS(cfg *tls.Config, role secure.Role) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.buffered = true
-	c.tunnel, c.in = &tunnel{t, w}, bufio.NewReaderSize(t, readBuffer)
+	c.tunnel, c.in = &tunnel{t, w}, bufio.NewReaderSize(t, c.in.Size())
 	return nil
 }
 

@@ -127,8 +127,8 @@ type Config struct {
 	// default is 10,000.
 	MaxMembers int
 
-	// MaxConns limits the number of incoming connections other than links. At the limit, the oldest
-	// one is closed. The default is 512.
+	// MaxConns limits the number of incoming connections other than links and calls. At the limit, the
+	// oldest one is closed. The default is 512.
 	MaxConns int
 
 	// MaxLinks limits the number of peers with a link. At the limit, a new link evicts an idle one,

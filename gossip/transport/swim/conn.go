@@ -16,7 +16,7 @@ import (
 type conn struct {
 	net.Conn
 	table       *connTable
-	seq         uint64 // arrival order; 0 for outgoing connections and links; guarded by table.mu
+	seq         uint64 // arrival order; 0 for outgoing connections, links, and calls; guarded by table.mu
 	buffered    int    // bytes reserved for an incoming membership message; guarded by table.mu
 	peeked      []byte // read by peek, and not yet by Read
 	once        sync.Once
@@ -61,6 +61,14 @@ func (c *conn) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
+// SetLinger is like that of [net.TCPConn].
+func (c *conn) SetLinger(sec int) error {
+	if tcp, ok := c.Conn.(interface{ SetLinger(sec int) error }); ok {
+		return tcp.SetLinger(sec)
+	}
+	return errors.ErrUnsupported
+}
+
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
@@ -95,7 +103,7 @@ var errBuffered = errors.New("incoming membership messages exceed their memory l
 // connTable tracks all open TCP connections. It limits the number of incoming ones, and the memory
 // that their messages use.
 type connTable struct {
-	maxConns int // incoming connections other than links
+	maxConns int // incoming connections other than links and calls
 	count    *stats.Counters
 
 	mu       sync.Mutex
@@ -107,7 +115,7 @@ type connTable struct {
 
 // track adds raw to the table. A non-nil done marks the connection as incoming. If there are too
 // many of those, track closes the oldest. That one is almost certainly idle, because the others
-// last only milliseconds or become links.
+// last only milliseconds or become links or calls.
 func (t *connTable) track(raw net.Conn, done func()) *conn {
 	c := &conn{Conn: raw, table: t, done: done}
 	t.mu.Lock()

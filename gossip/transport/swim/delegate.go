@@ -91,6 +91,9 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) {
 		}
 		if old, ok := t.roster.Join(n, mlwire.Revision(t.list.Load(), n.Name)); ok {
 			t.release(&old.Node)
+			if old.State != transport.Left {
+				t.links.EndCalls(n.Name, meta.IDOf(old.Node.Meta), errMemberReplaced)
+			}
 		}
 	})
 }
@@ -108,6 +111,9 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 		}
 		t.roster.Fail(n)
 		t.release(n)
+		if _, ok := t.roster.Find(n.Name); ok { // a member that leaves closes its calls itself
+			t.links.EndCalls(n.Name, meta.IDOf(n.Meta), errMemberFailed)
+		}
 		t.joiner.peerGone()
 	})
 }

@@ -23,7 +23,7 @@ const maxStream = 16 << 20
 func (t *Transport) newLinks() (*stream.Links, error) {
 	return stream.New(stream.Config{
 		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expectedInstance,
-		Dial: t.dialLink, Deliver: t.deliver, DeliverPacket: t.deliverPacket, IsMember: t.isMember, IsCut: t.isCut,
+		Dial: t.dialLink, Deliver: t.deliver, DeliverPacket: t.deliverPacket, IsMember: t.isMember, IsCut: t.isCut, HandleCall: t.handleCall,
 		MaxMessage: maxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
 		OnDial:   func(name string, err error) { t.diagnosis.dials.record(name, err) },
 		MaxLinks: t.cfg.MaxLinks, Timeout: t.cfg.TCPTimeout, Logger: t.cfg.Logger,

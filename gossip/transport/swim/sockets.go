@@ -154,14 +154,14 @@ func (s *sockets) attach(peers *roster.Roster, d *delegate) {
 	s.roster, s.withRouter, s.withScreen, s.onMessage = peers, d.withRouter, d.withScreen, d.hear
 }
 
-// run starts reading. It passes link connections to serve, and all other connections and packets to
-// memberlist.
-func (s *sockets) run(serve func(net.Conn)) {
+// run starts reading. It passes links to serve, calls to serveCall, and all other connections and
+// packets to memberlist.
+func (s *sockets) run(serve, serveCall func(net.Conn)) {
 	if s.sessions != nil {
 		s.wg.Go(s.sessions.Run)
 	}
 	s.wg.Go(s.readPackets)
-	s.wg.Go(func() { s.accept(serve) })
+	s.wg.Go(func() { s.accept(serve, serveCall) })
 }
 
 // readPackets passes valid UDP packets to memberlist, each in its own buffer.
@@ -212,7 +212,7 @@ func (s *sockets) admit(msg []byte, from netip.AddrPort) {
 	}
 }
 
-func (s *sockets) accept(serve func(net.Conn)) {
+func (s *sockets) accept(serve, serveCall func(net.Conn)) {
 	for {
 		raw, err := s.tcp.Accept()
 		if s.ctx.Err() != nil {
@@ -227,14 +227,14 @@ func (s *sockets) accept(serve func(net.Conn)) {
 		}
 		s.wg.Add(1)
 		c := s.conns.track(raw, s.wg.Done)
-		s.wg.Go(func() { s.dispatch(c, serve) })
+		s.wg.Go(func() { s.dispatch(c, serve, serveCall) })
 	}
 }
 
-// dispatch passes an incoming connection to serve or to memberlist, depending on its first byte. A
-// connection that is closed before any data is not counted: it comes from a health check or from a
-// node that is stopping.
-func (s *sockets) dispatch(c *conn, serve func(net.Conn)) {
+// dispatch passes an incoming connection to serve, serveCall, or memberlist, depending on its first
+// byte. A connection that is closed before any data is not counted: it comes from a health check or
+// from a node that is stopping.
+func (s *sockets) dispatch(c *conn, serve, serveCall func(net.Conn)) {
 	_ = c.SetDeadline(time.Now().Add(s.timeout))
 	first, err := c.peek()
 	switch {
@@ -246,6 +246,9 @@ func (s *sockets) dispatch(c *conn, serve func(net.Conn)) {
 	case first == stream.First:
 		c.pin()
 		serve(c)
+	case first == stream.FirstCall:
+		c.pin()
+		serveCall(c)
 	default:
 		x := &exchange{s: s, conn: c}
 		if first == tlsFirst && s.tls != nil {

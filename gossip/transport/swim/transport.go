@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,7 @@ var (
 	_ transport.ReadyMarker      = (*Transport)(nil)
 	_ transport.Joiner           = (*Transport)(nil)
 	_ transport.HeaderCompressor = (*Transport)(nil)
+	_ transport.Caller           = (*Transport)(nil)
 	_ transport.Zoner            = (*Transport)(nil)
 )
 
@@ -67,6 +69,7 @@ type Transport struct {
 	links     *stream.Links
 	free      func(msg []byte) // links.Free, bound once to avoid an allocation per message
 	oversized sync.Once        // logs the first incoming message that exceeds MaxStream
+	onCall    atomic.Pointer[func(member string, conn net.Conn)]
 
 	ctx     context.Context // canceled when Close begins
 	cancel  context.CancelFunc
@@ -145,7 +148,7 @@ func (t *Transport) start(ctx context.Context) error {
 	}
 	t.list.Store(list)
 	t.publisher.start()
-	t.socks.run(t.links.Serve)
+	t.socks.run(t.links.Serve, t.links.ServeCall)
 	t.wg.Go(func() { t.outbox.run(t.stopped) })
 	t.wg.Go(t.sweep)
 	t.wg.Go(t.router.run)
@@ -179,7 +182,7 @@ func (t *Transport) newComponents() {
 	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, maxSuspicion)
 	t.publisher = &publisher{
 		list: &t.list, announcing: make(chan struct{}, 1),
-		details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy, Tracks: !cfg.hooks.Legacy},
+		details: meta.Details{Zone: cfg.Zone, Routes: !cfg.hooks.Legacy, Tracks: !cfg.hooks.Legacy, Calls: !cfg.hooks.Legacy},
 	}
 	t.router = &router{
 		ctx: t.ctx, name: cfg.Name, roster: t.roster, links: t.links, socks: t.socks, publisher: t.publisher,

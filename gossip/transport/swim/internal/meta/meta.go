@@ -93,6 +93,7 @@ type Details struct {
 	Relays   []string // if the node cannot be dialed, the peers to which it keeps links
 	Tracks   bool     // the node tracks processes; see Process
 	After    uint64   // see Process; published only with Tracks
+	Calls    bool     // the node accepts calls
 }
 
 // MaxRelays is the maximum length of Details.Relays.
@@ -103,6 +104,7 @@ const (
 	flagRoutes
 	flagLacksUDP
 	flagTracks
+	flagCalls
 )
 
 // afterMark precedes Details.After. To earlier releases, it is the length of a truncated relay.
@@ -119,6 +121,9 @@ func (d Details) Encode() []byte {
 	}
 	if d.Tracks {
 		flags |= flagTracks
+	}
+	if d.Calls {
+		flags |= flagCalls
 	}
 	b := appendString([]byte{flags}, d.Zone)
 	for _, name := range d.Relays {
@@ -149,6 +154,7 @@ func DetailsOf(meta []byte) (d Details) {
 		return d
 	}
 	d.Routes, d.LacksUDP, d.Tracks = b[0]&flagRoutes != 0, b[0]&flagLacksUDP != 0, b[0]&flagTracks != 0
+	d.Calls = b[0]&flagCalls != 0
 	d.Zone, b, _ = cutString(b[1:])
 	for len(d.Relays) < MaxRelays {
 		name, rest, ok := cutString(b)
