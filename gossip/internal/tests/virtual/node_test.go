@@ -362,7 +362,7 @@ func TestStatusAndMembersAsJSON(t *testing.T) {
 // checkJSONFields reports each part of a type that JSON would omit or may fail to encode.
 func checkJSONFields(t *testing.T, in reflect.Type, path string) {
 	t.Helper()
-	if in.Implements(reflect.TypeFor[json.Marshaler]()) || in == reflect.TypeFor[time.Time]() {
+	if in.Implements(reflect.TypeFor[json.Marshaler]()) || in == reflect.TypeFor[time.Time]() || in == reflect.TypeFor[map[string]string]() {
 		return
 	}
 	switch in.Kind() {

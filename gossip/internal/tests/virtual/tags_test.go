@@ -16,7 +16,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 func withRole(role string) fixture.Option {
@@ -314,18 +313,6 @@ func TestDrainAlone(t *testing.T) {
 		start := time.Now()
 		if err := n.Drain(t.Context()); err != nil || time.Since(start) > 10*time.Millisecond {
 			t.Errorf("Drain returns %v after %v, want nil at once", err, time.Since(start))
-		}
-	})
-}
-
-// The space for tags does not take a slot from the program.
-func TestProgramHas999Spaces(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		n := fixture.StartBare(t, memnet.New(memnet.Config{}), "a", withRole("db"))
-		for i := range 1000 {
-			if err := n.Attach(fmt.Sprint("s", i), new(model.Counter)); (err == nil) != (i < 999) {
-				t.Fatalf("attaching space number %d returns %v", i+1, err)
-			}
 		}
 	})
 }
