@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
@@ -165,13 +166,14 @@ func (b *balancer) use(processes ...*process) {
 	b.inService = slices.Clone(processes)
 }
 
-// run sends requests until the returned function is called.
+// run sends up to 1,000 requests per second until the returned function is called.
 func (b *balancer) run(t *testing.T) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
+	pace := time.Tick(time.Millisecond)
 	for range 8 {
 		clients.Go(func() {
-			for ctx.Err() == nil {
+			for ; ctx.Err() == nil; <-pace {
 				b.mu.RLock()
 				i := int(b.requests.Add(1))
 				_, err := b.inService[i%len(b.inService)].get(fmt.Sprint("/load/", i%997))
@@ -199,6 +201,7 @@ func (b *balancer) awaitRequests(t *testing.T) {
 }
 
 func TestLoadsOnce(t *testing.T) {
+	t.Parallel()
 	o := startOrigin(t)
 	all := startCluster(t, o)
 	for i := range 10 {
@@ -225,6 +228,7 @@ func TestLoadsOnce(t *testing.T) {
 }
 
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	o := startOrigin(t)
 	all := startCluster(t, o)
 	b := &balancer{inService: slices.Clone(all)}
@@ -258,6 +262,7 @@ func TestRollingRestart(t *testing.T) {
 
 // Requests go to the next owner at once, without waiting for the failure detector.
 func TestKilledOwner(t *testing.T) {
+	t.Parallel()
 	all := startCluster(t, startOrigin(t))
 	survivors, killed := all[:2], all[2]
 	b := &balancer{inService: survivors}
