@@ -14,6 +14,25 @@ type view struct {
 	since       time.Time // when it became unreachable or left; zero while it is reachable
 }
 
+// DetectFailures makes every node mark the nodes that it cannot reach as Failed now, instead of after
+// Config.DetectAfter. It saves a test in real time from waiting for the failure detector.
+func (n *Network) DetectFailures() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	since, found := time.Now().Add(-n.cfg.DetectAfter), false
+	for _, e := range n.nodes {
+		for name, v := range e.views {
+			if !v.since.IsZero() && (v.state == transport.Alive || v.state == transport.Suspect) {
+				v.since, found = since, true
+				e.views[name] = v
+			}
+		}
+	}
+	if found {
+		n.scheduleRefresh(nil)
+	}
+}
+
 // scheduleRefresh calls refreshAll now, and again at each time when an unreachable node can change
 // state. The caller holds n.mu.
 func (n *Network) scheduleRefresh(names []string) {

@@ -56,6 +56,7 @@
 // immediately. A crashed or partitioned node becomes Suspect after half of Config.DetectAfter, and
 // Failed after all of it. It is forgotten Config.RemoveAfter later. A node that leaves is Left
 // immediately on its side of a partition, and becomes Failed on the other sides.
+// [Network.DetectFailures] skips the wait for Failed.
 //
 // # Time
 //

@@ -407,3 +407,39 @@ func TestZone(t *testing.T) {
 		}
 	}
 }
+
+// Members notice a restart even if it is too quick for the node to become suspect.
+func TestRestartChangesIncarnation(t *testing.T) {
+	n := memnet.New(memnet.Config{})
+	a := join(t, n, "a", "b")[0]
+	n.Crash("b")
+	before, changed := a.Members()
+	own, _ := join(t, n, "b")[0].Members()
+	<-changed
+	if after, _ := a.Members(); after[1].Incarnation == before[1].Incarnation || after[1].Incarnation != own[1].Incarnation {
+		t.Errorf("a lists b as %x after its restart and %x before, want %x", after[1].Incarnation, before[1].Incarnation, own[1].Incarnation)
+	}
+}
+
+func TestDetectFailures(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := memnet.New(memnet.Config{RemoveAfter: time.Minute})
+		nodes := join(t, n, "a", "running", "crashed", "apart", "left")
+		check := func(want ...string) {
+			t.Helper()
+			for i, e := range nodes[1:] {
+				if got := state(nodes[0], e.Name()); got != want[i] {
+					t.Errorf("a lists %q as %s, want %s", e.Name(), got, want[i])
+				}
+			}
+		}
+		n.Crash("crashed")
+		n.Partition([]string{"apart"})
+		_ = nodes[4].Close(context.Background())
+		n.DetectFailures()
+		check("alive", "failed", "failed", "left")
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		check("alive", "unknown", "unknown", "unknown")
+	})
+}
