@@ -13,6 +13,8 @@
 //	}
 //	cluster.Agree() // node b now has the flag
 //
+// [StartWith] and [Cluster.JoinWith] take a [gossip.Config], for example to set Dir or Tags.
+//
 // Clusters also work inside a [testing/synctest] bubble. Under the race detector, run such tests
 // with -cpu 1, because a bubble's timers can otherwise crash the detector
 // (https://go.dev/issue/78156).
@@ -23,79 +25,135 @@
 package gossiptest
 
 import (
-	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"testing"
+	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // A Cluster is a set of nodes that run in one process. All methods are safe for concurrent use, but
-// Join, Node, and Agree can fail the test and must be called from the test's goroutine.
+// Join, JoinWith, Node, and Agree can fail the test and must be called from the test's goroutine.
 type Cluster struct {
 	// Network connects the nodes. Use it to crash a node, or to drop, delay, or duplicate messages.
 	// For partitions, use [Cluster.Partition] instead, so that [Cluster.Agree] takes them into
 	// account.
 	Network *memnet.Network
 
-	t     testing.TB
-	mu    sync.Mutex
-	nodes map[string]*gossip.Node
-	side  map[string]int // each node's group in the current partition
+	t         testing.TB
+	configure func(name string) gossip.Config
+
+	mu     sync.Mutex
+	latest map[string]*process // by name; it may have stopped
+	side   map[string]int      // each node's group in the current partition
 }
 
-// Start starts one node for each name, as [Cluster.Join] does, and returns the cluster. The nodes
-// are closed when the test ends.
+// A process is one run of a node.
+type process struct {
+	node        *gossip.Node
+	cfg         gossip.Config // as the test supplied it
+	incarnation [16]byte
+}
+
+// Start starts one node with the default configuration for each name, as [Cluster.Join] does, and
+// returns the cluster. The nodes are closed when the test ends.
 func Start(t testing.TB, names ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{Network: memnet.New(memnet.Config{}), t: t, nodes: map[string]*gossip.Node{}}
+	return StartWith(t, func(string) gossip.Config { return gossip.Config{} }, names...)
+}
+
+// StartWith is like [Start], but gets each node's configuration from a function, and sets its Name.
+// The function is called once for each name, including those that are first passed to [Cluster.Join]
+// later. The rules of [Cluster.JoinWith] apply.
+//
+//	cluster := gossiptest.StartWith(t, func(name string) gossip.Config {
+//		return gossip.Config{Dir: t.TempDir(), Tags: map[string]string{"role": "cache"}}
+//	}, "a", "b", "c")
+func StartWith(t testing.TB, configure func(name string) gossip.Config, names ...string) *Cluster {
+	t.Helper()
+	c := &Cluster{Network: memnet.New(memnet.Config{}), t: t, configure: configure, latest: map[string]*process{}}
 	for _, name := range names {
 		c.Join(name)
 	}
 	return c
 }
 
-// Join starts a node with the default configuration, waits until it is synced (see
-// [gossip.Node.Synced]), and returns it. It fails the test if the node cannot start.
+// Join starts a node, waits until it is synced (see [gossip.Node.Synced]), and returns it. It fails
+// the test if the node cannot start.
 //
-// To simulate a restart, close a node and call Join with its name. The new node starts empty and
-// fetches the state from the others.
+// To simulate a restart, stop a node and call Join with its name. The new node has the same
+// configuration as the old one. Without a Dir, it starts empty and fetches the state from the others.
 func (c *Cluster) Join(name string) *gossip.Node {
 	c.t.Helper()
-	endpoint, err := c.Network.Join(name)
+	if old := c.find(name); old != nil {
+		return c.JoinWith(old.cfg)
+	}
+	cfg := c.configure(name)
+	cfg.Name = name
+	return c.JoinWith(cfg)
+}
+
+// JoinWith is like [Cluster.Join], but starts the node named cfg.Name with exactly this configuration.
+// The cluster supplies the transport, so Transport and the fields that conflict with it must be unset.
+//
+// A node with a Dir does not wait for stored members that are down, unless cfg.JoinTimeout is set. After
+// restarting a whole cluster, call [Cluster.Agree]. The node is closed before a Dir from
+// [testing.T.TempDir] is removed.
+func (c *Cluster) JoinWith(cfg gossip.Config) *gossip.Node {
+	c.t.Helper()
+	if cfg.Transport != nil {
+		c.t.Fatalf("gossiptest: start %q: Config.Transport must be unset", cfg.Name)
+	}
+	if old := c.find(cfg.Name); old != nil && old.node.Members() == nil {
+		_ = old.node.Close() // a node that crashed through Network still holds its Dir
+	}
+	endpoint, err := c.Network.Join(cfg.Name)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	n, err := gossip.Start(c.t.Context(), gossip.Config{Name: name, Transport: endpoint})
-	if err != nil {
-		c.t.Fatal(err)
+	p := &process{cfg: cfg}
+	members, _ := endpoint.Members()
+	for _, m := range members {
+		if m.Self {
+			p.incarnation = m.Incarnation
+		}
 	}
-	c.t.Cleanup(func() { _ = n.Close() }) // the test may have closed it
-	if err := n.Synced(c.t.Context()); err != nil {
-		c.t.Fatal(err)
+	cfg.Transport = endpoint
+	if cfg.Dir != "" && cfg.JoinTimeout == 0 {
+		cfg.JoinTimeout = time.Nanosecond // no other member can start while the test waits here
+	}
+	if p.node, err = gossip.Start(c.t.Context(), cfg); err != nil {
+		c.Network.Crash(cfg.Name)
+		c.t.Fatalf("gossiptest: start %q: %v", cfg.Name, err)
+	}
+	c.t.Cleanup(func() { _ = p.node.Close() }) // the test may have closed it
+	if err := p.node.Synced(c.t.Context()); err != nil {
+		c.t.Fatalf("gossiptest: start %q: %v", cfg.Name, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.nodes[name] = n
-	return n
+	c.latest[cfg.Name] = p
+	return p.node
+}
+
+// find returns the latest process with the given name, or nil.
+func (c *Cluster) find(name string) *process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.latest[name]
 }
 
 // Node returns the node most recently started with the given name. It fails the test if there is
 // none.
 func (c *Cluster) Node(name string) *gossip.Node {
 	c.t.Helper()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := c.nodes[name]
-	if n == nil {
+	p := c.find(name)
+	if p == nil {
 		c.t.Fatalf("gossiptest: no node named %q", name)
 	}
-	return n
+	return p.node
 }
 
 // Partition splits the network so that nodes in different groups cannot reach each other. Nodes
@@ -114,40 +172,6 @@ func (c *Cluster) Partition(groups ...[]string) {
 
 // Heal removes the partition, if there is one.
 func (c *Cluster) Heal() { c.Partition() }
-
-// Agree waits until all running nodes on the same side of the partition have equal version vectors,
-// which means that they have received the same writes. It fails the test if that takes longer than
-// [Timeout].
-func (c *Cluster) Agree() {
-	c.t.Helper()
-	Eventually(c.t, "the nodes agree", c.checkAgreement)
-}
-
-// checkAgreement returns an error that describes two nodes that should agree and do not, or nil.
-func (c *Cluster) checkAgreement() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	type seen struct {
-		name string
-		clock.Vector
-	}
-	first := map[int]seen{} // by side
-	for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
-		select {
-		case <-c.nodes[name].Done():
-			continue
-		default:
-		}
-		now := seen{name, c.nodes[name].Status().Vector}
-		side := c.side[name]
-		if f, ok := first[side]; !ok {
-			first[side] = now
-		} else if f.Compare(now.Vector) != clock.Equal {
-			return fmt.Errorf("version vectors differ: %s has %v, %s has %v", f.name, f.Vector, name, now.Vector)
-		}
-	}
-	return nil
-}
 
 // Timeout is how long [Eventually] and [Cluster.Agree] wait before they fail the test.
 const Timeout = testutil.Timeout

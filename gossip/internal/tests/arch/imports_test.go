@@ -49,7 +49,7 @@ var allowedImports = map[string][]string{
 	"gossip/engine/internal/spec":             {},
 	"gossip/engine/internal/updates":          {"clock", "gossip/message", "model"},
 	"gossip/engine/internal/vector":           {"clock", "gossip/message"},
-	"gossip/gossiptest":                       {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
+	"gossip/gossiptest":                       {"clock", "gossip", "gossip/internal/testutil", "gossip/transport", "gossip/transport/memnet"},
 	"gossip/internal/bubble":                  {},
 	"gossip/internal/calls":                   {"gossip/internal/pipe", "gossip/transport"},
 	"gossip/internal/core":                    {"gossip/engine", "gossip/store/record", "model"},

@@ -1,0 +1,92 @@
+package gossiptest
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// Agree waits until the running nodes on each side of the partition agree:
+//
+//   - They have equal version vectors, which means that they have received the same writes.
+//   - Each lists all of them as alive, with their current incarnation, metadata, tags, readiness, and
+//     draining state.
+//   - None lists a node as live that has stopped or is on another side.
+//
+// Agree does not wait for the failure detector, but has such nodes marked as failed immediately. It
+// ignores nodes that the test has connected to [Cluster.Network] itself. It fails the test if the nodes
+// do not agree within [Timeout].
+func (c *Cluster) Agree() {
+	c.t.Helper()
+	Eventually(c.t, "the nodes agree", c.checkAgreement)
+}
+
+// A snapshot is the state of a running node.
+type snapshot struct {
+	self    gossip.Member
+	members map[string]gossip.Member
+	vector  clock.Vector
+}
+
+// checkAgreement returns an error that describes two nodes that should agree and do not, or nil.
+func (c *Cluster) checkAgreement() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.Network.DetectFailures()
+	names := slices.Sorted(maps.Keys(c.latest))
+	running := map[string]*snapshot{}
+	for _, name := range names {
+		node := c.latest[name].node
+		if node.Err() != nil {
+			continue
+		}
+		s := &snapshot{members: map[string]gossip.Member{}}
+		for _, m := range node.Members() {
+			s.members[m.Name] = m
+		}
+		if len(s.members) == 0 { // it has crashed through Network, and has yet to notice
+			return fmt.Errorf("%s is stopping", name)
+		}
+		s.self, s.vector = s.members[name], node.Status().Vector
+		running[name] = s
+	}
+	for _, name := range names {
+		s := running[name]
+		if s == nil {
+			continue
+		}
+		for _, other := range names {
+			if peer := running[other]; peer != nil && c.side[other] == c.side[name] {
+				if err := s.checkPeer(peer); err != nil {
+					return err
+				}
+			} else if m := s.members[other]; m.Incarnation == c.latest[other].incarnation && m.State != transport.Failed && m.State != transport.Left {
+				return fmt.Errorf("%s lists %s as %s, although it has stopped or is on another side", name, other, m.State)
+			}
+		}
+	}
+	return nil
+}
+
+// checkPeer returns an error if s is not up to date with a node on its side.
+func (s *snapshot) checkPeer(peer *snapshot) error {
+	name, want := s.self.Name, peer.self
+	switch got, ok := s.members[want.Name]; {
+	case !ok || got.State != transport.Alive || got.Incarnation != want.Incarnation:
+		return fmt.Errorf("%s does not list the running %s as alive", name, want.Name)
+	case !bytes.Equal(got.Metadata, want.Metadata) || !maps.Equal(got.Tags, want.Tags) || got.Ready != want.Ready || got.Draining != want.Draining:
+		return fmt.Errorf("%s lists %s with %s, but it has %s", name, want.Name, describe(got), describe(want))
+	case s.vector.Compare(peer.vector) != clock.Equal:
+		return fmt.Errorf("version vectors differ: %s has %v, %s has %v", name, s.vector, want.Name, peer.vector)
+	}
+	return nil
+}
+
+func describe(m gossip.Member) string {
+	return fmt.Sprintf("{Metadata: %.100q, Tags: %q, Ready: %t, Draining: %t}", m.Metadata, m.Tags, m.Ready, m.Draining)
+}
