@@ -27,10 +27,11 @@ func testCalls(t *testing.T, newCluster func(t *testing.T) Cluster) {
 		{"deadlines", testCallDeadlines},
 		{"close", testCallClose},
 		{"leave", testCallLeave},
-		{"failure and restart", testCallFailure},
+		{"failure", testCallFailure},
+		{"restart", testCallRestart},
 		{"close waits for the handler", testCloseWaitsForHandler},
 	} {
-		t.Run("calls: "+test.name, func(t *testing.T) {
+		t.Run("calls/"+test.name, func(t *testing.T) {
 			s := &suite{newCluster(t)}
 			n := s.start(t, "a", "b")
 			if _, ok := n["a"].(transport.Caller); ok {
@@ -267,7 +268,7 @@ func testCallLeave(t *testing.T, _ *suite, a, b *caller) {
 	}
 }
 
-func testCallFailure(t *testing.T, s *suite, a, b *caller) {
+func testCallFailure(t *testing.T, _ *suite, a, b *caller) {
 	outgoing, outgoingFar := a.connect(t, b)
 	incomingFar, incoming := b.connect(t, a)
 	pending := map[string]<-chan error{
@@ -284,12 +285,35 @@ func testCallFailure(t *testing.T, s *suite, a, b *caller) {
 	if _, err := a.dial(t, "b"); !errors.Is(err, transport.ErrNoPeer) {
 		t.Errorf("Call to a node that failed = %v, want %v", err, transport.ErrNoPeer)
 	}
+}
 
+// testCallRestart restarts b without waiting for a to declare it failed.
+func testCallRestart(t *testing.T, s *suite, a, b *caller) {
+	old, _ := a.connect(t, b)
+	_ = b.Close(canceled())
 	b = newCaller("b", s.open(t, "b"))
-	await(t, a, "a", "b", transport.Alive)
 	await(t, b, "b", "a", transport.Alive)
-	a.connect(t, b)
-	b.connect(t, a)
+	wantEnded(t, "Read from the earlier process", <-startRead(old))
+
+	// Until a learns of the new process, it may refuse or end calls with b.
+	for _, pair := range [][2]*caller{{a, b}, {b, a}} {
+		testutil.Eventually(t, pair[0].name+" calls "+pair[1].name+" after the restart", func() error {
+			conn, err := pair[0].dial(t, pair[1].name)
+			if err != nil {
+				return err
+			}
+			defer func() { _ = conn.Close() }()
+			for read := startRead(conn); ; {
+				select {
+				case in := <-pair[1].incoming:
+					_, _ = in.conn.Write([]byte("x")) // the read shows whether it worked
+					_ = in.conn.Close()
+				case err := <-read:
+					return err
+				}
+			}
+		})
+	}
 }
 
 func testCloseWaitsForHandler(t *testing.T, s *suite, a, _ *caller) {
