@@ -55,6 +55,7 @@ type process struct {
 	node        *gossip.Node
 	cfg         gossip.Config // as the test supplied it
 	incarnation [16]byte
+	started     time.Time
 }
 
 // Start starts one node with the default configuration for each name, as [Cluster.Join] does, and
@@ -108,6 +109,8 @@ func (c *Cluster) JoinWith(cfg gossip.Config) *gossip.Node {
 	}
 	if old := c.find(cfg.Name); old != nil && old.node.Members() == nil {
 		_ = old.node.Close() // a node that crashed through Network still holds its Dir
+		// Peers tell processes apart by their start times in milliseconds, and virtual time may have stood still.
+		time.Sleep(time.Until(old.started.Add(time.Millisecond)))
 	}
 	endpoint, err := c.Network.Join(cfg.Name)
 	if err != nil {
@@ -128,6 +131,7 @@ func (c *Cluster) JoinWith(cfg gossip.Config) *gossip.Node {
 		c.Network.Crash(cfg.Name)
 		c.t.Fatalf("gossiptest: start %q: %v", cfg.Name, err)
 	}
+	p.started = time.Now()
 	c.t.Cleanup(func() { _ = p.node.Close() }) // the test may have closed it
 	if err := p.node.Synced(c.t.Context()); err != nil {
 		c.t.Fatalf("gossiptest: start %q: %v", cfg.Name, err)

@@ -88,6 +88,19 @@ func TestStoredNodeCatchesUp(t *testing.T) {
 	})
 }
 
+func TestRestartWithoutTimePassing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "a", "b")
+		for range 10 {
+			before := c.Node("b").Status().Self
+			must(t, c.Node("b").Close())
+			if after := c.Join("b").Status().Self; after == before {
+				t.Fatalf("b is still the replica %v after its restart", after)
+			}
+		}
+	})
+}
+
 // wantLive checks the live members that a node lists.
 func wantLive(t *testing.T, n *gossip.Node, want string) {
 	t.Helper()
@@ -134,7 +147,7 @@ func TestAgreeWaitsForMembers(t *testing.T) {
 					t.Errorf("Agree took %v of virtual time, want no wait for the failure detector", took)
 				}
 				must(t, b.Drain(t.Context()))
-				time.Sleep(time.Hour) // each side withdraws the tags of the other
+				time.Sleep(15 * time.Minute) // each side withdraws the tags of the other
 				c.Heal()
 				c.Agree()
 				wantLive(t, c.Node("c"), "a b=1:db+ready+draining c")
