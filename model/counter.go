@@ -60,43 +60,63 @@ type Counter struct {
 // running total of increments or decrements, would overflow. Otherwise it blocks and fails as
 // [Map.Set] does.
 func (m *Counter) Add(ctx context.Context, name string, n int64) error {
-	return m.add(ctx, true, name, n)
+	return m.add(ctx, true, name, n, 0)
 }
 
 // TryAdd is like [Counter.Add], but returns gossip.ErrThrottled instead of waiting when writes are
 // throttled.
 func (m *Counter) TryAdd(ctx context.Context, name string, n int64) error {
-	return m.add(ctx, false, name, n)
+	return m.add(ctx, false, name, n, 0)
 }
 
-func (m *Counter) add(ctx context.Context, wait bool, name string, n int64) error {
-	if m.host == nil {
-		return ErrDetached
+func (m *Counter) add(ctx context.Context, wait bool, name string, n int64, ttl time.Duration) error {
+	if err := m.checkHost(ttl); err != nil {
+		return err
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		return m.put(tx, name, n, 0, m.writer().lastingTally)
+		_, err := m.put(tx, name, n, ttl)
+		return err
 	})
 }
 
-// put writes the tally that own returns, increased by n.
-func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(c *counterState) tally) error {
-	if n == 0 {
-		return nil
+// checkHost returns an error if m cannot write an amount with the given ttl.
+func (m *Counter) checkHost(ttl time.Duration) error {
+	if m.host == nil {
+		return ErrDetached
 	}
+	if ttl > 0 {
+		if _, ok := m.host.(VersionHost); !ok {
+			return errNoVersion
+		}
+	}
+	return nil
+}
+
+// put adds a draft that increases one of this node's tallies by n, and that expires unless ttl is 0.
+// It returns the value that the counter has once the draft is issued.
+func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, error) {
 	c := m.load(m.counters.Get(name))
 	sum := c.sum
+	if n == 0 {
+		return sum.clamp(), nil
+	}
 	if n > 0 {
 		sum.addSub(uint64(n), 0)
 	} else {
 		sum.addSub(0, -uint64(n))
 	}
 	awayFromZero := n > 0 == (sum.high >= 0)
-	t := own(c)
+	var t tally
+	if ttl == 0 {
+		t = m.writer().lastingTally(c)
+	} else {
+		t = m.writer().expiringTally(c, m.expiredThrough)
+	}
 	if !sum.fitsInt64() && awayFromZero || !t.add(n) {
-		return fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
+		return 0, fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
 	}
 	tx.Put(Draft{Key: unsafeBytes(name), Value: t.append(make([]byte, 0, 3*binary.MaxVarintLen64)), TTL: ttl})
-	return nil
+	return sum.clamp(), nil
 }
 
 // Value returns the value of the named counter, clamped to the range of int64.
@@ -256,15 +276,56 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 	if ttl <= 0 {
 		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
 	}
-	if m.host == nil {
-		return ErrDetached
+	return m.add(ctx, true, name, n, ttl)
+}
+
+// AddIf calls f with the value of the named counter, adds n if f returns nil, and returns the new
+// value. If f returns an error, AddIf writes nothing, and returns the value that f refused and that
+// error unchanged. A nil f accepts every value.
+//
+// If ttl is positive, the amount expires as with [Counter.AddTTL]. If ttl is 0, it never expires. A
+// negative ttl is an error. A call that is refused or adds 0 does not restart the TTL.
+//
+// The counter does not change between the last call of f and the addition, so concurrent calls on one
+// node cannot exceed a limit that f enforces. This is atomic on this node only: the value lacks any
+// additions of other nodes that have not arrived yet, so several nodes can together exceed the limit.
+//
+// AddIf first calls f with the result of [Counter.Value]. A refusal at that point does not wait for
+// flow control or the disk. Then it calls f again with the whole node locked, possibly more than once.
+// So f must return quickly, should have no side effects, and must not call the node or its handles.
+//
+// In other respects AddIf blocks and fails as [Counter.Add] does. With such an error, it returns the
+// counter's current value. The addition took effect only if the error wraps gossip.ErrNotDurable.
+func (m *Counter) AddIf(ctx context.Context, name string, n int64, ttl time.Duration, f func(old int64) error) (int64, error) {
+	if ttl < 0 {
+		return m.Value(name), fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
 	}
-	if _, ok := m.host.(VersionHost); !ok {
-		return errNoVersion
+	if err := m.checkHost(ttl); err != nil {
+		return m.Value(name), err
 	}
-	return m.host.Write(ctx, true, func(tx *Tx) error {
-		return m.put(tx, name, n, ttl, func(c *counterState) tally { return m.writer().expiringTally(c, m.expiredThrough) })
+	if f != nil {
+		old := m.Value(name)
+		if err := f(old); err != nil {
+			return old, err
+		}
+	}
+	var value int64
+	refused := false
+	err := m.host.Write(ctx, true, func(tx *Tx) (err error) {
+		if f != nil {
+			value = m.counters.Get(name).read().value
+			if err := f(value); err != nil {
+				refused = true
+				return err
+			}
+		}
+		value, err = m.put(tx, name, n, ttl)
+		return err
 	})
+	if err != nil && !refused {
+		return m.Value(name), err // only the host knows whether it issued the draft
+	}
+	return value, err
 }
 
 // Reset sets the named counter to 0 by subtracting every addition that this node has seen.

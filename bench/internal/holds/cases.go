@@ -266,6 +266,10 @@ func counterSuites() []*suite {
 			write("Add", func(f *fixture, m M) error { return m.Add(f.ctx, f.anyKey(), 1) }),
 			write("TryAdd", func(f *fixture, m M) error { return m.TryAdd(f.ctx, f.anyKey(), 1) }),
 			write("AddTTL", func(f *fixture, m M) error { return m.AddTTL(f.ctx, f.anyKey(), 1, time.Hour) }),
+			write("AddIf", func(f *fixture, m M) error {
+				_, err := m.AddIf(f.ctx, f.anyKey(), 1, time.Hour, func(int64) error { return nil })
+				return err
+			}),
 			write("Reset", func(f *fixture, m M) error { return m.Reset(f.ctx, f.anyKey()) }),
 			write("Delete", func(f *fixture, m M) error { return m.Delete(f.ctx, f.anyKey()) }),
 		},
