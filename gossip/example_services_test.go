@@ -102,8 +102,9 @@ func Example_sessions() {
 }
 
 // This example implements a rate limit that all servers share. Each user has one counter per
-// minute, which expires shortly afterward. The limit is approximate: servers that count at the same
-// moment may let a few extra requests through.
+// minute, which expires shortly afterward. One server never lets more requests through than the
+// limit. Several servers together can, because each counts the requests of the others only once it
+// has heard of them.
 func Example_rateLimit() {
 	const limit = 3
 	ctx := context.Background()
@@ -114,9 +115,16 @@ func Example_rateLimit() {
 	if err := errors.Join(here.Attach("requests", &requests), there.Attach("requests", &elsewhere)); err != nil {
 		log.Fatal(err)
 	}
+	errLimit := errors.New("too many requests")
+	belowLimit := func(count int64) error {
+		if count >= limit {
+			return errLimit
+		}
+		return nil
+	}
 	allow := func(user string, now time.Time) bool {
-		minute := user + now.Format("/15:04")
-		return requests.Value(minute) < limit && requests.AddTTL(ctx, minute, 1, 2*time.Minute) == nil
+		_, err := requests.AddIf(ctx, user+now.UTC().Format("/15:04"), 1, 2*time.Minute, belowLimit)
+		return err == nil
 	}
 
 	now := time.Date(2026, 1, 2, 15, 4, 0, 0, time.UTC)

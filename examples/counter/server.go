@@ -20,7 +20,7 @@ const (
 	writeTimeout    = 2 * time.Second  // for a write that is throttled
 
 	maxPathLen = 1024   // bytes
-	maxPages   = 10_000 // a visit to any path adds a page, which takes memory on every server
+	maxPages   = 10_000 // approximate; a visit to any path adds a page, which takes memory on every server
 )
 
 // server is a gossip node with an HTTP server in front of it.
@@ -101,10 +101,11 @@ func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
 	defer cancel()
-	if !s.checkWrite(w, s.hits.Add(ctx, page, 1)) {
-		return
+	// Unlike a later call of Value, the result of AddIf excludes the visits that follow this one.
+	visits, err := s.hits.AddIf(ctx, page, 1, 0, nil)
+	if s.checkWrite(w, err) {
+		fmt.Fprintf(w, "%s: %d visits\n", escape(page), visits)
 	}
-	fmt.Fprintf(w, "%s: %d visits\n", escape(page), s.hits.Value(page))
 }
 
 // reset sets a page's count to 0.
