@@ -37,10 +37,14 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// splitKey splits key into a length-prefixed name and the rest. Both results alias key.
+// splitKey splits key into a length-prefixed name and the rest. Both results alias key. The length
+// must be in its shortest form, so that no two keys have the same parts.
 func splitKey(key []byte) (name string, elem []byte, ok bool) {
 	r := reader{key}
 	name = unsafeString(r.readBytes())
+	if size := len(key) - len(name) - len(r.buf); size > 1 && key[size-1] == 0 {
+		return "", nil, false
+	}
 	return name, r.buf, r.buf != nil
 }
 

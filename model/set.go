@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"iter"
 	"slices"
@@ -348,7 +347,7 @@ func (m *Set[T]) resize(u *Update, before int) {
 	if growth == 0 {
 		return
 	}
-	name, ok := setName(u.Key)
+	name, _, ok := splitKey(u.Key)
 	if !ok {
 		return
 	}
@@ -428,14 +427,6 @@ func (m *Set[T]) identityOfArgument(key []byte) string {
 // setPrefix returns the start of the keys of the named set's elements.
 func setPrefix(name string) string { return unsafeString(appendString(nil, name)) }
 
-// setName returns the name of the set that key belongs to, which aliases key. It returns false if
-// key is malformed, which includes a length that is not in its shortest form.
-func setName(key []byte) (name string, ok bool) {
-	name, elem, ok := splitKey(key)
-	var length [binary.MaxVarintLen64]byte
-	return name, ok && len(key) == binary.PutUvarint(length[:], uint64(len(name)))+len(name)+len(elem)
-}
-
 // elem decodes the element in key.
 func (m *Set[T]) elem(key []byte) (elem T, err error) {
 	_, b, ok := splitKey(key)
@@ -489,7 +480,7 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 				return start.identities(ctx)
 			},
 			key: func(u *Update) (string, bool) {
-				if _, ok := setName(u.Key); !ok || !m.aliases.used {
+				if _, _, ok := splitKey(u.Key); !ok || !m.aliases.used {
 					return string(u.Key), ok
 				}
 				id := m.identity(u.Key) // m.aliases may have dropped the key by now

@@ -112,7 +112,7 @@ func (s *setWatchStart) identities(ctx context.Context) iter.Seq2[string, struct
 		}
 		s.close()
 		for _, group := range groups {
-			if name, ok := setName(group[0].Key); !ok || !strings.HasPrefix(name, s.prefix) {
+			if name, _, ok := splitKey(group[0].Key); !ok || !strings.HasPrefix(name, s.prefix) {
 				continue
 			}
 			if id, first, _ := s.elements.list(group); first && !yield(id, struct{}{}) {
