@@ -139,3 +139,14 @@ func TestCounterAddIfChecksAgainAfterWaiting(t *testing.T) {
 	h.meanwhile = addOne
 	wantAddIf(t, &m, 1, 0, below(3), 3, errLimit)
 }
+
+// A write can wait for flow control before its function runs, so a refusal must not start one.
+func TestCounterAddIfRefusesWithoutWriting(t *testing.T) {
+	t.Parallel()
+	var m model.Counter
+	h := testhost.Attach(&m)
+	must(t, m.TryAdd(ctx, "c", 3))
+	if wantAddIf(t, &m, 1, 0, below(3), 3, errLimit); h.Waits {
+		t.Error("AddIf at the limit started a write that may wait")
+	}
+}
