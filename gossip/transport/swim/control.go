@@ -19,12 +19,12 @@ type control struct {
 // The kinds of control packets. None is a message type of memberlist. Only checks and echoes travel
 // over UDP as well as over links.
 const (
-	kindCheck   = 'C' // asks for an echo by the same protocol
-	kindEcho    = 'E' // repeats the stamp of a check
-	kindRelay   = 'R' // asks to pass a packet on over a link
-	kindCall    = 'L' // asks to open a link to the sender
-	kindTest    = 'Q' // asks to connect to the sender's advertised address
-	kindReached = 'A' // reports that the test succeeded
+	kindCheck    = 'C' // asks for an echo by the same protocol
+	kindEcho     = 'E' // repeats the stamp of a check
+	kindRelay    = 'R' // asks to pass a packet on over a link
+	kindDialBack = 'L' // asks to open a link to the sender
+	kindTest     = 'Q' // asks to connect to the sender's advertised address
+	kindReached  = 'A' // reports that the test succeeded
 )
 
 const controlHead = 1 + 8 + 1
@@ -43,7 +43,7 @@ func decodeControl(b []byte, overLink bool) (c control, ok bool) {
 	switch b[0] {
 	case kindCheck, kindEcho:
 		ok = end == len(b)
-	case kindCall, kindTest, kindReached:
+	case kindDialBack, kindTest, kindReached:
 		ok = overLink && end == len(b)
 	case kindRelay:
 		ok = overLink && end < len(b) && len(b)-end <= maxPacket

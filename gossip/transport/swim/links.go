@@ -36,7 +36,7 @@ func (t *Transport) dialLink(ctx context.Context, name string) (net.Conn, error)
 	if !ok {
 		return nil, fmt.Errorf("swim: %q: %w", name, transport.ErrNoPeer)
 	}
-	t.router.call(name) // the address is tried anyway, because it may work from here
+	t.router.requestDial(name) // the address is tried anyway, because it may work from here
 	c, err := t.socks.dial(ctx, p.Addr.String())
 	if err != nil {
 		return nil, err

@@ -128,11 +128,11 @@ func (r *router) relay(p roster.Peer, msg []byte) (sent bool) {
 	return sent
 }
 
-// call asks a peer that cannot be dialed to open a link. Two such nodes would only call each other
-// forever.
-func (r *router) call(name string) {
+// requestDial asks a peer that cannot be dialed to open a link. Two such nodes would only ask each
+// other forever.
+func (r *router) requestDial(name string) {
 	if p, ok := r.find(name); ok && p.State <= transport.Suspect && len(r.publisher.current().Relays) == 0 {
-		r.relay(p, control{kind: kindCall, name: r.name}.encode())
+		r.relay(p, control{kind: kindDialBack, name: r.name}.encode())
 	}
 }
 
@@ -187,7 +187,7 @@ func (r *router) deliver(from string, packet []byte) {
 		return // relayed for this node's predecessor
 	}
 	if c, ok := decodeControl(msg, true); ok {
-		if c.name == from || c.kind == kindRelay || c.kind == kindCall { // a call comes through a relay
+		if c.name == from || c.kind == kindRelay || c.kind == kindDialBack { // these come through a relay
 			r.handle(c, true)
 		}
 		return
@@ -220,7 +220,7 @@ func (r *router) handle(c control, overLink bool) {
 		if r.isLinked(p) {
 			r.sendLink(p, c.body)
 		}
-	case kindCall:
+	case kindDialBack:
 		r.links.Connect(c.name)
 	case kindTest:
 		r.test(p)
