@@ -39,7 +39,7 @@ func (c *conn) peek() (byte, error) {
 func (c *conn) pin() {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
-	c.seq = 0
+	c.table.exempt(c)
 }
 
 // Read implements net.Conn.
@@ -83,6 +83,7 @@ func (c *conn) Close() error {
 		err = c.Conn.Close()
 		c.table.mu.Lock()
 		delete(c.table.open, c)
+		c.table.exempt(c)
 		c.table.release(c)
 		c.table.mu.Unlock()
 		if c.done != nil {
@@ -109,6 +110,7 @@ type connTable struct {
 	mu       sync.Mutex
 	open     map[*conn]struct{}
 	seq      uint64 // of the latest incoming connection
+	incoming int    // connections whose seq is not 0
 	buffered int    // sum over all connections
 	closed   bool
 }
@@ -127,6 +129,7 @@ func (t *connTable) track(raw net.Conn, done func()) *conn {
 		t.seq++
 		c.seq = t.seq
 		t.evict()
+		t.incoming++
 	}
 	t.open[c] = struct{}{}
 	return c
@@ -134,21 +137,26 @@ func (t *connTable) track(raw net.Conn, done func()) *conn {
 
 // evict makes room for one incoming connection. The caller holds t.mu.
 func (t *connTable) evict() {
-	incoming := 0
+	if t.incoming < t.maxConns {
+		return
+	}
 	var oldest *conn
 	for c := range t.open {
-		if c.seq == 0 {
-			continue
-		}
-		incoming++
-		if oldest == nil || c.seq < oldest.seq {
+		if c.seq != 0 && (oldest == nil || c.seq < oldest.seq) {
 			oldest = c
 		}
 	}
-	if incoming >= t.maxConns {
-		t.count.Reject(stats.EvictedConns, "swim: too many incoming connections: closing the oldest", "from", oldest.RemoteAddr())
-		_ = oldest.Conn.Close()
-		delete(t.open, oldest)
+	t.count.Reject(stats.EvictedConns, "swim: too many incoming connections: closing the oldest", "from", oldest.RemoteAddr())
+	_ = oldest.Conn.Close()
+	delete(t.open, oldest)
+	t.exempt(oldest)
+}
+
+// exempt stops counting c toward maxConns. The caller holds t.mu.
+func (t *connTable) exempt(c *conn) {
+	if c.seq != 0 {
+		c.seq = 0
+		t.incoming--
 	}
 }
 
