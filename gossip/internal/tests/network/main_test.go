@@ -15,7 +15,7 @@ import (
 
 // childMains lists the programs that tests run in a child process. If one of these environment
 // variables is set, the test binary runs that program with the variable's value.
-var childMains = map[string]func(args string) error{newcomerEnv: runNewcomer, syncEnv: runSync, writerEnv: runWriter}
+var childMains = map[string]func(args string) error{calleeEnv: runCallee, newcomerEnv: runNewcomer, syncEnv: runSync, writerEnv: runWriter}
 
 func TestMain(m *testing.M) {
 	for env, run := range childMains {
