@@ -29,6 +29,7 @@ type release struct {
 	durable      bool // it can store its data on disk
 	certificates bool // its daemon can use mutual TLS for gossip
 	verdicts     bool // its repairs tell a deleted update from a missing one
+	calls        bool // its transport accepts calls
 }
 
 // earlier and current are the releases that the tests mix.
@@ -99,6 +100,8 @@ func build(tree, to, name string) (release, error) {
 	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine")}
 	_, err := os.Stat(filepath.Join(tree, "gossip/store"))
 	r.durable = err == nil
+	_, err = os.Stat(filepath.Join(tree, "gossip/transport/swim/calls.go"))
+	r.calls = err == nil
 	if err := run(tree, "go", "build", "-buildvcs=false", "-o", to+string(filepath.Separator), "./examples/kv", "./.ci/upgrade/engine"); err != nil {
 		return r, err
 	}
