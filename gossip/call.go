@@ -42,7 +42,8 @@ func (n *Node) Listen(service string) (net.Listener, error) {
 // member is declared failed, or when its credentials are no longer accepted. The connection has a
 // CloseWrite method like that of [net.TCPConn].
 //
-// Dial tries once. If it fails, the service has received nothing, and the error wraps one of these:
+// Dial tries once. If it fails, the service has received nothing. Unless the service name is invalid,
+// the error wraps one of these:
 //
 //   - [ErrNoService], if the member does not listen for the service
 //   - [ErrTooManyCalls], if the member cannot take another call
@@ -69,7 +70,7 @@ func (n *Node) explainCall(err error, member string) error {
 	for _, m := range n.members() {
 		switch {
 		case m.Name != member:
-		case roster.IsLive(m): // it has just returned
+		case roster.IsLive(m): // it has just rejoined
 			return err
 		default:
 			return fmt.Errorf("%w: it has %s", ErrUnreachable, m.State)

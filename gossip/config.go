@@ -158,7 +158,7 @@ type Config struct {
 	// saves. Nodes may use different values. The default is 0, which disables compression.
 	CompressAbove int
 
-	// MaxCalls limits the calls to this node's services that are open at a time; see [Node.Listen].
+	// MaxCalls limits the number of open calls to this node's services; see [Node.Listen].
 	// Further callers get [ErrTooManyCalls]. Each call takes a file descriptor. The default is 1,024.
 	MaxCalls int
 

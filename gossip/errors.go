@@ -111,8 +111,8 @@ var (
 	// ErrNoService means that the member is running, but does not listen for the service.
 	ErrNoService = calls.ErrNoService
 
-	// ErrTooManyCalls means that the member has [Config.MaxCalls] open calls, or that the service has
-	// stopped accepting the calls that wait for it.
+	// ErrTooManyCalls means that the member has [Config.MaxCalls] open calls, or that the listener's
+	// backlog has stayed full for 5 seconds.
 	ErrTooManyCalls = calls.ErrTooManyCalls
 
 	// ErrUnreachable means that no connection to the member could be opened. The error also gives the

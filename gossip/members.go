@@ -28,11 +28,11 @@ type Member struct {
 	Metadata []byte
 
 	// Tags holds the tags that the member set with [Config.Tags] or [Node.SetTags]. It is nil if there are
-	// none, and in the same cases as Metadata. The caller may keep and modify the map.
+	// none, and under the conditions listed for Metadata. The caller may keep and modify the map.
 	Tags map[string]string
 
-	// Ready and Draining report whether the member has called [Node.SetReady] and [Node.Drain]. Both are
-	// false until the news arrives, and if the member has failed or left.
+	// Ready and Draining report the state that the member set with [Node.SetReady] and [Node.Drain]. Both
+	// are false until that update arrives, and if the member has failed or left.
 	Ready, Draining bool
 }
 
@@ -76,7 +76,7 @@ func (n *Node) describeAll(members []transport.Member) []Member {
 	return all
 }
 
-// describe adds what a member has published about itself to the transport's entry.
+// describe adds a member's metadata, tags, and readiness to the transport's entry.
 func (n *Node) describe(m transport.Member) Member {
 	p := metadata.DecodeProfile(n.profiles.Get(m))
 	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining}

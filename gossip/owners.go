@@ -42,9 +42,9 @@ func (n *Node) OwnersAcrossZones(key string, count int) []Member {
 //
 //	owners := node.ReadyOwners(key, 2, func(m gossip.Member) bool { return m.Tags["role"] == "cache" })
 //
-// The members are in the same order as in Owners. The result is empty if no member qualifies, because
-// this node gets no special treatment. ReadyOwners calls match with no locks held, and only for as many
-// members as it needs. See gossip/docs/services.md.
+// The members are in the same order as in Owners. The result is empty if no member qualifies; it does
+// not fall back to this node. ReadyOwners calls match with no locks held, and only for as many members
+// as it needs. See gossip/docs/services.md.
 func (n *Node) ReadyOwners(key string, count int, match func(Member) bool) []Member {
 	return n.readyOwners(key, count, false, match)
 }

@@ -53,7 +53,7 @@ func (c SpaceConfig) Validate() error {
 //
 // Attach returns [ErrAttached] if the space already has a model, [ErrModelType] if the space is
 // known to have a different type, and [ErrClosed] if the node is closed. It also fails if h has
-// been attached before, or if the space would exceed the limit of 1,000 spaces.
+// been attached before, or if the space would exceed the limit of 999 spaces for programs.
 func (n *Node) Attach(space string, h model.Handle) error {
 	return n.AttachWith(space, h, SpaceConfig{})
 }

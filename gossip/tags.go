@@ -15,7 +15,7 @@ import (
 // that describe a member, such as its role. Names must not be empty, and names and values must be valid
 // UTF-8. SetTags copies the map.
 //
-// Tags replicate and fail as metadata does; see [Node.SetMetadata].
+// Tags replicate like metadata, and SetTags returns the same errors as [Node.SetMetadata].
 func (n *Node) SetTags(ctx context.Context, tags map[string]string) error {
 	if err := metadata.CheckTags(tags); err != nil {
 		return fmt.Errorf("gossip: SetTags: %w", err)
@@ -41,14 +41,14 @@ func (n *Node) SetReady(ctx context.Context, ready bool) error {
 
 // Drain marks this node as draining, and waits until every live member knows. From then on, their
 // [Node.ReadyOwners] skips this node. The node keeps replicating, accepting writes, and serving calls,
-// so that it can finish the requests that are on their way. For a shutdown without failed requests,
+// so that it can finish the requests that are in flight. For a shutdown without failed requests,
 // call Drain, then stop your servers gracefully, and then call [Node.Leave].
 //
-// A process that is draining stays so. To take a node out of service for a while, use [Node.SetReady].
+// Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //
-// Drain does not wait for members that have failed, but it does for one that has crashed and is not yet
-// declared failed. If the wait is cut short, the error is a [*ConfirmError], and the node is still
-// draining. Drain also returns the errors of [Node.SetMetadata]. It is safe to call it again.
+// Drain does not wait for members that have failed, but it waits for a crashed member until that member
+// is declared failed. If the wait ends early, the error is a [*ConfirmError], and the node is still
+// draining. Drain also returns the errors of [Node.SetMetadata]. It is safe to call Drain again.
 func (n *Node) Drain(ctx context.Context) error {
 	if err := n.editProfile(ctx, func(p *metadata.Profile) { p.Draining = true }); err != nil {
 		return err

@@ -294,8 +294,8 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 // flow control or the disk. Then it calls f again with the whole node locked, possibly more than once.
 // So f must return quickly, should have no side effects, and must not call the node or its handles.
 //
-// In other respects AddIf blocks and fails as [Counter.Add] does. With such an error, it returns the
-// counter's current value. The addition took effect only if the error wraps gossip.ErrNotDurable.
+// In other respects AddIf blocks and fails as [Counter.Add] does. If the write fails, AddIf returns
+// the counter's current value, and the addition took effect only if the error wraps gossip.ErrNotDurable.
 func (m *Counter) AddIf(ctx context.Context, name string, n int64, ttl time.Duration, f func(old int64) error) (int64, error) {
 	if ttl < 0 {
 		return m.Value(name), fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)

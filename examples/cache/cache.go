@@ -23,7 +23,7 @@ const (
 	maxBytes = 1 << 20 // per page
 )
 
-// A page is a response of the origin.
+// A page is a response from the origin.
 type page struct {
 	status      int
 	contentType string
@@ -70,7 +70,7 @@ func (c *cache) forward(w http.ResponseWriter, r *http.Request) {
 }
 
 // serve answers from this node's pages. It never forwards, so nodes that disagree about the owner
-// cannot pass a request in a circle.
+// cannot forward a request in a loop.
 func (c *cache) serve(w http.ResponseWriter, r *http.Request) {
 	key := r.URL.RequestURI()
 	load := sync.OnceValues(func() (page, error) {

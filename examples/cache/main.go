@@ -81,7 +81,7 @@ func run(ctx context.Context, cfg gossip.Config, addr, origin string) error {
 		return err
 	}
 
-	// Stop being chosen, finish the requests in progress, and only then leave.
+	// Wait until no member chooses this node, finish the requests in progress, and only then leave.
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	return errors.Join(node.Drain(ctx), front.Shutdown(ctx), back.Shutdown(ctx), node.Leave(ctx))

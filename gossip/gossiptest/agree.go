@@ -18,7 +18,7 @@ import (
 //     draining state.
 //   - None lists a node as live that has stopped or is on another side.
 //
-// Agree does not wait for the failure detector, but has such nodes marked as failed immediately. It
+// Agree marks stopped and unreachable nodes as failed without waiting for the failure detector. It
 // ignores nodes that the test has connected to [Cluster.Network] itself. It fails the test if the nodes
 // do not agree within [Timeout].
 func (c *Cluster) Agree() {

@@ -6,13 +6,13 @@ import (
 )
 
 // Caller is a [Transport] that opens calls, which are reliable byte streams between two members. A
-// node needs a Caller for gossip.Node.Dial and gossip.Node.Listen. It adds service names, limits, and
-// calls to itself.
+// node needs a Caller to use gossip.Node.Dial and gossip.Node.Listen between members. The node adds
+// service names, limits, and calls to itself.
 //
 // A call has the same authentication and encryption as the transport's messages, and must not delay
 // them. Its connection supports deadlines, and has a CloseWrite method like that of [net.TCPConn].
 //
-// The transport ends a call when it is closed, when it declares the other member failed, and when
+// A call ends when the transport is closed, when the other member is declared failed, and when
 // another process takes that member's name. Pending and later reads and writes then fail. If the other
 // end closes the call, even just before it leaves the cluster, the bytes that it wrote can still be
 // read, followed by [io.EOF].

@@ -36,7 +36,7 @@ const (
 const (
 	// maxService is the length of the longest service name, in bytes.
 	maxService = 128
-	// maxUnanswered limits the incoming streams that have no answer yet. Others are closed at once.
+	// maxUnanswered limits the incoming streams that have no answer yet. Further ones are closed.
 	maxUnanswered = 1024
 	// answerTimeout limits the wait for a request, and the wait for room in a listener's backlog.
 	answerTimeout = 5 * time.Second
@@ -231,7 +231,7 @@ func (t *Table) answer(member string, raw net.Conn) {
 		return
 	}
 	l, answer := t.admit(c, service)
-	_ = c.SetDeadline(time.Time{}) // an empty buffer has room for one byte
+	_ = c.SetDeadline(time.Time{}) // the write cannot block, because the send buffer is empty
 	_, err = c.Write([]byte{answer})
 	if l != nil {
 		l.enqueue(c, err == nil)
@@ -259,7 +259,7 @@ func (t *Table) admit(c *conn, service string) (*listener, byte) {
 	t.mu.Lock()
 	l, full := t.listeners[service], t.stats.Incoming >= t.cfg.MaxCalls
 	t.mu.Unlock()
-	// A call that waits for a slow listener does not count toward MaxCalls, so other services go on.
+	// A call that waits for a slow listener does not count toward MaxCalls, so it blocks no other service.
 	reserved := l != nil && !full && l.reserve()
 
 	t.mu.Lock()

@@ -11,7 +11,7 @@ type addr string
 func (addr) Network() string  { return "scuttlebutt" }
 func (a addr) String() string { return string(a) }
 
-// A conn is a stream that its Table counts, and closes along with itself.
+// A conn is a stream that is tracked by a Table. Closing the Table closes it.
 type conn struct {
 	net.Conn
 	table  *Table
@@ -19,7 +19,7 @@ type conn struct {
 	count  *int // the field of table that counts c, if any; guarded by table.mu
 }
 
-// countIn moves c to another count of its table, unless c is closed. table.mu is held.
+// countIn moves c from its current counter to count, unless c is closed. The caller holds table.mu.
 func (c *conn) countIn(count *int) {
 	if _, open := c.table.conns[c]; !open {
 		return

@@ -103,8 +103,8 @@ func (t *Table) Set(ctx context.Context, value []byte) error {
 	})
 }
 
-// Update replaces this node's metadata with the result of f, which must not be nil. It writes nothing
-// if that changes nothing. f may be called twice, with the node locked, and must not modify or keep its
+// Update replaces this node's metadata with the result of f. It writes nothing if the value is
+// unchanged. f may be called twice, with the node locked. It must not return nil, or modify or keep its
 // argument.
 func (t *Table) Update(ctx context.Context, f func(old []byte) []byte) error {
 	return t.host.Write(ctx, true, func(tx *model.Tx) error {

@@ -28,8 +28,8 @@ const (
 	// Closing a socket with unread data resets it, and the data that it has not sent yet is lost.
 	maxDiscard = 256 << 10
 
-	// A peer may have closed a call before it was found to be gone. The only way to tell is to read what
-	// has arrived, which takes at most salvageTimeout and maxSalvage, about the size of a socket's buffer.
+	// A peer may have closed a call before it failed or was replaced. The only way to tell is to read the
+	// remaining bytes, for at most salvageTimeout and up to maxSalvage, about the size of a socket's buffer.
 	salvageTimeout = 250 * time.Millisecond
 	maxSalvage     = 8 << 20
 )
@@ -47,21 +47,21 @@ type peerGoneError struct{ error }
 
 func (e peerGoneError) Unwrap() error { return e.error }
 
-// A call is one end of a call. It is safe for concurrent use.
+// A call is the net.Conn at one end of a call. It is safe for concurrent use.
 type call struct {
 	links    *Links
 	peer     string
 	instance instance // of the peer
 
 	ctx context.Context         // done once the call has ended
-	end context.CancelCauseFunc // the first cause counts
+	end context.CancelCauseFunc // only the first cause is kept
 
 	// These are set by start.
 	conn *conn
 	out  io.Writer // conn or its tunnel
 
 	written   atomic.Uint64
-	deadlines sync.Mutex    // held to set a deadline, which only finish may do after the end
+	deadlines sync.Mutex    // held to set a deadline; once the call has ended, only finish sets one
 	reading   chan struct{} // capacity 1; a lock for conn.in and rest, which finish holds across a timeout
 	settled   chan struct{} // closed once rest is set, if the peer is gone
 	rest      *bytes.Reader // the unread bytes of a call that a peer closed before it was gone, or nil

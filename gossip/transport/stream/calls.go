@@ -13,10 +13,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Calls have their own limits, so that they take nothing from links.
+// Calls have their own limits, so that they cannot starve links.
 const (
 	// maxCallDials limits the calls to one peer that are being opened. Further ones wait, so a burst
-	// does not swamp the peer's port or processors, and a silent peer holds up no calls to others.
+	// does not overload the peer, and an unresponsive peer does not delay calls to other peers.
 	maxCallDials = 32
 	// maxPendingCalls limits the incoming calls that are still in the handshake. At the limit, the
 	// oldest one is closed.

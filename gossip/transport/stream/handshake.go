@@ -21,7 +21,7 @@ import (
 const First byte = 0xB5
 
 // FirstCall is the first byte that the dialer of a call sends, in place of [First]. It lets the acceptor
-// keep calls apart from links before it spends anything on them.
+// tell calls from links before the handshake.
 const FirstCall byte = 0xB6
 
 const (

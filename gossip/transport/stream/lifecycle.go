@@ -254,7 +254,7 @@ func (l *Links) read(c *conn) {
 const drainTimeout = 10 * time.Second
 
 // guard verifies the peer's credentials periodically until ctx is done. If they fail, it calls revoke.
-// It calls expire if the connection outlives that by drainTimeout, or if a verification hangs.
+// It calls expire if ctx is still not done drainTimeout later, or if a verification hangs.
 func (l *Links) guard(ctx context.Context, c *conn, revoke func(reason error), expire func()) {
 	lease := time.AfterFunc(secure.Lease, expire)
 	defer lease.Stop()

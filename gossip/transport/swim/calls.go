@@ -37,7 +37,7 @@ func (t *Transport) call(ctx context.Context, member string) (net.Conn, error) {
 	}
 	process := meta.IDOf(p.Node.Meta)
 	return t.links.Call(ctx, member, process, func(ctx context.Context) (net.Conn, error) {
-		// From here on, EndCalls reaches this call. Look again for the news that came before.
+		// EndCalls can end this call from now on. Check whether the member failed or was replaced earlier.
 		switch now, err := t.findCallee(member); {
 		case err != nil:
 			return nil, err
