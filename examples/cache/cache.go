@@ -21,6 +21,8 @@ const (
 	service  = "cache" // the name under which nodes call each other
 	maxPages = 1000    // per node
 	maxBytes = 1 << 20 // per page
+
+	loadTimeout = 10 * time.Second
 )
 
 // A page is a response from the origin.
@@ -48,7 +50,8 @@ func newCache(node *gossip.Node, origin string) *cache {
 	}
 	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute}
 	pages, _ := lru.New(maxPages) // it fails only if the size is not positive
-	return &cache{node: node, origin: strings.TrimSuffix(origin, "/"), members: &http.Client{Transport: transport}, pages: pages}
+	members := &http.Client{Transport: transport, Timeout: loadTimeout + time.Second}
+	return &cache{node: node, origin: strings.TrimSuffix(origin, "/"), members: members, pages: pages}
 }
 
 // forward answers a client. It asks the owners in order, because the first may have crashed.
@@ -74,7 +77,7 @@ func (c *cache) forward(w http.ResponseWriter, r *http.Request) {
 func (c *cache) serve(w http.ResponseWriter, r *http.Request) {
 	key := r.URL.RequestURI()
 	load := sync.OnceValues(func() (page, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second) // other requests may share this load
+		ctx, cancel := context.WithTimeout(context.Background(), loadTimeout) // other requests may share this load
 		defer cancel()
 		p, err := get(ctx, http.DefaultClient, c.origin+key)
 		if err != nil || p.status != http.StatusOK {

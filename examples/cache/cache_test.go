@@ -121,10 +121,10 @@ func (p *process) get(key string) (servedBy string, err error) {
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK || string(body) != "page "+key {
-		return "", fmt.Errorf("GET %s at %s: %s %q (error: %v)", key, p.name, resp.Status, body, err)
+	if err == nil && (resp.StatusCode != http.StatusOK || string(body) != "page "+key) {
+		err = fmt.Errorf("GET %s at %s: %s %q", key, p.name, resp.Status, body)
 	}
-	return resp.Header.Get("Served-By"), nil
+	return resp.Header.Get("Served-By"), err
 }
 
 // awaitOwners waits until each process forwards requests to all of them, and to no others.

@@ -58,7 +58,7 @@ func run(ctx context.Context, cfg gossip.Config, addr, origin string) error {
 	if err != nil {
 		return err
 	}
-	defer node.Close()
+	defer func() { _ = node.Close() }() // in case of an error before Leave
 	fromMembers, err := node.Listen(service)
 	if err != nil {
 		return err
