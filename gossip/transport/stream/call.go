@@ -17,8 +17,9 @@ import (
 
 // After the handshake, a call carries the program's bytes without frames, inside TLS if the connection
 // has it. As on a link, the end of a direction is TCP's FIN. A call that ends in any other way resets
-// the connection, so that the peer does not mistake a truncated stream for a complete one. The socket
-// is set to do that from the start, which also covers the death of the process.
+// the connection, so that the peer gets an error. The socket is set to do that from the start, which
+// also covers the death of the process. As on any TCP connection, a reset is reported only once: if a
+// write receives it, a later read can return io.EOF.
 
 const (
 	// callReadBuffer is small, because there can be many calls, and programs bring their own buffers.
