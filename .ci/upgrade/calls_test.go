@@ -15,7 +15,9 @@ func TestCallsToTwoReleases(t *testing.T) {
 	old.start(earlier, nil)
 	now.start(current, []string{old.gossip})
 	// The seed is the earlier release, which must pass on the other daemon's flag.
-	caller, err := gossip.Start(t.Context(), gossip.Config{Name: "caller", Bind: "127.0.0.1:0", Key: []byte("0123456789abcdef"), Join: []string{old.gossip}})
+	caller, err := gossip.Start(t.Context(), gossip.Config{
+		Name: "caller", Cluster: "kv", Bind: "127.0.0.1:0", Key: []byte("0123456789abcdef"), Join: []string{old.gossip},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
