@@ -1,3 +1,5 @@
+//go:build !race
+
 package virtual
 
 import (
@@ -21,7 +23,7 @@ import (
 
 // These tests limit the allocations on the paths that the command "bench versus" measures. The limits
 // are for 64-bit systems; 32-bit systems need less. An update with one of these keys and values takes
-// 256 bytes.
+// 256 bytes. The race detector adds allocations of its own, so the tests are not built with it.
 
 const countedKeys = 10_000
 
