@@ -77,15 +77,36 @@ func (c *caller) connect(t *testing.T, to *caller) (near, far net.Conn) {
 	if err != nil {
 		t.Fatalf("%s: Call(%q): %v", c.name, to.name, err)
 	}
+	return near, to.accept(t, c.name)
+}
+
+// connectWhenLive is like connect, but tries again while the other node is wrongly declared failed. A
+// quick failure detector does that on a busy machine.
+func (c *caller) connectWhenLive(t *testing.T, to *caller) (near, far net.Conn) {
+	t.Helper()
+	var err error
+	testutil.Eventually(t, c.name+" finds "+to.name+" live", func() bool {
+		near, err = c.dial(t, to.name)
+		return !errors.Is(err, transport.ErrNoPeer)
+	})
+	if err != nil {
+		t.Fatalf("%s: Call(%q): %v", c.name, to.name, err)
+	}
+	return near, to.accept(t, c.name)
+}
+
+// accept returns the next incoming call, which must be from the named node.
+func (c *caller) accept(t *testing.T, from string) net.Conn {
+	t.Helper()
 	select {
-	case in := <-to.incoming:
+	case in := <-c.incoming:
 		adopt(t, in.conn)
-		if in.from != c.name {
-			t.Errorf("%s received a call from %q, want %q", to.name, in.from, c.name)
+		if in.from != from {
+			t.Errorf("%s received a call from %q, want %q", c.name, in.from, from)
 		}
-		return near, in.conn
+		return in.conn
 	case <-time.After(testutil.Timeout):
-		t.Fatalf("timed out waiting for %s to receive a call from %s", to.name, c.name)
+		t.Fatalf("timed out waiting for %s to receive a call from %s", c.name, from)
 	}
 	panic("unreachable")
 }
@@ -269,8 +290,8 @@ func testCallLeave(t *testing.T, _ *suite, a, b *caller) {
 }
 
 func testCallFailure(t *testing.T, _ *suite, a, b *caller) {
-	outgoing, outgoingFar := a.connect(t, b)
-	incomingFar, incoming := b.connect(t, a)
+	outgoing, outgoingFar := a.connectWhenLive(t, b)
+	incomingFar, incoming := b.connectWhenLive(t, a)
 	pending := map[string]<-chan error{
 		"Read from a node that crashed": startRead(outgoing),
 		"Read on a node that crashed":   startRead(outgoingFar),
