@@ -64,6 +64,13 @@ type Config struct {
 	// from that connection. It must return when the node shuts down, because Close waits for it.
 	Deliver func(msg []byte)
 
+	// DeliverFrom, if set, takes the place of Deliver, and also receives the sender's name.
+	DeliverFrom func(peer string, msg []byte)
+
+	// PeerOf, if set, returns the name of the node at the other end of a connection. It is for
+	// connections that are already authenticated. A peer that claims another name is rejected.
+	PeerOf func(conn net.Conn) string
+
 	// DeliverPacket, if set, receives each packet that a peer sent with [Links.SendPacket], under
 	// the same rules as Deliver. Otherwise a packet is a protocol error.
 	DeliverPacket func(peer string, packet []byte)
@@ -162,7 +169,7 @@ func (c Config) Validate() error {
 		return bad("Cluster", "is %d bytes long, must be at most %d", len(c.Cluster), maxCluster)
 	case c.Dial == nil:
 		return bad("Dial", "is required")
-	case c.Deliver == nil:
+	case c.Deliver == nil && c.DeliverFrom == nil:
 		return bad("Deliver", "is required")
 	case c.MaxMessage < 0 || c.MaxMessage > maxMessage:
 		return bad("MaxMessage", "is %d, must be 0 to %d", c.MaxMessage, maxMessage)

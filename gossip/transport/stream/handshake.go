@@ -387,6 +387,8 @@ func (hs *handshake) checkHello(b []byte) (hello, error) {
 		return hello{}, fmt.Errorf("%w: %q", ErrCluster, h.cluster)
 	case subtle.ConstantTimeCompare(h.echo[:], hs.mine[:]) != 1:
 		return hello{}, errReplay
+	case hs.cfg.PeerOf != nil && hs.cfg.PeerOf(hs.conn.Conn) != h.from:
+		return hello{}, errWrongPeer
 	case hs.conn.certified:
 		return h, hs.conn.checkCertificate(h.from)
 	}

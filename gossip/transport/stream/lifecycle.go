@@ -227,7 +227,11 @@ func (l *Links) read(c *conn) {
 		var msg []byte
 		if msg, err = c.readFrame(l.cfg.MaxMessage); err == nil {
 			c.silentFor.Store(paused) // nothing is read during Deliver
-			l.cfg.Deliver(msg)
+			if l.cfg.DeliverFrom != nil {
+				l.cfg.DeliverFrom(c.peer, msg)
+			} else {
+				l.cfg.Deliver(msg)
+			}
 			c.silentFor.Store(0)
 			c.idleFor.Store(0)
 		}
