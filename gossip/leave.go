@@ -31,7 +31,7 @@ import (
 // and have never led to another node, or a seed has a different key or cluster name. A node with a
 // working [Config.Dir] never returns it, because its keys are back when it restarts.
 func (n *Node) Leave(ctx context.Context) error {
-	if !n.refuseWrites() {
+	if !n.refuseWrites() && !n.handingOff.Load() || n.departing.Swap(true) || n.Err() != nil {
 		return cmp.Or(n.Err(), ErrClosed)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -51,6 +51,27 @@ func (n *Node) Leave(ctx context.Context) error {
 	default:
 		return fmt.Errorf("gossip: leave: %w", err)
 	}
+}
+
+// HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It stops
+// accepting writes for good, and waits until members that are not leaving have every update that this node
+// has. Unlike Leave, it never gives up by itself, and the node keeps running. Call Leave afterward.
+//
+// If the context ends first, as it does if no member stays, the error wraps [ErrNotHandedOver] and the
+// context's error, and HandOff can be called again. It returns [ErrClosed] if the node closes.
+func (n *Node) HandOff(ctx context.Context) error {
+	n.handingOff.Store(true)
+	n.refuseWrites()
+	for h := n.beginHandoff(); !h.Complete(ctx); {
+		select {
+		case <-n.Done():
+			return n.Err()
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", ErrNotHandedOver, ctx.Err())
+		case <-time.After(n.cfg.Interval):
+		}
+	}
+	return nil
 }
 
 // refuseWrites makes the node reject further writes. It returns false if the node was already

@@ -84,6 +84,8 @@ type Node struct {
 	standings *roster.Standings
 	lineage   lineage.Lineage
 
+	handingOff, departing atomic.Bool // HandOff or Leave has been called
+
 	undecodable atomic.Uint64 // reads of values that a model could not decode
 
 	loops   sync.WaitGroup     // the background goroutines

@@ -144,6 +144,14 @@ type SeedWaiter interface {
 	AwaitSeeds(ctx context.Context) <-chan struct{}
 }
 
+// Awaiter is a [Transport] that knows whether other nodes have the cluster's data, even if they are down.
+type Awaiter interface {
+	Transport
+	// AwaitsHolder reports whether the node needs the data of a synced member before it is synced itself,
+	// however long that takes. The node checks again about once per gossip.Config.Interval.
+	AwaitsHolder() bool
+}
+
 // Joiner is a [Transport] that can be told to contact other nodes while it runs. Node.Join in package
 // gossip needs a Joiner.
 type Joiner interface {

@@ -40,6 +40,25 @@ func (h *Handoff) Depart(ctx context.Context) bool {
 	return h.gossipUntil(ctx, func(now time.Time, e *engine.Engine) bool { return e.TryDepart(now) })
 }
 
+// Complete waits until members that are not leaving have the node's state, and reports whether they
+// do. It gives up like Depart, and also if all members are leaving.
+func (h *Handoff) Complete(ctx context.Context) (done bool) {
+	check := func(_ time.Time, e *engine.Engine) bool {
+		s := e.Handoff()
+		done = s.Done
+		return done || s.AllLeaving
+	}
+	// The only error is ErrClosed. A node that has nothing is done, even without peers.
+	_ = h.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		check(now, e)
+		return engine.Output{}, nil
+	})
+	if !done {
+		h.gossipUntil(ctx, check)
+	}
+	return done
+}
+
 // Unpublished returns the updates of a replaced node that no peer is known to have, and the number
 // of keys that they affect.
 func Unpublished(replaced *core.Core) (updates []*model.Update, keys int) {

@@ -213,6 +213,14 @@ func (s *Store) Wait(ctx context.Context, at disk.Position) error {
 	return s.disk.Wait(ctx, at)
 }
 
+// WaitAll is like Wait for all changes that have been appended.
+func (s *Store) WaitAll(ctx context.Context) error {
+	if s.disk == nil {
+		return nil
+	}
+	return s.disk.Wait(ctx, s.disk.Latest())
+}
+
 // maxDeferred is the number of messages that may wait for the disk.
 const maxDeferred = 1024
 

@@ -128,6 +128,8 @@ func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
 	// If no member is synced, a seed or a stored member that has not answered may hold the state.
 	switch answered, synced := e.SyncSources(); {
 	case synced:
+	case awaitsHolder(t.cfg.Transport):
+		return false, now.Add(t.cfg.Interval)
 	case t.seeking:
 		return false, time.Time{}
 	case now.Before(t.aloneAt) && (!answered || e.MissesMembers(now)):
@@ -139,6 +141,11 @@ func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
 		return false, now.Add(t.cfg.Interval)
 	}
 	return true, time.Time{}
+}
+
+func awaitsHolder(in transport.Transport) bool {
+	t, ok := in.(transport.Awaiter)
+	return ok && t.AwaitsHolder()
 }
 
 // isForeign reports whether a seed is reachable but rejects the node, for example because it has a
