@@ -50,6 +50,7 @@ var allowedImports = map[string][]string{
 	"gossip/engine/internal/updates":          {"clock", "gossip/message", "model"},
 	"gossip/engine/internal/vector":           {"clock", "gossip/message"},
 	"gossip/gossiptest":                       {"clock", "gossip", "gossip/internal/testutil", "gossip/transport", "gossip/transport/memnet"},
+	"gossip/group":                            {"gossip", "gossip/transport", "gossip/transport/stream", "gossip/wire", "model"},
 	"gossip/internal/bubble":                  {},
 	"gossip/internal/calls":                   {"gossip/internal/pipe", "gossip/transport"},
 	"gossip/internal/core":                    {"gossip/engine", "gossip/store/record", "model"},
@@ -126,7 +127,7 @@ var allowedImports = map[string][]string{
 var thirdParty = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"gossip/transport/swim/...", "bench/...", "examples/migrate/before"},
 	"github.com/vmihailenco/msgpack/v5":   {"gossip/wire", "gossip/transport/swim/internal/mlwire", "model/internal/value", "bench/..."},
-	"github.com/prometheus/client_golang": {"gossip", "gossip/internal/metrics", "gossip/internal/tests/fixture", "examples/..."},
+	"github.com/prometheus/client_golang": {"gossip", "gossip/group", "gossip/internal/metrics", "gossip/internal/tests/fixture", "examples/..."},
 	"github.com/klauspost/compress":       {"gossip/transport/stream"},
 	"github.com/vmihailenco/tagparser/v2": {"model/internal/value"},
 	"github.com/zeebo/xxh3":               {"gossip", "gossip/engine/internal/updates"},

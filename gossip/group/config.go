@@ -1,0 +1,114 @@
+package group
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+// HostConfig configures a [Host]. The zero value of each field selects its default.
+type HostConfig struct {
+	// Dir is the directory that holds the stored groups, each in a subdirectory. The host creates it if
+	// necessary. It must not be the parent's gossip.Config.Dir, or be shared with another node. By
+	// default, groups can be kept only in memory.
+	Dir string
+
+	// MaxGroups limits the groups that run on this node. The default is 1,000.
+	MaxGroups int
+
+	// RemoveAfter is how long a copy in memory still counts while its node is down. After that, a
+	// newcomer no longer waits for it. A stored copy counts until [Host.Forget]. The default is 10 minutes.
+	RemoveAfter time.Duration
+
+	// Logger receives the log output of the host, and of the groups that have no logger of their own.
+	// It is called concurrently. By default nothing is logged.
+	Logger *slog.Logger
+
+	// Metrics is the registerer for the host's metrics, which are totals over its groups. By default no
+	// metrics are registered.
+	Metrics prometheus.Registerer
+}
+
+func (c HostConfig) withDefaults() (HostConfig, error) {
+	switch {
+	case c.MaxGroups < 0:
+		return c, fmt.Errorf("HostConfig.MaxGroups: %d is negative", c.MaxGroups)
+	case c.RemoveAfter < 0:
+		return c, fmt.Errorf("HostConfig.RemoveAfter: %v is negative", c.RemoveAfter)
+	}
+	c.MaxGroups = cmp.Or(c.MaxGroups, 1000)
+	c.RemoveAfter = cmp.Or(c.RemoveAfter, 10*time.Minute)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	return c, nil
+}
+
+// Config configures one group on one node. The zero value keeps the group in memory, and admits every
+// member of the cluster.
+type Config struct {
+	// Stored keeps this node's copy on disk, in a subdirectory of the host's directory.
+	Stored bool
+
+	// Admit reports whether the named node may belong to the group. This node sends nothing to the others,
+	// and ignores what they send. Give all members the same rule. Only the parent's gossip.Config.TLS
+	// proves a name.
+	//
+	// Admit is called concurrently for each message, so it must be fast, and must not call a node, a host,
+	// or a group. Its results must not change while the group runs.
+	Admit func(node string) bool
+
+	// Node configures the group's node. Name, Cluster, Zone, Dir, Transport, and the network settings must
+	// be unset. Nothing else is inherited from the parent, such as Sign or MayWrite. The default
+	// MaxInterval is 30 seconds. Leave Metrics unset unless groups are few, because each adds over a
+	// hundred series.
+	Node gossip.Config
+}
+
+// maxName is the length of the longest name of a group, in bytes. Once escaped, it fits in a file name.
+const maxName = 64
+
+func checkName(group string) error {
+	switch {
+	case group == "" || len(group) > maxName:
+		return fmt.Errorf("the name of a group must have 1 to %d bytes, not %d", maxName, len(group))
+	case !utf8.ValidString(group) || strings.ContainsRune(group, 0):
+		return errors.New("the name of a group must be valid UTF-8, without zero bytes")
+	}
+	return nil
+}
+
+// clusterOf returns the cluster name of a group's node, which binds signatures and tokens to the group.
+func clusterOf(group string) string { return "group/" + group }
+
+// nodeConfig returns the configuration of a group's node, without a transport.
+func (h *Host) nodeConfig(group string, cfg Config) (gossip.Config, error) {
+	c := cfg.Node
+	switch err := checkName(group); {
+	case err != nil:
+		return c, err
+	case c.Name != "" || c.Cluster != "" || c.Zone != "" || c.Dir != "" || c.Transport != nil:
+		return c, errors.New("Config.Node must not set Name, Cluster, Zone, Dir, or Transport")
+	case cfg.Stored && h.storage == "":
+		return c, errors.New("Config.Stored needs a host with a directory")
+	case cfg.Admit != nil && !cfg.Admit(h.self.Name):
+		return c, ErrNotAdmitted
+	}
+	c.Name, c.Cluster, c.Zone = h.self.Name, clusterOf(group), h.self.Zone
+	c.MaxInterval = cmp.Or(c.MaxInterval, max(30*time.Second, 4*c.Interval))
+	if c.Logger == nil {
+		c.Logger = h.cfg.Logger.With("group", group)
+	}
+	if cfg.Stored {
+		c.Dir = h.storage.storeDir(group)
+	}
+	check := c
+	check.Transport = new(endpoint)
+	return c, check.Validate()
+}

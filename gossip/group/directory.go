@@ -1,0 +1,115 @@
+package group
+
+import (
+	"context"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Space is the name of the parent's space that lists the members of all groups. If the cluster has a
+// gossip.Config.MayWrite, it must let every node with a [Host] write to this space.
+const Space = "scuttlebutt.groups"
+
+// An entry says that a node has a copy of a group. It outlives the node's process, so that a newcomer
+// knows of the copies that are down. The node itself restores its entry whenever that is wrong.
+type entry struct {
+	// Run identifies the running replica, and is 0 while there is none. Process is the parent's
+	// incarnation that runs it, because a process that crashes cannot reset Run.
+	Run     uint64 `msgpack:"r,omitempty"`
+	Process []byte `msgpack:"p,omitempty"`
+
+	Holder bool `msgpack:"h,omitempty"` // the copy has been synced
+	Stored bool `msgpack:"s,omitempty"` // the copy is on disk
+	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has given up the copy, and the members should retire it
+}
+
+func (e entry) equal(other entry) bool {
+	return e.Run == other.Run && string(e.Process) == string(other.Process) &&
+		e.Holder == other.Holder && e.Stored == other.Stored && e.Lost == other.Lost
+}
+
+// A directory holds the entries of all groups and nodes. It is the model of Space.
+type directory struct {
+	model.Map[entry]
+	host *Host // for HostOf
+}
+
+// keyOf returns the key of an entry. The name of a group has no zero byte.
+func keyOf(group, node string) string { return group + "\x00" + node }
+
+func splitKey(key string) (group, node string) {
+	group, node, _ = strings.Cut(key, "\x00")
+	return group, node
+}
+
+// entries returns the entries of a group by node, in order of name.
+func (d *directory) entries(group string) iter.Seq2[string, entry] {
+	return func(yield func(string, entry) bool) {
+		for key, e := range d.Prefix(keyOf(group, "")) {
+			if _, node := splitKey(key); !yield(node, e) {
+				return
+			}
+		}
+	}
+}
+
+// correct makes an entry equal to the result of want, or deletes it if want returns false. The last
+// call of want has the parent locked, so concurrent corrections cannot undo a later state.
+func (d *directory) correct(ctx context.Context, key string, want func() (entry, bool)) error {
+	isRight := func(old entry, exists bool) bool {
+		e, ok := want()
+		return ok == exists && e.equal(old)
+	}
+	// A correction that is in flight can still change an entry that looks right. The watch then
+	// reports it, and it is corrected again.
+	if isRight(d.Get(key)) {
+		return nil
+	}
+	return d.Edit(ctx, func(edit *model.MapEdit[entry]) error {
+		if e, ok := want(); ok {
+			return edit.Set(key, e)
+		}
+		edit.Delete(key)
+		return nil
+	})
+}
+
+// remove deletes an entry, unless it has changed on this node.
+func (d *directory) remove(ctx context.Context, key string, old entry) error {
+	return d.Edit(ctx, func(edit *model.MapEdit[entry]) error {
+		if e, ok := edit.Get(key); ok && e.equal(old) {
+			edit.Delete(key)
+		}
+		return nil
+	})
+}
+
+// A sweeper deletes the entries that have had no copy behind them for some time: those of copies in
+// memory whose nodes are down, and lost ones that no member has retired.
+type sweeper struct {
+	directory *directory
+	after     time.Duration
+	isLive    func(node string, e entry) bool
+	since     map[string]time.Time // when each such entry was first seen
+}
+
+// sweep checks all entries. An entry that it fails to delete is due again in the next call.
+func (s *sweeper) sweep(ctx context.Context) {
+	now, since := time.Now(), map[string]time.Time{}
+	for key, e := range s.directory.All() {
+		if _, node := splitKey(key); e.Stored || s.isLive(node, e) {
+			continue
+		}
+		first, ok := s.since[key]
+		if !ok {
+			first = now
+		}
+		if now.Sub(first) < s.after || s.directory.remove(ctx, key, e) != nil {
+			since[key] = first
+		}
+	}
+	s.since = since
+}

@@ -1,0 +1,374 @@
+package group
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A Host runs the groups of one node, and knows the members of all groups in the cluster. All methods are
+// safe for concurrent use.
+type Host struct {
+	cfg       HostConfig
+	node      *gossip.Node
+	self      transport.Member
+	storage   storage
+	directory directory
+	carrier   *carrier
+	fetches   chan struct{} // has an element for each group that is fetching its data; see Group.awaitFetch
+
+	ctx      context.Context // ends when Close is called
+	stop     context.CancelFunc
+	loops    sync.WaitGroup // also counts the calls of Join and Restore, and the running groups
+	closing  sync.Once
+	closeErr error
+
+	// mu is taken after the parent's locks, so the parent must not be called while it is held.
+	mu      sync.Mutex
+	copies  map[string]*localCopy       // by group
+	active  int                         // the number of copies that are in use
+	live    map[string]transport.Member // the parent's live members
+	lastRun uint64
+}
+
+// A localCopy is the state of a group on this node. A copy in memory exists only while it is in use.
+type localCopy struct {
+	stored, holder bool
+	inUse          bool   // by a Group, or by a call of Join or Restore
+	group          *Group // nil unless it is running
+}
+
+// Open makes node the host of groups, which are stored in subdirectories of dir. If dir is empty, groups
+// can be kept only in memory. See [OpenWith].
+func Open(ctx context.Context, node *gossip.Node, dir string) (*Host, error) {
+	return OpenWith(ctx, node, HostConfig{Dir: dir})
+}
+
+// OpenWith makes node the host of groups. It waits for [gossip.Node.Synced], so that the host knows the
+// groups that exist. It starts no group; join those that [Host.Stored] lists.
+//
+// A node can have one host at a time. The context limits only the opening. The host closes when the
+// node does.
+func OpenWith(ctx context.Context, node *gossip.Node, cfg HostConfig) (*Host, error) {
+	h, err := newHost(node, cfg)
+	if err == nil {
+		err = h.start(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("group: open: %w", err)
+	}
+	return h, nil
+}
+
+func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
+	if cfg, err = cfg.withDefaults(); err != nil {
+		return nil, err
+	}
+	if cfg.Dir != "" {
+		if cfg.Dir, err = filepath.Abs(cfg.Dir); err != nil {
+			return nil, err
+		}
+	}
+	members := node.Members()
+	i := slices.IndexFunc(members, func(m gossip.Member) bool { return m.Self })
+	if i < 0 {
+		return nil, cmp.Or(node.Err(), gossip.ErrClosed)
+	}
+	h = &Host{
+		cfg: cfg, node: node, self: members[i].Member, storage: storage(cfg.Dir), fetches: make(chan struct{}, maxFetches),
+		copies: map[string]*localCopy{}, live: map[string]transport.Member{},
+	}
+	h.ctx, h.stop = context.WithCancel(context.Background())
+	h.directory.host = h
+	return h, nil
+}
+
+// start loads the stored groups, and connects h to its parent.
+func (h *Host) start(ctx context.Context) (err error) {
+	if h.carrier, err = newCarrier(h.node, h.self.Name); errors.Is(err, gossip.ErrListening) {
+		return errors.New("the node already has a host")
+	} else if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			h.stop()
+			h.release()
+		}
+	}()
+	holders, err := h.storage.load()
+	if err != nil {
+		return err
+	}
+	for group, holder := range holders {
+		h.copies[group] = &localCopy{stored: true, holder: holder}
+	}
+	if err := h.node.Attach(Space, &h.directory); err != nil {
+		return err
+	}
+	if err := h.node.Synced(ctx); err != nil {
+		return err
+	}
+	if err := h.publishAll(ctx); err != nil {
+		return err
+	}
+	if err := h.registerMetrics(); err != nil {
+		return err
+	}
+	started := make(chan struct{})
+	h.loops.Go(func() { h.watchMembers(started) })
+	<-started
+	h.loops.Go(h.watchDirectory)
+	h.loops.Go(h.maintain)
+	return nil
+}
+
+// HostOf returns the host of a node, or nil if it has none.
+func HostOf(node *gossip.Node) *Host {
+	if d, ok := node.Model(Space).(*directory); ok {
+		return d.host
+	}
+	return nil
+}
+
+// Close closes all groups as [Group.Close] does, and waits for them. Call it before the parent's Leave or
+// Close. It returns the errors of the groups, and the same result if it is called again.
+func (h *Host) Close() error {
+	h.closing.Do(func() {
+		h.mu.Lock()
+		h.stop()
+		h.mu.Unlock()
+		groups := h.running()
+		errs := make([]error, len(groups))
+		var closing sync.WaitGroup
+		for i, g := range groups {
+			closing.Go(func() { errs[i] = g.close() })
+		}
+		closing.Wait()
+		h.loops.Wait()
+		ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
+		defer cancel()
+		_ = h.publishAll(ctx) // otherwise the others notice when the parent stops
+		h.unregisterMetrics()
+		h.release()
+		h.closeErr = errors.Join(errs...)
+	})
+	return h.closeErr
+}
+
+// release gives back the parent's service and space.
+func (h *Host) release() {
+	if HostOf(h.node) == h {
+		_ = h.node.Detach(Space) // it fails only if the node is closed
+	}
+	h.carrier.close()
+}
+
+// running returns the groups that are running.
+func (h *Host) running() (groups []*Group) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, c := range h.copies {
+		if c.group != nil {
+			groups = append(groups, c.group)
+		}
+	}
+	return groups
+}
+
+// Group returns the named group if it is running on this node, and otherwise nil.
+func (h *Host) Group(name string) *Group {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.copies[name]; c != nil {
+		return c.group
+	}
+	return nil
+}
+
+// Stored returns the sorted names of the groups in the host's directory, whether or not they are running.
+// After a restart, join them again. To get rid of one, join it and then call [Group.Leave].
+func (h *Host) Stored() (names []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for name, c := range h.copies {
+		if c.stored {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// A Member is a node that has a copy of a group.
+type Member struct {
+	// Name is the node's name, which [gossip.Node.Dial] accepts.
+	Name string
+	// Live reports whether the node is live and runs the group.
+	Live bool
+	// Holder reports whether the node's copy has been synced. Send requests only to live holders.
+	Holder bool
+}
+
+// Members returns the members of a group, sorted by name. This node need not be one of them. The list
+// includes members that are down, and nodes that have joined although [Config.Admit] refuses them.
+func (h *Host) Members(group string) (members []Member) {
+	for node, e := range h.directory.entries(group) {
+		if !e.Lost {
+			members = append(members, Member{Name: node, Live: h.isLive(node, e), Holder: e.Holder})
+		}
+	}
+	return members
+}
+
+// Groups returns the sorted names of all groups in the cluster.
+func (h *Host) Groups() []string {
+	var names []string
+	for key, e := range h.directory.All() {
+		if group, _ := splitKey(key); !e.Lost {
+			names = append(names, group)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// Forget gives up a node's copy of a group, because the node or its disk is lost for good. Newcomers
+// stop waiting for that copy, and the group's members retire it as [gossip.Node.Retire] does. Call Forget
+// on any one node. If the copy returns after all, it is a member again.
+//
+// Forget returns [gossip.ErrAlive] if the node is running the group.
+func (h *Host) Forget(ctx context.Context, group, node string) error {
+	key, err := keyOf(group, node), checkName(group)
+	if e, ok := h.directory.Get(key); ok && h.isLive(node, e) {
+		err = gossip.ErrAlive
+	} else if err == nil {
+		err = h.directory.Set(ctx, key, entry{Lost: true})
+	}
+	if err != nil {
+		return fmt.Errorf("group: forget %q at %q: %w", group, node, err)
+	}
+	return nil
+}
+
+// parentOf returns the parent's entry for a node, and whether that node is running the replica that e
+// describes.
+func (h *Host) parentOf(node string, e entry) (_ transport.Member, live bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	m, ok := h.live[node]
+	return m, ok && e.Run != 0 && bytes.Equal(e.Process, m.Incarnation[:])
+}
+
+func (h *Host) isLive(node string, e entry) bool {
+	_, live := h.parentOf(node, e)
+	return live
+}
+
+// publishTimeout limits the writes to the directory for which the caller gives no context.
+const publishTimeout = 5 * time.Second
+
+// publish makes this node's entry for a group describe its copy.
+func (h *Host) publish(ctx context.Context, group string) error {
+	return h.directory.correct(ctx, keyOf(group, h.self.Name), func() (e entry, ok bool) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		c := h.copies[group]
+		if c == nil || c.group == nil && !c.stored {
+			return e, false
+		}
+		if e = (entry{Holder: c.holder, Stored: c.stored}); c.group != nil {
+			e.Run, e.Process = c.group.run, h.self.Incarnation[:]
+		}
+		return e, true
+	})
+}
+
+// publishAll corrects all entries of this node, including those of earlier processes.
+func (h *Host) publishAll(ctx context.Context) error {
+	h.mu.Lock()
+	groups := slices.Sorted(maps.Keys(h.copies))
+	h.mu.Unlock()
+	for key, e := range h.directory.All() {
+		if group, node := splitKey(key); node == h.self.Name && !e.Lost {
+			groups = append(groups, group)
+		}
+	}
+	for _, group := range groups {
+		if err := h.publish(ctx, group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchMembers passes the parent's membership on to the groups. It closes started once h.live is filled.
+func (h *Host) watchMembers(started chan<- struct{}) {
+	note := func(m transport.Member) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.live[m.Name] = m; m.State != transport.Alive && m.State != transport.Suspect {
+			delete(h.live, m.Name)
+		}
+	}
+	for _, m := range h.node.Members() {
+		note(m.Member)
+	}
+	close(started)
+	for e := range h.node.MemberEvents(h.ctx) {
+		note(e.Member.Member)
+		for _, g := range h.running() {
+			if _, ok := h.directory.Get(keyOf(g.name, e.Name)); ok {
+				g.refresh()
+			}
+		}
+	}
+}
+
+// watchDirectory passes the changes of the directory on to the groups, and corrects the entries of this
+// node that others have changed.
+func (h *Host) watchDirectory() {
+	for c := range h.directory.Watch(h.ctx, model.WatchConfig{State: true}) {
+		group, node := splitKey(c.Key)
+		g := h.Group(group)
+		if g != nil {
+			g.refresh()
+		}
+		if node == h.self.Name && (g != nil || !c.Value.Lost || slices.Contains(h.Stored(), group)) {
+			ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
+			_ = h.publish(ctx, group) // maintain tries again
+			cancel()
+		}
+	}
+}
+
+// maintain repeats the writes to the directory that have failed, sweeps it, and closes h along with its
+// parent.
+func (h *Host) maintain() {
+	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive}
+	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))
+	for {
+		select {
+		case <-h.ctx.Done():
+			return
+		case <-h.node.Done():
+			go func() { _ = h.Close() }() // the program's own call of Close gets the result
+			return
+		case <-tick:
+		}
+		if err := h.publishAll(h.ctx); err != nil && h.ctx.Err() == nil && !errors.Is(err, gossip.ErrClosed) {
+			h.cfg.Logger.Warn("group: cannot update this node's entries in the list of groups", "error", err)
+		}
+		s.sweep(h.ctx)
+	}
+}

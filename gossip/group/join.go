@@ -1,0 +1,207 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+// Join starts this node's copy of the named group, and creates the group if it does not exist. The name
+// must be 1 to 64 bytes of UTF-8, without zero bytes. The context limits only the start.
+//
+// Like [gossip.Start], Join does not wait for the data. Attach models, and then call Synced. A new copy
+// is not synced until it has the data of a holder, which is a copy that has been synced. If all holders
+// are down, it waits until one returns or [Host.Forget] has given up all of them.
+//
+// Join waits while four other groups are fetching their data. It returns [ErrJoined], [ErrNotAdmitted],
+// [ErrTooManyGroups], [gossip.ErrClosed], or an error of gossip.Start.
+func (h *Host) Join(ctx context.Context, name string, cfg Config) (*Group, error) {
+	g, err := h.join(ctx, name, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("group: join %q: %w", name, err)
+	}
+	return g, nil
+}
+
+func (h *Host) join(ctx context.Context, name string, cfg Config) (*Group, error) {
+	node, err := h.nodeConfig(name, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.acquire(name, cfg.Stored); err != nil {
+		return nil, err
+	}
+	g, err := h.startGroup(ctx, name, cfg, node)
+	if err != nil {
+		h.relinquish(name)
+		return nil, err
+	}
+	if err := h.publish(ctx, name); err != nil {
+		return nil, errors.Join(err, g.Close())
+	}
+	return g, nil
+}
+
+// startGroup starts the node of a group whose copy has been acquired. If it succeeds, the group owns
+// the copy.
+func (h *Host) startGroup(ctx context.Context, name string, cfg Config, node gossip.Config) (g *Group, err error) {
+	select {
+	case h.fetches <- struct{}{}:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for other groups to fetch their data: %w", ctx.Err())
+	case <-h.ctx.Done():
+		return nil, gossip.ErrClosed
+	}
+	defer func() {
+		if err != nil {
+			<-h.fetches
+		}
+	}()
+	if cfg.Stored {
+		if err := h.createStored(name); err != nil {
+			return nil, err
+		}
+	}
+	g = newGroup(h, name, cfg)
+	node.Transport = g.endpoint
+	g.refresh()
+	if g.Node, err = gossip.Start(ctx, node); err != nil {
+		_ = g.endpoint.Close(ctx) // it cannot fail
+		return nil, err
+	}
+	g.started = time.Now()
+
+	h.mu.Lock()
+	closed := h.ctx.Err() != nil
+	if !closed {
+		h.copies[name].group = g
+	}
+	h.mu.Unlock()
+	if closed {
+		return nil, errors.Join(gossip.ErrClosed, g.Node.Close())
+	}
+	g.refresh() // the host passes on changes only from now on
+	go g.supervise()
+	return g, nil
+}
+
+// Restore writes a backup of a group to the host's directory; see [gossip.Node.Backup]. A later
+// [Host.Join] with Config.Stored loads it. The restored copy is a holder, and merges with the group's
+// other copies as [gossip.Restore] describes. To return to the old state, restore under a new name.
+//
+// Restore returns [ErrJoined] if the group is running on this node, and the errors of gossip.Restore.
+func (h *Host) Restore(ctx context.Context, name string, from io.Reader) error {
+	if err := h.restore(ctx, name, from); err != nil {
+		return fmt.Errorf("group: restore %q: %w", name, err)
+	}
+	return nil
+}
+
+func (h *Host) restore(ctx context.Context, name string, from io.Reader) error {
+	node, err := h.nodeConfig(name, Config{Stored: true})
+	if err != nil {
+		return err
+	}
+	if err := h.acquire(name, true); err != nil {
+		return err
+	}
+	defer h.relinquish(name)
+	existed := h.copyOf(name).stored
+	if err := h.createStored(name); err != nil {
+		return err
+	}
+	if err := gossip.Restore(ctx, node, from); err != nil {
+		if !existed {
+			err = errors.Join(err, h.eraseStored(name))
+		}
+		return err
+	}
+	if err := h.markHolder(name); err != nil {
+		return err
+	}
+	return h.publish(ctx, name)
+}
+
+// acquire reserves this node's copy of a group. The caller must relinquish it.
+func (h *Host) acquire(name string, stored bool) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.copies[name]
+	switch {
+	case h.ctx.Err() != nil:
+		return gossip.ErrClosed
+	case c != nil && c.inUse:
+		return ErrJoined
+	case c != nil && !stored:
+		return errors.New("this node has a stored copy of the group, so Config.Stored must be set")
+	case h.active >= h.cfg.MaxGroups:
+		return fmt.Errorf("%w: the limit is %d (HostConfig.MaxGroups)", ErrTooManyGroups, h.cfg.MaxGroups)
+	case c == nil:
+		c = new(localCopy)
+		h.copies[name] = c
+	}
+	c.inUse = true
+	h.active++
+	h.loops.Add(1)
+	return nil
+}
+
+// relinquish undoes acquire. A copy that is not stored is gone.
+func (h *Host) relinquish(name string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.copies[name]
+	if c.inUse, c.group = false, nil; !c.stored {
+		delete(h.copies, name)
+	}
+	h.active--
+	h.loops.Done()
+}
+
+// copyOf returns the state of this node's copy of a group.
+func (h *Host) copyOf(name string) localCopy {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.copies[name]; c != nil {
+		return *c
+	}
+	return localCopy{}
+}
+
+// editCopy changes a copy that has been acquired.
+func (h *Host) editCopy(name string, edit func(*localCopy)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	edit(h.copies[name])
+}
+
+func (h *Host) createStored(name string) error {
+	err := h.storage.create(name)
+	if err == nil {
+		h.editCopy(name, func(c *localCopy) { c.stored = true })
+	}
+	return err
+}
+
+func (h *Host) eraseStored(name string) error {
+	gone, err := h.storage.erase(name)
+	if gone {
+		h.editCopy(name, func(c *localCopy) { c.stored, c.holder = false, false })
+	}
+	return err
+}
+
+// markHolder records that a copy has been synced.
+func (h *Host) markHolder(name string) error {
+	if h.copyOf(name).stored {
+		if err := h.storage.markHolder(name); err != nil {
+			return err
+		}
+	}
+	h.editCopy(name, func(c *localCopy) { c.holder = true })
+	return nil
+}

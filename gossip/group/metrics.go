@@ -1,0 +1,89 @@
+package group
+
+import (
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// collector exports the totals over the groups of a host.
+type collector struct {
+	host                                        *Host
+	groups, updates, bytes, dropped, lag, alone *prometheus.Desc
+}
+
+func newCollector(h *Host) collector {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("scuttlebutt_"+name, help, labels, prometheus.Labels{"node": h.self.Name})
+	}
+	return collector{
+		host:    h,
+		groups:  desc("groups", "Groups with a copy on this node, by state: synced, syncing, failing (its disk cannot be written), or stopped (stored, but not joined).", "state"),
+		updates: desc("group_retained_updates", "Updates held in all running groups, including tombstones."),
+		bytes:   desc("group_bytes_total", "Bytes of the messages of all groups, by direction.", "direction"),
+		dropped: desc("group_dropped_total", "Messages of groups that could not be sent, or that no group on this node accepted."),
+		lag:     desc("group_lag_seconds", "The largest lag_seconds of any running group."),
+		alone:   desc("groups_without_peers", "Running groups in which no other member is live."),
+	}
+}
+
+func (h *Host) registerMetrics() error {
+	if h.cfg.Metrics == nil {
+		return nil
+	}
+	if err := h.cfg.Metrics.Register(newCollector(h)); err != nil {
+		return fmt.Errorf("HostConfig.Metrics: %w", err)
+	}
+	return nil
+}
+
+func (h *Host) unregisterMetrics() {
+	if h.cfg.Metrics != nil {
+		h.cfg.Metrics.Unregister(newCollector(h)) // collectors with the same descriptors are equal
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (c collector) Describe(descs chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{c.groups, c.updates, c.bytes, c.dropped, c.lag, c.alone} {
+		descs <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c collector) Collect(metrics chan<- prometheus.Metric) {
+	states := map[string]float64{"synced": 0, "syncing": 0, "failing": 0, "stopped": 0}
+	var updates, lag, alone float64
+	for _, g := range c.host.running() {
+		s := g.Status()
+		switch {
+		case s.Store.Failure != "":
+			states["failing"]++
+		case s.Synced:
+			states["synced"]++
+		default:
+			states["syncing"]++
+		}
+		for _, space := range s.Spaces {
+			updates += float64(space.Updates)
+		}
+		if lag = max(lag, s.Lag.Time.Seconds()); s.Peers == 0 {
+			alone++
+		}
+	}
+	for _, name := range c.host.Stored() {
+		if c.host.Group(name) == nil {
+			states["stopped"]++
+		}
+	}
+	for state, n := range states {
+		metrics <- prometheus.MustNewConstMetric(c.groups, prometheus.GaugeValue, n, state)
+	}
+	metrics <- prometheus.MustNewConstMetric(c.updates, prometheus.GaugeValue, updates)
+	metrics <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, lag)
+	metrics <- prometheus.MustNewConstMetric(c.alone, prometheus.GaugeValue, alone)
+	carrier := c.host.carrier
+	metrics <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.sent.Load()), "sent")
+	metrics <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.received.Load()), "received")
+	metrics <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(carrier.dropped.Load()))
+}

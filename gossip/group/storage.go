@@ -1,0 +1,128 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+)
+
+// A stored group has a subdirectory of the host's directory, with these files:
+//
+//	g-NAME/store   the node's Config.Dir
+//	g-NAME/holder  exists once the copy has been synced
+//
+// A copy is erased by renaming it first, so that a crash leaves either all of it or nothing.
+const (
+	copyPrefix  = "g-"
+	trashPrefix = "erased-"
+)
+
+// storage is the directory of a host. It is empty if groups cannot be stored.
+type storage string
+
+// escape returns the part of a file name that stands for a group. It has no capital letters, dots, or
+// separators, so different names differ on every file system.
+func escape(group string) string {
+	var b strings.Builder
+	for _, c := range []byte(group) {
+		if 'a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_' {
+			b.WriteByte(c)
+		} else {
+			fmt.Fprintf(&b, "%%%02x", c)
+		}
+	}
+	return b.String()
+}
+
+func (s storage) path(group string, file ...string) string {
+	return filepath.Join(string(s), copyPrefix+escape(group), filepath.Join(file...))
+}
+
+// storeDir returns the Config.Dir of a group.
+func (s storage) storeDir(group string) string { return s.path(group, "store") }
+
+// load returns the stored groups, and whether each is a holder. It finishes interrupted erasures, and
+// ignores files that are not its own.
+func (s storage) load() (holders map[string]bool, err error) {
+	holders = map[string]bool{}
+	if s == "" {
+		return holders, nil
+	}
+	if err := os.MkdirAll(string(s), 0o700); err != nil {
+		return nil, err
+	}
+	files, err := os.ReadDir(string(s))
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		if _, ok := unescape(f.Name(), trashPrefix); ok {
+			if err := os.RemoveAll(filepath.Join(string(s), f.Name())); err != nil {
+				return nil, err
+			}
+		} else if group, ok := unescape(f.Name(), copyPrefix); ok {
+			_, err := os.Stat(s.path(group, "holder"))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return nil, err
+			}
+			holders[group] = err == nil
+		}
+	}
+	return holders, nil
+}
+
+// unescape returns the group that a file name with the given prefix stands for.
+func unescape(file, prefix string) (group string, ok bool) {
+	group, err := url.PathUnescape(strings.TrimPrefix(file, prefix))
+	return group, err == nil && checkName(group) == nil && file == prefix+escape(group)
+}
+
+// create makes the subdirectory of a group, if it is missing.
+func (s storage) create(group string) error {
+	if err := os.MkdirAll(s.path(group), 0o700); err != nil {
+		return err
+	}
+	return syncDir(string(s))
+}
+
+// markHolder records that a copy has been synced.
+func (s storage) markHolder(group string) error {
+	if err := os.WriteFile(s.path(group, "holder"), nil, 0o600); err != nil {
+		return err
+	}
+	return syncDir(s.path(group))
+}
+
+// erase deletes a copy. It reports whether the copy is gone, which it can be despite an error.
+func (s storage) erase(group string) (gone bool, err error) {
+	trash := filepath.Join(string(s), trashPrefix+escape(group))
+	if err := os.RemoveAll(trash); err != nil {
+		return false, err
+	}
+	if err := os.Rename(s.path(group), trash); errors.Is(err, fs.ErrNotExist) {
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
+	if err := syncDir(string(s)); err != nil {
+		return true, err
+	}
+	return true, os.RemoveAll(trash)
+}
+
+// syncDir makes the changes to a directory's list of files durable.
+func syncDir(dir string) error {
+	if runtime.GOOS == "windows" { // it cannot sync a directory
+		return nil
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

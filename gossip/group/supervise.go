@@ -1,0 +1,131 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+const (
+	// maxFetches limits the groups that fetch their data at a time, because each may have a whole
+	// gossip.Config.Window in flight.
+	maxFetches = 4
+	// A group that receives fewer than minFetched bytes in fetchPeriod is waiting rather than fetching.
+	fetchPeriod = 500 * time.Millisecond
+	minFetched  = 4 << 10
+	// retryPeriod is the time between attempts to mark a copy as a holder or to retire a lost one.
+	retryPeriod = time.Second
+)
+
+// supervise runs for as long as the group's node. It then gives the copy back to the host.
+func (g *Group) supervise() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var tasks sync.WaitGroup
+	synced := make(chan struct{})
+	tasks.Go(func() {
+		g.awaitFetch(synced)
+		<-g.host.fetches
+	})
+	tasks.Go(func() {
+		if g.Synced(ctx) == nil {
+			close(synced)
+			g.becomeHolder(ctx)
+		}
+	})
+	retired := map[string]bool{}
+	for retry := (<-chan time.Time)(nil); g.Err() == nil; {
+		select {
+		case <-g.Done():
+		case <-g.wake:
+		case <-retry:
+		}
+		if retry = nil; !g.retireLost(ctx, retired) {
+			retry = time.After(retryPeriod)
+		}
+	}
+	cancel()
+	tasks.Wait()
+	g.finish()
+}
+
+// awaitFetch returns when the group is synced or closed, or is not receiving data.
+func (g *Group) awaitFetch(synced <-chan struct{}) {
+	for before := uint64(0); g.endpoint.hasLivePeer(); {
+		select {
+		case <-synced:
+			return
+		case <-g.Done():
+			return
+		case <-time.After(fetchPeriod):
+		}
+		after := g.endpoint.received.Load()
+		if after-before < minFetched {
+			return
+		}
+		before = after
+	}
+}
+
+// becomeHolder records that the copy has been synced, once its data is stored.
+func (g *Group) becomeHolder(ctx context.Context) {
+	h := g.host
+	for logged := false; !h.copyOf(g.name).holder; logged = true {
+		err := g.Flush(ctx)
+		if err == nil {
+			err = h.markHolder(g.name)
+		}
+		if err == nil {
+			break
+		}
+		if !logged && g.Err() == nil {
+			h.cfg.Logger.Warn("group: cannot record that the copy is synced", "group", g.name, "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(retryPeriod):
+		}
+	}
+	_ = h.publish(ctx, g.name) // the host tries again
+}
+
+// retireLost retires the lost copies that are not in retired yet, and reports whether it has retired all.
+func (g *Group) retireLost(ctx context.Context, retired map[string]bool) (done bool) {
+	g.mu.Lock()
+	lost := maps.Clone(g.lost)
+	g.mu.Unlock()
+	maps.DeleteFunc(retired, func(node string, _ bool) bool { return !lost[node] })
+	done = true
+	for _, node := range slices.Sorted(maps.Keys(lost)) {
+		if !retired[node] {
+			// The node may not have been told yet that the copy is down.
+			retired[node] = !errors.Is(g.Retire(ctx, node), gossip.ErrAlive)
+			done = done && retired[node]
+		}
+	}
+	return done
+}
+
+// finish gives the copy of a stopped node back to the host.
+func (g *Group) finish() {
+	defer close(g.stopped)
+	h := g.host
+	_ = g.Node.Close() // waits for the store to close; the call that stopped the node has the error
+	g.mu.Lock()
+	erase := g.erase
+	g.mu.Unlock()
+	if erase && h.copyOf(g.name).stored {
+		g.eraseErr = h.eraseStored(g.name)
+	}
+	// A node's start time in milliseconds is its epoch, which the next run must not share.
+	time.Sleep(min(time.Until(g.started.Add(time.Millisecond)), time.Millisecond))
+	h.relinquish(g.name)
+	ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
+	defer cancel()
+	_ = h.publish(ctx, g.name) // the host tries again
+}
