@@ -31,8 +31,8 @@ type Host struct {
 	ctx      context.Context // ends when Close is called
 	stop     context.CancelFunc
 	loops    sync.WaitGroup // also counts the calls of Join and Restore, and the running groups
-	closing  sync.Once
-	closeErr error
+	closed   chan struct{}  // closed once h has shut down
+	closeErr error          // set before that
 
 	// mu is taken after the parent's locks, so the parent must not be called while it is held.
 	mu      sync.Mutex
@@ -87,6 +87,7 @@ func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
 	}
 	h = &Host{
 		cfg: cfg, node: node, self: members[i].Member, storage: storage(cfg.Dir), fetches: make(chan struct{}, maxFetches),
+		closed: make(chan struct{}),
 		copies: map[string]*localCopy{}, live: map[string]transport.Member{},
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
@@ -105,6 +106,7 @@ func (h *Host) start(ctx context.Context) (err error) {
 		if err != nil {
 			h.stop()
 			h.release()
+			close(h.closed)
 		}
 	}()
 	holders, err := h.storage.load()
@@ -131,6 +133,14 @@ func (h *Host) start(ctx context.Context) (err error) {
 	<-started
 	h.loops.Go(h.watchDirectory)
 	h.loops.Go(h.maintain)
+	go func() {
+		defer close(h.closed)
+		select {
+		case <-h.ctx.Done():
+		case <-h.node.Done():
+		}
+		h.closeErr = h.shutdown()
+	}()
 	return nil
 }
 
@@ -145,26 +155,27 @@ func HostOf(node *gossip.Node) *Host {
 // Close closes all groups as [Group.Close] does, and waits for them. Call it before the parent's Leave or
 // Close. It returns the errors of the groups, and the same result if it is called again.
 func (h *Host) Close() error {
-	h.closing.Do(func() {
-		h.mu.Lock()
-		h.stop()
-		h.mu.Unlock()
-		groups := h.running()
-		errs := make([]error, len(groups))
-		var closing sync.WaitGroup
-		for i, g := range groups {
-			closing.Go(func() { errs[i] = g.close() })
-		}
-		closing.Wait()
-		h.loops.Wait()
-		ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
-		defer cancel()
-		_ = h.publishAll(ctx) // otherwise the others notice when the parent stops
-		h.unregisterMetrics()
-		h.release()
-		h.closeErr = errors.Join(errs...)
-	})
+	h.stop()
+	<-h.closed
 	return h.closeErr
+}
+
+func (h *Host) shutdown() error {
+	h.stop()
+	groups := h.running() // no group is added after this
+	errs := make([]error, len(groups))
+	var closing sync.WaitGroup
+	for i, g := range groups {
+		closing.Go(func() { errs[i] = g.close() })
+	}
+	closing.Wait()
+	h.loops.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
+	defer cancel()
+	_ = h.publishAll(ctx) // otherwise the others notice when the parent stops
+	h.unregisterMetrics()
+	h.release()
+	return errors.Join(errs...)
 }
 
 // release gives back the parent's service and space.
@@ -352,17 +363,13 @@ func (h *Host) watchDirectory() {
 	}
 }
 
-// maintain repeats the writes to the directory that have failed, sweeps it, and closes h along with its
-// parent.
+// maintain repeats the writes to the directory that have failed, and sweeps it.
 func (h *Host) maintain() {
 	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive}
 	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))
 	for {
 		select {
 		case <-h.ctx.Done():
-			return
-		case <-h.node.Done():
-			go func() { _ = h.Close() }() // the program's own call of Close gets the result
 			return
 		case <-tick:
 		}
