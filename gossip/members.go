@@ -44,12 +44,12 @@ func (m Member) clone() Member {
 
 // differs reports whether a change from m to other is a [MemberEvent].
 func (m Member) differs(other Member) bool {
-	return m.State != other.State || m.Addr != other.Addr || m.Zone != other.Zone || !bytes.Equal(m.Metadata, other.Metadata) ||
-		!maps.Equal(m.Tags, other.Tags) || m.Ready != other.Ready || m.Draining != other.Draining
+	return m.State != other.State || m.Addr != other.Addr || m.Zone != other.Zone || m.Incarnation != other.Incarnation ||
+		!bytes.Equal(m.Metadata, other.Metadata) || !maps.Equal(m.Tags, other.Tags) || m.Ready != other.Ready || m.Draining != other.Draining
 }
 
-// A MemberEvent reports a new member, or a change in a member's state, address, zone, metadata, tags,
-// or readiness. The embedded [Member] holds the new values.
+// A MemberEvent reports a new member, or a change in a member's state, address, zone, incarnation,
+// metadata, tags, or readiness. The embedded [Member] holds the new values.
 type MemberEvent struct {
 	Member
 
