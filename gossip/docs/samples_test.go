@@ -33,6 +33,7 @@ var implicitImports = []string{
 	module + "/gossip/debug",
 	module + "/gossip/engine",
 	module + "/gossip/gossiptest",
+	module + "/gossip/group",
 	module + "/gossip/message",
 	module + "/gossip/original",
 	module + "/gossip/signing",
