@@ -21,6 +21,7 @@ func Handler(n *gossip.Node) http.Handler {
 	}
 	mux.Handle("GET /nodes", &nodesHandler{node: n})
 	mux.HandleFunc("GET /explain", func(w http.ResponseWriter, r *http.Request) { serveExplain(n, w, r) })
+	mux.HandleFunc("GET /groups", func(w http.ResponseWriter, r *http.Request) { serveGroups(n, w, r) })
 	mux.HandleFunc("GET /members", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, members(n)) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, status(n)) })
 	mux.HandleFunc("GET /spaces/{name}", func(w http.ResponseWriter, r *http.Request) { serveSpace(n, w, r) })

@@ -6,19 +6,20 @@
 // The handler has no access control: anyone who can reach it can read all data.
 //
 // The page, at /, shows the whole cluster from any node: its current problems, and the state of each
-// node, with unhealthy nodes first and the others by zone. It also lists keys with their writers, and
-// explains why a node does not show a key. See [Monitoring] in the manual.
+// node, with unhealthy nodes first and the others by zone. It also lists groups with their members
+// and keys with their writers, and explains why a node does not show a key. See [Monitoring] in the manual.
 //
 // # JSON API
 //
 //	GET /nodes           {"self", "nodes"}: this node's name, and a gossip.View for each member
 //	GET /explain         an Explanation for ?space=S&key=K&node=N; node defaults to this node
+//	GET /groups          {"groups", "more"}: a Group for each group; 404 if the node has no group.Host
 //	GET /members         a Member for each known node
 //	GET /status          this node's Status
 //	GET /spaces/{name}   {"type", "entries": [{"name", "value"}, ...], "more"}
 //
 // For /spaces, the name is percent-encoded, and "more" reports whether the limit cut the list short.
-// The route accepts these query parameters:
+// The route accepts these query parameters, of which /groups accepts the first two:
 //
 //	prefix=P       list only entries whose names begin with P
 //	limit=N        list at most N entries (default 1000)

@@ -3,11 +3,12 @@
 
 const pause = 2000 // ms between two polls
 const timeout = 15000 // ms to wait for a response
-const most = 100 // keys that are listed
+const most = 100 // keys or groups that are listed
 const maxNames = 4 // names in one sentence
 const maxAlike = 3 // problems of one kind that are listed without a summary
 const maxRing = 8 // nodes in a picture with links
 const maxDetailed = 40 // nodes in a cluster whose healthy nodes are all named
+const groupSpace = 'scuttlebutt.groups' // group.Space, which a node with a group.Host has attached
 const get = id => document.getElementById(id)
 
 // make returns an element with attributes and children; strings among these stay text.
@@ -317,6 +318,22 @@ async function showKeys () {
   get('more').textContent = list.error || (list.more ? `Showing the first ${most} keys. Enter a prefix to narrow the list.` : list.entries.length ? '' : 'No keys found.')
 }
 
+// groupRow returns the row of a group. Only a live holder can serve its data.
+function groupRow ({ name, members }) {
+  const serving = members.filter(m => m.live && m.holder).length
+  const [level, status] = !serving ? ['bad', 'No live holder'] : serving < members.length ? ['wait', `${serving} of ${members.length} ready`] : ['good', 'Healthy']
+  const names = members.map(m => m.name + (!m.live ? ' (down)' : !m.holder ? ' (syncing)' : ''))
+  return make('tr', {}, make('td', { class: 'text' }, name), make('td', { class: level }, status), make('td', { class: 'text' }, names.join(', ')))
+}
+
+async function showGroups () {
+  if (get('groups-section').hidden) return
+  const query = new URLSearchParams({ prefix: get('group-prefix').value, limit: most })
+  const list = await read(`groups?${query}`).catch(err => ({ groups: [], error: err.message }))
+  get('groups').tBodies[0].replaceChildren(...list.groups.map(groupRow))
+  get('more-groups').textContent = list.error || (list.more ? `Showing the first ${most} groups. Enter a prefix to narrow the list.` : list.groups.length ? '' : 'No groups found.')
+}
+
 async function look () {
   try {
     const { self, nodes } = await read('nodes')
@@ -332,10 +349,12 @@ async function look () {
     get('when').textContent = `${count(nodes.length, 'node')}, as seen by ${self} at ${new Date().toLocaleTimeString()}`
     choose(get('node'), nodes.map(n => n.Name).sort(compare))
     const own = nodes.find(n => n.Name === self)
-    choose(get('space'), (own?.Spaces || []).filter(s => s.Attached).map(s => s.Space))
+    const spaces = (own?.Spaces || []).filter(s => s.Attached).map(s => s.Space)
+    choose(get('space'), spaces.filter(name => name !== groupSpace))
+    get('groups-section').hidden = !spaces.includes(groupSpace)
     if (asked) ask(asked)
     asked = null
-    await showKeys()
+    await Promise.all([showGroups(), showKeys()])
   } catch (err) {
     showProblems([{ level: 'bad', text: `Cannot query the node that serves this page: ${err.message}` }])
     document.body.classList.add('stale')
@@ -344,7 +363,8 @@ async function look () {
 }
 
 get('search').addEventListener('input', showKeys)
-get('search').addEventListener('submit', event => event.preventDefault())
+get('group-search').addEventListener('input', showGroups)
+for (const id of ['search', 'group-search']) get(id).addEventListener('submit', event => event.preventDefault())
 
 // ask explains why a node does not show a key, and records the query in the page's URL.
 async function ask (query) {

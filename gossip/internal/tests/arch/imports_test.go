@@ -35,7 +35,7 @@ var allowedImports = map[string][]string{
 	"clock":                                   {},
 	"flowcontrol":                             {},
 	"gossip":                                  {"clock", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/transport", "gossip/transport/swim", "gossip/wire", "model"},
-	"gossip/debug":                            {"gossip", "model"},
+	"gossip/debug":                            {"gossip", "gossip/group", "model"},
 	"gossip/docs":                             {},
 	"gossip/engine":                           {"clock", "gossip/message", "gossip/store/record", "model"},
 	"gossip/engine/internal/collect":          {"clock", "gossip/engine/internal/updates"},
