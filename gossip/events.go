@@ -96,6 +96,7 @@ func (n *Node) applyRelayed(m *engine.Message) error {
 // tick is the core.Func for the engine's timer.
 func (n *Node) tick(now time.Time, e *engine.Engine) (engine.Output, error) {
 	out := e.Tick(now)
+	n.monitor.NoteTick()
 	n.waiters.Check(now, nil)
 	n.throttle.CheckRoom(e)
 	return out, nil

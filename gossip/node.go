@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/lineage"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/maintenance"
@@ -89,6 +90,7 @@ type Node struct {
 	undecodable atomic.Uint64 // reads of values that a model could not decode
 
 	loops   sync.WaitGroup     // the background goroutines
+	jobs    *jobs.Set          // the background work that needs no goroutine of its own
 	flushes chan chan struct{} // requests from flushMembers to trackMembers
 	// membersChanged is closed at the first change that trackMembers has not passed on.
 	membersChanged atomic.Pointer[<-chan struct{}]
@@ -177,7 +179,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, started: time.Now(), logs: logs, log: cfg.Logger, codec: wire.New(cfg.Cluster), author: author,
-		spaces: map[string]*host{}, flushes: make(chan chan struct{}), stopped: make(chan struct{}),
+		spaces: map[string]*host{}, jobs: new(jobs.Set), flushes: make(chan chan struct{}), stopped: make(chan struct{}),
 	}
 	if author != nil {
 		n.codec = n.codec.With(author)
@@ -194,10 +196,10 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n.store = persist.New(n.core, logs)
 	n.watches = watch.NewHub(n.core)
 	n.waiters = waiters.New(n.core, cfg.Cluster)
-	n.maintenance = maintenance.New(n.core, maintenance.Config{
+	n.maintenance = maintenance.New(n.core, n.jobs, maintenance.Config{
 		Delay: cfg.MinInterval, Retry: cfg.Interval, Period: cfg.RemoveAfter, Log: n.log,
 	})
-	n.monitor = monitor.New(n.core, logs, cfg.Name)
+	n.monitor = monitor.New(n.core, n.jobs, logs, cfg.Name, cfg.ReportInterval)
 	n.counters = pipeline.NewCounters(logs)
 	n.standings = roster.NewStandings(n.started, cfg.Name, cfg.RemoveAfter)
 	for name, f := range cfg.Reload {
@@ -299,7 +301,14 @@ func (n *Node) connect(t transport.Transport) {
 	n.sender = &pipeline.Sender{
 		Transport: t, Streams: n.streams, Codec: n.codec, Counters: n.counters, Log: n.logs, Signs: n.author != nil, Recycle: n.core.Recycle,
 	}
-	n.router = query.NewRouter(query.RouterConfig{Core: n.core, Codec: n.codec, Name: cfg.Name, Send: n.sender.Send, Deliver: n.applyRelayed})
+	routing := query.RouterConfig{
+		Core: n.core, Jobs: n.jobs, Codec: n.codec, Name: cfg.Name, Send: n.sender.Send, Deliver: n.applyRelayed,
+		OnProbed: func() { n.monitor.CheckPaths(n.router) },
+	}
+	if p, ok := t.(transport.Prober); ok {
+		routing.Unconnected = p.Unreached
+	}
+	n.router = query.NewRouter(routing)
 	n.queries = query.New(n.core, n.router, n.answer)
 	caller, _ := t.(transport.Caller)
 	n.calls = calls.New(calls.Config{Name: cfg.Name, Transport: caller, MaxCalls: cfg.MaxCalls})
@@ -320,17 +329,17 @@ func (n *Node) run(t transport.Transport) (err error) {
 			return fmt.Errorf("gossip: Config.Metrics: %w", err)
 		}
 	}
+	n.jobs.Start()
 	n.loops.Go(n.receive)
-	n.loops.Go(func() { n.core.RunTimer(n.tick) })
+	n.loops.Go(func() {
+		defer n.jobs.Stop()
+		n.core.RunTimer(n.tick)
+	})
 	n.loops.Go(n.trackMembers)
 	n.loops.Go(func() { n.startup.AwaitSeeds(n.flushMembers) })
-	n.loops.Go(n.maintenance.Run)
-	n.loops.Go(n.router.Run)
-	n.loops.Go(func() {
-		n.monitor.WatchPaths(query.ProbeInterval, func() { n.router.Probe(n.unconnected()) }, n.router)
-	})
-	n.loops.Go(func() { n.monitor.WatchCollection(n.cfg.ReportInterval) })
-	n.loops.Go(func() { n.monitor.WatchStrangers(n.strangers) })
+	if _, ok := t.(interface{ Counters() map[string]uint64 }); ok {
+		n.loops.Go(func() { n.monitor.WatchStrangers(n.strangers) })
+	}
 	n.loops.Go(func() { n.reloads.Run(n.log, n.Done()) })
 	if n.feeder != nil {
 		n.loops.Go(n.feeder.Run)

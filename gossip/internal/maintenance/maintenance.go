@@ -7,10 +7,12 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -30,7 +32,7 @@ type Config struct {
 type Scheduler struct {
 	core *core.Core
 	cfg  Config
-	wake chan struct{} // capacity 1
+	job  *jobs.Job
 
 	// Guarded by the ordering lock.
 	models map[string]model.Tender // by space
@@ -39,9 +41,11 @@ type Scheduler struct {
 	lastFound bool
 }
 
-// New returns a Scheduler with no models.
-func New(c *core.Core, cfg Config) *Scheduler {
-	return &Scheduler{core: c, cfg: cfg, wake: make(chan struct{}, 1), models: map[string]model.Tender{}}
+// New returns a Scheduler with no models, whose passes are a job in set.
+func New(c *core.Core, set *jobs.Set, cfg Config) *Scheduler {
+	s := &Scheduler{core: c, cfg: cfg, models: map[string]model.Tender{}}
+	s.job = set.Add(s.run)
+	return s
 }
 
 // Add registers the model of a space, and schedules a pass. The ordering lock must be held.
@@ -58,7 +62,7 @@ func (s *Scheduler) Remove(space string) {
 }
 
 // Wake schedules a pass.
-func (s *Scheduler) Wake() { core.Signal(s.wake) }
+func (s *Scheduler) Wake() { s.job.RunIn(s.cfg.Delay) }
 
 // Notify schedules a pass if a change affects a registered model. The ordering lock must be held.
 func (s *Scheduler) Notify(changes []model.Change) {
@@ -73,26 +77,14 @@ func (s *Scheduler) Notify(changes []model.Change) {
 	}
 }
 
-// Run makes the passes until the core is closed.
-func (s *Scheduler) Run() {
-	for wait := s.cfg.Period; ; {
-		select {
-		case <-s.core.Done():
-			return
-		case <-s.wake:
-		case <-time.After(wait):
-		}
-		select {
-		case <-s.core.Done():
-			return
-		case <-time.After(s.cfg.Delay):
-		}
-		wait = s.cfg.Period
-		if err := s.pass(context.Background()); err != nil { // closing the node ends a blocked write
-			s.cfg.Log.Debug("space maintenance failed, will retry", "error", err)
-			wait = s.cfg.Retry
-		}
+// run makes a pass, and schedules the next.
+func (s *Scheduler) run() {
+	wait := s.cfg.Period
+	if err := s.pass(context.Background()); err != nil { // closing the node ends a blocked write
+		s.cfg.Log.Debug("space maintenance failed, will retry", "error", err)
+		wait = s.cfg.Retry
 	}
+	s.job.RunIn(s.cfg.Delay + min(wait, math.MaxInt64-s.cfg.Delay))
 }
 
 func (s *Scheduler) pass(ctx context.Context) error {

@@ -15,29 +15,25 @@ const (
 	maxStallLogged = 20               // names, and reasons, in one warning
 )
 
-// WatchCollection logs a warning when collection is blocked, until the core is closed. Listing the
-// awaited nodes takes O(nodes), so it runs on its own slow timer.
-func (m *Monitor) WatchCollection(reportInterval time.Duration) {
-	stalls := stallDetector{reportInterval: reportInterval}
-	ticker := time.NewTicker(max(reportInterval, time.Second))
-	defer ticker.Stop()
-	for {
-		select {
-		case <-m.core.Done():
-			return
-		case <-ticker.C:
-			m.warnIfStalled(&stalls)
-		}
+// NoteTick starts to watch the collection if the engine has tombstones. Call it after each of the engine's
+// ticks, with core.Mu held for writing.
+func (m *Monitor) NoteTick() {
+	if !m.hasTombstones && m.core.Engine.OldestDead() > 0 {
+		m.hasTombstones = true
+		m.collection.RunIn(0)
 	}
 }
 
-func (m *Monitor) warnIfStalled(stalls *stallDetector) {
+// checkCollection logs a warning if collection is blocked, and repeats while there are tombstones. Listing
+// the awaited nodes takes O(nodes), so it has its own slow timer.
+func (m *Monitor) checkCollection() {
 	defer m.core.Mu.RUnlock(m.core.Mu.RLock())
 	var awaited []string
-	if m.core.Engine.OldestDead() > 0 {
+	if m.hasTombstones = m.core.Engine.OldestDead() > 0; m.hasTombstones {
 		awaited = m.core.Engine.Awaited()
+		m.collection.RunIn(max(m.stalls.reportInterval, time.Second))
 	}
-	if !stalls.observe(time.Now(), m.core.Engine.OldestDead(), awaited) {
+	if !m.stalls.observe(time.Now(), m.core.Engine.OldestDead(), awaited) {
 		return
 	}
 	_, reasons := m.core.Engine.Stable()

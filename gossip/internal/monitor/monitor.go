@@ -11,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -43,15 +44,27 @@ type Monitor struct {
 
 	lag       lagTracker // guarded by core.Mu
 	strangers strangerTracker
+	paths     pathLog
+
+	collection *jobs.Job     // calls checkCollection
+	stalls     stallDetector // used only by that job
+	// hasTombstones is set while that job is scheduled. The job may write it with core.Mu held for
+	// reading, because all other uses hold it for writing.
+	hasTombstones bool
 
 	// The latest remote update, in Unix milliseconds.
 	arrived atomic.Int64 // by this node's clock
 	written atomic.Int64 // its timestamp
 }
 
-// New returns a Monitor for the node named self.
-func New(c *core.Core, log *logqueue.Queue, self string) *Monitor {
-	return &Monitor{core: c, log: log, self: self, conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}}}
+// New returns a Monitor for the node named self, which adds a job to set.
+func New(c *core.Core, set *jobs.Set, log *logqueue.Queue, self string, reportInterval time.Duration) *Monitor {
+	m := &Monitor{
+		core: c, log: log, self: self, conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}},
+		stalls: stallDetector{reportInterval: reportInterval},
+	}
+	m.collection = set.Add(m.checkCollection)
+	return m
 }
 
 // Observe examines the engine after a call that made the given changes. The caller must hold the

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core/coretest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 )
 
@@ -23,7 +24,7 @@ func logged(t *testing.T, seconds int, f func(m *Monitor, second int)) (lines []
 	bubble.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := logqueue.New(slog.New(slog.NewJSONHandler(&out, nil)))
-		m, start := New(coretest.New(t, "a").Core, log, "a"), time.Now()
+		m, start := New(coretest.New(t, "a").Core, new(jobs.Set), log, "a", time.Second), time.Now()
 		for s := range seconds {
 			f(m, s)
 			time.Sleep(time.Second)

@@ -7,12 +7,13 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core/coretest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 )
 
 // A rejected message stops counting after a minute, even if nobody asked in the meantime.
 func TestRecentStrangers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := New(coretest.New(t, "a").Core, nil, "a")
+		m := New(coretest.New(t, "a").Core, new(jobs.Set), nil, "a", time.Second)
 		var total atomic.Uint64
 		go m.WatchStrangers(total.Load)
 		for i, step := range []struct {

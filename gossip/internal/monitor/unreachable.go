@@ -19,42 +19,36 @@ type Paths interface {
 	Answers(name string) bool
 }
 
-// WatchPaths calls probe at each interval, and then logs the members that have become unreachable or
-// ceased to be, until the core is closed.
-func (m *Monitor) WatchPaths(interval time.Duration, probe func(), paths Paths) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	var before []string
-	var warned time.Time
-	for {
-		select {
-		case <-m.core.Done():
-			return
-		case <-ticker.C:
-		}
-		probe()
-		names := paths.Unreachable()
-		var restored, silent []string
-		for _, name := range without(before, names) {
-			if paths.Answers(name) {
-				restored = append(restored, name)
-			} else {
-				silent = append(silent, name)
-			}
-		}
-		m.logNames(slog.LevelInfo, "members are directly reachable again", restored)
-		m.logNames(slog.LevelInfo, "unreachable members have left, or no longer answer through other nodes either", silent)
+// pathLog is what has been logged about unreachable members.
+type pathLog struct {
+	unreachable []string
+	warned      time.Time // when all of them were last listed, or zero
+}
 
-		report := without(names, before)
-		if time.Since(warned) >= unreachableRepeat {
-			report, warned = names, time.Time{}
+// CheckPaths logs the members that have become unreachable or ceased to be. Calls must not overlap, and
+// no locks may be held.
+func (m *Monitor) CheckPaths(paths Paths) {
+	p, names := &m.paths, paths.Unreachable()
+	var restored, silent []string
+	for _, name := range without(p.unreachable, names) {
+		if paths.Answers(name) {
+			restored = append(restored, name)
+		} else {
+			silent = append(silent, name)
 		}
-		if len(report) > 0 && warned.IsZero() {
-			warned = time.Now()
-		}
-		m.logNames(slog.LevelWarn, "cannot reach live members directly, only through other nodes: check the firewalls and routes between this node and them", report)
-		before = names
 	}
+	m.logNames(slog.LevelInfo, "members are directly reachable again", restored)
+	m.logNames(slog.LevelInfo, "unreachable members have left, or no longer answer through other nodes either", silent)
+
+	report := without(names, p.unreachable)
+	if time.Since(p.warned) >= unreachableRepeat {
+		report, p.warned = names, time.Time{}
+	}
+	if len(report) > 0 && p.warned.IsZero() {
+		p.warned = time.Now()
+	}
+	m.logNames(slog.LevelWarn, "cannot reach live members directly, only through other nodes: check the firewalls and routes between this node and them", report)
+	p.unreachable = names
 }
 
 func (m *Monitor) logNames(level slog.Level, text string, names []string) {

@@ -160,6 +160,7 @@ func (r *Router) onSearch(pk packet) {
 		return
 	}
 	r.seen[id] = now
+	r.keepProbing(now)
 	if isTarget && r.contact(pk.From.Node).Member {
 		// If this node can only dial out, the ping opens a connection that the searcher can use too.
 		r.expectReply(now, pk.From.Node)

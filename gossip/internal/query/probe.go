@@ -13,8 +13,8 @@ import (
 // proves nothing, because a node that has crashed, is leaving, or has not started yet is silent too.
 
 const (
-	// ProbeInterval is the time between two calls of [Router.Probe].
-	ProbeInterval = 2 * time.Second
+	// probeInterval is the time between two calls of probeAll.
+	probeInterval = 2 * time.Second
 
 	// probeAfter is how long a peer must be silent before it is pinged, and how long the pings must go
 	// unanswered before a search. It exceeds the round-trip time of any usable path.
@@ -32,7 +32,7 @@ const (
 	// is overloaded, most peers seem silent.
 	maxUnrouted = 4
 	// A search costs every member some messages, so the wait before one grows by searchDelayPerMember
-	// for each member, up to maxSearchDelay. The time between the searches of Probe grows without limit.
+	// for each member, up to maxSearchDelay. The time between the searches of probeAll grows without limit.
 	searchDelayPerMember = 100 * time.Millisecond
 	maxSearchDelay       = 30 * time.Second
 	// forgetAfter is how long a router remembers a search, and a peer that answers on no path.
@@ -72,9 +72,27 @@ func (s *probeState) endInterval(now time.Time) {
 	}
 }
 
-// Probe pings the peers that have been silent for a while, directly and through other nodes. It also
+// keepProbing schedules the prober, unless it is scheduled already. r.mu is held.
+func (r *Router) keepProbing(now time.Time) {
+	if r.probed.IsZero() {
+		r.probed = now
+		r.prober.RunIn(probeInterval)
+	}
+}
+
+// runProber is the function of r.prober.
+func (r *Router) runProber() {
+	var unconnected []string
+	if r.cfg.Unconnected != nil {
+		unconnected = r.cfg.Unconnected()
+	}
+	r.probeAll(unconnected)
+	r.cfg.OnProbed()
+}
+
+// probeAll pings the peers that have been silent for a while, directly and through other nodes. It also
 // starts to watch the given peers, to which the transport cannot connect.
-func (r *Router) Probe(unconnected []string) {
+func (r *Router) probeAll(unconnected []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
@@ -82,10 +100,9 @@ func (r *Router) Probe(unconnected []string) {
 	for _, name := range unconnected {
 		r.expectReply(now, name)
 	}
-	if !r.probed.IsZero() && now.Sub(r.probed) > ProbeInterval+minPatience {
+	if now.Sub(r.probed) > probeInterval+minPatience {
 		r.holdFrom = now // this node is slow
 	}
-	r.probed = now
 	delay := max(time.Duration(r.livePeers())*searchDelayPerMember, probeAfter)
 	maySearch := now.Sub(r.holdFrom) >= delay
 	for _, name := range r.chooseProbed(now) {
@@ -95,6 +112,10 @@ func (r *Router) Probe(unconnected []string) {
 			r.scheduleSearch(now, p)
 		}
 		r.probe(now, r.contact(name), p)
+	}
+	r.probed = time.Time{}
+	if len(r.peers) > 0 || len(r.seen) > 0 || r.cfg.Unconnected != nil {
+		r.keepProbing(now)
 	}
 }
 

@@ -12,13 +12,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core/coretest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // newService returns a service that echoes each request.
 func newService(t *testing.T, name string, opts ...func(*engine.Config)) (*coretest.Engine, *Service) {
 	e := coretest.New(t, name, opts...)
-	router := NewRouter(RouterConfig{Core: e.Core, Codec: coretest.Codec, Name: name, Send: e.Send})
+	router := NewRouter(RouterConfig{Core: e.Core, Jobs: new(jobs.Set), Codec: coretest.Codec, Name: name, Send: e.Send})
 	s := New(e.Core, router, func(request []byte) []byte { return request })
 	e.OnQuery = s.Handle
 	return e, s

@@ -9,6 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -35,15 +36,21 @@ type Codec interface {
 	Decode([]byte) (*engine.Message, error)
 }
 
-// RouterConfig holds the dependencies of a Router. All fields are required.
+// RouterConfig holds the dependencies of a Router. All fields but Unconnected are required.
 type RouterConfig struct {
 	Core  *core.Core
+	Jobs  *jobs.Set
 	Codec Codec
 	Name  string
 	// Send sends a message directly, without blocking.
 	Send func(engine.Envelope)
 	// Deliver handles a request or reply that was relayed to this node. No locks are held.
 	Deliver func(*engine.Message) error
+	// Unconnected returns the peers to which the transport cannot connect. No locks are held.
+	Unconnected func() []string
+	// OnProbed is called after the results of [Router.Unreachable] may have changed, one call at a time.
+	// No locks are held.
+	OnProbed func()
 }
 
 // A Router carries ack requests and RPCs between members that cannot reach each other, and finds out
@@ -55,15 +62,16 @@ type RouterConfig struct {
 //
 // All methods are safe for concurrent use, and must be called without core.Mu.
 type Router struct {
-	cfg  RouterConfig
-	wake chan struct{} // capacity 1: a search was scheduled
+	cfg      RouterConfig
+	searcher *jobs.Job // scheduled while a search is
+	prober   *jobs.Job // scheduled while there are records in peers or seen, or cfg.Unconnected to poll
 
 	mu         sync.Mutex // taken before core.Mu, and after the ordering lock
 	peers      map[string]*silentPeer
 	lastSearch uint64
 	searched   time.Time // when that search began
-	probed     time.Time // the latest call of Probe
-	// holdFrom is when Probe last scheduled a search, or this node last saw a sign of overload. Probe
+	probed     time.Time // when the prober was last scheduled, or zero if it is not
+	// holdFrom is when probeAll last scheduled a search, or this node last saw a sign of overload. It
 	// schedules no search for a while after that.
 	holdFrom time.Time
 	seen     map[searchID]time.Time // the searches that this node has forwarded recently
@@ -91,9 +99,19 @@ type silentPeer struct {
 	probes probeState
 }
 
-// NewRouter returns a Router. The caller must run [Router.Run].
+// NewRouter returns a Router.
 func NewRouter(cfg RouterConfig) *Router {
-	return &Router{cfg: cfg, wake: make(chan struct{}, 1), peers: map[string]*silentPeer{}, seen: map[searchID]time.Time{}}
+	r := &Router{cfg: cfg, peers: map[string]*silentPeer{}, seen: map[searchID]time.Time{}}
+	r.searcher = cfg.Jobs.Add(func() {
+		if r.startSearch(time.Now()) {
+			r.searcher.RunIn(searchTick)
+		}
+	})
+	r.prober = cfg.Jobs.Add(r.runProber)
+	if cfg.Unconnected != nil {
+		r.keepProbing(time.Now())
+	}
+	return r
 }
 
 // isRequest and isReply report whether a message is one of those that can be relayed.
@@ -167,31 +185,12 @@ func (r *Router) keepWaiting(now time.Time, name string, p *silentPeer) {
 	r.scheduleSearch(now.Add(max(2*searchTick, 2*c.RTT)), p)
 }
 
-// scheduleSearch makes Run search for a peer at the given time. r.mu is held.
+// scheduleSearch schedules a search for a peer at the given time. r.mu is held.
 func (r *Router) scheduleSearch(at time.Time, p *silentPeer) {
 	backoff := max(minBackoff, time.Duration(r.livePeers())*backoffPerMember) << min(p.searches, maxDoublings)
 	p.searchAt, p.nextSearch = at, at.Add(backoff)
 	p.searches++
-	core.Signal(r.wake)
-}
-
-// Run starts the searches that are due, until the core is closed.
-func (r *Router) Run() {
-	var tick <-chan time.Time
-	for {
-		select {
-		case <-r.cfg.Core.Done():
-			return
-		case <-r.wake:
-		case <-tick:
-			if tick = nil; !r.startSearch(time.Now()) {
-				continue
-			}
-		}
-		if tick == nil {
-			tick = time.After(searchTick)
-		}
-	}
+	r.searcher.RunIn(searchTick)
 }
 
 // startSearch starts one search for the peers that are due, and reports whether more are scheduled.
@@ -253,6 +252,7 @@ func (r *Router) peer(now time.Time, name string) *silentPeer {
 	if p == nil {
 		p = &silentPeer{active: now}
 		r.peers[name] = p
+		r.keepProbing(now)
 	}
 	return p
 }
