@@ -332,6 +332,10 @@ func TestErrors(t *testing.T) {
 				t.Errorf("Join(%q) returns %v, want an error with %q", tt.name, err, tt.want)
 			}
 		}
+		unverifiable := gossip.Config{Sign: func([]byte) []byte { return []byte("x") }, Verify: fixture.Verify}
+		if _, err := a.Join(ctx, "new", group.Config{Stored: true, Node: unverifiable}); err == nil || len(files(t, c.dirs["a"])) != 1 {
+			t.Errorf("Join of a node that cannot start returns %v, and leaves the files %q", err, files(t, c.dirs["a"]))
+		}
 		second := a.sync("second", inMemory)
 		_, err := a.Join(ctx, "third", inMemory)
 		wantError(t, "Join", err, group.ErrTooManyGroups)

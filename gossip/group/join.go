@@ -35,8 +35,12 @@ func (h *Host) join(ctx context.Context, name string, cfg Config) (*Group, error
 	if err := h.acquire(name, cfg.Stored); err != nil {
 		return nil, err
 	}
+	existed := h.copyOf(name).stored
 	g, err := h.startGroup(ctx, name, cfg, node)
 	if err != nil {
+		if !existed && h.copyOf(name).stored { // the new copy is empty
+			err = errors.Join(err, h.eraseStored(name))
+		}
 		h.relinquish(name)
 		return nil, err
 	}
