@@ -124,7 +124,8 @@ func (s *Store) reclaim(snapshot file, logs []position) error {
 	}
 	s.free = freeSpace(s.files)
 	for _, l := range logs { // a short log counts at full size, which limits the number of files
-		s.logged += max(l.end, s.cfg.logSize(s.free))
+		s.logged += max(l.end, s.cfg.logSize(maxLogSize, s.free))
+		s.written += l.end - headerLen
 	}
 	if s.marked.number < s.prev.number {
 		_ = s.mark(s.prev) // the next commit that writes needs a marker too, and reports the error

@@ -61,7 +61,7 @@ func (r *reader) readFile(f file) (h *header, b []byte, err error) {
 	if file, ok := in.(interface{ Stat() (fs.FileInfo, error) }); ok {
 		if info, err := file.Stat(); err == nil {
 			// Unlike Grow, make does not clear memory that is fresh from the operating system.
-			buf = bytes.NewBuffer(make([]byte, 0, min(info.Size(), defaultLogSize)+bytes.MinRead))
+			buf = bytes.NewBuffer(make([]byte, 0, min(info.Size(), maxLogSize)+bytes.MinRead))
 		}
 	}
 	if n, err := buf.ReadFrom(in); err != nil {

@@ -23,9 +23,13 @@ var (
 
 // Record types of the simulated application, whose state is a map.
 const (
-	typeSet    store.Type = 2 // sets a key to a value
-	typeDelete store.Type = 4 // deletes a key
+	typeSet     store.Type = 2 // sets a key to a value
+	typeDelete  store.Type = 4 // deletes a key
+	typePadding store.Type = 6 // changes nothing
 )
+
+// growthScale is the factor by which a simulation with growing logs scales its sizes.
+const growthScale = 20
 
 const keys = 12
 
@@ -48,6 +52,7 @@ func (s state) load(b []byte) error {
 			s[data[0]] = binary.LittleEndian.Uint64(data[1:])
 		case t == typeDelete:
 			delete(s, data[0])
+		case t == typePadding:
 		default:
 			return t.Unknown()
 		}
@@ -81,6 +86,8 @@ type simulation struct {
 	old                   *storetest.Disk // an earlier copy of the disk, or nil
 	oldDurable, oldWrites uint64
 
+	growing bool // use the default log sizes, and writes that fill them
+
 	mutant
 }
 
@@ -95,7 +102,11 @@ func (w *simulation) open() (state, []byte, error) {
 	w.snapshot = nil
 	w.disk.Kill()
 	w.disk.Windows = w.wrap == nil // a wrapper hides Reopen
-	w.store, err = store.Open(w.files(), store.Config{Rand: w.Uint64, LogSize: 3000, MaxWaiting: 2000, SnapshotAfter: 4000}, func(b []byte) error {
+	cfg := store.Config{Rand: w.Uint64, LogSize: 3000, MaxWaiting: 2000, SnapshotAfter: 4000}
+	if w.growing {
+		cfg = store.Config{Rand: w.Uint64, MaxWaiting: 2000 * growthScale}
+	}
+	w.store, err = store.Open(w.files(), cfg, func(b []byte) error {
 		all = append(all, b...)
 		return s.load(b)
 	})
@@ -155,6 +166,9 @@ func (w *simulation) write() {
 		} else {
 			b = set(b, key, w.Uint64())
 		}
+	}
+	if w.growing {
+		b = store.AppendRecord(b, typePadding, make([]byte, 1+w.Intn(1000*growthScale)))
 	}
 	w.writes = append(w.writes, b)
 	if err := w.load(b); err != nil {
@@ -241,7 +255,7 @@ func (w *simulation) step() error {
 	case n < 65:
 		w.commit(nil, true)
 	case n < 85:
-		if w.snapshot != nil || w.store.Due() || w.Intn(10) == 0 {
+		if w.snapshot != nil || w.store.Due() || !w.growing && w.Intn(10) == 0 || w.store.Oversized() && w.Intn(3) == 0 {
 			w.stepSnapshot()
 		}
 	case n < 86:
@@ -249,7 +263,9 @@ func (w *simulation) step() error {
 	case n < 87:
 		w.disk.FailWrite = w.Float64() * w.Float64()
 	case n < 88:
-		w.disk.Room = 5000 + w.Intn(20000)
+		if w.disk.Room = 5000 + w.Intn(20000); w.growing {
+			w.disk.Room *= growthScale
+		}
 	case n < 96:
 		w.disk.Room, w.disk.FailSync, w.disk.FailWrite = 0, 0, 0
 	case n < 97 && w.old == nil:
@@ -316,6 +332,17 @@ func forEachSeed(t *testing.T, want []string, f func(w *simulation) error) {
 func TestCrashes(t *testing.T) {
 	forEachSeed(t, []string{"commit failed", "snapshot", "snapshot failed", "power failure", "killed", "closed", "old copy", "lost"}, func(w *simulation) error {
 		return w.run(300)
+	})
+}
+
+// The checks of TestCrashes and TestDamage also hold while logs grow and snapshots shrink them.
+func TestCrashesWithGrowingLogs(t *testing.T) {
+	forEachSeed(t, []string{"commit failed", "snapshot", "power failure", "killed", "detected"}, func(w *simulation) error {
+		w.growing = true
+		if err := w.run(80); err != nil {
+			return err
+		}
+		return w.damage()
 	})
 }
 

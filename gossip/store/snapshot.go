@@ -15,6 +15,7 @@ type Snapshot struct {
 	synced    int64 // offset up to which the file is durable
 	err       error // the first error from Add
 	logged    int64 // Store.logged when the snapshot started
+	written   int64 // Store.written when the snapshot started
 	published bool
 }
 
@@ -23,6 +24,10 @@ type Snapshot struct {
 // superseded, and publishing it fails with [ErrOvertaken].
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.snapshot = nil
+	expected := s.snapshotSize
+	if s.written > s.cfg.snapshotAfter(s.free)/2 {
+		expected += s.written // a busy store keeps its large logs
+	}
 	if s.fault != nil {
 		s.dropLog() // logs written since the fault are invalid
 		if err := removeFiles(s.files, func(f file) bool { return f.number > s.lastValid }); err != nil {
@@ -32,7 +37,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	} else if err := s.endLog(); err != nil {
 		return nil, err
 	}
-	if err := s.startLog(); err != nil {
+	if err := s.startLog(expected); err != nil {
 		return nil, err
 	}
 	h := header{file: file{kind: snapshotKind, number: s.number}, chain: s.chain, release: s.cfg.Release}
@@ -40,7 +45,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.snapshot = &Snapshot{files: s.files, header: h, w: w, end: headerLen, logged: s.logged}
+	s.snapshot = &Snapshot{files: s.files, header: h, w: w, end: headerLen, logged: s.logged, written: s.written}
 	return s.snapshot, nil
 }
 
@@ -128,7 +133,9 @@ func (s *Store) publish(p *Snapshot) error {
 		return err
 	}
 	p.published, s.snapshot = true, nil
-	s.fault, s.logged, s.snapshotSize = nil, s.logged-p.logged, p.end
+	s.fault, s.snapshotSize = nil, p.end
+	s.logged -= p.logged
+	s.written -= p.written
 	return nil
 }
 

@@ -26,7 +26,8 @@ type Config struct {
 	// file can name its writer. It is truncated to 68 bytes.
 	Release string
 	// LogSize is the size of a log file in bytes. A file is larger if a single write needs more.
-	// The default is 16 MiB, or a quarter of the free space of a [Volume] if that is less.
+	// By default, a new log is as large as the store's contents, from 64 KiB up to 16 MiB, but takes
+	// at most a quarter of the free space of a [Volume].
 	LogSize int
 	// MaxWaiting limits the bytes of records buffered while writes fail. Beyond it, the buffer is
 	// dropped and the store needs a snapshot. The default is 8 MiB.
@@ -60,6 +61,7 @@ type Store struct {
 	snapshot  *Snapshot // the snapshot in progress, or nil
 
 	logged       int64 // size of the logs since the latest snapshot, including the unused ends of closed logs
+	written      int64 // the part of logged that holds frames
 	snapshotSize int64 // size of the latest snapshot
 	free         int64 // free disk space before the latest log was created
 }
@@ -99,6 +101,31 @@ func (s *Store) Due() bool {
 	return s.snapshot == nil && (s.fault != nil || s.logged > max(s.cfg.snapshotAfter(s.free), s.snapshotSize))
 }
 
+// Oversized reports whether a snapshot would release most of the store's space, although it may not
+// be due. That is so if the logs take more than 128 KiB and twice the size of the last snapshot.
+// A caller keeps a small store small by checking this occasionally.
+//
+// Oversized returns false if Config sets a size, while a snapshot is in progress, and if the disk may
+// have no room for one.
+func (s *Store) Oversized() bool {
+	if s.snapshot != nil || s.cfg.LogSize != 0 || s.cfg.SnapshotAfter != 0 {
+		return false
+	}
+	logs := s.written
+	if s.log != nil {
+		logs += max(0, s.log.size-s.log.end)
+	}
+	// A snapshot gives up the log's reserved space, which is all that a full disk has left for commits.
+	return logs > 2*max(minLogSize, s.snapshotSize) && freeSpace(s.files) > 2*(s.snapshotSize+logs)
+}
+
+// ReleaseBuffer frees the memory that the store keeps for the next commit.
+func (s *Store) ReleaseBuffer() {
+	if len(s.pending) == frameHeaderLen {
+		s.pending = make([]byte, frameHeaderLen)
+	}
+}
+
 // Close makes all committed records durable, discards any unpublished snapshot, and closes the
 // files. Neither the store nor that snapshot may be used afterward.
 func (s *Store) Close() error {
@@ -131,7 +158,7 @@ func (s *Store) write() error {
 		}
 	}
 	if s.log == nil {
-		if err := s.startLog(); err != nil {
+		if err := s.startLog(s.snapshotSize + s.written); err != nil {
 			return s.writeFailed(err)
 		}
 		return nil
@@ -140,6 +167,7 @@ func (s *Store) write() error {
 		return s.writeFailed(err)
 	}
 	s.logged += size
+	s.written += size
 	s.resetPending()
 	return nil
 }
@@ -193,12 +221,13 @@ func (s *Store) dropLog() {
 	s.resetPending()
 }
 
-// startLog starts the log that continues from s.prev, and writes the pending records to it.
+// startLog starts the log that continues from s.prev, and writes the pending records to it. The log
+// reserves space for about expected bytes.
 //
 // The records must be durable before the log gets its final name. After Open, they may include
 // records that are already durable in the previous log, beyond s.prev, and the new log makes
 // readers ignore those copies.
-func (s *Store) startLog() error {
+func (s *Store) startLog(expected int64) error {
 	s.number++
 	end := int64(headerLen)
 	if len(s.pending) > frameHeaderLen {
@@ -206,7 +235,7 @@ func (s *Store) startLog() error {
 	}
 	h := header{file: file{kind: logKind, number: s.number}, chain: s.chain, prev: s.prev, durable: end, release: s.cfg.Release}
 	free := freeSpace(s.files)
-	size := max(s.cfg.logSize(free), end)
+	size := max(s.cfg.logSize(expected, free), end)
 	w, err := createTemp(s.files, h, size)
 	if err != nil {
 		return err
@@ -225,7 +254,9 @@ func (s *Store) startLog() error {
 		return err
 	}
 	l.synced, s.free = l.end, free
-	s.log, s.logged = l, s.logged+l.end-headerLen
+	s.log = l
+	s.logged += l.end - headerLen
+	s.written += l.end - headerLen
 	s.resetPending()
 	return nil
 }
@@ -275,7 +306,7 @@ func (l *logWriter) sync() error {
 }
 
 const (
-	defaultLogSize       = 16 << 20
+	maxLogSize           = 16 << 20
 	minLogSize           = 64 << 10
 	defaultSnapshotAfter = 64 << 20
 	defaultMaxWaiting    = 8 << 20
@@ -292,8 +323,8 @@ func freeSpace(files Files) int64 {
 
 // logSize returns the number of bytes that a new log reserves. By default it leaves most of a
 // nearly full disk for the snapshot that will replace the logs.
-func (c Config) logSize(free int64) int64 {
-	return cmp.Or(int64(c.LogSize), min(defaultLogSize, max(minLogSize, free/4)))
+func (c Config) logSize(expected, free int64) int64 {
+	return cmp.Or(int64(c.LogSize), max(minLogSize, min(expected, maxLogSize, free/4)))
 }
 
 // snapshotAfter returns the size of the logs above which a snapshot is due. By default, that is
