@@ -24,8 +24,7 @@ var storeFile = regexp.MustCompile(`^((snap|log)-\d{8,}|newest-\d{8,}-[0-9a-f]{1
 // A directory is a locked directory of the file system. It keeps track of the store's files, so
 // that it can tell when another program removes them. It is safe for concurrent use.
 type directory struct {
-	dir    string // an absolute path
-	spares spares
+	dir string // an absolute path
 
 	mu    sync.Mutex
 	lock  *lock
@@ -44,6 +43,7 @@ func openDirectory(dir string) (*directory, error) {
 	if err := d.acquireLock(); err != nil {
 		return nil, err
 	}
+	reserve.addStore()
 	names, err := d.list()
 	if err != nil {
 		d.close()
@@ -72,7 +72,7 @@ func (d *directory) acquireLock() error {
 
 // close unlocks the directory.
 func (d *directory) close() {
-	d.spares.close()
+	reserve.removeStore()
 	d.lock.close()
 }
 
@@ -82,7 +82,7 @@ func (d *directory) close() {
 func (d *directory) check() (usable bool, lost error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.spares.refill()
+	reserve.refill()
 	if !isAtPath(d.lock.dir) {
 		err := d.checkForeign(nil) // before the lock is taken, so that the other store can be used
 		if err == nil {
@@ -149,25 +149,20 @@ func (d *directory) add(name string) {
 
 func (d *directory) path(name string) string { return filepath.Join(d.dir, name) }
 
-func (d *directory) list() (names []string, err error) {
-	err = d.spares.use(func() error {
-		entries, err := os.ReadDir(d.dir)
-		for _, e := range entries {
-			names = append(names, e.Name())
-		}
-		return err
-	})
-	return names, err
+func (d *directory) list() ([]string, error) {
+	f, err := reserve.open(d.dir, os.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	names, err := f.Readdirnames(0)
+	slices.Sort(names)
+	return names, errors.Join(err, reserve.release(f))
 }
 
 func (d *directory) open(name string, flag int) (file, error) {
-	f := file{spares: &d.spares}
-	err := d.do(func() error {
-		err := d.spares.use(func() (err error) {
-			f.File, err = os.OpenFile(d.path(name), flag, 0o600)
-			return err
-		})
-		if err == nil {
+	var f file
+	err := d.do(func() (err error) {
+		if f.File, err = reserve.open(d.path(name), flag); err == nil {
 			d.add(name)
 		}
 		return err
@@ -271,10 +266,7 @@ func (w wrappedDirectory) Truncate(name string, size int64) error { return w.dir
 func (w wrappedDirectory) Free() int64 { return w.dir.Free() }
 
 // file is an open file in a directory.
-type file struct {
-	*os.File
-	spares *spares
-}
+type file struct{ *os.File }
 
 // Read implements io.Reader. Data that the disk can no longer read counts as damaged.
 func (f file) Read(b []byte) (int, error) {
@@ -287,7 +279,7 @@ func (f file) Read(b []byte) (int, error) {
 
 func (f file) Sync() error { return syncData(f.File) }
 
-func (f file) Close() error { return f.spares.release(f.File) }
+func (f file) Close() error { return reserve.release(f.File) }
 
 // makeDir creates the directory at an absolute path and its missing parents, and makes their names
 // durable.

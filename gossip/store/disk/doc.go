@@ -19,6 +19,9 @@
 // or replaced counts as a failure, too. The store recovers once the directory exists again and
 // contains no other store.
 //
+// An idle store is cheap. It holds three file descriptors and no buffers, and checks its files only
+// every 30 seconds. All stores of a process share one reserve of descriptors.
+//
 // Package store states the requirements for records. [Storage format] describes the files.
 //
 // [Persistence]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md

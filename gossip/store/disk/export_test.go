@@ -37,8 +37,8 @@ func WriteSnapshot(t testing.TB, dir string, state iter.Seq[[]byte]) {
 	}
 }
 
-// BlockOpens keeps the store from opening files until release is called.
-func (s *Store) BlockOpens() (release func()) {
-	s.dir.spares.mu.Lock()
-	return s.dir.spares.mu.Unlock
+// BlockOpens keeps all stores from using the reserve of descriptors until release is called.
+func BlockOpens() (release func()) {
+	reserve.mu.Lock()
+	return reserve.mu.Unlock
 }

@@ -8,6 +8,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -111,7 +114,7 @@ func writeWithoutDescriptors(dir string) error {
 	n.pad = make([]byte, 4000)
 	var taken []*os.File
 	for i := 0; i < 40 || n.Stats().Snapshots < 2; i++ {
-		release := n.BlockOpens()
+		release := disk.BlockOpens()
 		for err = nil; err == nil; {
 			var f *os.File
 			if f, err = os.Open(os.DevNull); err == nil {
@@ -141,6 +144,76 @@ func writeWithoutDescriptors(dir string) error {
 		return fmt.Errorf("stored %v, want %v", again.last, n.last)
 	}
 	return again.Close()
+}
+
+func init() { children["rollover"] = startLogsWithoutDescriptors }
+
+// pausedCreates is a directory that calls pause before it creates a log.
+type pausedCreates struct {
+	store.Files
+	pause func()
+}
+
+func (d pausedCreates) Create(name string, size int64) (store.File, error) {
+	if strings.HasPrefix(name, "log-") && strings.HasSuffix(name, ".new") {
+		d.pause()
+	}
+	return d.Files.Create(name, size)
+}
+
+// startLogsWithoutDescriptors takes every free file descriptor while many stores are between two logs.
+func startLogsWithoutDescriptors(dir string) error {
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 128, Max: 128}); err != nil {
+		return err
+	}
+	var armed atomic.Bool
+	paused, resume := make(chan struct{}), make(chan struct{})
+	pause := func() {
+		if armed.Load() {
+			paused <- struct{}{}
+			<-resume
+		}
+	}
+	nodes := make([]*node, 20)
+	for i := range nodes {
+		n, err := openNode(filepath.Join(dir, fmt.Sprint(i)), disk.Config{
+			Files: small, Through: func(f store.Files) store.Files { return pausedCreates{f, pause} },
+		})
+		if err != nil {
+			return err
+		}
+		n.pad = make([]byte, small.LogSize/2)
+		if _, p := n.write(1); n.Wait(context.Background(), p) != nil {
+			return n.Err()
+		}
+		nodes[i] = n
+	}
+	armed.Store(true)
+	var writes []disk.Position
+	var taken []*os.File
+	for _, n := range nodes {
+		_, p := n.write(1)
+		writes = append(writes, p)
+		<-paused
+		for f, err := os.Open(os.DevNull); err == nil; f, err = os.Open(os.DevNull) {
+			taken = append(taken, f)
+		}
+	}
+	defer runtime.KeepAlive(taken)
+	for i, n := range nodes {
+		resume <- struct{}{}
+		if err := n.Wait(context.Background(), writes[i]); err != nil {
+			return fmt.Errorf("store %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// Stores keep the descriptors of their logs, even if there are more stores than shared descriptors.
+func TestManyStoresWithoutDescriptors(t *testing.T) {
+	if err := child(t, "rollover", t.TempDir()).Run(); err != nil {
+		t.Error(err)
+	}
 }
 
 // A store starts logs and writes snapshots while the rest of the process holds every descriptor.

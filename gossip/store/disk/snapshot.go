@@ -9,6 +9,8 @@ import (
 const (
 	// maxBackoff limits the time between attempts at a snapshot while commits still succeed.
 	maxBackoff = time.Minute
+	// shrinkInterval is the least time from one snapshot to another that is not due but saves space.
+	shrinkInterval = time.Minute
 	// lowSpace is the free space below which a snapshot runs at full speed, so that it ends before
 	// the logs fill the disk.
 	lowSpace = 256 << 20
@@ -39,7 +41,7 @@ func (s *Store) Compact(ctx context.Context) error {
 
 // startSnapshot starts a snapshot in the background if it is time for one. The caller holds s.io.
 func (s *Store) startSnapshot() {
-	if !s.files.Due() {
+	if !s.files.Due() && (time.Since(s.triedAt) < shrinkInterval || !s.files.Oversized()) {
 		return
 	}
 	s.mu.Lock()
@@ -48,7 +50,7 @@ func (s *Store) startSnapshot() {
 		backoff = min(backoff, retryInterval)
 	}
 	s.mu.Unlock()
-	if closed || time.Since(s.failedAt) < backoff {
+	if closed || time.Since(s.triedAt) < backoff {
 		return
 	}
 	select {
@@ -66,12 +68,14 @@ func (s *Store) startSnapshot() {
 func (s *Store) recordSnapshot(err error) {
 	s.io.Lock()
 	defer s.io.Unlock()
+	s.triedAt = time.Now()
+	s.signal() // commitLoop may be idle, and must retry if the attempt broke the log
 	if err == nil || errors.Is(err, errAborted) {
 		s.backoff = 0
 		return
 	}
 	s.cfg.Logger.Warn("snapshot failed", "error", err)
-	s.failedAt, s.backoff = time.Now(), min(max(retryInterval, 2*s.backoff), maxBackoff)
+	s.backoff = min(max(retryInterval, 2*s.backoff), maxBackoff)
 }
 
 // snapshot writes a snapshot in the background. It uses at most a quarter of the disk's time,

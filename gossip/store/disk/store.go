@@ -76,7 +76,7 @@ type Store struct {
 	noDir        bool          // the directory is unusable; owned by commitLoop, and then by Close
 	snapshotting chan struct{} // holds a value while a snapshot is being written
 	running      sync.WaitGroup
-	wake         chan struct{} // signals commitLoop that there are new records
+	wake         chan struct{} // signals commitLoop that there are new records, or other work
 
 	mu     sync.Mutex // never held during I/O
 	next   *group     // the group that Append adds to
@@ -86,10 +86,10 @@ type Store struct {
 	stats  Stats
 	closed bool
 
-	io       sync.Mutex // held while files are written; acquired before mu
-	files    *store.Store
-	failedAt time.Time     // when a snapshot last failed
-	backoff  time.Duration // time from failedAt to the next attempt
+	io      sync.Mutex // held while files are written; acquired before mu
+	files   *store.Store
+	triedAt time.Time     // when the last snapshot ended or failed, or else when the store was opened
+	backoff time.Duration // time from triedAt to the next attempt after a failure
 }
 
 // Stats holds counters that start at zero in [Open].
@@ -155,7 +155,7 @@ func Open(dir string, cfg Config, load func(records []byte) (apply func() error)
 	}
 	s := &Store{
 		cfg: cfg, dir: d, files: files, closing: make(chan struct{}), wake: make(chan struct{}, 1),
-		snapshotting: make(chan struct{}, 1), next: &group{done: make(chan struct{})},
+		snapshotting: make(chan struct{}, 1), next: &group{done: make(chan struct{})}, triedAt: time.Now(),
 	}
 	s.running.Go(s.commitLoop)
 	return s, nil
@@ -181,10 +181,7 @@ func (s *Store) Append(records []byte) Position {
 	} else {
 		g.records = append(g.records, records...)
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
+	s.signal()
 	return Position{g}
 }
 
@@ -199,6 +196,9 @@ func (s *Store) Latest() Position {
 	select {
 	case <-s.last.done:
 		if s.last.err != nil && !s.closed {
+			if s.err == nil {
+				s.signal() // the store has recovered, and may be idle
+			}
 			return Position{s.next} // the next commit retries
 		}
 	default:
@@ -277,28 +277,39 @@ func (s *Store) Close() error {
 }
 
 const (
-	retryInterval = time.Second          // time between attempts after an error
-	writeInterval = 2 * time.Millisecond // time between writes, unless the policy is SyncAlways
+	retryInterval   = time.Second          // time between attempts after an error
+	writeInterval   = 2 * time.Millisecond // time between writes, unless the policy is SyncAlways
+	maxIdleInterval = 30 * time.Second     // the longest time between checks of an idle store's files
 )
 
 var errBacklog = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
 
-// commitLoop writes the appended records and starts snapshots, until the store is closed.
+// commitLoop writes the appended records and starts snapshots, until the store is closed. Its ticks
+// check the files, sync, and retry. They become less frequent while the store is idle.
 func (s *Store) commitLoop() {
-	tick := time.NewTicker(min(s.cfg.Interval, retryInterval))
+	shortest := min(s.cfg.Interval, retryInterval)
+	period := shortest
+	tick := time.NewTicker(period)
 	defer tick.Stop()
 	synced := time.Now()
+	active := false // records were appended since the last tick, or still wait for a sync
 	for {
+		ticked := false
 		select {
 		case <-s.closing:
 			return
 		case <-s.wake:
-		case <-tick.C: // also retries a failed write
+			active = true
+		case <-tick.C:
+			ticked = true
+		}
+		if ticked || period > shortest {
 			s.checkFiles()
 		}
-		sync := s.cfg.Sync == SyncAlways || s.cfg.Sync == SyncInterval && time.Since(synced) >= s.cfg.Interval
+		sync := s.cfg.Sync == SyncAlways ||
+			s.cfg.Sync == SyncInterval && (ticked && s.cfg.Interval == shortest || time.Since(synced) >= s.cfg.Interval)
 		s.io.Lock()
-		_ = s.flush(sync) // Wait and Err return the error
+		err := s.flush(sync) // Wait and Err return the error
 		if sync {
 			synced = time.Now()
 		}
@@ -306,11 +317,45 @@ func (s *Store) commitLoop() {
 			s.startSnapshot()
 		}
 		s.io.Unlock()
-		if s.cfg.Sync == SyncAlways {
+
+		next := shortest
+		if !active && err == nil {
+			next = min(2*period, maxIdleInterval)
+			s.releaseBuffers()
+		}
+		if next != period {
+			period = next
+			tick.Reset(period)
+		}
+		switch {
+		case ticked:
+			active = active && s.cfg.Sync == SyncInterval && !sync
+		case s.cfg.Sync == SyncAlways:
 			runtime.Gosched() // let the woken writers append again, so that they share the next sync
-		} else {
+		default:
 			s.sleep(writeInterval)
 		}
+	}
+}
+
+// signal wakes commitLoop.
+func (s *Store) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default: // a signal is already pending
+	}
+}
+
+// releaseBuffers frees the memory that the store keeps for the next records.
+func (s *Store) releaseBuffers() {
+	s.io.Lock()
+	defer s.io.Unlock()
+	s.files.ReleaseBuffer()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.spare = nil
+	if len(s.next.records) == 0 {
+		s.next.records = nil
 	}
 }
 
@@ -345,6 +390,7 @@ func (s *Store) flush(sync bool) error {
 	if s.spare = nil; cap(g.records) <= 1<<20 {
 		s.spare = g.records
 	}
+	g.records = nil // a Position may keep the group for long
 	return g.err
 }
 
