@@ -30,11 +30,9 @@ type Store struct {
 	log      *logqueue.Queue
 	dir      string      // as configured
 	disk     *disk.Store // nil without a directory
-	deferred chan deferredSend
+	deferred *sendQueue  // nil without a directory
 
 	// Guarded by the ordering lock.
-	encoder record.Encoder
-	buffer  []byte
 	backups []*backlog // one for each backup in progress
 	scan    uint64     // ID of the latest snapshot on disk; see record.Check
 
@@ -59,7 +57,7 @@ type Config struct {
 // Open fails, the Store and the engine must not be used.
 func (s *Store) Open(ctx context.Context, cfg Config) error {
 	start, log, e := time.Now(), s.log.Logger(), s.core.Engine
-	s.dir, s.deferred = cfg.Dir, make(chan deferredSend, maxDeferred)
+	s.dir, s.deferred = cfg.Dir, newSendQueue()
 	s.core.Mu.Lock() // a snapshot that is due immediately must wait until the engine is restored
 	var err error
 	s.disk, err = disk.Open(cfg.Dir, disk.Config{
@@ -173,19 +171,29 @@ func (s *Store) RecordRefill(synced <-chan struct{}) {
 	}
 }
 
+// An encoding holds the buffers for one call to Append.
+type encoding struct {
+	encoder record.Encoder
+	records []byte
+}
+
+// encodings is shared by all stores, so that an idle one holds no buffers.
+var encodings = sync.Pool{New: func() any { return new(encoding) }}
+
 // Append records changes after all earlier ones, and returns their position for Wait. The ordering
 // lock must be held.
 func (s *Store) Append(c *record.Changes) disk.Position {
-	s.buffer = s.encoder.Append(s.buffer[:0], c)
+	e := encodings.Get().(*encoding)
+	e.records = e.encoder.Append(e.records[:0], c)
 	var at disk.Position
 	if s.disk != nil {
-		at = s.disk.Append(s.buffer)
+		at = s.disk.Append(e.records)
 	}
 	for _, b := range s.backups {
-		b.add(s.buffer)
+		b.add(e.records)
 	}
-	if cap(s.buffer) > 1<<20 {
-		s.buffer = nil // do not keep the memory of one large write
+	if cap(e.records) <= 1<<20 { // do not keep the memory of one large write
+		encodings.Put(e)
 	}
 	return at
 }
@@ -219,39 +227,6 @@ func (s *Store) WaitAll(ctx context.Context) error {
 		return nil
 	}
 	return s.disk.Wait(ctx, s.disk.Latest())
-}
-
-// maxDeferred is the number of messages that may wait for the disk.
-const maxDeferred = 1024
-
-// A deferredSend is a message that must not be sent until the changes up to a position are stored.
-type deferredSend struct {
-	engine.Envelope
-	after disk.Position
-}
-
-// Defer queues a message until all changes so far are stored. If the queue is full, it drops the
-// message, and the receiver asks again. The Store must have a directory.
-func (s *Store) Defer(e engine.Envelope) {
-	select {
-	case s.deferred <- deferredSend{e, s.disk.Latest()}:
-	default:
-	}
-}
-
-// SendDeferred passes each deferred message to send once it may be sent, until the core is closed.
-// Ending ctx interrupts a wait for the disk.
-func (s *Store) SendDeferred(ctx context.Context, send func(engine.Envelope)) {
-	for {
-		select {
-		case <-s.core.Done():
-			return
-		case d := <-s.deferred:
-			if s.disk.Wait(ctx, d.after) == nil {
-				send(d.Envelope)
-			}
-		}
-	}
 }
 
 // Status describes a store with a directory. See gossip.StoreStatus for the fields.

@@ -173,8 +173,8 @@ func TestFailedStartsKeepDirSmall(t *testing.T) {
 				size += info.Size()
 			}
 		}
-		if err != nil || size > 17<<20 || len(entries) > 9 {
-			t.Fatalf("start %d: %v take %d bytes, error %v; want at most 9 files and 17 MiB", i, entries, size, err)
+		if err != nil || size > 256<<10 || len(entries) > 9 {
+			t.Fatalf("start %d: %v take %d bytes, error %v; want at most 9 files and 256 KiB", i, entries, size, err)
 		}
 	}
 	if a = fixture.StartAlone(t, "a", fixture.Dir(dir)); a.Map.Len() != 10 {
