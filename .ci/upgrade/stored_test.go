@@ -55,6 +55,32 @@ func TestStoredData(t *testing.T) {
 	}
 }
 
+// An earlier release with a disk format continues a directory whose logs have grown in steps, and
+// the current daemon continues after it. Each of them crashes.
+func TestGrownLogs(t *testing.T) {
+	releases := []release{current, current}
+	if earlier.durable {
+		releases = []release{current, earlier, current}
+	}
+	d := newDaemon(t, "a")
+	d.flags = []string{"-data", t.TempDir()}
+	want := map[string]string{}
+	for i, r := range releases {
+		d.start(r, nil)
+		if err := d.checkKeys(want); err != nil {
+			t.Errorf("start %d, %s: %v", i, r.name, err)
+		}
+		for j := range 10 {
+			key, value := fmt.Sprint("key-", i, "-", j), strings.Repeat(fmt.Sprint(j), 30_000)
+			if _, err := d.do("PUT", "/v1/kv/"+key, value); err != nil {
+				t.Fatal(err)
+			}
+			want[key] = value
+		}
+		d.stop(syscall.SIGKILL)
+	}
+}
+
 // fill writes, overwrites, and deletes keys. It writes enough for a store to take a snapshot.
 func fill(t *testing.T, d *daemon) *writer {
 	w := &writer{daemons: []*daemon{d}, want: map[string]string{}}
