@@ -1,0 +1,353 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// TestMain turns the test binary into a node if a test has started it as one.
+func TestMain(m *testing.M) {
+	if _, err := fmt.Sscan(os.Getenv("SHARDS_TEST_PARTITIONS"), &numPartitions); err != nil {
+		numPartitions = 8 // enough for three nodes
+		os.Exit(m.Run())
+	}
+	go func() { // the input ends if the test dies
+		io.Copy(io.Discard, os.Stdin)
+		os.Exit(1)
+	}()
+	groupConfig.Node.ReportInterval = 500 * time.Millisecond // so that tombstones are collected during a test
+	main()
+}
+
+// timeout limits each wait.
+const timeout = time.Minute
+
+// eventually waits until check returns nil.
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	deadline := time.Now().Add(timeout)
+	for err := check(); err != nil; err = check() {
+		if time.Now().After(deadline) || !pause(t.Context(), poll) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A process is a running node.
+type process struct {
+	name, dir, gossip, http string
+	cmd                     *exec.Cmd
+	out                     io.Reader
+	log                     bytes.Buffer // may be read once the process has ended
+}
+
+// launch starts a node on free ports.
+func launch(t *testing.T, name, dir string, seeds ...*process) *process {
+	t.Helper()
+	var join []string
+	for _, s := range seeds {
+		join = append(join, s.gossip)
+	}
+	p := &process{name: name, dir: dir}
+	p.cmd = exec.Command(os.Args[0], "-name", name, "-dir", dir, "-cluster", fmt.Sprint(t.Name(), os.Getpid()),
+		"-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
+	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), fmt.Sprint("SHARDS_TEST_PARTITIONS=", numPartitions), "GORACE=atexit_sleep_ms=0"), &p.log
+	var err error
+	if p.out, err = p.cmd.StdoutPipe(); err == nil {
+		_, err = p.cmd.StdinPipe()
+	}
+	if err == nil {
+		err = p.cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if p.kill(); t.Failed() || strings.Contains(p.log.String(), "DATA RACE") {
+			t.Errorf("log of %s:\n%s", name, &p.log)
+		}
+	})
+	return p
+}
+
+// awaitServing waits until the node serves clients.
+func (p *process) awaitServing(t *testing.T) *process {
+	t.Helper()
+	defer time.AfterFunc(timeout, p.dump).Stop()
+	line, _ := bufio.NewReader(p.out).ReadString('\n')
+	if _, err := fmt.Sscanf(line, "serving name="+p.name+" gossip=%s http=%s", &p.gossip, &p.http); err != nil {
+		t.Fatalf("%s prints %q: %v", p.name, line, err)
+	}
+	return p
+}
+
+// start starts a node with an empty directory.
+func start(t *testing.T, name string, seeds ...*process) *process {
+	t.Helper()
+	return launch(t, name, t.TempDir(), seeds...).awaitServing(t)
+}
+
+// restart starts a node that has ended again.
+func (p *process) restart(t *testing.T, seeds ...*process) *process {
+	t.Helper()
+	return launch(t, p.name, p.dir, seeds...).awaitServing(t)
+}
+
+// dump ends the process with the stacks of its goroutines in the log.
+func (p *process) dump() { p.cmd.Process.Signal(syscall.SIGQUIT) }
+
+func (p *process) wait() error {
+	defer time.AfterFunc(timeout, p.dump).Stop()
+	return p.cmd.Wait()
+}
+
+func (p *process) kill() {
+	p.cmd.Process.Kill()
+	p.cmd.Wait()
+}
+
+// terminate stops the processes gracefully, all at once.
+func terminate(t *testing.T, all ...*process) {
+	t.Helper()
+	for _, p := range all {
+		p.cmd.Process.Signal(syscall.SIGTERM)
+	}
+	for _, p := range all {
+		if err := p.wait(); err != nil {
+			t.Fatalf("%s ends with %v", p.name, err)
+		}
+	}
+}
+
+// decommission removes a node from the cluster, and checks that it keeps nothing.
+func (p *process) decommission(t *testing.T) {
+	t.Helper()
+	p.expect(t, "POST", "/decommission", "", http.StatusAccepted, "")
+	if err := p.wait(); err != nil {
+		t.Fatalf("%s ends with %v", p.name, err)
+	}
+	if left := p.stored(t); len(left) > 0 {
+		t.Fatalf("%s still has %v", p.name, left)
+	}
+}
+
+// stored lists the node's directory of partitions.
+func (p *process) stored(t *testing.T) (names []string) {
+	t.Helper()
+	files, err := os.ReadDir(p.dir + "/partitions")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range files {
+		names = append(names, f.Name())
+	}
+	return names
+}
+
+// The client keeps no connections, because a server that shuts down waits for those that were never used.
+var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: timeout}
+
+// do sends a request. If there is no response, the status is 0, and the body describes the error.
+func (p *process) do(method, path, body string) (status int, response string) {
+	req, err := http.NewRequest(method, "http://"+p.http+path, strings.NewReader(body))
+	if err != nil {
+		return 0, err.Error()
+	}
+	resp, err := client.Do(req)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	return resp.StatusCode, string(b)
+}
+
+// expect sends a request, and checks the status and a part of the response.
+func (p *process) expect(t *testing.T, method, path, body string, wantStatus int, want string) {
+	t.Helper()
+	if status, got := p.do(method, path, body); status != wantStatus || !strings.Contains(got, want) {
+		t.Fatalf("%s %.50s at %s: %d %.200q, want %d %.200q", method, path, p.name, status, got, wantStatus, want)
+	}
+}
+
+// status returns the node's report on the cluster.
+func (p *process) status() (all map[string]nodeStatus, err error) {
+	status, body := p.do("GET", "/status", "")
+	if err := json.Unmarshal([]byte(body), &all); err != nil {
+		return nil, fmt.Errorf("status at %s: %d %q", p.name, status, body)
+	}
+	return all, nil
+}
+
+// awaitPlacement waits until the processes are the whole cluster, each has some partitions, and each
+// partition is on two of them, or on the only one.
+func awaitPlacement(t *testing.T, all ...*process) {
+	t.Helper()
+	eventually(t, func() error {
+		status, err := all[0].status()
+		if err != nil {
+			return err
+		}
+		if len(status) != len(all) {
+			return fmt.Errorf("the status lists %v, want %d nodes", slices.Sorted(maps.Keys(status)), len(all))
+		}
+		holders := map[string]int{}
+		for _, p := range all {
+			s := status[p.name]
+			if stored := p.stored(t); len(stored) == 0 || len(stored) != len(s.Partitions) {
+				return fmt.Errorf("%s stores %v, and has the status %+v", p.name, stored, s)
+			}
+			for name := range s.Partitions {
+				holders[name]++
+			}
+		}
+		if want := slices.Repeat([]int{min(2, len(all))}, numPartitions); !slices.Equal(slices.Collect(maps.Values(holders)), want) {
+			return fmt.Errorf("the partitions have %v copies, want %d each", holders, want[0])
+		}
+		return nil
+	})
+}
+
+// startCluster starts one node, and then all others at once. Their names are not valid host names.
+func startCluster(t *testing.T, size int) []*process {
+	all := []*process{start(t, "old/0")}
+	for i := 1; i < size; i++ {
+		all = append(all, launch(t, fmt.Sprint("old/", i), t.TempDir(), all[0]))
+	}
+	for _, p := range all[1:] {
+		p.awaitServing(t)
+	}
+	awaitPlacement(t, all...)
+	return all
+}
+
+func TestReplaceAndRestart(t *testing.T) {
+	t.Parallel()
+	all := startCluster(t, 3)
+	l := startLoad(t, all...)
+	l.awaitWrites(t, 100)
+
+	l.use(all[1:]...)
+	all[0].decommission(t)
+	all[0] = start(t, "new", all[1:]...)
+	awaitPlacement(t, all...)
+
+	// A node keeps its copies when it stops, and writes continue without it.
+	before := all[2].stored(t)
+	l.use(all[:2]...)
+	terminate(t, all[2])
+	if after := all[2].stored(t); !slices.Equal(after, before) {
+		t.Errorf("%s stores %v after SIGTERM, want %v", all[2].name, after, before)
+	}
+	l.awaitWrites(t, 100)
+	all[2] = all[2].restart(t, all[:2]...)
+
+	l.use(all[1:]...)
+	all[0].kill()
+	all[0] = all[0].restart(t, all[1:]...)
+	l.use(all...)
+	l.awaitWrites(t, 100)
+	awaitPlacement(t, all...)
+	l.check(t, all...)
+}
+
+// Two nodes create every partition before they meet, as nodes that start together can.
+func TestPartitionsCreatedTwice(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	awaitPlacement(t, a)
+	awaitPlacement(t, b)
+	for i := range 100 {
+		[]*process{a, b}[i%2].expect(t, "PUT", fmt.Sprint("/keys/", i), fmt.Sprint("value ", i), http.StatusNoContent, "")
+	}
+	c := start(t, "c", a, b)
+	awaitPlacement(t, a, b, c)
+	eventually(t, func() error {
+		for i := range 100 {
+			if status, got := c.do("GET", fmt.Sprint("/keys/", i), ""); got != fmt.Sprint("value ", i) {
+				return fmt.Errorf("key %d: %d %q", i, status, got)
+			}
+		}
+		return nil
+	})
+}
+
+// A node whose peer is down confirms no write until the peer is forgotten.
+func TestForget(t *testing.T) {
+	t.Parallel()
+	all := startCluster(t, 2)
+	a, b := all[0], all[1]
+	a.expect(t, "PUT", "/keys/k", "before", http.StatusNoContent, "")
+	a.expect(t, "POST", "/forget/"+b.name, "", http.StatusConflict, "alive")
+	a.expect(t, "POST", "/forget/nobody", "", http.StatusNotFound, "nobody")
+	terminate(t, b)
+	a.expect(t, "GET", "/keys/k", "", http.StatusOK, "before")
+	if status, err := a.status(); status[b.name].Error == "" {
+		t.Errorf("the status is %v (%v), want an error for %s", status, err, b.name)
+	}
+	impatient := &http.Client{Transport: client.Transport, Timeout: 500 * time.Millisecond}
+	req, _ := http.NewRequest("DELETE", "http://"+a.http+"/keys/k", nil)
+	if resp, err := impatient.Do(req); err == nil {
+		resp.Body.Close()
+		t.Errorf("a write to one of two copies is answered with %s", resp.Status)
+	}
+	a.expect(t, "POST", "/forget/"+b.name, "", http.StatusNoContent, "")
+	a.expect(t, "PUT", "/keys/k", "after", http.StatusNoContent, "")
+	awaitPlacement(t, a)
+}
+
+func TestSingleNode(t *testing.T) {
+	t.Parallel()
+	a := start(t, "a")
+	awaitPlacement(t, a)
+	largest := strings.Repeat("\xff", maxValue)
+	values := map[string]string{"empty": "", "a/b": "path", "%2F%3F%20%FF%00": "escaped", strings.Repeat("k", maxKey): largest}
+	for key, value := range values {
+		a.expect(t, "GET", "/keys/"+key, "", http.StatusNotFound, "no such key")
+		a.expect(t, "PUT", "/keys/"+key, value, http.StatusNoContent, "")
+	}
+	a.expect(t, "PUT", "/keys/", "", http.StatusBadRequest, "a key must have")
+	a.expect(t, "PUT", "/keys/"+strings.Repeat("k", maxKey+1), "", http.StatusBadRequest, "a key must have")
+	a.expect(t, "PUT", "/keys/k", largest+"x", http.StatusRequestEntityTooLarge, "a value must have")
+	a.expect(t, "POST", "/keys/k", "", http.StatusMethodNotAllowed, "")
+	a.expect(t, "POST", "/decommission", "", http.StatusConflict, "no other node")
+	terminate(t, a)
+	a = a.restart(t)
+	awaitPlacement(t, a)
+	for key, value := range values {
+		a.expect(t, "GET", "/keys/"+key, "", http.StatusOK, value)
+		a.expect(t, "DELETE", "/keys/"+key, "", http.StatusNoContent, "")
+		a.expect(t, "GET", "/keys/"+key, "", http.StatusNotFound, "no such key")
+	}
+}
+
+func TestSeedDoesNotAnswer(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	p := launch(t, "a", t.TempDir(), &process{gossip: silent.Addr().String()})
+	if err := p.wait(); err == nil || !strings.Contains(p.log.String(), "no node in -join answered") {
+		t.Errorf("the node ends with %v, want an error about -join", err)
+	}
+}
