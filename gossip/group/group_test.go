@@ -162,6 +162,20 @@ func TestLeaveInAPartition(t *testing.T) {
 	})
 }
 
+// A newcomer that fails to leave still becomes a holder once it has the data.
+func TestLeavingNewcomerBecomesHolder(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b := c.start("a"), c.start("b")
+		a.sync("g", inMemory).fill("k", 1)
+		b.awaitMembers("g", "a+*")
+		c.net.Partition([]string{"a"})
+		r := b.join("g", inMemory)
+		wantError(t, "HandOff", errors.Join(r.HandOff(within(t, time.Second)), r.Synced(t.Context())), gossip.ErrClosed)
+		c.net.Partition()
+		b.awaitMembers("g", "a+* b+*")
+	})
+}
+
 func TestDrop(t *testing.T) {
 	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
 		a, b := c.start("a"), c.start("b")

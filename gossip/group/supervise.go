@@ -32,7 +32,7 @@ func (g *Group) supervise() {
 		<-g.host.fetches
 	})
 	tasks.Go(func() {
-		if g.Synced(ctx) == nil {
+		if g.awaitSynced(ctx) {
 			close(synced)
 			g.becomeHolder(ctx)
 		}
@@ -51,6 +51,19 @@ func (g *Group) supervise() {
 	cancel()
 	tasks.Wait()
 	g.finish()
+}
+
+// awaitSynced waits until the copy is synced, and returns false if ctx ends first. Synced fails at once
+// after a call of Leave, but the copy may stay and become a holder.
+func (g *Group) awaitSynced(ctx context.Context) bool {
+	for g.Synced(ctx) != nil && !g.Status().Synced {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(retryPeriod):
+		}
+	}
+	return true
 }
 
 // awaitFetch returns when the group is synced or closed, or is not receiving data.
