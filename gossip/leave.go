@@ -54,10 +54,10 @@ func (n *Node) Leave(ctx context.Context) error {
 }
 
 // HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It stops
-// accepting writes for good, and waits until members that are not leaving have every update that this node
-// has. Unlike Leave, it never gives up by itself, and the node keeps running. Call Leave afterward.
+// accepting writes permanently, and waits until members that are not leaving have every update that this
+// node has. Unlike Leave, it never gives up by itself, and the node keeps running. Call Leave afterward.
 //
-// If the context ends first, as it does if no member stays, the error wraps [ErrNotHandedOver] and the
+// If the context ends first, as it does if no other member remains, the error wraps [ErrNotHandedOver] and the
 // context's error, and HandOff can be called again. It returns [ErrClosed] if the node closes.
 func (n *Node) HandOff(ctx context.Context) error {
 	n.handingOff.Store(true)

@@ -78,7 +78,7 @@ func (a *api) forMembers() http.Handler {
 	return mux
 }
 
-// forward passes a client's request to a holder. It tries another one only if that cannot repeat a write.
+// forward passes a client's request to a holder. It tries another holder only if the retry cannot repeat a write.
 func (a *api) forward(w http.ResponseWriter, r *http.Request) {
 	key := r.PathValue("key")
 	value, err := io.ReadAll(io.LimitReader(r.Body, maxValue+1))
@@ -115,7 +115,7 @@ func (a *api) forward(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, "no copy of partition "+name+" is available", http.StatusServiceUnavailable)
 }
 
-// serve answers a forwarded request. The status 421 means that it has done nothing.
+// serve answers a forwarded request. Status 421 means that the request had no effect.
 func (a *api) serve(w http.ResponseWriter, r *http.Request) {
 	key := r.URL.Query().Get("k")
 	value, err := io.ReadAll(r.Body)
@@ -161,7 +161,7 @@ type nodeStatus struct {
 	Error      string         `json:"error,omitempty"`      // why the node did not answer
 }
 
-// status asks all nodes that are live or have a copy.
+// status collects the status of each node that is live or has a copy.
 func (a *api) status(w http.ResponseWriter, r *http.Request) {
 	all := map[string]*nodeStatus{}
 	for _, m := range a.cluster.node.Owners("", math.MaxInt) {
@@ -203,7 +203,7 @@ func (a *api) decommission(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusAccepted)
 }
 
-// forget gives up the copies of a node that will never return.
+// forget declares that a node and its copies are permanently lost.
 func (a *api) forget(w http.ResponseWriter, r *http.Request) {
 	name, c := r.PathValue("node"), a.cluster
 	err := c.node.Retire(r.Context(), name) // it refuses a live node

@@ -23,7 +23,7 @@ const service = "shards" // the name under which nodes call each other
 // errNotSent reports that a member has received no part of a request.
 var errNotSent = errors.New("cannot call the node")
 
-// A cluster tells where the partitions are and where they belong, and sends requests to the members.
+// A cluster reports where the partitions are and where they belong, and sends requests to the members.
 type cluster struct {
 	self   string
 	node   *gossip.Node
@@ -73,7 +73,7 @@ func (c *cluster) holders(partition string) []string {
 }
 
 // isAlone reports whether no other node has a partition or should have it. A copy that is down counts, so
-// a node that is cut off does not take itself for a cluster of one.
+// a node that is cut off does not act as a single-node cluster.
 func (c *cluster) isAlone(partition string) bool {
 	return len(c.host.Members(partition)) == 1 && !c.hasReadyPeer()
 }

@@ -9,7 +9,7 @@
 //   - There is no consensus. A read can be stale, the later timestamp wins, and both sides of a network
 //     partition accept writes if they have a copy.
 //   - A write that may have reached a copy is not retried, because a retry could overwrite a later write.
-//   - Moves are not damped. A restart or a false suspicion copies all of a node's partitions to other nodes.
+//   - Rebalancing starts at once. A restart or a false suspicion copies all of a node's partitions to other nodes.
 //   - There are no scans, watches, transactions, backups, or access control, and the number of partitions is fixed.
 //
 // This file starts and stops a node. Placement is in partition.go, and the HTTP routes are in api.go.
@@ -47,7 +47,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: shards -name NAME -dir DIRECTORY [flags]; -help lists the flags")
 		os.Exit(2)
 	}
-	// The node is stored too, so that it still knows who has each partition after all nodes have stopped.
+	// The node is stored too, so that it still knows the holders of each partition after all nodes have stopped.
 	cfg.Join, cfg.Dir = cmdline.SplitList(*join), filepath.Join(*dir, "node")
 
 	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
@@ -76,7 +76,7 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	}
 	defer func() { _ = host.Close() }()
 	if len(cfg.Join) > 0 && len(node.Members()) == 1 && len(host.Groups()) == 0 {
-		return errors.New("no node in -join answered, and a new node that is alone would serve an empty map")
+		return errors.New("no node in -join answered; refusing to start alone with an empty map")
 	}
 	fromMembers, err := node.Listen(service)
 	if err != nil {
@@ -111,7 +111,7 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	return errors.Join(node.Drain(ctx), front.Shutdown(ctx), back.Shutdown(ctx), host.Close(), node.Leave(ctx))
 }
 
-// warnings is the log of the partitions, which are too many to report every event.
+// warnings is the log handler for the partitions. There are too many of them to log every event.
 var warnings = slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})
 
 func newServer(h http.Handler) *http.Server {

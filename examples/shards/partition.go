@@ -41,7 +41,7 @@ type replica struct {
 // use calls f with the copy, and reports whether there is one that can serve. The copy stays until f returns.
 func (p *partition) use(f func(*replica)) bool {
 	if !p.mu.TryRLock() {
-		return false // the copy is about to come or go
+		return false // setServing is adding or removing the copy
 	}
 	defer p.mu.RUnlock()
 	if p.serving != nil {
@@ -72,7 +72,7 @@ func place(ctx context.Context, partitions []*partition) (stop func()) {
 // run holds the partition whenever this node owns it or has it on disk.
 //
 // Nodes that start together may each create the partition before they hear of the other's copy. That
-// loses nothing: the copies merge, and none is erased before another one has all of its data.
+// loses nothing: the copies merge, and none is erased before another copy has all of its data.
 func (p *partition) run(ctx context.Context) {
 	for c := p.cluster; ctx.Err() == nil; pause(ctx, poll) {
 		if slices.Contains(c.owners(p.name), c.self) || slices.Contains(c.host.Stored(), p.name) {

@@ -19,7 +19,7 @@
 //	GET /spaces/{name}   {"type", "entries": [{"name", "value"}, ...], "more"}
 //
 // For /spaces, the name is percent-encoded, and "more" reports whether the limit cut the list short.
-// The route accepts these query parameters, of which /groups accepts the first two:
+// The route accepts these query parameters. The /groups route also accepts prefix and limit.
 //
 //	prefix=P       list only entries whose names begin with P
 //	limit=N        list at most N entries (default 1000)

@@ -40,7 +40,7 @@ type carrier struct {
 
 	mu   sync.Mutex             // taken before the locks of links
 	kept map[string]int         // how many endpoints want a link to each peer
-	busy map[*endpoint]struct{} // those that have been told of a busy link
+	busy map[*endpoint]struct{} // the endpoints that have been told of a busy link
 }
 
 // newCarrier starts a carrier on the node with the given name.
@@ -141,8 +141,8 @@ func (c *carrier) keep(before, after []string) {
 	}
 }
 
-// appendLinks appends the open links for which include returns true, as it has modified them. It wakes e
-// when one of them that is busy has drained.
+// appendLinks appends the open links for which include returns true. Include may modify the link. If an
+// appended link is busy, e is woken at the next change of the links.
 func (c *carrier) appendLinks(buf []transport.Link, e *endpoint, include func(*transport.Link) bool) []transport.Link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +159,7 @@ func (c *carrier) appendLinks(buf []transport.Link, e *endpoint, include func(*t
 	return buf
 }
 
-// watchLinks wakes the endpoints that a change of the links concerns.
+// watchLinks wakes the endpoints that are affected by each change of the links.
 func (c *carrier) watchLinks(ctx context.Context) {
 	var before, after []transport.Link
 	for {

@@ -21,11 +21,12 @@ type HostConfig struct {
 	// default, groups can be kept only in memory.
 	Dir string
 
-	// MaxGroups limits the groups that run on this node. The default is 1,000.
+	// MaxGroups limits the number of groups that run on this node. The default is 1,000.
 	MaxGroups int
 
-	// RemoveAfter is how long a copy in memory still counts while its node is down. After that, a
-	// newcomer no longer waits for it. A stored copy counts until [Host.Forget]. The default is 10 minutes.
+	// RemoveAfter is how long an in-memory copy stays listed while its node is down. After that, new
+	// members no longer wait for it. A stored copy stays listed until [Host.Forget] is called. The
+	// default is 10 minutes.
 	RemoveAfter time.Duration
 
 	// Logger receives the log output of the host, and of the groups that have no logger of their own.
@@ -56,22 +57,22 @@ type Config struct {
 	// Stored keeps this node's copy on disk, in a subdirectory of the host's directory.
 	Stored bool
 
-	// Admit reports whether the named node may belong to the group. This node sends nothing to the others,
-	// and ignores what they send. Give all members the same rule. Only the parent's gossip.Config.TLS
-	// proves a name.
+	// Admit reports whether the named node may belong to the group. This node sends nothing to a rejected
+	// node, and ignores its messages. Give all members the same rule. Names are authenticated only if the
+	// parent uses gossip.Config.TLS.
 	//
 	// Admit is called concurrently for each message, so it must be fast, and must not call a node, a host,
 	// or a group. Its results must not change while the group runs.
 	Admit func(node string) bool
 
 	// Node configures the group's node. Name, Cluster, Zone, Dir, Transport, and the network settings must
-	// be unset. Nothing else is inherited from the parent, such as Sign or MayWrite. The default
-	// MaxInterval is 30 seconds. Leave Metrics unset unless groups are few, because each adds over a
-	// hundred series.
+	// be unset. The node has the parent's name and zone, but inherits no other setting, not even Sign or
+	// MayWrite. The default MaxInterval is 30 seconds, or four times Interval if that is longer. Set
+	// Metrics only if there are few groups, because each group adds over a hundred series.
 	Node gossip.Config
 }
 
-// maxName is the length of the longest name of a group, in bytes. Once escaped, it fits in a file name.
+// maxName is the maximum length of a group name in bytes. An escaped name still fits in a file name.
 const maxName = 64
 
 func checkName(group string) error {

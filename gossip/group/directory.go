@@ -13,8 +13,8 @@ import (
 // gossip.Config.MayWrite, it must let every node with a [Host] write to this space.
 const Space = "scuttlebutt.groups"
 
-// An entry says that a node has a copy of a group. It outlives the node's process, so that a newcomer
-// knows of the copies that are down. The node itself restores its entry whenever that is wrong.
+// An entry records that a node has a copy of a group. It outlives the node's process, so that a new member
+// knows of the copies that are down. Each node corrects its own entries whenever they are wrong.
 type entry struct {
 	// Run identifies the running replica, and is 0 while there is none. Process is the parent's
 	// incarnation that runs it, because a process that crashes cannot reset Run.
@@ -23,7 +23,7 @@ type entry struct {
 
 	Holder bool `msgpack:"h,omitempty"` // the copy has been synced
 	Stored bool `msgpack:"s,omitempty"` // the copy is on disk
-	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has given up the copy, and the members should retire it
+	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has declared the copy lost, and the members should retire it
 }
 
 func (e entry) equal(other entry) bool {
@@ -87,8 +87,8 @@ func (d *directory) remove(ctx context.Context, key string, old entry) error {
 	})
 }
 
-// A sweeper deletes the entries that have had no copy behind them for some time: those of copies in
-// memory whose nodes are down, and lost ones that no member has retired.
+// A sweeper deletes entries that have been stale for some time. An entry is stale if it is marked as lost,
+// or describes an in-memory copy whose node is down.
 type sweeper struct {
 	directory *directory
 	after     time.Duration

@@ -16,7 +16,7 @@ const (
 	maxQueuedBytes = 64 << 20
 )
 
-// An endpoint is the transport of one group. The Group tells it who the members are.
+// An endpoint is the transport of one group. The Group supplies its member list.
 type endpoint struct {
 	carrier      *carrier
 	group        string
@@ -154,7 +154,7 @@ func (e *endpoint) Link(peers []string) {
 }
 
 // Links returns the carrier's links to the live members. A link also gets a new Life if messages may
-// have been lost while its connection stayed: when the peer restarts the group, or the queue overflows.
+// have been lost on an open connection: when the peer restarts the group, or the queue overflows.
 func (e *endpoint) Links(buf []transport.Link) []transport.Link {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -174,7 +174,7 @@ func (e *endpoint) wakeLinks() {
 	}
 }
 
-// Close announces nothing. The other members learn of it from the directory.
+// Close announces nothing. The other members learn of the close from the directory.
 func (e *endpoint) Close(context.Context) error {
 	e.carrier.endpoints.CompareAndDelete(e.group, e)
 	e.mu.Lock()

@@ -10,7 +10,8 @@ var (
 	// ErrNotAdmitted is returned by [Host.Join] if [Config.Admit] refuses this node.
 	ErrNotAdmitted = errors.New("Config.Admit refuses this node")
 
-	// ErrTooManyGroups is returned by [Host.Join] if [HostConfig.MaxGroups] groups are running.
+	// ErrTooManyGroups is returned by [Host.Join] and [Host.Restore] if [HostConfig.MaxGroups] groups
+	// are running.
 	ErrTooManyGroups = errors.New("this node has too many groups")
 
 	// ErrLastMember is returned by [Group.Leave] if no other member of the group is live.

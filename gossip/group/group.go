@@ -28,7 +28,7 @@ type Group struct {
 	endpoint *endpoint
 	started  time.Time
 	wake     chan struct{} // capacity 1; tells supervise of a lost copy
-	stopped  chan struct{} // closed when supervise has given up the copy
+	stopped  chan struct{} // closed when supervise has released the copy
 	eraseErr error         // set before stopped is closed
 
 	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
@@ -106,13 +106,13 @@ func inRun(parent transport.Member, run uint64) transport.Member {
 }
 
 // Leave hands off this node's copy, erases it, and closes the group's node. The copy is erased only once
-// members that stay have everything in it, and one of them is a holder.
+// members that are not leaving have all of its data, and another live member is a holder.
 //
 // If no other member is live, Leave returns [ErrLastMember], and the group keeps working. To delete the
-// last copy, call [Group.Drop].
+// last copy, call [Group.Drop]. A new member that is not synced and has no data can always leave.
 //
-// Otherwise the group refuses writes from then on. If the context ends during the handoff, as it does if
-// all members are leaving, the copy stays, and can still be read and fetched by new members. Leave then
+// Once the handoff starts, the copy rejects writes. If the context ends during the handoff, as it does if
+// all members are leaving, the copy is kept, and can still be read and fetched by new members. Leave then
 // returns an error that wraps [gossip.ErrNotHandedOver], and can be called again. It also wraps
 // ErrLastMember if the other members disappeared meanwhile.
 func (g *Group) Leave(ctx context.Context) error {
@@ -132,7 +132,8 @@ func (g *Group) handOff(ctx context.Context) error {
 		return err
 	}
 	g.refresh()
-	// A newcomer that has nothing may always leave. Any other copy stands for the group's existence.
+	// A new member without data may always leave. Any other copy is needed, even an empty one, because it
+	// records that the group exists.
 	s := g.Status()
 	isNeeded := s.Synced || g.host.copyOf(g.name).holder || s.Stats.UpdatesApplied+s.Stats.UpdatesWritten > 0
 	if isNeeded && !g.endpoint.hasLivePeer() {
@@ -147,7 +148,7 @@ func (g *Group) handOff(ctx context.Context) error {
 	}
 	err := g.HandOff(ctx)
 	if err == nil && isNeeded {
-		// Without an entry of a holder, a newcomer would take the group for a new one.
+		// If the directory listed no holder, a new member would assume that the group is new.
 		err = g.await(ctx, g.hasLiveHolder, nil)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -201,21 +202,21 @@ func (g *Group) stopAndErase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_ = g.Node.Leave(ctx) // it only tells the members, because the copy is not needed
+	_ = g.Node.Leave(ctx) // its error does not matter, because the copy is not needed
 	_ = g.Node.Close()    // in case another call of Leave is in progress
 	<-g.stopped
 	return g.eraseErr
 }
 
-// Close stops the group without a handoff, as [gossip.Node.Close] does. A copy in memory is gone. A stored
-// copy stays, and the other members see it as failed until it is joined again.
+// Close stops the group without a handoff, as [gossip.Node.Close] does. An in-memory copy is
+// discarded. A stored copy is kept, and the other members see it as failed until it is joined again.
 func (g *Group) Close() error {
 	err := g.Node.Close()
 	<-g.stopped
 	return err
 }
 
-// close is like Close, but it is no error if the group was closed already.
+// close is like Close, but returns nil if the group was already closed.
 func (g *Group) close() error {
 	if err := g.Close(); !errors.Is(err, gossip.ErrClosed) {
 		return err

@@ -94,7 +94,7 @@ func TestAdmit(t *testing.T) {
 	})
 }
 
-// A member that leaves at once passes on what only it has, to a newcomer that has nothing yet.
+// A member that leaves at once hands off the data that only it has to a new member that is still empty.
 func TestLeaveHandsOff(t *testing.T) {
 	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
 		a, b := c.start("a"), c.start("b")

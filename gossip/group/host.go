@@ -32,7 +32,7 @@ type Host struct {
 	stop     context.CancelFunc
 	loops    sync.WaitGroup // also counts the calls of Join and Restore, and the running groups
 	closed   chan struct{}  // closed once h has shut down
-	closeErr error          // set before that
+	closeErr error          // set before closed is closed
 
 	// mu is taken after the parent's locks, so the parent must not be called while it is held.
 	mu      sync.Mutex
@@ -178,7 +178,7 @@ func (h *Host) shutdown() error {
 	return errors.Join(errs...)
 }
 
-// release gives back the parent's service and space.
+// release detaches the directory from the parent, and closes the carrier.
 func (h *Host) release() {
 	if HostOf(h.node) == h {
 		_ = h.node.Detach(Space) // it fails only if the node is closed
@@ -209,7 +209,7 @@ func (h *Host) Group(name string) *Group {
 }
 
 // Stored returns the sorted names of the groups in the host's directory, whether or not they are running.
-// After a restart, join them again. To get rid of one, join it and then call [Group.Leave].
+// After a restart, join them again. To remove one, join it and then call [Group.Leave].
 func (h *Host) Stored() (names []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -254,9 +254,10 @@ func (h *Host) Groups() []string {
 	return slices.Compact(names)
 }
 
-// Forget gives up a node's copy of a group, because the node or its disk is lost for good. Newcomers
-// stop waiting for that copy, and the group's members retire it as [gossip.Node.Retire] does. Call Forget
-// on any one node. If the copy returns after all, it is a member again.
+// Forget declares that a node's copy of a group is permanently lost. New members stop waiting for that
+// copy, and the group's members retire the node as [gossip.Node.Retire] does. Call Forget on any one
+// host. If the node still has the stored copy, its host lists it as a member again, even if the group is
+// not running there.
 //
 // Forget returns [gossip.ErrAlive] if the node is running the group.
 func (h *Host) Forget(ctx context.Context, group, node string) error {
@@ -286,7 +287,7 @@ func (h *Host) isLive(node string, e entry) bool {
 	return live
 }
 
-// publishTimeout limits the writes to the directory for which the caller gives no context.
+// publishTimeout limits a write to the directory when there is no caller's context to use.
 const publishTimeout = 5 * time.Second
 
 // publish makes this node's entry for a group describe its copy.
@@ -363,7 +364,7 @@ func (h *Host) watchDirectory() {
 	}
 }
 
-// maintain repeats the writes to the directory that have failed, and sweeps it.
+// maintain periodically retries failed writes to the directory, and deletes stale entries.
 func (h *Host) maintain() {
 	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive}
 	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))

@@ -15,7 +15,7 @@ import (
 //
 // Like [gossip.Start], Join does not wait for the data. Attach models, and then call Synced. A new copy
 // is not synced until it has the data of a holder, which is a copy that has been synced. If all holders
-// are down, it waits until one returns or [Host.Forget] has given up all of them.
+// are down, it waits until one returns or none is listed; see [Host.Forget] and [HostConfig.RemoveAfter].
 //
 // Join waits while four other groups are fetching their data. It returns [ErrJoined], [ErrNotAdmitted],
 // [ErrTooManyGroups], [gossip.ErrClosed], or an error of gossip.Start.
@@ -97,7 +97,8 @@ func (h *Host) startGroup(ctx context.Context, name string, cfg Config, node gos
 // [Host.Join] with Config.Stored loads it. The restored copy is a holder, and merges with the group's
 // other copies as [gossip.Restore] describes. To return to the old state, restore under a new name.
 //
-// Restore returns [ErrJoined] if the group is running on this node, and the errors of gossip.Restore.
+// Restore returns [ErrJoined] if the group is running on this node. It also returns [ErrTooManyGroups],
+// [gossip.ErrClosed], or an error of gossip.Restore.
 func (h *Host) Restore(ctx context.Context, name string, from io.Reader) error {
 	if err := h.restore(ctx, name, from); err != nil {
 		return fmt.Errorf("group: restore %q: %w", name, err)
@@ -154,7 +155,7 @@ func (h *Host) acquire(name string, stored bool) error {
 	return nil
 }
 
-// relinquish undoes acquire. A copy that is not stored is gone.
+// relinquish undoes acquire. It discards a copy that is not stored.
 func (h *Host) relinquish(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 // storage is the directory of a host. It is empty if groups cannot be stored.
 type storage string
 
-// escape returns the part of a file name that stands for a group. It has no capital letters, dots, or
+// escape returns a group's name as it appears in a file name. It has no capital letters, dots, or
 // separators, so different names differ on every file system.
 func escape(group string) string {
 	var b strings.Builder
@@ -76,7 +76,7 @@ func (s storage) load() (holders map[string]bool, err error) {
 	return holders, nil
 }
 
-// unescape returns the group that a file name with the given prefix stands for.
+// unescape returns the group name that is encoded in a file name with the given prefix.
 func unescape(file, prefix string) (group string, ok bool) {
 	group, err := url.PathUnescape(strings.TrimPrefix(file, prefix))
 	return group, err == nil && checkName(group) == nil && file == prefix+escape(group)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxFetches limits the groups that fetch their data at a time, because each may have a whole
+	// maxFetches limits the number of groups that fetch their data at a time, because each may have a whole
 	// gossip.Config.Window in flight.
 	maxFetches = 4
 	// A group that receives fewer than minFetched bytes in fetchPeriod is waiting rather than fetching.
@@ -22,7 +22,7 @@ const (
 	retryPeriod = time.Second
 )
 
-// supervise runs for as long as the group's node. It then gives the copy back to the host.
+// supervise runs for as long as the group's node. It then releases the copy to the host.
 func (g *Group) supervise() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
@@ -124,7 +124,7 @@ func (g *Group) retireLost(ctx context.Context, retired map[string]bool) (done b
 	return done
 }
 
-// finish gives the copy of a stopped node back to the host.
+// finish releases the copy of a stopped node, and erases it first if Leave or Drop was called.
 func (g *Group) finish() {
 	defer close(g.stopped)
 	h := g.host

@@ -102,7 +102,7 @@ func (s *Store) Due() bool {
 }
 
 // Oversized reports whether a snapshot would release most of the store's space, although it may not
-// be due. That is so if the logs take more than 128 KiB and twice the size of the last snapshot.
+// be due. It returns true if the logs take more than 128 KiB and twice the size of the last snapshot.
 // A caller keeps a small store small by checking this occasionally.
 //
 // Oversized returns false if Config sets a size, while a snapshot is in progress, and if the disk may

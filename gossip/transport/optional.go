@@ -147,8 +147,8 @@ type SeedWaiter interface {
 // Awaiter is a [Transport] that knows whether other nodes have the cluster's data, even if they are down.
 type Awaiter interface {
 	Transport
-	// AwaitsHolder reports whether the node needs the data of a synced member before it is synced itself,
-	// however long that takes. The node checks again about once per gossip.Config.Interval.
+	// AwaitsHolder reports whether the node must receive the data of a synced member before it counts as
+	// synced, however long that takes. The node checks again about once per gossip.Config.Interval.
 	AwaitsHolder() bool
 }
 

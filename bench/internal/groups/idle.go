@@ -20,7 +20,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A footprint is what the process holds at one time. Sizes are in bytes, and NaN means unknown.
+// A footprint is the process's resource usage at one time. Sizes are in bytes, and NaN means unknown.
 type footprint struct{ heap, stacks, goroutines, descriptors, disk float64 }
 
 // measureFootprint returns the current footprint, with the disk space below dir.
@@ -126,7 +126,7 @@ func (r idleResult) subject() string {
 	return report.Fixed(r.groups, 0) + " groups in memory"
 }
 
-// perGroup returns what one group adds to one node.
+// perGroup returns the resources that one group adds to one node.
 func (r idleResult) perGroup() footprint {
 	a, b, copies := r.after, r.before, float64(r.groups*nodeCount)
 	return footprint{
@@ -151,7 +151,7 @@ func (r idleResult) table() *report.Table {
 	return t
 }
 
-// targets omits what this system cannot measure.
+// targets returns the targets that this system can measure.
 func (r idleResult) targets() (targets []report.Target) {
 	add := func(name string, got, limit float64, decimals int, unit string) {
 		if !math.IsNaN(got) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A Set is the jobs of one node. They run only between Start and Stop. The zero value is empty.
+// A Set holds the jobs of one node. They run only between Start and Stop. The zero value is empty.
 //
 // All methods of a Set and its jobs are safe for concurrent use. Except for Stop, they can be called with
 // any lock held.
@@ -74,7 +74,7 @@ func (j *Job) RunIn(d time.Duration) {
 	}
 }
 
-// mayRun reports whether a call is scheduled, and only its time can keep it from starting. set.mu is held.
+// mayRun reports whether a call is scheduled and can start as soon as it is due. set.mu is held.
 func (j *Job) mayRun() bool { return j.set.started && !j.set.stopped && !j.running && !j.due.IsZero() }
 
 // arm sets the timer for the next call. set.mu is held.

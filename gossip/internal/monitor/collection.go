@@ -15,7 +15,7 @@ const (
 	maxStallLogged = 20               // names, and reasons, in one warning
 )
 
-// NoteTick starts to watch the collection if the engine has tombstones. Call it after each of the engine's
+// NoteTick starts to monitor collection if the engine has tombstones. Call it after each of the engine's
 // ticks, with core.Mu held for writing.
 func (m *Monitor) NoteTick() {
 	if !m.hasTombstones && m.core.Engine.OldestDead() > 0 {

@@ -19,13 +19,13 @@ type Paths interface {
 	Answers(name string) bool
 }
 
-// pathLog is what has been logged about unreachable members.
+// pathLog records which members have been logged as unreachable.
 type pathLog struct {
 	unreachable []string
 	warned      time.Time // when all of them were last listed, or zero
 }
 
-// CheckPaths logs the members that have become unreachable or ceased to be. Calls must not overlap, and
+// CheckPaths logs the members that have become unreachable, or no longer are. Calls must not overlap, and
 // no locks may be held.
 func (m *Monitor) CheckPaths(paths Paths) {
 	p, names := &m.paths, paths.Unreachable()

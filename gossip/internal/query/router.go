@@ -63,7 +63,7 @@ type RouterConfig struct {
 // All methods are safe for concurrent use, and must be called without core.Mu.
 type Router struct {
 	cfg      RouterConfig
-	searcher *jobs.Job // scheduled while a search is
+	searcher *jobs.Job // scheduled while a search is pending
 	prober   *jobs.Job // scheduled while there are records in peers or seen, or cfg.Unconnected to poll
 
 	mu         sync.Mutex // taken before core.Mu, and after the ordering lock
@@ -71,7 +71,7 @@ type Router struct {
 	lastSearch uint64
 	searched   time.Time // when that search began
 	probed     time.Time // when the prober was last scheduled, or zero if it is not
-	// holdFrom is when probeAll last scheduled a search, or this node last saw a sign of overload. It
+	// holdFrom is when probeAll last scheduled a search, or this node last saw a sign of overload. probeAll
 	// schedules no search for a while after that.
 	holdFrom time.Time
 	seen     map[searchID]time.Time // the searches that this node has forwarded recently

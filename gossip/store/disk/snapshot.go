@@ -9,7 +9,7 @@ import (
 const (
 	// maxBackoff limits the time between attempts at a snapshot while commits still succeed.
 	maxBackoff = time.Minute
-	// shrinkInterval is the least time from one snapshot to another that is not due but saves space.
+	// shrinkInterval is the minimum time between a snapshot and a later one that only saves space.
 	shrinkInterval = time.Minute
 	// lowSpace is the free space below which a snapshot runs at full speed, so that it ends before
 	// the logs fill the disk.

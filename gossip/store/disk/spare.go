@@ -8,7 +8,7 @@ import (
 )
 
 // spareFiles is the number of file descriptors that the stores of a process share, beyond one for
-// each store's log. A store needs two more at most at one time. The rest make up for those that
+// each store's log. A store needs at most two more at a time. The rest replace descriptors that
 // another goroutine takes just as they are released.
 const spareFiles = 8
 

@@ -390,7 +390,7 @@ func (s *Store) flush(sync bool) error {
 	if s.spare = nil; cap(g.records) <= 1<<20 {
 		s.spare = g.records
 	}
-	g.records = nil // a Position may keep the group for long
+	g.records = nil // a Position may keep the group alive for a long time
 	return g.err
 }
 

@@ -50,7 +50,7 @@ type groupRun struct {
 	keys   int // the number of keys written, each of them once
 }
 
-// A groupOracle knows what a group must hold.
+// A groupOracle tracks the keys that a group must hold.
 type groupOracle struct {
 	name    string
 	stored  bool
