@@ -206,18 +206,20 @@ func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
 		dir = &doubled
 		x.segments.Store(dir)
 	}
-	s.depth++
-	half := &segment{groups: make([]group, n), depth: s.depth}
-	bit := uint32(1) << (32 - s.depth)
+	// Both halves are new. Entries that stayed in s would remain as far from their homes as they were
+	// when it was full.
+	low := &segment{groups: make([]group, n), depth: s.depth + 1}
+	high := &segment{groups: make([]group, n), depth: s.depth + 1}
+	bit := uint32(1) << (31 - s.depth)
 	for e := range s.all() {
-		if uint32(e>>32)&bit != 0 {
-			half.add(e)
+		if uint32(e>>32)&bit == 0 {
+			low.add(e)
+		} else {
+			high.add(e)
 		}
 	}
-	dir.put(half, h|bit) // publish the entries before removing them from s
-	for e := range half.all() {
-		s.remove(e)
-	}
+	dir.put(low, h&^bit)
+	dir.put(high, h|bit)
 	return dir
 }
 

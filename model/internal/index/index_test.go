@@ -352,3 +352,26 @@ func TestArrayKeepsOldPageLists(t *testing.T) {
 		t.Error("push overwrote a page list that is still in use")
 	}
 }
+
+// A split leaves two segments that are less than half full, in which almost every entry fits into
+// its home group. The long probe sequences of the full segment must be gone.
+func TestSplitShortensProbes(t *testing.T) {
+	for seed := range uint64(10) {
+		var x testIndex
+		x.Seed(seed)
+		n := capacity(maxGroups) + 1
+		for i := range n {
+			x.Add(&item{Key: fmt.Append(nil, "key-", i)})
+		}
+		dir, extra := *x.segments.Load(), 0
+		for i := range dir {
+			s := dir[i].Load()
+			for j := range s.groups {
+				extra += int(s.groups[j].overflow.Load())
+			}
+		}
+		if len(dir) != 2 || extra > n/50 {
+			t.Errorf("seed %d: finding %d keys in %d segments takes %d extra probes, want 2 segments and at most %d", seed, n, len(dir), extra, n/50)
+		}
+	}
+}
