@@ -273,7 +273,7 @@ func (m *Presence[V]) Discard(u *Update) {
 // Verify implements [Verifier].
 func (m *Presence[V]) Verify(u *Update) bool {
 	name := nodeOf(u)
-	classified := !isLive(u) || cmp.Or(m.present.Get(name), m.absent.Get(name)) != nil
+	classified := !isLive(u) || m.present.Get(name) != nil || m.absent.Get(name) != nil
 	return classified && sameUpdate(m.nodes.Get(name), u)
 }
 

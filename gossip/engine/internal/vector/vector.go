@@ -183,14 +183,10 @@ func (c cursor) next() *Vector {
 	return c.rest[len(c.rest)-1]
 }
 
-// skip pops the next node.
-func (c cursor) skip() cursor { return cursor{rest: c.rest[:len(c.rest)-1]} }
-
 // open replaces the next node with its entries or children.
 func (c cursor) open() cursor {
 	v := c.next()
-	c = c.skip()
-	c.leaf, c.rest = v.leaf, append(c.rest, v.parts...)
+	c.leaf, c.rest = v.leaf, append(c.rest[:len(c.rest)-1], v.parts...)
 	slices.Reverse(c.rest[len(c.rest)-len(v.parts):])
 	return c
 }
@@ -202,7 +198,7 @@ func align(a, b cursor) (cursor, cursor) {
 		v, w := a.next(), b.next()
 		switch inA, inB := len(a.leaf) == 0 && v != nil, len(b.leaf) == 0 && w != nil; {
 		case inA && inB && v == w:
-			a, b = a.skip(), b.skip()
+			a.rest, b.rest = skipShared(a.rest, b.rest)
 		case inA && (!inB || v.size >= w.size):
 			a = a.open()
 		case inB:
@@ -211,6 +207,15 @@ func align(a, b cursor) (cursor, cursor) {
 			return a, b
 		}
 	}
+}
+
+// skipShared pops the nodes that two stacks have in common at their tops. Two versions of a vector
+// share all but a few children of each node, so this loop does most of the work of comparing them.
+func skipShared(a, b []*Vector) (restA, restB []*Vector) {
+	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	return a, b
 }
 
 // Differences iterates over the pairs of entries in which two vectors differ. If a vector has no
