@@ -195,7 +195,7 @@ func (a *api) decommission(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "no other node is ready to take the partitions", http.StatusConflict)
 		return
 	}
-	a.decommissioned.Store(true)
+	a.decommissioned.Store(true) // the node is draining even if Drain fails to tell all peers in time
 	if err := a.cluster.node.Drain(r.Context()); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return

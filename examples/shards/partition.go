@@ -103,6 +103,10 @@ func (p *partition) hold(ctx context.Context) error {
 		if !pause(ctx, poll) {
 			return nil
 		}
+		if err := g.Err(); err != nil {
+			p.setServing(nil)
+			return err
+		}
 	}
 	p.setServing(nil)
 

@@ -26,6 +26,7 @@ type Host struct {
 	storage   storage
 	directory directory
 	carrier   *carrier
+	receipts  *receipts
 	fetches   chan struct{} // has an element for each group that is fetching its data; see Group.awaitFetch
 
 	ctx      context.Context // ends when Close is called
@@ -109,6 +110,9 @@ func (h *Host) start(ctx context.Context) (err error) {
 			close(h.closed)
 		}
 	}()
+	if h.receipts, err = newReceipts(h.node, h.issueReceipt); err != nil {
+		return err
+	}
 	holders, err := h.storage.load()
 	if err != nil {
 		return err
@@ -178,10 +182,13 @@ func (h *Host) shutdown() error {
 	return errors.Join(errs...)
 }
 
-// release detaches the directory from the parent, and closes the carrier.
+// release detaches the directory from the parent, and ends the host's calls.
 func (h *Host) release() {
 	if HostOf(h.node) == h {
 		_ = h.node.Detach(Space) // it fails only if the node is closed
+	}
+	if h.receipts != nil {
+		h.receipts.close()
 	}
 	h.carrier.close()
 }

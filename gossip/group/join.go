@@ -44,6 +44,9 @@ func (h *Host) join(ctx context.Context, name string, cfg Config) (*Group, error
 		h.relinquish(name)
 		return nil, err
 	}
+	// The group is running, so an expired context must not fail the call and leave a new copy behind.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
+	defer cancel()
 	if err := h.publish(ctx, name); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
@@ -115,6 +118,9 @@ func (h *Host) restore(ctx context.Context, name string, from io.Reader) error {
 		return err
 	}
 	defer h.relinquish(name)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(h.ctx, cancel)()
 	existed := h.copyOf(name).stored
 	if err := h.createStored(name); err != nil {
 		return err

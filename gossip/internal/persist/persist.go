@@ -221,12 +221,12 @@ func (s *Store) Wait(ctx context.Context, at disk.Position) error {
 	return s.disk.Wait(ctx, at)
 }
 
-// WaitAll is like Wait for all changes that have been appended.
-func (s *Store) WaitAll(ctx context.Context) error {
+// Flush makes all changes that have been appended durable, regardless of Config.Sync.
+func (s *Store) Flush(ctx context.Context) error {
 	if s.disk == nil {
 		return nil
 	}
-	return s.disk.Wait(ctx, s.disk.Latest())
+	return s.disk.Flush(ctx)
 }
 
 // Status describes a store with a directory. See gossip.StoreStatus for the fields.

@@ -110,6 +110,7 @@ const maxBacklog = 64 << 20
 type group struct {
 	records []byte
 	lost    bool          // the records exceeded maxBacklog and were dropped
+	sync    bool          // Flush waits for the commit
 	done    chan struct{} // closed when the commit has finished
 	err     error         // the result; valid once done is closed
 }
@@ -210,19 +211,38 @@ func (s *Store) Latest() Position {
 // or ctx ends first, the error wraps [ErrNotDurable] and the cause. The records may still become
 // durable later.
 func (s *Store) Wait(ctx context.Context, p Position) error {
-	var err error
 	switch {
 	case p.group == nil:
+		return nil
 	case s.cfg.Sync != SyncAlways:
-		err = s.Err()
+		return notDurable(s.Err())
 	default:
-		select {
-		case <-p.group.done:
-			err = p.group.err
-		case <-ctx.Done():
-			err = context.Cause(ctx)
-		}
+		return p.group.wait(ctx)
 	}
+}
+
+// Flush blocks until all records appended so far are durable, regardless of Config.Sync. It fails
+// like [Store.Wait].
+func (s *Store) Flush(ctx context.Context) error {
+	s.mu.Lock()
+	g := s.next
+	g.sync = true
+	s.mu.Unlock()
+	s.signal()
+	return g.wait(ctx)
+}
+
+func (g *group) wait(ctx context.Context) error {
+	select {
+	case <-g.done:
+		return notDurable(g.err)
+	case <-ctx.Done():
+		return notDurable(context.Cause(ctx))
+	}
+}
+
+// notDurable wraps err, unless it is nil, in ErrNotDurable.
+func notDurable(err error) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotDurable, err)
 	}
@@ -381,7 +401,7 @@ func (s *Store) flush(sync bool) error {
 	if g.lost {
 		s.files.Lose(errBacklog)
 	}
-	g.err = s.files.Commit(g.records, sync)
+	g.err = s.files.Commit(g.records, sync || g.sync)
 	s.setErr(g.err)
 	if g.err == nil && len(g.records) > 0 {
 		s.addStats(Stats{Bytes: uint64(len(g.records)), Commits: 1})

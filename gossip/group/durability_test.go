@@ -1,0 +1,133 @@
+package group_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+)
+
+// A watchedDisk records what has been written and synced. Writes fail while full is set.
+type watchedDisk struct {
+	store.Files
+	full atomic.Bool
+
+	mu              sync.Mutex
+	written, synced string
+}
+
+// hasSynced reports whether text would survive a power failure.
+func (d *watchedDisk) hasSynced(text string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return strings.Contains(d.synced, text)
+}
+
+// config returns the configuration of a group that is stored on d, and that never syncs by itself.
+func (d *watchedDisk) config() group.Config {
+	cfg := group.Config{Stored: true, Node: gossip.Config{Sync: gossip.SyncNever}}
+	testhook.WrapFiles(&cfg.Node, func(files store.Files) store.Files {
+		d.Files = files
+		return d
+	})
+	return cfg
+}
+
+func (d *watchedDisk) Create(name string, size int64) (store.File, error) {
+	f, err := d.Files.Create(name, size)
+	return watchedFile{f, d}, err
+}
+
+type watchedFile struct {
+	store.File
+	disk *watchedDisk
+}
+
+func (f watchedFile) WriteAt(b []byte, at int64) (int, error) {
+	if f.disk.full.Load() {
+		return 0, syscall.ENOSPC
+	}
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	f.disk.written += string(b)
+	return f.File.WriteAt(b, at)
+}
+
+func (f watchedFile) Sync() error {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	f.disk.synced = f.disk.written
+	return f.File.Sync()
+}
+
+// A copy is on disk before it is listed as a holder, and before the last other copy is erased.
+func TestCopyIsSyncedToDisk(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, disk := c.start("a"), c.start("b"), new(watchedDisk)
+		first := a.sync("g", stored)
+		first.fill("early", 10)
+		b.sync("g", disk.config())
+		b.awaitMembers("g", "a+* b+*")
+		if !disk.hasSynced("value of early9") {
+			t.Error("b is a holder, but has not synced its data")
+		}
+
+		first.fill("late", 10)
+		fixture.Must(t, first.Leave(within(t, time.Minute)))
+		if !disk.hasSynced("value of late9") {
+			t.Error("a has erased its copy, but b has not synced its data")
+		}
+	})
+}
+
+func TestLeaveWaitsForAFailingDisk(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, disk := c.start("a"), c.start("b"), new(watchedDisk)
+		first, second := a.sync("g", stored), b.sync("g", disk.config())
+		a.awaitMembers("g", "a+* b+*")
+		disk.full.Store(true)
+		want := first.fill("k", 10)
+		second.await(want)
+
+		err := first.Leave(within(t, time.Minute))
+		wantError(t, "Leave", err, gossip.ErrNotHandedOver, context.DeadlineExceeded)
+		if cause := `member "b" cannot write to its disk`; !strings.Contains(err.Error(), cause) {
+			t.Errorf("Leave returns %q, want it to say %q", err, cause)
+		}
+
+		disk.full.Store(false)
+		fixture.Must(t, first.Leave(within(t, 5*time.Minute)))
+		b.crash()
+		c.start("b").sync("g", stored).mustHave(want)
+	})
+}
+
+// Two holders that leave together must not count on each other, even if a new member has their data.
+func TestLastHoldersLeaveTogether(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, newcomer := c.start("a").sync("g", stored), c.start("b").sync("g", stored), c.start("c")
+		want := a.fill("k", 10)
+		fixture.Must(t, os.MkdirAll(filepath.Join(c.dirs["c"], "g-g", "holder"), 0o700)) // the marker cannot be written
+		newcomer.sync("g", stored).await(want)
+		newcomer.awaitMembers("g", "a+* b+* c+")
+
+		errs := concurrently(
+			func() error { return a.Leave(within(t, time.Minute)) },
+			func() error { return b.Leave(within(t, time.Minute)) },
+		)
+		if errs[0] == nil && errs[1] == nil {
+			t.Error("both holders have left, and the group has none")
+		}
+	})
+}
