@@ -35,6 +35,7 @@ var allowedImports = map[string][]string{
 	"clock":                                   {},
 	"flowcontrol":                             {},
 	"gossip":                                  {"clock", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/transport", "gossip/transport/swim", "gossip/wire", "model"},
+	"gossip/blob":                             {"gossip", "model"},
 	"gossip/debug":                            {"gossip", "gossip/group", "model"},
 	"gossip/docs":                             {},
 	"gossip/engine":                           {"clock", "gossip/message", "gossip/store/record", "model"},

@@ -1,0 +1,52 @@
+package blob
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"path/filepath"
+	"time"
+)
+
+// Config configures a [Store]. Only Dir is required.
+type Config struct {
+	// Dir is the directory that holds this node's copies. The store creates it if necessary. It must not be
+	// the node's gossip.Config.Dir, or be shared with another store.
+	Dir string
+
+	// MaxBytes limits the total size of the copies. A copy counts in full from the start of its transfer. By
+	// default, only the disk limits them.
+	MaxBytes int64
+
+	// KeepUnpinned is how long a copy stays after it was last pinned or read. It is deleted sooner if another
+	// blob needs the room. The default is one hour.
+	KeepUnpinned time.Duration
+
+	// RepairInterval is the time between counts of the copies of pinned blobs. A copy is replaced once it is
+	// missing in two consecutive counts, so a quick restart moves no data. The default is one minute.
+	RepairInterval time.Duration
+
+	// Logger receives messages about damage and repairs. By default nothing is logged.
+	Logger *slog.Logger
+}
+
+func (c Config) withDefaults() (_ Config, err error) {
+	switch {
+	case c.Dir == "":
+		return c, errors.New("Config.Dir is required")
+	case c.MaxBytes < 0:
+		return c, fmt.Errorf("Config.MaxBytes: %d is negative", c.MaxBytes)
+	case c.KeepUnpinned < 0:
+		return c, fmt.Errorf("Config.KeepUnpinned: %v is negative", c.KeepUnpinned)
+	case c.RepairInterval < 0:
+		return c, fmt.Errorf("Config.RepairInterval: %v is negative", c.RepairInterval)
+	}
+	c.MaxBytes = cmp.Or(c.MaxBytes, math.MaxInt64)
+	c.KeepUnpinned = cmp.Or(c.KeepUnpinned, time.Hour)
+	c.RepairInterval = cmp.Or(c.RepairInterval, time.Minute)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Dir, err = filepath.Abs(c.Dir)
+	return c, err
+}

@@ -1,0 +1,118 @@
+package blob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// A copier fills this node's copies from sources.
+type copier struct {
+	dir   *directory
+	evict func(context.Context) bool // deletes one copy that is not needed, and reports whether there was one
+}
+
+// withRoom calls write. While that returns ErrFull, it deletes copies and tries again.
+func (c copier) withRoom(ctx context.Context, write func() error) error {
+	for {
+		if err := write(); !errors.Is(err, ErrFull) || !c.evict(ctx) {
+			return err
+		}
+	}
+}
+
+// checkSize fails for a file that cannot fit, so that no copies are deleted for it.
+func (c copier) checkSize(n int64) error {
+	if n > c.dir.maxBytes {
+		return fmt.Errorf("%w: it needs more than the %d bytes allowed", ErrFull, c.dir.maxBytes)
+	}
+	return nil
+}
+
+// open opens a copy that has the hash list, and creates it if necessary. The caller must release it.
+func (c copier) open(ctx context.Context, ref Ref, from source) (_ *file, err error) {
+	f, err := c.dir.open(ref)
+	if errors.Is(err, errMissing) {
+		err = c.checkSize(ref.fileLen())
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil && f != nil {
+			c.dir.release(f)
+		}
+	}()
+	if f == nil || f.hashList() == nil {
+		list, err := from.hashList(ctx) // first, so that a blob that does not exist takes no room
+		if err != nil {
+			return nil, err
+		}
+		if err := c.withRoom(ctx, func() (err error) {
+			if f == nil {
+				if f, err = c.dir.create(ref); err != nil {
+					return err
+				}
+			}
+			return f.writeList(list)
+		}); err != nil {
+			return nil, err
+		}
+	}
+	if err := f.finish(); err != nil { // an empty blob is complete now
+		return nil, err
+	}
+	return f, nil
+}
+
+// loadChunk reads chunk i into buf, which has its length. If the copy lacks it, loadChunk fetches and stores it.
+func (c copier) loadChunk(ctx context.Context, f *file, from source, i int, buf []byte) error {
+	if !f.readChunk(i, buf) {
+		if err := from.readChunk(ctx, f.hashList(), i, buf); err != nil {
+			return err
+		}
+		if err := c.withRoom(ctx, func() error { return f.writeChunk(i, buf) }); err != nil {
+			return err
+		}
+	}
+	return f.finish()
+}
+
+// fill verifies or fetches each chunk that has not been verified since the copy was opened. If it returns
+// nil, the copy is complete.
+func (c copier) fill(ctx context.Context, f *file, from source) error {
+	select {
+	case f.filling <- struct{}{}: // all holders may ask for the same copy at once
+		defer func() { <-f.filling }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	buf := make([]byte, f.ref.chunkLen(0))
+	for i := range f.ref.chunks() {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if f.state(i) != verified {
+			if err := c.loadChunk(ctx, f, from, i, buf[:f.ref.chunkLen(i)]); err != nil {
+				return err
+			}
+		}
+	}
+	if err := f.finish(); err != nil || f.complete.Load() {
+		return err
+	}
+	return errors.New("the copy was damaged while it was being verified")
+}
+
+// withComplete completes a copy, and calls use while it cannot be deleted.
+func (c copier) withComplete(ctx context.Context, ref Ref, from source, use func() error) error {
+	f, err := c.open(ctx, ref, from)
+	if err != nil {
+		return err
+	}
+	defer c.dir.release(f)
+	if err := c.fill(ctx, f, from); err != nil {
+		return err
+	}
+	return use()
+}

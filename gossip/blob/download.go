@@ -1,0 +1,172 @@
+package blob
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// A source supplies the verified parts of one blob that a copy lacks.
+type source interface {
+	hashList(ctx context.Context) ([]byte, error)
+	// readChunk reads chunk i into buf, which has its length.
+	readChunk(ctx context.Context, list []byte, i int, buf []byte) error
+}
+
+// noSource is the source of a copy that may use only what it has.
+type noSource struct{}
+
+func (noSource) hashList(context.Context) ([]byte, error) { return nil, errMissing }
+
+func (noSource) readChunk(context.Context, []byte, int, []byte) error { return errMissing }
+
+const (
+	// A patient download waits between these times before it asks all stores again.
+	minRetry = 10 * time.Millisecond
+	maxRetry = 2 * time.Second
+
+	// maxSkipped is the number of chunks that a download reads and discards rather than call again.
+	maxSkipped = 4
+)
+
+// A download is a source that fetches from other stores. It reads from one holder for as long as that works,
+// and then continues at the same chunk with the next. It is not safe for concurrent use.
+type download struct {
+	peers   *peers
+	ref     Ref
+	patient bool          // it waits for a holder until the context ends
+	fetched *atomic.Int64 // counts the bytes of all chunks that arrive
+
+	holder   string         // the node to ask first
+	failures int            // how many requests have failed
+	failedAt map[string]int // the value of failures after the last failure of each node
+	stream   *call          // the open response of holder, if any
+	next     int            // the chunk that stream delivers next
+}
+
+func (d *download) close() {
+	if d.stream != nil {
+		d.stream.close()
+		d.stream = nil
+	}
+}
+
+func (d *download) hashList(ctx context.Context) (list []byte, err error) {
+	err = d.fromAnyHolder(ctx, func(node string) error {
+		body, err := d.peers.start(ctx, node, request{header: header{Op: opList, Ref: d.ref}})
+		if err != nil {
+			return err
+		}
+		defer body.close()
+		list = make([]byte, d.ref.listLen())
+		if _, err = io.ReadFull(body, list); err == nil && refOf(list, d.ref.Size) != d.ref {
+			return errors.New("the hash list is damaged")
+		}
+		return err
+	})
+	return list, err
+}
+
+func (d *download) readChunk(ctx context.Context, list []byte, i int, buf []byte) error {
+	if i < d.next || i > d.next+maxSkipped {
+		d.close()
+	}
+	if d.stream != nil {
+		if d.receive(ctx, d.holder, list, i, buf) == nil {
+			return nil
+		}
+		d.noteFailure(d.holder)
+	}
+	return d.fromAnyHolder(ctx, func(node string) (err error) {
+		if d.stream, err = d.peers.start(ctx, node, request{header: header{Op: opRead, Ref: d.ref, Chunk: uint32(i)}}); err != nil {
+			return err
+		}
+		d.next = i
+		return d.receive(ctx, node, list, i, buf)
+	})
+}
+
+// receive reads chunk i from the stream, which it closes if that fails.
+func (d *download) receive(ctx context.Context, node string, list []byte, i int, buf []byte) error {
+	skipped, err := io.CopyN(io.Discard, d.stream, offsetOf(i-d.next))
+	n := 0
+	if err == nil {
+		n, err = io.ReadFull(d.stream, buf)
+	}
+	d.fetched.Add(skipped + int64(n))
+	if d.next = i + 1; err == nil && matches(list, i, buf) {
+		return nil
+	}
+	d.close()
+	if err != nil {
+		return fmt.Errorf("reading chunk %d: %w", i, err)
+	}
+	// A holder does not verify what it sends, so it would go on counting as a copy.
+	_ = d.peers.ask(ctx, node, request{header: header{Op: opCheck, Ref: d.ref, Chunk: uint32(i)}})
+	return fmt.Errorf("chunk %d is damaged", i)
+}
+
+// fromAnyHolder calls try with one store after another, until it succeeds.
+func (d *download) fromAnyHolder(ctx context.Context, try func(node string) error) error {
+	var reported failures // of the last round, or of the first one so far
+	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
+		var failed failures
+		for _, node := range d.candidates() {
+			err := try(node)
+			if err == nil {
+				d.holder = node
+				return nil
+			}
+			if ctx.Err() != nil {
+				break
+			}
+			d.noteFailure(node)
+			failed.add(node, err)
+		}
+		if ctx.Err() == nil || reported == nil {
+			reported = failed
+		}
+		if !d.patient {
+			break
+		}
+		pause(ctx, delay)
+	}
+	switch {
+	case ctx.Err() == nil:
+		return fmt.Errorf("%w (%s)", ErrUnavailable, reported.Error())
+	case reported == nil && len(d.candidates()) > 0: // no store has had the time to fail
+		return context.Cause(ctx)
+	default:
+		return fmt.Errorf("%w (%s): %w", ErrUnavailable, reported.Error(), context.Cause(ctx))
+	}
+}
+
+// candidates returns the stores to ask: the last one that worked, and at the end those that failed last.
+func (d *download) candidates() []string {
+	stores, _ := d.peers.ranked(d.ref)
+	slices.SortStableFunc(stores, func(a, b string) int { return cmp.Compare(d.failedAt[a], d.failedAt[b]) })
+	if d.holder == "" {
+		return stores
+	}
+	return append([]string{d.holder}, slices.DeleteFunc(stores, func(node string) bool { return node == d.holder })...)
+}
+
+func (d *download) noteFailure(node string) {
+	d.failures++
+	d.holder, d.failedAt[node] = "", d.failures
+}
+
+// pause waits for d, and returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

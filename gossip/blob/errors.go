@@ -1,0 +1,51 @@
+package blob
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Sentinel errors. They are wrapped, so test for them with [errors.Is].
+var (
+	// ErrFull indicates that a blob does not fit on the disk or within Config.MaxBytes, even after the
+	// store has deleted the copies that are not needed.
+	ErrFull = errors.New("no room for the blob")
+
+	// ErrTooFewCopies indicates that a blob is pinned, but that fewer nodes than requested have stored it.
+	ErrTooFewCopies = errors.New("too few copies")
+
+	// ErrUnavailable indicates that no reachable node has supplied a blob, or one of its chunks.
+	ErrUnavailable = errors.New("the blob is unavailable")
+
+	// ErrLastCopy indicates that [Store.Leave] found no other store to take a pinned blob.
+	ErrLastCopy = errors.New("no other store has taken the blob")
+)
+
+var (
+	errMissing = errors.New("no copy")
+	errLeaving = errors.New("the store is leaving")
+)
+
+// failures lists the errors of requests to different nodes.
+type failures []error
+
+func (f *failures) add(node string, err error) { *f = append(*f, fmt.Errorf("%s: %w", node, err)) }
+
+// Error returns the first few errors on one line.
+func (f failures) Error() string {
+	const maxShown = 5
+	var texts []string
+	for _, err := range f[:min(len(f), maxShown)] {
+		texts = append(texts, err.Error())
+	}
+	switch {
+	case len(f) == 0:
+		return "no other store is live"
+	case len(f) > maxShown:
+		texts = append(texts, fmt.Sprintf("and %d more", len(f)-maxShown))
+	}
+	return strings.Join(texts, "; ")
+}
+
+func (f failures) Unwrap() []error { return f }

@@ -1,0 +1,169 @@
+package blob
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"sync"
+	"sync/atomic"
+)
+
+// A chunkState is what a file knows about one of its chunks.
+type chunkState uint8
+
+const (
+	unchecked chunkState = iota
+	absent               // or damaged
+	verified
+)
+
+// A file is an open copy, which all of its users share.
+//
+// Nothing records which chunks a copy has. A chunk is there if it matches its hash, so a transfer that was
+// cut short, a crash, and a damaged disk are all the same case: the chunk is fetched again.
+type file struct {
+	dir         *directory
+	ref         Ref
+	disk        diskFile
+	complete    *atomic.Bool // changes only while mu is held
+	isNew       bool         // the copy did not exist before it was opened
+	writeFailed atomic.Bool
+	filling     chan struct{} // has an element while a goroutine fetches all missing chunks
+
+	mu     sync.Mutex
+	list   []byte // the verified hash list; nil until it is known, and immutable afterward
+	states []chunkState
+	count  int // of verified chunks
+}
+
+func newFile(d *directory, ref Ref, disk diskFile, complete *atomic.Bool, isNew bool) *file {
+	f := &file{
+		dir: d, ref: ref, disk: disk, complete: complete, isNew: isNew,
+		filling: make(chan struct{}, 1), states: make([]chunkState, ref.chunks()),
+	}
+	for i := range f.states {
+		if isNew {
+			f.states[i] = absent
+		}
+	}
+	return f
+}
+
+// hashList returns the hash list, or nil if the copy lacks it.
+func (f *file) hashList() []byte {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.list == nil {
+		list := make([]byte, f.ref.listLen())
+		if n, _ := f.disk.ReadAt(list, f.ref.Size); n == len(list) && refOf(list, f.ref.Size) == f.ref {
+			f.list = list
+		} else {
+			f.demote()
+		}
+	}
+	return f.list
+}
+
+// writeList stores the verified hash list.
+func (f *file) writeList(list []byte) error {
+	if err := f.write(list, f.ref.Size); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.list = list
+	return nil
+}
+
+// readChunk reads chunk i into buf, which has its length. It reports whether the copy has that chunk intact.
+func (f *file) readChunk(i int, buf []byte) bool {
+	list, before := f.hashList(), f.state(i)
+	if list == nil || before == absent {
+		return false
+	}
+	n, _ := f.disk.ReadAt(buf, offsetOf(i))
+	ok := n == len(buf) && matches(list, i, buf)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if ok {
+		f.setState(i, verified)
+	} else if f.states[i] == before { // or else another user has just written it
+		f.setState(i, absent)
+		f.demote()
+	}
+	return ok
+}
+
+// writeChunk stores a verified chunk.
+func (f *file) writeChunk(i int, data []byte) error {
+	if err := f.write(data, offsetOf(i)); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.setState(i, verified)
+	return nil
+}
+
+func (f *file) write(data []byte, offset int64) error {
+	_, err := f.disk.WriteAt(data, offset)
+	f.writeFailed.Store(err != nil)
+	return diskError(err)
+}
+
+// trust records that all chunks are present, because their hashes were computed while they were written.
+func (f *file) trust() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range f.states {
+		f.setState(i, verified)
+	}
+}
+
+func (f *file) state(i int) chunkState {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.states[i]
+}
+
+// setState changes the state of a chunk. The caller holds f.mu.
+func (f *file) setState(i int, to chunkState) {
+	if f.states[i] == verified {
+		f.count--
+	}
+	if f.states[i] = to; to == verified {
+		f.count++
+	}
+}
+
+// finish makes the copy complete if all chunks have been verified, and otherwise does nothing.
+func (f *file) finish() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.complete.Load() || f.count < len(f.states) || f.list == nil {
+		return nil
+	}
+	err := f.disk.Sync()
+	if err != nil {
+		// The system may have dropped the data that it could not write, so a second sync would prove nothing.
+		for i := range f.states {
+			f.setState(i, absent)
+		}
+	} else {
+		err = f.dir.createEmpty(f.dir.name(f.ref, completeSuffix))
+	}
+	f.complete.Store(err == nil)
+	f.writeFailed.Store(err != nil)
+	return diskError(err)
+}
+
+// demote records that the copy is not complete. The caller holds f.mu.
+func (f *file) demote() {
+	if !f.complete.Swap(false) {
+		return
+	}
+	f.dir.log.Warn("blob: a copy is damaged, and no longer counts as complete", "blob", f.ref)
+	if err := os.Remove(f.dir.name(f.ref, completeSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.dir.log.Warn("blob: cannot record that a copy is damaged", "blob", f.ref, "error", err)
+	}
+}

@@ -1,0 +1,57 @@
+package blob
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// Leave hands off this node's pinned blobs, and then closes the store. Call it before the node's Leave when
+// the node is removed permanently. For a restart, use [Store.Close].
+//
+// For each blob, as many other stores as its pin requests fetch it, or verify the copies that they have. If
+// some but not enough do, Leave logs a warning and continues. If none does, Leave returns an error that
+// wraps [ErrLastCopy]. After any error, the store keeps working, and Leave can be called again.
+//
+// Leave deletes no files. Once it has returned nil, the directory can be discarded.
+func (s *Store) Leave(ctx context.Context) error {
+	if err := s.life.do(ctx, s.handOff); err != nil {
+		return fmt.Errorf("blob: leave: %w", err)
+	}
+	return s.Close()
+}
+
+func (s *Store) handOff(ctx context.Context) (err error) {
+	if s.leaving.Swap(true) {
+		return errLeaving
+	}
+	defer func() { s.leaving.Store(err == nil) }()
+	census, done := s.peers.newCensus(), map[Ref]bool{}
+	for again := true; again; { // until the pins stop changing
+		again = false
+		pins := s.pins.byRef()
+		for _, l := range s.dir.list() {
+			pin, ok := pins[l.ref]
+			if !ok || !l.complete || done[l.ref] {
+				continue
+			}
+			holders, rest := census.find(ctx, l.ref, pin.Copies)
+			_, others := s.peers.ranked(l.ref)
+			got, failed := s.place(ctx, slices.Concat(holders, rest, others), pin.Copies, pin)
+			switch {
+			case ctx.Err() != nil:
+				return fmt.Errorf("handing off %.100q: %w", pin.name, context.Cause(ctx))
+			case !s.pins.holds(pin.name, l.ref):
+			case got == 0:
+				return fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed)
+			case got < pin.Copies:
+				s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "name", pin.name, "blob", l.ref, "missing", pin.Copies-got, "error", failed)
+				fallthrough
+			default:
+				done[l.ref] = true
+			}
+			again = true
+		}
+	}
+	return nil
+}

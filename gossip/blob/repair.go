@@ -1,0 +1,69 @@
+package blob
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// repairTimeout limits one attempt to add copies of a blob. The next attempt continues the transfer.
+const repairTimeout = 10 * time.Minute
+
+// maintain periodically replaces lost copies, and deletes unpinned ones.
+func (s *Store) maintain() {
+	short := map[Ref]int{}
+	for pause(s.life.ctx, s.cfg.RepairInterval) {
+		s.collector.expire()
+		short = s.repair(s.life.ctx, short)
+		s.short.Store(int64(len(short)))
+	}
+}
+
+// repair counts the copies of the pinned blobs of which this node has all or a part, and adds the missing
+// ones. All holders do this, and ask the same stores. Its argument and result have the blobs with too few
+// copies, and the number of consecutive counts that found them so.
+func (s *Store) repair(ctx context.Context, before map[Ref]int) (short map[Ref]int) {
+	pins, census, short := s.pins.byRef(), s.peers.newCensus(), map[Ref]int{}
+	for _, l := range s.dir.list() {
+		pin, ok := pins[l.ref]
+		if !ok {
+			continue
+		}
+		want := pin.Copies
+		if l.complete {
+			want--
+		}
+		holders, rest := census.find(ctx, l.ref, want)
+		if want -= len(holders); want == 0 {
+			continue
+		}
+		if short[l.ref] = before[l.ref] + 1; before[l.ref] == 0 {
+			continue
+		}
+		switch got, failed := s.addCopies(ctx, pin, !l.complete, rest, want); {
+		case got == want:
+			delete(short, l.ref)
+			s.cfg.Logger.Info("blob: restored the number of copies", "name", pin.name, "blob", l.ref, "copies", pin.Copies)
+		case before[l.ref] == 1 && ctx.Err() == nil:
+			s.cfg.Logger.Warn("blob: too few copies", "name", pin.name, "blob", l.ref, "missing", want-got, "error", failed)
+		}
+	}
+	return short
+}
+
+// addCopies tries to add want copies of a blob, starting with this node's if that is partial.
+func (s *Store) addCopies(ctx context.Context, pin namedPin, isPartial bool, nodes []string, want int) (got int, failed failures) {
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
+	defer cancel()
+	if isPartial {
+		from := s.newDownload(pin.Ref)
+		defer from.close()
+		if err := s.copier.withComplete(ctx, pin.Ref, from, func() error { return nil }); err == nil {
+			got++
+		} else if failed.add("this node", err); errors.Is(err, ErrUnavailable) {
+			return 0, failed // no other node could complete a copy either
+		}
+	}
+	more, others := s.place(ctx, nodes, want-got, pin)
+	return got + more, append(failed, others...)
+}

@@ -1,0 +1,146 @@
+package blob
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+)
+
+// sendBuffer is the size of the pieces in which a complete copy is sent.
+const sendBuffer = 256 << 10
+
+// serve answers the calls of other stores until the listener is closed.
+func (s *Store) serve() {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for conn, err := s.listener.Accept(); err == nil; conn, err = s.listener.Accept() {
+		calls.Go(func() { s.answer(conn) })
+	}
+}
+
+// answer serves one call. It ignores errors from writing, because the caller notices a short response.
+func (s *Store) answer(conn net.Conn) {
+	c := newCall(s.life.ctx, conn, stallTimeout)
+	defer c.close()
+	r, err := readRequest(c)
+	if err != nil {
+		return
+	}
+	if r.Op == opInventory {
+		s.sendInventory(c)
+		return
+	}
+	if err := r.Ref.check(); err != nil {
+		_ = writeStatus(c, err)
+		return
+	}
+	switch r.Op {
+	case opVouch, opStore:
+		ctx, cancel := context.WithCancel(s.life.ctx)
+		go func() {
+			defer cancel()
+			c.awaitHangup()
+		}()
+		_ = writeStatus(c, s.confirm(ctx, conn.RemoteAddr().String(), r))
+	case opList, opRead, opCheck:
+		f, err := s.dir.open(r.Ref)
+		if err != nil {
+			_ = writeStatus(c, err)
+			return
+		}
+		defer s.dir.release(f)
+		sendPart(c, f, r)
+	default:
+		_ = writeStatus(c, fmt.Errorf("unknown request %d", r.Op))
+	}
+}
+
+func (s *Store) sendInventory(to io.Writer) {
+	var refs []Ref
+	for _, l := range s.dir.list() {
+		if l.complete && !s.leaving.Load() {
+			refs = append(refs, l.ref)
+		}
+	}
+	b := binary.BigEndian.AppendUint32([]byte{statusOK}, uint32(len(refs)))
+	b, _ = binary.Append(b, binary.BigEndian, refs) // it fails only for types without a fixed size
+	_, _ = to.Write(b)
+}
+
+// confirm returns nil if this node has an intact copy on disk, and will not lose it by its own choice. That
+// is, it will delete the copy only if the pin is removed, or if other nodes confirm theirs later.
+func (s *Store) confirm(ctx context.Context, caller string, r request) error {
+	checkStaying := func() error {
+		if s.leaving.Load() {
+			return errLeaving
+		}
+		return nil
+	}
+	if err := checkStaying(); err != nil {
+		return err
+	}
+	if err := s.pins.await(ctx, r.name, r.Ref); err != nil {
+		return err
+	}
+	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy
+		return err
+	}
+	var from source = noSource{}
+	if r.Op == opStore {
+		d := s.newDownload(r.Ref)
+		defer d.close()
+		d.holder, from = caller, d
+	}
+	return s.copier.withComplete(ctx, r.Ref, from, checkStaying) // if Leave starts later, it sees the copy
+}
+
+// sendPart answers a request for the hash list or for chunks.
+func sendPart(to io.Writer, f *file, r request) {
+	list := f.hashList()
+	if list == nil || r.Op != opList && int64(r.Chunk) >= int64(f.ref.chunks()) {
+		_ = writeStatus(to, errMissing)
+		return
+	}
+	first := int(r.Chunk)
+	switch {
+	case r.Op == opList:
+		if writeStatus(to, nil) == nil {
+			_, _ = to.Write(list)
+		}
+	case r.Op == opCheck:
+		f.readChunk(first, make([]byte, f.ref.chunkLen(first)))
+		_ = writeStatus(to, nil)
+	case f.complete.Load(): // the receiver verifies the chunks, and reports damage
+		content := io.NewSectionReader(f.disk, offsetOf(first), f.ref.Size-offsetOf(first))
+		if writeStatus(to, nil) != nil {
+			return
+		}
+		n, _ := io.CopyBuffer(to, content, make([]byte, sendBuffer))
+		if i := first + int(n/chunkSize); n < content.Size() { // the disk may be the cause
+			f.readChunk(i, make([]byte, f.ref.chunkLen(i)))
+		}
+	default:
+		sendVerified(to, f, first)
+	}
+}
+
+// sendVerified sends the chunks of a partial copy, up to the first one that it lacks.
+func sendVerified(to io.Writer, f *file, first int) {
+	buf := make([]byte, f.ref.chunkLen(first))
+	if !f.readChunk(first, buf) {
+		_ = writeStatus(to, fmt.Errorf("chunk %d is missing or damaged", first))
+		return
+	}
+	err := writeStatus(to, nil)
+	for i := first + 1; err == nil; i++ {
+		if _, err = to.Write(buf); i == f.ref.chunks() {
+			return
+		}
+		if buf = buf[:f.ref.chunkLen(i)]; !f.readChunk(i, buf) {
+			return
+		}
+	}
+}

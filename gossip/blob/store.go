@@ -1,0 +1,166 @@
+package blob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+// The spaces that a store attaches to its node. If the cluster has a gossip.Config.MayWrite, it must let every
+// node with a store write to both.
+const (
+	// PinsSpace holds a model.Map[Pin].
+	PinsSpace = "scuttlebutt.blobs.pins"
+	// StoresSpace holds a model.Presence[bool], which lists the nodes with an open store.
+	StoresSpace = "scuttlebutt.blobs.stores"
+)
+
+// withdrawTimeout limits how long Close tries to tell the other nodes.
+const withdrawTimeout = time.Second
+
+// A Store holds one node's copies of blobs, serves them to other nodes, and fetches the blobs that it lacks.
+// All methods are safe for concurrent use.
+type Store struct {
+	cfg       Config
+	node      *gossip.Node
+	listener  net.Listener
+	life      *lifetime
+	closed    chan struct{} // closed once the store has shut down
+	dir       *directory
+	pins      *pinSet
+	peers     *peers
+	collector *collector
+	copier    copier
+
+	leaving atomic.Bool
+	fetched atomic.Int64 // see Status
+	short   atomic.Int64
+}
+
+// Open opens the store of a node, which can have one at a time. It waits for [gossip.Node.Synced], so that the
+// store knows the pins. The context limits only the opening. The store closes when the node does.
+func Open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
+	s, err := open(ctx, node, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("blob: open: %w", err)
+	}
+	return s, nil
+}
+
+func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{}), pins: new(pinSet), peers: &peers{node: node}}
+	if s.listener, err = node.Listen(service); errors.Is(err, gossip.ErrListening) {
+		return nil, errors.New("the node already has a store")
+	} else if err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx); err != nil {
+		s.shutdown()
+		return nil, err
+	}
+	s.life.running.Go(s.serve)
+	s.life.running.Go(s.maintain)
+	go func() {
+		select {
+		case <-s.life.ctx.Done():
+		case <-node.Done():
+		}
+		s.shutdown()
+	}()
+	return s, nil
+}
+
+// start loads the directory and the pins, and announces the store.
+func (s *Store) start(ctx context.Context) (err error) {
+	if s.dir, err = openDirectory(s.cfg.Dir, s.cfg.MaxBytes, s.cfg.Logger); err != nil {
+		return err
+	}
+	s.collector = &collector{dir: s.dir, pins: s.pins, peers: s.peers, keep: s.cfg.KeepUnpinned}
+	s.copier = copier{dir: s.dir, evict: s.collector.evict}
+	if err := s.node.Attach(PinsSpace, &s.pins.m); err != nil {
+		return err
+	}
+	if err := s.node.Attach(StoresSpace, &s.peers.stores); err != nil {
+		return err
+	}
+	if err := s.node.Synced(ctx); err != nil {
+		return err
+	}
+	if err := s.pins.recoverLost(ctx, s.dir, s.cfg.Logger); err != nil {
+		return err
+	}
+	return s.peers.stores.Set(ctx, true)
+}
+
+// Close stops the store without a handoff, and keeps its files. It interrupts all transfers, and waits for
+// the calls in progress, including a [Store.Put] that is blocked in its reader. It always returns nil.
+func (s *Store) Close() error {
+	s.life.end()
+	<-s.closed
+	return nil
+}
+
+func (s *Store) shutdown() {
+	defer close(s.closed)
+	s.life.end()
+	_ = s.listener.Close() // it cannot fail
+	s.life.running.Wait()
+	// If these calls fail, the node is closed or overloaded. Other stores then find that this one does not answer.
+	if s.node.Model(StoresSpace) == &s.peers.stores {
+		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
+		defer cancel()
+		_ = s.peers.stores.Delete(ctx)
+		_ = s.node.Detach(StoresSpace)
+	}
+	if s.node.Model(PinsSpace) == &s.pins.m {
+		_ = s.node.Detach(PinsSpace)
+	}
+}
+
+func (s *Store) newDownload(ref Ref) *download {
+	return &download{peers: s.peers, ref: ref, fetched: &s.fetched, failedAt: map[string]int{}}
+}
+
+// Has reports whether this node has a complete copy of a blob. It does not verify the copy.
+func (s *Store) Has(ref Ref) bool { return s.dir.has(ref) }
+
+// Stores returns the sorted names of the live nodes that have an open store, including this one.
+func (s *Store) Stores() (names []string) {
+	for name := range s.peers.stores.All() {
+		names = append(names, name)
+	}
+	return names
+}
+
+// Status describes one node's store.
+type Status struct {
+	// Blobs is the number of complete copies.
+	Blobs int
+	// Bytes is the size that counts against Config.MaxBytes.
+	Bytes int64
+	// Fetched is the number of bytes of content received from other nodes since the store was opened.
+	Fetched int64
+	// Underreplicated is the number of this node's pinned blobs that had too few copies at the last count;
+	// see Config.RepairInterval.
+	Underreplicated int
+}
+
+// Status returns the current state of the store.
+func (s *Store) Status() Status {
+	status := Status{Bytes: s.dir.bytes(), Fetched: s.fetched.Load(), Underreplicated: int(s.short.Load())}
+	for _, l := range s.dir.list() {
+		if l.complete {
+			status.Blobs++
+		}
+	}
+	return status
+}
