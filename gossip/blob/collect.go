@@ -65,7 +65,8 @@ func (c *collector) evict(ctx context.Context) bool {
 
 // isSurplus reports whether enough other stores have just verified their copies of a blob.
 func (c *collector) isSurplus(ctx context.Context, census *census, pin namedPin) bool {
-	holders, _ := census.find(ctx, pin.Ref, pin.Copies)
+	stores, _ := c.peers.ranked(pin.Ref)
+	holders, _ := census.find(ctx, stores, pin.Ref, pin.Copies)
 	if len(holders) < pin.Copies {
 		return false
 	}

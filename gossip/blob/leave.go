@@ -35,8 +35,8 @@ func (s *Store) handOff(ctx context.Context) (err error) {
 			if !ok || !l.complete || done[l.ref] {
 				continue
 			}
-			holders, rest := census.find(ctx, l.ref, pin.Copies)
-			_, others := s.peers.ranked(l.ref)
+			stores, others := s.peers.ranked(l.ref)
+			holders, rest := census.find(ctx, stores, l.ref, pin.Copies)
 			got, failed := s.place(ctx, slices.Concat(holders, rest, others), pin.Copies, pin)
 			switch {
 			case ctx.Err() != nil:

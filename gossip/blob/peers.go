@@ -111,9 +111,8 @@ type census struct {
 
 func (p *peers) newCensus() *census { return &census{p, map[string]map[Ref]bool{}} }
 
-// find looks for up to want holders of a blob. It also returns the stores that it has not listed as holders.
-func (c *census) find(ctx context.Context, ref Ref, want int) (holders, rest []string) {
-	stores, _ := c.peers.ranked(ref)
+// find looks for up to want holders of a blob among the given stores. It also returns the remaining stores.
+func (c *census) find(ctx context.Context, stores []string, ref Ref, want int) (holders, rest []string) {
 	for _, node := range stores {
 		if len(holders) < want && c.inventory(ctx, node)[ref] {
 			holders = append(holders, node)

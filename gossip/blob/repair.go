@@ -33,7 +33,8 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (short map[Ref]i
 		if l.complete {
 			want--
 		}
-		holders, rest := census.find(ctx, l.ref, want)
+		stores, _ := s.peers.ranked(l.ref)
+		holders, rest := census.find(ctx, stores, l.ref, want)
 		if want -= len(holders); want == 0 {
 			continue
 		}

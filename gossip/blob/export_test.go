@@ -1,0 +1,51 @@
+package blob
+
+import (
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// wrapFiles wraps the files that the store opens from now on. The store must be idle.
+func (s *Store) wrapFiles(wrap func(diskFile) diskFile) {
+	s.dir.mu.Lock()
+	defer s.dir.mu.Unlock()
+	open := s.dir.openFile
+	s.dir.openFile = func(name string) (diskFile, error) {
+		f, err := open(name)
+		return wrap(f), err
+	}
+}
+
+// DelayReads makes each read from the disk take d.
+func (s *Store) DelayReads(d time.Duration) {
+	s.wrapFiles(func(f diskFile) diskFile { return slowFile{f, d} })
+}
+
+type slowFile struct {
+	diskFile
+	delay time.Duration
+}
+
+func (f slowFile) ReadAt(b []byte, offset int64) (int, error) {
+	time.Sleep(f.delay)
+	return f.diskFile.ReadAt(b, offset)
+}
+
+// LimitDisk makes writes fail as on a full disk, once they have used up free.
+func (s *Store) LimitDisk(free *atomic.Int64) {
+	s.wrapFiles(func(f diskFile) diskFile { return limitedFile{f, free} })
+}
+
+type limitedFile struct {
+	diskFile
+	free *atomic.Int64
+}
+
+func (f limitedFile) WriteAt(b []byte, offset int64) (int, error) {
+	if int64(len(b)) > f.free.Load() {
+		return 0, syscall.ENOSPC
+	}
+	f.free.Add(-int64(len(b)))
+	return f.diskFile.WriteAt(b, offset)
+}

@@ -1,0 +1,202 @@
+package blob_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+const (
+	mib = 1 << 20
+
+	// repairTime is enough for two counts at the default interval, and for the transfer.
+	repairTime = 3 * time.Minute
+)
+
+// A cluster is a set of stores in virtual time.
+type cluster struct {
+	t     *testing.T
+	net   *memnet.Network
+	dirs  map[string]string
+	procs map[string]*process // the running ones
+}
+
+// A process is a node with its store.
+type process struct {
+	*blob.Store
+	c    *cluster
+	name string
+	node *gossip.Node
+}
+
+func inCluster(t *testing.T, f func(t *testing.T, c *cluster)) {
+	t.Helper()
+	bubble.Test(t, func(t *testing.T) {
+		f(t, &cluster{t, memnet.New(memnet.Config{}), map[string]string{}, map[string]*process{}})
+	})
+}
+
+func maxBytes(n int64) func(*blob.Config) { return func(c *blob.Config) { c.MaxBytes = n } }
+
+// start starts a process, with the directory that the name had before.
+func (c *cluster) start(name string, options ...func(*blob.Config)) *process {
+	c.t.Helper()
+	if c.dirs[name] == "" {
+		c.dirs[name] = c.t.TempDir()
+	}
+	time.Sleep(time.Millisecond) // a restart takes time
+	p := &process{c: c, name: name, node: fixture.StartBare(c.t, c.net, name).Node}
+	cfg := blob.Config{Dir: c.dirs[name]}
+	for _, o := range options {
+		o(&cfg)
+	}
+	var err error
+	p.Store, err = blob.Open(c.t.Context(), p.node, cfg)
+	fixture.Must(c.t, err)
+	c.t.Cleanup(func() { _ = p.Close() })
+	c.procs[name] = p
+	return p
+}
+
+// crash stops a process without telling anyone.
+func (p *process) crash() {
+	p.c.t.Helper()
+	fixture.Must(p.c.t, errors.Join(p.node.Close(), p.Close()))
+	delete(p.c.procs, p.name)
+}
+
+// content returns n bytes that differ for each seed.
+func content(seed byte, n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b)
+	return b
+}
+
+func (p *process) put(name string, data []byte, copies int) blob.Ref {
+	p.c.t.Helper()
+	ref, err := p.Put(within(p.c.t, time.Minute), name, bytes.NewReader(data), copies)
+	fixture.Must(p.c.t, err)
+	return ref
+}
+
+func (p *process) open(ref blob.Ref) *blob.Reader {
+	p.c.t.Helper()
+	r, err := p.Get(within(p.c.t, 5*time.Minute), ref)
+	fixture.Must(p.c.t, err)
+	p.c.t.Cleanup(func() { _ = r.Close() })
+	return r
+}
+
+// read returns as much of a blob as it can get in a minute.
+func (p *process) read(ref blob.Ref) ([]byte, error) {
+	r, err := p.Get(within(p.c.t, time.Minute), ref)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	return io.ReadAll(r)
+}
+
+func (p *process) mustRead(ref blob.Ref, want []byte) {
+	p.c.t.Helper()
+	if got, err := p.read(ref); err != nil || !bytes.Equal(got, want) {
+		p.c.t.Fatalf("%s read %d bytes with error %v, want the %d that were stored", p.name, len(got), err, len(want))
+	}
+}
+
+// mustContinue checks the next bytes of a reader.
+func mustContinue(t *testing.T, r io.Reader, want []byte) {
+	t.Helper()
+	got := make([]byte, len(want))
+	if n, err := io.ReadFull(r, got); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("read %d bytes with error %v, want the %d that were stored", n, err, len(want))
+	}
+}
+
+// files returns the paths of the files with content in a node's directory.
+func (c *cluster) files(name string) (paths []string) {
+	c.t.Helper()
+	all, err := os.ReadDir(c.dirs[name])
+	fixture.Must(c.t, err)
+	for _, f := range all {
+		if !strings.HasSuffix(f.Name(), ".id") {
+			paths = append(paths, filepath.Join(c.dirs[name], f.Name()))
+		}
+	}
+	return paths
+}
+
+// holders returns the running nodes that have a file that starts with data. It does not ask their stores.
+func (c *cluster) holders(data []byte) (names []string) {
+	for name := range c.procs {
+		if slices.ContainsFunc(c.files(name), func(path string) bool {
+			b, _ := os.ReadFile(path) // it may just have been deleted
+			return bytes.HasPrefix(b, data)
+		}) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (c *cluster) wantHolders(data []byte, want ...string) {
+	c.t.Helper()
+	if got := c.holders(data); !slices.Equal(got, want) {
+		c.t.Fatalf("the blob is on the disks of %q, want %q", got, want)
+	}
+}
+
+func (c *cluster) dataFile(name string, ref blob.Ref) string {
+	return filepath.Join(c.dirs[name], ref.String()+".data")
+}
+
+// flip damages one bit of a node's copy.
+func (c *cluster) flip(name string, ref blob.Ref, offset int) {
+	c.t.Helper()
+	b, err := os.ReadFile(c.dataFile(name, ref))
+	fixture.Must(c.t, err)
+	b[offset] ^= 1
+	fixture.Must(c.t, os.WriteFile(c.dataFile(name, ref), b, 0o600))
+}
+
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// concurrently runs functions at the same time, and returns their errors.
+func concurrently(fs ...func() error) []error {
+	errs := make([]error, len(fs))
+	var wg sync.WaitGroup
+	for i, f := range fs {
+		wg.Go(func() { errs[i] = f() })
+	}
+	wg.Wait()
+	return errs
+}
+
+func wantError(t *testing.T, what string, err error, want ...error) {
+	t.Helper()
+	for _, w := range want {
+		if !errors.Is(err, w) {
+			t.Fatalf("%s returns %v, want %v", what, err, w)
+		}
+	}
+}
