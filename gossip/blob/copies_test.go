@@ -126,9 +126,10 @@ func TestLeaveVerifiesOtherCopies(t *testing.T) {
 func TestAllLeaveAtOnce(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		all, data := []*process{c.start("a"), c.start("b"), c.start("c")}, content(1, 100)
-		all[0].put("x", data, 2)
+		all[0].put("x", data, 3)
 		var leaves []func() error
 		for _, p := range all {
+			p.DelayReads(time.Second) // so that the handoffs overlap
 			leaves = append(leaves, func() error { return p.Leave(t.Context()) })
 		}
 		for i, err := range concurrently(leaves...) {
@@ -197,6 +198,7 @@ func TestQuota(t *testing.T) {
 		a.put("needed", needed, 2)
 		surplusRef := b.put("surplus", surplus, 1)
 		a.mustRead(surplusRef, surplus)
+		a.awaitPin("surplus")
 		a.put("unpinned", unpinned, 1)
 		fixture.Must(t, a.Unpin(t.Context(), "unpinned"))
 		wantFull := func(size int) {
@@ -230,27 +232,27 @@ func TestQuota(t *testing.T) {
 	})
 }
 
-// Two full stores each find their copy surplus at the same moment.
-func TestSurplusOnBothSides(t *testing.T) {
+// While a full store waits for another to verify its copy, it confirms its own copy to that store, which
+// may rely on that and delete its own. So the first store must keep its copy.
+func TestSurplusCopyIsConfirmed(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a", maxBytes(1500)), c.start("b", maxBytes(1500)), content(1, 1000)
-		b.mustRead(a.put("x", data, 1), data)
-		a.DelayReads(time.Second) // so that both verify their copies before either deletes
-		b.DelayReads(time.Second)
-		put := func(p *process, seed byte) func() error {
-			return func() error {
-				_, err := p.Put(t.Context(), p.name, bytes.NewReader(content(seed, 1000)), 1)
-				return err
-			}
-		}
-		for _, err := range concurrently(put(a, 2), put(b, 3)) {
-			if err != nil {
-				wantError(t, "Put", err, blob.ErrFull)
-			}
-		}
-		if c.holders(data) == nil {
-			t.Error("both copies are gone")
-		}
+		a, data := c.start("a", maxBytes(1500)), content(1, 1000)
+		b := c.start("b")
+		ref := a.put("x", data, 1)
+		b.mustRead(ref, data)
+		b.awaitPin("x")
+		time.Sleep(time.Second)
+		b.DelayReads(10 * time.Second)
+		errs := concurrently(
+			func() error { return errorOf(a.Put(t.Context(), "y", bytes.NewReader(content(2, 1000)), 1)) },
+			func() error {
+				time.Sleep(time.Second)
+				return b.Vouch(t.Context(), "a", "x", ref)
+			},
+		)
+		fixture.Must(t, errs[1])
+		wantError(t, "Put", errs[0], blob.ErrFull)
+		c.wantHolders(data, "a", "b")
 	})
 }
 

@@ -1,10 +1,16 @@
 package blob
 
 import (
+	"context"
 	"sync/atomic"
 	"syscall"
 	"time"
 )
+
+// Vouch asks another store to confirm its copy, as a store does before it deletes a surplus copy.
+func (s *Store) Vouch(ctx context.Context, node, name string, ref Ref) error {
+	return s.peers.ask(ctx, node, namedPin{Pin{Ref: ref}, name}.request(opVouch))
+}
 
 // wrapFiles wraps the files that the store opens from now on. The store must be idle.
 func (s *Store) wrapFiles(wrap func(diskFile) diskFile) {
@@ -17,7 +23,7 @@ func (s *Store) wrapFiles(wrap func(diskFile) diskFile) {
 	}
 }
 
-// DelayReads makes each read from the disk take d.
+// DelayReads makes each read of a blob's first chunk take d.
 func (s *Store) DelayReads(d time.Duration) {
 	s.wrapFiles(func(f diskFile) diskFile { return slowFile{f, d} })
 }
@@ -28,7 +34,9 @@ type slowFile struct {
 }
 
 func (f slowFile) ReadAt(b []byte, offset int64) (int, error) {
-	time.Sleep(f.delay)
+	if offset == 0 { // the hash list is read under a mutex, where virtual time cannot pass
+		time.Sleep(f.delay)
+	}
 	return f.diskFile.ReadAt(b, offset)
 }
 

@@ -94,6 +94,14 @@ func (p *process) put(name string, data []byte, copies int) blob.Ref {
 	return ref
 }
 
+func (p *process) awaitPin(name string) {
+	p.c.t.Helper()
+	fixture.Eventually(p.c.t, time.Minute, p.name+" has the pin", func() bool {
+		_, ok := p.Lookup(name)
+		return ok
+	})
+}
+
 func (p *process) open(ref blob.Ref) *blob.Reader {
 	p.c.t.Helper()
 	r, err := p.Get(within(p.c.t, 5*time.Minute), ref)

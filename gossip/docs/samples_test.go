@@ -30,6 +30,7 @@ var implicitImports = []string{
 	module + "/clock",
 	module + "/flowcontrol",
 	module + "/gossip",
+	module + "/gossip/blob",
 	module + "/gossip/debug",
 	module + "/gossip/engine",
 	module + "/gossip/gossiptest",
