@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"errors"
 	"sync/atomic"
 
@@ -21,11 +22,31 @@ type Codec[V any] interface {
 	Decode(b []byte) (V, error)
 }
 
+// DefaultCodec returns the codec that a handle uses if its Codec is nil. It stores []byte and string
+// values unchanged, and other types as msgpack. It returns an error if no value of type V can be stored.
+func DefaultCodec[V any]() (Codec[V], error) {
+	c, err := resolveCodec[V](nil)
+	if err != nil {
+		return nil, err
+	}
+	return copyingCodec[V]{c}, nil
+}
+
+// copyingCodec is a default codec that does not alias the bytes that it decodes, as Codec requires.
+type copyingCodec[V any] struct{ aliasing Codec[V] }
+
+func (c copyingCodec[V]) Append(b []byte, v V) ([]byte, error) { return c.aliasing.Append(b, v) }
+
+func (c copyingCodec[V]) Decode(b []byte) (V, error) { return c.aliasing.Decode(bytes.Clone(b)) }
+
 // resolveCodec returns custom, or the default codec for V if custom is nil. It returns an error if
 // the default codec cannot store any value of type V.
 //
 // A default codec may alias the bytes that it decodes, because updates are immutable.
 func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
+	if c, ok := custom.(copyingCodec[V]); ok {
+		return c.aliasing, nil
+	}
 	if custom != nil {
 		return custom, nil
 	}
