@@ -21,9 +21,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/access"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyring"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/server"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -49,7 +49,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	var reloader *keyReloader
 	if o.keyFile != "" {
 		var err error
-		if o.keys, err = keyring.ReadFile(o.keyFile, log); err != nil {
+		if o.keys, err = readKeys(o.keyFile, log); err != nil {
 			return nil, fmt.Errorf("-key-file: %w", err)
 		}
 		reloader = &keyReloader{name: o.keyFile, log: log}
@@ -276,7 +276,7 @@ func (f *keyReloader) reload() error {
 	if node == nil {
 		return f.err
 	}
-	keys, err := keyring.ReadFile(f.name, f.log)
+	keys, err := readKeys(f.name, f.log)
 	if err == nil {
 		err = node.SetKeys(keys...)
 	}
@@ -287,6 +287,15 @@ func (f *keyReloader) reload() error {
 	f.err = nil
 	f.log.Info("reloaded the key file", "keys", len(keys), "encrypts", len(keys[0]) > 0)
 	return nil
+}
+
+// readKeys reads the file of -key-file, and logs any warning about it.
+func readKeys(name string, log *slog.Logger) ([][]byte, error) {
+	file, err := textfile.Read(name)
+	if err != nil {
+		return nil, err
+	}
+	return file.Keys(log)
 }
 
 // reloadOn reloads all files for each signal, until ctx is done.

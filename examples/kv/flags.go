@@ -16,9 +16,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyring"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -277,12 +277,12 @@ func (o *options) parseKey(text string) (err error) {
 	}
 	texts := parse.List(text)
 	if len(texts) == 0 {
-		return fmt.Errorf("-key: has only separators; to disable encryption, use %q", keyring.Plain)
+		return fmt.Errorf("-key: has only separators; to disable encryption, use %q", textfile.PlainKey)
 	}
 	if strings.HasPrefix(parse.Trim(text), ",") { // the first key encrypts, so "$UNSET,plain" must not pass
 		return errors.New("-key: key 1 is empty")
 	}
-	if o.keys, err = keyring.Parse(texts); err != nil {
+	if o.keys, err = textfile.ParseKeys(texts); err != nil {
 		return fmt.Errorf("-key: %w", err)
 	}
 	return nil

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyring"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
 var (
@@ -78,7 +78,7 @@ func TestKeyRotation(t *testing.T) {
 	var files, join []string
 	for _, name := range []string{"a", "b", "c"} {
 		file := filepath.Join(dir, name)
-		kvtest.WriteFile(t, file, keyring.Plain+"\n")
+		kvtest.WriteFile(t, file, textfile.PlainKey+"\n")
 		procs = append(procs, startDaemon(t, name, append(join, "-key-file", file)...))
 		files, join = append(files, file), []string{"-join", procs[0].gossip}
 	}
@@ -97,11 +97,11 @@ func TestKeyRotation(t *testing.T) {
 		all, err := writeAndRead(ctx, procs)
 		done <- result{all, err}
 	}()
-	for _, change := range [][2]string{{keyring.Plain, oldKey}, {oldKey, newKey}, {newKey, keyring.Plain}} {
+	for _, change := range [][2]string{{textfile.PlainKey, oldKey}, {oldKey, newKey}, {newKey, textfile.PlainKey}} {
 		from, to := change[0], change[1]
 		for step, keys := range []string{from + "," + to, to + "\n" + from + "\n", to} {
 			for i, p := range procs {
-				p.rewriteAndReload(files[i], keys, fmt.Sprintf("keys=%d encrypts=%t", strings.Count(keys, from)+1, (step == 0 && from != keyring.Plain) || (step > 0 && to != keyring.Plain)))
+				p.rewriteAndReload(files[i], keys, fmt.Sprintf("keys=%d encrypts=%t", strings.Count(keys, from)+1, (step == 0 && from != textfile.PlainKey) || (step > 0 && to != textfile.PlainKey)))
 			}
 			key := fmt.Sprintf("step/%.4s/%d", to, step)
 			procs[step].put(key, "arrives")
@@ -132,7 +132,7 @@ func TestKeyFileRefused(t *testing.T) {
 		{"secret", "not hexadecimal"},
 		{newKey + " 2b2b", "key 2: 2 bytes"},
 		{newKey + "," + newKey, "key 2 is there twice"},
-		{strings.Repeat(" ", keyring.MaxFileSize+1), "more than 65536 bytes"},
+		{strings.Repeat(" ", textfile.MaxKeyFileSize+1), "more than 65536 bytes"},
 	} {
 		a.rewriteAndReload(file, tt.keys, tt.logs)
 	}

@@ -1,18 +1,18 @@
-package keyring
+package textfile_test
 
 import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
 func TestKeyEncodings(t *testing.T) {
@@ -25,8 +25,8 @@ func TestKeyEncodings(t *testing.T) {
 			base64.StdEncoding.EncodeToString(key), base64.RawStdEncoding.EncodeToString(key),
 			base64.URLEncoding.EncodeToString(key), base64.RawURLEncoding.EncodeToString(key),
 		} {
-			if got, err := Parse([]string{text}); err != nil || !bytes.Equal(got[0], key) {
-				t.Errorf("Parse(%q) = %x, %v; want %x", text, got, err, key)
+			if got, err := textfile.ParseKeys([]string{text}); err != nil || !bytes.Equal(got[0], key) {
+				t.Errorf("ParseKeys(%q) = %x, %v; want %x", text, got, err, key)
 			}
 		}
 	}
@@ -43,7 +43,7 @@ func TestKeyFileForms(t *testing.T) {
 	}{
 		{text: digits + ",\r\n", want: one},
 		{text: "\ufeff# since May\n\n  '" + digits + "' # current\n", want: one},
-		{text: kvtest.UTF16(base64.StdEncoding.EncodeToString(key) + "\r\n"), want: one},
+		{text: "\xff\xfe" + strings.Join(strings.Split(base64.StdEncoding.EncodeToString(key)+"\r\n", ""), "\x00") + "\x00", want: one},
 		{text: digits[:60] + "\n" + digits[60:] + "\n", want: one},
 		{text: "plain " + digits, want: [][]byte{nil, key}},
 		{text: digits[:32] + ",\n" + digits[32:], want: halves},
@@ -60,11 +60,10 @@ func TestKeyFileForms(t *testing.T) {
 		{text: digits[:42] + "0", err: "43 hex digits"},
 		{text: "0x" + digits[:30], err: "15 bytes in hex"},
 	} {
-		name := filepath.Join(t.TempDir(), "key")
-		kvtest.WriteFile(t, name, tt.text)
 		var log bytes.Buffer
-		got, err := ReadFile(name, slog.New(slog.NewTextHandler(&log, nil)))
-		if !slices.EqualFunc(got, tt.want, bytes.Equal) || !kvtest.ErrorHas(err, tt.err) || kvtest.ErrorHas(err, digits[:8]) {
+		got, err := textfile.File{Name: "key", Data: []byte(tt.text)}.Keys(slog.New(slog.NewTextHandler(&log, nil)))
+		if !slices.EqualFunc(got, tt.want, bytes.Equal) || (err == nil) != (tt.err == "") ||
+			!strings.Contains(fmt.Sprint(err), tt.err) || strings.Contains(fmt.Sprint(err), digits[:8]) {
 			t.Errorf("%q: got %x, %v; want %x, %q", tt.text, got, err, tt.want, tt.err)
 		}
 		if (log.Len() == 0) != (tt.logs == "") || !strings.Contains(log.String(), tt.logs) {

@@ -1,5 +1,4 @@
-// Package keyring parses the gossip encryption keys of -key and -key-file.
-package keyring
+package textfile
 
 import (
 	"bytes"
@@ -12,25 +11,29 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
 const (
-	Plain       = "plain"  // stands for no encryption in a list of keys
-	MaxFileSize = 64 << 10 // bytes
+	// PlainKey is the word that stands for no encryption in a list of keys.
+	PlainKey = "plain"
+	// MaxKeyFileSize is the maximum size of a key file in bytes.
+	MaxKeyFileSize = 64 << 10
+)
 
+// ErrNoKeys indicates that a key file is empty, or has only comments and separators.
+var ErrNoKeys = errors.New("the file has no key")
+
+const (
 	hexDigits = "0123456789abcdefABCDEF"
 	maxTypos  = 4  // text with at most this many other characters is taken for mistyped hex
 	xxdWidth  = 60 // xxd -p wraps its output after this many digits
 )
 
-// Parse parses a list of keys. Errors never show any part of a key.
-func Parse(texts []string) ([][]byte, error) {
+// ParseKeys calls [ParseKey] for each text. If there are several, an error gives the key's position.
+func ParseKeys(texts []string) ([][]byte, error) {
 	var keys [][]byte
 	for i, text := range texts {
-		key, err := parseKey(parse.Trim(text))
+		key, err := ParseKey(text)
 		if err != nil && len(texts) > 1 {
 			err = fmt.Errorf("key %d: %w", i+1, err)
 		}
@@ -42,11 +45,12 @@ func Parse(texts []string) ([][]byte, error) {
 	return keys, nil
 }
 
-// parseKey parses one key, which is nil for the word plain.
-func parseKey(text string) ([]byte, error) {
-	text = parse.Unquote(text)
+// ParseKey parses an encryption key of 16, 24, or 32 bytes in hex or base64, which may be surrounded
+// by quotes and white space. It returns nil for [PlainKey]. Errors never show any part of a key.
+func ParseKey(text string) ([]byte, error) {
+	text = unquote(strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' }))
 	switch {
-	case strings.EqualFold(text, Plain):
+	case strings.EqualFold(text, PlainKey):
 		return nil, nil
 	case text == "":
 		return nil, errors.New("0 bytes: the key is empty, or there is an extra comma")
@@ -61,6 +65,18 @@ func parseKey(text string) ([]byte, error) {
 		return nil, fmt.Errorf("%d bytes in %s, want 16, 24, or 32 as one word on one line", len(key), form)
 	}
 	return key, nil
+}
+
+// unquote removes one pair of straight or typographic quotes around s.
+func unquote(s string) string {
+	for _, q := range [][2]string{{`"`, `"`}, {`'`, `'`}, {"“", "”"}, {"‘", "’"}} {
+		if rest, ok := strings.CutPrefix(s, q[0]); ok {
+			if inner, ok := strings.CutSuffix(rest, q[1]); ok {
+				return inner
+			}
+		}
+	}
+	return s
 }
 
 func isKeySize(n int) bool { return n == 16 || n == 24 || n == 32 }
@@ -98,23 +114,33 @@ func decodeKey(text string) (key []byte, form string, err error) {
 	return nil, "", errors.New("not hexadecimal or base64 for 16, 24, or 32 bytes")
 }
 
-// ReadFile reads the keys in a file, which are separated by white space or commas.
-func ReadFile(name string, log *slog.Logger) ([][]byte, error) {
-	file, err := textfile.Read(name)
+// ReadKeys reads the encryption keys in the named file, for gossip.Config.Keys or gossip.Node.SetKeys.
+// The keys are separated by white space or commas, and have the forms that [ParseKey] accepts. It is an
+// error if the file has no key ([ErrNoKeys]), or has one twice. To create a file, run:
+//
+//	openssl rand -hex 32 >gossip.key
+func ReadKeys(name string) ([][]byte, error) {
+	file, err := Read(name)
 	if err != nil {
 		return nil, err
 	}
-	if len(file.Data) > MaxFileSize {
-		return nil, file.Errorf(0, "the file has more than %d bytes", MaxFileSize)
+	return file.Keys(nil)
+}
+
+// Keys returns the keys in the file, as [ReadKeys] does. If log is not nil, it receives a warning
+// when the file has two 16-byte keys that may be the halves of one key.
+func (f File) Keys(log *slog.Logger) ([][]byte, error) {
+	if len(f.Data) > MaxKeyFileSize {
+		return nil, f.Errorf(0, "the file has more than %d bytes", MaxKeyFileSize)
 	}
-	keys, err := parseKeyFile(file, log)
-	if err != nil && isKeySize(len(file.Data)) && !utf8.Valid(file.Data) {
-		return nil, file.Errorf(0, "the file seems to hold a raw binary key; convert it with xxd -p or base64")
+	keys, err := parseKeyFile(f, log)
+	if err != nil && isKeySize(len(f.Data)) && !utf8.Valid(f.Data) {
+		return nil, f.Errorf(0, "the file seems to hold a raw binary key; convert it with xxd -p or base64")
 	}
 	return keys, err
 }
 
-func parseKeyFile(file textfile.File, log *slog.Logger) ([][]byte, error) {
+func parseKeyFile(file File, log *slog.Logger) ([][]byte, error) {
 	lines, err := file.Lines()
 	if err != nil {
 		return nil, err
@@ -123,7 +149,7 @@ func parseKeyFile(file textfile.File, log *slog.Logger) ([][]byte, error) {
 	var keys [][]byte
 	for _, line := range lines {
 		for text := range strings.FieldsSeq(strings.ReplaceAll(line.Text, ",", " ")) {
-			key, err := parseKey(text)
+			key, err := ParseKey(text)
 			if err != nil {
 				return nil, file.Errorf(line.Number, "key %d: %w", len(keys)+1, err)
 			}
@@ -134,10 +160,10 @@ func parseKeyFile(file textfile.File, log *slog.Logger) ([][]byte, error) {
 		}
 	}
 	if len(keys) == 0 { // an empty file must not turn encryption off
-		return nil, file.Errorf(0, "the file has no key; to disable encryption, write %q", Plain)
+		return nil, file.Errorf(0, "%w; to disable encryption, write %q", ErrNoKeys, PlainKey)
 	}
 	// These lines are a valid step of a key rotation, so they cannot be an error.
-	if len(lines) == 2 && isHex(lines[0].Text, 32) && isHex(lines[1].Text, 32) {
+	if log != nil && len(lines) == 2 && isHex(lines[0].Text, 32) && isHex(lines[1].Text, 32) {
 		log.Warn("reading two lines as two 16-byte keys; if they are one 32-byte key, join them, and otherwise end the first with a comma",
 			"file", file.Name, "line", lines[1].Number)
 	}
@@ -146,7 +172,7 @@ func parseKeyFile(file textfile.File, log *slog.Logger) ([][]byte, error) {
 
 // unwrapHex joins the two lines of each 32-byte key that xxd -p has wrapped. Neither line could be
 // a key by itself.
-func unwrapHex(lines []textfile.Line) []textfile.Line {
+func unwrapHex(lines []Line) []Line {
 	for i := 0; i+1 < len(lines); i++ {
 		if isHex(lines[i].Text, xxdWidth) && isHex(lines[i+1].Text, 64-xxdWidth) {
 			lines[i].Text += lines[i+1].Text
