@@ -1,0 +1,118 @@
+package sealed
+
+import (
+	"context"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Edit calls f to read and write several keys atomically, as [model.Map.Edit] does. If f returns an
+// error, Edit writes nothing and returns that error. The rules for f are those of [Map.Update].
+func (m *Map[V]) Edit(ctx context.Context, f func(e *Edit[V]) error) error {
+	return m.boxes.Edit(ctx, m.editor(f))
+}
+
+// TryEdit is like [Map.Edit], but returns an error instead of waiting, as [model.Map.TryEdit] does.
+func (m *Map[V]) TryEdit(ctx context.Context, f func(e *Edit[V]) error) error {
+	return m.boxes.TryEdit(ctx, m.editor(f))
+}
+
+// editor adapts f to the underlying map.
+//
+// Every value is sealed in an edit, with the node locked. If it were sealed earlier, a throttled write
+// could store a value under an old key after Stale had found none, and that key might then be removed.
+func (m *Map[V]) editor(f func(*Edit[V]) error) func(*model.MapEdit[[]byte]) error {
+	return func(boxes *model.MapEdit[[]byte]) error {
+		e := Edit[V]{m: m, boxes: boxes}
+		if err := f(&e); err != nil {
+			return err
+		}
+		return e.err
+	}
+}
+
+// An Edit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
+// that method returns.
+type Edit[V any] struct {
+	m     *Map[V]
+	boxes *model.MapEdit[[]byte]
+	err   error // first error from Get
+}
+
+// Get returns the value of key, including changes made earlier in this edit, and reports whether it
+// exists. If the value cannot be read, the whole edit fails with that error. Use [Edit.Lookup] to handle
+// the error instead.
+func (e *Edit[V]) Get(key string) (V, bool) {
+	found, ok, err := e.Lookup(key)
+	if e.err == nil {
+		e.err = err
+	}
+	return found.Value, ok && err == nil
+}
+
+// Lookup is like [Map.Lookup], but includes changes made earlier in this edit. For a key that was set
+// in this edit, only the entry's Value is filled in.
+func (e *Edit[V]) Lookup(key string) (found model.Entry[V], ok bool, err error) {
+	return e.m.lookup(e.boxes.Lookup, key)
+}
+
+// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not written
+// again, even if an old key sealed it.
+func (e *Edit[V]) Set(key string, value V) error {
+	p, err := e.m.encode(key, value)
+	if err != nil || e.holds(key, p) {
+		return err
+	}
+	return e.put(key, p)
+}
+
+// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an error
+// if ttl is negative.
+func (e *Edit[V]) SetTTL(key string, value V, ttl time.Duration) error {
+	p, err := e.m.encode(key, value)
+	if err != nil {
+		return err
+	}
+	return e.putTTL(key, p, ttl)
+}
+
+// Delete removes key. That is a write even if key has no value on this node.
+func (e *Edit[V]) Delete(key string) { e.boxes.Delete(key) }
+
+// put seals and writes p, and keeps the key's expiry time.
+func (e *Edit[V]) put(key string, p plaintext) error {
+	box, err := e.m.keys.current().seal(e.m.space, key, p)
+	if err != nil {
+		return err
+	}
+	return e.boxes.Set(key, box)
+}
+
+// putTTL is like put, but replaces the expiry time.
+func (e *Edit[V]) putTTL(key string, p plaintext, ttl time.Duration) error {
+	box, err := e.m.keys.current().seal(e.m.space, key, p)
+	if err != nil {
+		return err
+	}
+	return e.boxes.SetTTL(key, box, ttl)
+}
+
+// holds reports whether the value of key can be opened and equals want.
+func (e *Edit[V]) holds(key string, want plaintext) bool {
+	box, ok := e.boxes.Get(key)
+	if !ok {
+		return false
+	}
+	p, err := e.m.keys.current().open(e.m.space, key, box)
+	return err == nil && p.equal(want)
+}
+
+// check calls f with the value of key, unless that cannot be read.
+func (e *Edit[V]) check(key string, f func(old V, ok bool) error) error {
+	old, ok, err := e.Lookup(key)
+	if err != nil {
+		return err
+	}
+	return f(old.Value, ok)
+}
