@@ -6,21 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 const (
 	pathRate      = 100e6 // bits per second
 	catchupGroups = 8
 	valueSize     = 1000
-	writePause    = 10 * time.Millisecond // between one write becoming visible and the next
-	maxQuietTime  = 2 * time.Second       // of the writes before the catch-up
+	maxQuietTime  = 2 * time.Second // of the writes before the catch-up
 )
 
 // catchupResult has the latencies of the parent's writes, in milliseconds.
@@ -48,17 +45,17 @@ func (o options) measureCatchup(ctx context.Context) (r catchupResult, err error
 		return r, err
 	}
 	newcomer := all[nodeCount-1]
-	var s stopwatch
-	if err := errors.Join(all[0].Attach("writes", &s.writer), newcomer.Attach("writes", &s.reader)); err != nil {
+	var s cluster.Stopwatch
+	if err := errors.Join(all[0].Attach("writes", &s.Writer), newcomer.Attach("writes", &s.Reader)); err != nil {
 		return r, err
 	}
 
 	p.limit(pathRate)
-	if r.before, err = s.during(ctx, func() error { return cluster.Sleep(ctx, min(o.duration, maxQuietTime)) }); err != nil {
+	if r.before, err = s.During(ctx, func() error { return cluster.Sleep(ctx, min(o.duration, maxQuietTime)) }); err != nil {
 		return r, err
 	}
 	fmt.Fprintln(o.progress, "groups: catching up")
-	r.during, err = s.during(ctx, func() error {
+	r.during, err = s.During(ctx, func() error {
 		begin := time.Now()
 		data, err := newcomer.join(ctx, catchupGroups, group.Config{})
 		if err == nil {
@@ -95,52 +92,6 @@ func (all nodes) fill(ctx context.Context, keys int) error {
 		}
 	}
 	return nil
-}
-
-// A stopwatch times writes to the parent until they are visible on another node.
-type stopwatch struct {
-	writer, reader model.Map[int]
-	last           int // the latest value written
-}
-
-// during writes for as long as f runs, and at least once. It returns the latencies in milliseconds.
-func (s *stopwatch) during(ctx context.Context, f func() error) (latencies []float64, err error) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	visible, done := make(chan int), make(chan error, 1)
-	running.Go(func() {
-		for c := range s.reader.Watch(ctx, model.WatchConfig{State: true}) {
-			select {
-			case visible <- c.Value:
-			case <-ctx.Done():
-			}
-		}
-	})
-	running.Go(func() { done <- f() })
-	for {
-		s.last++
-		begin, expired := time.Now(), time.After(timeout)
-		if err := s.writer.Set(ctx, "key", s.last); err != nil {
-			return nil, err
-		}
-		for seen := 0; seen != s.last; {
-			select {
-			case seen = <-visible:
-			case <-expired:
-				return nil, fmt.Errorf("a write to the parent is not visible after %v", timeout)
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
-		}
-		latencies = append(latencies, report.Milliseconds(time.Since(begin)))
-		select {
-		case err := <-done:
-			return latencies, err
-		case <-time.After(writePause):
-		}
-	}
 }
 
 func (r catchupResult) table() *report.Table {
