@@ -12,6 +12,7 @@
 //	go run ./bench holds -size 1000000   # longest time for which each call locks the node
 //	go run ./bench idle                  # cost of an idle cluster
 //	go run ./bench groups                # cost of 1,000 idle groups, and of their catch-ups
+//	go run ./bench blobs                 # a fetch of 1 GiB, compared with an HTTPS download
 //	go run ./bench scale                 # cost per node in a large cluster
 //	go run ./bench wan                   # modeled wide-area paths, compared with plain TCP
 //	go run ./bench text -trace FILE      # bytes that a new node receives for an edited text
@@ -30,6 +31,7 @@
 package main
 
 import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/blobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/groups"
@@ -57,6 +59,7 @@ var commands = []cli.Command{
 	{Name: "holds", Summary: "longest time for which each call of the data types locks the node", Run: holds.Run},
 	{Name: "idle", Summary: "cost of an idle cluster, compared with memberlist", Run: compare.Idle.Run},
 	{Name: "groups", Summary: "cost of idle and stored groups, and the parent's latency while groups catch up", Run: groups.Run},
+	{Name: "blobs", Summary: "time and memory to fetch a blob, compared with an HTTPS download", Run: blobs.Run},
 	{Name: "scale", Summary: "cost per node in a large cluster, simulated and real", Run: scale.Run},
 	{Name: "wan", Summary: "catch-up, writes, and zones on modeled wide-area paths, compared with plain TCP", Run: wan.Run},
 	{Name: "text", Summary: "bytes that a new node receives for a text with a real editing history", Run: text.Run},

@@ -1,0 +1,90 @@
+package blobs
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"runtime/metrics"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+type result struct {
+	mebibytes       int
+	before          []float64 // latencies of writes without a transfer, in milliseconds
+	download, fetch series
+}
+
+// A series has the measurements of one kind of transfer in all runs.
+type series struct {
+	seconds   []float64
+	heap      []float64 // peak growth, in MiB
+	latencies []float64 // of writes, in milliseconds
+}
+
+func (s *series) measure(ctx context.Context, watch *cluster.Stopwatch, transfer func() error) error {
+	stop := watchHeap()
+	latencies, err := watch.During(ctx, func() error {
+		begin := time.Now()
+		err := transfer()
+		s.seconds = append(s.seconds, time.Since(begin).Seconds())
+		return err
+	})
+	s.heap, s.latencies = append(s.heap, float64(stop())/mib), append(s.latencies, latencies...)
+	return err
+}
+
+// watchHeap samples the heap until stop is called, which returns its peak growth in bytes.
+func watchHeap() (stop func() uint64) {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	read := func() uint64 {
+		metrics.Read(sample)
+		return sample[0].Value.Uint64()
+	}
+	runtime.GC()
+	runtime.GC() // a sync.Pool keeps the buffers of earlier transfers for one collection
+	base, growth := read(), make(chan uint64)
+	stopped := make(chan struct{})
+	go func() {
+		for peak, tick := base, time.Tick(time.Millisecond); ; {
+			select {
+			case <-tick:
+				peak = max(peak, read())
+			case <-stopped:
+				growth <- max(peak, read()) - base
+				return
+			}
+		}
+	}()
+	return func() uint64 {
+		close(stopped)
+		return <-growth
+	}
+}
+
+func (r result) table() *report.Table {
+	t := &report.Table{
+		Title:  fmt.Sprintf("Transfers of %d MiB, and the latency of writes meanwhile", r.mebibytes),
+		Header: []string{"", "time, s", "MB/s", "heap growth, MiB", "writes", "median, ms", "p99, ms"},
+	}
+	add := func(name string, s series) {
+		seconds := report.Quantile(s.seconds, 0.5)
+		t.Add(name, report.Fixed(seconds, 2), report.Fixed(float64(r.mebibytes)*mib/1e6/seconds, 0), report.Fixed(report.Quantile(s.heap, 1), 1),
+			report.Fixed(len(s.latencies), 0), report.Fixed(report.Quantile(s.latencies, 0.5), 2), report.Fixed(report.Quantile(s.latencies, 0.99), 2))
+	}
+	add("before", series{latencies: r.before})
+	add("HTTPS download", r.download)
+	add("blob fetch", r.fetch)
+	return t
+}
+
+func (r result) targets() []report.Target {
+	ratio := report.Quantile(r.fetch.seconds, 0.5) / report.Quantile(r.download.seconds, 0.5)
+	return []report.Target{
+		report.AtMost("duration of a fetch, relative to a download", ratio, 1.2, 2, ""),
+		report.AtMost("heap growth at each end of a fetch", report.Quantile(r.fetch.heap, 1)/2, 4, 1, " MiB"),
+		report.AtMost("median write during a fetch", report.Quantile(r.fetch.latencies, 0.5), 5, 2, " ms"),
+	}
+}
