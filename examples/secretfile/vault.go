@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"filippo.io/age"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sealed"
+)
+
+// A secretFile is the sealed value that describes an encrypted blob.
+type secretFile struct {
+	Ref blob.Ref
+	Key string // an age identity that is used for this blob only
+}
+
+// A vault stores files that only the holders of the sealed map's keyring can read. Their names and
+// sizes are visible to all members.
+type vault struct {
+	store *blob.Store
+	files *sealed.Map[secretFile]
+}
+
+// put encrypts r as a stream, so that the plain text never reaches a disk, and stores it on the given
+// number of nodes.
+func (v vault) put(ctx context.Context, name string, r io.Reader, copies int) error {
+	key, err := age.GenerateX25519Identity()
+	if err != nil {
+		return err
+	}
+	encrypted, err := age.EncryptReader(r, key.Recipient())
+	if err != nil {
+		return err
+	}
+	ref, err := v.store.Put(ctx, name, encrypted, copies)
+	if err != nil {
+		return err
+	}
+	return v.files.Set(ctx, name, secretFile{Ref: ref, Key: key.String()})
+}
+
+// get fetches the named file, and writes its plain text to w.
+func (v vault) get(ctx context.Context, name string, w io.Writer) error {
+	file, ok, err := v.files.Get(name)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return fmt.Errorf("no file is named %q", name)
+	}
+	key, err := age.ParseX25519Identity(file.Key)
+	if err != nil {
+		return err
+	}
+	encrypted, err := v.store.Get(ctx, file.Ref)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = encrypted.Close() }()
+	plain, err := age.Decrypt(encrypted, key)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, plain)
+	return err
+}
