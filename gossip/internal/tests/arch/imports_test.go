@@ -136,6 +136,7 @@ var thirdParty = map[string][]string{
 	"github.com/zeebo/xxh3":               {"gossip", "gossip/engine/internal/updates"},
 	"github.com/coder/websocket":          {"examples/board"},
 	"github.com/hashicorp/golang-lru":     {"examples/cache"},
+	"filippo.io/age":                      {"examples/secretfile"},
 	"golang.org/x/net":                    {},
 	"golang.org/x/term":                   {"examples/..."},
 	"gonum.org/v1/plot":                   {"bench/internal/paper"},
