@@ -1,4 +1,4 @@
-// Command distribute copies a file of any size to every node of a cluster. One node publishes the file,
+// Command distribute copies a large file to every node of a cluster. One node publishes the file,
 // and each node saves it in the subdirectory "files" of its -dir, even if the publisher is gone by then.
 //
 //	go run ./examples/distribute -name a -dir /tmp/distribute/a -publish FILE

@@ -7,9 +7,9 @@ import (
 
 // A collector deletes the copies that are not needed. It is the only component that deletes a complete copy.
 //
-// It lists the copies before it reads the pins, and spares a copy that has been used since. Every confirmation
-// uses the copy, so a copy that was confirmed for a newer pin stays. For the same reason, two stores that
-// each find their copy surplus cannot both rely on the other's.
+// It lists the copies before it reads the pins, and keeps any copy that has been used since the listing.
+// Confirming a copy to another store counts as a use, so a copy that was confirmed for a newer pin is kept.
+// For the same reason, two stores cannot both delete their copies as surplus, each relying on the other's.
 type collector struct {
 	dir   *directory
 	pins  *pinSet

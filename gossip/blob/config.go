@@ -20,11 +20,11 @@ type Config struct {
 	// default, only the disk limits them.
 	MaxBytes int64
 
-	// KeepUnpinned is how long a copy stays after it was last pinned or read. It is deleted sooner if another
-	// blob needs the room. The default is one hour.
+	// KeepUnpinned is how long a copy is kept after it was last pinned or read. It is deleted sooner if
+	// another blob needs the space. The default is one hour.
 	KeepUnpinned time.Duration
 
-	// RepairInterval is the time between counts of the copies of pinned blobs. A copy is replaced once it is
+	// RepairInterval is how often the store counts the copies of pinned blobs. A copy is replaced once it is
 	// missing in two consecutive counts, so a quick restart moves no data. The default is one minute.
 	RepairInterval time.Duration
 

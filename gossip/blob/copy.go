@@ -12,7 +12,7 @@ type copier struct {
 	evict func(context.Context) bool // deletes one copy that is not needed, and reports whether there was one
 }
 
-// withRoom calls write. While that returns ErrFull, it deletes copies and tries again.
+// withRoom calls write. As long as write returns ErrFull, withRoom deletes an unneeded copy and tries again.
 func (c copier) withRoom(ctx context.Context, write func() error) error {
 	for {
 		if err := write(); !errors.Is(err, ErrFull) || !c.evict(ctx) {
@@ -21,7 +21,7 @@ func (c copier) withRoom(ctx context.Context, write func() error) error {
 	}
 }
 
-// checkSize fails for a file that cannot fit, so that no copies are deleted for it.
+// checkSize returns ErrFull if n bytes exceed the whole quota, in which case deleting copies would not help.
 func (c copier) checkSize(n int64) error {
 	if n > c.dir.maxBytes {
 		return fmt.Errorf("%w: it needs more than the %d bytes allowed", ErrFull, c.dir.maxBytes)
@@ -29,7 +29,7 @@ func (c copier) checkSize(n int64) error {
 	return nil
 }
 
-// open opens a copy that has the hash list, and creates it if necessary. The caller must release it.
+// open opens a copy. If necessary, it creates the copy and fetches the hash list. The caller must release it.
 func (c copier) open(ctx context.Context, ref Ref, from source) (_ *file, err error) {
 	f, err := c.dir.open(ref)
 	if errors.Is(err, errMissing) {
@@ -104,7 +104,7 @@ func (c copier) fill(ctx context.Context, f *file, from source) error {
 	return errors.New("the copy was damaged while it was being verified")
 }
 
-// withComplete completes a copy, and calls use while it cannot be deleted.
+// withComplete completes a copy, and calls use. The copy cannot be deleted until use returns.
 func (c copier) withComplete(ctx context.Context, ref Ref, from source, use func() error) error {
 	f, err := c.open(ctx, ref, from)
 	if err != nil {

@@ -51,9 +51,9 @@ type directory struct {
 	openFile func(name string) (diskFile, error) // creates the file if necessary
 
 	mu     sync.Mutex
-	used   int64 // by the copies, and by calls of Put
+	used   int64 // bytes used by the copies and by Put calls in progress
 	copies map[Ref]*entry
-	uses   uint64 // how often a copy has been released
+	uses   uint64 // the total number of calls of release
 }
 
 // An entry is one copy, complete or not.
@@ -272,8 +272,8 @@ func (d *directory) bytes() int64 {
 	return d.used
 }
 
-// adopt is like open, but if there is no copy, it first makes one of the closed file of a Put. The file's
-// reservation then passes to the copy.
+// adopt is like open, but if there is no copy, it first renames the closed temporary file of a Put to
+// create one. The file's share of the quota then passes to the copy.
 func (d *directory) adopt(ref Ref, name string) (f *file, moved bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

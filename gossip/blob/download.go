@@ -18,7 +18,7 @@ type source interface {
 	readChunk(ctx context.Context, list []byte, i int, buf []byte) error
 }
 
-// noSource is the source of a copy that may use only what it has.
+// noSource is a source that supplies nothing. It is used to verify a copy without fetching.
 type noSource struct{}
 
 func (noSource) hashList(context.Context) ([]byte, error) { return nil, errMissing }
@@ -26,7 +26,7 @@ func (noSource) hashList(context.Context) ([]byte, error) { return nil, errMissi
 func (noSource) readChunk(context.Context, []byte, int, []byte) error { return errMissing }
 
 const (
-	// A patient download waits between these times before it asks all stores again.
+	// minRetry and maxRetry bound the backoff before a download asks all stores again.
 	minRetry = 10 * time.Millisecond
 	maxRetry = 2 * time.Second
 
@@ -39,7 +39,7 @@ const (
 type download struct {
 	peers   *peers
 	ref     Ref
-	patient bool          // it waits for a holder until the context ends
+	patient bool          // whether to retry until the context ends
 	fetched *atomic.Int64 // counts the bytes of all chunks that arrive
 
 	holder   string         // the node to ask first
@@ -106,7 +106,8 @@ func (d *download) receive(ctx context.Context, node string, list []byte, i int,
 	if err != nil {
 		return fmt.Errorf("reading chunk %d: %w", i, err)
 	}
-	// A holder does not verify what it sends, so it would go on counting as a copy.
+	// A holder does not verify the chunks of a complete copy as it sends them. Report the damage, so that
+	// the copy stops counting as complete.
 	_ = d.peers.ask(ctx, node, request{header: header{Op: opCheck, Ref: d.ref, Chunk: uint32(i)}})
 	return fmt.Errorf("chunk %d is damaged", i)
 }
@@ -139,14 +140,15 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node string) erro
 	switch {
 	case ctx.Err() == nil:
 		return fmt.Errorf("%w (%s)", ErrUnavailable, reported.Error())
-	case reported == nil && len(d.candidates()) > 0: // no store has had the time to fail
+	case reported == nil && len(d.candidates()) > 0: // no store has failed yet
 		return context.Cause(ctx)
 	default:
 		return fmt.Errorf("%w (%s): %w", ErrUnavailable, reported.Error(), context.Cause(ctx))
 	}
 }
 
-// candidates returns the stores to ask: the last one that worked, and at the end those that failed last.
+// candidates returns the stores in the order in which to ask them. The current holder comes first, and
+// the stores that failed most recently come last.
 func (d *download) candidates() []string {
 	stores, _ := d.peers.ranked(d.ref)
 	slices.SortStableFunc(stores, func(a, b string) int { return cmp.Compare(d.failedAt[a], d.failedAt[b]) })

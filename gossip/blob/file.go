@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// A chunkState is what a file knows about one of its chunks.
+// A chunkState records whether a chunk has been checked, and with what result.
 type chunkState uint8
 
 const (
@@ -19,8 +19,8 @@ const (
 
 // A file is an open copy, which all of its users share.
 //
-// Nothing records which chunks a copy has. A chunk is there if it matches its hash, so a transfer that was
-// cut short, a crash, and a damaged disk are all the same case: the chunk is fetched again.
+// Nothing records which chunks a copy has. A chunk is present if it matches its hash. An interrupted
+// transfer, a crash, and a damaged disk are therefore all handled alike: the chunk is fetched again.
 type file struct {
 	dir         *directory
 	ref         Ref
@@ -87,7 +87,7 @@ func (f *file) readChunk(i int, buf []byte) bool {
 	defer f.mu.Unlock()
 	if ok {
 		f.setState(i, verified)
-	} else if f.states[i] == before { // or else another user has just written it
+	} else if f.states[i] == before { // otherwise, another user has just written it
 		f.setState(i, absent)
 		f.demote()
 	}

@@ -118,7 +118,7 @@ func (u *upload) append(ctx context.Context, data []byte) error {
 
 // discard removes the file, unless it has become a copy.
 func (u *upload) discard() {
-	_ = os.Remove(u.name) // otherwise the next Open does
+	_ = os.Remove(u.name) // if this fails, the next Open removes the file
 	u.copier.dir.unreserve(u.reserved)
 }
 

@@ -9,11 +9,13 @@ import (
 // Leave hands off this node's pinned blobs, and then closes the store. Call it before the node's Leave when
 // the node is removed permanently. For a restart, use [Store.Close].
 //
-// For each blob, as many other stores as its pin requests fetch it, or verify the copies that they have. If
-// some but not enough do, Leave logs a warning and continues. If none does, Leave returns an error that
-// wraps [ErrLastCopy]. After any error, the store keeps working, and Leave can be called again.
+// For each pinned blob, Leave asks other stores to fetch it or to verify their copies, until the requested
+// number of them have it. If some but too few succeed, Leave logs a warning and continues. If none succeeds,
+// Leave returns an error that wraps [ErrLastCopy]. After any error, the store keeps working, and Leave can be
+// called again.
 //
-// Leave deletes no files. Once it has returned nil, the directory can be discarded.
+// Leave deletes no files. Once it has returned nil, the directory can be discarded. Only complete copies are
+// handed off, so the intact chunks of a partial or damaged copy are discarded with it.
 func (s *Store) Leave(ctx context.Context) error {
 	if err := s.life.do(ctx, s.handOff); err != nil {
 		return fmt.Errorf("blob: leave: %w", err)

@@ -19,7 +19,7 @@ type peers struct {
 }
 
 // ranked returns the other live members in the order in which all nodes prefer them for a blob. The second
-// result has those that are not known to have a store. One of them may just have opened it.
+// result lists the members that are not known to have a store, but may have just opened one.
 func (p *peers) ranked(ref Ref) (stores, others []string) {
 	for _, m := range p.node.Owners(string(ref.Hash[:]), math.MaxInt) {
 		switch _, ok := p.stores.Get(m.Name); {
@@ -102,7 +102,7 @@ func (p *peers) askSome(ctx context.Context, nodes []string, want int, r request
 	return got, failed
 }
 
-// A census knows which other stores have complete copies. It asks each store at most once, and only when
+// A census records which other stores have complete copies. It asks each store at most once, and only when
 // it needs the answer. The answers are hints: no copy is deleted because of them.
 type census struct {
 	peers       *peers
@@ -123,7 +123,7 @@ func (c *census) find(ctx context.Context, stores []string, ref Ref, want int) (
 	return holders, rest
 }
 
-// inventory returns the complete copies of a node. A node that does not answer has none.
+// inventory returns the complete copies of a node. If the node does not answer, the result is empty.
 func (c *census) inventory(ctx context.Context, node string) map[Ref]bool {
 	if all, ok := c.inventories[node]; ok {
 		return all

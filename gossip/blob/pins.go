@@ -23,7 +23,7 @@ type Pin struct {
 const (
 	maxName = 1024 // bytes
 
-	// markPrefix starts the key with which a directory marks the pins; see recoverLost.
+	// markPrefix is the prefix of the marker key that each directory adds to the pins; see recoverLost.
 	markPrefix = "\x00"
 
 	// pinTimeout is how long a store waits for a pin to arrive by gossip, before it refuses a request.
@@ -85,8 +85,8 @@ func (p *pinSet) holds(name string, ref Ref) bool {
 	return ok && pin.Ref == ref
 }
 
-// await waits until name pins ref. A store confirms a copy only after this, or else it might delete the
-// copy as unpinned, or leave without handing it off.
+// await waits until name pins ref. A store must know the pin before it confirms a copy. Otherwise, it
+// might delete the copy as unpinned, or leave without handing it off.
 func (p *pinSet) await(ctx context.Context, name string, ref Ref) error {
 	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
 	defer cancel()
@@ -101,7 +101,8 @@ func (p *pinSet) await(ctx context.Context, name string, ref Ref) error {
 // recoverLost guards against the loss of all pins, as happens when a cluster without gossip.Config.Dir
 // restarts. The directory's copies would then look unpinned, and be deleted.
 //
-// So each directory writes a mark among the pins. If its mark is gone, recoverLost pins all of its copies.
+// To detect the loss, each directory adds a marker key to the pins. If the marker is missing, recoverLost
+// pins each complete copy that has no pin.
 func (p *pinSet) recoverLost(ctx context.Context, dir *directory, log *slog.Logger) error {
 	if p.isMarkedBy(dir) {
 		return nil
@@ -121,8 +122,8 @@ func (p *pinSet) recoverLost(ctx context.Context, dir *directory, log *slog.Logg
 	return p.m.Set(ctx, markPrefix+dir.id, Pin{})
 }
 
-// isMarkedBy reports whether the pins are the ones that a directory's copies were stored under. Otherwise, the
-// absence of a pin means nothing.
+// isMarkedBy reports whether the pins include a directory's marker. If they do not, the pins may have been
+// lost, so a copy without a pin must not be deleted.
 func (p *pinSet) isMarkedBy(dir *directory) bool {
 	_, ok := p.m.Get(markPrefix + dir.id)
 	return ok

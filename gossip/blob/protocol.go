@@ -14,7 +14,7 @@ import (
 const service = "scuttlebutt.blobs"
 
 const (
-	// stallTimeout is how long a node waits for the next bytes before it tries another.
+	// stallTimeout is how long a node waits for the next bytes before it abandons a call.
 	stallTimeout = 10 * time.Second
 	// idleTimeout is how long a holder waits for a reader that has paused. The reader calls again later.
 	idleTimeout = time.Minute
@@ -29,7 +29,7 @@ const (
 	opCheck                   // none; the caller found the given chunk damaged, so the holder verifies it
 	opInventory               // the number of complete copies in 4 bytes, and their references
 	opVouch                   // none; the node knows the given pin, and has just verified its whole copy
-	opStore                   // like opVouch, but the node first fetches what it lacks
+	opStore                   // like opVouch, but the node first fetches any missing chunks
 )
 
 // A request is a header in big-endian byte order, followed by the name of a pin.
@@ -91,7 +91,7 @@ func readStatus(from io.Reader) error {
 	if status[0] == statusOK {
 		return nil
 	}
-	text, _ := io.ReadAll(io.LimitReader(from, maxErrorText)) // a part is better than nothing
+	text, _ := io.ReadAll(io.LimitReader(from, maxErrorText)) // a truncated message is still useful
 	return remoteError{text: string(text), isFull: status[0] == statusFull}
 }
 

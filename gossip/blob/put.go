@@ -53,7 +53,7 @@ func (s *Store) Pin(ctx context.Context, name string, ref Ref, copies int) error
 	return nil
 }
 
-// pinCopy pins a blob of which this node has a complete, open copy, and has other stores fetch it.
+// pinCopy pins a blob of which this node has a complete, open copy, and asks other stores to fetch it.
 func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
 	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
 		return err
@@ -81,7 +81,8 @@ func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
 	}
 }
 
-// place has want of the given nodes store a blob, and returns how many did. It gives up if the pin changes.
+// place asks the given nodes to store a blob until want of them have succeeded, and returns the number of
+// successes. It stops if the pin changes.
 func (s *Store) place(ctx context.Context, nodes []string, want int, pin namedPin) (int, failures) {
 	return s.peers.askSome(ctx, nodes, want, pin.request(opStore), func() bool { return s.pins.holds(pin.name, pin.Ref) })
 }

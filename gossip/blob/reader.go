@@ -31,7 +31,8 @@ var _ io.ReadSeekCloser = (*Reader)(nil)
 // have been read, this node has a complete copy.
 //
 // The context limits both Get and the reads. While no reachable node has the data, they wait until it ends,
-// and then return an error that wraps [ErrUnavailable]. They also return [ErrFull] and gossip.ErrClosed.
+// and then return an error that wraps [ErrUnavailable]. They return [ErrFull] if the blob does not fit in
+// this store, and gossip.ErrClosed if the store is closed.
 func (s *Store) Get(ctx context.Context, ref Ref) (*Reader, error) {
 	if err := ref.check(); err != nil {
 		return nil, fmt.Errorf("blob: get: %w", err)
@@ -92,7 +93,7 @@ func (r *Reader) load(i int) error {
 }
 
 // Seek implements [io.Seeker]. The chunks that it skips are not fetched, except for a few that are already
-// on their way.
+// in flight.
 func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekStart:

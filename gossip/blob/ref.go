@@ -16,8 +16,9 @@ const chunkSize = 1 << 20
 
 // A Ref identifies a blob by its content. It is comparable, and can be part of any replicated value.
 type Ref struct {
-	// Hash is the SHA-256 hash of the blob's hash list, followed by Size in 8 big-endian bytes. The hash
-	// list consists of the SHA-256 hashes of the 1 MiB chunks. So Hash differs from the output of sha256sum.
+	// Hash is the SHA-256 hash of the concatenation of the blob's hash list and Size, in 8 big-endian bytes.
+	// The hash list consists of the SHA-256 hashes of the 1 MiB chunks. Hash therefore differs from the
+	// output of sha256sum.
 	Hash [sha256.Size]byte
 
 	// Size is the length of the content in bytes.

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// repairTimeout limits one attempt to add copies of a blob. The next attempt continues the transfer.
+// repairTimeout limits one attempt to add copies of a blob. The next attempt verifies the chunks that
+// have arrived, and then continues the transfer.
 const repairTimeout = 10 * time.Minute
 
 // maintain periodically replaces lost copies, and deletes unpinned ones.
@@ -19,9 +20,9 @@ func (s *Store) maintain() {
 	}
 }
 
-// repair counts the copies of the pinned blobs of which this node has all or a part, and adds the missing
-// ones. All holders do this, and ask the same stores. Its argument and result have the blobs with too few
-// copies, and the number of consecutive counts that found them so.
+// repair counts the copies of the pinned blobs that this node holds in whole or in part, and adds the
+// missing copies. All holders do this, and ask the same stores. The maps before and short give, for each
+// underreplicated blob, the number of consecutive counts that found too few copies.
 func (s *Store) repair(ctx context.Context, before map[Ref]int) (short map[Ref]int) {
 	pins, census, short := s.pins.byRef(), s.peers.newCensus(), map[Ref]int{}
 	for _, l := range s.dir.list() {

@@ -70,8 +70,8 @@ func (s *Store) sendInventory(to io.Writer) {
 	_, _ = to.Write(b)
 }
 
-// confirm returns nil if this node has an intact copy on disk, and will not lose it by its own choice. That
-// is, it will delete the copy only if the pin is removed, or if other nodes confirm theirs later.
+// confirm returns nil if this node has an intact copy on disk, and commits to keeping it. The node will
+// delete the copy only if the pin is removed, or if other nodes confirm their copies later.
 func (s *Store) confirm(ctx context.Context, caller string, r request) error {
 	checkStaying := func() error {
 		if s.leaving.Load() {

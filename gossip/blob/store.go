@@ -42,8 +42,9 @@ type Store struct {
 	short   atomic.Int64
 }
 
-// Open opens the store of a node, which can have one at a time. It waits for [gossip.Node.Synced], so that the
-// store knows the pins. The context limits only the opening. The store closes when the node does.
+// Open opens a node's blob store. A node can have only one open store at a time. Open waits for
+// [gossip.Node.Synced], so that the store knows the pins. The context applies only to Open itself. The store
+// closes when the node does.
 func Open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	s, err := open(ctx, node, cfg)
 	if err != nil {

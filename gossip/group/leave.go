@@ -80,8 +80,9 @@ func (g *Group) handOff(ctx context.Context) error {
 
 // tryHandOff makes one attempt to hand off the copy.
 //
-// HandOff shows that all data is in the memory of other members, but not of which. So every member that
-// ran meanwhile must store what it has. If one has stopped, it may have lost its part.
+// HandOff shows that other members have all of the data in memory, but not which members have it. Every
+// member that was running during the handoff must therefore flush its copy. If a member has stopped, it may
+// have lost its part of the data, so the attempt fails.
 func (g *Group) tryHandOff(ctx context.Context, needsReceipts bool) error {
 	runs, before := g.endpoint.liveRuns()
 	if err := g.HandOff(ctx); err != nil || !needsReceipts {

@@ -15,8 +15,8 @@ import (
 
 // receiptService is the name under which a leaving member asks the others to store their copies.
 //
-// A request is the run that must answer in 8 bytes, the length of the group's name in one byte, and the
-// name. The answer is a receipt in one byte.
+// A request consists of the ID of the run that must answer (8 bytes), the length of the group's name (1 byte),
+// and the name. The response is a receipt (1 byte).
 const receiptService = "scuttlebutt.groups.store"
 
 // receiptTimeout limits one request for a receipt.
@@ -79,11 +79,11 @@ func answer(ctx context.Context, call net.Conn, issue issuer) {
 		return
 	}
 	r := issue(ctx, call.RemoteAddr().String(), string(group), binary.BigEndian.Uint64(head[:]))
-	_, _ = call.Write([]byte{byte(r)}) // the caller asks again
+	_, _ = call.Write([]byte{byte(r)}) // if this fails, the caller asks again
 }
 
-// collect asks the given runs of a group, by node, for receipts. It returns nil if all of them have
-// flushed their copies, and at least one keeps its copy.
+// collect requests a receipt from each member in runs, which maps node names to run IDs. It returns nil if
+// all of them have flushed their copies, and at least one keeps its copy.
 func (r *receipts) collect(ctx context.Context, group string, runs map[string]uint64) error {
 	isKept := false
 	for node, run := range runs { // one at a time, because many groups may be leaving

@@ -77,7 +77,7 @@ func (e *Edit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	return e.putTTL(key, p, ttl)
 }
 
-// Delete removes key. That is a write even if key has no value on this node.
+// Delete removes key. It counts as a write even if key has no value on this node.
 func (e *Edit[V]) Delete(key string) { e.boxes.Delete(key) }
 
 // put seals and writes p, and keeps the key's expiry time.
@@ -108,7 +108,7 @@ func (e *Edit[V]) holds(key string, want plaintext) bool {
 	return err == nil && p.equal(want)
 }
 
-// check calls f with the value of key, unless that cannot be read.
+// check calls f with the value of key, unless the value cannot be read.
 func (e *Edit[V]) check(key string, f func(old V, ok bool) error) error {
 	old, ok, err := e.Lookup(key)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 )
 
 // Map is a replicated last-writer-wins map whose values are encrypted. Its methods behave as those of
-// [model.Map] do, except that a value that cannot be read is always an error, and is never taken for a
-// missing one. The error wraps [ErrNoKey], [ErrInvalid], or [model.ErrUndecodable].
+// [model.Map] do, except that a value that cannot be read is always an error, and is never reported as
+// missing. The error wraps [ErrNoKey], [ErrInvalid], or [model.ErrUndecodable].
 //
 // Errors never quote a value. They omit the text of a codec's error, which [errors.As] still finds.
 //
@@ -157,8 +157,9 @@ func (m *Map[V]) items(boxes iter.Seq2[string, []byte]) iter.Seq2[Item[V], error
 	}
 }
 
-// read opens and decodes a value. The keys are those from before box was fetched, because a rotation may
-// have removed its key since. If they lack the key, a rotation may have added it instead.
+// read opens and decodes a value. The caller loads keys before it fetches box, because a rotation may remove
+// the value's key in between. A rotation may also add that key in between, so if keys lacks it, read tries
+// the current keys.
 func (m *Map[V]) read(keys *keySet, key string, box []byte) (V, error) {
 	p, err := keys.open(m.space, key, box)
 	if errors.Is(err, ErrNoKey) {

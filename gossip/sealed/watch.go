@@ -20,8 +20,8 @@ type Change[V any] struct {
 // cannot be read, it yields the change with a zero Value and an error, and continues. Such a change is
 // not a delete.
 //
-// A value is opened with the keys that the keyring has when the change is yielded. Adding a key does
-// not repeat the changes that lacked it. A resealed value counts as a change.
+// A value is opened with the keys that the keyring has when the change is yielded. Changes that failed
+// with [ErrNoKey] are not yielded again when the key is added. A resealed value counts as a change.
 func (m *Map[V]) Watch(ctx context.Context, cfg model.WatchConfig) iter.Seq2[Change[V], error] {
 	return func(yield func(Change[V], error) bool) {
 		for box := range m.boxes.Watch(ctx, cfg) {

@@ -116,7 +116,7 @@ func decodeKey(text string) (key []byte, form string, err error) {
 
 // ReadKeys reads the encryption keys in the named file, for gossip.Config.Keys or gossip.Node.SetKeys.
 // The keys are separated by white space or commas, and have the forms that [ParseKey] accepts. It is an
-// error if the file has no key ([ErrNoKeys]), or has one twice. To create a file, run:
+// error if the file has no key ([ErrNoKeys]), or repeats a key. To create a file, run:
 //
 //	openssl rand -hex 32 >gossip.key
 func ReadKeys(name string) ([][]byte, error) {

@@ -24,7 +24,7 @@ import (
 
 const timeout = 2 * time.Minute // for each wait for the other node
 
-// A node has a blob store between openStore and removeStore.
+// A node is a cluster member. It has a blob store between calls of openStore and removeStore.
 type node struct {
 	*gossip.Node
 	name, dir string
