@@ -122,7 +122,9 @@ func publish(ctx context.Context, store *blob.Store, files *model.Map[blob.Ref],
 	}
 	name := filepath.Base(path)
 	ref, err := store.Put(ctx, name, f, copies)
-	if err != nil {
+	if errors.Is(err, blob.ErrTooFewCopies) { // the new version has taken over the pin, and gets its copies later
+		fmt.Println("warning:", err)
+	} else if err != nil {
 		return err
 	}
 	if err := files.Set(ctx, name, ref); err != nil {

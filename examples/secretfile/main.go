@@ -20,7 +20,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sealed"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 func main() {
@@ -86,7 +85,7 @@ func start(ctx context.Context, dir, name string, keys *sealed.Keyring, seeds ..
 	if keys != nil {
 		m.vault.files, err = sealed.Attach[secretFile](m.node, "secret-files", keys, nil)
 	} else {
-		err = m.node.Attach("secret-files", new(model.Map[[]byte]))
+		err = sealed.Relay(m.node, "secret-files")
 	}
 	if err == nil {
 		m.vault.store, err = blob.Open(ctx, m.node, blob.Config{Dir: filepath.Join(dir, name, "blobs")})

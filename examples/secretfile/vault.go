@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 
@@ -14,6 +16,7 @@ import (
 // A secretFile is the sealed value that describes an encrypted blob.
 type secretFile struct {
 	Ref blob.Ref
+	Pin string // the name that pins Ref
 	Key string // an age identity that is used for this blob only
 }
 
@@ -35,11 +38,19 @@ func (v vault) put(ctx context.Context, name string, r io.Reader, copies int) er
 	if err != nil {
 		return err
 	}
-	ref, err := v.store.Put(ctx, name, encrypted, copies)
-	if err != nil {
+	// Each version has its own pin, so a failure leaves the previous version readable.
+	file := secretFile{Pin: name + "/" + rand.Text(), Key: key.String()}
+	if file.Ref, err = v.store.Put(ctx, file.Pin, encrypted, copies); err != nil {
+		return errors.Join(err, v.store.Unpin(ctx, file.Pin))
+	}
+	var previous secretFile
+	if err := v.files.Update(ctx, name, func(old secretFile, _ bool) secretFile {
+		previous = old
+		return file
+	}); err != nil || previous.Pin == "" {
 		return err
 	}
-	return v.files.Set(ctx, name, secretFile{Ref: ref, Key: key.String()})
+	return v.store.Unpin(ctx, previous.Pin)
 }
 
 // get fetches the named file, and writes its plain text to w.

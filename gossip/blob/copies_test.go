@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -114,13 +115,60 @@ func TestLeaveVerifiesOtherCopies(t *testing.T) {
 	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *cluster) {
-				a, _, data := c.start("a"), c.start("b"), content(1, 3*mib)
-				damage(c, "b", a.put("x", data, 2))
+				a, b, data := c.start("a"), c.start("b"), content(1, 3*mib)
+				ref := a.put("x", data, 2)
+				if name != "removed" { // an open file would outlive its name
+					mustContinue(t, b.open(ref), data) // an open reader's earlier verification does not count
+				}
+				damage(c, "b", ref)
 				fixture.Must(t, a.Leave(t.Context()))
-				c.wantHolders(data, "a", "b")
+				a.crash()
+				b.crash()
+				c.start("b").mustRead(ref, data)
 			})
 		})
 	}
+}
+
+// A damaged copy may still have the last intact chunks.
+func TestLeaveWithDamagedCopy(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, data, other := c.start("a"), c.start("b"), content(1, 2*mib), content(2, 100)
+		ref := a.put("x", data, 2)
+		a.put("y", other, 1)
+		b.crash()
+		c.flip("a", ref, 0)
+		c.flip("b", ref, mib)
+		next := c.start("c")
+		for range 2 {
+			wantError(t, "Leave", a.Leave(t.Context()), blob.ErrLastCopy)
+		}
+		c.wantHolders(other, "a", "c")
+		c.start("b")
+		time.Sleep(time.Second)
+		fixture.Must(t, a.Leave(t.Context()))
+		next.mustRead(ref, data)
+	})
+}
+
+// After a failed sync, the data that the system still returns does not count.
+func TestFailedSync(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, data := c.start("a"), c.start("b"), content(1, 2*mib)
+		var failing atomic.Bool
+		b.FailSyncs(&failing)
+		ref := a.put("x", data, 1)
+		r := b.open(ref)
+		mustContinue(t, r, data[:mib])
+		fixture.Must(t, r.Close())
+		failing.Store(true)
+		wantError(t, "Read", errorOf(b.read(ref)), syscall.EIO)
+		failing.Store(false)
+		before := b.Status().Fetched
+		if b.mustRead(ref, data); b.Status().Fetched-before != 2*mib {
+			t.Errorf("fetched %d bytes after the failure, want all", b.Status().Fetched-before)
+		}
+	})
 }
 
 func TestAllLeaveAtOnce(t *testing.T) {

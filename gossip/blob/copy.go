@@ -78,8 +78,7 @@ func (c copier) loadChunk(ctx context.Context, f *file, from source, i int, buf 
 	return f.finish()
 }
 
-// fill verifies or fetches each chunk that has not been verified since the copy was opened. If it returns
-// nil, the copy is complete.
+// fill verifies each chunk of a copy, and fetches the missing ones. If it returns nil, the copy is complete.
 func (c copier) fill(ctx context.Context, f *file, from source) error {
 	select {
 	case f.filling <- struct{}{}: // all holders may ask for the same copy at once
@@ -87,18 +86,17 @@ func (c copier) fill(ctx context.Context, f *file, from source) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	f.checkList()
 	buf := make([]byte, f.ref.chunkLen(0))
 	for i := range f.ref.chunks() {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if f.state(i) != verified {
-			if err := c.loadChunk(ctx, f, from, i, buf[:f.ref.chunkLen(i)]); err != nil {
-				return err
-			}
+		if err := c.loadChunk(ctx, f, from, i, buf[:f.ref.chunkLen(i)]); err != nil {
+			return err
 		}
 	}
-	if err := f.finish(); err != nil || f.complete.Load() {
+	if err := f.finish(); err != nil || f.condition.complete.Load() {
 		return err
 	}
 	return errors.New("the copy was damaged while it was being verified")

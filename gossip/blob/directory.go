@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -54,11 +53,12 @@ type directory struct {
 	used   int64 // bytes used by the copies and by Put calls in progress
 	copies map[Ref]*entry
 	uses   uint64 // the total number of calls of release
+	closed bool   // another store may be using the files
 }
 
 // An entry is one copy, complete or not.
 type entry struct {
-	complete atomic.Bool
+	condition condition
 
 	// Guarded by directory.mu.
 	users   int
@@ -121,11 +121,11 @@ func (d *directory) load(name string) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err != nil || info.Size() != ref.fileLen() {
-			d.log.Warn("blob: a copy is missing or has the wrong size", "blob", ref)
+		if err != nil || info.Size() < ref.fileLen() {
+			d.log.Warn("blob: a copy is missing or truncated", "blob", ref)
 			return os.Remove(d.name(ref, completeSuffix))
 		}
-		d.add(ref).complete.Store(true)
+		d.add(ref).condition.complete.Store(true)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (d *directory) acquire(ref Ref) (*file, error) {
 		}
 		isNew := e == nil
 		e = d.add(ref)
-		e.file = newFile(d, ref, disk, &e.complete, isNew)
+		e.file = newFile(d, ref, disk, &e.condition, isNew)
 	}
 	e.users++
 	return e.file, nil
@@ -201,9 +201,16 @@ func (d *directory) release(f *file) {
 	}
 	e.file = nil
 	_ = f.disk.Close() // a complete copy has been synced, and any other is verified before it is used
-	if f.isNew && f.writeFailed.Load() && !e.complete.Load() {
+	if f.isNew && f.writeFailed.Load() && !e.condition.complete.Load() && !d.closed {
 		d.erase(f.ref)
 	}
+}
+
+// close stops a late release from deleting a file.
+func (d *directory) close() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.closed = true
 }
 
 // removeUnused deletes a copy, unless it has been used since it was listed. It reports whether it did.
@@ -221,7 +228,7 @@ func (d *directory) erase(ref Ref) bool {
 			d.log.Warn("blob: cannot delete a copy", "blob", ref, "error", err)
 			return false
 		}
-		d.copies[ref].complete.Store(false)
+		d.copies[ref].condition.complete.Store(false)
 	}
 	delete(d.copies, ref)
 	d.used -= ref.fileLen()
@@ -234,7 +241,7 @@ func (d *directory) list() []listing {
 	defer d.mu.Unlock()
 	all := make([]listing, 0, len(d.copies))
 	for ref, e := range d.copies {
-		all = append(all, listing{ref: ref, complete: e.complete.Load(), inUse: e.users > 0, lastUse: e.lastUse, usedAt: e.usedAt})
+		all = append(all, listing{ref: ref, complete: e.condition.complete.Load(), inUse: e.users > 0, lastUse: e.lastUse, usedAt: e.usedAt})
 	}
 	slices.SortFunc(all, func(a, b listing) int { return cmp.Compare(a.lastUse, b.lastUse) })
 	return all
@@ -244,7 +251,7 @@ func (d *directory) list() []listing {
 func (d *directory) has(ref Ref) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.copies[ref] != nil && d.copies[ref].complete.Load()
+	return d.copies[ref] != nil && d.copies[ref].condition.complete.Load()
 }
 
 // reserve counts n more bytes of a Put against the quota.

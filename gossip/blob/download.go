@@ -38,6 +38,7 @@ const (
 // and then continues at the same chunk with the next. It is not safe for concurrent use.
 type download struct {
 	peers   *peers
+	dir     *directory
 	ref     Ref
 	patient bool          // whether to retry until the context ends
 	fetched *atomic.Int64 // counts the bytes of all chunks that arrive
@@ -151,6 +152,9 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node string) erro
 // the stores that failed most recently come last.
 func (d *download) candidates() []string {
 	stores, _ := d.peers.ranked(d.ref)
+	if d.dir.has(d.ref) { // a local Put has stored the blob while the download waited
+		stores = append([]string{d.peers.node.Status().Self.Node}, stores...)
+	}
 	slices.SortStableFunc(stores, func(a, b string) int { return cmp.Compare(d.failedAt[a], d.failedAt[b]) })
 	if d.holder == "" {
 		return stores

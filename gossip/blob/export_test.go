@@ -57,3 +57,20 @@ func (f limitedFile) WriteAt(b []byte, offset int64) (int, error) {
 	f.free.Add(-int64(len(b)))
 	return f.diskFile.WriteAt(b, offset)
 }
+
+// FailSyncs makes syncs fail while failing is set.
+func (s *Store) FailSyncs(failing *atomic.Bool) {
+	s.wrapFiles(func(f diskFile) diskFile { return failingFile{f, failing} })
+}
+
+type failingFile struct {
+	diskFile
+	failing *atomic.Bool
+}
+
+func (f failingFile) Sync() error {
+	if f.failing.Load() {
+		return syscall.EIO
+	}
+	return f.diskFile.Sync()
+}

@@ -17,6 +17,14 @@ const (
 	verified
 )
 
+// A condition is the part of a copy's state that outlasts its open file. It changes only while file.mu is held.
+type condition struct {
+	complete atomic.Bool
+	// syncFailed means that the copy must be written again. The system may still return data from its cache
+	// that it has given up writing, and a second sync would succeed.
+	syncFailed atomic.Bool
+}
+
 // A file is an open copy, which all of its users share.
 //
 // Nothing records which chunks a copy has. A chunk is present if it matches its hash. An interrupted
@@ -25,8 +33,8 @@ type file struct {
 	dir         *directory
 	ref         Ref
 	disk        diskFile
-	complete    *atomic.Bool // changes only while mu is held
-	isNew       bool         // the copy did not exist before it was opened
+	condition   *condition
+	isNew       bool // the copy did not exist before it was opened
 	writeFailed atomic.Bool
 	filling     chan struct{} // has an element while a goroutine fetches all missing chunks
 
@@ -36,13 +44,13 @@ type file struct {
 	count  int // of verified chunks
 }
 
-func newFile(d *directory, ref Ref, disk diskFile, complete *atomic.Bool, isNew bool) *file {
+func newFile(d *directory, ref Ref, disk diskFile, c *condition, isNew bool) *file {
 	f := &file{
-		dir: d, ref: ref, disk: disk, complete: complete, isNew: isNew,
+		dir: d, ref: ref, disk: disk, condition: c, isNew: isNew,
 		filling: make(chan struct{}, 1), states: make([]chunkState, ref.chunks()),
 	}
 	for i := range f.states {
-		if isNew {
+		if isNew || c.syncFailed.Load() {
 			f.states[i] = absent
 		}
 	}
@@ -54,14 +62,26 @@ func (f *file) hashList() []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.list == nil {
-		list := make([]byte, f.ref.listLen())
-		if n, _ := f.disk.ReadAt(list, f.ref.Size); n == len(list) && refOf(list, f.ref.Size) == f.ref {
-			f.list = list
-		} else {
-			f.demote()
-		}
+		f.loadList()
 	}
 	return f.list
+}
+
+// checkList verifies the hash list on the disk again.
+func (f *file) checkList() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.loadList()
+}
+
+// loadList reads and verifies the hash list. The caller holds f.mu.
+func (f *file) loadList() {
+	list := make([]byte, f.ref.listLen())
+	if n, _ := f.disk.ReadAt(list, f.ref.Size); n == len(list) && refOf(list, f.ref.Size) == f.ref {
+		f.list = list
+	} else {
+		f.demote()
+	}
 }
 
 // writeList stores the verified hash list.
@@ -140,26 +160,28 @@ func (f *file) setState(i int, to chunkState) {
 func (f *file) finish() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.complete.Load() || f.count < len(f.states) || f.list == nil {
+	if f.condition.complete.Load() || f.count < len(f.states) || f.list == nil {
 		return nil
 	}
-	err := f.disk.Sync()
-	if err != nil {
-		// The system may have dropped the data that it could not write, so a second sync would prove nothing.
+	_, err := f.disk.WriteAt(f.list, f.ref.Size) // in case it is damaged, or an earlier sync failed
+	if err == nil {
+		err = f.disk.Sync()
+	}
+	if f.condition.syncFailed.Store(err != nil); err != nil {
 		for i := range f.states {
 			f.setState(i, absent)
 		}
 	} else {
 		err = f.dir.createEmpty(f.dir.name(f.ref, completeSuffix))
 	}
-	f.complete.Store(err == nil)
+	f.condition.complete.Store(err == nil)
 	f.writeFailed.Store(err != nil)
 	return diskError(err)
 }
 
 // demote records that the copy is not complete. The caller holds f.mu.
 func (f *file) demote() {
-	if !f.complete.Swap(false) {
+	if !f.condition.complete.Swap(false) {
 		return
 	}
 	f.dir.log.Warn("blob: a copy is damaged, and no longer counts as complete", "blob", f.ref)

@@ -35,14 +35,13 @@ func (c copier) ingest(ctx context.Context, r io.Reader) (_ *file, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if moved {
-		f.trust()
-	}
-	// If there already was a copy, it may be partial or damaged, and the upload fills the gaps.
 	if f.hashList() == nil {
 		err = f.writeList(u.list)
 	}
-	if err == nil {
+	if err == nil && moved {
+		f.trust()
+		err = f.finish()
+	} else if err == nil { // the existing copy may be partial or damaged, and the upload fills its gaps
 		err = c.fill(ctx, f, u)
 	}
 	if err != nil {

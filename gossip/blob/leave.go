@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,11 +12,11 @@ import (
 //
 // For each pinned blob, Leave asks other stores to fetch it or to verify their copies, until the requested
 // number of them have it. If some but too few succeed, Leave logs a warning and continues. If none succeeds,
-// Leave returns an error that wraps [ErrLastCopy]. After any error, the store keeps working, and Leave can be
-// called again.
+// Leave hands off the other blobs, and returns an error that wraps [ErrLastCopy]. That also applies to a partial
+// or damaged copy, which may have the last intact chunks. After any error, the store keeps working, and Leave
+// can be called again.
 //
-// Leave deletes no files. Once it has returned nil, the directory can be discarded. Only complete copies are
-// handed off, so the intact chunks of a partial or damaged copy are discarded with it.
+// Leave deletes no files. Once it has returned nil, the directory can be discarded.
 func (s *Store) Leave(ctx context.Context) error {
 	if err := s.life.do(ctx, s.handOff); err != nil {
 		return fmt.Errorf("blob: leave: %w", err)
@@ -34,7 +35,7 @@ func (s *Store) handOff(ctx context.Context) (err error) {
 		pins := s.pins.byRef()
 		for _, l := range s.dir.list() {
 			pin, ok := pins[l.ref]
-			if !ok || !l.complete || done[l.ref] {
+			if !ok || done[l.ref] {
 				continue
 			}
 			stores, others := s.peers.ranked(l.ref)
@@ -45,7 +46,8 @@ func (s *Store) handOff(ctx context.Context) (err error) {
 				return fmt.Errorf("handing off %.100q: %w", pin.name, context.Cause(ctx))
 			case !s.pins.holds(pin.name, l.ref):
 			case got == 0:
-				return fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed)
+				done[l.ref] = true
+				err = cmp.Or(err, fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed))
 			case got < pin.Copies:
 				s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "name", pin.name, "blob", l.ref, "missing", pin.Copies-got, "error", failed)
 				fallthrough
@@ -55,5 +57,5 @@ func (s *Store) handOff(ctx context.Context) (err error) {
 			again = true
 		}
 	}
-	return nil
+	return err
 }

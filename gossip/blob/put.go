@@ -17,9 +17,6 @@ import (
 func (s *Store) Put(ctx context.Context, name string, r io.Reader, copies int) (ref Ref, err error) {
 	if err = checkPin(name, copies); err == nil {
 		err = s.life.do(ctx, func(ctx context.Context) error {
-			if s.leaving.Load() {
-				return errLeaving
-			}
 			f, err := s.copier.ingest(ctx, r)
 			if err != nil {
 				return err
@@ -55,6 +52,9 @@ func (s *Store) Pin(ctx context.Context, name string, ref Ref, copies int) error
 
 // pinCopy pins a blob of which this node has a complete, open copy, and asks other stores to fetch it.
 func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
+	if s.leaving.Load() {
+		return errLeaving
+	}
 	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
 		return err
 	}

@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// repairTimeout limits one attempt to add copies of a blob. The next attempt verifies the chunks that
-// have arrived, and then continues the transfer.
-const repairTimeout = 10 * time.Minute
+// repairTimeout returns the time for one attempt to add copies of a blob, so that a node with a hung disk
+// cannot stop all repairs. The next attempt verifies the chunks that have arrived, and then continues.
+func repairTimeout(ref Ref) time.Duration {
+	return time.Minute + time.Duration(ref.chunks())*time.Second
+}
 
 // maintain periodically replaces lost copies, and deletes unpinned ones.
 func (s *Store) maintain() {
@@ -55,7 +57,7 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (short map[Ref]i
 
 // addCopies tries to add want copies of a blob, starting with this node's if that is partial.
 func (s *Store) addCopies(ctx context.Context, pin namedPin, isPartial bool, nodes []string, want int) (got int, failed failures) {
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout(pin.Ref))
 	defer cancel()
 	if isPartial {
 		from := s.newDownload(pin.Ref)

@@ -113,7 +113,7 @@ func sendPart(to io.Writer, f *file, r request) {
 	case r.Op == opCheck:
 		f.readChunk(first, make([]byte, f.ref.chunkLen(first)))
 		_ = writeStatus(to, nil)
-	case f.complete.Load(): // the receiver verifies the chunks, and reports damage
+	case f.condition.complete.Load(): // the receiver verifies the chunks, and reports damage
 		content := io.NewSectionReader(f.disk, offsetOf(first), f.ref.Size-offsetOf(first))
 		if writeStatus(to, nil) != nil {
 			return

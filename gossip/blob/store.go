@@ -115,6 +115,9 @@ func (s *Store) shutdown() {
 	s.life.end()
 	_ = s.listener.Close() // it cannot fail
 	s.life.running.Wait()
+	if s.dir != nil {
+		s.dir.close()
+	}
 	// If these calls fail, the node is closed or overloaded. Other stores then find that this one does not answer.
 	if s.node.Model(StoresSpace) == &s.peers.stores {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
@@ -128,7 +131,7 @@ func (s *Store) shutdown() {
 }
 
 func (s *Store) newDownload(ref Ref) *download {
-	return &download{peers: s.peers, ref: ref, fetched: &s.fetched, failedAt: map[string]int{}}
+	return &download{peers: s.peers, dir: s.dir, ref: ref, fetched: &s.fetched, failedAt: map[string]int{}}
 }
 
 // Has reports whether this node has a complete copy of a blob. It does not verify the copy.

@@ -134,6 +134,22 @@ func TestReaderOutwaitsAnAbsence(t *testing.T) {
 	})
 }
 
+func TestGetBeforeLocalPut(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, data := c.start("a"), content(1, 100)
+		ref := a.put("x", data, 1)
+		a.crash()
+		b := c.start("b")
+		fixture.Must(t, errors.Join(concurrently(
+			func() error { return errorOf(b.read(ref)) },
+			func() error {
+				time.Sleep(time.Second)
+				return errorOf(b.Put(t.Context(), "y", bytes.NewReader(data), 1))
+			},
+		)...))
+	})
+}
+
 func TestResumeAfterCrash(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a, b, data := c.start("a"), c.start("b"), content(1, 6*mib)
