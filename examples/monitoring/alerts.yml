@@ -17,6 +17,19 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is not responding to scrapes"
+      - alert: MembersMissing
+        # Compares the live members, or 0 if no node is scraped, with the most that lasted 15 minutes in the past day.
+        expr: >-
+          max_over_time(min_over_time(max by (job) (scuttlebutt_members{state="alive"})[15m:1m])[1d:5m])
+          - (
+            max by (job) (scuttlebutt_members{state="alive"})
+            or 0 * max by (job) (last_over_time(scuttlebutt_members{state="alive"}[1d]))
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} members have disappeared and have not been replaced"
+          description: Look for pods that are pending. If you removed the members on purpose, silence this alert for a day.
       - alert: NodeAlone
         expr: scuttlebutt_failed_seeds > 0 unless ignoring (kind) scuttlebutt_problems{kind="alone"} == 0
         for: 2m

@@ -131,3 +131,26 @@ tests:
             exp_annotations:
               summary: d has a problem of the kind seed
               description: Its log, status, and debug page name the address and the cause.
+  - name: members that disappear
+    interval: 1m
+    input_series:
+      # A pod leaves, and its successor stays pending.
+      - {series: 'scuttlebutt_members{job="pending",node="a",state="alive"}', values: "3x39 2x60"}
+      - {series: 'scuttlebutt_members{job="pending",node="c",state="alive"}', values: "3x39 stale"}
+      # All pods stop.
+      - {series: 'scuttlebutt_members{job="gone",node="a",state="alive"}', values: "3x39 stale"}
+      # A rolling update adds a pod for a while, or removes one for a while.
+      - {series: 'scuttlebutt_members{job="surge",node="a",state="alive"}', values: "3x29 4x9 3x60"}
+      - {series: 'scuttlebutt_members{job="surge",node="d",state="alive"}', values: "_x30 4x9 stale"}
+      - {series: 'scuttlebutt_members{job="restart",node="a",state="alive"}', values: "3x39 2x9 3x50"}
+    alert_rule_test:
+      - {eval_time: 50m, alertname: MembersMissing, exp_alerts: []}
+      - eval_time: 90m
+        alertname: MembersMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pending}
+            exp_annotations:
+              summary: 1 members have disappeared and have not been replaced
+              description: &missing Look for pods that are pending. If you removed the members on purpose, silence this alert for a day.
+          - exp_labels: {severity: warning, job: gone}
+            exp_annotations: {summary: 3 members have disappeared and have not been replaced, description: *missing}
