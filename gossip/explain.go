@@ -147,6 +147,16 @@ func (n *Node) LastWrite(space, key string) (writer clock.Replica, at time.Time,
 	return u.Replica, u.Time.Time(), true
 }
 
+// Expiry returns the time at which the latest write of a key that n knows of expires. The result ok is
+// false if that write has no TTL, and in the same cases as for [Node.LastWrite].
+func (n *Node) Expiry(space, key string) (at time.Time, ok bool) {
+	u, _ := n.find(space, []byte(key))
+	if u == nil || u.Expires == 0 {
+		return at, false
+	}
+	return u.Expires.Time(), true
+}
+
 // LastWrite is equivalent to [Node.LastWrite].
 func LastWrite(n *Node, space, key string) (writer clock.Replica, at time.Time, ok bool) {
 	return n.LastWrite(space, key)

@@ -19,12 +19,13 @@
 //	GET /spaces/{name}   {"type", "entries": [{"name", "value"}, ...], "more"}
 //
 // For /spaces, the name is percent-encoded, and "more" reports whether the limit cut the list short.
+// A value that is not valid UTF-8 is in base64, and has "encoding": "base64". Such a key also has "name_base64".
 // The route accepts these query parameters. The /groups route also accepts prefix and limit.
 //
 //	prefix=P       list only entries whose names begin with P
 //	limit=N        list at most N entries (default 1000)
 //	cut=N          replace a value longer than N bytes with its beginning, as a string
-//	writers=true   add "writer" and "time" to each entry of a map
+//	writers=true   add "writer", "time", and any "expires" to each entry of a map
 //
 // [Monitoring]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md
 package debug

@@ -2,6 +2,7 @@ package debug
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -41,13 +42,34 @@ func serveSpace(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	kind, _ := h.(model.Typed)
 	setHeaders(w)
 	writeEntries(w, kind, list, r.FormValue("prefix"), limit, func(name string, value any) string {
-		shown := fmt.Sprintf(`"name":%s,"value":%s`, encode(name), truncate(encode(value), cut))
-		writer, at, ok := n.LastWrite(r.PathValue("name"), name)
-		if !ok || r.FormValue("writers") != "true" {
+		shown := fmt.Sprintf(`"name":%s,%s`, encode(name), valueFields(value, cut))
+		if !utf8.ValidString(name) { // JSON has replaced some of its bytes
+			shown += fmt.Sprintf(`,"name_base64":"%s"`, base64.StdEncoding.EncodeToString([]byte(name)))
+		}
+		if r.FormValue("writers") != "true" {
 			return shown
 		}
-		return fmt.Sprintf(`%s,"writer":%s,"time":%s`, shown, encode(writer.Node), encode(rfc3339(at)))
+		if writer, at, ok := n.LastWrite(r.PathValue("name"), name); ok {
+			shown += fmt.Sprintf(`,"writer":%s,"time":%s`, encode(writer.Node), encode(rfc3339(at)))
+		}
+		if at, ok := n.Expiry(r.PathValue("name"), name); ok {
+			shown += fmt.Sprintf(`,"expires":%s`, encode(rfc3339(at)))
+		}
+		return shown
 	})
+}
+
+// valueFields returns the JSON members that show a value. A string or []byte that is not valid UTF-8 is
+// shown in base64, and marked as such.
+func valueFields(value any, cut int) string {
+	if text, ok := value.(string); ok {
+		value = []byte(text)
+	}
+	fields := fmt.Sprintf(`"value":%s`, truncate(encode(value), cut))
+	if b, ok := value.([]byte); ok && !utf8.Valid(b) {
+		fields += `,"encoding":"base64"`
+	}
+	return fields
 }
 
 // positiveParam returns a query parameter that must be a positive integer, or fallback if it is

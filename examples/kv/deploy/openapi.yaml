@@ -31,7 +31,10 @@ paths:
       - name: key
         in: path
         required: true
-        description: Any 1 to 1,024 bytes, percent-encoded. Slashes need no encoding.
+        description: |
+          Any 1 to 1,024 bytes, percent-encoded. Encode slashes too, because most URL parsers remove the segments `.` and
+          `..` from a path. Browsers remove them even if the dots are encoded, so the keys `.` and `..` themselves need a
+          client that sends the path unchanged, such as `kv` or `curl --path-as-is`.
         schema: {type: string, minLength: 1, maxLength: 1024}
       - name: If-Match
         in: header
@@ -448,8 +451,11 @@ paths:
                       type: object
                       required: [name, value]
                       properties:
-                        name: {type: string, description: The key.}
+                        name: {type: string, description: The key. Bytes that are not valid UTF-8 are replaced.}
+                        name_base64: {type: string, description: "The exact key, if it is not valid UTF-8."}
                         value: {type: string, description: "The value, in base64 unless it is valid UTF-8."}
+                        encoding: {type: string, enum: [base64], description: Present if the value is in base64.}
+                        expires: {type: string, format: date-time}
                         writer: {type: string}
                         time: {type: string, format: date-time}
         "400": {$ref: "#/components/responses/BadRequest"}

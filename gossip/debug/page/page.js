@@ -311,10 +311,11 @@ async function showKeys () {
   const query = new URLSearchParams({ prefix: get('prefix').value, limit: most, writers: true, cut: 200 })
   const list = await read(`spaces/${encodeURIComponent(space)}?${query}`).catch(err => ({ entries: [], error: err.message }))
   get('keys').tBodies[0].replaceChildren(...list.entries.map(e => make('tr', {},
-    make('td', { class: 'text' }, e.name),
-    make('td', { class: 'text' }, typeof e.value === 'string' ? e.value : JSON.stringify(e.value)),
+    make('td', { class: 'text' }, ...(e.name_base64 ? [make('i', {}, 'base64: '), e.name_base64] : [e.name])),
+    make('td', { class: 'text' }, e.encoding ? make('i', {}, `${e.encoding}: `) : '', typeof e.value === 'string' ? e.value : JSON.stringify(e.value)),
     make('td', { class: 'text' }, e.writer || ''),
-    make('td', {}, e.time ? `${since(e.time)} ago` : ''))))
+    make('td', {}, e.time ? `${since(e.time)} ago` : ''),
+    make('td', {}, e.expires ? new Date(e.expires).toLocaleString() : ''))))
   get('more').textContent = list.error || (list.more ? `Showing the first ${most} keys. Enter a prefix to narrow the list.` : list.entries.length ? '' : 'No keys found.')
 }
 

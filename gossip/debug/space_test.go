@@ -1,0 +1,44 @@
+package debug_test
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func TestBinaryValuesAndTTLs(t *testing.T) {
+	t.Parallel()
+	node, ctx := gossiptest.Start(t, "a").Node("a"), t.Context()
+	var (
+		raw  model.Map[[]byte]
+		text model.Map[string]
+	)
+	if err := errors.Join(
+		node.Attach("raw", &raw), node.Attach("text", &text),
+		raw.Set(ctx, "binary", []byte("\x00\x01\xff")), raw.Set(ctx, "lookalike", []byte("AAH/")),
+		text.Set(ctx, "binary", "\x00\x01\xff"), text.Set(ctx, "k\xff", "v"), text.SetTTL(ctx, "ttl", "v", time.Hour),
+	); err != nil {
+		t.Fatal(err)
+	}
+	_, expires, _ := text.GetWithExpiry("ttl")
+	for path, want := range map[string]string{
+		"raw":                          `[{"name":"binary","value":"AAH/","encoding":"base64"},{"name":"lookalike","value":"AAH/"}]`,
+		"raw?cut=2":                    `{"name":"binary","value":"AA …","encoding":"base64"}`,
+		"text?prefix=b":                `[{"name":"binary","value":"AAH/","encoding":"base64"}]`,
+		"text?prefix=k":                `"value":"v","name_base64":"a/8="}`,
+		"text?prefix=ttl&writers=true": `"expires":"` + expires.UTC().Format("2006-01-02T15:04:05"),
+	} {
+		w := httptest.NewRecorder()
+		debug.Handler(node).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/spaces/"+path, nil))
+		if got := w.Body.String(); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", path, got, want)
+		}
+	}
+}
