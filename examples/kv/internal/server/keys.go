@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
@@ -245,7 +246,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 		if len(page) == limit {
 			last := page[limit-1]
 			query.Set("after", last)
-			w.Header().Set("X-Next-After", url.QueryEscape(last))
+			w.Header().Set("X-Next-After", strings.ReplaceAll(url.QueryEscape(last), "+", "%20")) // only a form reads + as a space
 			w.Header().Set("Link", "</v1/kv?"+query.Encode()+`>; rel="next"`)
 			break
 		}

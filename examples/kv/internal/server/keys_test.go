@@ -146,7 +146,7 @@ func TestPagination(t *testing.T) {
 				n++
 			}
 			path, _ = strings.CutSuffix(strings.TrimPrefix(header.Get("Link"), "<"), `>; rel="next"`)
-			after, err := url.QueryUnescape(header.Get("X-Next-After"))
+			after, err := url.PathUnescape(header.Get("X-Next-After")) // as RFC 3986 decodes it
 			if _, ok := want[after]; err != nil || ok != (path != "") {
 				t.Errorf("X-Next-After = %q, Link = %q; want either a key and a link, or neither", header.Get("X-Next-After"), header.Get("Link"))
 			}
