@@ -13,5 +13,5 @@ func freeSpace(dir string) int64 {
 	if err := syscall.Statfs(dir, &s); err != nil || s.Blocks == 0 {
 		return math.MaxInt64
 	}
-	return int64(max(0, min(float64(s.Bavail)*float64(s.Bsize), 1<<62))) // the types vary by system
+	return int64(max(0, min(float64(s.Bavail)*blockSize(&s), 1<<62))) // the types vary by system
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -202,6 +203,10 @@ func Listen(bind netip.AddrPort) (*net.TCPListener, *net.UDPConn, error) {
 	}
 	// Use the largest receive buffer that the system allows, up to 2 MiB.
 	for size := 2 << 20; size > 0 && udp.SetReadBuffer(size) != nil; size /= 2 {
+	}
+	if runtime.GOOS != "linux" {
+		// macOS and the BSDs refuse a datagram that exceeds the send buffer, which has 9,216 bytes by default.
+		_ = udp.SetWriteBuffer(256 << 10) // if it fails, datagrams of the default size still work
 	}
 	return tcp, udp, nil
 }
