@@ -71,7 +71,7 @@ var (
 
 	// ErrNotHandedOver is wrapped by the error from [Node.Leave] if the handoff failed, so that
 	// keys or deletes held only by this node may be lost.
-	ErrNotHandedOver = errors.New("gossip: could hand over to nobody")
+	ErrNotHandedOver = errors.New("gossip: no other member received the handoff")
 )
 
 // Errors related to [Config.Dir] and backups. See gossip/docs/persistence.md.

@@ -11,7 +11,7 @@ import (
 // ErrUndecodable indicates that a value exists but cannot be decoded into the handle's type,
 // usually because a program with a different type wrote it. The error that wraps it gives the
 // details.
-var ErrUndecodable = errors.New("model: the value does not decode")
+var ErrUndecodable = errors.New("model: cannot decode the value")
 
 // Codec encodes and decodes the values of a handle. Implementations must be safe for concurrent
 // use.

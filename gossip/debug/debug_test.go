@@ -75,7 +75,7 @@ func TestSpaces(t *testing.T) {
 		"roles":                     `{"type":"presence","entries":[{"name":"a","value":"web"}],"more":false}`,
 		"tasks":                     `{"type":"list","entries":[{"name":"today","value":["shop","cook"]}],"more":false}`,
 		"notes":                     `{"type":"text","entries":[{"name":"todo","value":"tea"}],"more":false}`,
-		"old":                       `{"name":"k","value":"error: model: the value does not decode: \"k\"`,
+		"old":                       `{"name":"k","value":"error: model: cannot decode the value: \"k\"`,
 		"none":                      `{"error":"no model is attached to this space"}`,
 		"gossip:members":            `{"error":"no model is attached to this space"}`,
 		"settings?cut=4&prefix=l":   `{"name":"list","value":"[x N …"}`,

@@ -58,7 +58,7 @@ func (gc *collector) obstacles() (why []members.Obstacle) {
 		why = append(why, members.Obstacle{Node: gc.state.self.Node, Reason: "this node is not clean"})
 	}
 	if gc.state.tooManyHeads {
-		why = append(why, members.Obstacle{Reason: "there are more replicas than MaxReplicas"})
+		why = append(why, members.Obstacle{Reason: "the number of replicas exceeds the limit"})
 	}
 	return append(why, gc.voters.census.Obstacles(updates.NewHasher(gc.cfg.Cluster))...) // a separate hasher, for concurrent readers
 }

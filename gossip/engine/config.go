@@ -19,10 +19,10 @@ var (
 	// Config.MaxUpdate, or if a group has more than [MaxJoined] updates.
 	ErrTooLarge error = tooLargeError{}
 	// ErrAttached is returned by [Engine.Attach] if the space already has a model.
-	ErrAttached = errors.New("engine: space has a model already")
+	ErrAttached = errors.New("engine: the space already has a model")
 	// ErrModelType is returned by [Engine.Attach] if the space had a model of a different type on
 	// this node, or has one on another node.
-	ErrModelType = errors.New("engine: space has a model of another type")
+	ErrModelType = errors.New("engine: the space has a different model type")
 	// ErrQuota is returned by [Engine.Write] if the write would grow a space beyond its [Limits].
 	ErrQuota = errors.New("engine: space is full")
 	// ErrNotAttached is returned by [Engine.Write] if the space has no model.
@@ -38,12 +38,12 @@ var (
 	ErrJoining = errors.New("engine: not a member yet")
 	// ErrMessage is wrapped by the errors of [Engine.Step]. The message violates the protocol or
 	// exceeds a limit, and was not applied.
-	ErrMessage = errors.New("engine: bad message")
+	ErrMessage = errors.New("engine: invalid message")
 	// ErrNoRight is returned by [Engine.Write] if this node lacks permission to write to the space.
 	ErrNoRight = errors.New("engine: this node may not write to the space")
 	// ErrOwner is returned by [Engine.Restore] if the stored state belongs to another node or
 	// cluster.
-	ErrOwner = errors.New("engine: the store is another node's")
+	ErrOwner = errors.New("engine: the store belongs to another node")
 )
 
 type tooLargeError struct{}

@@ -28,7 +28,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 func (st *state) restore(c *record.Changes) error {
 	st.journal.on = false
 	if o := c.Owner; o != nil && (o.Cluster != st.cfg.Cluster || o.Node != st.self.Node) {
-		return fmt.Errorf("%w: it belongs to node %q in cluster %q, but this is node %q in cluster %q; "+
+		return fmt.Errorf("%w: it was written by node %q in cluster %q, but this is node %q in cluster %q; "+
 			"use the original names or another directory", ErrOwner, o.Node, o.Cluster, st.self.Node, st.cfg.Cluster)
 	}
 	if c.Life != nil {

@@ -100,7 +100,7 @@ func (r *receipts) collect(ctx context.Context, group string, runs map[string]ui
 	}
 	if !isKept {
 		// If the directory listed no holder, a new member would assume that the group is new.
-		return errors.New("no member that stays is a holder")
+		return errors.New("no remaining member has the group's data")
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ var (
 	// ErrNone means that an update has no proof.
 	ErrNone = errors.New("proof: the update is not signed")
 	// ErrWrong means that a proof is malformed or belongs to a different update.
-	ErrWrong = errors.New("proof: the signature is of something else")
+	ErrWrong = errors.New("proof: the signature does not match the update")
 )
 
 // A Reader verifies proofs. It is not safe for concurrent use.

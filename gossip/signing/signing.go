@@ -11,10 +11,10 @@ import (
 var (
 	// ErrUnknown means that no public key is known for the node, or that no trusted authority
 	// vouches for the key that it used.
-	ErrUnknown = errors.New("signing: no key of this node is known")
+	ErrUnknown = errors.New("signing: no public key is known for the node")
 	// ErrSignature means that the signature does not match the message under any of the node's
 	// keys.
-	ErrSignature = errors.New("signing: the signature is of another key, or of something else")
+	ErrSignature = errors.New("signing: the signature does not match the key or the data")
 )
 
 // Key returns a function for gossip.Config.Sign that signs with key. Use [LoadKey] to read the key

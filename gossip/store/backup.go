@@ -7,7 +7,7 @@ import (
 )
 
 // ErrExists is returned by [Restore] if the directory already contains a store.
-var ErrExists = errors.New("store: the folder has a state already")
+var ErrExists = errors.New("store: the directory already contains data")
 
 // A Backup writes a snapshot to a stream. Pass both the parts of the state and the changes made in
 // the meantime to [Backup.Add]. The two may be interleaved, but the changes must stay in order. A

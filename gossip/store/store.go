@@ -10,12 +10,12 @@ import (
 // Sentinel errors. They are usually wrapped, so test for them with [errors.Is].
 var (
 	// ErrDamaged means that data that was durably stored is now corrupt or missing.
-	ErrDamaged = errors.New("store: damaged")
+	ErrDamaged = errors.New("store: the data is damaged")
 	// ErrNewer means that a later release wrote data that this release can neither read nor skip.
-	ErrNewer = errors.New("store: written by a later release")
+	ErrNewer = errors.New("store: the data is from a newer release")
 	// ErrOvertaken means that a snapshot cannot be published, because the log that continues it
 	// failed or another snapshot was started.
-	ErrOvertaken = errors.New("store: snapshot was overtaken")
+	ErrOvertaken = errors.New("store: the snapshot was superseded")
 )
 
 // Config configures a [Store]. A zero field selects its default.

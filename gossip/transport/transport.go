@@ -18,7 +18,7 @@ var (
 	ErrQueueFull = errors.New("transport: queue is full")
 
 	// ErrTooLarge means that the message exceeds the size limit of its [Channel].
-	ErrTooLarge = errors.New("transport: message is larger than the channel allows")
+	ErrTooLarge = errors.New("transport: message exceeds the channel's size limit")
 )
 
 // Channel selects how a message is delivered.

@@ -21,7 +21,7 @@ const (
 // Errors that [Codec.Decode] wraps. Test for them with [errors.Is].
 var (
 	// ErrVersion means that the message has an unsupported wire version.
-	ErrVersion = errors.New("wire: other format version")
+	ErrVersion = errors.New("wire: unsupported format version")
 	// ErrCluster means that the message belongs to another cluster.
 	ErrCluster = errors.New("wire: other cluster")
 	// ErrMalformed means that the input is not a valid encoding, or breaks a protocol rule that can

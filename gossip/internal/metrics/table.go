@@ -232,7 +232,7 @@ var nodeMetrics = []metric{
 		func(s *Snapshot) uint64 { return s.Stats.CollectedBytes }),
 	gauge("stable_lag_seconds", "Age of the oldest tombstone or expired update awaiting garbage collection; 0 when there is none.",
 		func(s *Snapshot) float64 { return ageOf(s.Oldest).Seconds() }),
-	gauge("collection_blocked", "Number of reasons that tombstone collection is currently waiting; see Status.Waiting.",
+	gauge("collection_blocked", "Number of reasons that tombstone collection is currently waiting.",
 		func(s *Snapshot) float64 { return float64(len(s.Waiting)) }),
 	family("collection_waiting_for", "1 for each node that tombstone collection is waiting for, up to 100 nodes.",
 		[]string{"peer"}, func(s *Snapshot, emit emitFunc) {
@@ -281,7 +281,7 @@ var nodeMetrics = []metric{
 		func(s *Snapshot) float64 { return float64(s.WatchPending) }),
 
 	// Security and configuration.
-	counter("unauthorized_updates_total", "Updates ignored because Config.MayWrite does not permit their author to write to the space.",
+	counter("unauthorized_updates_total", "Updates ignored because their author is not permitted to write to the space.",
 		func(s *Snapshot) uint64 { return s.Stats.Unauthorized }),
 	family("refused_updates_total", "Updates rejected for a missing or invalid signature, by the peer that sent them and the reason.",
 		[]string{"peer", "reason"}, func(s *Snapshot, emit emitFunc) {

@@ -21,7 +21,7 @@ import (
 )
 
 // ErrStore is exported and documented by package gossip.
-var ErrStore = errors.New("gossip: the store fails")
+var ErrStore = errors.New("gossip: cannot write to the store")
 
 // A Store records the changes of one engine. Until Open succeeds, it has no directory and supports
 // only backups.
@@ -59,12 +59,15 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 	start, log, e := time.Now(), s.log.Logger(), s.core.Engine
 	s.dir, s.deferred = cfg.Dir, newSendQueue()
 	s.core.Mu.Lock() // a snapshot that is due immediately must wait until the engine is restored
-	var err error
+	var err, foreign error
 	s.disk, err = disk.Open(cfg.Dir, disk.Config{
 		State: s.diskSnapshot, Sync: cfg.Sync, Logger: log, Files: store.Config{Release: release()}, Through: cfg.WrapFiles,
-	}, s.loader(ctx))
+	}, s.loader(ctx, &foreign))
 	if err != nil {
 		s.core.Mu.Unlock()
+		if foreign != nil { // the position in a file that err adds would suggest damage
+			return fmt.Errorf("gossip: Config.Dir: %s: %w", cfg.Dir, foreign)
+		}
 		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, store.ErrDamaged) && !cfg.Refill {
 			err = fmt.Errorf("%w; set Config.Refill to move the damaged files aside and fetch the state from other nodes", err)
 		}
@@ -108,7 +111,8 @@ func release() string {
 }
 
 // loader returns the function with which disk.Open decodes records and applies them to the engine.
-func (s *Store) loader(ctx context.Context) func(records []byte) (apply func() error) {
+// If they belong to another node, it also stores that error in foreign.
+func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte) (apply func() error) {
 	updates, logged := 0, time.Now()
 	buffers := &sync.Pool{New: func() any { return new(record.Buffer) }}
 	return func(records []byte) func() error {
@@ -121,6 +125,9 @@ func (s *Store) loader(ctx context.Context) func(records []byte) (apply func() e
 			}
 			for c := range buf.All() {
 				if err := s.core.Engine.Restore(c); err != nil {
+					if errors.Is(err, engine.ErrOwner) {
+						*foreign = err
+					}
 					return err
 				}
 				updates += len(c.Came)

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrKey means that the other end does not have the key.
-var ErrKey = errors.New("it has another key")
+var ErrKey = errors.New("the peer has a different key")
 
 // keyLabel separates the keys derived here from other uses of the cluster key. It is part of the
 // wire format.

@@ -24,9 +24,9 @@ import (
 
 // Errors that package gossip exports and documents.
 var (
-	ErrStream   = errors.New("gossip: the stream is damaged, or has something else")
-	ErrReplaced = errors.New("gossip: a later stream leads to the same node")
-	ErrSilent   = errors.New("gossip: the stream has been silent")
+	ErrStream   = errors.New("gossip: the stream is corrupt or has an unknown format")
+	ErrReplaced = errors.New("gossip: the stream was replaced by a newer one to the same node")
+	ErrSilent   = errors.New("gossip: the other end of the stream has not responded")
 )
 
 // Startup is the state of the node's initial sync. *startup.Tracker implements it.

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrToken is exported and documented by package gossip.
-var ErrToken = errors.New("gossip: bad token")
+var ErrToken = errors.New("gossip: invalid token")
 
 // Token returns a token that covers all local writes so far.
 func (s *Set) Token() string {

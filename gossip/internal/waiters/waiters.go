@@ -15,7 +15,7 @@ import (
 )
 
 // ErrLost is exported and documented by package gossip.
-var ErrLost = errors.New("gossip: the write is lost, or was written again")
+var ErrLost = errors.New("gossip: the write was lost or reissued")
 
 // tooOldError reports a token whose writes may or may not have arrived. It matches [ErrLost], because
 // callers handle both by discarding the token.

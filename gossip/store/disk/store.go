@@ -20,11 +20,11 @@ import (
 var (
 	// ErrNotDurable is returned by [Store.Wait], together with the cause, if the records were
 	// accepted but may not survive a crash.
-	ErrNotDurable = errors.New("disk: not known to be durable")
+	ErrNotDurable = errors.New("disk: the write may not be durable")
 	// ErrLocked is returned by [Open] if the directory is in use. The error names the process that
 	// holds the lock. Some network file systems, and systems other than Windows that lack flock, do
 	// not detect this.
-	ErrLocked = errors.New("disk: folder is in use")
+	ErrLocked = errors.New("disk: the directory is in use")
 	// ErrClosed is returned after [Store.Close].
 	ErrClosed = errors.New("disk: store is closed")
 )

@@ -102,7 +102,7 @@ type Space struct {
 
 // ErrSum means that every file is intact, but the loaded state does not match the stored [Check].
 // It wraps [store.ErrDamaged].
-var ErrSum = fmt.Errorf("%w: what was read is not what was stored", store.ErrDamaged)
+var ErrSum = fmt.Errorf("%w: the loaded state does not match its checksum", store.ErrDamaged)
 
 // A Check holds the hash of all retained updates after the preceding records have been applied. It
 // is valid only if loading began with the snapshot whose last part has the same Scan, because the

@@ -203,9 +203,9 @@ func (c Config) withDefaults() Config {
 // Errors that explain why a handshake failed. See [Links.Check].
 var (
 	// ErrCluster means that the peer has a different cluster name.
-	ErrCluster = errors.New("of another cluster")
+	ErrCluster = errors.New("the peer belongs to another cluster")
 	// ErrKey means that the two ends could not agree on a key, or that data failed authentication.
-	ErrKey = errors.New("not sealed with this cluster's key")
+	ErrKey = errors.New("not encrypted with this cluster's key")
 	// ErrCertificate means that one end has no certificate that the other end accepts.
 	ErrCertificate = errors.New("the certificate is refused")
 )

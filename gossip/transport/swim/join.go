@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,7 +167,7 @@ func (j *joiner) explainFailure(ctx context.Context, a netip.AddrPort, err error
 	case errors.Is(err, stream.ErrCertificate):
 		return err.Error(), true
 	case errors.Is(err, stream.ErrCluster):
-		return "the seed is a member " + err.Error(), true
+		return strings.Replace(err.Error(), stream.ErrCluster.Error(), "the seed is a member of another cluster", 1), true
 	}
 	return "the seed does not appear to be a scuttlebutt node: " + err.Error(), false
 }
