@@ -1,0 +1,69 @@
+// Package wording rewrites the library's messages for the daemon's operator, who sets flags rather
+// than the fields of Go structs.
+package wording
+
+import (
+	"regexp"
+	"strings"
+)
+
+// terms holds pairs of the library's words and the daemon's. Where two start at the same place in a
+// message, the first applies.
+var terms = []string{
+	"Config.Advertise", "-advertise",
+	"Config.Bind", "-bind",
+	"Config.Cluster", "-cluster",
+	"Config.Detector", "-detector",
+	"Config.Dir", "-data",
+	"Config.Flow", "-flow",
+	"Config.JoinTimeout", "-join-timeout",
+	"Config.Join", "-join",
+	"Config.Keys", "-key or -key-file",
+	"Config.Name", "-name",
+	"Config.Refill", "-refill",
+	"Config.RemoveAfter", "-remove-after",
+	"Config.ReportInterval", "-report-interval",
+	"Config.Sync", "-sync",
+	"Config.TLS", "-tls-cert",
+	"Config.Zone", "-zone",
+	"swim: Advertise:", "-advertise:",
+	"swim: Bind:", "-bind:",
+	"swim: Keys:", "-key or -key-file:",
+	"so Advertise must", "so -advertise must",
+	"raise MaxBytes", "raise -max-bytes",
+	"raise MaxKeys", "raise -max-keys",
+	"use the original names or another directory", "use the original -name and -cluster, or another -data",
+	"node is closed: its transport stopped", "gossip stopped",
+
+	// These limits have no flags.
+	"Config.MaxLinks", "the limit on links",
+	"than MaxStream: raise MaxStream to match the other nodes", "than the limit",
+	"than MaxUpdate", "than the limit",
+}
+
+var (
+	replacer = strings.NewReplacer(terms...)
+	quoted   = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+	packages = regexp.MustCompile(`(^|[:;] |\n)((gossip: start|gossip: TLS|gossip|engine|model|swim|stream|transport|wire|store|disk): )+`)
+)
+
+// Message returns a message of the library with flags in place of Go names.
+func Message(text string) string { return outsideQuotes(text, replacer.Replace) }
+
+// Error returns the text of an error as [Message] does, but without the names of the packages that
+// the error has passed through, so that the cause comes first.
+func Error(err error) string {
+	return outsideQuotes(err.Error(), func(s string) string { return packages.ReplaceAllString(replacer.Replace(s), "$1") })
+}
+
+// outsideQuotes applies f to the parts of text that are not quoted. Quotes hold the user's input.
+func outsideQuotes(text string, f func(string) string) string {
+	var b strings.Builder
+	done := 0
+	for _, span := range quoted.FindAllStringIndex(text, -1) {
+		b.WriteString(f(text[done:span[0]]))
+		b.WriteString(text[span[0]:span[1]])
+		done = span[1]
+	}
+	return b.String() + f(text[done:])
+}
