@@ -33,7 +33,7 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	out := newStreamWriter(ctx, w)
 	defer out.close()
 	if err := h.node.Backup(ctx, chunkWriter{out}); err != nil {
-		h.log.Warn("backup was interrupted", "err", err)
+		h.log.Warn("backup was interrupted", "error", err)
 		panic(http.ErrAbortHandler)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
@@ -103,9 +104,9 @@ func (h *handler) awaitTokens(w http.ResponseWriter, r *http.Request) bool {
 	case err == nil:
 		return true
 	case errors.Is(err, gossip.ErrToken):
-		api.WriteError(w, http.StatusBadRequest, api.TokenHeader+": "+err.Error())
+		api.WriteError(w, http.StatusBadRequest, api.TokenHeader+": "+wording.Error(err))
 	case errors.Is(err, gossip.ErrLost):
-		api.WriteError(w, http.StatusPreconditionFailed, api.TokenHeader+": "+err.Error())
+		api.WriteError(w, http.StatusPreconditionFailed, api.TokenHeader+": "+wording.Error(err))
 	case errors.Is(err, gossip.ErrClosed):
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	default:
@@ -144,7 +145,7 @@ func (h *handler) confirm(ctx context.Context, w http.ResponseWriter, copies gos
 	}
 	err := h.node.Confirm(ctx, copies)
 	if err != nil {
-		api.WriteError(w, http.StatusGatewayTimeout, "written, but not confirmed: "+err.Error())
+		api.WriteError(w, http.StatusGatewayTimeout, "written, but not confirmed: "+wording.Error(err))
 	}
 	return err == nil
 }

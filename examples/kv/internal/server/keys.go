@@ -18,6 +18,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -178,16 +179,16 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, tag string, f fu
 	case errors.Is(err, errCondition):
 		api.WriteError(w, http.StatusPreconditionFailed, err.Error())
 	case errors.Is(err, gossip.ErrClock):
-		h.clockLog.Do(func() { h.log.Warn("rejecting writes because the clock is too far ahead", "err", err) })
+		h.clockLog.Do(func() { h.log.Warn("rejecting writes because the clock is too far ahead", "error", err) })
 		writeUnavailable(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
 	case errors.Is(err, gossip.ErrTooLarge):
 		api.WriteError(w, http.StatusRequestEntityTooLarge, "the key and value together exceed the maximum update size")
 	case errors.Is(err, gossip.ErrQuota):
-		api.WriteError(w, http.StatusInsufficientStorage, err.Error()+"; delete keys, or raise -max-keys or -max-bytes")
+		api.WriteError(w, http.StatusInsufficientStorage, wording.Error(err))
 	case errors.Is(err, gossip.ErrStore):
-		writeUnavailable(w, writeRetry, err.Error())
+		writeUnavailable(w, writeRetry, wording.Error(err))
 	case errors.Is(err, gossip.ErrNotDurable):
-		api.WriteError(w, http.StatusInternalServerError, "written, but a crash of this daemon may lose it: "+err.Error())
+		api.WriteError(w, http.StatusInternalServerError, "written, but a crash of this daemon may lose it: "+wording.Error(err))
 	case errors.Is(err, gossip.ErrClosed):
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	case errors.Is(err, gossip.ErrJoining):
@@ -197,7 +198,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, tag string, f fu
 	case ctx.Err() != nil:
 		api.WriteError(w, http.StatusServiceUnavailable, "the request was canceled or timed out")
 	default:
-		api.WriteError(w, http.StatusInternalServerError, err.Error())
+		api.WriteError(w, http.StatusInternalServerError, wording.Error(err))
 	}
 }
 

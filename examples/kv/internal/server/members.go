@@ -10,6 +10,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -38,7 +39,7 @@ func (h *handler) join(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	switch count, err := h.node.Join(ctx, addrs...); {
 	case errors.Is(err, gossip.ErrNameTaken):
-		api.WriteError(w, http.StatusConflict, err.Error())
+		api.WriteError(w, http.StatusConflict, wording.Error(err))
 	case err == nil || count > 0: // if catching up takes too long, it continues in the background
 		h.log.Info("joined at a client's request", "addrs", addrs, "responded", count, "client", r.RemoteAddr)
 		w.Header().Set("Content-Type", "application/json")
@@ -46,11 +47,11 @@ func (h *handler) join(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, gossip.ErrClosed), h.shutdown.Err() != nil:
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	case errors.Is(err, gossip.ErrNotJoined):
-		api.WriteError(w, http.StatusBadGateway, err.Error())
+		api.WriteError(w, http.StatusBadGateway, wording.Error(err))
 	case ctx.Err() != nil:
 		api.WriteError(w, http.StatusBadGateway, fmt.Sprintf("no address responded within %v", h.writeTimeout))
 	default: // an address is malformed
-		api.WriteError(w, http.StatusBadRequest, err.Error())
+		api.WriteError(w, http.StatusBadRequest, "addr: "+strings.TrimPrefix(wording.Error(err), "join: "))
 	}
 }
 
@@ -66,6 +67,6 @@ func (h *handler) retire(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, gossip.ErrClosed):
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	default:
-		api.WriteError(w, http.StatusInternalServerError, err.Error())
+		api.WriteError(w, http.StatusInternalServerError, wording.Error(err))
 	}
 }

@@ -70,7 +70,7 @@ func (iw *inputWarner) checkEncoding(r *http.Request, route string) {
 func (iw *inputWarner) warn(r *http.Request, w warning) {
 	w.route, w.name = fmt.Sprintf("%.64s", w.route), fmt.Sprintf("%.64s", w.name)
 	if iw.admit(w) {
-		iw.log.Warn(w.message, "name", w.name, "route", w.route, "client", r.RemoteAddr)
+		iw.log.Warn(w.message, "input", w.name, "route", w.route, "client", r.RemoteAddr)
 	}
 }
 
