@@ -202,7 +202,11 @@ func (n *Node) setPeers(changes []roster.Change, details []transport.Member, ali
 		n.linker.Link(neighbors)
 	}
 	for _, c := range changes {
-		n.log.Info("peer", "peer", c.Name, "state", peerStates[c.State])
+		state := peerStates[c.State]
+		if c.Left {
+			state = transport.Left.String()
+		}
+		n.log.Info("peer", "peer", c.Name, "state", state)
 	}
 }
 

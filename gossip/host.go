@@ -202,7 +202,7 @@ func (h *host) Undecodable(u *model.Update, err error) {
 	n := h.node
 	n.undecodable.Add(1)
 	n.logs.Limited("undecodable "+h.space, slog.LevelWarn, "cannot decode a value: the writer uses a different value type for this space",
-		"space", h.space, "writer", u.Replica, "error", err)
+		"space", h.space, "author", u.Replica.Node, "error", err)
 }
 
 // Self implements model.SelfHost.

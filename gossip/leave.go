@@ -202,7 +202,7 @@ func (n *Node) stopAfterFailure() {
 	cause := transportFailure(n.transport)
 	handed, left := n.handOffReplaced(cause)
 	if first, _ := n.stop(canceled(), cause); first {
-		n.log.Error("node stopped", "error", n.Err(), "keys handed over", handed, "keys that only it may have", left)
+		n.log.Error("node stopped; keys_at_risk counts the keys that only it may have", "error", n.Err(), "keys_handed_off", handed, "keys_at_risk", left)
 	}
 }
 

@@ -122,7 +122,7 @@ func (d *directory) load(name string) error {
 			return err
 		}
 		if err != nil || info.Size() < ref.fileLen() {
-			d.log.Warn("blob: a copy is missing or truncated", "blob", ref)
+			d.log.Warn("blob: a copy is missing or truncated", "blob", ref.String())
 			return os.Remove(d.name(ref, completeSuffix))
 		}
 		d.add(ref).condition.complete.Store(true)
@@ -225,7 +225,7 @@ func (d *directory) removeUnused(l listing) bool {
 func (d *directory) erase(ref Ref) bool {
 	for _, suffix := range []string{completeSuffix, dataSuffix} {
 		if err := os.Remove(d.name(ref, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			d.log.Warn("blob: cannot delete a copy", "blob", ref, "error", err)
+			d.log.Warn("blob: cannot delete a copy", "blob", ref.String(), "error", err)
 			return false
 		}
 		d.copies[ref].condition.complete.Store(false)

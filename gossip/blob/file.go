@@ -184,8 +184,8 @@ func (f *file) demote() {
 	if !f.condition.complete.Swap(false) {
 		return
 	}
-	f.dir.log.Warn("blob: a copy is damaged, and no longer counts as complete", "blob", f.ref)
+	f.dir.log.Warn("blob: a copy is damaged, and no longer counts as complete", "blob", f.ref.String())
 	if err := os.Remove(f.dir.name(f.ref, completeSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.dir.log.Warn("blob: cannot record that a copy is damaged", "blob", f.ref, "error", err)
+		f.dir.log.Warn("blob: cannot record that a copy is damaged", "blob", f.ref.String(), "error", err)
 	}
 }

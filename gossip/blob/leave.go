@@ -49,7 +49,7 @@ func (s *Store) handOff(ctx context.Context) (err error) {
 				done[l.ref] = true
 				err = cmp.Or(err, fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed))
 			case got < pin.Copies:
-				s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "name", pin.name, "blob", l.ref, "missing", pin.Copies-got, "error", failed)
+				s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "pin", pin.name, "blob", l.ref.String(), "missing", pin.Copies-got, "error", failed)
 				fallthrough
 			default:
 				done[l.ref] = true

@@ -47,9 +47,9 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (short map[Ref]i
 		switch got, failed := s.addCopies(ctx, pin, !l.complete, rest, want); {
 		case got == want:
 			delete(short, l.ref)
-			s.cfg.Logger.Info("blob: restored the number of copies", "name", pin.name, "blob", l.ref, "copies", pin.Copies)
+			s.cfg.Logger.Info("blob: restored the number of copies", "pin", pin.name, "blob", l.ref.String(), "copies", pin.Copies)
 		case before[l.ref] == 1 && ctx.Err() == nil:
-			s.cfg.Logger.Warn("blob: too few copies", "name", pin.name, "blob", l.ref, "missing", want-got, "error", failed)
+			s.cfg.Logger.Warn("blob: too few copies", "pin", pin.name, "blob", l.ref.String(), "missing", want-got, "error", failed)
 		}
 	}
 	return short

@@ -38,7 +38,7 @@ func (m *Monitor) checkCollection() {
 	}
 	_, reasons := m.core.Engine.Stable()
 	m.log.Logger().Warn("collection of deleted keys is blocked", // only queues the line
-		"waiting_for", awaited[:min(len(awaited), maxStallLogged)], "nodes", len(awaited),
+		"waiting_for", awaited[:min(len(awaited), maxStallLogged)], "count", len(awaited),
 		"reasons", reasons[:min(len(reasons), maxStallLogged)])
 }
 

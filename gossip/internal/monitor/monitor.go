@@ -164,7 +164,7 @@ func (m *Monitor) logCatchUp(now time.Time, c engine.CatchUp) {
 	case p.start.IsZero():
 		*p = catchUp{start: now, next: now.Add(progressAfter)}
 	case !now.Before(p.next):
-		m.log.Log(slog.LevelInfo, "catching up", "from", c.From, "have", c.Have, "of", c.Want)
+		m.log.Log(slog.LevelInfo, "catching up", "peer", c.From, "have", c.Have, "want", c.Want)
 		p.next, p.logged = now.Add(progressRepeat), true
 	}
 }
@@ -180,7 +180,7 @@ func (m *Monitor) CheckConflicts() {
 	for _, s := range m.core.Engine.Spaces() {
 		if s.Conflict != "" && !m.conflicting[s.Space] {
 			m.conflicting[s.Space] = true
-			m.log.Logger().Error("model type conflict: the space's contents are undefined until all nodes attach the same type", "space", s.Space, "here", s.Type, "elsewhere", s.Conflict)
+			m.log.Logger().Error("model type conflict: the space's contents are undefined until all nodes attach the same type", "space", s.Space, "model", s.Type, "peer_model", s.Conflict)
 		}
 	}
 }

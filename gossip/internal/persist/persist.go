@@ -150,7 +150,7 @@ func SetAside(dir string, log *slog.Logger, damage error) error {
 	if err != nil {
 		return fmt.Errorf("gossip: Config.Refill: cannot move the damaged files aside: %w; the damage is: %w", err, damage)
 	}
-	log.Error("the store is damaged: moved its files aside, and will fetch the state from other nodes", "kept", to, "error", damage)
+	log.Error("the store is damaged: moved its files aside, and will fetch the state from other nodes", "moved_to", to, "error", damage)
 	return nil
 }
 

@@ -90,6 +90,7 @@ type peer struct {
 type Change struct {
 	Name  string
 	State engine.PeerState
+	Left  bool // the peer was removed because it left, not because it stayed failed
 }
 
 // New returns an empty roster that removes a peer once it has been failed for removeAfter.
@@ -109,7 +110,7 @@ func (r *Roster) Update(now time.Time, changed []transport.Member) (changes []Ch
 	observe := func(p *peer, s transport.State) {
 		if state := p.observe(now, s, r.removeAfter); state != p.state {
 			r.setState(p, state)
-			changes = append(changes, Change{p.name, state})
+			changes = append(changes, Change{p.name, state, s == transport.Left})
 		}
 	}
 	for _, m := range changed {

@@ -120,10 +120,10 @@ func TestStandings(t *testing.T) {
 			want   model.Standing
 			first  bool
 		}{
-			{Change{"z", engine.PeerAlive}, model.Present, true},
-			{Change{"a", engine.PeerAlive}, model.Present, false},
-			{Change{"a", engine.PeerFailed}, model.Absent, true},
-			{Change{"a", engine.PeerRemoved}, model.Removed, true},
+			{Change{Name: "z", State: engine.PeerAlive}, model.Present, true},
+			{Change{Name: "a", State: engine.PeerAlive}, model.Present, false},
+			{Change{Name: "a", State: engine.PeerFailed}, model.Absent, true},
+			{Change{Name: "a", State: engine.PeerRemoved}, model.Removed, true},
 		} {
 			s.Set(tt.change)
 			if got := s.Of(tt.change.Name, 0); got != tt.want || s.IsFirst() != tt.first {

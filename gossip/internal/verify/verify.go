@@ -104,7 +104,7 @@ func (v *Verifier) recordRefusal(peer string, u *model.Update, err error) {
 		reason, err = Unsigned, fmt.Errorf("%w: %s", err, unsignedHint(peer, u.Replica.Node))
 	}
 	v.count(Refusal{peer, reason})
-	v.log.Limited("update "+reason, slog.LevelWarn, "update refused", "reason", reason, "from", peer, "author", u.Replica.Node, "space", u.Space, "error", err)
+	v.log.Limited("update "+reason, slog.LevelWarn, "update refused", "reason", reason, "peer", peer, "author", u.Replica.Node, "space", u.Space, "error", err)
 }
 
 // unsignedHint returns the likely cause, and the remedy, when a peer sends an author's unsigned update.

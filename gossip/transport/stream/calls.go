@@ -118,7 +118,7 @@ func (l *Links) ServeCall(raw net.Conn) {
 	l.conns[raw] = 0
 	pending, evicted := l.calls.addPending(raw)
 	if evicted != nil {
-		l.reject(evictedConns, slog.LevelWarn, "stream: too many pending handshakes of calls: closing the oldest connection", "addr", evicted.RemoteAddr())
+		l.reject(evictedConns, slog.LevelWarn, "stream: too many pending handshakes of calls: closing the oldest connection", "addr", fmt.Sprint(evicted.RemoteAddr()))
 		_ = evicted.Close()
 	}
 	l.wg.Go(func() {

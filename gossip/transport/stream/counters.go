@@ -92,7 +92,7 @@ func classify(err error) (counter, slog.Level) {
 // reportError counts and logs why a connection was rejected or broke.
 func (l *Links) reportError(err error, msg string, args ...any) {
 	reason, level := classify(err)
-	args = append(args, "err", err)
+	args = append(args, "error", err)
 	if reason == notCounted {
 		l.logs.Limited("ended", level, msg, args...)
 		return

@@ -41,7 +41,7 @@ func (l *Links) dial(k *link) {
 		k.retry = time.Now().Add(k.backoff/2 + rand.N(k.backoff+1))
 		if l.ctx.Err() == nil {
 			l.count.inc(dialsFailed)
-			l.logs.Log(slog.LevelDebug, "stream: dial failed", "peer", k.peer, "err", err)
+			l.logs.Log(slog.LevelDebug, "stream: dial failed", "peer", k.peer, "error", err)
 		}
 	}
 	k.wakeWriter()
@@ -126,7 +126,7 @@ func (l *Links) evictPending() {
 	if oldest == nil {
 		return
 	}
-	l.reject(evictedConns, slog.LevelWarn, "stream: too many pending handshakes: closing the oldest connection", "addr", oldest.RemoteAddr())
+	l.reject(evictedConns, slog.LevelWarn, "stream: too many pending handshakes: closing the oldest connection", "addr", fmt.Sprint(oldest.RemoteAddr()))
 	l.conns[oldest] = 0
 	l.pending--
 	_ = oldest.Close()
@@ -135,7 +135,7 @@ func (l *Links) evictPending() {
 // failHandshake reports a failed handshake and closes its connection.
 func (l *Links) failHandshake(raw net.Conn, err error) {
 	if l.ctx.Err() == nil {
-		l.reportError(err, "stream: connection refused", "addr", raw.RemoteAddr())
+		l.reportError(err, "stream: connection refused", "addr", fmt.Sprint(raw.RemoteAddr()))
 	}
 	l.untrack(raw)
 }
@@ -304,7 +304,7 @@ func (l *Links) revoke(c *conn, reason error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if k := l.links[c.peer]; k != nil && k.conn == c && !l.closed {
-		l.logs.Limited("revoked", slog.LevelInfo, "stream: closing a link whose credentials are no longer valid", "peer", c.peer, "err", reason)
+		l.logs.Limited("revoked", slog.LevelInfo, "stream: closing a link whose credentials are no longer valid", "peer", c.peer, "error", reason)
 		l.retireConn(k)
 		l.forget(k)
 	}

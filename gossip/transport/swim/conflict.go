@@ -82,7 +82,7 @@ func (c *conflicts) observeOther(n mlwire.News) {
 		c.supersede(cl)
 		return
 	case n.IsLive():
-		c.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: this node's name is claimed by another process", "addr", n.Addr)
+		c.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: this node's name is claimed by another process", "addr", n.Addr.String())
 	}
 	select {
 	case c.claims <- cl:
@@ -140,7 +140,7 @@ func (c *conflicts) mustYield(cl claim) bool {
 		c.recordReplacement(meta.Contact{Addr: addr, Incarnation: other.incarnation})
 		return true
 	case answered:
-		c.log.Info("swim: another process has this node's name", "addr", addr)
+		c.log.Info("swim: another process has this node's name", "addr", addr.String())
 		c.supersede(cl)
 		_ = c.pushPull(addr.String()) // lets the other process discover the conflict, so that it yields
 		return false
@@ -150,7 +150,7 @@ func (c *conflicts) mustYield(cl claim) bool {
 		return c.isUsurped(cl)
 	}
 	c.standings.recordSilent(meta.Incarnation(cl.news.Meta))
-	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr)
+	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr.String())
 	c.supersede(cl)
 	if cl.news.IsLive() {
 		c.announce(cl.news)

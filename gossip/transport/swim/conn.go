@@ -2,6 +2,7 @@ package swim
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -146,7 +147,7 @@ func (t *connTable) evict() {
 			oldest = c
 		}
 	}
-	t.count.Reject(stats.EvictedConns, "swim: too many incoming connections: closing the oldest", "from", oldest.RemoteAddr())
+	t.count.Reject(stats.EvictedConns, "swim: too many incoming connections: closing the oldest", "addr", fmt.Sprint(oldest.RemoteAddr()))
 	_ = oldest.Conn.Close()
 	delete(t.open, oldest)
 	t.exempt(oldest)
@@ -181,7 +182,7 @@ func (t *connTable) reserve(c *conn, n int) error {
 	if largest == c {
 		return errBuffered
 	}
-	t.count.Reject(stats.EvictedConns, "swim: refused incoming traffic", "from", largest.RemoteAddr(), "err", errBuffered)
+	t.count.Reject(stats.EvictedConns, "swim: refused incoming traffic", "addr", fmt.Sprint(largest.RemoteAddr()), "error", errBuffered)
 	_ = largest.Conn.Close()
 	return nil
 }

@@ -65,7 +65,7 @@ func (o *outbox) run(stop <-chan struct{}) {
 		select {
 		case d := <-o.datagrams:
 			if err := o.list.Load().SendBestEffort(&d.node, frameDatagram(d.msg)); err != nil {
-				o.count.RejectAt(slog.LevelDebug, stats.DropSendFailed, "swim: a datagram could not be sent", "peer", d.node.Name, "err", err)
+				o.count.RejectAt(slog.LevelDebug, stats.DropSendFailed, "swim: a datagram could not be sent", "peer", d.node.Name, "error", err)
 				continue
 			}
 			o.count.Inc(stats.DatagramsOut)

@@ -83,7 +83,7 @@ func (x *exchange) receive() error {
 	if err != nil {
 		switch {
 		case x.dialed && errors.Is(err, os.ErrDeadlineExceeded): // the peer is slow or suspended, which probes reveal
-			x.s.count.RejectAt(slog.LevelDebug, stats.RejectStalled, "swim: a peer did not answer in time", "addr", x.RemoteAddr())
+			x.s.count.RejectAt(slog.LevelDebug, stats.RejectStalled, "swim: a peer did not answer in time", "addr", fmt.Sprint(x.RemoteAddr()))
 		case x.tls == nil || in.Started() || !isHangup(err): // otherwise the peer only wanted a session, or gave up
 			x.s.reject(x.RemoteAddr(), err)
 		}

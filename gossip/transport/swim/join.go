@@ -319,7 +319,7 @@ func (j *joiner) pushPull(addr string) error {
 	_, err := j.list.Load().Join([]string{addr})
 	if err != nil && !mlwire.IsSelf(err) {
 		j.count.Inc(stats.JoinsFailed)
-		j.log.Debug("swim: join failed", "addr", addr, "err", err)
+		j.log.Debug("swim: join failed", "addr", addr, "error", err)
 	}
 	return err
 }

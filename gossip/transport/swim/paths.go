@@ -384,6 +384,6 @@ func (w *pathWarnings) lacksUDP(name string, peers int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.reminder.IsDue(time.Now()) {
-		w.log.Warn("swim: a peer answers over TCP but not over UDP: using TCP instead; a firewall may be dropping UDP", "peer", name, "peers", peers)
+		w.log.Warn("swim: a peer answers over TCP but not over UDP: using TCP instead; a firewall may be dropping UDP", "peer", name, "count", peers)
 	}
 }

@@ -37,7 +37,7 @@ func (s *screen) judge(n mlwire.News) roster.Verdict {
 	case n.Name != s.name:
 		v := s.roster.Judge(n)
 		if v.Rival {
-			s.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: a name is claimed at two addresses", "name", n.Name, "addr", n.Addr)
+			s.count.RejectAt(slog.LevelDebug, stats.NameConflicts, "swim: a name is claimed at two addresses", "peer", n.Name, "addr", n.Addr.String())
 		}
 		return v
 	case !n.Accusation && meta.IDOf(n.Meta) != s.incarnation:

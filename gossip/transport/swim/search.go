@@ -276,7 +276,7 @@ func (s *search) lookUp(n *seedName) (texts []string, addrs []*seedAddr, err err
 	}
 	if err != nil {
 		s.env.count.Inc(stats.JoinsFailed)
-		s.env.log.Debug("swim: cannot resolve seed", "seed", n.text, "err", err)
+		s.env.log.Debug("swim: cannot resolve seed", "seed", n.text, "error", err)
 	}
 	for _, a := range found {
 		addrs = append(addrs, &seedAddr{addr: a, own: s.env.isOwn(a)})

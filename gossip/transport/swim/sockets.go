@@ -239,7 +239,7 @@ func (s *sockets) dispatch(c *conn, serve, serveCall func(net.Conn)) {
 	first, err := c.peek()
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.count.RejectAt(slog.LevelDebug, stats.RejectStalled, "swim: closed an incoming connection that sent no data", "from", c.RemoteAddr())
+		s.count.RejectAt(slog.LevelDebug, stats.RejectStalled, "swim: closed an incoming connection that sent no data", "addr", fmt.Sprint(c.RemoteAddr()))
 		_ = c.Close()
 	case err != nil:
 		_ = c.Close()
@@ -480,5 +480,5 @@ func (s *sockets) reject(from net.Addr, err error) {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
 		level = slog.LevelDebug // the peer has probably stopped
 	}
-	s.count.RejectAt(level, reason, "swim: refused incoming traffic", "from", from, "err", err)
+	s.count.RejectAt(level, reason, "swim: refused incoming traffic", "addr", fmt.Sprint(from), "error", err)
 }

@@ -421,7 +421,7 @@ func (t *Transport) Close(ctx context.Context) error {
 
 // fail stops the transport because of an error, which Err then returns.
 func (t *Transport) fail(err error) {
-	t.log.Info("swim: stopping", "err", err)
+	t.log.Info("swim: stopping", "error", err)
 	go t.stop(doneContext(), err) // Close waits for it through t.done
 }
 

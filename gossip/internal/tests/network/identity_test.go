@@ -188,7 +188,7 @@ func testReplaced(t *testing.T, protect func(*swim.Config)) {
 	isolated.Store("")
 	awaitNameTaken(t, old)
 	testutil.Eventually(t, "the old x logs that it stopped", log.Has("node stopped"))
-	if got, want := log.Lines("node stopped")[0], `"keys handed over"=3 "keys that only it may have"=0`; !strings.Contains(got, want) {
+	if got, want := log.Lines("node stopped")[0], `keys_handed_off=3 keys_at_risk=0`; !strings.Contains(got, want) {
 		t.Errorf("logged %q, want %q", got, want)
 	}
 	if !old.Has("alone", "alone")() {

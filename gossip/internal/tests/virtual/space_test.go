@@ -257,7 +257,7 @@ func TestUndecodable(t *testing.T) {
 			t.Errorf("scuttlebutt_undecodable_total = %v, want 1", n)
 		}
 		b.Close() // flushes the log
-		if l := log.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "writer=a") {
+		if l := log.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "author=a") {
 			t.Errorf("want one line that names the space and the writer, got:\n%s", l)
 		}
 	})

@@ -93,7 +93,7 @@ func (o *Monitor) Inspect(c *tls.Config) {
 		now = c.Time()
 	}
 	if err := verifyOwn(c, o.node, now); err != nil && o.isDue(string(c.Certificates[0].Certificate[0])) {
-		o.log.Log(slog.LevelWarn, "swim: other nodes refuse this node's certificate", "err", err)
+		o.log.Log(slog.LevelWarn, "swim: other nodes refuse this node's certificate", "error", err)
 	}
 }
 

@@ -178,7 +178,7 @@ func (t *Sessions) connect(to meta.Contact) bool {
 		for again := true; again; {
 			err := t.cfg.Dial(t.ctx, to)
 			if err != nil && t.ctx.Err() == nil {
-				t.count.Log.Limited("session", slog.LevelDebug, "swim: cannot establish a session", "err", err)
+				t.count.Log.Limited("session", slog.LevelDebug, "swim: cannot establish a session", "error", err)
 			}
 			if !t.flush(to.Addr) || err != nil {
 				select {
@@ -318,7 +318,7 @@ func (t *Sessions) applyResult(s *Session, err error) {
 	}
 	t.remove(s.contact.Addr, func(other *Session) bool { return other == s })
 	if t.usable(s.contact) == nil && t.connect(s.contact) {
-		t.count.Log.Limited("revoked", slog.LevelInfo, "swim: ended a session whose certificate is no longer valid", "addr", s.contact.Addr, "err", err)
+		t.count.Log.Limited("revoked", slog.LevelInfo, "swim: ended a session whose certificate is no longer valid", "addr", s.contact.Addr.String(), "error", err)
 	}
 }
 
