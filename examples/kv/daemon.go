@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,7 +51,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	if o.keyFile != "" {
 		var err error
 		if o.keys, err = readKeys(o.keyFile, log); err != nil {
-			return nil, fmt.Errorf("-key-file: %w", err)
+			return nil, invalid(fmt.Errorf("-key-file: %w", err))
 		}
 		reloader = &keyReloader{name: o.keyFile, log: log}
 		reload["key-file"] = reloader.reload
@@ -62,7 +63,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	}
 	policy, err := access.Open(o.access, clientCAs(gossipTLS), log)
 	if err != nil {
-		return nil, err
+		return nil, invalid(err)
 	}
 	if policy != nil {
 		reload["access"] = policy.Reload
@@ -119,16 +120,23 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 // startNode restores and loads the store, starts the node, and attaches the keys. With a large
 // store, it can take a long time.
 func startNode(ctx context.Context, o options, cfg gossip.Config) (*gossip.Node, *model.Map[[]byte], error) {
+	settings := cfg
+	settings.TLS = nil // a rejected certificate is worth retrying: it may be renewed, or the clock set
+	if err := settings.Validate(); err != nil {
+		return nil, nil, invalid(err)
+	}
 	if o.restore != "" {
 		if err := restore(ctx, cfg, o.restore); err != nil {
 			return nil, nil, err
 		}
 	}
 	node, err := gossip.Start(ctx, cfg)
-	if errors.Is(err, gossip.ErrDamaged) {
-		err = fmt.Errorf("%w: start with -refill to set the damaged files aside and fetch the keys from other daemons", err)
-	}
-	if err != nil {
+	switch op, isNet := errors.AsType[*net.OpError](err); {
+	case errors.Is(err, gossip.ErrOwner):
+		return nil, nil, invalid(err)
+	case isNet && op.Op == "listen":
+		return nil, nil, fmt.Errorf("-bind: %w", err)
+	case err != nil:
 		return nil, nil, err
 	}
 	keys := new(model.Map[[]byte])
@@ -139,21 +147,29 @@ func startNode(ctx context.Context, o options, cfg gossip.Config) (*gossip.Node,
 }
 
 // serve serves requests until ctx is done or the daemon fails. It stops the server before it leaves
-// the cluster, so that the handoff includes the writes of requests in flight.
+// the cluster, so that the handoff includes the writes of requests in flight. When it returns, the
+// node's store is closed and its log is flushed.
 func (d *daemon) serve(ctx context.Context) error {
+	// A node that has stopped by itself still needs Close, which Leave then skips. Its result would
+	// only repeat the cause.
+	defer func() { _ = d.node.Close() }()
 	select {
 	case err := <-d.served:
-		return errors.Join(fmt.Errorf("http: %w", err), d.leave())
+		_ = d.server.Shutdown() // the listener's error matters more
+		if lost := d.leave(); lost != nil {
+			return fmt.Errorf("-http: %w; %w", err, lost)
+		}
+		return fmt.Errorf("-http: %w", err)
 	case <-d.node.Done(): // the node stopped itself, for example because its name is taken
 		return cmp.Or(d.node.Err(), d.server.Shutdown()) // requests in flight can still report the cause
 	case <-ctx.Done():
 	}
-	d.log.Info("leaving", "name", d.node.Status().Self.Node)
+	d.log.Info("leaving", "node", d.node.Status().Self.Node)
 	if err := d.server.Shutdown(); err != nil {
-		d.log.Warn("shutdown timed out; in-flight requests were cut off", "err", err)
+		d.log.Warn("shutdown timed out; in-flight requests were cut off", "error", err)
 	}
 	if err := <-d.served; !errors.Is(err, http.ErrServerClosed) {
-		d.log.Warn("HTTP server stopped unexpectedly", "err", err)
+		d.log.Warn("HTTP server stopped unexpectedly", "error", err)
 	}
 	return d.leave()
 }
@@ -169,7 +185,7 @@ func (d *daemon) leave() error {
 	}
 	err := d.node.Leave(ctx)
 	if err != nil && !mayLoseKeys(err) {
-		d.log.Warn("could not leave the cluster gracefully", "err", err)
+		d.log.Warn("could not leave the cluster gracefully", "error", err)
 		return nil
 	}
 	return err
@@ -190,7 +206,7 @@ func restore(ctx context.Context, cfg gossip.Config, name string) error {
 	defer from.Close()
 	err = gossip.Restore(ctx, cfg, from)
 	if errors.Is(err, gossip.ErrExists) {
-		return fmt.Errorf("-restore: %s already contains data: omit -restore to keep using it, or set -data to an empty directory", cfg.Dir)
+		return invalid(fmt.Errorf("-restore: %s already contains data: omit -restore to keep using it, or set -data to an empty directory", cfg.Dir))
 	}
 	if err != nil {
 		return fmt.Errorf("-restore: %w", err)
@@ -206,7 +222,7 @@ func loadTLS(f flagutil.TLSFiles, reload map[string]func() error, log *slog.Logg
 	}
 	certs, err := gossip.TLSFiles{Cert: f.Cert, Key: f.Key, CA: f.CA, Logger: log}.Config()
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("%s: %w", tlsFlag(f, err), err)
 	}
 	httpTLS = &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := certs.GetConfigForClient(hello)
@@ -222,6 +238,19 @@ func loadTLS(f flagutil.TLSFiles, reload map[string]func() error, log *slog.Logg
 		return nil, httpTLS, nil
 	}
 	return certs, httpTLS, nil // the node reloads its own configuration
+}
+
+// tlsFlag returns the flag of the file that an error names.
+func tlsFlag(f flagutil.TLSFiles, err error) string {
+	switch text := err.Error(); {
+	case strings.Contains(text, f.Cert):
+		return "-tls-cert"
+	case strings.Contains(text, f.Key):
+		return "-tls-key"
+	case f.CA != "" && strings.Contains(text, f.CA):
+		return "-tls-ca"
+	}
+	return "-tls-cert"
 }
 
 // clientCAs returns a function that reports the current CAs of the configuration for gossip, which
@@ -310,7 +339,7 @@ func (d *daemon) reloadOn(ctx context.Context, hangups <-chan os.Signal) {
 			d.keyReloader.pending.Store(d.node)
 		}
 		if err := d.node.Reload(ctx); err != nil {
-			d.log.Error("received SIGHUP, but could not reload all files", "err", err)
+			d.log.Error("received SIGHUP, but could not reload all files", "error", err)
 		} else {
 			d.log.Info("received SIGHUP and reloaded all files")
 		}

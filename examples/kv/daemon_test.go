@@ -83,8 +83,8 @@ func TestCertRuleNeedsCA(t *testing.T) {
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	code := run(ctx, []string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-access", file}, &stdout, &stderr)
-	if code != 1 || !strings.Contains(stderr.String(), "line 2: a cert rule needs -tls-ca") {
-		t.Errorf("got exit %d, %q, %q; want 1 and an error about line 2", code, &stdout, &stderr)
+	if code != exitInvalid || !strings.Contains(stderr.String(), "line 2: a cert rule needs -tls-ca") {
+		t.Errorf("got exit %d, %q, %q; want 2 and an error about line 2", code, &stdout, &stderr)
 	}
 }
 

@@ -86,9 +86,9 @@ func TestErrorsNameVariables(t *testing.T) {
 		{"KV_KEY=secret KV_KEY_FILE=f", "", 2, "KV_KEY: cannot be combined with KV_KEY_FILE"},
 		{"KV_TLS_KEY=k", "", 2, "-tls-cert and KV_TLS_KEY: must be set together"},
 		{"KV_HTTP=http://me:secret@127.0.0.1:1", "", 2, "KV_HTTP: an address cannot contain"},
-		{"KV_LOG_FORMAT=json KV_DETECTOR=x", "", 2, `"level":"ERROR","msg":"exiting","err":"KV_DETECTOR: want`},
+		{"KV_LOG_FORMAT=json KV_DETECTOR=x", "", 2, `"level":"ERROR","msg":"exiting","error":"KV_DETECTOR: want`},
 		{"KV_HTTP=" + busy, "-bind 127.0.0.1:0", 1, "KV_HTTP: listen"},
-		{"KV_BIND=" + busy, "-http 127.0.0.1:0 -log-level error", 1, "(the environment sets KV_BIND)"},
+		{"KV_BIND=" + busy, "-http 127.0.0.1:0 -log-level error", 1, "KV_BIND: listen"},
 		{"KV_TIMEOUT=5", "get k", 2, `KV_TIMEOUT: invalid value "5"`},
 		{"KV_TIMEOUT=0s", "get k", 2, "KV_TIMEOUT: want more than 0"},
 	} {

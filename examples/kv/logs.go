@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 )
 
 // newLogger returns the daemon's logger, in the format of -log-format.
@@ -11,17 +13,22 @@ func (o *options) newLogger(w io.Writer) *slog.Logger {
 	if o.jsonLogs {
 		return jsonLogger(w, o.level)
 	}
-	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: o.level}))
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: o.level, ReplaceAttr: forOperator}))
 }
 
 func jsonLogger(w io.Writer, level slog.Level) *slog.Logger {
-	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: asInText}))
+	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: forOperator}))
 }
 
-// asInText makes durations, replica IDs, and similar values read as they do in a text log. Package
-// json would show their representation, such as a number of nanoseconds.
-func asInText(_ []string, a slog.Attr) slog.Attr {
-	if _, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
+// forOperator makes messages and errors name flags. It also formats durations, which JSON would
+// show as a number of nanoseconds.
+func forOperator(_ []string, a slog.Attr) slog.Attr {
+	switch err, isError := a.Value.Any().(error); {
+	case isError:
+		a.Value = slog.StringValue(wording.Error(err))
+	case a.Key == slog.MessageKey:
+		a.Value = slog.StringValue(wording.Message(a.Value.String()))
+	case a.Value.Kind() == slog.KindDuration:
 		a.Value = slog.StringValue(a.Value.String())
 	}
 	return a
@@ -40,7 +47,7 @@ func (o *options) printServing(stdout io.Writer, gossipAddr, httpAddr string) {
 // printFatal prints why the daemon exits.
 func (o *options) printFatal(stderr io.Writer, cause string) {
 	if o.jsonLogs {
-		jsonLogger(stderr, slog.LevelError).Error("exiting", "err", cause)
+		jsonLogger(stderr, slog.LevelError).Error("exiting", "error", cause)
 		return
 	}
 	fmt.Fprintf(stderr, "kv: %s\n", cause)

@@ -40,6 +40,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 )
 
 func main() {
@@ -62,7 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	if err != nil {
 		o.printFatal(stderr, err.Error()+" (kv -help lists the flags)")
-		return 2
+		return exitInvalid
 	}
 	if o.version {
 		fmt.Fprintln(stdout, version())
@@ -85,20 +86,21 @@ func runDaemon(ctx context.Context, o options, stdout, stderr io.Writer) int {
 	case ctx.Err() != nil && err != nil: // interrupted during startup
 		return 0
 	case err != nil:
-		cause := o.env.Rename(err.Error())
-		if cause == err.Error() && len(o.env) > 0 { // the library's errors mention no flags
-			cause += fmt.Sprintf(" (the environment sets %v)", o.env)
-		}
-		o.printFatal(stderr, cause)
-		return 1
+		return o.fail(stderr, err)
 	}
 	o.printServing(stdout, d.node.Status().Addr, d.listener.Addr().String())
 	go d.reloadOn(ctx, hangups)
 	if err := d.serve(ctx); err != nil {
-		o.printFatal(stderr, err.Error())
-		return 1
+		return o.fail(stderr, err)
 	}
 	return 0
+}
+
+// fail prints the error that ends the daemon, and returns the exit status.
+func (o *options) fail(stderr io.Writer, err error) int {
+	err = explainNameTaken(err, o.name)
+	o.printFatal(stderr, o.env.Rename(wording.Error(err)))
+	return exitStatus(err)
 }
 
 // isCommand reports whether name is the name of a command.

@@ -108,7 +108,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if err := errors.Join(err, os.WriteFile(file, whole[:len(whole)/2], 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	refused(dir + ": store: the backup is incomplete")
+	refused(dir + ": the backup is incomplete")
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Stat after a failed restore: %v, want no directory", err)
 	}

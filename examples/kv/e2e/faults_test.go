@@ -189,8 +189,8 @@ func TestReplacedWhileSuspended(t *testing.T) {
 	old.resume()
 	select {
 	case <-old.exited:
-		if code := old.cmd.ProcessState.ExitCode(); code != 1 {
-			t.Errorf("the old daemon exited with status %d, want 1", code)
+		if code := old.cmd.ProcessState.ExitCode(); code != 4 {
+			t.Errorf("the old daemon exited with status %d, want 4", code)
 		}
 	case <-replacement.exited:
 		t.Fatal("the new daemon exited, want the old one to")

@@ -43,10 +43,10 @@ func TestStartupErrors(t *testing.T) {
 		code int
 		want string // part of the line on stderr
 	}{
-		{"busy gossip port", append(free, "-bind", a.gossip), 1, a.gossip},
+		{"busy gossip port", append(free, "-bind", a.gossip), 1, "-bind: listen tcp4 " + a.gossip},
 		{"busy UDP port", append(free, "-bind", udp.LocalAddr().String()), 1, udp.LocalAddr().String()},
 		{"busy HTTP port", append(free, "-http", a.http), 1, a.http},
-		{"name taken", append(free, "-name", "a", "-join", a.gossip, "-log-level", "error+1"), 1, "name"},
+		{"name taken", append(free, "-name", "a", "-join", a.gossip, "-log-level", "error+1"), 4, "-name: another live node"},
 		{"unknown flag", []string{"-nonsense"}, 2, "nonsense"},
 		{"short key", []string{"-key", "00"}, 2, "-key"},
 		{"no key file", append(free, "-key-file", "/nowhere"), 1, "-key-file: open /nowhere"},
