@@ -15,8 +15,7 @@ import (
 
 // Backup writes a consistent snapshot of the node's state to w, for use with [Restore] or
 // [OpenBackup]. Reads, writes, and gossip continue while it runs, and the snapshot holds the state
-// as of just before Backup returns. Backup requires [Config.Dir]; for a node without it, use
-// [Node.Sync] with [SyncConfig.WriteOnly].
+// as of just before Backup returns. The node does not need a [Config.Dir].
 //
 // Backup first waits for [Node.Synced], so that a node that has not caught up cannot produce a
 // backup that only looks complete.
@@ -25,9 +24,6 @@ import (
 // w is so slow that more than 64 MiB of concurrent changes accumulate. The output is then
 // incomplete, and Restore rejects it.
 func (n *Node) Backup(ctx context.Context, w io.Writer) error {
-	if !n.store.OnDisk() {
-		return errors.New("gossip: backup: Config.Dir is not set; to back up an in-memory node, call Sync with SyncConfig.WriteOnly")
-	}
 	if err := n.core.Available(); err != nil {
 		return err
 	}

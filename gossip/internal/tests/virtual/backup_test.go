@@ -94,14 +94,24 @@ func TestRestoreInCluster(t *testing.T) {
 	})
 }
 
+// The backup of a node without a directory restores like any other.
+func TestBackupWithoutDir(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		bare := fixture.Start(t, memnet.New(memnet.Config{}), "bare")
+		bare.Set(t, "k", "v")
+		dir := t.TempDir()
+		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(fixture.Backup(t, bare))))
+		restored := fixture.Start(t, memnet.New(memnet.Config{}), "a", fixture.Dir(dir))
+		if got, _ := restored.Map.Get("k"); got != "v" {
+			t.Errorf("the restored node has k = %q, want v", got)
+		}
+	})
+}
+
 // A failed Backup or Restore reports the cause, and leaves nothing behind.
 func TestBackupRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		bare := fixture.Start(t, net, "bare")
-		if err := bare.Backup(t.Context(), new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), "Config.Dir") {
-			t.Errorf("Backup without a directory = %v, want an error that names Config.Dir", err)
-		}
 		a := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()))
 		a.Set(t, "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
