@@ -12,13 +12,15 @@ import (
 
 // Limits on requests.
 const (
-	MaxKey       = 1 << 10          // bytes, after percent-decoding
-	MaxValue     = 512 << 10        // bytes
-	WriteTimeout = 10 * time.Second // for a write to pass flow control and be confirmed
-	MaxPage      = 10_000           // keys per page of a listing
-	MaxJoin      = 64               // addresses in a request to join
-	MinTTL       = time.Millisecond
-	MaxTTL       = 10 * 365 * 24 * time.Hour
+	MaxKey        = 1 << 10          // bytes, after percent-decoding
+	MaxValue      = 512 << 10        // bytes
+	WriteTimeout  = 10 * time.Second // for a write to pass flow control and be confirmed
+	MaxPage       = 10_000           // keys per page of a listing
+	MaxBatch      = 1000             // keys in a request to import
+	MaxBatchBytes = 4 << 20          // of the body of that request
+	MaxJoin       = 64               // addresses in a request to join
+	MinTTL        = time.Millisecond
+	MaxTTL        = 10 * 365 * 24 * time.Hour
 )
 
 // The default address of the API, for both daemons and commands.
@@ -30,6 +32,15 @@ const (
 // TokenHeader carries the token of a write in the response to it. A later request with this header
 // sees that write on any daemon. It may list several tokens, separated by commas.
 const TokenHeader = "X-Write-Token"
+
+// Headers in the responses to an export and an import.
+const (
+	CountHeader   = "X-Count"   // number of keys in a page of an export
+	ExpiredHeader = "X-Expired" // number of entries that an import skipped because they had expired
+)
+
+// Written begins the error message for a write that was applied, but is not confirmed or not durable.
+const Written = "written, but "
 
 // Space is the name of the gossip space that holds the keys.
 const Space = "kv"

@@ -1,0 +1,142 @@
+package keyio_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+	"unicode/utf16"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
+)
+
+// readAll returns the entries of an input in the format of an export.
+func readAll(input string) (string, error) {
+	var out []byte
+	for e, err := range keyio.NewReader(iotest.HalfReader(strings.NewReader(input))).All() {
+		if err != nil {
+			return string(out), err
+		}
+		out = e.Append(out)
+	}
+	return string(out), nil
+}
+
+func toUTF16(s string, order binary.AppendByteOrder) string {
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(s)) {
+		b = order.AppendUint16(b, unit)
+	}
+	return string(b)
+}
+
+func TestFormatsAndEncodings(t *testing.T) {
+	const want = `{"key":"é😀}","text":"a\n"}` + "\n" + `{"key":"dir/","text":""}` + "\n"
+	for _, tt := range []struct{ input, want string }{
+		{"", ""},
+		{"[ ]\n", ""},
+		{want, want},
+		{want + "\ufeff" + want, want + want},
+		{`{"key":"\u00e9\ud83d\ude00}","value":"YQo="}` + "\n" + ` { "value" : "" , "key" : "dir\/" }` + "\n", want},
+		{"[\n\t{\n\t\t\"key\": \"é😀}\",\n\t\t\"flags\": 18446744073709551615,\n\t\t\"value\": \"YQo=\"\n\t},\n" +
+			`{"key":"dir/","flags":0,"value":null,"namespace":"default","partition":"default"}]` + "\n", want},
+	} {
+		crlf := strings.ReplaceAll(tt.input, "\n", "\r\n")
+		for _, text := range []string{tt.input, crlf, strings.TrimSpace(tt.input), "\n" + strings.ReplaceAll(tt.input, "\n", "\n \t\n")} {
+			for _, text := range []string{text, "\ufeff" + text} {
+				for _, input := range []string{text, toUTF16(text, binary.LittleEndian), toUTF16(text, binary.BigEndian)} {
+					if got, err := readAll(input); err != nil || got != tt.want {
+						t.Errorf("read %q = %q, %v; want %q", input, got, err, tt.want)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestBadInput(t *testing.T) {
+	const good = `{"key":"k","text":"v"}`
+	check := func(input, want string) {
+		t.Helper()
+		got, err := readAll(input)
+		if got != good+"\n" || err == nil || !strings.HasPrefix(err.Error(), "line 3: ") || !strings.Contains(err.Error(), want) {
+			t.Errorf("read %.100q = %.100q, %v; want one entry, and an error for line 3 with %q", input, got, err, want)
+		}
+	}
+	for line, want := range map[string]string{
+		`k v`:                                    "want a JSON object",
+		`{"key":"k","text":"v"`:                  "invalid JSON",
+		good + good:                              "invalid JSON",
+		`{"key":"k"}`:                            "-values",
+		`{"text":"v"}`:                           `"key" is missing`,
+		`{"Key":"k","text":"v"}`:                 `unknown field "Key"`,
+		`{"key":"k","text":"v","flags":1}`:       `unknown field "flags"`,
+		`{"key":"k","key":"l","text":"v"}`:       "twice",
+		`{"key":"k","text":"v","value":""}`:      "both",
+		`{"key":"k","text":1}`:                   "want a string",
+		`{"key":"k","value":null}`:               "want a string",
+		`{"key":"k","value":"hello"}`:            `put plain text in "text"`,
+		`{"key":"","text":"v"}`:                  "got 0",
+		`{"key":"k","text":"\ud800"}`:            "surrogate",
+		`{"key":"\udc00\ud800","text":""}`:       "surrogate",
+		"{\"key\":\"k\",\"text\":\"\xff\"}":      "invalid UTF-8",
+		`{"key":"\ufffd","value":""}`:            "U+FFFD",
+		`{"key":"k","text":"","ttl":"0s"}`:       `"ttl"`,
+		`{"key":"k","text":"","expires":"soon"}`: `"expires"`,
+		keyio.Incomplete:                         "keys are missing",
+
+		`{"key":"k","text":"` + strings.Repeat("v", api.MaxValue+1) + `"}`: "got 524289",
+		strings.Repeat("v", 9*api.MaxValue):                                "longer than",
+	} {
+		check(good+"\n\n"+line, want)
+	}
+	for rest, want := range map[string]string{
+		``:               "closing ]",
+		`,{"key":"k`:     "closing ]",
+		`,]`:             "want {",
+		good:             "want , or ]",
+		`][]`:            "after the closing ]",
+		`,{"key":{}}]`:   "invalid JSON",
+		`,{"flags":-1}]`: "unsigned integer",
+		`,{"key":"k","value":"","namespace":"other"}]`: "could collide",
+	} {
+		check("[{\"key\":\"k\",\n\"text\":\"v\"}\n"+rest, want)
+	}
+	for _, rest := range []string{"{", "\x00\xd8", "\x00\xd8a\x00", "\x00\xdca\x00"} {
+		check(toUTF16(good+"\n\n", binary.LittleEndian)+rest, "invalid UTF-16")
+	}
+}
+
+func TestLargestEntry(t *testing.T) {
+	input := fmt.Sprintf(`{"key":"%s","text":"%s"}`, strings.Repeat(`\u0000`, api.MaxKey), strings.Repeat(`\u0000`, api.MaxValue))
+	want := keyio.Entry{Key: string(make([]byte, api.MaxKey)), Value: make([]byte, api.MaxValue)}.Append(nil)
+	if got, err := readAll(input); err != nil || got != string(want) {
+		t.Errorf("got %d bytes, %v; want %d", len(got), err, len(want))
+	}
+}
+
+// Any key and value survive exactly, and no input causes a panic.
+func FuzzEntry(f *testing.F) {
+	for _, s := range []string{"k", "\x00", "\xff", "\ufffd", "\xed\xa0\x80", "\ufeff\u2028\u202e\u0085", "\"\\ud800\r\n\t", `[{"key":"\\","flags":1,"value":null}]`} {
+		f.Add(s, []byte(s))
+	}
+	f.Fuzz(func(t *testing.T, key string, value []byte) {
+		_, _ = readAll(string(value))
+		if key == "" || len(key) > api.MaxKey || len(value) > api.MaxValue {
+			return
+		}
+		expires := time.UnixMilli(1234567890123)
+		line, n := string(keyio.Entry{Key: key, Value: value, Expires: expires}.Append(nil)), 0
+		for e, err := range keyio.NewReader(strings.NewReader(line)).All() {
+			if n++; err != nil || e.Key != key || string(e.Value) != string(value) || !e.Expires.Equal(expires) {
+				t.Errorf("read %q = %+v, %v; want %q, %q", line, e, err, key, value)
+			}
+		}
+		if n != 1 {
+			t.Errorf("read %q = %d entries, want 1", line, n)
+		}
+	})
+}
