@@ -79,10 +79,14 @@ routes:
   GET /readyz?verbose             the same, with a line for each problem with seeds and peers
                                   when it started, then 200. Also 200 without -join, or
                                   if no -join address responds for -join-timeout. Until
-                                  then, listings, backups, conditional writes, and a GET
-                                  or DELETE of an unknown key wait for up to 8 s and then
-                                  fail with 503, and a watch with &state-end waits
-  GET /v1/backup                  download a backup for -restore or -import (needs -data)
+                                  then, listings, exports, imports, backups, conditional
+                                  writes, and a GET or DELETE of an unknown key wait for
+                                  up to 8 s and then fail with 503, and a watch with
+                                  &state-end waits
+  GET /v1/export?prefix=P         one page of keys in the format of kv export. Pass the
+                                  X-Next-After header as &after= to get the next
+  POST /v1/import                 write up to 1,000 keys in that format, all or none
+  GET /v1/backup                  download a backup for -restore or kv import
   GET /                           a web page that shows the whole cluster
   GET /healthz                    200 as long as the daemon runs. While it loads -data,
                                   all other routes return 503
@@ -94,7 +98,7 @@ log. A write from a web page of another origin is refused with 403.
 
 limits, with the status of a request that exceeds them:
   400  1 KiB per key, 10,000 keys per page
-  413  512 KiB per value
+  413  512 KiB per value, 1,000 keys or 4 MiB per request to import
   431  64 KiB of request headers
   408  30 s to send a request
   503  at any one time: 10,000 connections (fewer under a low limit on open files),

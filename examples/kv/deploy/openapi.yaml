@@ -287,6 +287,77 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Refused"}
 
+  /v1/export:
+    get:
+      operationId: exportKeys
+      tags: [keys]
+      summary: Read one page of keys, with exact bytes and expiry times
+      description: The daemon chooses the size of a page. The command `kv export` reads all pages.
+      parameters:
+        - $ref: "#/components/parameters/Prefix"
+        - name: after
+          in: query
+          description: Return only the keys that sort after this one.
+          schema: {type: string, maxLength: 1024}
+        - $ref: "#/components/parameters/WriteToken"
+      responses:
+        "200":
+          description: |
+            One JSON object per line, in the order of the keys. It has `key` or `key_base64`, `text` or `value` (in base64),
+            and `expires` (in RFC 3339) if the value expires.
+          headers:
+            X-Count:
+              description: The number of lines in this page.
+              schema: {type: integer}
+            X-Next-After:
+              description: The value of `after` for the next page, already percent-encoded. The last page omits it.
+              schema: {type: string}
+          content:
+            application/x-ndjson:
+              schema: {type: string}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Refused"}
+
+  /v1/import:
+    post:
+      operationId: importKeys
+      tags: [keys]
+      summary: Write a batch of keys, either all or none
+      description: The command `kv import` divides a file of any size into batches.
+      parameters:
+        - $ref: "#/components/parameters/Confirm"
+        - $ref: "#/components/parameters/WriteToken"
+      requestBody:
+        description: |
+          Up to 1,000 lines and 4 MiB in the format of `/v1/export`. A line may have a duration in `ttl` in place of
+          `expires`. The keys and values together must fit in one update. The content type is ignored.
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        "204":
+          description: The keys were written.
+          headers:
+            X-Expired:
+              description: The number of lines that were skipped because they had expired, unless it is 0.
+              schema: {type: integer}
+            X-Write-Token: {$ref: "#/components/headers/WriteToken"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "408":
+          description: The request took more than 30 seconds to arrive.
+          content: *error
+        "413":
+          description: The batch is too large.
+          content: *error
+        "500": {$ref: "#/components/responses/NotDurable"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/NotConfirmed"}
+        "507":
+          description: The batch would exceed `-max-keys` or `-max-bytes`.
+          content: *error
+        default: {$ref: "#/components/responses/Refused"}
+
   /v1/backup:
     get:
       operationId: backup
@@ -299,9 +370,6 @@ paths:
           content:
             application/octet-stream:
               schema: {type: string, format: binary}
-        "404":
-          description: The daemon runs without `-data`.
-          content: *error
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Refused"}
 

@@ -161,7 +161,6 @@ func TestExitStatuses(t *testing.T) {
 		{[]string{"delete", "-http", down, "k"}, 1, down},
 		{[]string{"watch", "-http", down}, 1, down},
 		{[]string{"backup", "-http", down, filepath.Join(dir, "new")}, 1, down},
-		{[]string{"backup", filepath.Join(dir, "new")}, 1, "has no -data"},
 		{[]string{"put", "k", "v"}, 1, "1 of at most 1 keys"},
 		{[]string{"put", "full", "v", "-ttl", "soon"}, 1, "ttl: "},
 		{[]string{"put", "full", "v", "-confirm", "none"}, 1, "want majority, all, or a number"},

@@ -119,10 +119,6 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	b.kill()
 	refused("omit -restore")
-	bare := startDaemon(t, "bare")
-	if code, body, err := bare.do("GET", "/v1/backup", nil); code != 404 || !strings.Contains(string(body), "-data") {
-		t.Errorf("backup without -data = %d %s, want 404 and the cause", code, errorOrBody(err, body))
-	}
 }
 
 // After a graceful shutdown, a daemon restarts with its keys. Its status shows the directory.

@@ -20,7 +20,7 @@ import (
 )
 
 func init() {
-	for _, kind := range []string{"text/html", "text/css", "text/javascript", "text/event-stream"} {
+	for _, kind := range []string{"text/html", "text/css", "text/javascript", "text/event-stream", "application/x-ndjson"} {
 		openapi3filter.RegisterBodyDecoder(kind, openapi3filter.PlainBodyDecoder)
 	}
 }

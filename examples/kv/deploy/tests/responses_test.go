@@ -19,6 +19,8 @@ import (
 // unprovoked lists the described responses that need a failing disk or a 30-second wait.
 var unprovoked = []string{
 	"DELETE /v1/kv/{key} 500",
+	"POST /v1/import 408",
+	"POST /v1/import 500",
 	"POST /v1/members/{name}/retire 500",
 	"PUT /v1/kv/{key} 408",
 	"PUT /v1/kv/{key} 500",
@@ -54,7 +56,8 @@ func TestOpenAPIResponses(t *testing.T) {
 		{request: "PUT /v1/kv/first", want: 204},
 		{request: "PUT /v1/kv/second", want: 507},
 		{request: "GET /v1/status", want: 200},
-		{request: "GET /v1/backup", want: 404},
+		{request: "GET /v1/backup", want: 200},
+		{request: "POST /v1/import", body: `{"key":"second","text":""}`, want: 507},
 		{request: "GET /debug/pprof/", want: 404},
 		{request: "GET /debug/pprof/heap", want: 404},
 	} {
@@ -94,6 +97,12 @@ func checkKeys(c *contract, d *daemon) {
 		{request: "GET /v1/kv?after=a&limit=1", want: 200},
 		{request: "GET /v1/kv?prefix=b&keys-only", want: 200},
 		{request: "GET /v1/kv?limit=10001", want: 400},
+
+		{request: "GET /v1/export?after=a", want: 200},
+		{request: "GET /v1/export?prefix=a&prefix=b", want: 400},
+		{request: "POST /v1/import", body: `{"key":"old","text":"","expires":"2001-01-01T00:00:00Z"}`, want: 204},
+		{request: "POST /v1/import", body: `{"key":"k"}`, want: 400},
+		{request: "POST /v1/import", body: strings.Repeat(`{"key":"k","text":""}`+"\n", api.MaxBatch+1), want: 413},
 
 		{request: "GET /v1/watch?prefix=a&state-end", want: 200},
 		{request: "GET /v1/watch?prefix=e&state-end=true", header: "Last-Event-ID: unknown", want: 200},
@@ -208,6 +217,7 @@ func checkMembership(c *contract, full, plain *daemon) {
 	for _, call := range []call{
 		{request: "PUT /v1/kv/unconfirmed?confirm=9", want: 504},
 		{request: "DELETE /v1/kv/binary?confirm=9", want: 504},
+		{request: "POST /v1/import?confirm=9", body: `{"key":"unconfirmed","text":""}`, want: 504},
 		{request: "POST /v1/join?addr=127.0.0.9:7946", want: 502},
 	} {
 		slow.Go(func() { c.check(full, call) })

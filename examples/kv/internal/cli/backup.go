@@ -30,10 +30,7 @@ func (c *caller) backup(ctx context.Context) error {
 	if name == "-" {
 		return c.printBackup(ctx)
 	}
-	switch info, err := os.Lstat(name); {
-	case err == nil && !info.Mode().IsRegular(): // a device or a link would be replaced by a file
-		return usageError(fmt.Sprintf("%s is not a regular file; use - for standard output", name))
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	if err := checkReplaceable(name); err != nil {
 		return err
 	}
 	var size int64
@@ -98,6 +95,18 @@ func (c *countingWriter) Write(p []byte) (n int, err error) {
 	n, c.err = c.w.Write(p)
 	c.n += int64(n)
 	return n, c.err
+}
+
+// checkReplaceable fails if name is a device, a link, or anything else that replaceFile would
+// replace with a file.
+func checkReplaceable(name string) error {
+	switch info, err := os.Lstat(name); {
+	case err == nil && !info.Mode().IsRegular():
+		return usageError(fmt.Sprintf("%s is not a regular file; use - for standard output", name))
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	return nil
 }
 
 // replaceFile creates or replaces a file atomically and durably with the output of write. If write

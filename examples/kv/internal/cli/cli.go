@@ -40,7 +40,7 @@ type command struct {
 }
 
 // commands lists the commands in the order of the help text. Each prints only its result. With
-// -json, that is one JSON value, or for watch one per line.
+// -json, that is one JSON value, or for list, watch, and export one per line.
 var commands = []command{
 	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
 	{"status", "", "show the status of the node and its data", (*caller).status},
@@ -49,12 +49,23 @@ var commands = []command{
 	{"delete", "KEY", "delete a key, if it exists", (*caller).delete},
 	{"watch", "[PREFIX]", "print the keys that begin with PREFIX, then each change, one per line", (*caller).watch},
 	{"explain", "KEY [NODE]", "explain why NODE does or does not show a key (default: the node at -http)", (*caller).explain},
-	{"backup", "FILE", "verify and save a backup (- for standard output); the node must run with -data", (*caller).backup},
+	{"backup", "FILE", "verify and save a backup (- for standard output)", (*caller).backup},
+	{"export", "[FILE]", "save keys, values, and expiry times as lines of JSON (default: standard output)", (*caller).export},
 	importCommand,
 	{"list", "[PREFIX]", "print the keys that begin with PREFIX, in order, one per line", (*caller).list},
 	{"join", "ADDRESS...", "make the node join the nodes at these gossip addresses; all keys are merged", (*caller).join},
 	{"retire", "NODE", "declare a failed node permanently lost, so that no node waits for it", (*caller).retire},
 }
+
+const formatHelp = `
+Each line of an export is one JSON object. Binary data is in base64:
+
+  {"key":"greeting","text":"hello","expires":"2030-01-02T15:04:05Z"}
+  {"key_base64":"/w==","value":"AAE="}
+
+In place of "expires", import also accepts a duration, such as "ttl":"7d". It
+stops at the first bad line, and is safe to run again.
+`
 
 const commandHelpTail = `Each flag can also be set in the environment, such as -tls-ca in KV_TLS_CA. The
 command line takes precedence. KV_TOKEN holds the token for a node with -access.
@@ -139,6 +150,9 @@ func (cmd command) usage(w io.Writer) {
 	fs := new(caller).flagSet(cmd)
 	fs.SetOutput(w)
 	fs.PrintDefaults()
+	if cmd.name == "export" || cmd.name == "import" {
+		io.WriteString(w, formatHelp)
+	}
 	io.WriteString(w, "\n"+commandHelpTail)
 }
 
@@ -154,6 +168,9 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs.StringVar(&c.tls.Key, "tls-key", "", "`file` with the private key for -tls-cert")
 	if cmd.name == "list" {
 		fs.BoolVar(&c.values, "values", false, "print each value after its key")
+	}
+	if cmd.name == "export" || cmd.name == "import" {
+		fs.StringVar(&c.only, "prefix", "", cmd.name+" only the keys that begin with this `text`")
 	}
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
@@ -210,6 +227,9 @@ func (c *caller) check() error {
 	}
 	if err := c.tls.CheckClient(); err != nil {
 		return usageError(fmt.Sprintf("%v; you can also set %s, %s, and %s", err, envCert, envKey, envCA))
+	}
+	if n := len(c.only); n > api.MaxKey {
+		return usageError(fmt.Sprintf("-prefix: want at most %d bytes, got %d", api.MaxKey, n))
 	}
 	if c.timeout <= 0 {
 		return usageError(fmt.Sprintf("-timeout: want more than 0, got %v", c.timeout))

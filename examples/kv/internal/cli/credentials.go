@@ -57,7 +57,7 @@ func newHTTPClient(f flagutil.TLSFiles) (c *http.Client, scheme string, err erro
 	if err != nil {
 		return nil, "", err
 	}
-	t := &http.Transport{MaxIdleConnsPerHost: importConcurrency, DisableCompression: true}
+	t := &http.Transport{MaxIdleConnsPerHost: maxConcurrency, DisableCompression: true}
 	c = &http.Client{Transport: bearerTransport{t, token}}
 	if f.CA == "" {
 		return c, "http", nil

@@ -2,27 +2,18 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
-	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
 )
 
-// importConcurrency is the number of keys that are written concurrently, so that they share disk
-// syncs.
-const importConcurrency = 64
-
 // importCommand is the command that the -import flag also runs.
-var importCommand = command{"import", "FILE", "write every key in a backup to the node, as new writes", (*caller).importBackup}
+var importCommand = command{"import", "FILE", "write the keys in an export, a backup, a JSON listing, or a Consul export (- for standard input)", (*caller).importFile}
 
 // Import is the import command in its other form, the -import flag of the daemon's command line.
 type Import struct {
@@ -36,7 +27,7 @@ type Import struct {
 }
 
 func (i Import) caller(stdout, stderr io.Writer) *caller {
-	return &caller{addr: i.Addr, tls: i.TLS, timeout: i.Timeout, json: i.JSON, args: []string{i.File}, stdout: stdout, stderr: stderr}
+	return &caller{addr: i.Addr, tls: i.TLS, timeout: i.Timeout, json: i.JSON, args: []string{i.File}, stdin: os.Stdin, stdout: stdout, stderr: stderr}
 }
 
 // Check validates the flags, without contacting the daemon.
@@ -54,109 +45,90 @@ func (i Import) Run(ctx context.Context, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// importJSON is what import prints with -json.
-type importJSON struct {
-	File string `json:"file"`
-	Keys int    `json:"keys"`
+// transferJSON is what import, and export to a file, print with -json.
+type transferJSON struct {
+	File    string `json:"file"`
+	Keys    int64  `json:"keys"`
+	Expired int64  `json:"expired,omitempty"`
+	Skipped int64  `json:"skipped,omitempty"` // keys outside -prefix
 }
 
-// importBackup writes all keys of the backup that the argument names to the node. They are ordinary
+// importFile writes the keys in the file that the argument names to the node. They are ordinary
 // writes, so they are newer than the values that the cluster has.
-func (c *caller) importBackup(ctx context.Context) error {
-	file, err := os.Open(c.args[0])
-	if err != nil {
-		return err
+func (c *caller) importFile(ctx context.Context) error {
+	in, size := c.stdin, ""
+	if c.args[0] != "-" {
+		file, err := os.Open(c.args[0])
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+			size = " of " + megabytes(info.Size())
+		}
+		in = file
 	}
-	defer file.Close()
-	size := ""
-	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
-		size = " of " + megabytes(info.Size())
+	screen := c.stderr
+	if file, ok := in.(*os.File); ok && isTerminal(file) { // the user is typing
+		screen = io.Discard
 	}
-	progress := startProgress(c.stderr, func(n int64) string { return "import: read " + megabytes(n) + size })
+	source := &importSource{in: in, prefix: c.only}
+	progress := startProgress(screen, func(n int64) string {
+		if total := source.total.Load(); total > 0 {
+			return fmt.Sprintf("import: wrote %d of %d keys (%d%%)", n, total, 100*n/total)
+		}
+		return fmt.Sprintf("import: wrote %d keys, read %s%s", n, megabytes(source.bytes.Load()), size)
+	})
 	defer progress.stop()
-	backup, err := gossip.OpenBackup(ctx, io.TeeReader(file, progress))
-	if err != nil {
-		return err
+	out := &batchWriter{caller: c, progress: progress}
+	err := c.importAll(ctx, source, out)
+	progress.stop()
+	switch {
+	case err != nil && out.unknown > 0:
+		return fmt.Errorf("%w; keys written: %d, and possibly %d more", err, out.written, out.unknown)
+	case err != nil:
+		return fmt.Errorf("%w; keys written: %d", err, out.written)
+	case source.flagged > 0:
+		report(c.stderr, "kv import: warning: kv does not store Consul's flags; entries in the input that had some: %d", source.flagged)
 	}
-	defer func() { _ = backup.Close() }() // nothing was written to it
-	keys := new(model.Map[[]byte])
-	if err := backup.Attach(api.Space, keys); err != nil {
-		return err
+	if c.json {
+		return c.printJSON(transferJSON{c.args[0], out.written, out.expired, source.skipped})
 	}
+	line := fmt.Sprintf("imported keys=%d", out.written)
+	if out.expired > 0 {
+		line += fmt.Sprintf(" expired=%d", out.expired)
+	}
+	if source.skipped > 0 {
+		line += fmt.Sprintf(" skipped=%d", source.skipped)
+	}
+	_, err = fmt.Fprintln(c.stdout, line)
+	return err
+}
+
+// importAll writes each batch while the next one is being read. A read from a pipe or a terminal
+// cannot be canceled, so it is abandoned if the import fails.
+func (c *caller) importAll(ctx context.Context, source *importSource, out *batchWriter) error {
 	// Only a node that has caught up lists keys. Any other node could give the imported values
 	// timestamps older than the writes that they should override, or be outside the cluster.
 	if err := c.request(ctx, http.MethodGet, "/v1/kv?limit=1", nil, nil); err != nil {
 		return err
 	}
-	count, err := c.importKeys(ctx, keys, progress)
-	progress.stop()
-	if err != nil {
-		return err
-	}
-	if c.json {
-		return c.printJSON(importJSON{c.args[0], count})
-	}
-	_, err = fmt.Fprintf(c.stdout, "imported keys=%d\n", count)
-	return err
-}
-
-// importKeys writes all keys until one fails, and returns their number.
-func (c *caller) importKeys(ctx context.Context, keys *model.Map[[]byte], progress *progress) (int, error) {
-	total := int64(keys.Len())
-	progress.next(func(n int64) string {
-		return fmt.Sprintf("import: wrote %d of %d keys (%d%%)", n, total, 100*n/max(total, 1))
-	})
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	next := make(chan string)
-	var writers sync.WaitGroup
-	for range importConcurrency {
-		writers.Go(func() {
-			for key := range next {
-				if err := c.importKey(ctx, keys, key); err != nil {
-					cancel(fmt.Errorf("key %q: %w", key, err))
-					continue
-				}
-				progress.done.Add(1)
-			}
-		})
-	}
-	count := 0
-	for key := range keys.All() {
-		if ctx.Err() != nil {
-			break
-		}
-		next <- key
-		count++
-	}
-	close(next)
-	writers.Wait()
-	return count, context.Cause(ctx)
-}
-
-// importKey writes a key unless it has expired. It retries for as long as the node asks it to.
-func (c *caller) importKey(ctx context.Context, keys *model.Map[[]byte], key string) error {
-	for {
-		value, expires, ok := keys.GetWithExpiry(key)
-		if !ok {
-			return nil
-		}
-		query := url.Values{}
-		if !expires.IsZero() {
-			query.Set("ttl", max(time.Until(expires), api.MinTTL).String())
-		}
-		if c.confirm != "" {
-			query.Set("confirm", c.confirm)
-		}
-		err := c.request(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(key)+"?"+query.Encode(), value, nil)
-		busy, ok := errors.AsType[*busyError](err)
-		if !ok {
-			return err
-		}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	batches, done := make(chan []keyio.Entry), make(chan error, 1)
+	go func() { done <- source.send(ctx, batches) }()
+	for ctx.Err() == nil {
 		select {
-		case <-time.After(time.Duration(busy.seconds) * time.Second):
+		case batch := <-batches:
+			if err := out.write(ctx, batch); err != nil {
+				return err
+			}
+		case err := <-done:
+			if ctx.Err() == nil {
+				return err
+			}
 		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
+	return errInterrupted
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -35,15 +36,21 @@ func (c *caller) list(ctx context.Context) error {
 		if err := c.printPage(body); err != nil {
 			return err
 		}
-		after, err := url.QueryUnescape(header.Get("X-Next-After"))
-		switch {
-		case err == nil && after == "":
-			return nil
-		case err != nil || after <= query.Get("after"):
-			return fmt.Errorf("%s sent an invalid X-Next-After header", c.addr)
+		after, err := c.nextAfter(header, query.Get("after"))
+		if err != nil || after == "" {
+			return err
 		}
 		query.Set("after", after)
 	}
+}
+
+// nextAfter returns the after parameter for the next page, or "" if this page is the last.
+func (c *caller) nextAfter(header http.Header, previous string) (string, error) {
+	after, err := url.QueryUnescape(header.Get("X-Next-After"))
+	if err != nil || after != "" && after <= previous {
+		return "", fmt.Errorf("%s sent an invalid X-Next-After header", c.addr)
+	}
+	return after, nil
 }
 
 // printPage prints the entries of a listing in the daemon's order.

@@ -96,6 +96,16 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
+// isPipe reports whether w is a pipe.
+func isPipe(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
+
 // isControl reports whether r can command a terminal or change how it lays out other text. That
 // includes C0, DEL, C1, and the bidirectional controls, but not newlines and tabs.
 func isControl(r rune) bool {

@@ -18,18 +18,19 @@ const (
 
 // progress shows one line about a long command on a terminal, and erases it at the end.
 type progress struct {
-	done atomic.Int64                            // units of work in the current step
-	step atomic.Pointer[func(done int64) string] // describes the current step
+	done     atomic.Int64 // units of work
+	describe func(done int64) string
+
+	mu     sync.Mutex       // held while writing to the terminal
+	screen *terminal.Screen // nil unless the line is shown
 
 	// stop erases the line. Call it before printing anything else. It may be called repeatedly.
 	stop func()
 }
 
-// startProgress begins with the step that describe reports on. It shows nothing unless w is a
-// terminal.
+// startProgress shows the result of describe, if w is a terminal.
 func startProgress(w io.Writer, describe func(done int64) string) *progress {
-	p := &progress{stop: func() {}}
-	p.next(describe)
+	p := &progress{describe: describe, stop: func() {}}
 	if file, ok := w.(*os.File); ok {
 		w = terminal.Detect(file)
 	}
@@ -42,10 +43,15 @@ func startProgress(w io.Writer, describe func(done int64) string) *progress {
 	return p
 }
 
-// next begins another step.
-func (p *progress) next(describe func(done int64) string) {
-	p.done.Store(0)
-	p.step.Store(&describe)
+// above erases the line and calls write, which may print whole lines.
+func (p *progress) above(write func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.screen != nil {
+		p.screen.Draw(func(int, int) []string { return nil })
+		p.screen = nil
+	}
+	write()
 }
 
 // Write counts bytes as units of work.
@@ -61,10 +67,13 @@ func (p *progress) draw(screen *terminal.Screen, quit <-chan struct{}) {
 		return
 	case <-time.After(progressDelay):
 	}
-	defer screen.Draw(func(int, int) []string { return nil })
+	defer p.above(func() {})
 	for {
-		line := fmt.Sprintf("%s, %v", (*p.step.Load())(p.done.Load()), time.Since(start).Truncate(time.Second))
+		line := fmt.Sprintf("%s, %v", p.describe(p.done.Load()), time.Since(start).Truncate(time.Second))
+		p.mu.Lock()
+		p.screen = screen
 		screen.Draw(func(cols, _ int) []string { return []string{line[:min(len(line), cols-1)]} })
+		p.mu.Unlock()
 		select {
 		case <-quit:
 			return

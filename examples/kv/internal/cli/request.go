@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
@@ -33,6 +35,7 @@ type caller struct {
 	values   bool
 	ttl      string // as given; empty if the value does not expire
 	confirm  string // as given; empty if the write needs no confirmation
+	only     string // -prefix
 	args     []string
 	warnings []string // about flags that are accepted but probably mistaken
 	env      flagutil.Env
@@ -42,6 +45,8 @@ type caller struct {
 
 	client *http.Client // set by execute
 	base   string       // URL of the API; set by execute
+
+	warnBusy sync.Once
 }
 
 // execute runs a command whose flags and arguments have been checked.
@@ -67,9 +72,46 @@ type busyError struct {
 
 func (e *busyError) Error() string { return fmt.Sprintf("%v; try again in %d s", e.err, e.seconds) }
 
+// retry calls f again for as long as the node asks for that. It warns about the first wait.
+func (c *caller) retry(ctx context.Context, progress *progress, f func() error) error {
+	for {
+		err := f()
+		busy, ok := errors.AsType[*busyError](err)
+		if !ok {
+			return err
+		}
+		c.warnBusy.Do(func() {
+			progress.above(func() { report(c.stderr, "kv: warning: %v; retrying until it succeeds", busy.err) })
+		})
+		select {
+		case <-time.After(time.Duration(busy.seconds) * time.Second):
+		case <-ctx.Done():
+			return errInterrupted
+		}
+	}
+}
+
+// statusError is a response whose status is not 2xx.
+type statusError struct {
+	error
+	status  int
+	header  http.Header
+	foreign bool // it is not in the format of a daemon, so a proxy may have sent it
+	written bool // the write was applied, but is not confirmed or not durable
+}
+
+// statusOf returns the status of the response that caused err, or 0.
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.status
+	}
+	return 0
+}
+
 var (
-	errTimeout     = errors.New("the node did not respond")
-	errInterrupted = errors.New("interrupted")
+	errMaybeWritten = errors.New("the write may still have been applied")
+	errTimeout      = errors.New("the node did not respond")
+	errInterrupted  = errors.New("interrupted")
 )
 
 // response is an HTTP response whose reads time out.
@@ -140,7 +182,7 @@ func (c *caller) transportError(method string, err error) error {
 		err = fmt.Errorf("no response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
 	}
 	if method != http.MethodGet {
-		err = fmt.Errorf("%w (the write may still have been applied)", err)
+		err = fmt.Errorf("%w (%w)", err, errMaybeWritten)
 	}
 	return err
 }
@@ -156,7 +198,8 @@ func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 		return fmt.Errorf("%s serves HTTPS: pass its CA certificate with -tls-ca or %s", c.addr, envCA)
 	}
 	if err != nil || json.Unmarshal(text, &apiErr) != nil || apiErr.Message == "" {
-		return fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.addr, resp.Status)
+		err = fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.addr, resp.Status)
+		return &statusError{error: err, status: resp.StatusCode, foreign: true}
 	}
 	if resp.StatusCode == http.StatusNotFound && apiErr.Message == api.ErrNoSuchKey.Error() {
 		return api.ErrNoSuchKey
@@ -165,7 +208,7 @@ func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 	if seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")); seconds > 0 {
 		return &busyError{err, seconds}
 	}
-	return err
+	return &statusError{error: err, status: resp.StatusCode, header: resp.Header, written: strings.HasPrefix(apiErr.Message, api.Written)}
 }
 
 // fetch sends a GET request and returns the whole response.

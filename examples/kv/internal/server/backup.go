@@ -3,8 +3,6 @@ package server
 import (
 	"net/http"
 	"slices"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 )
 
 // maxBackups limits concurrent backups, because the node queues changes in memory for each one.
@@ -14,9 +12,6 @@ const maxBackups = 1
 // The backup then lacks its end marker, so kv backup and -restore reject it.
 func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	switch {
-	case h.node.Status().Store.Dir == "":
-		api.WriteError(w, http.StatusNotFound, "cannot make a backup: this daemon has no -data directory")
-		return
 	case !h.awaitCatchUp(w, r):
 		return
 	case !h.backups.tryAcquire(1):

@@ -145,7 +145,7 @@ func (h *handler) confirm(ctx context.Context, w http.ResponseWriter, copies gos
 	}
 	err := h.node.Confirm(ctx, copies)
 	if err != nil {
-		api.WriteError(w, http.StatusGatewayTimeout, "written, but not confirmed: "+wording.Error(err))
+		api.WriteError(w, http.StatusGatewayTimeout, api.Written+"not confirmed: "+wording.Error(err))
 	}
 	return err == nil
 }

@@ -50,6 +50,8 @@ var needAllKeys = []struct {
 	{"GET", "/v1/kv/absent", "", "", 404},
 	{"GET", "/v1/kv", "", "", 200},
 	{"GET", "/v1/kv?limit=1", "", "", 200},
+	{"GET", "/v1/export", "", "", 200},
+	{"POST", "/v1/import", "", "", 204},
 	{"GET", "/v1/backup", "", "", 200},
 	{"PUT", "/v1/kv/k", "If-None-Match", "*", 412},
 	{"PUT", "/v1/kv/absent", "If-Match", "*", 412},

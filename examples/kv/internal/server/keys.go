@@ -188,7 +188,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, tag string, f fu
 	case errors.Is(err, gossip.ErrStore):
 		writeUnavailable(w, writeRetry, wording.Error(err))
 	case errors.Is(err, gossip.ErrNotDurable):
-		api.WriteError(w, http.StatusInternalServerError, "written, but a crash of this daemon may lose it: "+wording.Error(err))
+		api.WriteError(w, http.StatusInternalServerError, api.Written+"a crash of this daemon may lose it: "+wording.Error(err))
 	case errors.Is(err, gossip.ErrClosed):
 		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	case errors.Is(err, gossip.ErrJoining):

@@ -35,6 +35,8 @@ var routes = []route{
 	{Route{"DELETE", keyPath, []string{"confirm"}}, withKey((*handler).delete)},
 	{Route{"GET", "/v1/kv", []string{"prefix", "after", "limit", "keys-only"}}, (*handler).list},
 	{Route{"GET", "/v1/watch", []string{"prefix", "state-end"}}, (*handler).watch},
+	{Route{"GET", "/v1/export", []string{"prefix", "after"}}, (*handler).export},
+	{Route{"POST", "/v1/import", []string{"confirm"}}, (*handler).importBatch},
 	{Route{"GET", "/v1/backup", nil}, (*handler).backup},
 	{Route{"GET", "/v1/status", nil}, (*handler).serveView},
 	{Route{"GET", "/v1/members", nil}, (*handler).serveView},

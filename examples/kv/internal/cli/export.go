@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
+)
+
+// export saves keys in the file that the argument names, or prints them. An existing file is
+// replaced only by a complete export.
+func (c *caller) export(ctx context.Context) error {
+	if len(c.args) == 0 || c.args[0] == "-" {
+		_, err := c.exportTo(ctx, c.stdout)
+		if err != nil && !isTerminal(c.stdout) {
+			// Output cannot be taken back, so mark it for whichever program reads it.
+			_, _ = io.WriteString(c.stdout, keyio.Incomplete)
+		}
+		return err
+	}
+	name := c.args[0]
+	if err := checkReplaceable(name); err != nil {
+		return err
+	}
+	var count int64
+	err := replaceFile(name, func(w io.Writer) (err error) {
+		count, err = c.exportTo(ctx, w)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if c.json {
+		return c.printJSON(transferJSON{File: name, Keys: count})
+	}
+	_, err = fmt.Fprintf(c.stdout, "exported keys=%d\n", count)
+	return err
+}
+
+// exportTo writes the keys to w, one whole page at a time, and returns their number.
+func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
+	screen, onTerminal := c.stderr, isTerminal(w)
+	if onTerminal || w == c.stdout && isPipe(w) { // the next program, such as kv import or a pager, has the screen
+		screen = io.Discard
+	}
+	progress := startProgress(screen, func(n int64) string { return fmt.Sprintf("export: wrote %d keys", n) })
+	defer progress.stop()
+	fetch, legacy := c.exportPage, false
+	for after := ""; ; {
+		var page []byte
+		var header http.Header
+		get := func() (err error) {
+			page, header, err = fetch(ctx, url.Values{"prefix": {c.only}, "after": {after}})
+			return err
+		}
+		err := get()
+		if after == "" && !legacy && statusOf(err) == http.StatusNotFound {
+			fetch, legacy = c.exportLegacyPage, true
+			continue
+		}
+		if after != "" && errors.As(err, new(*busyError)) { // an export that has begun is worth waiting for
+			err = c.retry(ctx, progress, get)
+		}
+		if err != nil {
+			return 0, err
+		}
+		if onTerminal {
+			page = []byte(escapeJSON(string(page)))
+		}
+		if _, err := w.Write(page); err != nil {
+			return 0, err
+		}
+		progress.done.Add(int64(bytes.Count(page, []byte("\n"))))
+		if after, err = c.nextAfter(header, after); err != nil || after == "" {
+			return progress.done.Load(), err
+		}
+	}
+}
+
+// exportPage fetches one page. It counts the lines, because behind an HTTP/1.0 proxy a truncated
+// response looks complete.
+func (c *caller) exportPage(ctx context.Context, query url.Values) ([]byte, http.Header, error) {
+	page, header, err := c.fetch(ctx, "/v1/export?"+query.Encode())
+	if err == nil && header.Get(api.CountHeader) != strconv.Itoa(bytes.Count(page, []byte("\n"))) {
+		err = fmt.Errorf("%s sent an incomplete or unexpected response; is that the -http address of a kv daemon?", c.addr)
+	}
+	return page, header, err
+}
+
+// exportLegacyPage is exportPage for a daemon without GET /v1/export. A listing has no TTLs, so it
+// reads each key.
+func (c *caller) exportLegacyPage(ctx context.Context, query url.Values) ([]byte, http.Header, error) {
+	query.Set("limit", strconv.Itoa(maxConcurrency))
+	body, header, err := c.fetch(ctx, "/v1/kv?"+query.Encode())
+	if err != nil {
+		return nil, nil, err
+	}
+	listed, err := decodeListing(body)
+	if err != nil {
+		return nil, nil, c.decodeError(err)
+	}
+	lines, errs := make([][]byte, len(listed)), make([]error, len(listed))
+	var readers sync.WaitGroup
+	for i, e := range listed {
+		readers.Go(func() { lines[i], errs[i] = c.exportLegacyKey(ctx, e.Key) })
+	}
+	readers.Wait()
+	return slices.Concat(lines...), header, cmp.Or(errs...)
+}
+
+// exportLegacyKey returns the line for a key, or nothing if the key no longer exists.
+func (c *caller) exportLegacyKey(ctx context.Context, key string) ([]byte, error) {
+	if strings.ContainsRune(key, utf8.RuneError) {
+		return nil, fmt.Errorf("%s runs an earlier release, which cannot list the key %q exactly; upgrade one daemon of the cluster, and export from it", c.addr, key)
+	}
+	value, header, err := c.fetch(ctx, "/v1/kv/"+url.PathEscape(key))
+	if errors.Is(err, api.ErrNoSuchKey) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	e := keyio.Entry{Key: key, Value: value}
+	if text := header.Get("X-TTL"); text != "" {
+		ttl, err := time.ParseDuration(text)
+		if err != nil {
+			return nil, c.decodeError(err)
+		}
+		e.Expires = time.Now().Add(ttl).Truncate(time.Millisecond)
+	}
+	return e.Append(nil), nil
+}

@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"strings"
+	"sync/atomic"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+const (
+	// batchBytes limits the keys and values in a batch, unless a single entry is larger.
+	batchBytes = 256 << 10
+	// backupMagic begins every backup, and every other file of a store.
+	backupMagic = "scuttle"
+)
+
+// importSource recognizes the format of an import's input, and divides it into batches.
+type importSource struct {
+	in     io.Reader
+	prefix string
+
+	bytes atomic.Int64 // read so far
+	total atomic.Int64 // keys to write; 0 unless the input is a backup that has been loaded
+
+	// These are valid once send has returned.
+	skipped int64 // entries outside prefix
+	flagged int   // see keyio.Reader.Flagged
+}
+
+// Read reads the input, and counts its bytes.
+func (s *importSource) Read(p []byte) (int, error) {
+	n, err := s.in.Read(p)
+	s.bytes.Add(int64(n))
+	return n, err
+}
+
+// send sends all entries up to the first error, which it returns.
+func (s *importSource) send(ctx context.Context, batches chan<- []keyio.Entry) error {
+	in := bufio.NewReaderSize(s, 64<<10)
+	head, err := in.Peek(len(backupMagic))
+	switch {
+	case err != nil && !errors.Is(err, io.EOF):
+		return err
+	case len(head) == 0:
+		return nil
+	case strings.HasPrefix(backupMagic, string(head)):
+		return s.sendBackup(ctx, in, batches)
+	}
+	text := keyio.NewReader(in)
+	err = s.sendEntries(ctx, text.All(), batches)
+	s.flagged = text.Flagged
+	return err
+}
+
+// sendBackup loads the whole backup first, because a later record may replace or delete any key.
+func (s *importSource) sendBackup(ctx context.Context, in io.Reader, batches chan<- []keyio.Entry) error {
+	backup, err := gossip.OpenBackup(ctx, in)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = backup.Close() }() // nothing was written to it
+	keys := new(model.Map[[]byte])
+	if err := backup.Attach(api.Space, keys); err != nil {
+		return err
+	}
+	var total int64
+	for range keys.Prefix(s.prefix) {
+		total++
+	}
+	s.total.Store(total)
+	return s.sendEntries(ctx, func(yield func(keyio.Entry, error) bool) {
+		for key := range keys.All() {
+			value, expires, ok := keys.GetWithExpiry(key)
+			if ok && !yield(keyio.Entry{Key: key, Value: value, Expires: expires}, nil) {
+				return
+			}
+		}
+	}, batches)
+}
+
+func (s *importSource) sendEntries(ctx context.Context, entries iter.Seq2[keyio.Entry, error], batches chan<- []keyio.Entry) error {
+	var batch []keyio.Entry
+	size := 0
+	flush := func() error {
+		if len(batch) > 0 {
+			select {
+			case batches <- batch:
+				batch, size = make([]keyio.Entry, 0, len(batch)), 0
+			case <-ctx.Done():
+			}
+		}
+		return ctx.Err()
+	}
+	for e, err := range entries {
+		if err != nil {
+			return errors.Join(flush(), err)
+		}
+		if !strings.HasPrefix(e.Key, s.prefix) {
+			s.skipped++
+			continue
+		}
+		n := len(e.Key) + len(e.Value)
+		if len(batch) == api.MaxBatch || size+n > batchBytes {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+		batch, size = append(batch, e), size+n
+	}
+	return flush()
+}
