@@ -29,5 +29,5 @@
 //
 // See [Flow control] in the manual for the capacity limit and the design of the controllers.
 //
-// [Flow control]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/flow-control.md
+// [Flow control]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/flow-control.md
 package flowcontrol

@@ -224,7 +224,7 @@ type Config struct {
 
 	// RemoveAfter is how long a failed node still counts as a member. Tombstones younger than
 	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns. The
-	// default is 10 minutes. See gossip/docs/tombstone-gc.md.
+	// default is 10 minutes. See gossip/design/tombstone-gc.md.
 	RemoveAfter time.Duration
 
 	// ReportInterval is the minimum time between the reports in which this node tells the other
@@ -280,7 +280,7 @@ type Config struct {
 }
 
 // FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See
-// package [flowcontrol] and gossip/docs/flow-control.md.
+// package [flowcontrol] and gossip/design/flow-control.md.
 type FlowControl uint8
 
 // The flow control algorithms. All nodes of a cluster should use the same one, because a node with

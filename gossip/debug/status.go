@@ -102,7 +102,7 @@ type Store struct {
 }
 
 // Collection describes the garbage collection of tombstones and expired updates. Times are in
-// RFC 3339 format. See gossip/docs/tombstone-gc.md.
+// RFC 3339 format. See gossip/design/tombstone-gc.md.
 type Collection struct {
 	// Oldest is the time of the oldest update that awaits collection, or empty if there is none.
 	Oldest string `json:"oldest,omitempty"`
@@ -119,7 +119,7 @@ type Collection struct {
 	// updates that had been deleted elsewhere.
 	Resets uint64 `json:"resets"`
 	// Repairs is the number of resyncs that the node began in order to compare its state with a
-	// peer's. See gossip/docs/repair.md.
+	// peer's. See gossip/design/repair.md.
 	Repairs uint64 `json:"repairs"`
 	// Retired is the number of node names that have a retired incarnation, because the node left, was
 	// lost, or started a new incarnation.

@@ -65,7 +65,7 @@ func TestLinks(t *testing.T) {
 // Comments, messages, and alerts name a page by its path from the root of the repository.
 func TestReferencesFromCode(t *testing.T) {
 	pages := readPages(t)
-	reference := regexp.MustCompile(`\b(gossip/docs|bench|examples)/[\w/-]+\.md(#[\w-]+)?`)
+	reference := regexp.MustCompile(`\b(gossip/docs|gossip/design|bench|examples)/[\w/-]+\.md(#[\w-]+)?`)
 	for _, ext := range []string{".go", ".yml"} {
 		for name, text := range readFiles(t, ext) {
 			for _, target := range reference.FindAllString(text, -1) {
@@ -79,10 +79,12 @@ func TestReferencesFromCode(t *testing.T) {
 
 func TestIndexListsEveryPage(t *testing.T) {
 	pages := readPages(t)
-	listed := pages[manualDir+"/README.md"].links()
-	for name := range pages {
-		if dir, file := path.Split(name); dir == manualDir+"/" && file != "README.md" && !slices.Contains(listed, file) {
-			t.Errorf("%s is missing from the manual's index", name)
+	for _, index := range []string{guideDir, designDir} {
+		listed := pages[index+"/README.md"].links()
+		for name := range pages {
+			if dir, file := path.Split(name); dir == index+"/" && file != "README.md" && !slices.Contains(listed, file) {
+				t.Errorf("%s is missing from the index of its directory", name)
+			}
 		}
 	}
 }

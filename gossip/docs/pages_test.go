@@ -12,7 +12,8 @@ import (
 
 const (
 	module    = "github.com/insecure-scuttlebutt/scuttlebutt"
-	manualDir = "gossip/docs"
+	guideDir  = "gossip/docs"
+	designDir = "gossip/design"
 )
 
 var repository = os.DirFS("../..")

@@ -170,7 +170,7 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 	pages, sources := readPages(t), readFiles(t, ".go")
 	for _, tc := range []struct{ page, sampleFunc, file, testedFunc string }{
 		{"README.md", "main", "gossip/example_test.go", "ExampleStart"},
-		{manualDir + "/testing.md", "TestFlagsReachAllNodes", "gossip/gossiptest/readme_test.go", "TestFlagsReachAllNodes"},
+		{guideDir + "/testing.md", "TestFlagsReachAllNodes", "gossip/gossiptest/readme_test.go", "TestFlagsReachAllNodes"},
 	} {
 		want := funcBody(sources[tc.file], tc.testedFunc)
 		matches := func(s sample) bool { return funcBody(s.code, tc.sampleFunc) == want }
@@ -182,7 +182,7 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 
 // The migration page shows both versions of examples/migrate in full.
 func TestMigrationSamplesMatchTestedCode(t *testing.T) {
-	samples, sources := readPages(t)[manualDir+"/memberlist.md"].samples, readFiles(t, ".go")
+	samples, sources := readPages(t)[guideDir+"/memberlist.md"].samples, readFiles(t, ".go")
 	for _, file := range []string{"examples/migrate/before/board.go", "examples/migrate/after/board.go"} {
 		if !slices.ContainsFunc(samples, func(s sample) bool { return s.code == sources[file] }) {
 			t.Errorf("memberlist.md has no sample that equals %s", file)

@@ -58,9 +58,9 @@
 // "Paper" refers to van Renesse, Dumitriu, Gough, and Thomas, "Efficient Reconciliation and Flow
 // Control for Anti-Entropy Protocols" (LADIS 2008).
 //
-// [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/protocol.md
-// [Tombstone collection]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/tombstone-gc.md
-// [Repair and recovery]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/repair.md
-// [Architecture]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/architecture.md
-// [Rules and invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/invariants.md
+// [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md
+// [Tombstone collection]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md
+// [Repair and recovery]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/repair.md
+// [Architecture]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/architecture.md
+// [Rules and invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/invariants.md
 package engine

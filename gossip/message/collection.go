@@ -8,7 +8,7 @@ import (
 
 // Report is a member's statement of what it knows, from which nodes decide when tombstones can be
 // collected. Reports travel outside the update log, and a member's report with the newest HLC
-// replaces its earlier ones. See gossip/docs/tombstone-gc.md.
+// replaces its earlier ones. See gossip/design/tombstone-gc.md.
 type Report struct {
 	// Member is the replica that wrote the report.
 	Member clock.Replica

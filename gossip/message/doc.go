@@ -31,6 +31,6 @@
 // [Protocol] in the manual explains how the messages are used. A field that earlier releases
 // cannot decode requires a new [Format]; see [Wire format].
 //
-// [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/protocol.md
-// [Wire format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/wire-format.md
+// [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md
+// [Wire format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/wire-format.md
 package message

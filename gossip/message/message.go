@@ -209,7 +209,7 @@ func (m *Message) IsConfirmation() bool { return m.Kind == Receipt && m.Exchange
 func (m *Message) IsFromClean() bool { return m.Kind == Repair && m.Same }
 
 // Rates holds the sender's flow control rates, in updates per second. The zero value means that
-// flow control is off. See gossip/docs/flow-control.md.
+// flow control is off. See gossip/design/flow-control.md.
 type Rates struct {
 	// Desired is the rate at which the sender wants to write (ρ in the paper).
 	Desired float64
@@ -323,7 +323,7 @@ type SpaceHash struct {
 }
 
 // RepairPhase identifies a step of a repair, in which two nodes compare the updates that they
-// retain. See gossip/docs/repair.md.
+// retain. See gossip/design/repair.md.
 type RepairPhase uint8
 
 // The phases of a repair, in order. The initiator drives the repair. Any step may be lost,
@@ -432,7 +432,7 @@ const (
 )
 
 // Format identifies the features that a message may use. Each format adds something that earlier
-// releases cannot decode. See gossip/docs/wire-format.md.
+// releases cannot decode. See gossip/design/wire-format.md.
 type Format uint8
 
 // The formats, oldest first. A node that supports a format also supports all earlier ones.

@@ -127,7 +127,7 @@ var countNames = [numCounters]string{
 	countRevived: "replica revived", countTrimmed: "relayed update trimmed", countReissue: "update reissued",
 	countHandoffDone: "handoff done", countHandoffAbandoned: "handoff abandoned", countStateLost: "state lost",
 
-	// The checker applied one of the exceptions that gossip/docs/simulator.md lists.
+	// The checker applied one of the exceptions that gossip/design/simulator.md lists.
 	countExcusedWithdrawn:   "I3 exception: withdrawn update",
 	countExcusedStranded:    "I3 exception: stranded update",
 	countExcusedForgotten:   "I7 exception: forgotten delete",

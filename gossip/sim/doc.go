@@ -31,6 +31,6 @@
 // [Simulator] in the manual describes the checks and their exceptions, and how to replay a
 // failing seed. [Invariants] defines the invariants I1 to I19.
 //
-// [Simulator]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/simulator.md
-// [Invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/invariants.md
+// [Simulator]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/simulator.md
+// [Invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/invariants.md
 package sim

@@ -230,7 +230,7 @@ func (s *Sim) handleOutput(n *Node, p *packet, m *engine.Message, out engine.Out
 	}
 }
 
-// Violation is the error returned when an invariant does not hold. See gossip/docs/simulator.md.
+// Violation is the error returned when an invariant does not hold. See gossip/design/simulator.md.
 type Violation struct {
 	// Invariant names the invariant, such as "I3". It is "Until" if [Sim.Until] timed out.
 	Invariant string

@@ -27,5 +27,5 @@
 // [Storage format] describes the files, crash recovery, and the handling of disk errors.
 //
 // [Persistence]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md
-// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/storage-format.md
+// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/storage-format.md
 package store

@@ -14,7 +14,7 @@ const format = 1
 // headerLen is the length of a file's header.
 const headerLen = 128
 
-// Offsets of the fields in a file header. See gossip/docs/storage-format.md.
+// Offsets of the fields in a file header. See gossip/design/storage-format.md.
 const (
 	atFormat  = 8
 	atNumber  = 16

@@ -21,5 +21,5 @@
 //
 // See [Transports] in the manual for the full contract.
 //
-// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/transports.md
+// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 package transport

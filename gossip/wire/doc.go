@@ -21,5 +21,5 @@
 // releases can share a cluster. [Wire format] in the manual specifies the encoding, version
 // negotiation, and how to add a version.
 //
-// [Wire format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/wire-format.md
+// [Wire format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/wire-format.md
 package wire

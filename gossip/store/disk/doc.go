@@ -25,5 +25,5 @@
 // Package store states the requirements for records. [Storage format] describes the files.
 //
 // [Persistence]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md
-// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/storage-format.md
+// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/storage-format.md
 package disk

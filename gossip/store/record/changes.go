@@ -85,7 +85,7 @@ type Mark struct {
 	// Over reports that another node has pruned the replica.
 	Over bool
 	// Unaccounted is Version minus the accounted version. It is 0 while the node is clean. See
-	// gossip/docs/repair.md.
+	// gossip/design/repair.md.
 	Unaccounted clock.Version
 }
 

@@ -14,5 +14,5 @@
 //
 // [Storage format] specifies the encoding.
 //
-// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/storage-format.md
+// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/storage-format.md
 package record

@@ -38,7 +38,7 @@ type Config struct {
 
 	// TLS, if set, supplies this node's certificate, which must be valid for Name, and the CAs that
 	// sign its peers' certificates. Key and Keys then apply only to peers without a certificate. If
-	// there are no keys, such peers are rejected. See gossip/docs/transports.md for the fields that
+	// there are no keys, such peers are rejected. See gossip/design/transports.md for the fields that
 	// are used.
 	TLS *tls.Config
 

@@ -37,6 +37,6 @@
 // See [Transports] in the manual for the wire format and the handshake, and [Networking] for the
 // counters.
 //
-// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/transports.md
+// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 // [Networking]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md
 package stream

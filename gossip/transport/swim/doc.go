@@ -40,5 +40,5 @@
 //
 // [Networking]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md
 // [Security]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/security.md
-// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/transports.md
+// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 package swim

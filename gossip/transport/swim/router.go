@@ -18,7 +18,7 @@ import (
 
 // router carries packets where UDP does not. Packets are memberlist's messages, including probes and
 // datagrams. A detour takes them over a link to the peer, or over the links of the peer's relays if
-// the peer cannot be dialed. See "Detours" in gossip/docs/transports.md.
+// the peer cannot be dialed. See "Detours" in gossip/design/transports.md.
 type router struct {
 	ctx       context.Context // canceled when Close begins
 	name      string

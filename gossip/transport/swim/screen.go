@@ -14,7 +14,7 @@ import (
 )
 
 // screen filters all incoming membership news. memberlist knows members only by name, so it must not
-// see news about the wrong process. See "Processes" in gossip/docs/transports.md.
+// see news about the wrong process. See "Processes" in gossip/design/transports.md.
 //
 // Its methods may call memberlist, so they must not be called from a delegate.
 type screen struct {

@@ -21,5 +21,5 @@
 // The suite waits on channels with a timeout. It resends datagrams, because they may be lost.
 // See [Transports] in the manual for the full contract.
 //
-// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/transports.md
+// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 package transporttest

@@ -4,5 +4,5 @@
 // be dropped once its time is stable, which package members determines. The engine then takes the
 // due updates from a [Queue], has their models discard them, and raises their replicas' floors.
 //
-// See gossip/docs/tombstone-gc.md.
+// See gossip/design/tombstone-gc.md.
 package collect

@@ -1,5 +1,5 @@
 // Package links tracks the state of a node's links: ordered connections that carry new updates to
-// peers as soon as they are written. See gossip/docs/protocol.md.
+// peers as soon as they are written. See gossip/design/protocol.md.
 //
 // # Cursors
 //

@@ -1,5 +1,5 @@
 // Package members tracks what the members of a cluster have reported, and computes the stable time
-// up to which tombstones can be collected. See gossip/docs/tombstone-gc.md.
+// up to which tombstones can be collected. See gossip/design/tombstone-gc.md.
 //
 // # Reports
 //

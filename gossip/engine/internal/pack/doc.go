@@ -5,7 +5,7 @@
 // after another, for a peer that is catching up. [Packer.Gapless] builds a batch of new updates for a
 // link.
 //
-// See gossip/docs/protocol.md for the protocol and the paper, and gossip/docs/invariants.md for the
+// See gossip/design/protocol.md for the protocol and the paper, and gossip/design/invariants.md for the
 // numbered rules.
 //
 // # Orders

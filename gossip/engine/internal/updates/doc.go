@@ -9,7 +9,7 @@
 //
 // A [Hasher] computes two hashes for each update. The content hash detects damage and forks. The
 // other covers the replica, version, and content, and is added to the sums. All nodes must compute
-// the same hashes, so they are part of the wire format. See gossip/docs/wire-format.md.
+// the same hashes, so they are part of the wire format. See gossip/design/wire-format.md.
 //
 // [Log.Check] and [Log.CheckSums] verify that versions ascend, that the count is right, and that each
 // sum matches its chunk. Code outside this package can break these only by modifying an update in
