@@ -45,6 +45,7 @@ type options struct {
 	systems  []cluster.System
 	json     bool
 	profile  string
+	chart    string // the SVG file that ratios writes
 	network  cluster.Network
 
 	progress io.Writer
@@ -101,6 +102,9 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	if c.networkFaults {
 		fs.BoolVar(&o.network.RefuseStreams, "refuse-streams", false, "refuse connections between nodes after they have joined; scuttlebutt only")
 		fs.Float64Var(&o.network.Loss, "loss", 0, "`fraction` of datagrams to drop after the nodes have joined, from 0 to 0.9; scuttlebutt only")
+	}
+	if c.name == "ratios" {
+		fs.StringVar(&o.chart, "chart", "", "write a chart of the results to this SVG `file`")
 	}
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of a table")
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`")
@@ -170,6 +174,9 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 				return errors.Join(err, stop())
 			}
 		}
+	}
+	if o.chart != "" {
+		err = errors.Join(err, writeChart(o.chart, results))
 	}
 	if err := errors.Join(err, stop()); err != nil || o.json {
 		return err
