@@ -34,6 +34,10 @@ type Member struct {
 	// Ready and Draining report the state that the member set with [Node.SetReady] and [Node.Drain]. Both
 	// are false until that update arrives, and if the member has failed or left.
 	Ready, Draining bool
+
+	// Release is the member's [Release], such as "0.3". For a release that is newer than this node's, it is
+	// ">" followed by this node's. It is empty for other members if [Config.Transport] does not tell.
+	Release string
 }
 
 // clone returns a copy of m that shares no memory with it.
@@ -79,7 +83,7 @@ func (n *Node) describeAll(members []transport.Member) []Member {
 // describe adds a member's metadata, tags, and readiness to the transport's entry.
 func (n *Node) describe(m transport.Member) Member {
 	p := metadata.DecodeProfile(n.profiles.Get(m))
-	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining}
+	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: n.releaseOf(m)}
 }
 
 // members returns the transport's list of members.

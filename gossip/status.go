@@ -253,6 +253,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Calls: calls.Stats(s.Calls),
 
 		Members:     n.members(),
+		ReleaseOf:   n.releaseOf,
 		Replicas:    replicas,
 		Traffic:     n.counters.Counts(),
 		Transport:   n.transportCounters(),

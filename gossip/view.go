@@ -26,6 +26,9 @@ type View struct {
 	// Zone is the member's [Config.Zone].
 	Zone string
 
+	// Release is the member's release; see [Member.Release].
+	Release string
+
 	// State is "alive", "suspect", "failed", or "left".
 	State string
 
@@ -140,6 +143,7 @@ func (n *Node) Views(ctx context.Context) []View {
 				views[i].Retired = retired[m.Name]
 			}
 			views[i].Name, views[i].Addr, views[i].Zone, views[i].State = m.Name, m.Addr, m.Zone, m.State.String()
+			views[i].Release = n.releaseOf(m)
 		})
 	}
 	wg.Wait()

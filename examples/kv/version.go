@@ -11,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // buildInfo identifies this build of the program.
@@ -18,17 +19,20 @@ type buildInfo struct {
 	Version  string `json:"version"` // of the module, including the git revision if known
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
+	Release  string `json:"release"` // of the library
 }
 
 func version() buildInfo {
-	b := buildInfo{"(unknown)", runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	b := buildInfo{"(unknown)", runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, gossip.Release}
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
 		b.Version = info.Main.Version
 	}
 	return b
 }
 
-func (b buildInfo) String() string { return fmt.Sprintf("kv %s %s %s", b.Version, b.Go, b.Platform) }
+func (b buildInfo) String() string {
+	return fmt.Sprintf("kv %s %s %s release=%s", b.Version, b.Go, b.Platform, b.Release)
+}
 
 const versionUsage = "usage: kv version [flags]\n\nPrint the version of this program.\n\nflags:\n"
 

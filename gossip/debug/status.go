@@ -19,12 +19,14 @@ type Member struct {
 	State string `json:"state"`
 	// Self reports whether the member is the node that served the request.
 	Self bool `json:"self"`
+	// Release is the member's release of the library, or empty if it is unknown.
+	Release string `json:"release,omitempty"`
 }
 
 func members(n *gossip.Node) []Member {
 	list := []Member{}
 	for _, m := range n.Members() {
-		list = append(list, Member{Name: m.Name, Addr: m.Addr, Zone: m.Zone, State: m.State.String(), Self: m.Self})
+		list = append(list, Member{Name: m.Name, Addr: m.Addr, Zone: m.Zone, State: m.State.String(), Self: m.Self, Release: m.Release})
 	}
 	return list
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
@@ -222,7 +223,7 @@ func TestZoneFlag(t *testing.T) {
 	a := startDaemon(t, "a", "-zone", "east")
 	b := startDaemon(t, "b", "-join", a.gossip)
 	waitForMembers(t, []*process{a, b})
-	if got := strings.Fields(b.mustRun("members")); !slices.Equal(got, []string{"a", a.gossip, "alive", "east", "b", b.gossip, "alive"}) {
+	if got := strings.Fields(b.mustRun("members")); !slices.Equal(got, []string{"a", a.gossip, "alive", "east", "release=" + gossip.Release, "b", b.gossip, "alive", "release=" + gossip.Release}) {
 		t.Errorf("members = %q, want a in the zone east, and b without a zone", got)
 	}
 	if got := a.status().Zone; got != "east" {

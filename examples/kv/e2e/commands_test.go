@@ -20,6 +20,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
@@ -46,11 +47,15 @@ func TestMembersAndStatus(t *testing.T) {
 
 	lines := strings.Split(b.mustRun("members"), "\n")
 	slices.Sort(lines)
+	const alive = "  alive  release=" + gossip.Release
 	padded := func(p *process) string { return fmt.Sprintf("%-*s", max(len(a.gossip), len(b.gossip)), p.gossip) }
-	if want := []string{"", "a       " + padded(a) + "  alive", "longer  " + padded(b) + "  alive"}; !slices.Equal(lines, want) {
+	if want := []string{"", "a       " + padded(a) + alive, "longer  " + padded(b) + alive}; !slices.Equal(lines, want) {
 		t.Errorf("members: %q, want %q", lines, want)
 	}
-	want := []debug.Member{{Name: "a", Addr: a.gossip, State: "alive"}, {Name: "longer", Addr: b.gossip, State: "alive", Self: true}}
+	want := []debug.Member{
+		{Name: "a", Addr: a.gossip, State: "alive", Release: gossip.Release},
+		{Name: "longer", Addr: b.gossip, State: "alive", Self: true, Release: gossip.Release},
+	}
 	got := mustRunJSON[[]debug.Member](b, "members", "-json")
 	slices.SortFunc(got, func(x, y debug.Member) int { return strings.Compare(x.Name, y.Name) })
 	if !slices.Equal(got, want) {

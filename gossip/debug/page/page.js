@@ -254,7 +254,8 @@ function nodeRow (node, now) {
   const headings = get('nodes').tHead.rows[0].cells
   const cell = (level, ...content) => make('td', { class: level }, ...content)
   const cells = [
-    cell('name', make('strong', {}, node.Name), ' ', make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr || '')),
+    cell('name', make('strong', {}, node.Name), ' ', make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr || ''),
+      node.Release ? make('div', { class: 'soft' }, `release ${node.Release}`) : ''),
     cell(`status ${node.level}`, statusOf(node))
   ]
   if (node.Error || !isHere(node)) return make('tr', {}, ...cells, make('td', { colspan: headings.length - cells.length }))

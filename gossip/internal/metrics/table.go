@@ -10,6 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -36,6 +37,7 @@ type Snapshot struct {
 	Calls                       calls.Stats
 
 	Members               []transport.Member
+	ReleaseOf             func(transport.Member) string
 	Replicas              int
 	Traffic               pipeline.Counts
 	Transport             map[string]uint64 // the transport's own counters
@@ -163,6 +165,20 @@ var nodeMetrics = []metric{
 			}
 			for state, n := range counts {
 				emit(float64(n), transport.State(state).String())
+			}
+		}),
+	family("release_info", "Always 1. The label is this node's release of the library.",
+		[]string{"release"}, func(_ *Snapshot, emit emitFunc) { emit(1, release.Current) }),
+	family("member_releases", "Live members, including this node, by release. The label is empty if the release is unknown.",
+		[]string{"release"}, func(s *Snapshot, emit emitFunc) {
+			counts := map[string]int{release.Current: 0}
+			for _, m := range s.Members {
+				if m.State == transport.Alive || m.State == transport.Suspect {
+					counts[s.ReleaseOf(m)]++
+				}
+			}
+			for number, n := range counts {
+				emit(float64(n), number)
 			}
 		}),
 	perPeer("peer_unreachable", "1 for each live member that this node reaches only through other nodes, up to 100 members.",

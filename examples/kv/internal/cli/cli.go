@@ -42,7 +42,7 @@ type command struct {
 // commands lists the commands in the order of the help text. Each prints only its result. With
 // -json, that is one JSON value, or for list, watch, and export one per line.
 var commands = []command{
-	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
+	{"members", "", "list each cluster member's name, gossip address, state, and release", (*caller).members},
 	{"status", "", "show the status of the node and its data", (*caller).status},
 	{"get", "KEY", "print the raw value of a key; on a terminal, escape control characters and add a newline", (*caller).get},
 	{"put", "KEY [VALUE]", "write a value; without VALUE, read it from standard input", (*caller).put},
