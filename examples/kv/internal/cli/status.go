@@ -17,10 +17,9 @@ import (
 func (c *caller) members(ctx context.Context) error {
 	var list []debug.Member
 	return c.show(ctx, "/v1/members", &list, func() (rows [][]string) {
-		hasZones := slices.ContainsFunc(list, func(m debug.Member) bool { return m.Zone != "" })
 		for _, m := range list {
 			row := []string{m.Name, m.Addr, m.State}
-			if hasZones && (m.Zone != "" || m.Release != "") {
+			if m.Zone != "" {
 				row = append(row, m.Zone)
 			}
 			if m.Release != "" { // the label tells it from the zone, which can be missing
