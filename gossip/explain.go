@@ -132,6 +132,8 @@ func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanatio
 }
 
 // Explain is equivalent to [Node.Explain].
+//
+// Deprecated: Use [Node.Explain] instead.
 func Explain(ctx context.Context, n *Node, space, key, node string) (Explanation, error) {
 	return n.Explain(ctx, space, key, node)
 }
@@ -158,6 +160,8 @@ func (n *Node) Expiry(space, key string) (at time.Time, ok bool) {
 }
 
 // LastWrite is equivalent to [Node.LastWrite].
+//
+// Deprecated: Use [Node.LastWrite] instead.
 func LastWrite(n *Node, space, key string) (writer clock.Replica, at time.Time, ok bool) {
 	return n.LastWrite(space, key)
 }

@@ -151,6 +151,8 @@ func (n *Node) Views(ctx context.Context) []View {
 }
 
 // Views is equivalent to [Node.Views].
+//
+// Deprecated: Use [Node.Views] instead.
 func Views(ctx context.Context, n *Node) []View { return n.Views(ctx) }
 
 // retiredNodes returns the set of nodes whose latest known incarnation is retired. A node that has

@@ -60,19 +60,19 @@ func TestCutLink(t *testing.T) {
 	addr := amy.Status().Addr
 	_, settings, bobPage := network.start(t, "bob", addr)
 	cid, cidSettings, _ := network.start(t, "cid", addr)
-	gossiptest.Eventually(t, "cid has both links", func() bool { return len(gossip.Views(t.Context(), cid)[0].Links) == 2 })
+	gossiptest.Eventually(t, "cid has both links", func() bool { return len(cid.Views(t.Context())[0].Links) == 2 })
 	network.cut(addr, cid.Status().Addr)
 	if err := settings.Set(t.Context(), "colour", "blue"); err != nil {
 		t.Fatal(err)
 	}
-	gossiptest.Eventually(t, "amy notices the cut", func() bool { return len(gossip.Views(t.Context(), amy)[0].Unreached) > 0 })
+	gossiptest.Eventually(t, "amy notices the cut", func() bool { return len(amy.Views(t.Context())[0].Unreached) > 0 })
 	checkPage(t, amyPage, "amy cannot reach cid. Check the network between them.")
 	checkPage(t, bobPage, "amy cannot reach cid. Check the network between them.")
 	gossiptest.Eventually(t, "cid has the key", func() bool { _, ok := cidSettings.Get("colour"); return ok })
 
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	e, err := gossip.Explain(ctx, amy, "settings", "colour", "cid")
+	e, err := amy.Explain(ctx, "settings", "colour", "cid")
 	if err != nil || e.Cause != gossip.CauseShown {
 		t.Errorf("Explain = %s, %v; want that cid shows the key", e, err)
 	}

@@ -89,7 +89,7 @@ func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *repo
 		return err
 	}
 	confirm := func(copies gossip.Copies) func(context.Context, int) error {
-		return func(ctx context.Context, writer int) error { return gossip.Confirm(ctx, nodes[writer].node, copies) }
+		return func(ctx context.Context, writer int) error { return nodes[writer].node.Confirm(ctx, copies) }
 	}
 	for _, s := range []struct {
 		name string
@@ -100,7 +100,7 @@ func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *repo
 		{"when a majority has it", confirm(gossip.Majority)},
 		{"when all have it", confirm(gossip.All)},
 		{"when the next node shows it", func(ctx context.Context, writer int) error {
-			return gossip.Await(ctx, nodes[(writer+1)%len(nodes)].node, gossip.Token(nodes[writer].node))
+			return nodes[(writer+1)%len(nodes)].node.Await(ctx, nodes[writer].node.Token())
 		}},
 	} {
 		times, err := o.measure(ctx, nodes, s.wait)

@@ -181,7 +181,7 @@ func TestConfirmWithoutPeers(t *testing.T) {
 		if err := keys.Set(t.Context(), "k", []byte("v")); err != nil {
 			t.Fatal(err)
 		}
-		tokens[cluster] = gossip.Token(n)
+		tokens[cluster] = n.Token()
 	}
 	own := header.Get(api.TokenHeader)
 	for _, tt := range []struct {

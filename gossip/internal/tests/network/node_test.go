@@ -197,9 +197,9 @@ func TestConfirmOnSockets(t *testing.T) {
 				writer, reader, key := nodes[(w+i)%4], nodes[(w+i+1+i%3)%4], fmt.Sprint(w, "/", i)
 				err := writer.Map.Set(ctx, key, "v")
 				if i%2 == 0 {
-					err = errors.Join(err, gossip.Confirm(ctx, writer.Node, gossip.All))
+					err = errors.Join(err, writer.Confirm(ctx, gossip.All))
 				} else {
-					err = errors.Join(err, gossip.Await(ctx, reader.Node, gossip.Token(writer.Node)))
+					err = errors.Join(err, reader.Await(ctx, writer.Token()))
 				}
 				if _, ok := reader.Map.Get(key); !ok || err != nil {
 					t.Errorf("key %s, written on %s: found on %s = %t, error %v; want true, nil", key, writer.Name, reader.Name, ok, err)

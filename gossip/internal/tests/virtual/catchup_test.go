@@ -339,7 +339,7 @@ func TestSyncedWithoutUnsigned(t *testing.T) {
 		if err := c.Synced(ctx); err != nil || c.Map.Len() != 1 {
 			t.Errorf("Synced = %v with %d keys, want nil with 1", err, c.Map.Len())
 		}
-		if e, err := gossip.Explain(t.Context(), a.Node, "s", "of b", "c"); err != nil || e.Cause != gossip.CauseRefused {
+		if e, err := a.Explain(t.Context(), "s", "of b", "c"); err != nil || e.Cause != gossip.CauseRefused {
 			t.Errorf("Explain = %s, %v (%s), want %s", e.Cause, err, e, gossip.CauseRefused)
 		}
 	})

@@ -32,7 +32,7 @@ func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, 
 	if !slices.Equal(s.WaitingFor, names) {
 		t.Fatalf("WaitingFor = %q, want %q; reasons: %q", s.WaitingFor, names, s.Waiting)
 	}
-	views := gossip.Views(t.Context(), p.Node)
+	views := p.Views(t.Context())
 	own := slices.IndexFunc(views, func(v gossip.View) bool { return v.Name == p.Name })
 	if got := views[own].WaitingFor; !slices.Equal(got, names) {
 		t.Errorf("View.WaitingFor = %q, want %q", got, names)

@@ -25,36 +25,36 @@ func TestConfirmTimesOut(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
 		fixture.Eventually(t, time.Minute, "the nodes know each other", func() bool { return a.Status().Peers == 2 && c.Status().Peers == 2 })
-		fixture.Must(t, gossip.Confirm(within(t, time.Minute), a.Node, gossip.All))
+		fixture.Must(t, a.Confirm(within(t, time.Minute), gossip.All))
 		net.Partition([]string{"a", "b"}, []string{"c"})
 		a.Set(t, "k", "v")
-		if err := gossip.Confirm(within(t, time.Second), a.Node, gossip.Majority); err != nil {
+		if err := a.Confirm(within(t, time.Second), gossip.Majority); err != nil {
 			t.Error(err)
 		}
 		for _, copies := range []gossip.Copies{3, gossip.All, 7} {
-			err := gossip.Confirm(within(t, time.Second), a.Node, copies)
+			err := a.Confirm(within(t, time.Second), copies)
 			var few *gossip.ConfirmError
 			if !errors.As(err, &few) || few.Have != 2 || !slices.Equal(few.Lacking, []string{"c"}) || !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("Confirm(%d) = %v, want a timeout with 2 copies and c missing", copies, err)
 			}
 		}
 		c.Set(t, "l", "v")
-		if err := gossip.Confirm(within(t, time.Second), c.Node, gossip.Majority); err == nil {
+		if err := c.Confirm(within(t, time.Second), gossip.Majority); err == nil {
 			t.Error("Confirm(Majority) succeeded on the isolated node")
 		}
 		ended := make(chan error)
-		go func() { ended <- gossip.Confirm(within(t, time.Hour), a.Node, gossip.All) }()
+		go func() { ended <- a.Confirm(within(t, time.Hour), gossip.All) }()
 		time.Sleep(10 * time.Second)
 		net.Heal()
 		if err := <-ended; err != nil || !c.Has("k", "v")() || !b.Has("k", "v")() {
 			t.Errorf("Confirm after the partition healed = %v, want nil and the write on b and c", err)
 		}
 		for _, copies := range []gossip.Copies{0, -3} {
-			if err := gossip.Confirm(t.Context(), a.Node, copies); err == nil || errors.As(err, new(*gossip.ConfirmError)) {
+			if err := a.Confirm(t.Context(), copies); err == nil || errors.As(err, new(*gossip.ConfirmError)) {
 				t.Errorf("Confirm(%d) = %v, want an error for the argument", copies, err)
 			}
 		}
-		go func() { ended <- gossip.Confirm(t.Context(), a.Node, 7) }()
+		go func() { ended <- a.Confirm(t.Context(), 7) }()
 		synctest.Wait()
 		if err := a.Close(); err != nil && !errors.Is(err, gossip.ErrClosed) {
 			t.Error(err)
@@ -62,7 +62,7 @@ func TestConfirmTimesOut(t *testing.T) {
 		if err := <-ended; !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("Confirm during Close = %v, want ErrClosed", err)
 		}
-		if err := gossip.Confirm(t.Context(), a.Node, 1); !errors.Is(err, gossip.ErrClosed) {
+		if err := a.Confirm(t.Context(), 1); !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("Confirm after Close = %v, want ErrClosed", err)
 		}
 	})
@@ -87,25 +87,25 @@ func TestAwait(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		none := gossip.Token(a.Node)
+		none := a.Token()
 		fixture.Eventually(t, time.Minute, "the nodes know each other", func() bool { return a.Status().Peers == 1 && b.Status().Peers == 1 })
 		for i := range 20 {
 			value := strings.Repeat("v", i+1)
 			a.Set(t, "k", value)
-			if err := gossip.Await(within(t, time.Minute), b.Node, none, gossip.Token(a.Node)); err != nil || !b.Has("k", value)() {
+			if err := b.Await(within(t, time.Minute), none, a.Token()); err != nil || !b.Has("k", value)() {
 				t.Errorf("Await for write %d = %v, want nil and the value", i, err)
 			}
 		}
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "cut")
-		if err := gossip.Await(within(t, time.Second), b.Node, gossip.Token(a.Node)); !errors.Is(err, context.DeadlineExceeded) {
+		if err := b.Await(within(t, time.Second), a.Token()); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Await across a partition = %v, want DeadlineExceeded", err)
 		}
-		if err := gossip.Await(canceled(), a.Node, gossip.Token(a.Node)); err != nil {
+		if err := a.Await(canceled(), a.Token()); err != nil {
 			t.Errorf("Await on the token's own node = %v, want nil", err)
 		}
 		ended := make(chan error)
-		go func() { ended <- gossip.Await(t.Context(), b.Node, gossip.Token(a.Node)) }()
+		go func() { ended <- b.Await(t.Context(), a.Token()) }()
 		synctest.Wait()
 		if err := b.Close(); err != nil && !errors.Is(err, gossip.ErrClosed) {
 			t.Error(err)
@@ -125,15 +125,15 @@ func TestAwaitOldToken(t *testing.T) {
 		b := fixture.Start(t, net, "b", collectQuickly)
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "before")
-		tokens := []string{gossip.Token(a.Node)}
+		tokens := []string{a.Token()}
 		a = restart(t, net, a, fixture.Dir(filepath.Join(dir, "a")), collectQuickly)
 		net.Heal()
-		if err := gossip.Await(within(t, time.Minute), b.Node, tokens...); err != nil || !b.Has("k", "before")() {
+		if err := b.Await(within(t, time.Minute), tokens...); err != nil || !b.Has("k", "before")() {
 			t.Errorf("Await after the writer restarted = %v, want nil and the value", err)
 		}
 		for i := range 3 {
 			a.Set(t, "k", strings.Repeat("v", i+1))
-			tokens = append(tokens, gossip.Token(a.Node))
+			tokens = append(tokens, a.Token())
 			fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", strings.Repeat("v", i+1)))
 			a = restart(t, net, a, collectQuickly)
 		}
@@ -142,7 +142,7 @@ func TestAwaitOldToken(t *testing.T) {
 		fixture.Eventually(t, time.Hour, "the old incarnations are pruned", func() bool { return b.Status().Stats.Vanished > 2 })
 		c := fixture.Start(t, net, "c", collectQuickly)
 		for _, n := range []*fixture.Node{b, c} {
-			if err := gossip.Await(within(t, time.Minute), n.Node, tokens...); err != nil {
+			if err := n.Await(within(t, time.Minute), tokens...); err != nil {
 				t.Errorf("Await on %s = %v, want nil", n.Name, err)
 			}
 		}
@@ -158,10 +158,10 @@ func TestAwaitLost(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", "v"))
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "lost")
-		token := gossip.Token(a.Node)
+		token := a.Token()
 		net.Crash("a")
 		fixture.Eventually(t, time.Minute, "b can retire a", func() bool { return b.Retire(t.Context(), "a") == nil })
-		if err := gossip.Await(within(t, time.Minute), b.Node, token); !errors.Is(err, gossip.ErrLost) {
+		if err := b.Await(within(t, time.Minute), token); !errors.Is(err, gossip.ErrLost) {
 			t.Errorf("Await = %v, want ErrLost", err)
 		}
 	})
@@ -173,7 +173,7 @@ func missingConfirmations(t *testing.T, p *fixture.Node, copies gossip.Copies) [
 	p.Set(t, "k", "v")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	err := gossip.Confirm(ctx, p.Node, copies)
+	err := p.Confirm(ctx, copies)
 	if e, ok := errors.AsType[*gossip.ConfirmError](err); ok {
 		return e.Lacking
 	}

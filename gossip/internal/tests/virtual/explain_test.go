@@ -103,7 +103,7 @@ func TestExplain(t *testing.T) {
 				tt.do(w)
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				e, err := gossip.Explain(ctx, w.a.Node, "s", "k", tt.node)
+				e, err := w.a.Explain(ctx, "s", "k", tt.node)
 				if err != nil || e.Cause != tt.cause || !strings.Contains(e.Text, tt.text) {
 					t.Errorf("Explain = %s, %v: %s\nwant %s and a text that contains %q", e.Cause, err, e, tt.cause, tt.text)
 				}
@@ -117,11 +117,11 @@ func TestExplainWithoutKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := fixture.StartBare(t, memnet.New(memnet.Config{}), "a")
 		fixture.Must(t, n.Attach("text", new(model.Text)))
-		if e, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); err == nil || !strings.Contains(err.Error(), "has no keys") {
+		if e, err := n.Explain(t.Context(), "text", "k", "a"); err == nil || !strings.Contains(err.Error(), "has no keys") {
 			t.Errorf("Explain on a text = %v, %v; want an error that it has no keys", e, err)
 		}
 		fixture.Must(t, n.Close())
-		if _, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); !errors.Is(err, gossip.ErrClosed) {
+		if _, err := n.Explain(t.Context(), "text", "k", "a"); !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("Explain after Close = %v, want ErrClosed", err)
 		}
 	})
@@ -135,7 +135,7 @@ func TestExplainPermissions(t *testing.T) {
 		b := fixture.Start(t, net, "b")
 		b.Set(t, "k", "v")
 		fixture.Eventually(t, 10*time.Second, "a has rejected the write", func() bool { return a.Status().Stats.Unauthorized > 0 })
-		if e, err := gossip.Explain(t.Context(), b.Node, "s", "k", "a"); err != nil || e.Cause != gossip.CauseRefused {
+		if e, err := b.Explain(t.Context(), "s", "k", "a"); err != nil || e.Cause != gossip.CauseRefused {
 			t.Errorf("Explain = %s, %v (%s), want %s", e.Cause, err, e, gossip.CauseRefused)
 		}
 	})
@@ -155,7 +155,7 @@ func TestViews(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "a has the write", a.Has("k", "v"))
 		time.Sleep(time.Minute)
 
-		views := gossip.Views(t.Context(), a.Node)
+		views := a.Views(t.Context())
 		var lines []string
 		for _, v := range views {
 			lines = append(lines, v.Name+" "+v.State)
@@ -176,10 +176,10 @@ func TestViews(t *testing.T) {
 		if gone.Error != "" || !gone.Started.IsZero() || !strings.Contains(old.Error, "no answer") {
 			t.Errorf("got the views %+v and %+v, want an empty one for the failed node and an error for the old one", gone, old)
 		}
-		if by, at, ok := gossip.LastWrite(a.Node, "s", "k"); !ok || by != b.Status().Self || time.Since(at) > 2*time.Minute {
+		if by, at, ok := a.LastWrite("s", "k"); !ok || by != b.Status().Self || time.Since(at) > 2*time.Minute {
 			t.Errorf("LastWrite = %v, %v, %v; want a recent write by b", by, at, ok)
 		}
-		if _, _, ok := gossip.LastWrite(a.Node, "s", "other"); ok {
+		if _, _, ok := a.LastWrite("s", "other"); ok {
 			t.Error("LastWrite found a key that was never written")
 		}
 	})
