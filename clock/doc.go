@@ -1,4 +1,5 @@
-// Package clock provides the identifiers and logical clocks that order updates in a cluster.
+// Package clock provides the identifiers and logical clocks that order updates in a cluster. This
+// package is for extensions, such as custom models, whose updates carry these types.
 //
 //   - A [Replica] identifies one incarnation of a node. Only that incarnation writes under its ID.
 //   - A [Version] numbers a replica's updates consecutively, starting at 1.

@@ -1,5 +1,6 @@
 // Package flowcontrol decides how fast each node may write, so that a cluster does not accept more
-// updates than gossip can carry.
+// updates than gossip can carry. This package is an implementation detail: its API stays compatible,
+// but applications should not need it.
 //
 // It implements section 4 of van Renesse, Dumitriu, Gough, and Thomas, "Efficient Reconciliation
 // and Flow Control for Anti-Entropy Protocols" (LADIS 2008), called "the paper" here. The package

@@ -1,4 +1,6 @@
-// Package gossip replicates application state to every node of a cluster.
+// Package gossip replicates application state to every node of a cluster, as conflict-free replicated
+// data types (CRDTs). This package is for applications, and most of them need only it and package
+// [model].
 //
 // Each node holds the whole state in memory, and reads and writes it locally. There is no leader
 // and no quorum. Nodes keep working during a network partition, and converge when it heals. This
@@ -32,15 +34,48 @@
 //
 //	return node.Leave(ctx) // hand off the latest writes, then stop
 //
-// A write is visible immediately on the node that made it, and reaches the other nodes
-// asynchronously. [Node.Confirm] waits until other nodes have it. [Node.Token] and [Node.Await] let a
-// client read its own writes on another node.
+// A write is visible immediately on the node that made it, and reaches the other nodes asynchronously.
 //
 // By default, nothing is stored on disk, and any process that can reach the port can join. Set
 // Config.Dir to persist the state. Set Config.TLS or Config.Key to encrypt traffic and keep
 // outsiders from joining.
 //
 // All methods of [Node], and of the data types in package model, are safe for concurrent use.
+//
+// # Where to start
+//
+//   - [Start] and [Config] start a node, and [Node.Leave] and [Node.Close] stop it.
+//   - [Node.Attach] adds a data type, such as a [model.Map].
+//   - [Node.Synced] waits until a new node has the cluster's data.
+//   - [Node.Confirm] waits until other nodes have a write.
+//   - [Node.Token] and [Node.Await] let a client read its own writes on another node.
+//   - [Node.Members] lists the members, and [Node.Owners] assigns keys to them.
+//
+// # Packages
+//
+// These packages are for applications:
+//
+//	gossip              nodes, membership, and calls between members
+//	model               the data types: maps, counters, sets, logs, text, and more
+//	gossip/gossiptest   in-memory clusters for tests
+//	gossip/debug        a web page that shows the state of a cluster
+//	gossip/group        data that only some members replicate
+//	gossip/blob         large content, stored on some members
+//	gossip/sealed       values that only the holders of a key can read
+//	gossip/signing      signatures that prove which node wrote an update
+//	gossip/original     replication with the JavaScript module scuttlebutt
+//	gossip/textfile     reading key, access, and PEM files
+//
+// These packages are for extensions, such as a data type or a transport of your own:
+//
+//	gossip/transport    the transport interface; its subpackages implement and test it
+//	model/modeltest     tests of the laws that a data type must satisfy
+//	clock               replica IDs, versions, and timestamps
+//	gossip/sim          a deterministic simulator of clusters and faults
+//
+// The rest are implementation details: flowcontrol, gossip/engine, gossip/message, gossip/proof,
+// gossip/wire, and gossip/store with its subpackages. Their APIs stay compatible, but applications
+// should not need them.
 //
 // # Manual
 //

@@ -1,8 +1,9 @@
-// Package model provides replicated data types, and the interfaces for writing your own.
+// Package model provides conflict-free replicated data types (CRDTs), such as maps, counters, and
+// sets. Any node can write to them, and nodes that have the same writes show the same state. This
+// package is for applications, which use it with package gossip.
 //
-// A [Model] holds the state of one space, a named part of the cluster's data. Every node attaches
-// the same type of model under the space's name. The model defines how each [Update] changes the
-// state, and package gossip delivers the updates.
+// A value of one of these types, called a model, holds one space: a named part of the cluster's data.
+// Every node attaches the same type under the space's name, and then reads and writes it locally:
 //
 //	var flags model.Map[bool]
 //	if err := node.Attach("flags", &flags); err != nil {
@@ -12,6 +13,9 @@
 //		return err
 //	}
 //	enabled, ok := flags.Get("new-search") // never waits for the network
+//
+// Start with [Map], and its methods [Map.Set], [Map.Get], [Map.Delete], [Map.All], and [Map.Watch].
+// The interfaces, such as [Model] and [Host], matter only if you write a data type of your own.
 //
 // # Choosing a type
 //
@@ -40,7 +44,7 @@
 // return [ErrDetached].
 //
 // The methods Apply, Bind, Discard, Expire, Find, Prepare, Supersedes, Tend, and Verify are for the
-// node. Applications must not call them.
+// engine, which is the part of a node that replicates updates. Applications must not call them.
 //
 // # Values
 //
@@ -52,8 +56,9 @@
 // # Custom models
 //
 // To define a data type, implement [Model] and [Handle], and test it with package
-// [github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest]. [Custom models] explains the laws
-// that a model must satisfy.
+// [github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest]. The model defines how each [Update]
+// changes the state, and package gossip delivers the updates. [Custom models] explains the laws that a
+// model must satisfy.
 //
 // This package starts no goroutines and has no locks of its own. It leaves all locking and waiting
 // to the [Host].

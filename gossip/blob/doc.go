@@ -1,5 +1,5 @@
-// Package blob stores large content, such as a model or a firmware image, on some members of a cluster.
-// Any member can fetch it on demand.
+// Package blob stores large content, such as a model or a firmware image, on some members of a
+// cluster. Any member can fetch it on demand. This package is for applications.
 //
 // Open a [Store] on each node that stores or reads blobs. [Store.Put] returns a [Ref], which is small enough
 // for any replicated value. [Store.Get] opens the content that a Ref identifies:

@@ -1,5 +1,7 @@
-// Package debug serves a web page and a read-only JSON API that show the state of a cluster. Mount
-// the handler where operators can reach it:
+// Package debug serves a web page and a read-only JSON API that show the state of a cluster. This
+// package is for applications.
+//
+// Mount the handler where operators can reach it:
 //
 //	mux.Handle("/debug/gossip/", http.StripPrefix("/debug/gossip", debug.Handler(node)))
 //

@@ -1,5 +1,6 @@
-// Package engine implements a node's replication protocol as a deterministic state machine. It
-// covers scuttlebutt reconciliation, live updates, repair, and tombstone collection.
+// Package engine implements a node's replication protocol as a deterministic state machine. It covers
+// scuttlebutt reconciliation, live updates, repair, and tombstone collection. This package is an
+// implementation detail: its API stays compatible, but applications should not need it.
 //
 // Most programs should use package gossip, which runs an engine with sockets, timers, and a disk.
 // Use this package to drive the protocol yourself, as the simulator in package sim does.

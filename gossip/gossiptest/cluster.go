@@ -1,5 +1,5 @@
-// Package gossiptest runs clusters in tests. The nodes are real [gossip.Node] values that
-// communicate over an in-memory network and are closed when the test ends.
+// Package gossiptest runs clusters in tests. The nodes are real [gossip.Node] values that communicate
+// over an in-memory network and are closed when the test ends. This package is for applications.
 //
 //	cluster := gossiptest.Start(t, "a", "b")
 //	var here, there model.Map[bool]

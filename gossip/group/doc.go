@@ -1,5 +1,6 @@
 // Package group replicates data among some of a cluster's members. A group is a named set of members
-// with its own spaces, such as the routes of one region. Other members receive none of its data.
+// with its own spaces, such as the routes of one region. Other members receive none of its data. This
+// package is for applications.
 //
 //	host, err := group.Open(ctx, node, "/var/lib/app/groups")
 //	if err != nil {

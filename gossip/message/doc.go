@@ -1,5 +1,6 @@
-// Package message defines the messages that nodes exchange, as Go values. Package engine decides
-// what to send, and package wire encodes it. Applications do not normally need this package.
+// Package message defines the messages that nodes exchange, as Go values. Package engine decides what
+// to send, and package wire encodes it. This package is an implementation detail: its API stays
+// compatible, but applications should not need it.
 //
 // The [Kind] of a [Message] determines which of its fields are used:
 //

@@ -1,5 +1,6 @@
 // Package original replicates documents between a cluster and JavaScript programs. It speaks the
-// protocol of the npm module scuttlebutt, from which this library descends, over any byte stream.
+// protocol of the npm module scuttlebutt, from which this library descends, over any byte stream. This
+// package is for applications.
 //
 // A document is a space in a cluster. Every node that attaches it can read it, write it, and serve
 // any number of JavaScript peers. Peers can write while disconnected, and can reconnect to any node.

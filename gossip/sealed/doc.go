@@ -1,5 +1,6 @@
 // Package sealed provides a replicated map whose values only the holders of a key can read. Other
-// members replicate and store the values without being able to read them.
+// members replicate and store the values without being able to read them. This package is for
+// applications.
 //
 //	keys, err := sealed.LoadKeyring("secrets.key")
 //	secrets, err := sealed.Attach[string](node, "secrets", keys, nil)

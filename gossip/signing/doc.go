@@ -1,5 +1,5 @@
-// Package signing provides Ed25519 implementations of gossip.Config.Sign and Verify. Each node has
-// its own private key.
+// Package signing provides Ed25519 implementations of gossip.Config.Sign and Verify. Each node has its
+// own private key. This package is for applications.
 //
 // In the simplest setup, every node has a directory with the public keys of all nodes:
 //

@@ -1,4 +1,5 @@
 // Package textfile reads key, access, and PEM files in the forms that people and editors save them.
+// This package is for applications.
 //
 // A file may be UTF-8 or UTF-16, with or without a byte order mark, and its lines may end in LF,
 // CRLF, or CR. Blank lines, comments, and whitespace around a line are ignored. A comment starts

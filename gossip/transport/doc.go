@@ -1,5 +1,6 @@
-// Package transport defines how a node sends messages and learns about the members of its cluster.
-// A [Transport] treats messages as opaque bytes and addresses peers by name.
+// Package transport defines how a node sends messages and learns about the members of its cluster. A
+// [Transport] treats messages as opaque bytes and addresses peers by name. This package is for
+// extensions, such as a transport of your own.
 //
 // Most programs do not choose a transport, because gossip.Start creates one. To use your own, set
 // gossip.Config.Transport. This example sends one message without a node:

@@ -1,5 +1,5 @@
-// Package wire encodes and decodes the messages of package [message] as compact MessagePack.
-// Applications do not normally need this package.
+// Package wire encodes and decodes the messages of package [message] as compact MessagePack. This
+// package is an implementation detail: its API stays compatible, but applications should not need it.
 //
 // A [Codec] belongs to one cluster, and keeps no state between messages:
 //

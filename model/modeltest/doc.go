@@ -1,5 +1,5 @@
-// Package modeltest tests that a replicated data type satisfies the laws that make nodes with the
-// same updates show the same state.
+// Package modeltest tests that a replicated data type satisfies the laws that make nodes with the same
+// updates show the same state. This package is for extensions, such as custom models.
 //
 // Call [Check] from a test to run a model through random histories:
 //

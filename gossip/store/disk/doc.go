@@ -1,6 +1,7 @@
 // Package disk runs a [store.Store] in a directory of the file system. It adds group commit,
-// background snapshots, retries after disk errors, and a lock that keeps other processes out.
-// Applications don't use it directly; they set gossip.Config.Dir (see [Persistence]).
+// background snapshots, retries after disk errors, and a lock that keeps other processes out. This
+// package is an implementation detail: its API stays compatible, but applications should not need it.
+// They set gossip.Config.Dir (see [Persistence]).
 //
 //	s, err := disk.Open(dir, disk.Config{State: state}, load)
 //	if err != nil {

@@ -1,5 +1,7 @@
-// Package memnet is an in-memory network with reproducible faults. Use it to run many nodes in one
-// process, usually in tests. Each [Endpoint] is a transport for gossip.Config.Transport.
+// Package memnet is an in-memory network with reproducible faults. This package is for extensions,
+// such as a test harness that needs more control than package gossiptest gives.
+//
+// Use it to run many nodes in one process. Each [Endpoint] is a transport for gossip.Config.Transport.
 //
 //	net := memnet.New(memnet.Config{Seed: 1})
 //	a, err := net.Join("a")

@@ -1,4 +1,5 @@
-// Package stream carries messages between nodes over persistent connections, called links.
+// Package stream carries messages between nodes over persistent connections, called links. This
+// package is for extensions, such as a transport of your own.
 //
 // Package swim uses it for the stream channel, and most programs never import it. It has no notion
 // of membership: the caller dials peers, and hands over incoming connections that begin with the

@@ -1,4 +1,6 @@
-// Package transporttest is a conformance suite for implementations of [transport.Transport].
+// Package transporttest is a conformance suite for implementations of [transport.Transport]. This
+// package is for extensions.
+//
 // Implement [Cluster] for your transport, and call [Run] from a test:
 //
 //	func TestConformance(t *testing.T) {
