@@ -195,19 +195,19 @@ type Config struct {
 	// should use the same setting. The default is [FlowQuota].
 	Flow FlowControl
 
-	// RoundsOnly disables live updates, so that new writes spread only through gossip rounds. It
-	// also makes a catch-up keep to Budget instead of Window. By default the node sends each write
-	// to its peers immediately.
+	// RoundsOnly disables live updates, so that new writes spread only through gossip rounds. It also
+	// makes a catch-up keep to Budget instead of Window. It is for experiments. By default the node
+	// sends each write to its peers immediately.
 	RoundsOnly bool
 
 	// WholeVectors makes the node begin each exchange with its full version vector, as in the
-	// Scuttlebutt paper. This costs about 20 bytes per writer, and is meant for comparisons with
-	// the paper. Nodes may use different values. By default a vector of 16 or more writers is
-	// replaced by a short sketch (a rateless IBLT).
+	// Scuttlebutt paper. This costs about 20 bytes per writer, and is for experiments that compare with
+	// the paper. Nodes may use different values. By default a vector of 16 or more writers is replaced
+	// by a short sketch (a rateless IBLT).
 	WholeVectors bool
 
-	// Order selects which updates an exchange sends first when they do not all fit in Budget. The
-	// default is [engine.Hybrid].
+	// Order selects which updates an exchange sends first when they do not all fit in Budget. It is for
+	// experiments. The default is [engine.Hybrid].
 	Order engine.Order
 
 	// MaxUpdate is the maximum size in bytes of an encoded update that this node writes, including
@@ -238,8 +238,8 @@ type Config struct {
 	// gossip/docs/persistence.md.
 	Dir string
 
-	// Sync controls whether a write waits for the disk. Any value other than the default,
-	// [SyncAlways], requires Dir.
+	// Sync controls whether a write waits for the disk. Any value other than the default, [SyncAlways],
+	// requires Dir. This field is unrelated to [Node.Sync] and [Node.Synced].
 	Sync Sync
 
 	// Refill lets the node start even if the files in Dir are damaged. The node moves them to a new
@@ -271,8 +271,9 @@ type Config struct {
 	// names. If the registerer already adds a "node" label, the node uses "exported_node" instead.
 	Metrics prometheus.Registerer
 
-	// Seed seeds the random number generator that chooses peers and staggers rounds. It is
-	// unrelated to the seeds in Join. The default is 0, which selects a random seed.
+	// Seed seeds the random number generator that chooses peers and staggers rounds. It is for
+	// experiments, and is not a seed address; those belong in Join. The default is 0, which selects a
+	// random seed.
 	Seed int64
 
 	wrapFiles func(store.Files) store.Files // lets tests inject faults into Dir
@@ -291,7 +292,8 @@ const (
 	FlowQuota FlowControl = iota
 
 	// FlowAIMD is the additive-increase, multiplicative-decrease controller from section 4 of the
-	// Scuttlebutt paper. It lowers the rate when exchanges overflow and raises it when they do not.
+	// Scuttlebutt paper. It lowers the rate when exchanges overflow and raises it when they do not. It
+	// is for experiments.
 	FlowAIMD
 
 	// FlowOff disables flow control, so that writes are never throttled.
@@ -307,7 +309,7 @@ func (f FlowControl) String() string {
 }
 
 // Sync is the durability mode of a node with [Config.Dir]: [SyncAlways], [SyncInterval], or
-// [SyncNever]. It is unrelated to [Node.Sync].
+// [SyncNever]. It is unrelated to [Node.Sync] and [Node.Synced].
 type Sync = disk.Sync
 
 const (

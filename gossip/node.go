@@ -373,8 +373,11 @@ func (n *Node) run(t transport.Transport) (err error) {
 // during a later [Node.Join]. See gossip/docs/membership.md for the updates that Synced does not
 // wait for.
 //
-// Synced returns the context's error if the context ends first, and [ErrClosed] if the node is
-// closed or leaving.
+// Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
+// or leaving.
+//
+// This method is unrelated to [Node.Sync], which replicates over a byte stream, and to [Config.Sync],
+// which controls when writes reach the disk.
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],

@@ -105,8 +105,11 @@ func (c SyncConfig) options() streamsync.Options {
 }
 
 // Sync replicates with another node over a byte stream, such as a pipe, an SSH session, or a
-// WebSocket. The other node must also call Sync, and must have the same [Config.Cluster]. Sync
-// neither encrypts the stream nor authenticates the other end. See gossip/docs/streams.md.
+// WebSocket. The other node must also call Sync, and must have the same [Config.Cluster]. Sync neither
+// encrypts the stream nor authenticates the other end. See gossip/docs/streams.md.
+//
+// This method is unrelated to [Node.Synced], which waits for a new node to catch up, and to
+// [Config.Sync], which controls when writes reach the disk.
 //
 // Sync returns nil once each node has what the other had to send or, with [SyncConfig.Live], once
 // the other end stops. The stream then remains open and can be reused, because Sync never reads

@@ -156,7 +156,7 @@ func (m *Counter) All() iter.Seq2[string, int64] {
 // Type implements [Typed].
 func (m *Counter) Type() string { return "counter" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *Counter) Apply(u *Update) Effect {
 	e := m.counters.Get(keyOf(u))
 	if e == nil {
@@ -194,10 +194,10 @@ func (m *Counter) Apply(u *Update) Effect {
 	return Effect{Superseded: m.superseded}
 }
 
-// Prepare implements [Preparer].
+// Prepare implements [Preparer]. It is for the engine; applications must not call it.
 func (m *Counter) Prepare(u *Update) { m.counters.Prefetch(keyOf(u)) }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Counter) Discard(u *Update) {
 	e := m.counters.Get(keyOf(u))
 	if e == nil {
@@ -214,7 +214,7 @@ func (m *Counter) Discard(u *Update) {
 	m.store(e, c)
 }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Counter) Verify(u *Update) bool {
 	e := m.counters.Get(keyOf(u))
 	c := e.load(new(counterState))
@@ -230,8 +230,10 @@ func (m *Counter) Verify(u *Update) bool {
 	return ok && sameUpdate(c.adds[i].update, u) && c.adds[i].compare(t) == 0
 }
 
-// Supersedes implements [Model]. A replica's later total supersedes its earlier one. A reset
-// supersedes the totals that it had seen, and resets that had seen no more than it.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// A replica's later total supersedes its earlier one. A reset supersedes the totals that it had seen,
+// and resets that had seen no more than it.
 func (m *Counter) Supersedes(a, b *Update) bool {
 	if !bytes.Equal(a.Key, b.Key) {
 		return false
@@ -248,7 +250,7 @@ func (m *Counter) Supersedes(a, b *Update) bool {
 	return supersedesReset(reset{a, parseTallies(a)}, reset{b, parseTallies(b)})
 }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *Counter) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
@@ -372,7 +374,7 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 	})
 }
 
-// Expire implements [Expirer].
+// Expire implements [Expirer]. It is for the engine; applications must not call it.
 func (m *Counter) Expire(u *Update) {
 	if e := m.counters.Get(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
 		c := m.load(e)

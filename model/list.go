@@ -200,24 +200,27 @@ func (m *List[T]) Index(list string, c Cursor) int { return m.runs.index(list, c
 // Type implements [Typed].
 func (m *List[T]) Type() string { return "list" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *List[T]) Apply(u *Update) Effect { return m.runs.apply(u) }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *List[T]) Discard(u *Update) { m.runs.discard(u) }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *List[T]) Verify(u *Update) bool { return m.runs.verify(u) }
 
-// Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
-// effect.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a is later than b and includes all of b's effect.
 func (m *List[T]) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
-// Tend implements [Tender]. It writes tombstones for updates whose elements have all been removed,
-// so that they can be garbage-collected.
+// Tend implements [Tender]. It is for the engine; applications must not call it.
+//
+// It writes tombstones for updates whose elements have all been removed, so that they can be
+// garbage-collected.
 func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *List[T]) Bind(h Host) error {
 	if m.runs.author.host != nil {
 		return errBound

@@ -277,7 +277,7 @@ func (m *Log[T]) snapshot(read func() []logChunk) []logChunk {
 // Type implements [Typed].
 func (m *Log[T]) Type() string { return "log" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *Log[T]) Apply(u *Update) Effect {
 	clear(m.superseded)
 	m.superseded = m.superseded[:0]
@@ -335,7 +335,7 @@ func (m *Log[T]) applyTruncation(u *Update) Effect {
 	return Effect{Superseded: m.superseded}
 }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Log[T]) Discard(u *Update) {
 	name := u.Replica.Node
 	if u.IsTombstone() {
@@ -357,7 +357,7 @@ func (m *Log[T]) Discard(u *Update) {
 	}
 }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Log[T]) Verify(u *Update) bool {
 	if u.IsTombstone() {
 		want := parseTruncation(u)
@@ -369,8 +369,10 @@ func (m *Log[T]) Verify(u *Update) bool {
 	return sameUpdate(m.node(u.Replica.Node).incarnation(epoch).get(seq), u)
 }
 
-// Supersedes implements [Model]. A truncation supersedes the events that it deletes, and the
-// truncations that delete no others. A reissued event supersedes the original.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// A truncation supersedes the events that it deletes, and the truncations that delete no others. A
+// reissued event supersedes the original.
 func (m *Log[T]) Supersedes(a, b *Update) bool {
 	switch {
 	case a.IsTombstone() && b.IsTombstone():
@@ -385,7 +387,7 @@ func (m *Log[T]) Supersedes(a, b *Update) bool {
 	return a.Replica.Node == b.Replica.Node && epochA == epochB && seqA == seqB && compareUpdates(a, b) > 0
 }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *Log[T]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

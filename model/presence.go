@@ -156,9 +156,11 @@ func (m *Presence[V]) Len() int {
 	return m.present.Len()
 }
 
-// Tend implements [Tender]. It withdraws a value left by an earlier incarnation of this node, and
-// restores this node's value if another node withdrew it or a node with the same name replaced it. On
-// the present node whose name sorts first, it also withdraws the values of [Removed] nodes.
+// Tend implements [Tender]. It is for the engine; applications must not call it.
+//
+// It withdraws a value left by an earlier incarnation of this node, and restores this node's value if
+// another node withdrew it or a node with the same name replaced it. On the present node whose name
+// sorts first, it also withdraws the values of [Removed] nodes.
 func (m *Presence[V]) Tend(ctx context.Context) error {
 	if m.host == nil {
 		return ErrDetached
@@ -228,7 +230,7 @@ func (m *Presence[V]) classify(node string) {
 // Type implements [Typed].
 func (m *Presence[V]) Type() string { return "presence" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *Presence[V]) Apply(u *Update) Effect {
 	name := nodeOf(u)
 	old := m.nodes.Get(name)
@@ -262,7 +264,7 @@ func (m *Presence[V]) noteOwn(u *Update) {
 	}
 }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		m.nodes.Delete(nodeOf(u))
@@ -270,20 +272,21 @@ func (m *Presence[V]) Discard(u *Update) {
 	}
 }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Presence[V]) Verify(u *Update) bool {
 	name := nodeOf(u)
 	classified := !isLive(u) || m.present.Get(name) != nil || m.absent.Get(name) != nil
 	return classified && sameUpdate(m.nodes.Get(name), u)
 }
 
-// Supersedes implements [Model]. It reports whether a and b concern the same node and a is the more
-// recent.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a and b concern the same node and a is the more recent.
 func (m *Presence[V]) Supersedes(a, b *Update) bool {
 	return nodeOf(a) == nodeOf(b) && compareRanks(a, b) > 0
 }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *Presence[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

@@ -228,23 +228,24 @@ func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 // Type implements [Typed].
 func (m *Register[V]) Type() string { return "register" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *Register[V]) Apply(u *Update) Effect { return m.state.apply(u) }
 
-// Prepare implements [Preparer].
+// Prepare implements [Preparer]. It is for the engine; applications must not call it.
 func (m *Register[V]) Prepare(u *Update) { m.state.prepare(u) }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Register[V]) Discard(u *Update) { m.state.discard(u) }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Register[V]) Verify(u *Update) bool { return m.state.verify(u) }
 
-// Supersedes implements [Model]. It reports whether a and b have the same key and a's writer had
-// seen b.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a and b have the same key and a's writer had seen b.
 func (m *Register[V]) Supersedes(a, b *Update) bool { return supersedesSibling(a, b) }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *Register[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

@@ -319,22 +319,22 @@ func (m *Set[T]) Names() iter.Seq[string] {
 // Type implements [Typed].
 func (m *Set[T]) Type() string { return "set" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *Set[T]) Apply(u *Update) Effect {
 	defer m.resize(u, m.state.live)
 	return m.state.apply(u)
 }
 
-// Prepare implements [Preparer].
+// Prepare implements [Preparer]. It is for the engine; applications must not call it.
 func (m *Set[T]) Prepare(u *Update) { m.state.prepare(u) }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Set[T]) Discard(u *Update) {
 	defer m.resize(u, m.state.live)
 	m.state.discard(u)
 }
 
-// Expire implements [Expirer].
+// Expire implements [Expirer]. It is for the engine; applications must not call it.
 func (m *Set[T]) Expire(u *Update) {
 	defer m.resize(u, m.state.live)
 	m.state.expire(u)
@@ -359,14 +359,15 @@ func (m *Set[T]) resize(u *Update, before int) {
 	}
 }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Set[T]) Verify(u *Update) bool { return m.state.verify(u) }
 
-// Supersedes implements [Model]. It reports whether a and b concern the same element of the same
-// set and a's writer had seen b.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a and b concern the same element of the same set and a's writer had seen b.
 func (m *Set[T]) Supersedes(a, b *Update) bool { return supersedesSibling(a, b) }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *Set[T]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

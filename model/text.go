@@ -161,24 +161,27 @@ func (m *Text) Index(name string, c Cursor) int { return m.runs.index(name, c) }
 // Type implements [Typed].
 func (m *Text) Type() string { return "text" }
 
-// Apply implements [Model].
+// Apply implements [Model]. It is for the engine; applications must not call it.
 func (m *Text) Apply(u *Update) Effect { return m.runs.apply(u) }
 
-// Discard implements [Model].
+// Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Text) Discard(u *Update) { m.runs.discard(u) }
 
-// Verify implements [Verifier].
+// Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Text) Verify(u *Update) bool { return m.runs.verify(u) }
 
-// Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
-// effect.
+// Supersedes implements [Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a is later than b and includes all of b's effect.
 func (m *Text) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
-// Tend implements [Tender]. It writes tombstones for updates whose runes have all been removed, so
-// that they can be garbage-collected.
+// Tend implements [Tender]. It is for the engine; applications must not call it.
+//
+// It writes tombstones for updates whose runes have all been removed, so that they can be
+// garbage-collected.
 func (m *Text) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
 
-// Bind implements [Handle].
+// Bind implements [Handle]. It is for the engine; applications must not call it.
 func (m *Text) Bind(h Host) error {
 	if m.runs.author.host != nil {
 		return errBound

@@ -107,12 +107,15 @@ func eventOf(e *entry) Event {
 // Type returns "original-events". It implements [model.Typed].
 func (m *Events) Type() string { return "original-events" }
 
-// Supersedes implements [model.Model]. Events do not replace each other, so it always reports
-// false.
+// Supersedes implements [model.Model]. It is for the engine; applications must not call it.
+//
+// Events do not replace each other, so it always reports false.
 func (m *Events) Supersedes(a, b *model.Update) bool { return scope(eventScope).supersedes(a, b) }
 
-// Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
-// is already attached or h is not a [model.SelfHost].
+// Bind implements [model.Handle]. It is for the engine; applications must not call it.
+//
+// The node calls it during Attach. It returns an error if the model is already attached or h is not a
+// [model.SelfHost].
 func (m *Events) Bind(h model.Host) error { return m.bind(h, eventScope) }
 
 // eventScope is the [scope] of [Events]. It gives each event a unique name, so none replaces

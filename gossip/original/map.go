@@ -158,12 +158,15 @@ func (m *Map[V]) Watch(ctx context.Context) iter.Seq[MapChange[V]] {
 // Type returns "original-map". It implements [model.Typed].
 func (m *Map[V]) Type() string { return "original-map" }
 
-// Supersedes implements [model.Model]. It reports whether a is a later write than b to the same
-// key.
+// Supersedes implements [model.Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a is a later write than b to the same key.
 func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(mapScope).supersedes(a, b) }
 
-// Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
-// is already attached or h is not a [model.SelfHost].
+// Bind implements [model.Handle]. It is for the engine; applications must not call it.
+//
+// The node calls it during Attach. It returns an error if the model is already attached or h is not a
+// [model.SelfHost].
 func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, mapScope) }
 
 // mapScope is the [scope] of a [Map]. An update replaces the value of one key.

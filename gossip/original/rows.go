@@ -121,12 +121,16 @@ func (m *Doc) Watch(ctx context.Context) iter.Seq[string] {
 // Type returns "original-doc". It implements [model.Typed].
 func (m *Doc) Type() string { return "original-doc" }
 
-// Supersedes implements [model.Model]. It reports whether a is later than b and either deletes the
-// same row or overwrites every column that b sets.
+// Supersedes implements [model.Model]. It is for the engine; applications must not call it.
+//
+// It reports whether a is later than b and either deletes the same row or overwrites every column that
+// b sets.
 func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(rowScope).supersedes(a, b) }
 
-// Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
-// is already attached or h is not a [model.SelfHost].
+// Bind implements [model.Handle]. It is for the engine; applications must not call it.
+//
+// The node calls it during Attach. It returns an error if the model is already attached or h is not a
+// [model.SelfHost].
 func (m *Doc) Bind(h model.Host) error { return m.bind(h, rowScope) }
 
 // rowScope is the [scope] of a [Doc]. An update sets some columns of one row, or deletes the row.
