@@ -17,6 +17,9 @@ import (
 
 // Errors returned by a node and by writes to its models. Test for them with [errors.Is]. See
 // gossip/docs/errors.md.
+//
+// A large removal, such as [model.Set.Delete] or [model.Log.Truncate], takes several writes. If one
+// of them fails, the earlier ones remain in effect.
 var (
 	// ErrClosed means that the node is closed or is leaving the cluster. If the node stopped by
 	// itself, the error wraps both ErrClosed and the cause. Models can still be read.
@@ -77,7 +80,7 @@ var (
 // Errors related to [Config.Dir] and backups. See gossip/docs/persistence.md.
 var (
 	// ErrStore is returned by a write, together with the cause, while the node cannot write to its
-	// disk. The write has no effect.
+	// disk. The write has no effect, but a large removal that takes several writes may be partial.
 	ErrStore = persist.ErrStore
 
 	// ErrNotDurable means that a write took effect and is replicating, but that this node could

@@ -223,8 +223,8 @@ func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime()
 // IsPruned implements model.HistoryHost.
 func (h *host) IsPruned(d clock.Dot) bool { return h.node.core.Engine.IsVanished(d.Replica) }
 
-// HasSeen implements model.HistoryHost. With Config.MayWrite, or with a peer of release a77ffdc or
-// 81a32fe, even a clean node can lack a live update.
+// HasSeen implements model.HistoryHost. With Config.MayWrite, or with a peer of release 0.1 or
+// 0.2, even a clean node can lack a live update.
 func (h *host) HasSeen(d clock.Dot) bool {
 	e := h.node.core.Engine
 	seen, void := e.HasSeen(d)

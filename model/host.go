@@ -196,7 +196,7 @@ type LineageHost interface {
 // ReleaseHost is a [Host] that knows which releases the other nodes run. [Counter] uses it to avoid
 // updates that earlier releases would read differently.
 type ReleaseHost interface {
-	// Upgraded reports whether all known nodes run a release later than 81a32fe. Call it only in a
+	// Upgraded reports whether all known nodes run a release later than 0.2. Call it only in a
 	// function passed to Write.
 	Upgraded() bool
 }

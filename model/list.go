@@ -74,8 +74,8 @@ func (m *List[T]) Replace(ctx context.Context, list string, at, n int, elems ...
 	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, n })
 }
 
-// Delete removes every element that this node sees in the named list. Like [List.Remove], it may
-// take several writes. It blocks and fails as [Map.Set] does.
+// Delete removes every element that this node sees in the named list. Like [List.Remove], it may take
+// several writes, so an error may leave some elements in place. It blocks and fails as [Map.Set] does.
 func (m *List[T]) Delete(ctx context.Context, list string) error {
 	return m.runs.remove(ctx, list, everything)
 }

@@ -15,7 +15,7 @@ import (
 // still arrive from an earlier incarnation, or from another cluster. So a truncation deletes only
 // events that are in one of its prefixes and no later than its cutoff.
 //
-// Releases up to 627c2be write no prefixes and ignore those that they read. A truncation without
+// Releases up to 0.3 write no prefixes and ignore those that they read. A truncation without
 // prefixes therefore deletes all of the node's events up to the cutoff.
 type truncation struct {
 	cutoff   cutoff
@@ -103,7 +103,7 @@ func (t *truncation) add(u *Update) {
 const maxInherited = 4
 
 // inherit returns t with the newest prefixes of earlier truncations, so that it normally supersedes
-// them. That matters to releases up to 627c2be, which keep and forward only the truncation with the
+// them. That matters to releases up to 0.3, which keep and forward only the truncation with the
 // latest cutoff. Repeating all prefixes would make truncations grow with every restart. One that is
 // not superseded stays until it is collected.
 func (t truncation) inherit(earlier []truncation) truncation {

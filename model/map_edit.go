@@ -20,7 +20,7 @@ import (
 // Edits on different nodes are not isolated from each other. If two run concurrently, the later one
 // wins for every key that both write, so keys that are always written together stay consistent. If
 // a key is overwritten after the edit, other nodes may show its value from before the edit until
-// the overwrite arrives. Nodes running release a77ffdc may show and forward part of an edit.
+// the overwrite arrives. Nodes running release 0.1 may show and forward part of an edit.
 //
 // An edit can write at most 2,048 keys, and its total size must be within the limit for one update.
 // Otherwise Edit writes nothing and returns gossip.ErrTooLarge. In other respects it blocks and

@@ -17,7 +17,7 @@ import (
 // and once the tombstone was collected, the longer insert would bring the removed ones back. The
 // author may be cut off for any length of time, so no timeout makes that safe.
 //
-// Releases 81a32fe and 627c2be do append to their latest run, with a longer insert under the same
+// Releases 0.2 and 0.3 do append to their latest run, with a longer insert under the same
 // key. Their runs are legacy runs. One that may still have grown gets a remove instead of a
 // tombstone, and stays. That is at most one run for each incarnation of such a release.
 
@@ -78,7 +78,7 @@ func encodeRemove(removed bitset, insert clock.Dot) []byte {
 }
 
 // insertOf returns the dot of the insert that the remove u applies to. It returns false if u does not
-// name one, as in releases 81a32fe and 627c2be.
+// name one, as in releases 0.2 and 0.3.
 func insertOf(u *Update) (d clock.Dot, ok bool) {
 	if u.Kind != kindRemove || len(u.Value) <= bitsetSize {
 		return d, false

@@ -55,7 +55,8 @@ func (m *Text) TryInsert(ctx context.Context, name string, at int, text string) 
 }
 
 // Remove removes n runes from the named text, starting at index at. It blocks and fails as
-// [Text.Insert] does. Like [List.Remove], it may take several writes for a large range.
+// [Text.Insert] does. Like [List.Remove], it may take several writes for a large range, so an error
+// may leave some of the runes in place.
 func (m *Text) Remove(ctx context.Context, name string, at, n int) error {
 	return m.runs.remove(ctx, name, func(int) (int, int) { return at, n })
 }
@@ -108,7 +109,7 @@ func textChunks(text string) []chunk {
 }
 
 // Delete removes every rune that this node sees in the named text. Like [List.Remove], it may take
-// several writes. It blocks and fails as [Map.Set] does.
+// several writes, so an error may leave some runes in place. It blocks and fails as [Map.Set] does.
 func (m *Text) Delete(ctx context.Context, name string) error {
 	return m.runs.remove(ctx, name, everything)
 }

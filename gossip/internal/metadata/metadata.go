@@ -32,7 +32,7 @@ const maxChanged = 10_000
 //
 // Membership and metadata travel separately, so either can be the first to report a restart. The key
 // of a value is therefore the writer's [transport.Member.Incarnation], and Get returns the value only
-// for that process. Releases a77ffdc, 81a32fe, and 627c2be ignore the key and write none.
+// for that process. Releases 0.1, 0.2, and 0.3 ignore the key and write none.
 type Table struct {
 	presence model.Presence[[]byte] // orders the updates, and withdraws those of departed nodes
 	host     model.Host

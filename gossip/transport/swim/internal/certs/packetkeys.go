@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
-// PacketKeys encrypt the packets exchanged with nodes of release 81a32fe, which have certificates
+// PacketKeys encrypt the packets exchanged with nodes of release 0.2, which have certificates
 // but no sessions. Each node generates a key and publishes it in its metadata. A former member can
 // know these keys, so they are accepted only while such a node is a verified peer; see
 // [Sessions.AdmitsLegacy].

@@ -25,7 +25,7 @@ import (
 //
 //	introduction  hash of the cluster name (8 bytes), session ID (4), incarnation (16), IP (16), port (2)
 //
-// A peer of release 81a32fe does not negotiate [Protocol]. Its session is a legacy one, which has
+// A peer of release 0.2 does not negotiate [Protocol]. Its session is a legacy one, which has
 // no keys and records only that its certificate is valid. See [PacketKeys].
 type Session struct {
 	peer    *secure.Peer

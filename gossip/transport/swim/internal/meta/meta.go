@@ -7,7 +7,7 @@
 // [bytes.Compare] tells which of two processes with the same name started later. Earlier releases
 // publish only a prefix of these fields.
 //
-// Release 81a32fe takes any 32 bytes after the format for a packet key. If a node has no key and its
+// Release 0.2 takes any 32 bytes after the format for a packet key. If a node has no key and its
 // details are that long, random bytes therefore take the key's place, and a flag says so.
 package meta
 

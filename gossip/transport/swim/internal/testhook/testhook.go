@@ -31,7 +31,7 @@ type Hooks struct {
 	ResolveHost func(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error)
 
 	KeyRotations <-chan time.Time // replaces the ticker that rotates the packet key
-	Legacy       bool             // offer no session keys or detours, and supersede no process, like release 81a32fe
+	Legacy       bool             // offer no session keys or detours, and supersede no process, like release 0.2
 	ClockOffset  time.Duration    // added to the start time
 }
 
