@@ -76,16 +76,18 @@ routes:
                                   counts toward the majority needed to collect
                                   tombstones, and no daemon waits for its writes
   GET /readyz                     503 until the daemon has the keys that the others had
-  GET /readyz?verbose             the same, with a line for each problem with seeds and peers
                                   when it started, then 200. Also 200 without -join, or
                                   if no -join address responds for -join-timeout. Until
                                   then, listings, exports, imports, backups, conditional
                                   writes, and a GET or DELETE of an unknown key wait for
                                   up to 8 s and then fail with 503, and a watch with
                                   &state-end waits
+  GET /readyz?verbose             the same, plus a line for each problem with a seed or
+                                  a peer
   GET /v1/export?prefix=P         one page of keys in the format of kv export. Pass the
                                   X-Next-After header as &after= to get the next
-  POST /v1/import                 write up to 1,000 keys in that format, all or none
+  POST /v1/import                 write up to 1,000 keys in that format, all or none. The
+                                  keys and values may total about 1 MiB
   GET /v1/backup                  download a backup for -restore or kv import
   GET /                           a web page that shows the whole cluster
   GET /healthz                    200 as long as the daemon runs. While it loads -data,

@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
 )
 
-// maxConcurrency is the number of concurrent requests to a daemon that needs one for each key.
+// maxConcurrency limits concurrent requests to an older daemon, which needs one request per key.
 const maxConcurrency = 64
 
 // batchWriter writes batches of entries to a daemon in order, and counts the outcomes.
@@ -26,7 +26,7 @@ type batchWriter struct {
 
 	written int64
 	expired int64
-	unknown int64 // sent without a response, so they may have been written
+	unknown int64 // entries that got no response, and so may have been written
 }
 
 // write writes a batch up to the first entry that the daemon refuses.
@@ -50,7 +50,7 @@ func (b *batchWriter) write(ctx context.Context, batch []keyio.Entry) error {
 		b.legacy = true
 		return b.writeEach(ctx, batch)
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusInsufficientStorage:
-		if half := len(batch) / 2; half > 0 { // nothing was written; find the entry at fault, if there is one
+		if half := len(batch) / 2; half > 0 { // nothing was written; split the batch to find the entry that was refused
 			if err := b.write(ctx, batch[:half]); err != nil {
 				return err
 			}

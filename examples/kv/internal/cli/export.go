@@ -26,7 +26,7 @@ func (c *caller) export(ctx context.Context) error {
 	if len(c.args) == 0 || c.args[0] == "-" {
 		_, err := c.exportTo(ctx, c.stdout)
 		if err != nil && !isTerminal(c.stdout) {
-			// Output cannot be taken back, so mark it for whichever program reads it.
+			// Part of the export may already be written, so tell its reader that it is incomplete.
 			_, _ = io.WriteString(c.stdout, keyio.Incomplete)
 		}
 		return err
@@ -53,7 +53,7 @@ func (c *caller) export(ctx context.Context) error {
 // exportTo writes the keys to w, one whole page at a time, and returns their number.
 func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 	screen, onTerminal := c.stderr, isTerminal(w)
-	if onTerminal || w == c.stdout && isPipe(w) { // the next program, such as kv import or a pager, has the screen
+	if onTerminal || w == c.stdout && isPipe(w) { // the next program, such as kv import or a pager, may be using the terminal
 		screen = io.Discard
 	}
 	progress := startProgress(screen, func(n int64) string { return fmt.Sprintf("export: wrote %d keys", n) })
@@ -71,7 +71,7 @@ func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 			fetch, legacy = c.exportLegacyPage, true
 			continue
 		}
-		if after != "" && errors.As(err, new(*busyError)) { // an export that has begun is worth waiting for
+		if after != "" && errors.As(err, new(*busyError)) { // retry, so that the earlier pages are not wasted
 			err = c.retry(ctx, progress, get)
 		}
 		if err != nil {

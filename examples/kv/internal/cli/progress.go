@@ -28,7 +28,7 @@ type progress struct {
 	stop func()
 }
 
-// startProgress shows the result of describe, if w is a terminal.
+// startProgress starts showing the line that describe returns, if w is a terminal.
 func startProgress(w io.Writer, describe func(done int64) string) *progress {
 	p := &progress{describe: describe, stop: func() {}}
 	if file, ok := w.(*os.File); ok {

@@ -67,12 +67,12 @@ func (c *caller) execute(ctx context.Context, cmd command) error {
 // busyError is a refusal that the node expects to be temporary.
 type busyError struct {
 	err     error
-	seconds int // after which to retry
+	seconds int // to wait before retrying
 }
 
 func (e *busyError) Error() string { return fmt.Sprintf("%v; try again in %d s", e.err, e.seconds) }
 
-// retry calls f again for as long as the node asks for that. It warns about the first wait.
+// retry calls f until it returns something other than a busyError. It warns before the first wait.
 func (c *caller) retry(ctx context.Context, progress *progress, f func() error) error {
 	for {
 		err := f()
@@ -96,7 +96,7 @@ type statusError struct {
 	error
 	status  int
 	header  http.Header
-	foreign bool // it is not in the format of a daemon, so a proxy may have sent it
+	foreign bool // the body is not in the daemon's error format, so a proxy may have sent it
 	written bool // the write was applied, but is not confirmed or not durable
 }
 

@@ -42,7 +42,7 @@ func (s *importSource) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// send sends all entries up to the first error, which it returns.
+// send reads the input and sends its entries in batches. It stops at the first error and returns it.
 func (s *importSource) send(ctx context.Context, batches chan<- []keyio.Entry) error {
 	in := bufio.NewReaderSize(s, 64<<10)
 	head, err := in.Peek(len(backupMagic))

@@ -64,8 +64,8 @@ func isText(s string) bool {
 	})
 }
 
-// appendText appends the inside of a JSON string for s, which must satisfy isText. It escapes the
-// invisible characters that editors and terminals act on.
+// appendText appends s as a JSON string without the quotes. s must satisfy isText. It escapes
+// invisible characters that change how editors and terminals display text.
 func appendText(b []byte, s string) []byte {
 	for _, r := range s {
 		switch {

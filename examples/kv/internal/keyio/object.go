@@ -16,7 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 )
 
-// field is a member of an object, as text.
+// field holds the text of one member of a JSON object.
 type field struct {
 	text string
 	set  bool
@@ -126,7 +126,8 @@ func cutString(b []byte) (s string, rest []byte, err error) {
 	return decoded, b[end+1:], err
 }
 
-// escapedRune returns the value of the \u escape that valid JSON continues with, or 0.
+// escapedRune returns the value of the \u escape at the start of b, or 0 if there is none. b must be
+// part of valid JSON.
 func escapedRune(b []byte) rune {
 	if !bytes.HasPrefix(b, []byte(`\u`)) {
 		return 0
@@ -135,7 +136,8 @@ func escapedRune(b []byte) rune {
 	return rune(n)
 }
 
-// maxClockSkew is how far an expiry time may lie beyond api.MaxTTL, because another clock chose it.
+// maxClockSkew is how far an expiry time may exceed api.MaxTTL. It allows for an exporting machine
+// whose clock is ahead.
 const maxClockSkew = 24 * time.Hour
 
 // entry checks the fields, and returns the entry that they describe.

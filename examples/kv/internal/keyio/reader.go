@@ -26,7 +26,7 @@ var (
 // Reader reads the lines of kv export or kv list -json -values, or the array of consul kv export.
 // The input may be UTF-8 or UTF-16. A Reader keeps only one entry in memory.
 type Reader struct {
-	// Flagged counts the entries so far whose Consul flags were not zero. An Entry has no flags.
+	// Flagged counts the entries read so far that had nonzero Consul flags, which the Reader drops.
 	Flagged int
 
 	in    *bufio.Reader
@@ -76,8 +76,8 @@ func (r *Reader) read(yield func(Entry) bool) (err error) {
 	}
 }
 
-// peek skips white space and byte order marks, which concatenated files have in the middle too. It
-// returns the next byte without consuming it.
+// peek skips white space and byte order marks, and returns the next byte without consuming it. A
+// byte order mark can appear in the middle of the input if files were concatenated.
 func (r *Reader) peek() (byte, error) {
 	for {
 		b, err := r.in.Peek(1)
@@ -142,7 +142,7 @@ func (r *Reader) readArray(yield func(Entry) bool) error {
 	return errors.New("unexpected text after the closing ] of the array")
 }
 
-// expect consumes the next byte after any white space. It must be one of the given ones.
+// expect consumes the next byte after any white space. It fails unless that byte is in oneOf.
 func (r *Reader) expect(oneOf string) (byte, error) {
 	c, err := r.peek()
 	if err != nil {

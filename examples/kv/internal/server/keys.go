@@ -247,7 +247,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 		if len(page) == limit {
 			last := page[limit-1]
 			query.Set("after", last)
-			w.Header().Set("X-Next-After", strings.ReplaceAll(url.QueryEscape(last), "+", "%20")) // only a form reads + as a space
+			w.Header().Set("X-Next-After", strings.ReplaceAll(url.QueryEscape(last), "+", "%20")) // + means a space only in form encoding
 			w.Header().Set("Link", "</v1/kv?"+query.Encode()+`>; rel="next"`)
 			break
 		}

@@ -16,11 +16,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// exportPageBytes is the size at which a page of an export takes no further keys.
+// exportPageBytes is the target size of a page of an export. The last entry may exceed it.
 const exportPageBytes = 128 << 10
 
 // export responds with one page of the keys that begin with the prefix parameter and sort after the
-// after parameter. The daemon holds nothing between pages, so a client may be arbitrarily slow.
+// after parameter. The daemon keeps no state between pages, so a client may be arbitrarily slow.
 func (h *handler) export(w http.ResponseWriter, r *http.Request) {
 	query, err := parseQuery(r, "prefix", "after")
 	switch {

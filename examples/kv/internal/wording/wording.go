@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// terms holds pairs of the library's words and the daemon's. Where two start at the same place in a
-// message, the first applies.
+// terms lists pairs of a phrase from the library and its replacement. If two phrases match at the
+// same position, the first one is used.
 var terms = []string{
 	"Config.Advertise", "-advertise",
 	"Config.Bind", "-bind",
@@ -56,7 +56,7 @@ func Error(err error) string {
 	return outsideQuotes(err.Error(), func(s string) string { return packages.ReplaceAllString(replacer.Replace(s), "$1") })
 }
 
-// outsideQuotes applies f to the parts of text that are not quoted. Quotes hold the user's input.
+// outsideQuotes applies f to the parts of text that are not quoted. Quoted text is the user's input.
 func outsideQuotes(text string, f func(string) string) string {
 	var b strings.Builder
 	done := 0
