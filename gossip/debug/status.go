@@ -121,7 +121,7 @@ type Collection struct {
 	// updates that had been deleted elsewhere.
 	Resets uint64 `json:"resets"`
 	// Repairs is the number of resyncs that the node began in order to compare its state with a
-	// peer's. See gossip/design/repair.md.
+	// peer's. See gossip/design/tombstone-gc.md.
 	Repairs uint64 `json:"repairs"`
 	// Retired is the number of node names that have a retired incarnation, because the node left, was
 	// lost, or started a new incarnation.

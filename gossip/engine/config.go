@@ -54,7 +54,7 @@ func (tooLargeError) Error() string { return "engine: update is larger than MaxU
 func (tooLargeError) UpdateTooLarge() {}
 
 // Config configures an [Engine]. Self, Codec, and Rand are required. Other fields take their
-// default when they are zero. References such as R10 are to the rules in gossip/design/invariants.md.
+// default when they are zero. References such as R10 are to the rules in gossip/design/protocol.md.
 type Config struct {
 	// Self is the replica ID, a node name and an epoch, under which this node writes. It is
 	// required.

@@ -61,7 +61,7 @@
 //
 // [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md
 // [Tombstone collection]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md
-// [Repair and recovery]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/repair.md
+// [Repair and recovery]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md#repair
 // [Architecture]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/architecture.md
-// [Rules and invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/invariants.md
+// [Rules and invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md#rules
 package engine

@@ -323,7 +323,7 @@ type SpaceHash struct {
 }
 
 // RepairPhase identifies a step of a repair, in which two nodes compare the updates that they
-// retain. See gossip/design/repair.md.
+// retain. See gossip/design/tombstone-gc.md.
 type RepairPhase uint8
 
 // The phases of a repair, in order. The initiator drives the repair. Any step may be lost,

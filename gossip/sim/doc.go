@@ -32,5 +32,5 @@
 // failing seed. [Invariants] defines the invariants I1 to I19.
 //
 // [Simulator]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/simulator.md
-// [Invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/invariants.md
+// [Invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md#invariants
 package sim

@@ -85,7 +85,7 @@ type Mark struct {
 	// Over reports that another node has pruned the replica.
 	Over bool
 	// Unaccounted is Version minus the accounted version. It is 0 while the node is clean. See
-	// gossip/design/repair.md.
+	// gossip/design/tombstone-gc.md.
 	Unaccounted clock.Version
 }
 

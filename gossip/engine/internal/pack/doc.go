@@ -5,8 +5,7 @@
 // after another, for a peer that is catching up. [Packer.Gapless] builds a batch of new updates for a
 // link.
 //
-// See gossip/design/protocol.md for the protocol and the paper, and gossip/design/invariants.md for the
-// numbered rules.
+// See gossip/design/protocol.md for the protocol, the paper, and the numbered rules.
 //
 // # Orders
 //

@@ -17,5 +17,5 @@
 //
 // A [Comparer] performs the steps on one node's logs. A [Progress] tracks the driver's work in one
 // space, including the unanswered requests that a retry must repeat. The engine sends the messages,
-// applies the updates, and decides when to resync. See gossip/design/repair.md.
+// applies the updates, and decides when to resync. See gossip/design/tombstone-gc.md.
 package repair

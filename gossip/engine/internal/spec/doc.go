@@ -1,4 +1,4 @@
-// Package spec checks the design of tombstone collection and repair that gossip/design/repair.md
+// Package spec checks the design of tombstone collection and repair that gossip/design/tombstone-gc.md
 // describes. The package has only tests, and shares no code with the engine.
 //
 // The tests hold a model of three nodes and one last-writer-wins key (model_test.go). They explore
