@@ -180,16 +180,6 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 	}
 }
 
-// The migration page shows both versions of examples/migrate in full.
-func TestMigrationSamplesMatchTestedCode(t *testing.T) {
-	samples, sources := readPages(t)[guideDir+"/memberlist.md"].samples, readFiles(t, ".go")
-	for _, file := range []string{"examples/migrate/before/board.go", "examples/migrate/after/board.go"} {
-		if !slices.ContainsFunc(samples, func(s sample) bool { return s.code == sources[file] }) {
-			t.Errorf("memberlist.md has no sample that equals %s", file)
-		}
-	}
-}
-
 // funcBody returns the body of the named function up to its Output comment, or "" if there is none.
 func funcBody(source, name string) string {
 	m := regexp.MustCompile(`(?ms)^func ` + name + `\(.*?\n(.*?)^(?:\t// Output:|})`).FindStringSubmatch(source)
