@@ -281,7 +281,7 @@ type Config struct {
 }
 
 // FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See
-// package [flowcontrol] and gossip/design/flow-control.md.
+// package [flowcontrol] and gossip/docs/limits.md#overload.
 type FlowControl uint8
 
 // The flow control algorithms. All nodes of a cluster should use the same one, because a node with

@@ -38,7 +38,7 @@ var ErrOverflow = errors.New("model: counter overflow")
 // A counter takes one update for each node that has added to it, which holds that node's running
 // total. After an orderly restart with gossip.Config.Dir, a node usually continues its totals.
 // After any other restart it begins new ones, and the old ones stay until the counter is reset. See
-// gossip/docs/data-types.md for the conditions.
+// gossip/design/data-types.md for the conditions.
 //
 // Additions on different nodes can together overflow an int64 even though each succeeds. The
 // counter then reads as math.MaxInt64 or math.MinInt64. The exact sum is preserved, and is visible
@@ -341,7 +341,7 @@ func (m *Counter) Reset(ctx context.Context, name string) error {
 // until it is added to again. A concurrent addition on another node keeps the counter in existence.
 //
 // If the counter consists only of totals that this node can continue, and was never reset, its
-// memory is usually released once the delete is garbage-collected; gossip/docs/data-types.md has the
+// memory is usually released once the delete is garbage-collected; gossip/design/data-types.md has the
 // conditions. Otherwise Delete leaves one permanent update that records each node's total, as Reset
 // does. Without that update, a node's next addition would restore its entire total. If several nodes
 // add to an unbounded number of counters, use [Counter.AddTTL] instead.

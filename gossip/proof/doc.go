@@ -20,5 +20,5 @@
 //
 // [Signing] specifies the format of a proof.
 //
-// [Signing]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/signing.md
+// [Signing]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/security.md#proof-format
 package proof

@@ -56,7 +56,7 @@ func AttachWith[V any](node *gossip.Node, space string, keys *Keyring, codec mod
 }
 
 // Relay attaches a sealed space on a node that has no key. Every such node should call it: a node
-// replicates a space that it has not attached, but cannot drop its overwritten or expired values.
+// replicates a space that it has not attached, but keeps its overwritten and expired values longer.
 func Relay(node *gossip.Node, space string) error {
 	_, err := Attach[[]byte](node, space, nil, nil)
 	return err

@@ -29,7 +29,7 @@
 //   - Running: [Sim.Run], [Sim.Until], and [Sim.Converge], which return a [*Violation] on failure.
 //
 // [Simulator] in the manual describes the checks and their exceptions, and how to replay a
-// failing seed. [Invariants] defines the invariants I1 to I19.
+// failing seed. [Invariants] defines the numbered invariants.
 //
 // [Simulator]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/simulator.md
 // [Invariants]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/protocol.md#invariants
