@@ -206,20 +206,19 @@ func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
 		dir = &doubled
 		x.segments.Store(dir)
 	}
-	// Both halves are new. Entries that stayed in s would remain as far from their homes as they were
-	// when it was full.
-	low := &segment{groups: make([]group, n), depth: s.depth + 1}
-	high := &segment{groups: make([]group, n), depth: s.depth + 1}
-	bit := uint32(1) << (31 - s.depth)
+	s.depth++
+	half := &segment{groups: make([]group, n), depth: s.depth}
+	bit := uint32(1) << (32 - s.depth)
 	for e := range s.all() {
-		if uint32(e>>32)&bit == 0 {
-			low.add(e)
-		} else {
-			high.add(e)
+		if uint32(e>>32)&bit != 0 {
+			half.add(e)
 		}
 	}
-	dir.put(low, h&^bit)
-	dir.put(high, h|bit)
+	dir.put(half, h|bit) // publish the entries before removing them from s
+	for e := range half.all() {
+		s.remove(e)
+	}
+	s.shortenProbes()
 	return dir
 }
 
@@ -325,6 +324,19 @@ func (s *segment) all() iter.Seq[uint64] {
 				if e := g.entries[j].Load(); e != 0 && !yield(e) {
 					return
 				}
+			}
+		}
+	}
+}
+
+// shortenProbes moves each entry as close to its home as there is room. Otherwise, the entries that stay
+// after a split would keep the long probe sequences of a full segment.
+func (s *segment) shortenProbes() {
+	for i := range s.groups {
+		for j := range s.groups[i].entries {
+			if e := s.groups[i].entries[j].Load(); e != 0 && s.home(uint32(e>>32)) != i {
+				s.remove(e)
+				s.add(e)
 			}
 		}
 	}
