@@ -5,7 +5,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Release is the release number of this library, such as "0.4". [Member.Release] gives that of each member.
+// Release is the release number of this library, such as "0.4". [Member.Release] reports each member's release.
 // See gossip/docs/upgrading.md.
 const Release = release.Current
 

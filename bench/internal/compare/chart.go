@@ -25,18 +25,19 @@ var panels = []panel{
 	{"CPU time per write", "load", "µs", columnWriteCPU, 1, 0},
 }
 
-// systemLabels has the names that the chart uses in place of those of the -systems flag.
+// systemLabels maps the names in the -systems flag to their labels in the chart.
 var systemLabels = map[string]string{fetchPeer: "memberlist, tuned", "nats": "NATS, 3 replicas", "nats-single": "NATS, 1 server"}
 
 // Sizes in the chart, in pixels.
 const (
 	panelWidth = 440
 	labelWidth = 130
-	barWidth   = 215 // of the longest bar or range
+	barWidth   = 215 // length of the longest bar or range
 	rowHeight  = 26
 )
 
-// writeChart draws the results of ratios as an SVG file. A bar is a median, and its line the range of the runs.
+// writeChart writes the results of the ratios command to an SVG file. Each bar shows the median of
+// the runs that converged, and a line shows their range.
 func writeChart(name string, results []result) error {
 	groups, systems := groupResults(results), map[string]int{}
 	for _, g := range groups {

@@ -1,7 +1,7 @@
-// Package release numbers the releases of the library, and tells which one a member runs.
+// Package release defines the library's release numbers, and determines which release a member runs.
 //
-// Every release has added a message format, and members announce the newest format that they read. So a
-// release needs no announcement of its own, and those that had no numbers are recognized too.
+// Every release has added a message format, and members announce the newest format that they can read. The
+// format therefore identifies the release, even for releases that predate release numbers.
 package release
 
 import (
@@ -12,7 +12,7 @@ import (
 // Current is the number of this release.
 const Current = "0.4"
 
-// byFormat maps the newest format of each release to its number.
+// byFormat maps the newest format of each release to the release number.
 var byFormat = map[message.Format]string{
 	message.FormatBase:     "0.1",
 	message.FormatProofs:   "0.2",
@@ -20,8 +20,8 @@ var byFormat = map[message.Format]string{
 	message.FormatPrunings: Current,
 }
 
-// Of returns the release of a member, or "" if it is unknown. Only the built-in transport always passes on
-// the format. With any other, format 0 usually means that the transport does not say.
+// Of returns the release of a member, or "" if it is unknown. Only the built-in transport always reports
+// the format. With other transports, format 0 usually means that the format was not reported.
 func Of(m transport.Member, isBuiltIn bool) string {
 	switch format := message.Format(m.Format); {
 	case m.Self:

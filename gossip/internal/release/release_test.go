@@ -17,7 +17,7 @@ func TestOf(t *testing.T) {
 		{transport.Member{}, false, ""},
 		{transport.Member{}, true, "0.1"},
 		{transport.Member{Format: 5}, true, "0.2"},
-		{transport.Member{Format: 6}, true, ""}, // no release ended with it
+		{transport.Member{Format: 6}, true, ""}, // not the newest format of any release
 		{transport.Member{Format: 7}, false, "0.3"},
 		{transport.Member{Format: uint8(message.Formats - 1)}, true, Current},
 		{transport.Member{Format: uint8(message.Formats)}, true, ">" + Current},
