@@ -16,7 +16,7 @@
 //	GET /nodes           {"self", "nodes"}: this node's name, and a gossip.View for each member
 //	GET /explain         an Explanation for ?space=S&key=K&node=N; node defaults to this node
 //	GET /groups          {"groups", "more"}: a Group for each group; 404 if the node has no group.Host
-//	GET /members         a Member for each known node
+//	GET /members         a MemberDetails for each known node
 //	GET /status          this node's Status
 //	GET /spaces/{name}   {"type", "entries": [{"name", "value"}, ...], "more"}
 //

@@ -19,14 +19,21 @@ type Member struct {
 	State string `json:"state"`
 	// Self reports whether the member is the node that served the request.
 	Self bool `json:"self"`
+}
+
+// MemberDetails is a whole element of the response to GET /members. Its additional fields are not part of
+// [Member], because programs compare values of that type.
+type MemberDetails struct {
+	Member
 	// Release is the member's release of the library, or empty if it is unknown.
 	Release string `json:"release,omitempty"`
 }
 
-func members(n *gossip.Node) []Member {
-	list := []Member{}
+func members(n *gossip.Node) []MemberDetails {
+	list := []MemberDetails{}
 	for _, m := range n.Members() {
-		list = append(list, Member{Name: m.Name, Addr: m.Addr, Zone: m.Zone, State: m.State.String(), Self: m.Self, Release: m.Release})
+		member := Member{Name: m.Name, Addr: m.Addr, Zone: m.Zone, State: m.State.String(), Self: m.Self}
+		list = append(list, MemberDetails{Member: member, Release: m.Release})
 	}
 	return list
 }

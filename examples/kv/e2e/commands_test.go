@@ -52,12 +52,12 @@ func TestMembersAndStatus(t *testing.T) {
 	if want := []string{"", "a       " + padded(a) + alive, "longer  " + padded(b) + alive}; !slices.Equal(lines, want) {
 		t.Errorf("members: %q, want %q", lines, want)
 	}
-	want := []debug.Member{
-		{Name: "a", Addr: a.gossip, State: "alive", Release: gossip.Release},
-		{Name: "longer", Addr: b.gossip, State: "alive", Self: true, Release: gossip.Release},
+	want := []debug.MemberDetails{
+		{Member: debug.Member{Name: "a", Addr: a.gossip, State: "alive"}, Release: gossip.Release},
+		{Member: debug.Member{Name: "longer", Addr: b.gossip, State: "alive", Self: true}, Release: gossip.Release},
 	}
-	got := mustRunJSON[[]debug.Member](b, "members", "-json")
-	slices.SortFunc(got, func(x, y debug.Member) int { return strings.Compare(x.Name, y.Name) })
+	got := mustRunJSON[[]debug.MemberDetails](b, "members", "-json")
+	slices.SortFunc(got, func(x, y debug.MemberDetails) int { return strings.Compare(x.Name, y.Name) })
 	if !slices.Equal(got, want) {
 		t.Errorf("members -json: %+v, want %+v", got, want)
 	}

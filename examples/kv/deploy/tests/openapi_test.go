@@ -57,11 +57,14 @@ func TestOpenAPIFields(t *testing.T) {
 	schemas := readOpenAPI(t).Components.Schemas
 	for _, value := range []any{
 		api.Error{}, api.Change{}, api.Joined{},
-		debug.Member{}, debug.Status{}, debug.Space{}, debug.Lag{}, debug.Collection{}, debug.Store{}, debug.Explanation{},
+		debug.MemberDetails{}, debug.Status{}, debug.Space{}, debug.Lag{}, debug.Collection{}, debug.Store{}, debug.Explanation{},
 	} {
 		typ := reflect.TypeOf(value)
 		var fields, required []string
-		for field := range typ.Fields() {
+		for _, field := range reflect.VisibleFields(typ) {
+			if field.Anonymous {
+				continue
+			}
 			name, option, _ := strings.Cut(field.Tag.Get("json"), ",")
 			fields = append(fields, name)
 			if !strings.HasPrefix(option, "omit") {
@@ -69,7 +72,7 @@ func TestOpenAPIFields(t *testing.T) {
 			}
 		}
 		slices.Sort(fields)
-		schema := schemas[typ.Name()].Value
+		schema := schemas[strings.TrimSuffix(typ.Name(), "Details")].Value
 		if got := slices.Sorted(maps.Keys(schema.Properties)); !slices.Equal(got, fields) {
 			t.Errorf("properties of %s: got %q, want %q", typ.Name(), got, fields)
 		}

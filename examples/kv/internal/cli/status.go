@@ -15,7 +15,7 @@ import (
 )
 
 func (c *caller) members(ctx context.Context) error {
-	var list []debug.Member
+	var list []debug.MemberDetails
 	return c.show(ctx, "/v1/members", &list, func() (rows [][]string) {
 		for _, m := range list {
 			row := []string{m.Name, m.Addr, m.State}

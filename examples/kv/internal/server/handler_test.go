@@ -151,7 +151,7 @@ func TestStatusRoutes(t *testing.T) {
 	_, body, _ = kvtest.Do(t, "GET", base+"/v1/members", nil)
 	var members []debug.Member
 	if err := json.Unmarshal(body, &members); err != nil || len(members) != 1 ||
-		members[0] != (debug.Member{Name: "alone", Addr: h.node.Status().Addr, State: "alive", Self: true, Release: gossip.Release}) {
+		members[0] != (debug.Member{Name: "alone", Addr: h.node.Status().Addr, State: "alive", Self: true}) {
 		t.Errorf("members = %s, %v; want only this node", body, err)
 	}
 	if code, body, _ := kvtest.Do(t, "GET", base+"/healthz", nil); code != 200 || string(body) != "ok" {
