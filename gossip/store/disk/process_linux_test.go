@@ -167,10 +167,11 @@ func startLogsWithoutDescriptors(dir string) error {
 		return err
 	}
 	var armed atomic.Bool
-	paused, resume := make(chan struct{}), make(chan struct{})
+	paused := make(chan chan struct{}) // each paused store sends the channel that resumes it
 	pause := func() {
 		if armed.Load() {
-			paused <- struct{}{}
+			resume := make(chan struct{})
+			paused <- resume
 			<-resume
 		}
 	}
@@ -190,18 +191,19 @@ func startLogsWithoutDescriptors(dir string) error {
 	}
 	armed.Store(true)
 	var writes []disk.Position
+	var resume []chan struct{}
 	var taken []*os.File
 	for _, n := range nodes {
 		_, p := n.write(1)
 		writes = append(writes, p)
-		<-paused
+		resume = append(resume, <-paused)
 		for f, err := os.Open(os.DevNull); err == nil; f, err = os.Open(os.DevNull) {
 			taken = append(taken, f)
 		}
 	}
 	defer runtime.KeepAlive(taken)
 	for i, n := range nodes {
-		resume <- struct{}{}
+		close(resume[i])
 		if err := n.Wait(context.Background(), writes[i]); err != nil {
 			return fmt.Errorf("store %d: %w", i, err)
 		}
