@@ -85,7 +85,13 @@ func (h *host) crash() {
 func (h *host) join(name string, cfg group.Config) *replica {
 	h.t.Helper()
 	time.Sleep(time.Second)
-	g, err := h.Join(h.t.Context(), name, cfg)
+	return h.joinNow(name, cfg)
+}
+
+// joinNow joins a group, and does not wait for the data.
+func (h *host) joinNow(name string, cfg group.Config) *replica {
+	h.t.Helper()
+	g, err := h.Join(within(h.t, time.Minute), name, cfg)
 	fixture.Must(h.t, err)
 	r := &replica{Group: g, t: h.t}
 	fixture.Must(h.t, g.Attach("s", &r.m))
