@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -267,6 +268,7 @@ func TestQuota(t *testing.T) {
 		c.flip("b", surplusRef, 0)
 		wantFull(1000) // the other copy is damaged, so this one is not surplus
 		b.mustRead(surplusRef, surplus)
+		synctest.Wait() // a cannot delete its copy until the call that sent it has ended
 		a.put("fifth", content(5, 1000), 1)
 		c.wantHolders(surplus, "b")
 

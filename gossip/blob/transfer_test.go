@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -192,6 +193,7 @@ func TestDamagedCopy(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *cluster) {
 				a, b, data := c.start("a"), c.start("b"), content(1, 3*mib)
 				ref := a.put("x", data, 2)
+				synctest.Wait() // until a has closed the file that it sent, which would outlive its name
 
 				damage(c, "a", ref)
 				a.mustRead(ref, data) // a local read repairs the copy
