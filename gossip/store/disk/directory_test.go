@@ -120,7 +120,7 @@ func TestDirectoryIsRenamed(t *testing.T) {
 func TestCloseWithoutDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n := mustOpen(t, dir, disk.Config{Files: small})
-	must(t, errors.Join(n.put(t), os.RemoveAll(dir)))
+	must(t, errors.Join(n.put(t), removeAtOnce(dir)))
 	if err := n.Close(); err == nil || !strings.Contains(err.Error(), "removed") {
 		t.Errorf("got %v, want an error about the directory", err)
 	}

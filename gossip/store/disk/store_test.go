@@ -58,7 +58,7 @@ func TestDirectoryIsRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n := mustOpen(t, dir, disk.Config{Files: small})
 	must(t, n.put(t))
-	must(t, os.RemoveAll(dir))
+	must(t, removeAtOnce(dir))
 	var err error
 	for err == nil { // until the store notices
 		err = n.put(t)
@@ -68,7 +68,8 @@ func TestDirectoryIsRemoved(t *testing.T) {
 	}
 	// The store must not touch another store that takes its place.
 	foreign := filepath.Join(dir, "snap-00000009")
-	must(t, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(foreign, []byte("other"), 0o600)))
+	other := t.TempDir() // it arrives with its file, because the store would take over an empty directory
+	must(t, errors.Join(os.WriteFile(filepath.Join(other, filepath.Base(foreign)), []byte("other"), 0o600), os.Rename(other, dir)))
 	for err = nil; err == nil || !strings.Contains(err.Error(), "of another store"); {
 		err = n.put(t)
 	}
