@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -74,6 +75,20 @@ func start(t *testing.T, name, dir string, args ...string) *process {
 	})
 	p.gossip = p.await(t, "serving name="+name+" gossip=")
 	return p
+}
+
+// ownAddress returns a value for -bind with a random loopback IP address, so that no other test takes the
+// port while the process restarts. On systems that have only 127.0.0.1, it uses that.
+func ownAddress() string {
+	var b [3]byte
+	rand.Read(b[:])
+	addr := fmt.Sprintf("127.%d.%d.%d:0", 1+b[0]%254, b[1], 1+b[2]%254)
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return "127.0.0.1:0"
+	}
+	l.Close()
+	return addr
 }
 
 // await waits until the process has printed a line with the given text, and returns the rest of that line.
@@ -160,7 +175,7 @@ func TestKilledDownloader(t *testing.T) {
 	file, hash := randomFile(t)
 	a := start(t, "a", t.TempDir(), "-publish", file, "-copies", "1")
 	a.awaitFile(t, hash)
-	b := start(t, "b", t.TempDir(), "-join", a.gossip, "-limit", "0.001") // it pauses after the first MiB
+	b := start(t, "b", t.TempDir(), "-join", a.gossip, "-bind", ownAddress(), "-limit", "0.001") // it pauses after the first MiB
 	b.await(t, `saving "file"`)
 	b.stop(syscall.SIGKILL)
 	if _, err := os.Stat(filepath.Join(b.dir, "files", "file")); !errors.Is(err, fs.ErrNotExist) {
