@@ -69,8 +69,11 @@ func (s *Store) recordSnapshot(err error) {
 	s.io.Lock()
 	defer s.io.Unlock()
 	s.triedAt = time.Now()
+	if errors.Is(err, errAborted) {
+		return // the caller is stopping, and waking commitLoop would start another attempt
+	}
 	s.signal() // commitLoop may be idle, and must retry if the attempt broke the log
-	if err == nil || errors.Is(err, errAborted) {
+	if err == nil {
 		s.backoff = 0
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
@@ -42,6 +43,7 @@ func TestCompact(t *testing.T) {
 			if err := s.Compact(ctx); !errors.Is(err, context.Canceled) {
 				t.Errorf("got %v, want the context's error", err)
 			}
+			synctest.Wait() // the store must not start another snapshot by itself
 			must(t, s.Close())
 			if got := countFiles(t, dir); got > before+2 {
 				t.Fatalf("start %d: there are %d files, want at most %d", i, got, before+2)
