@@ -1,6 +1,7 @@
 package network
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/rand"
@@ -104,23 +105,26 @@ func httpGet(t testing.TB, client *http.Client) []byte {
 	return body
 }
 
-// After each request, net/http interrupts a read with a deadline, and then uses the connection again.
+// After each request, an http.Server interrupts a read with a deadline, and then uses the connection again.
+// The test sends the requests itself, because an http.Transport discards a connection if the goroutine
+// that wrote the request is delayed by 50 ms.
 func TestCallHTTP(t *testing.T) {
 	t.Parallel()
 	inEachMode(t, func(t *testing.T, mode fixture.Option) {
 		a, _, l := startPair(t, mode)
-		var dialed atomic.Bool
 		serveHTTP(t, l, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RemoteAddr) })
-		client := httpClient(t, func(ctx context.Context) (net.Conn, error) {
-			if dialed.Swap(true) {
-				return nil, errors.New("the first call was not reused")
-			}
-			return a.Dial(ctx, "b", "api")
-		})
-		client.Transport.(*http.Transport).MaxConnsPerHost = 1
-		for range 10 {
-			if got := string(httpGet(t, client)); got != "a" {
-				t.Fatalf("RemoteAddr = %q, want a", got)
+		conn, err := a.Dial(t.Context(), "b", "api")
+		fixture.Must(t, err)
+		fixture.Must(t, conn.SetDeadline(time.Now().Add(testutil.Timeout)))
+		in := bufio.NewReader(conn)
+		for i := range 10 {
+			_, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: b\r\n\r\n")
+			fixture.Must(t, err)
+			resp, err := http.ReadResponse(in, nil)
+			fixture.Must(t, err)
+			got, err := io.ReadAll(resp.Body)
+			if err := errors.Join(err, resp.Body.Close()); err != nil || string(got) != "a" {
+				t.Fatalf("request %d: RemoteAddr = %q, %v; want a", i, got, err)
 			}
 		}
 	})
