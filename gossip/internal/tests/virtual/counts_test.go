@@ -62,6 +62,11 @@ func countAlone(t *testing.T, f func(t *testing.T, keys []string)) {
 	})
 }
 
+// startNoThreads is for tests with a limit of only a few kilobytes in total. With an idle processor,
+// the runtime can start a thread whenever it reads the statistics, and a thread allocates over 5 KiB.
+// The setting lasts until the process of countAlone ends.
+func startNoThreads() { runtime.GOMAXPROCS(1) }
+
 func setCounted(t *testing.T, n *fixture.Node, keys []string) {
 	ctx := t.Context()
 	for _, key := range keys {
@@ -71,6 +76,7 @@ func setCounted(t *testing.T, n *fixture.Node, keys []string) {
 
 func TestCountsOfMap(t *testing.T) {
 	countAlone(t, func(t *testing.T, keys []string) {
+		startNoThreads()
 		n := fixture.StartAlone(t, "a")
 		before := fixture.LiveHeap()
 		checkCost(t, "an insert", len(keys), cost{1.05, 340}, func() { setCounted(t, n, keys) })
@@ -153,6 +159,7 @@ func TestCountsOfStructs(t *testing.T) {
 
 func TestCountsOfEdits(t *testing.T) {
 	countAlone(t, func(t *testing.T, keys []string) {
+		startNoThreads()
 		n := fixture.StartAlone(t, "a")
 		edit := func(keys []string, value string) error {
 			return n.Map.Edit(t.Context(), func(e *model.MapEdit[string]) error {
