@@ -20,6 +20,7 @@ import (
 // intercept returns the address of a proxy for p, which forwards the requests that handled declines.
 func intercept(t *testing.T, p *process, handled func(http.ResponseWriter, *http.Request) bool) string {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: p.http})
+	proxy.Transport = kvtest.Client.Transport // closing any httptest.Server closes connections of the default one
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !handled(w, r) {
 			proxy.ServeHTTP(w, r)
