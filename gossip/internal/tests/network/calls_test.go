@@ -132,7 +132,7 @@ func TestCallHTTP(t *testing.T) {
 
 // One large write is echoed while it is in progress, and each direction ends by itself.
 func TestCallFullDuplex(t *testing.T) {
-	t.Parallel()
+	// Not parallel, because it would take the processors from tests with short timeouts.
 	inEachMode(t, func(t *testing.T, mode fixture.Option) {
 		a, _, l := startPair(t, mode)
 		near, far := openCall(t, a, l)
@@ -232,7 +232,7 @@ func TestCallClosedBeforeLeaving(t *testing.T) {
 }
 
 func TestCallBurst(t *testing.T) {
-	t.Parallel()
+	// Not parallel, because it would take the processors from tests with short timeouts.
 	inEachMode(t, func(t *testing.T, mode fixture.Option) {
 		a, _, l := startPair(t, mode, onSwim(t, patient))
 		acceptAll(t, l)
@@ -274,7 +274,7 @@ func dialMany(t *testing.T, from *fixture.Node, calls int) {
 
 // A node with the default maximum of calls still accepts new members and replicates.
 func TestMaxCallsLeaveRoom(t *testing.T) {
-	t.Parallel()
+	// Not parallel, because it would take the processors from tests with short timeouts.
 	a, b, l := startPair(t, onSwim(t, patient))
 	acceptAll(t, l)
 	dialMany(t, a, 1024)
