@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
@@ -23,6 +24,7 @@ type probeTable struct {
 	mu      sync.Mutex
 	pending map[uint32]*probe // by sequence number
 	peers   map[string]probeHistory
+	silent  meta.Contact // see lastSilent
 }
 
 type probe struct {
@@ -66,6 +68,21 @@ func (t *probeTable) finish(seq uint32, overTCP bool) {
 		h.tcpOnly = old.tcpOnly + 1
 	}
 	t.peers[p.peer] = h
+}
+
+// noteSilent records that the probe of a process has reached its second stage.
+func (t *probeTable) noteSilent(c meta.Contact) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.silent = c
+}
+
+// lastSilent returns the process whose probe last reached the second stage. memberlist runs one probe
+// at a time, so when it reports a failure, this is the process that did not answer.
+func (t *probeTable) lastSilent() meta.Contact {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.silent
 }
 
 func (t *probeTable) history(peer string) probeHistory {

@@ -333,6 +333,7 @@ func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 // is limited by the shorter Config.DialTimeout. For a probe, the result is a [fallback].
 func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if timeout != s.timeout { // a probe passes the rest of its interval
+		s.probes.noteSilent(s.contactOf(a))
 		return &fallback{s: s, to: a, timeout: timeout}, nil
 	}
 	deadline := time.Now().Add(timeout)

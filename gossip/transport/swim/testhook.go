@@ -27,6 +27,7 @@ func (t *Transport) parts() testhook.Parts {
 		Inject: func(packet []byte) {
 			t.socks.packets <- &memberlist.Packet{Buf: packet, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
 		},
+		Suspect:  t.delegate.suspect,
 		Unlisted: t.joiner.unlisted.Load,
 		Buffered: func() int {
 			t.socks.conns.mu.Lock()

@@ -4,6 +4,7 @@
 package roster
 
 import (
+	"bytes"
 	"container/list"
 	"errors"
 	"net/netip"
@@ -228,18 +229,22 @@ func (r *Roster) Fail(n *memberlist.Node) {
 	}
 }
 
-// Suspect marks an alive node as suspect.
-func (r *Roster) Suspect(name string) { r.swap(name, transport.Alive, transport.Suspect) }
-
-// Trust marks a suspect node as alive.
-func (r *Roster) Trust(name string) { r.swap(name, transport.Suspect, transport.Alive) }
-
-// swap changes the state of a node only if it is from.
-func (r *Roster) swap(name string, from, to transport.State) {
+// Suspect marks an alive node as suspect, unless the process that was probed no longer has its name.
+func (r *Roster) Suspect(name string, probed meta.Contact) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p := r.peers[name]; p != nil && p.State == from {
-		r.move(p, to)
+	p := r.peers[name]
+	if p != nil && p.State == transport.Alive && p.Addr == probed.Addr && bytes.Equal(meta.Incarnation(p.Node.Meta), probed.Incarnation) {
+		r.move(p, transport.Suspect)
+	}
+}
+
+// Trust marks a suspect node as alive.
+func (r *Roster) Trust(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[name]; p != nil && p.State == transport.Suspect {
+		r.move(p, transport.Alive)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
@@ -26,7 +27,8 @@ func report(r *Roster, name string, s transport.State) {
 	case transport.Alive:
 		r.Trust(name)
 	case transport.Suspect:
-		r.Suspect(name)
+		p, _ := r.Find(name)
+		r.Suspect(name, meta.Contact{Addr: p.Addr})
 	case transport.Failed:
 		r.Fail(&memberlist.Node{Name: name})
 	case transport.Left:

@@ -305,6 +305,36 @@ func TestAccusationOvertakenBySuccessor(t *testing.T) {
 	})
 }
 
+// A probe that fails just as a successor arrives does not count against the successor, although memberlist
+// reports only the name. The successor's own failure is still detected.
+func TestFailedProbeOvertakenBySuccessor(t *testing.T) {
+	t.Parallel()
+	for _, sameAddress := range []bool{false, true} {
+		t.Run(fmt.Sprint("same address: ", sameAddress), func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				a := start(t, nw.defaults("a"))
+				old := start(t, nw.defaults("x", a.Addr()))
+				await(t, a, "x", transport.Alive)
+				kill(old)
+				await(t, a, "x", transport.Suspect)
+				cfg := nw.defaults("x", a.Addr())
+				if sameAddress {
+					cfg.Bind = old.Addr()
+				}
+				successor := start(t, cfg)
+				want := await(t, a, "x", transport.Alive)
+				a.parts.Suspect("x")
+				if got := entryOf(a, "x"); got != want {
+					t.Errorf("a lists %+v, want %+v", got, want)
+				}
+				kill(successor)
+				await(t, a, "x", transport.Suspect)
+			})
+		})
+	}
+}
+
 // A node that missed the whole run of a successor, which has left, takes neither that departure for the
 // predecessor's nor brings the predecessor back, even after the others have stopped listing the name.
 func TestMissedSuccessor(t *testing.T) {
