@@ -22,11 +22,12 @@ const (
 //
 // Only Filter and Invalidate are safe for concurrent use.
 type Dedup struct {
-	mu    sync.Mutex // held by Filter
-	seed  maphash.Seed
-	since time.Time // when seen was last cleared
-	seen  [dedupSlots]uint64
-	stale atomic.Bool // set by Invalidate
+	mu     sync.Mutex // held by Filter, except while it judges news
+	seed   maphash.Seed
+	since  time.Time // when seen was last cleared
+	clears uint64    // how often seen was cleared
+	seen   [dedupSlots]uint64
+	stale  atomic.Bool // set by Invalidate
 }
 
 // NewDedup returns a Dedup that has seen no messages.
@@ -37,18 +38,25 @@ func (d *Dedup) Invalidate() { d.stale.Store(true) }
 
 // Filter returns the parts of a packet's message that are new, after [CheckPacket] has accepted them,
 // without the news for which keep returns false. It returns nil if nothing is left, or after an error.
-// Rejected news is not remembered, so each repetition is judged again.
+// Rejected news is not remembered, so each repetition is judged again. Filter holds no lock while it calls
+// keep, so copies that arrive at the same time can all pass.
 func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int, keep func(News) bool) ([]byte, error) {
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	if msg = d.Strip(now, msg); msg == nil {
+	msg = d.Strip(now, msg)
+	clears := d.clears
+	d.mu.Unlock()
+	if msg == nil {
 		return nil, nil
 	}
 	if err := CheckPacket(msg, maxDatagram); err != nil {
 		return nil, err
 	}
 	msg = SelectNews(msg, keep)
-	d.Add(msg)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.clears == clears { // otherwise a repetition may have an effect already
+		d.Add(msg)
+	}
 	return msg, nil
 }
 
@@ -57,6 +65,7 @@ func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int, keep func(New
 func (d *Dedup) Strip(now time.Time, msg []byte) []byte {
 	if d.stale.Swap(false) || now.Sub(d.since) >= dedupWindow {
 		d.seen, d.since = [dedupSlots]uint64{}, now
+		d.clears++
 	}
 	return deleteParts(msg, msg, d.has)
 }

@@ -57,3 +57,34 @@ func TestDedupTruncated(t *testing.T) {
 		}
 	}
 }
+
+// Judging news can wait for memberlist, so other packets must pass meanwhile. If Invalidate is called
+// during that time, the news is judged again when it is repeated.
+func TestDedupWhileJudging(t *testing.T) {
+	t.Parallel()
+	d, now := NewDedup(), time.Unix(1000, 0)
+	a, b := Failure("a", 1), Failure("b", 1)
+	passes := func(msg []byte, meanwhile func()) bool {
+		msg, err := d.Filter(now, msg, 1400, func(News) bool {
+			meanwhile()
+			return true
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return msg != nil
+	}
+	nothing := func() {}
+	passes(a, func() {
+		d.Invalidate()
+		if !passes(b, nothing) {
+			t.Error("other news does not pass")
+		}
+	})
+	if !passes(a, nothing) {
+		t.Error("news that was judged during Invalidate does not pass again")
+	}
+	if passes(a, nothing) {
+		t.Error("repeated news passes")
+	}
+}
