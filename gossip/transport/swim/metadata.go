@@ -18,11 +18,13 @@ import (
 const (
 	// The first revision of a process is random, so that an accusation against one process does not
 	// match another. The range leaves room below for earlier releases, which start at 1, and above for
-	// millions of restarts.
+	// about 100,000 restarts, after which the revisions start over.
 	minFirstRevision = 1 << 16
 	maxFirstRevision = 1 << 30
-	// outbidMargin is how far a process raises its revision above that of another process.
+	// A process raises its revision above that of another process by outbidMargin plus a random number
+	// below outbidSpread. The random part separates two successors of the same process.
 	outbidMargin = 4 * roster.RevisionWindow
+	outbidSpread = 1 << 16
 	// maxOutbid is the highest revision that a process tries to exceed, so that its own never wraps around.
 	maxOutbid = math.MaxUint32 - 1<<24
 )
@@ -74,7 +76,7 @@ func (p *publisher) raise(revision uint32) bool {
 		if revision > maxOutbid || own >= revision+outbidMargin {
 			return false
 		}
-		if p.revision.CompareAndSwap(own, revision+outbidMargin) {
+		if p.revision.CompareAndSwap(own, revision+outbidMargin+rand.Uint32N(outbidSpread)) {
 			return true
 		}
 	}

@@ -13,8 +13,9 @@ import (
 // RevisionWindow is the number of revisions, starting at the highest known one of a process, for which
 // an accusation applies to that process. It allows for announcements that this node has missed.
 //
-// Each process starts at a random revision, and raises it by several windows above that of any other
-// process with its name that it hears of. The windows of two processes therefore do not overlap.
+// Each process starts at a random revision, and raises it by a random number of windows above that of any
+// other process with its name that it hears of. Windows can therefore overlap only by chance, between
+// processes that have not heard of each other.
 const RevisionWindow = 64
 
 // A Verdict says what to do with news.

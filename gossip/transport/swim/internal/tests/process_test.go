@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
@@ -333,6 +334,48 @@ func TestFailedProbeOvertakenBySuccessor(t *testing.T) {
 			})
 		})
 	}
+}
+
+// replaceAtRevision starts a cluster in which x crashes at the given revision. It returns the revision of
+// the successor, once the other member lists it.
+func replaceAtRevision(t *testing.T, nw network, revision uint32) uint32 {
+	t.Helper()
+	a := start(t, nw.defaults("a"))
+	old := start(t, nw.defaults("x", a.Addr()))
+	mlwire.OwnRevision(old.parts.Memberlist).Store(revision)
+	if err := old.parts.Memberlist.UpdateNode(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	kill(old)
+	successor := start(t, nw.defaults("x", a.Addr()))
+	testutil.Eventually(t, "a lists the successor", func() bool { return listsAt(a, "x", successor.Addr()) })
+	return mlwire.OwnRevision(successor.parts.Memberlist).Load()
+}
+
+// A process can have a successor on each side of a partition. If they had the same revision, the
+// departure of one would count as that of the other.
+func TestSuccessorsHaveDifferentRevisions(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		const predecessor = 1 << 31 // above every first revision
+		var all []uint32
+		for range 5 { // any two may be close by chance
+			all = append(all, replaceAtRevision(t, nw, predecessor))
+		}
+		if slices.Min(all) < predecessor+roster.RevisionWindow || slices.Max(all)-slices.Min(all) < roster.RevisionWindow {
+			t.Errorf("the successors of revision %d have the revisions %d, want higher ones that are far apart", uint32(predecessor), all)
+		}
+	})
+}
+
+// A successor takes over even if there is no room above the revision of its predecessor.
+func TestSuccessorOfHighestRevision(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		if got := replaceAtRevision(t, nw, math.MaxUint32-1000); got > 1<<31 {
+			t.Errorf("the successor has revision %d, want it to start over", got)
+		}
+	})
 }
 
 // A node that missed the whole run of a successor, which has left, takes neither that departure for the
