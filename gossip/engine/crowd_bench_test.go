@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkCrowd measures one node's work in clusters of 1,000 and 10,000 nodes that have all
-// written. The work must not grow with the cluster: .ci/growth counts the statements of each case.
+// written. The work must not grow with the cluster: package growth counts the statements of each case.
 func BenchmarkCrowd(b *testing.B) {
 	for _, tt := range crowdCases {
 		for _, n := range []int{1000, 10_000} {

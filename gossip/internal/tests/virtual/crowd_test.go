@@ -31,7 +31,7 @@ var (
 )
 
 // TestCrowd runs one node in a large cluster, in which every member has metadata, while the test
-// reads its MemberEvents. The cost of each case must not grow with the cluster: .ci/growth counts
+// reads its MemberEvents. The cost of each case must not grow with the cluster: package growth counts
 // its statements.
 func TestCrowd(t *testing.T) {
 	for name, turn := range map[string]func(c *crowd, i int){

@@ -1,4 +1,6 @@
-package page
+//go:build system
+
+package browsertest
 
 import (
 	"context"
@@ -22,7 +24,7 @@ func build(t *testing.T, skew string) (binary string) {
 	t.Helper()
 	dir := t.TempDir()
 	binary = filepath.Join(dir, "kv")
-	args := []string{"build", "-o", binary}
+	args := []string{"build", "-buildvcs=false", "-o", binary}
 	if skew != "" {
 		root, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
 		if err != nil {
@@ -46,7 +48,7 @@ func build(t *testing.T, skew string) (binary string) {
 		writeFile(t, overlay, string(list))
 		args = append(args, "-overlay", overlay)
 	}
-	if out, err := exec.CommandContext(t.Context(), "go", append(args, "../../examples/kv")...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", append(args, "../../../examples/kv")...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return binary

@@ -1,7 +1,9 @@
+//go:build system
+
 // Package upgrade runs nodes of an earlier release and of the current code in one cluster, and
 // opens data that the earlier release has stored:
 //
-//	go test ./.ci/upgrade -released 81a32fe
+//	go test -tags system ./examples/kv/e2e/upgrade -released 81a32fe
 //
 // It builds the earlier release from the repository's history.
 package upgrade
@@ -55,7 +57,7 @@ func TestMain(m *testing.M) {
 // buildAll builds both releases into dir. It keeps the earlier release's source in .ci/bin, so that
 // later runs can use the build cache.
 func buildAll(dir string) error {
-	root, err := filepath.Abs("../..")
+	root, err := filepath.Abs("../../../..")
 	if err != nil {
 		return err
 	}
@@ -69,7 +71,7 @@ func buildAll(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(source, ".ci/upgrade/engine/main.go"), command, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(source, "examples/kv/e2e/upgrade/engine/main.go"), command, 0o644); err != nil {
 		return err
 	}
 	if earlier, err = build(source, filepath.Join(dir, "earlier"), *released); err != nil {
@@ -86,7 +88,7 @@ func extract(root, dir, source string) error {
 		return fmt.Errorf("%w\nthe earlier release is taken from the history; a shallow clone needs git fetch --unshallow", err)
 	}
 	part := source + ".part" // renamed when it is complete
-	if err := os.MkdirAll(filepath.Join(part, ".ci/upgrade/engine"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(part, "examples/kv/e2e/upgrade/engine"), 0o755); err != nil {
 		return err
 	}
 	if err := run(part, "tar", "-xf", archive); err != nil {
@@ -102,7 +104,7 @@ func build(tree, to, name string) (release, error) {
 	r.durable = err == nil
 	_, err = os.Stat(filepath.Join(tree, "gossip/transport/swim/calls.go"))
 	r.calls = err == nil
-	if err := run(tree, "go", "build", "-buildvcs=false", "-o", to+string(filepath.Separator), "./examples/kv", "./.ci/upgrade/engine"); err != nil {
+	if err := run(tree, "go", "build", "-buildvcs=false", "-tags=system", "-o", to+string(filepath.Separator), "./examples/kv", "./examples/kv/e2e/upgrade/engine"); err != nil {
 		return r, err
 	}
 	usage, err := exec.Command(r.kv, "-h").CombinedOutput()

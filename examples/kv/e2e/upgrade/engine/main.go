@@ -1,3 +1,5 @@
+//go:build system
+
 // Command engine runs one engine as a process, so that a test can connect engines of different
 // releases. It reads one JSON Request per line from standard input, and writes a Response for each
 // to standard output. The test controls time and message delivery.

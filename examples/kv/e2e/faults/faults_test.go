@@ -1,7 +1,9 @@
+//go:build system && linux
+
 // Package faults runs clusters of real kv processes through kills, pauses, restarts, replacements, and
 // partitions, and checks what their clients saw:
 //
-//	go test ./.ci/faults -run TestFaults -first 7 -rounds 3 -v
+//	go test -tags system ./examples/kv/e2e/faults -run TestFaults -first 7 -rounds 3 -v
 //
 // The package imports nothing from the library, and knows kv only by its flags, signals, and HTTP API.
 // The seed determines the schedule of faults, but not the timing of the processes, so a replay may
@@ -27,7 +29,7 @@ var (
 )
 
 // root is the path of the repository.
-const root = "../.."
+const root = "../../../.."
 
 // kvVariable names the environment variable that has the path of the kv binary. It is set only in
 // the copy of the test process that runs in its own network namespace.
@@ -80,7 +82,7 @@ func TestFaults(t *testing.T) {
 	for seed := *first; seed < *first+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c := newCluster(t, os.Getenv(kvVariable), seed,
-				fmt.Sprintf("go test ./.ci/faults -run TestFaults -timeout 0 -first %d -rounds %d", seed, *rounds))
+				fmt.Sprintf("go test -tags system ./examples/kv/e2e/faults -run TestFaults -timeout 0 -first %d -rounds %d", seed, *rounds))
 			if violations := c.run(newSchedule(seed, *rounds)); len(violations) > 0 {
 				t.Fatal(describe(violations))
 			}

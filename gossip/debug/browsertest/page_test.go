@@ -1,7 +1,9 @@
-// Package page tests the web page of gossip/debug in Chromium:
+//go:build system
+
+// Package browsertest tests the web page of gossip/debug in Chromium:
 //
-//	go test ./.ci/page
-package page
+//	go test -tags system ./gossip/debug/browsertest
+package browsertest
 
 import (
 	"context"

@@ -1,3 +1,5 @@
+//go:build system && linux
+
 package faults
 
 import (
@@ -45,7 +47,7 @@ func TestPlantedBugs(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, b.build(t), *first,
-				fmt.Sprintf("go test ./.ci/faults -run TestPlantedBugs/%s -timeout 0 -first %d", b.name, *first))
+				fmt.Sprintf("go test -tags system ./examples/kv/e2e/faults -run TestPlantedBugs/%s -timeout 0 -first %d", b.name, *first))
 			violations := c.run(newSchedule(*first, 3))
 			i := slices.IndexFunc(violations, func(v violation) bool { return v.rule == b.want })
 			if i < 0 {

@@ -1,4 +1,6 @@
-package page
+//go:build system
+
+package browsertest
 
 import (
 	"encoding/json"

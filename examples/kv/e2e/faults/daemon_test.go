@@ -1,3 +1,5 @@
+//go:build system && linux
+
 package faults
 
 import (
