@@ -87,6 +87,9 @@ func number(u *model.Update) int {
 }
 
 func TestRecordsKeepTheLaws(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*Records]{
 		New: func() *Records { return new(Records) },

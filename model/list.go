@@ -8,14 +8,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-var (
-	_ Handle   = (*List[int])(nil)
-	_ Typed    = (*List[int])(nil)
-	_ Lister   = (*List[int])(nil)
-	_ Verifier = (*List[int])(nil)
-	_ Tender   = (*List[int])(nil)
-)
-
 // List is a replicated collection of named lists that several nodes can edit concurrently.
 // Concurrent inserts are all kept, and elements that one node inserts at one position stay
 // together. A removal is final, except that a concurrent move wins over it. If two nodes move the

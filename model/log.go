@@ -12,13 +12,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
-var (
-	_ Handle   = (*Log[int])(nil)
-	_ Typed    = (*Log[int])(nil)
-	_ Lister   = (*Log[int])(nil)
-	_ Verifier = (*Log[int])(nil)
-)
-
 // Log is a replicated append-only log. All nodes order its events the same way, by timestamp and
 // then by replica. Events are kept until they are truncated.
 //

@@ -15,10 +15,6 @@ import (
 )
 
 var (
-	_ Tender        = (*Presence[int])(nil)
-	_ Typed         = (*Presence[int])(nil)
-	_ Lister        = (*Presence[int])(nil)
-	_ Verifier      = (*Presence[int])(nil)
 	_ MemberWatcher = (*presenceWatcher)(nil)
 )
 

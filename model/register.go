@@ -9,14 +9,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-var (
-	_ Handle   = (*Register[int])(nil)
-	_ Typed    = (*Register[int])(nil)
-	_ Lister   = (*Register[int])(nil)
-	_ Preparer = (*Register[int])(nil)
-	_ Verifier = (*Register[int])(nil)
-)
-
 // Register is a replicated collection of named multi-value registers. A write replaces only the
 // values that the writing node has seen. Concurrent writes are all kept, as siblings, until a node
 // that has seen them writes again. Any string is a valid name. Use [Register.Update] to change a

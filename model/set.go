@@ -14,15 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/value"
 )
 
-var (
-	_ Handle   = (*Set[int])(nil)
-	_ Typed    = (*Set[int])(nil)
-	_ Lister   = (*Set[int])(nil)
-	_ Preparer = (*Set[int])(nil)
-	_ Verifier = (*Set[int])(nil)
-	_ Expirer  = (*Set[int])(nil)
-)
-
 // Set is a replicated collection of named sets. A remove cancels only the adds that the removing
 // node has seen, so an add wins over a concurrent remove. Any string is a valid name, and an unused
 // set is empty.

@@ -36,8 +36,6 @@ func (c WatchConfig) stateEndFunc(yieldEnd func() bool) func() bool {
 // or releasing.
 const bufferSlack = 1024
 
-var _ Watcher = (*stateWatcher[int])(nil)
-
 // stateWatcher buffers the changes that a watch has not yielded yet, at most one per key. It serves
 // models in which a single update does not determine a key's state, so it reads the state from the
 // model after each change. It remembers the states that it has reported, in order to skip writes

@@ -139,7 +139,7 @@ func BenchmarkSort(b *testing.B) {
 	for _, n := range []int{20_000, 200_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
 			var x testIndex
-			for _, i := range rand.Perm(n) {
+			for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(n) {
 				x.Add(&item{Key: fmt.Appendf(nil, "some-key-%08d", i)})
 			}
 			for b.Loop() {

@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 
 // The drafts are withdrawals of arbitrary nodes' values.
 func TestPresenceKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*model.Presence[int]]{
 		New: func() *model.Presence[int] { return new(model.Presence[int]) },

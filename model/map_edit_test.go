@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"bytes"
@@ -88,10 +88,10 @@ func (identityCodec) Decode(b []byte) ([]byte, error)    { return bytes.Clone(b)
 
 // The caller may reuse a value's memory as soon as Set returns.
 func TestEditCopiesValues(t *testing.T) {
-	plain, custom, nested := new(model.Map[[]byte]), &model.Map[[]byte]{Codec: identityCodec{}}, new(model.Map[[1][]byte])
+	plain, custom, nested := new(model.Map[[]byte]), &model.Map[[]byte]{Codec: identityCodec{}}, new(model.Map[any])
 	checkEditCopies(t, plain, func(b []byte) []byte { return b })
 	checkEditCopies(t, custom, func(b []byte) []byte { return b })
-	checkEditCopies(t, nested, func(b []byte) [1][]byte { return [1][]byte{b} })
+	checkEditCopies(t, nested, func(b []byte) any { return [1][]byte{b} })
 }
 
 func checkEditCopies[V any](t *testing.T, m *model.Map[V], wrap func([]byte) V) {

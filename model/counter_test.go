@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 )
 
 func TestCounterKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	names := []string{"", "a"}
 	modeltest.Check(t, modeltest.Config[*model.Counter]{

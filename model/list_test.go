@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -53,6 +53,7 @@ func editList(rng *rand.Rand, m *model.List[int]) error {
 }
 
 func TestListKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*model.List[int]]{
 		New:   func() *model.List[int] { return new(model.List[int]) },
@@ -139,17 +140,12 @@ func TestListMovesArriveOutOfOrder(t *testing.T) {
 // Elements of any size read back unchanged, and undecodable ones keep their indexes.
 func TestListElements(t *testing.T) {
 	t.Parallel()
-	type task struct {
-		Name string
-		Done *bool
-		Tags map[string]int
-	}
-	var m model.List[task]
+	var m model.List[*task]
 	h := testhost.Attach(&m)
 	ctx, done := t.Context(), true
-	want := []task{{}, {"a", &done, map[string]int{"x": 1, "y": 2}}, {strings.Repeat("long ", 2000), nil, nil}, {"ä", nil, map[string]int{}}}
+	want := []*task{{}, {Name: "a", Done: &done, Tags: map[string]int{"x": 1, "y": 2}}, {Name: strings.Repeat("long ", 2000)}, {Name: "ä", Tags: map[string]int{}}}
 	for len(want) < 600 {
-		want = append(want, task{Name: fmt.Sprint(len(want))})
+		want = append(want, &task{Name: fmt.Sprint(len(want))})
 	}
 	must(t, m.Insert(ctx, "l", 0, want[2:]...), m.TryInsert(ctx, "l", 0, want[:2]...))
 	for i := range want {
@@ -181,7 +177,7 @@ func TestListElements(t *testing.T) {
 		t.Errorf("Len = %d and All = %v, want 203 and only 7 at index 1", other.Len("l"), got)
 	}
 	for name, err := range map[string]error{
-		"move from past the end": m.Move(ctx, "l", 202, 0), "move past the end": m.Move(ctx, "l", 0, 202), "insert past the end": m.Insert(ctx, "l", 203, task{}),
+		"move from past the end": m.Move(ctx, "l", 202, 0), "move past the end": m.Move(ctx, "l", 0, 202), "insert past the end": m.Insert(ctx, "l", 203, &task{}),
 	} {
 		if !errors.Is(err, model.ErrIndex) {
 			t.Errorf("%s = %v, want ErrIndex", name, err)

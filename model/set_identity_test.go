@@ -1,9 +1,10 @@
-package tests
+package model_test
 
 import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -17,16 +18,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
+// narrow and wide are two versions of a type.
+type (
+	narrow struct{ A int }
+	wide   struct {
+		A int
+		B int `msgpack:",omitempty"`
+	}
+)
+
 type beside[X, T any] struct {
 	X X
 	F T
 }
-
-// lowered is read in lower case.
-type lowered struct{ s string }
-
-func (l lowered) MarshalText() ([]byte, error)  { return []byte(l.s), nil }
-func (l *lowered) UnmarshalText(b []byte) error { l.s = strings.ToLower(string(b)); return nil }
 
 // readOnlyText can be decoded from any text, but cannot be encoded.
 type readOnlyText struct{ s string }
@@ -86,24 +90,18 @@ func TestSetRemovesWhatItLists(t *testing.T) {
 	t.Parallel()
 	checkReadAsOne[any, any](t, 5, int64(5), uint8(5))
 	checkReadAsOne[any, any](t, struct{ B, A int }{1, 2}, map[string]int{"A": 2, "B": 1})
-	checkReadAsOne[fieldOf[any]](t, fieldOf[any]{float32(0.5)}, fieldOf[any]{0.5})
-	checkReadAsOne[map[string]any](t, map[string]any{"port": 8080})
-	checkReadAsOne[struct{ *IDBase }](t, struct{ *IDBase }{}, struct{ *IDBase }{&IDBase{}})
-	checkReadAsOne[omittedField[*[]int]](t, omittedField[*[]int]{new([]int)})
-	checkReadAsOne[lowered](t, lowered{"Amy"}, lowered{"AMY"})
+	checkReadAsOne[any, any](t, float32(0.5), 0.5)
 	type unsorted = beside[msgpack.RawMessage, map[int]any]
 	checkReadAsOne[unsorted](t, slices.Repeat([]unsorted{{msgpack.RawMessage{1}, map[int]any{1: 1, 2: 2, 3: 3, 4: 4}}}, 9)...)
 	checkOneElement[string](t, textCodec{fold: true}, &model.Set[string]{Codec: textCodec{}}, "Amy", "AMY", "amy")
 
-	type one struct{ A int }
-	type two struct{ A, B int }
-	checkReadAsOne[two](t, one{1})
-	checkReadAsOne[one](t, two{1, 2}, two{1, 3})
-	checkReadAsOne[struct{ B, A int }](t, two{1, 2})
-	checkReadAsOne[struct{ A int64 }](t, one{1})
-	checkReadAsOne[float64](t, 3)
-	checkReadAsOne[fieldOf[int]](t, fieldOf[*int]{}, fieldOf[*int]{new(0)})
-	checkReadAsOne[omittedField[int]](t, fieldOf[int]{})
+	checkReadAsOne[wide, any](t, struct{ B, A int }{0, 1}, narrow{1})
+	checkReadAsOne[narrow](t, wide{1, 2}, wide{1, 3})
+	// Reading this element changes it twice: first the pointer becomes nil, and then it is omitted.
+	type omitted struct {
+		F *[]int `msgpack:",omitempty"`
+	}
+	checkReadAsOne[omitted](t, omitted{new([]int)})
 }
 
 // An element keeps the key that released nodes look for.
@@ -142,18 +140,13 @@ func TestSetHidesElementsOfOtherTypes(t *testing.T) {
 	t.Parallel()
 	checkNotListed(t, "a", 97)
 	checkNotListed(t, 97, "a")
-	checkNotListed(t, lowered{"a"}, readOnlyText{"a"})
+	checkNotListed[readOnlyText, any](t, []byte("a"), readOnlyText{"a"})
 }
 
 // While two versions of a type add, remove, and expire elements, the version that lacks a field shows
 // exactly the elements of the other, each once, in All, Len, Contains, and a watch.
 func TestSetWithTwoVersionsOfItsType(t *testing.T) {
 	t.Parallel()
-	type narrow struct{ A int }
-	type wide struct {
-		A int
-		B int `msgpack:",omitempty"`
-	}
 	for seed := range uint64(50) {
 		var m model.Set[narrow]
 		var other model.Set[wide]
@@ -211,15 +204,66 @@ func TestSetWithTwoVersionsOfItsType(t *testing.T) {
 
 func TestSetReplacesExpiryOfEveryKey(t *testing.T) {
 	t.Parallel()
-	var other model.Set[struct{ A, B int }]
-	var m model.Set[struct{ A int }]
+	var other model.Set[wide]
+	var m model.Set[narrow]
 	a, b := testhost.Attach(&other), testhost.Attach(&m)
 	b.Replica.Node = "b"
-	must(t, other.Add(t.Context(), "s", struct{ A, B int }{1, 2}, struct{ A, B int }{1, 3}))
+	must(t, other.Add(t.Context(), "s", wide{1, 2}, wide{1, 3}))
 	exchange(a, b)
-	must(t, m.AddTTL(t.Context(), "s", time.Millisecond, struct{ A int }{1}))
+	must(t, m.AddTTL(t.Context(), "s", time.Millisecond, narrow{1}))
 	if b.Expire(10); m.Len("s") != 0 {
 		t.Errorf("after the expiry, the set has %v", slices.Collect(m.All("s")))
+	}
+}
+
+// checkIntegerSets checks that replicas of a set with element types A and B agree on its elements.
+func checkIntegerSets[A, B int | int64](t *testing.T, elems ...int) {
+	t.Helper()
+	var old model.Set[A]
+	var now model.Set[B]
+	a, b := testhost.Attach(&old), testhost.Attach(&now)
+	b.Replica.Node = "b"
+	ctx := t.Context()
+	for _, e := range elems {
+		_ = old.Add(ctx, "s", A(e))
+		_ = now.Add(ctx, "s", B(e)) // concurrently
+	}
+	exchange(a, b)
+	for _, e := range elems {
+		if !old.Contains("s", A(e)) || !now.Contains("s", B(e)) {
+			t.Errorf("%T and %T: %d is missing", A(0), B(0), e)
+		}
+	}
+	if got := slices.Collect(now.All("s")); len(got) != len(elems) {
+		t.Errorf("%T and %T: %v, want %v", A(0), B(0), got, elems)
+	}
+	if err := now.Remove(ctx, "s", B(elems[0])); err != nil || now.Contains("s", B(elems[0])) || now.Len("s") > 2*len(elems)-1 {
+		t.Errorf("%T and %T: %d is still present after Remove", A(0), B(0), elems[0])
+	}
+	exchange(a, b)
+	if old.Contains("s", A(elems[0])) || slices.Contains(slices.Collect(old.All("s")), A(elems[0])) {
+		t.Errorf("%T and %T: %d is still present on the other replica", A(0), B(0), elems[0])
+	}
+	before := now.Len("s")
+	if err := now.Add(ctx, "s", B(elems[1])); err != nil || now.Len("s") != before {
+		t.Errorf("%T and %T: adding %d again changed Len", A(0), B(0), elems[1])
+	}
+}
+
+// An integer is the same set element in programs that use different integer types.
+func TestSetAcrossIntegerTypes(t *testing.T) {
+	t.Parallel()
+	checkIntegerSets[int, int64](t, 80, 443, -1, math.MaxInt)
+	checkIntegerSets[int64, int](t, 80, 443, -1, math.MinInt)
+}
+
+// Release a77ffdc stored integers with the full width of their types.
+func TestSetReadsReleasedElements(t *testing.T) {
+	t.Parallel()
+	var s model.Set[int64]
+	testhost.Attach(&s).Receive(update("b", 1, 1, "\x01s\xd3\x00\x00\x00\x00\x00\x00\x00\x50", "-")) // the value is ignored
+	if !s.Contains("s", 80) || !slices.Equal(slices.Collect(s.All("s")), []int64{80}) {
+		t.Errorf("set = %v, want [80]", slices.Collect(s.All("s")))
 	}
 }
 

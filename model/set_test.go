@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 )
 
 func TestSetKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	names, elems := []string{"", "a"}, []string{"", "x", "y"}
 	modeltest.Check(t, modeltest.Config[*model.Set[string]]{
@@ -92,7 +93,7 @@ func TestSetMatchesReference(t *testing.T) {
 // Elements can be structs, and one call can write several.
 func TestSetOfStructs(t *testing.T) {
 	t.Parallel()
-	type point struct{ X, Y int }
+	type point = wide
 	var m model.Set[point]
 	h := testhost.Attach(&m)
 	ctx := t.Context()

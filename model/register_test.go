@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 )
 
 func TestRegisterKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	names := []string{"", "a"}
 	modeltest.Check(t, modeltest.Config[*model.Register[int]]{

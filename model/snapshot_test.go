@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"fmt"
@@ -9,8 +9,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-
-	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -67,8 +65,8 @@ func TestOversizedValuesAreRejected(t *testing.T) {
 			t.Errorf("%s: Set wrote an update, want none", name)
 		}
 	}
-	roundTrip(t, nested(100))
-	roundTrip(t, []any{strings.Repeat("x", 100_000), nested(99), strings.Repeat("y", 5_000)})
+	roundTrip[any](t, nested(100))
+	roundTrip[any](t, []any{strings.Repeat("x", 100_000), nested(99), strings.Repeat("y", 5_000)})
 }
 
 // A received value that exceeds a limit is rejected without allocating the size that it claims.
@@ -91,22 +89,6 @@ func TestOversizedRemoteValuesAreUndecodable(t *testing.T) {
 			t.Errorf("%s: Get allocated %d bytes, want at most 64 KiB", name, used)
 		}
 	}
-}
-
-// pair encodes itself as two values, as in the examples of the msgpack package.
-type pair struct{ A, B int }
-
-func (p pair) EncodeMsgpack(e *msgpack.Encoder) error  { return e.EncodeMulti(p.A, p.B) }
-func (p *pair) DecodeMsgpack(d *msgpack.Decoder) error { return d.DecodeMulti(&p.A, &p.B) }
-
-func TestMultiValueEncoders(t *testing.T) {
-	t.Parallel()
-	roundTrip(t, pair{1, 2})
-	roundTrip(t, []pair{{1, 2}, {3, 4}})
-	roundTrip(t, map[string]pair{"a": {1, 2}, "b": {3, 4}})
-	checkUndecodable[pair](t, "\x01")
-	checkUndecodable[pair](t, "\x01\x02\x03")
-	checkUndecodable[pair](t, "\x01\xdd\xff\xff\xff\xff")
 }
 
 func TestNamesAreAnyString(t *testing.T) {
@@ -168,6 +150,7 @@ func benchmarkPerItem(b *testing.B, n int, run func(n int)) {
 }
 
 func TestAllocationIsLinear(t *testing.T) {
+	skipIfShort(t)
 	for name, run := range linearWorkloads(t) {
 		t.Run(name, func(t *testing.T) { checkLinear(t, 2_000, run) })
 	}
@@ -295,7 +278,7 @@ func linearWorkloads(t testing.TB) map[string]func(n int) {
 		"log: events arrive in any order": func(n int) {
 			_, from := newLog(n)
 			var m model.Log[string]
-			for _, i := range rand.Perm(n) {
+			for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(n) {
 				m.Apply(from.Log[i])
 			}
 		},

@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -24,6 +24,7 @@ import (
 
 // Besides the laws, this checks that a node reads its own writes.
 func TestMapKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	keys := []string{"", "a", "b"}
 	modeltest.Check(t, modeltest.Config[*model.Map[string]]{

@@ -1,5 +1,4 @@
-// Package tests tests the data types of package model through their public API.
-package tests
+package model_test
 
 import (
 	"context"
@@ -17,10 +16,10 @@ import (
 
 // By default, the law tests run few histories. To run more or different ones:
 //
-//	go test ./model/internal/tests -run Laws -cases 10000 -seed 42
+//	go test ./model -run Laws -cases 10000 -seed 42
 var (
 	lawCases = flag.Int("cases", 50, "histories per test of the laws")
-	lawSeed  = flag.Uint64("seed", 0, "seed of the first history of a test of the laws")
+	lawSeed  = flag.Uint64("seed", 0, "seed of the first history of a test of the laws, and of the tests in keyed_test.go")
 )
 
 // must fails the test if any of errs is not nil.
@@ -28,6 +27,14 @@ func must(t *testing.T, errs ...error) {
 	t.Helper()
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// skipIfShort skips a test that is too slow for the race detector.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
 	}
 }
 

@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"context"
@@ -69,6 +69,7 @@ func textContents(m *model.Text) any {
 }
 
 func TestTextKeepsTheLaws(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*model.Text]{
 		New:   func() *model.Text { return new(model.Text) },

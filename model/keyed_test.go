@@ -1,4 +1,4 @@
-package tests
+package model_test
 
 import (
 	"cmp"
@@ -205,10 +205,8 @@ type keyedFixture struct {
 
 // newKeyedFixture returns a data type with the given number of keys, of which some are deleted.
 func newKeyedFixture(t *testing.T, typ keyedType, keys int) *keyedFixture {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
 	f := &keyedFixture{
-		t: t, typ: typ, node: testhost.New(typ.handle), rng: rand.New(rand.NewPCG(seed, 1)), keys: keys,
+		t: t, typ: typ, node: testhost.New(typ.handle), rng: rand.New(rand.NewPCG(*lawSeed, 1)), keys: keys,
 		want: map[string]string{}, expires: map[string]int{}, written: map[string][]*model.Update{},
 	}
 	f.host = newPausingHost(f.node)
@@ -357,8 +355,9 @@ func TestSetDeleteReadsInSteps(t *testing.T) {
 	elems := numberedElems(3000)
 	must(t, m.Bind(h), m.Add(ctx, "s", elems...), m.Add(ctx, "t", "x"))
 	want := map[string]bool{}
+	rng := rand.New(rand.NewPCG(*lawSeed, 2))
 	h.pause = func() {
-		added, removed := []string{elems[rand.IntN(len(elems))], fmt.Sprint("e", rand.Int())}, elems[rand.IntN(len(elems))]
+		added, removed := []string{elems[rng.IntN(len(elems))], fmt.Sprint("e", rng.Int())}, elems[rng.IntN(len(elems))]
 		must(t, m.Add(ctx, "s", added...), m.Remove(ctx, "s", removed))
 		want[added[0]], want[added[1]] = true, true
 		delete(want, removed)
