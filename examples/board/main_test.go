@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -34,9 +35,14 @@ func startBoard(t *testing.T) (pages []string, stop func() int) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	out, stdout := io.Pipe()
+	third := "127.0.0.1:0"
+	if l, err := net.Listen("tcp", "[::1]:0"); err == nil { // not every machine has IPv6
+		l.Close()
+		third = "[::1]:0"
+	}
 	status := make(chan int, 1)
 	go func() {
-		status <- run(ctx, []string{"-page", dir, "-http", "127.0.0.1:0,localhost:0,[::1]:0"}, stdout, os.Stderr)
+		status <- run(ctx, []string{"-page", dir, "-http", "127.0.0.1:0,localhost:0," + third}, stdout, os.Stderr)
 		stdout.Close()
 	}()
 	lines := bufio.NewScanner(out)

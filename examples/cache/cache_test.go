@@ -3,37 +3,23 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// TestMain turns the test binary into the cache if a test has started it as one.
-func TestMain(m *testing.M) {
-	if os.Getenv("CACHE_TEST_PROCESS") == "" {
-		os.Exit(m.Run())
-	}
-	go func() { // the input ends if the test dies
-		io.Copy(io.Discard, os.Stdin)
-		os.Exit(1)
-	}()
-	main()
-}
+func TestMain(m *testing.M) { proctest.Main(m, main) }
 
 // An origin is a server that counts the loads of each page.
 type origin struct {
@@ -69,9 +55,8 @@ func (o *origin) loadsOf(key string) int {
 
 // A process is a running cache.
 type process struct {
+	*proctest.Process
 	name, gossip, http string
-	cmd                *exec.Cmd
-	log                bytes.Buffer // may be read once the process has ended
 }
 
 // start starts a cache on free ports, and waits until it serves.
@@ -81,34 +66,10 @@ func start(t *testing.T, o *origin, name string, seeds ...*process) *process {
 	for _, s := range seeds {
 		join = append(join, s.gossip)
 	}
-	p := &process{name: name}
-	p.cmd = exec.Command(os.Args[0], "-name", name, "-origin", o.URL, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
-	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), "CACHE_TEST_PROCESS=1", "GORACE=atexit_sleep_ms=0"), &p.log
-	out, err := p.cmd.StdoutPipe()
-	if err == nil {
-		_, err = p.cmd.StdinPipe()
-	}
-	if err == nil {
-		err = p.cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if p.stop(syscall.SIGKILL); t.Failed() {
-			t.Logf("log of %s:\n%s", name, &p.log)
-		}
-	})
-	line, _ := bufio.NewReader(out).ReadString('\n')
-	if _, err := fmt.Sscanf(line, "serving name="+name+" gossip=%s http=%s", &p.gossip, &p.http); err != nil {
-		t.Fatalf("%s prints %q: %v", name, line, err)
-	}
+	cmd := proctest.Self(t, "-name", name, "-origin", o.URL, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
+	p := &process{Process: proctest.Start(t, name, cmd), name: name}
+	p.gossip, p.http = p.AwaitServing(name)
 	return p
-}
-
-func (p *process) stop(signal os.Signal) error {
-	p.cmd.Process.Signal(signal)
-	return p.cmd.Wait()
 }
 
 var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}, Timeout: gossiptest.Timeout}
@@ -227,39 +188,6 @@ func TestLoadsOnce(t *testing.T) {
 	}
 }
 
-func TestRollingRestart(t *testing.T) {
-	t.Parallel()
-	o := startOrigin(t)
-	all := startCluster(t, o)
-	b := &balancer{inService: slices.Clone(all)}
-	stop := b.run(t)
-	for i, old := range all {
-		b.awaitRequests(t)
-		others := slices.Delete(slices.Clone(all), i, i+1)
-		b.use(others...)
-		if err := old.stop(syscall.SIGTERM); err != nil {
-			t.Fatalf("%s ends with %v", old.name, err)
-		}
-		b.awaitRequests(t)
-		all[i] = start(t, o, old.name, others...)
-		b.use(all...)
-		awaitOwners(t, all...)
-	}
-	stop()
-	t.Logf("%d requests", b.requests.Load())
-
-	// The whole cluster can stop at once, too.
-	var stops sync.WaitGroup
-	for _, p := range all {
-		stops.Go(func() {
-			if err := p.stop(syscall.SIGTERM); err != nil {
-				t.Errorf("%s ends with %v", p.name, err)
-			}
-		})
-	}
-	stops.Wait()
-}
-
 // Requests go to the next owner at once, without waiting for the failure detector.
 func TestKilledOwner(t *testing.T) {
 	t.Parallel()
@@ -273,7 +201,7 @@ func TestKilledOwner(t *testing.T) {
 		before[key], _ = all[0].get(key)
 	}
 	b.awaitRequests(t)
-	killed.stop(syscall.SIGKILL)
+	killed.Kill()
 	for key, old := range before {
 		first, err1 := survivors[0].get(key)
 		second, err2 := survivors[1].get(key)

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"flag"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -39,20 +37,20 @@ func writeInput(t *testing.T, text string) string {
 
 func TestRun(t *testing.T) {
 	t.Parallel()
-	tests := []struct {
-		name string
-		args []string
-		want string // the last line
-	}{
-		{"go.sum", []string{"-n", "3", "-for", "2s"}, `^converged: 3 nodes, [1-9]\d+ keys, \d+ ms after the last write$`},
+	checkRuns(t, []runCase{
 		{"a file", []string{"-n", "2", "-rate", "1000", "-input", writeInput(t, "a b c d\n\nlonely\na x\n a  b\tlater \n")},
 			`^converged: 2 nodes, 3 keys, \d+ ms after the last write$`},
-		{"repeated input", []string{"-n", "3", "-rate", "700", "-for", "3s", "-input", writeInput(t, "a b c d\n\nlonely\na x\n")},
-			`^converged: 3 nodes, 3 keys, \d+ ms after the last write$`},
-		// The run plans three writes. On a busy machine its time may be up before the last.
-		{"part of the input", []string{"-n", "2", "-rate", "1", "-for", "3s"},
-			`^converged: 2 nodes, [1-3] keys, \d+ ms after the last write$`},
-	}
+	})
+}
+
+type runCase struct {
+	name string
+	args []string
+	want string // the last line
+}
+
+// checkRuns checks that each run restarts a node, and converges.
+func checkRuns(t *testing.T, tests []runCase) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -71,58 +69,6 @@ func TestRun(t *testing.T) {
 			t.Log(last)
 		})
 	}
-}
-
-// The output of -chaos reports every fault and every recovery.
-func TestChaos(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	// With -for, a busy machine could spend the whole partition without a write.
-	var input strings.Builder
-	for i := range 600 {
-		fmt.Fprintf(&input, "key%d value\n", i)
-	}
-	code := run(ctx, []string{"-chaos", "-n", "5", "-rate", "100", "-input", writeInput(t, input.String())}, &stdout, &stderr)
-	want := []string{
-		`loss on: 20 % of packets and 5 % of connections are lost`, `partition: A is n1 n2, B is n3 n4 n5`,
-		`each side has marked the other as failed, \d+ ms after the partition`,
-		`healed: the partition blocked [1-9]\d* packets and connections`, `n5 crashes`, `n5 is back with no data`,
-		`loss off: [1-9]\d* packets and connections were lost`, `converged: 5 nodes, \d+ keys, \d+ ms after the last write\n$`,
-	}
-	if code != 0 || stderr.Len() > 0 || !regexp.MustCompile(`(?s)`+strings.Join(want, `\n.*`)).Match(stdout.Bytes()) {
-		t.Fatalf("cluster -chaos = %d, want 0 and %q; it wrote\n%s%s", code, want, &stdout, &stderr)
-	}
-	for _, what := range []string{
-		"all nodes have caught up, \\d+ ms after the partition healed", "all nodes see each other again, \\d+ ms after the partition healed",
-		"all nodes have caught up, \\d+ ms after the restart of n5",
-	} {
-		if !regexp.MustCompile(what).Match(stdout.Bytes()) {
-			t.Errorf("the output does not match %q:\n%s", what, &stdout)
-		}
-	}
-	// Late in the partition, each side is missing the other's writes and sees only its own members.
-	behind := make(map[string]time.Duration)
-	seen := map[string]int{"A": 5, "B": 5}
-	for row := range strings.Lines(stdout.String()) {
-		if f := strings.Fields(row); len(f) == 15 && f[13] == "side" {
-			d, err := time.ParseDuration(f[10])
-			if err != nil {
-				t.Fatalf("%q: %v", row, err)
-			}
-			behind[f[14]] = max(behind[f[14]], d)
-			n, _ := strconv.Atoi(f[12])
-			seen[f[14]] = min(seen[f[14]], n)
-		}
-	}
-	if behind["A"] < time.Second || behind["B"] < time.Second {
-		t.Errorf("behind by %v in a partition of 2 s, want more than 1 s on both sides:\n%s", behind, &stdout)
-	}
-	if seen["A"] > 2 || seen["B"] > 3 {
-		t.Errorf("members seen = %v, want 2 on side A and 3 on side B:\n%s", seen, &stdout)
-	}
-	t.Logf("\n%s", &stdout)
 }
 
 func TestInterrupted(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/terminal"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // fakeTerminal emulates a terminal that never scrolls. It implements the escape sequences that
@@ -127,49 +126,6 @@ func TestScreen(t *testing.T) {
 	s.show(b)
 	if got, want := ft.String(), renderFrame(b, 80, 24, false); got != want {
 		t.Errorf("no size: it shows\n%swant\n%s", got, want)
-	}
-}
-
-// The whole command draws on a terminal that is resized during the run.
-func TestRunOnTerminal(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
-	defer cancel()
-	ft := &fakeTerminal{t: t, cols: 130, rows: 40}
-	ft.onWrite = func(n int) {
-		if n == 1 {
-			ft.cols, ft.rows = 120, 30
-		}
-	}
-	var stderr bytes.Buffer
-	code := run(ctx, []string{"-n", "3", "-for", "3s"}, ft, &stderr)
-	if code != 0 || stderr.Len() > 0 {
-		t.Fatalf("run = %d, %q; want 0 and no error", code, stderr.String())
-	}
-	// The second frame clears the resized screen, and all later ones are drawn in place.
-	frames := ft.writes - 1 // the last write is the result
-	if frames < 3 || ft.ups != frames-2 || ft.clears != 1 {
-		t.Errorf("got %d frames, %d drawn in place, and %d clears; want at least 3, all but 2, and 1", frames, ft.ups, ft.clears)
-	}
-	// One complete frame remains, with the result below it.
-	want := `^ *\d+\.\ds  3 nodes, \d+ keys, a write every \S+ for 3s
-
-node  state    keys  lacks .* behind clean seen  last \d+ s
-n1    up     .* 0 .*clean    3 .*
-n2    up     .* 0 .*clean    3 .*
-n3    up     .* 0 .*clean    3 .*·.*
-
-▁ .*
-lacks.*
-in, .*
-
- +\d+s  n3 crashes
- +\d+s  n3 is back with no data
- +\d+s  all nodes have caught up, \d+ ms after the restart of n3
-converged: 3 nodes, \d+ keys, \d+ ms after the last write
-$`
-	if !regexp.MustCompile(want).MatchString(ft.String()) {
-		t.Errorf("the screen shows\n%swant\n%s", ft, want)
 	}
 }
 

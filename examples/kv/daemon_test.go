@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -33,13 +34,13 @@ func TestMayLoseKeys(t *testing.T) {
 }
 
 // serveDaemon runs a complete daemon in this process, and returns its HTTP address and its log.
-func serveDaemon(t *testing.T, flags ...string) (addr string, log *kvtest.Buffer) {
+func serveDaemon(t *testing.T, flags ...string) (addr string, log *proctest.Buffer) {
 	t.Helper()
 	o, err := parseFlags(append([]string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0"}, flags...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	log = new(kvtest.Buffer)
+	log = new(proctest.Buffer)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	d, err := start(ctx, o, o.newLogger(log))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -59,7 +59,7 @@ func TestFailuresCloseTheStore(t *testing.T) {
 
 func TestLogNamesFlags(t *testing.T) {
 	for _, o := range []options{{}, {jsonLogs: true}} {
-		var log kvtest.Buffer
+		var log proctest.Buffer
 		o.newLogger(&log).Warn("set Config.Refill", "error", errors.New("gossip: Config.Dir: disk: full"))
 		if got := log.String(); !strings.Contains(got, `"set -refill"`) || !strings.Contains(got, `"-data: full"`) {
 			t.Errorf("logged %q, want flags in the message and the error", got)

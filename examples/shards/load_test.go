@@ -49,12 +49,13 @@ func startLoad(t *testing.T, all ...*process) *load {
 
 func (l *load) write(ctx context.Context, t *testing.T, id int) map[string][]string {
 	allowed := map[string][]string{}
+	r := rand.New(rand.NewPCG(1, uint64(id)))
 	var keys []string // those with a known value
 	for n, pace := 0, time.Tick(20*time.Millisecond); ctx.Err() == nil; <-pace {
 		n++
 		method, key, value := "PUT", fmt.Sprintf("%d-%d", id, n), fmt.Sprint("value ", n)
 		if len(keys) > 0 && n%2 == 0 {
-			i := rand.N(len(keys))
+			i := r.IntN(len(keys))
 			key = keys[i]
 			keys = slices.Delete(keys, i, i+1)
 			if n%4 == 0 {
@@ -64,7 +65,7 @@ func (l *load) write(ctx context.Context, t *testing.T, id int) map[string][]str
 			allowed[key] = []string{absent}
 		}
 		l.mu.RLock()
-		status, body := l.inService[rand.N(len(l.inService))].do(method, "/keys/"+key, value)
+		status, body := l.inService[r.IntN(len(l.inService))].do(method, "/keys/"+key, value)
 		l.mu.RUnlock()
 		if status == http.StatusNoContent {
 			allowed[key], keys = []string{value}, append(keys, key)
@@ -108,11 +109,12 @@ func (l *load) check(t *testing.T, all ...*process) (shares map[string]int) {
 	for _, keys := range l.allowed {
 		maps.Copy(allowed, keys)
 	}
+	r := rand.New(rand.NewPCG(2, 0))
 	var present int
 	eventually(t, func() error {
 		present = 0
 		for key, want := range allowed {
-			status, got := all[rand.N(len(all))].do("GET", "/keys/"+key, "")
+			status, got := all[r.IntN(len(all))].do("GET", "/keys/"+key, "")
 			if status == http.StatusNotFound {
 				got = absent
 			} else {

@@ -3,35 +3,27 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
-// TestMain turns the test binary into a node if a test has started it as one.
 func TestMain(m *testing.M) {
 	if _, err := fmt.Sscan(os.Getenv("SHARDS_TEST_PARTITIONS"), &numPartitions); err != nil {
 		numPartitions = 8 // enough for three nodes
-		os.Exit(m.Run())
 	}
-	go func() { // the input ends if the test dies
-		io.Copy(io.Discard, os.Stdin)
-		os.Exit(1)
-	}()
 	groupConfig.Node.ReportInterval = 500 * time.Millisecond // so that tombstones are collected during a test
-	main()
+	proctest.Main(m, main)
 }
 
 // timeout limits each wait.
@@ -50,10 +42,8 @@ func eventually(t *testing.T, check func() error) {
 
 // A process is a running node.
 type process struct {
+	*proctest.Process
 	name, dir, gossip, http string
-	cmd                     *exec.Cmd
-	out                     io.Reader
-	log                     bytes.Buffer // may be read once the process has ended
 }
 
 // launch starts a node on free ports.
@@ -63,36 +53,16 @@ func launch(t *testing.T, name, dir string, seeds ...*process) *process {
 	for _, s := range seeds {
 		join = append(join, s.gossip)
 	}
-	p := &process{name: name, dir: dir}
-	p.cmd = exec.Command(os.Args[0], "-name", name, "-dir", dir, "-cluster", fmt.Sprint(t.Name(), os.Getpid()),
+	cmd := proctest.Self(t, "-name", name, "-dir", dir, "-cluster", fmt.Sprint(t.Name(), os.Getpid()),
 		"-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ","))
-	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), fmt.Sprint("SHARDS_TEST_PARTITIONS=", numPartitions), "GORACE=atexit_sleep_ms=0"), &p.log
-	var err error
-	if p.out, err = p.cmd.StdoutPipe(); err == nil {
-		_, err = p.cmd.StdinPipe()
-	}
-	if err == nil {
-		err = p.cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if p.kill(); t.Failed() || strings.Contains(p.log.String(), "DATA RACE") {
-			t.Errorf("log of %s:\n%s", name, &p.log)
-		}
-	})
-	return p
+	cmd.Env = append(cmd.Env, fmt.Sprint("SHARDS_TEST_PARTITIONS=", numPartitions))
+	return &process{Process: proctest.Start(t, name, cmd), name: name, dir: dir}
 }
 
 // awaitServing waits until the node serves clients.
 func (p *process) awaitServing(t *testing.T) *process {
 	t.Helper()
-	defer time.AfterFunc(timeout, p.dump).Stop()
-	line, _ := bufio.NewReader(p.out).ReadString('\n')
-	if _, err := fmt.Sscanf(line, "serving name="+p.name+" gossip=%s http=%s", &p.gossip, &p.http); err != nil {
-		t.Fatalf("%s prints %q: %v", p.name, line, err)
-	}
+	p.gossip, p.http = p.AwaitServing(p.name)
 	return p
 }
 
@@ -108,29 +78,14 @@ func (p *process) restart(t *testing.T, seeds ...*process) *process {
 	return launch(t, p.name, p.dir, seeds...).awaitServing(t)
 }
 
-// dump ends the process with the stacks of its goroutines in the log.
-func (p *process) dump() { p.cmd.Process.Signal(syscall.SIGQUIT) }
-
-func (p *process) wait() error {
-	defer time.AfterFunc(timeout, p.dump).Stop()
-	return p.cmd.Wait()
-}
-
-func (p *process) kill() {
-	p.cmd.Process.Kill()
-	p.cmd.Wait()
-}
-
 // terminate stops the processes gracefully, all at once.
 func terminate(t *testing.T, all ...*process) {
 	t.Helper()
 	for _, p := range all {
-		p.cmd.Process.Signal(syscall.SIGTERM)
+		p.Signal(syscall.SIGTERM)
 	}
 	for _, p := range all {
-		if err := p.wait(); err != nil {
-			t.Fatalf("%s ends with %v", p.name, err)
-		}
+		p.WaitOK()
 	}
 }
 
@@ -138,9 +93,7 @@ func terminate(t *testing.T, all ...*process) {
 func (p *process) decommission(t *testing.T) {
 	t.Helper()
 	p.expect(t, "POST", "/decommission", "", http.StatusAccepted, "")
-	if err := p.wait(); err != nil {
-		t.Fatalf("%s ends with %v", p.name, err)
-	}
+	p.WaitOK()
 	if left := p.stored(t); len(left) > 0 {
 		t.Fatalf("%s still has %v", p.name, left)
 	}
@@ -239,36 +192,6 @@ func startCluster(t *testing.T, size int) []*process {
 	return all
 }
 
-func TestReplaceAndRestart(t *testing.T) {
-	t.Parallel()
-	all := startCluster(t, 3)
-	l := startLoad(t, all...)
-	l.awaitWrites(t, 100)
-
-	l.use(all[1:]...)
-	all[0].decommission(t)
-	all[0] = start(t, "new", all[1:]...)
-	awaitPlacement(t, all...)
-
-	// A node keeps its copies when it stops, and writes continue without it.
-	before := all[2].stored(t)
-	l.use(all[:2]...)
-	terminate(t, all[2])
-	if after := all[2].stored(t); !slices.Equal(after, before) {
-		t.Errorf("%s stores %v after SIGTERM, want %v", all[2].name, after, before)
-	}
-	l.awaitWrites(t, 100)
-	all[2] = all[2].restart(t, all[:2]...)
-
-	l.use(all[1:]...)
-	all[0].kill()
-	all[0] = all[0].restart(t, all[1:]...)
-	l.use(all...)
-	l.awaitWrites(t, 100)
-	awaitPlacement(t, all...)
-	l.check(t, all...)
-}
-
 // Two nodes create every partition before they meet, as nodes that start together can.
 func TestPartitionsCreatedTwice(t *testing.T) {
 	t.Parallel()
@@ -336,18 +259,5 @@ func TestSingleNode(t *testing.T) {
 		a.expect(t, "GET", "/keys/"+key, "", http.StatusOK, value)
 		a.expect(t, "DELETE", "/keys/"+key, "", http.StatusNoContent, "")
 		a.expect(t, "GET", "/keys/"+key, "", http.StatusNotFound, "no such key")
-	}
-}
-
-func TestSeedDoesNotAnswer(t *testing.T) {
-	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	p := launch(t, "a", t.TempDir(), &process{gossip: silent.Addr().String()})
-	if err := p.wait(); err == nil || !strings.Contains(p.log.String(), "no node in -join answered") {
-		t.Errorf("the node ends with %v, want an error about -join", err)
 	}
 }

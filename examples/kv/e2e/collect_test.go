@@ -1,3 +1,5 @@
+//go:build long
+
 package e2e
 
 import (
@@ -216,7 +218,7 @@ func TestRestartsDoNotGrowVectors(t *testing.T) {
 	for run := range restarts {
 		if run%2 == 0 {
 			c.kill()
-		} else if code, _ := c.terminate(syscall.SIGTERM); code != 0 {
+		} else if code := c.Stop(syscall.SIGTERM); code != 0 {
 			t.Fatalf("exit %d at the end of run %d, want 0", code, run)
 		}
 		c.start()

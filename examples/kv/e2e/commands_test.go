@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -276,7 +277,7 @@ func TestInterruptedPut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var line kvtest.Buffer
+	var line proctest.Buffer
 	put.Stderr = &line
 	if err := put.Start(); err != nil {
 		t.Fatal(err)
@@ -316,7 +317,7 @@ func TestExplain(t *testing.T) {
 type watchProcess struct {
 	*exec.Cmd
 	lines  *bufio.Scanner
-	stderr *kvtest.Buffer
+	stderr *proctest.Buffer
 }
 
 func startWatch(t *testing.T, cmd *exec.Cmd) *watchProcess {
@@ -325,7 +326,7 @@ func startWatch(t *testing.T, cmd *exec.Cmd) *watchProcess {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &watchProcess{cmd, bufio.NewScanner(stdout), new(kvtest.Buffer)}
+	w := &watchProcess{cmd, bufio.NewScanner(stdout), new(proctest.Buffer)}
 	w.lines.Buffer(nil, 2*api.MaxValue)
 	cmd.Stderr = w.stderr
 	if err := cmd.Start(); err != nil {
@@ -401,7 +402,7 @@ func TestWatchCommand(t *testing.T) {
 		w.Process.Signal(sig)
 		w.wantExit(t, 0)
 	}
-	if code, _ := a.terminate(syscall.SIGTERM); code != 0 {
+	if code := a.Stop(syscall.SIGTERM); code != 0 {
 		t.Errorf("the node's exit status is %d, want 0", code)
 	}
 	events.wantExit(t, 1)

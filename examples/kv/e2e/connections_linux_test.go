@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -12,11 +13,11 @@ import (
 func TestOpenFileLimit(t *testing.T) {
 	t.Parallel()
 	const files = 128
-	addr := kvtest.LoopbackHost() + ":0"
+	addr := proctest.LoopbackHost() + ":0"
 	p := &process{t: t, name: "a", gossip: addr, http: addr, args: []string{"-data", t.TempDir()}, maxFiles: files}
 	p.start()
 	openFiles := func() int {
-		entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid))
+		entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.Cmd.Process.Pid))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -36,14 +37,16 @@ func TestKilledWithData(t *testing.T) {
 	procs[0].args = append(procs[0].args, "-join", procs[1].gossip)
 	waitForMembers(t, procs)
 	want := map[string]string{} // an empty value means deleted
+	delays := rand.New(rand.NewPCG(1, 0))
 	for round := range *kills {
 		written := make([]map[string]string, len(procs))
 		var writers sync.WaitGroup
 		for i, p := range procs {
 			written[i] = map[string]string{}
 			writers.Go(func() { // stops early if the daemon is killed
+				r := rand.New(rand.NewPCG(uint64(round), uint64(i)))
 				for n := range 400 {
-					key, value := fmt.Sprintf("%s/%d", p.name, rand.IntN(50)), fmt.Sprintf("%d.%d", round, n)
+					key, value := fmt.Sprintf("%s/%d", p.name, r.IntN(50)), fmt.Sprintf("%d.%d", round, n)
 					method, code := "PUT", 0
 					if n%5 == 4 {
 						method, value = "DELETE", ""
@@ -57,19 +60,19 @@ func TestKilledWithData(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(time.Duration(50+rand.IntN(200)) * time.Millisecond) // the kill may come at any time
+		time.Sleep(time.Duration(50+delays.IntN(200)) * time.Millisecond) // the kill may come at any time
 		victims := procs[round%3 : round%3+1]
 		if round%2 == 1 {
 			victims = procs
 		}
 		for _, p := range victims {
-			if err := p.cmd.Process.Kill(); err != nil {
+			if err := p.Cmd.Process.Kill(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		writers.Wait()
 		for _, p := range victims {
-			<-p.exited
+			<-p.Exited
 			p.start()
 		}
 		for _, keys := range written {
@@ -99,7 +102,7 @@ func TestBackupAndRestore(t *testing.T) {
 	args := []string{"-cluster", "other", "-data", dir, "-restore", file}
 	refused := func(want string) {
 		t.Helper()
-		out, err := exec.Command(binary(t), append(args, "-name", "b", "-bind", kvtest.LoopbackHost()+":0", "-http", "127.0.0.1:0")...).CombinedOutput()
+		out, err := exec.Command(binary(t), append(args, "-name", "b", "-bind", proctest.LoopbackHost()+":0", "-http", "127.0.0.1:0")...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "-restore: ") || !strings.Contains(string(out), want) {
 			t.Errorf("kv -restore: %v, %q; want an error with %q", err, out, want)
 		}
@@ -130,7 +133,7 @@ func TestRestartWithData(t *testing.T) {
 	if s := p.status(); s.Store == nil || s.Store.Dir != dir || s.Store.Error != "" {
 		t.Errorf("status = %+v, want the directory %s and no error", s.Store, dir)
 	}
-	if code, _ := p.terminate(syscall.SIGTERM); code != 0 {
+	if code := p.Stop(syscall.SIGTERM); code != 0 {
 		t.Errorf("exit status %d, want 0", code)
 	}
 	p.start()
@@ -155,7 +158,7 @@ func TestRefill(t *testing.T) {
 	if err := os.Truncate(files[0], 100); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(binary(t), "-name", "b", "-bind", kvtest.LoopbackHost()+":0", "-http", "127.0.0.1:0", "-data", dir).CombinedOutput()
+	out, err := exec.Command(binary(t), "-name", "b", "-bind", proctest.LoopbackHost()+":0", "-http", "127.0.0.1:0", "-data", dir).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), filepath.Base(files[0])+" at byte 0") || !strings.Contains(string(out), "-refill") {
 		t.Errorf("kv without -refill: %v, %q; want an error that names the file and the flag", err, out)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
@@ -23,7 +23,7 @@ func TestRefusalsSpeakToTheOperator(t *testing.T) {
 	kvtest.WriteFile(t, garbage, "garbage\n")
 	refused := func(code int, want string, args ...string) {
 		t.Helper()
-		cmd := kvCommand(t, "", append([]string{"-bind", kvtest.LoopbackHost() + ":0", "-http", "127.0.0.1:0", "-log-level", "error"}, args...)...)
+		cmd := kvCommand(t, "", append([]string{"-bind", proctest.LoopbackHost() + ":0", "-http", "127.0.0.1:0", "-log-level", "error"}, args...)...)
 		out, _ := cmd.CombinedOutput()
 		text := strings.ReplaceAll(string(out), dir, "DIR")
 		if got := cmd.ProcessState.ExitCode(); got != code || !regexp.MustCompile("^kv: "+want+"\n$").MatchString(text) {
@@ -68,9 +68,9 @@ func TestLogSaysThatAPeerLeft(t *testing.T) {
 	a := startDaemon(t, "a")
 	b := startDaemon(t, "b", "-join", a.gossip)
 	waitForMembers(t, []*process{a, b})
-	b.terminate(syscall.SIGTERM)
+	b.Stop(syscall.SIGTERM)
 	gossiptest.Eventually(t, "a logs that b has left", func() error {
-		if log := a.logTail(); !strings.Contains(log, "peer=b state=left") {
+		if log := a.Stderr.Tail(); !strings.Contains(log, "peer=b state=left") {
 			return errors.New(log)
 		}
 		return nil
@@ -83,13 +83,8 @@ func TestNameConflictFlushesTheLog(t *testing.T) {
 	first, second := startDaemon(t, "a"), startDaemon(t, "a", "-data", t.TempDir())
 	second.put("k", "v")
 	second.do(http.MethodPost, "/v1/join?addr="+first.gossip, nil) // it may exit before it responds
-	select {
-	case <-second.exited:
-	case <-time.After(gossiptest.Timeout):
-		t.Fatal("the second daemon is still running")
-	}
 	want := regexp.MustCompile(`(?s)keys_at_risk=1\n.*kv: -name: another live node has this name[^\n]*\n$`)
-	if code := second.cmd.ProcessState.ExitCode(); code != 4 || !want.MatchString(second.logTail()) {
-		t.Errorf("exit %d, log %q; want 4 and %q", code, second.logTail(), want)
+	if code := second.Wait(); code != 4 || !want.MatchString(second.Stderr.Tail()) {
+		t.Errorf("exit %d, log %q; want 4 and %q", code, second.Stderr.Tail(), want)
 	}
 }

@@ -1,8 +1,10 @@
-// Package e2e tests kv by running daemons as child processes. The -short flag skips these tests.
+// Package e2e tests kv by running daemons as child processes.
+//
+// The slower tests need the build tag long, and most of those also run under the race detector. The
+// tests of scale and latency need the tag soak.
 package e2e
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -16,18 +18,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
-	"runtime/debug"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	view "github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
@@ -43,12 +44,9 @@ func sized(small, large int) int {
 }
 
 func TestMain(m *testing.M) {
-	// The tests mostly wait, so all of them run at once unless -parallel says otherwise. Under the
-	// race detector they are bound by the processor, and that many would starve the daemons.
-	flag.Set("test.parallel", "128")
-	if raceEnabled() {
-		flag.Set("test.parallel", "12")
-	}
+	// The tests mostly wait, so a few run on each core unless -parallel says otherwise. Many more
+	// would starve the daemons on a busy machine.
+	flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0)))
 	flag.Parse()
 	// By default, a program built with -race sleeps for a second before it exits.
 	os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE"))
@@ -67,7 +65,7 @@ var buildDir string
 // during m.Run has changed, and does not see what child processes read. So build must be called
 // from a test, and it reads the directory of every package in the program.
 var build = sync.OnceValues(func() (string, error) {
-	dirs, err := exec.Command("go", "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", "..").Output()
+	dirs, err := exec.Command("go", "list", "-buildvcs=false", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", "..").Output()
 	if err != nil {
 		return "", fmt.Errorf("go list: %w", err)
 	}
@@ -77,22 +75,15 @@ var build = sync.OnceValues(func() (string, error) {
 		}
 	}
 	path := filepath.Join(buildDir, "kv")
-	args := []string{"build", "-o", path, "-ldflags=-w"} // links faster without debug information
-	if raceEnabled() {
-		args = append(args, "-race")
+	if runtime.GOOS == "windows" {
+		path += ".exe"
 	}
-	if out, err := exec.Command("go", append(args, "..")...).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return path, nil
+	return path, proctest.Build("..", path, fmt.Sprint("-race=", proctest.RaceEnabled()), ".")
 })
 
-// binary returns the path of the program. With -short, it skips the test.
+// binary returns the path of the program.
 func binary(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("end-to-end: not with -short")
-	}
 	path, err := build()
 	if err != nil {
 		t.Fatal(err)
@@ -100,28 +91,21 @@ func binary(t *testing.T) string {
 	return path
 }
 
-// raceEnabled reports whether the tests run under the race detector. If so, the daemons do too.
-func raceEnabled() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-}
-
 // process is a daemon that runs as a child process.
 type process struct {
+	*proctest.Process // of the latest start
+
 	t            *testing.T
 	name         string
-	gossip, http string // addresses that the daemon printed
-	cmd          *exec.Cmd
-	stderr       *kvtest.Buffer
-	exited       chan struct{} // closed once cmd.Wait has returned
-	args         []string      // flags other than the name and addresses
-	maxFiles     int           // limit on open files; 0 means the test's own
+	gossip, http string   // addresses that the daemon printed
+	args         []string // flags other than the name and addresses
+	maxFiles     int      // limit on open files; 0 means the test's own
 }
 
 // startDaemon starts a daemon on a loopback address of its own and waits until it serves.
 func startDaemon(t *testing.T, name string, args ...string) *process {
 	t.Helper()
-	addr := kvtest.LoopbackHost() + ":0"
+	addr := proctest.LoopbackHost() + ":0"
 	p := &process{t: t, name: name, gossip: addr, http: addr, args: args}
 	p.start()
 	return p
@@ -130,63 +114,22 @@ func startDaemon(t *testing.T, name string, args ...string) *process {
 // start starts the daemon, or restarts it on the same addresses, and waits until it serves.
 func (p *process) start() {
 	p.t.Helper()
-	p.cmd = exec.Command(binary(p.t), append([]string{"-name", p.name, "-bind", p.gossip, "-http", p.http}, p.args...)...)
+	cmd := exec.Command(binary(p.t), append([]string{"-name", p.name, "-bind", p.gossip, "-http", p.http}, p.args...)...)
 	if p.maxFiles > 0 {
-		p.cmd = exec.Command("sh", append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(p.maxFiles)}, p.cmd.Args...)...)
+		cmd = exec.Command("sh", append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(p.maxFiles)}, cmd.Args...)...)
 	}
-	if !*fullSize && !raceEnabled() {
+	if !*fullSize && !proctest.RaceEnabled() {
 		// Dozens of daemons share the machine, and their idle threads would spin.
-		p.cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+		cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	}
-	p.stderr, p.exited = new(kvtest.Buffer), make(chan struct{})
-	p.cmd.Stderr = p.stderr
-	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	cmd, ended := p.cmd, p.exited
-	lines := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(stdout).ReadString('\n')
-		lines <- line
-		io.Copy(io.Discard, stdout)
-		cmd.Wait()
-		close(ended)
-	}()
-	p.t.Cleanup(func() {
-		cmd.Process.Kill()
-		<-ended
-		if p.t.Failed() {
-			p.t.Logf("%s (%s) wrote:\n%s", p.name, cmd.ProcessState, p.logTail())
-		}
-	})
-	select {
-	case line := <-lines:
-		var name string
-		if _, err := fmt.Sscanf(line, "serving name=%s gossip=%s http=%s\n", &name, &p.gossip, &p.http); err != nil || name != p.name {
-			p.t.Fatalf("%s printed %q and wrote:\n%s", p.name, line, p.logTail())
-		}
-	case <-time.After(gossiptest.Timeout):
-		p.t.Fatalf("%s did not start serving:\n%s", p.name, p.logTail())
-	}
+	p.Process = proctest.Start(p.t, p.name, cmd)
+	p.gossip, p.http = p.AwaitServing(p.name)
 }
 
-// logTail returns the end of the daemon's log.
-func (p *process) logTail() string {
-	s := p.stderr.String()
-	return s[max(0, len(s)-4000):]
-}
-
-// kill ends the daemon as a crash would.
+// kill ends the daemon as a crash would. Unlike Kill, it requires that the daemon is still running.
 func (p *process) kill() {
 	p.t.Helper()
-	if err := p.cmd.Process.Kill(); err != nil {
-		p.t.Fatal(err)
-	}
-	<-p.exited
+	p.Stop(os.Kill)
 }
 
 // terminate sends a signal, waits for the daemon to exit, and returns its exit status and the time
@@ -194,16 +137,7 @@ func (p *process) kill() {
 func (p *process) terminate(sig os.Signal) (int, time.Duration) {
 	p.t.Helper()
 	begin := time.Now()
-	if err := p.cmd.Process.Signal(sig); err != nil {
-		p.t.Fatal(err)
-	}
-	select {
-	case <-p.exited:
-	case <-time.After(gossiptest.Timeout):
-		p.cmd.Process.Signal(syscall.SIGQUIT) // dump the goroutines
-		p.t.Fatalf("%s still runs %v after %v", p.name, gossiptest.Timeout, sig)
-	}
-	return p.cmd.ProcessState.ExitCode(), time.Since(begin)
+	return p.Stop(sig), time.Since(begin)
 }
 
 // client times out, so that a hung daemon fails the test. It disables compression, because each

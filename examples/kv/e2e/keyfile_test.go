@@ -26,13 +26,11 @@ var (
 func (p *process) rewriteAndReload(file, keys, logs string) {
 	p.t.Helper()
 	kvtest.WriteFile(p.t, file, keys)
-	seen := strings.Count(p.stderr.String(), logs)
-	if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
-		p.t.Fatal(err)
-	}
+	seen := strings.Count(p.Stderr.String(), logs)
+	p.Signal(syscall.SIGHUP)
 	gossiptest.Eventually(p.t, p.name+" logs "+logs, func() error {
-		if strings.Count(p.stderr.String(), logs) == seen {
-			return fmt.Errorf("%s", p.logTail())
+		if strings.Count(p.Stderr.String(), logs) == seen {
+			return fmt.Errorf("%s", p.Stderr.Tail())
 		}
 		return nil
 	})
@@ -109,7 +107,7 @@ func TestKeyRotation(t *testing.T) {
 		}
 		newcomer := startDaemon(t, "with-"+to[:4], "-key", to, "-join", procs[0].gossip)
 		gossiptest.Eventually(t, "a daemon with only the new key catches up", func() error { return newcomer.checkValue("first", "value") })
-		newcomer.terminate(syscall.SIGTERM)
+		newcomer.Stop(syscall.SIGTERM)
 	}
 	stop()
 	wrote := <-done
@@ -136,7 +134,7 @@ func TestKeyFileRefused(t *testing.T) {
 	} {
 		a.rewriteAndReload(file, tt.keys, tt.logs)
 	}
-	if logs := a.stderr.String(); strings.Contains(logs, "secret") || strings.Contains(logs, "2b2b") {
+	if logs := a.Stderr.String(); strings.Contains(logs, "secret") || strings.Contains(logs, "2b2b") {
 		t.Errorf("the log shows keys:\n%s", logs)
 	}
 	b := startDaemon(t, "b", "-key", oldKey, "-join", a.gossip)

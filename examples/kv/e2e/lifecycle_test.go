@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
@@ -31,12 +32,12 @@ func TestVersion(t *testing.T) {
 func TestStartupErrors(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
-	udp, err := net.ListenPacket("udp", kvtest.LoopbackHost()+":0")
+	udp, err := net.ListenPacket("udp", proctest.LoopbackHost()+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer udp.Close()
-	free := []string{"-bind", kvtest.LoopbackHost() + ":0", "-http", "127.0.0.1:0"}
+	free := []string{"-bind", proctest.LoopbackHost() + ":0", "-http", "127.0.0.1:0"}
 	tests := []struct {
 		name string
 		args []string
@@ -149,7 +150,7 @@ func TestSignalEndsStreams(t *testing.T) {
 	}
 	a.put("while stuck", "v")
 	code, took := a.terminate(syscall.SIGTERM)
-	if log := a.logTail(); code != 0 || strings.Contains(log, "cut off") {
+	if log := a.Stderr.Tail(); code != 0 || strings.Contains(log, "cut off") {
 		t.Errorf("got exit %d, want 0 and no request cut off; log:\n%s", code, log)
 	}
 	t.Logf("SIGTERM with two open streams: exit %d after %v", code, took.Round(time.Millisecond))
@@ -169,7 +170,7 @@ func TestSignalLosesKeys(t *testing.T) {
 		}
 		return err
 	})
-	if code, _ := a.terminate(syscall.SIGTERM); code != 1 || !strings.Contains(a.logTail(), "1 keys") {
-		t.Errorf("exit %d, want 1: %s", code, a.logTail())
+	if code := a.Stop(syscall.SIGTERM); code != 1 || !strings.Contains(a.Stderr.Tail(), "1 keys") {
+		t.Errorf("exit %d, want 1: %s", code, a.Stderr.Tail())
 	}
 }

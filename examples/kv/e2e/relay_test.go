@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
@@ -43,7 +43,7 @@ func newRelay(t *testing.T) *relay {
 	r := &relay{t: t}
 	for attempts := 100; r.udp == nil; attempts-- {
 		var err error
-		if r.tcp, err = net.Listen("tcp", kvtest.LoopbackHost()+":0"); err != nil {
+		if r.tcp, err = net.Listen("tcp", proctest.LoopbackHost()+":0"); err != nil {
 			t.Fatal(err)
 		}
 		if r.udp, err = net.ListenPacket("udp", r.tcp.Addr().String()); err != nil {
@@ -54,7 +54,7 @@ func newRelay(t *testing.T) *relay {
 		}
 	}
 	_, port, _ := net.SplitHostPort(r.tcp.Addr().String())
-	r.backend = net.JoinHostPort(kvtest.LoopbackHost(), port)
+	r.backend = net.JoinHostPort(proctest.LoopbackHost(), port)
 	out, err := net.Dial("udp", r.backend)
 	if err != nil {
 		t.Fatal(err)

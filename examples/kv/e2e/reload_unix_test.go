@@ -67,7 +67,7 @@ func TestFailedReloadIsVisible(t *testing.T) {
 			good := readFile(t, file)
 			p.rewriteAndReload(file, good+"-----BEGIN CERTIFICATE-----\n", "could not reload all files")
 			check(1)
-			if !strings.Contains(p.stderr.String(), file+": line ") {
+			if !strings.Contains(p.Stderr.String(), file+": line ") {
 				t.Error("the log does not name the file and the line")
 			}
 			p.rewriteAndReload(file, good, "and reloaded all files")

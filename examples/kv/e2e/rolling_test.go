@@ -43,7 +43,7 @@ func TestRollingRestartAtNewAddresses(t *testing.T) {
 	waitForMembers(t, procs)
 
 	for i, p := range procs {
-		if code, _ := p.terminate(syscall.SIGTERM); code != 0 {
+		if code := p.Stop(syscall.SIGTERM); code != 0 {
 			t.Fatalf("%s exited with status %d, want 0", p.name, code)
 		}
 		procs[i] = start(i, "-join", procs[(i+size/2)%size].gossip)
@@ -72,7 +72,7 @@ func TestRollingRestartAtNewAddresses(t *testing.T) {
 		return nil
 	})
 	for _, p := range all { // a state can be too brief for polling
-		for line := range strings.Lines(p.stderr.String()) {
+		for line := range strings.Lines(p.Stderr.String()) {
 			if strings.Contains(line, "state=failed") {
 				t.Errorf("%s at %s logged %s", p.name, p.gossip, line)
 			}
@@ -114,7 +114,7 @@ func (p *process) watchMembers(done <-chan struct{}) {
 		}
 		select {
 		case <-tick.C:
-		case <-p.exited:
+		case <-p.Exited:
 			return
 		case <-done:
 			return

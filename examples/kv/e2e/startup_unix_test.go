@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
@@ -20,11 +21,11 @@ import (
 func TestStartupInContainer(t *testing.T) {
 	t.Parallel()
 	backup, _ := kvtest.NewBackup(t)
-	addr, key := kvtest.LoopbackHost()+":0", strings.Repeat("5e", 16)
+	addr, key := proctest.LoopbackHost()+":0", strings.Repeat("5e", 16)
 	cmd := kvCommand(t, addr)
 	cmd.Env = append(cmd.Env, "KV_NAME=a", "KV_BIND="+addr, "KV_DATA="+filepath.Join(t.TempDir(), "data"), "KV_RESTORE=/dev/stdin",
 		"KV_CLUSTER=scuttlebutt", "KV_KEY="+key, "KV_LOG_FORMAT=json", "KV_LOG_LEVEL=debug", "KV_PPROF=true", "KV_DETECTOR=fast", "KV_KYE="+key)
-	output := new(kvtest.Buffer)
+	output := new(proctest.Buffer)
 	cmd.Stdout, cmd.Stderr = output, output
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

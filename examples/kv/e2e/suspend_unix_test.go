@@ -7,13 +7,11 @@ import "syscall"
 // suspend stops the daemon with SIGSTOP, and waits until it has stopped.
 func (p *process) suspend() {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		p.t.Fatal(err)
-	}
+	p.Signal(syscall.SIGSTOP)
 	var status syscall.WaitStatus
-	_, err := syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
+	_, err := syscall.Wait4(p.Cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
 	for err == syscall.EINTR {
-		_, err = syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
+		_, err = syscall.Wait4(p.Cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
 	}
 	if err != nil || !status.Stopped() {
 		p.t.Fatalf("%s was to be stopped: %v, %v", p.name, status, err)
@@ -22,7 +20,5 @@ func (p *process) suspend() {
 
 func (p *process) resume() {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		p.t.Fatal(err)
-	}
+	p.Signal(syscall.SIGCONT)
 }

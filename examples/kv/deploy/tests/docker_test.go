@@ -15,6 +15,8 @@ import (
 
 	"github.com/moby/patternmatcher"
 	"github.com/moby/patternmatcher/ignorefile"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
 const repository = "../../../.."
@@ -77,7 +79,7 @@ func buildImage(dir string) error {
 		case "RUN":
 			cmd := exec.Command("sh", "-c", strings.Join(in.args, " "))
 			cmd.Dir, cmd.Env = workdir, append(os.Environ(), "TARGETARCH="+runtime.GOARCH)
-			err = execute(cmd)
+			err = proctest.Run(cmd)
 		case "ARG", "USER", "ENV", "VOLUME", "EXPOSE", "ENTRYPOINT": // these create no files
 		default:
 			err = fmt.Errorf("the test does not implement %s", in.name)
@@ -156,7 +158,7 @@ func argsOf(t *testing.T, name string) (args []string) {
 // installImage gives a host the files, environment, and command line of the image.
 func installImage(t *testing.T, h *host) {
 	t.Helper()
-	must(t, execute(exec.Command("cp", "-R", filepath.Join(imageDir, "image")+"/.", h.root)))
+	must(t, proctest.Run(exec.Command("cp", "-R", filepath.Join(imageDir, "image")+"/.", h.root)))
 	must(t, json.Unmarshal([]byte(strings.Join(argsOf(t, "ENTRYPOINT"), " ")), &h.args))
 	for _, setting := range argsOf(t, "ENV") {
 		name, value, _ := strings.Cut(setting, "=")

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -24,11 +24,11 @@ var gossipKey = strings.Repeat("5a", 32) + "\n"
 // A host stands in for a container or a machine. It has its own network namespace, host name, and
 // root directory, so a daemon can run on it with the ports and paths in the deployment files.
 type host struct {
-	t      *testing.T
-	name   string
-	ip     string
-	root   string
-	holder int // ID of a process that keeps the namespaces alive
+	proctest.Host
+	t    *testing.T
+	name string
+	ip   string
+	root string
 
 	args []string          // the daemon's command line
 	env  map[string]string // and its whole environment
@@ -43,51 +43,24 @@ func newHosts(t *testing.T, names ...string) []*host {
 	t.Helper()
 	network := networks.Add(1)
 	bridge, subnet := fmt.Sprint("br", network), fmt.Sprintf("10.%d.%d.", network/256, network%256)
-	configure(t, exec.Command("ip", "-batch", "-"),
+	proctest.IP(t,
 		"link add "+bridge+" type bridge",
 		"address add "+subnet+"254/24 dev "+bridge,
 		"link set "+bridge+" up")
 	var hosts []*host
 	for i, name := range names {
-		holder := exec.Command("sleep", "infinity")
-		holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS, Pdeathsig: syscall.SIGKILL}
-		must(t, holder.Start())
-		t.Cleanup(func() {
-			holder.Process.Kill()
-			holder.Wait()
-		})
-		h := &host{t: t, name: name, ip: fmt.Sprint(subnet, i+1), root: t.TempDir(), holder: holder.Process.Pid, env: map[string]string{}}
-		link := fmt.Sprintf("veth%d-%d", network, i)
-		configure(t, exec.Command("ip", "-batch", "-"),
-			fmt.Sprintf("link add %s type veth peer name eth0 netns %d", link, h.holder),
-			"link set "+link+" master "+bridge+" up")
-		configure(t, h.enter("ip", "-batch", "-"),
-			"address add "+h.ip+"/24 dev eth0",
-			"link set lo up",
-			"link set eth0 up",
-			"route add default via "+subnet+"254")
-		must(t, execute(h.enter("hostname", name)))
+		link, ip := fmt.Sprintf("veth%d-%d", network, i), fmt.Sprint(subnet, i+1)
+		h := &host{Host: proctest.NewHost(t, link, ip+"/24", subnet+"254"), t: t, name: name, ip: ip, root: t.TempDir(), env: map[string]string{}}
+		proctest.IP(t, "link set "+link+" master "+bridge)
+		must(t, proctest.Run(h.Enter("hostname", name)))
 		hosts = append(hosts, h)
 	}
 	return hosts
 }
 
-// configure passes lines to ip in batch mode.
-func configure(t *testing.T, ip *exec.Cmd, lines ...string) {
-	t.Helper()
-	ip.Stdin = strings.NewReader(strings.Join(lines, "\n") + "\n")
-	must(t, execute(ip))
-}
-
-// enter returns a command that runs in the host's namespaces. Its process is the program itself,
-// because nsenter does not fork.
-func (h *host) enter(args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"--target", fmt.Sprint(h.holder), "--net", "--uts"}, args...)...)
-}
-
 // command returns a command that also has the host's root directory, and the daemon's environment.
 func (h *host) command(args ...string) *exec.Cmd {
-	cmd := h.enter(append([]string{"--root=" + h.root, "--wd=" + h.root}, args...)...)
+	cmd := h.Enter(append([]string{"--root=" + h.root, "--wd=" + h.root}, args...)...)
 	cmd.Env = []string{}
 	for name, value := range h.env {
 		cmd.Env = append(cmd.Env, name+"="+value)
@@ -146,12 +119,12 @@ func checkCluster(t *testing.T, hosts []*host, volume string, probes ...string) 
 	t.Helper()
 	before := hosts[0].filesOutside(volume)
 	daemons := startAll(hosts, probes...)
-	daemons[0].await("a confirmed write", func() bool {
+	daemons[0].Await("a confirmed write", func() bool {
 		status, _ := daemons[0].send("PUT", "/v1/kv/greeting?confirm=all", writeToken, "hello")
 		return status == http.StatusNoContent
 	})
 	for _, d := range daemons {
-		d.stop()
+		d.Terminate()
 	}
 	daemons = startAll(hosts, probes...)
 	for i, d := range daemons {
@@ -190,7 +163,7 @@ func checkProtected(t *testing.T, d *daemon) {
 	if status, body := d.send("GET", "/v1/kv/greeting", "", ""); status != http.StatusUnauthorized {
 		t.Errorf("GET without a token: got %d %q, want status 401", status, body)
 	}
-	if log := d.log.String(); strings.Contains(log, "anyone who can reach") {
+	if log := d.Stderr.String(); strings.Contains(log, "anyone who can reach") {
 		t.Errorf("the daemon warns of an unprotected port:\n%s", log)
 	}
 }

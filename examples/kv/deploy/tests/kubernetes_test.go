@@ -189,16 +189,16 @@ func TestKubernetes(t *testing.T) {
 
 	// A pod that cannot find the others must stay alive, but get no clients.
 	for _, d := range daemons {
-		d.stop()
+		d.Terminate()
 	}
-	for line := range strings.Lines(daemons[0].log.String()) {
+	for line := range strings.Lines(daemons[0].Stderr.String()) {
 		if !json.Valid([]byte(line)) {
 			t.Errorf("a log line is not JSON: %s", line)
 		}
 	}
 	hosts[0].env["KV_JOIN_TIMEOUT"] = "1h" // on a busy machine, the manifest's might pass
 	alone := launch(t, hosts[0].command(hosts[0].args...), hosts[0].ip+":"+port)
-	alone.await("the store to load", func() bool {
+	alone.Await("the store to load", func() bool {
 		status, _ := alone.send("GET", "/v1/status", readToken, "")
 		return status == 200
 	})

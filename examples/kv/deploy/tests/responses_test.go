@@ -231,7 +231,7 @@ func checkMembership(c *contract, full, plain *daemon) {
 
 	c.check(full, call{request: "POST /v1/members/unknown/retire", want: 404})
 	c.check(full, call{request: "POST /v1/members/plain/retire", want: 409})
-	plain.kill()
+	plain.Kill()
 	full.awaitMembers(1, "failed")
 	for _, path := range []string{"/v1/members", "/v1/status", "/nodes"} {
 		c.check(full, call{request: "GET " + path, want: 200})
@@ -250,9 +250,9 @@ func checkNameConflict(c *contract) {
 		second := startDaemon(c.t, "127.0.0.5", "-name", "twin")
 		second.awaitOK("/readyz")
 		_, err := c.try(second, call{request: "POST /v1/join?addr=127.0.0.6:7946", want: 409})
-		first.kill()
-		other.kill()
-		second.kill()
+		first.Kill()
+		other.Kill()
+		second.Kill()
 		if !errors.Is(err, wrongStatus(http.StatusOK)) || attempt == 20 {
 			must(c.t, err)
 			return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/unit"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -35,7 +36,7 @@ func readService(t *testing.T) map[string]string {
 // installService follows the manual's instructions on a host, and then does the work of systemd.
 func installService(t *testing.T, h *host, service map[string]string) {
 	t.Helper()
-	must(t, execute(exec.Command("install", "-D", program(), filepath.Join(h.root, "/usr/local/bin/kv"))))
+	must(t, proctest.Run(exec.Command("install", "-D", program(), filepath.Join(h.root, "/usr/local/bin/kv"))))
 	must(t, copyPath("../kv.env", filepath.Join(h.root, "/etc/kv/kv.env")))
 	h.writeFile("/etc/kv/gossip.key", gossipKey)
 	h.writeFile("/etc/kv/access", accessRules)
@@ -65,9 +66,9 @@ func TestSystemd(t *testing.T) {
 	must(t, err)
 	checkGracePeriod(t, hosts[0], grace)
 
-	reload := strings.Fields(strings.ReplaceAll(service["ExecReload"], "$MAINPID", fmt.Sprint(d.cmd.Process.Pid)))
-	must(t, execute(exec.Command(reload[0], reload[1:]...)))
-	d.await("ExecReload to take effect", func() bool { return strings.Contains(d.log.String(), "reloaded the key file") })
+	reload := strings.Fields(strings.ReplaceAll(service["ExecReload"], "$MAINPID", fmt.Sprint(d.Cmd.Process.Pid)))
+	must(t, proctest.Run(exec.Command(reload[0], reload[1:]...)))
+	d.Await("ExecReload to take effect", func() bool { return strings.Contains(d.Stderr.String(), "reloaded the key file") })
 }
 
 func TestSystemdAnalyze(t *testing.T) {

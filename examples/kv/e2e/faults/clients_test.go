@@ -48,7 +48,7 @@ func (w *workload) start() (stop func()) {
 	repeat := func(host int, interval time.Duration, f func(*daemon)) {
 		clients.Go(func() {
 			for ctx.Err() == nil {
-				if d := w.daemons[host].Load(); !d.hasExited() {
+				if d := w.daemons[host].Load(); !d.child.HasExited() {
 					f(d)
 				}
 				select {

@@ -10,10 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
 // waitTimeout limits each wait for something that must happen. It is generous, because it only ends
@@ -39,8 +42,10 @@ type cluster struct {
 
 	daemons [hosts]atomic.Pointer[daemon] // the latest daemon on each host
 	started []*daemon
-	paused  [hosts]bool
-	sides   [hosts]int
+
+	logStatuses func() // logs the status of each daemon if the test has failed, once
+	paused      [hosts]bool
+	sides       [hosts]int
 
 	workload    *workload
 	stopClients func()
@@ -57,22 +62,17 @@ func newCluster(t *testing.T, kv string, seed uint64, replay string) *cluster {
 		stopClients: func() {}, occurred: map[string]int{},
 	}
 	c.workload = &workload{history: c.history, daemons: &c.daemons, seed: seed}
-	t.Cleanup(func() {
+	c.logStatuses = sync.OnceFunc(func() {
 		for _, d := range c.started {
-			if t.Failed() && !d.hasExited() {
+			if t.Failed() && !d.child.HasExited() {
 				r, err := d.request(time.Second, "GET", "/v1/status", "", "")
 				t.Logf("the status of %s is: %s", d, cmp.Or(r.body, fmt.Sprint(err)))
 			}
 		}
-		for _, d := range c.started {
-			d.cmd.Process.Kill()
-			<-d.exited
-		}
+	})
+	t.Cleanup(func() {
 		c.stopClients()
 		if t.Failed() {
-			for _, d := range c.started {
-				t.Logf("the log of %s ends with:\n%s", d, d.logTail(40))
-			}
 			t.Logf("seed %d started at %s:\n%s", seed, c.history.start.Format("15:04:05.000"), strings.Join(c.timeline, "\n"))
 			t.Log("replay: " + replay)
 		}
@@ -145,22 +145,18 @@ func (c *cluster) start(host int, name string) {
 	}
 	d := &daemon{process: process{name, len(c.started)}}
 	http := fmt.Sprint(c.network.ip(host), ":", 8000+d.start)
-	d.url, d.log = "http://"+http, filepath.Join(c.dir, d.String()+".log")
-	d.cmd = c.network.command(host, c.kv, "-name", name, "-data", filepath.Join(c.dir, name),
+	d.url = "http://" + http
+	cmd := c.network.hosts[host].Enter(c.kv, "-name", name, "-data", filepath.Join(c.dir, name),
 		"-bind", seeds[host], "-join", strings.Join(seeds, ","), "-http", http,
 		"-remove-after", "1s", "-report-interval", "100ms")
-	if err := d.launch(); err != nil {
-		c.t.Fatal(err)
-	}
+	d.child = proctest.Start(c.t, d.String(), cmd)
+	c.t.Cleanup(c.logStatuses) // runs before any daemon is killed
 	c.started = append(c.started, d)
 	c.daemons[host].Store(d)
 }
 
 func (c *cluster) signal(host int, signal syscall.Signal) {
-	d := c.daemons[host].Load()
-	if err := d.cmd.Process.Signal(signal); err != nil {
-		c.t.Fatalf("%s: %v", d, err)
-	}
+	c.daemons[host].Load().child.Signal(signal)
 }
 
 // end signals daemons, and waits until they have exited.
@@ -176,13 +172,13 @@ func (c *cluster) end(signal syscall.Signal, hosts ...int) {
 	for _, host := range hosts {
 		d := c.daemons[host].Load()
 		select {
-		case <-d.exited:
+		case <-d.child.Exited:
 		case <-time.After(waitTimeout):
 			c.t.Fatalf("%s did not exit after the signal %q", d, signal)
 		}
 		// Status 1 reports a failed handoff, which a partition or a pause can cause.
-		if code := d.cmd.ProcessState.ExitCode(); code > 1 || code < 0 && signal != syscall.SIGKILL {
-			c.t.Fatalf("%s ended with %s", d, d.cmd.ProcessState)
+		if code := d.child.Cmd.ProcessState.ExitCode(); code > 1 || code < 0 && signal != syscall.SIGKILL {
+			c.t.Fatalf("%s ended with %s", d, d.child.Cmd.ProcessState)
 		}
 	}
 }
@@ -383,8 +379,8 @@ func (c *cluster) await(what string, f func() error) {
 func (c *cluster) poll(limit time.Duration, f func() error) error {
 	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
 		for _, d := range c.started {
-			if !d.ending && d.hasExited() {
-				c.t.Fatalf("%s ended by itself with %s", d, d.cmd.ProcessState)
+			if !d.ending && d.child.HasExited() {
+				c.t.Fatalf("%s ended by itself with %s", d, d.child.Cmd.ProcessState)
 			}
 		}
 		if err := f(); err == nil || time.Now().After(deadline) {

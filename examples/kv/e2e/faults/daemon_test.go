@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
 // A daemon is one kv process. No two daemons have the same HTTP address, so each response is known
@@ -20,48 +20,8 @@ import (
 type daemon struct {
 	process
 	url    string
-	log    string // path of the file with its output
-	cmd    *exec.Cmd
-	exited chan struct{}
+	child  *proctest.Process
 	ending bool // the test has told it to exit
-}
-
-// launch starts the daemon's command.
-func (d *daemon) launch() error {
-	log, err := os.Create(d.log)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	d.cmd.Stdout, d.cmd.Stderr = log, log
-	if err := d.cmd.Start(); err != nil {
-		return err
-	}
-	d.exited = make(chan struct{})
-	go func() {
-		d.cmd.Wait()
-		close(d.exited)
-	}()
-	return nil
-}
-
-func (d *daemon) hasExited() bool {
-	select {
-	case <-d.exited:
-		return true
-	default:
-		return false
-	}
-}
-
-// logTail returns the last lines of the daemon's output.
-func (d *daemon) logTail(n int) string {
-	text, err := os.ReadFile(d.log)
-	if err != nil {
-		return err.Error()
-	}
-	lines := strings.SplitAfter(string(text), "\n")
-	return strings.Join(lines[max(0, len(lines)-n-1):], "")
 }
 
 var httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}

@@ -16,10 +16,10 @@ package faults
 import (
 	"flag"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
 var (
@@ -31,57 +31,15 @@ var (
 // root is the path of the repository.
 const root = "../../../.."
 
-// kvVariable names the environment variable that has the path of the kv binary. It is set only in
-// the copy of the test process that runs in its own network namespace.
-const kvVariable = "SCUTTLEBUTT_FAULTS_KV"
-
 func TestMain(m *testing.M) {
-	if os.Getenv(kvVariable) != "" {
-		os.Exit(m.Run())
-	}
-	flag.Parse()
-	if err := buildAndIsolate(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-}
-
-// buildAndIsolate builds kv while the module proxy is still reachable, and then runs the tests in a
-// new network namespace.
-func buildAndIsolate() error {
-	dir, err := os.MkdirTemp("", "faults-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	kv := filepath.Join(dir, "kv")
-	if err := build(kv); err != nil {
-		return err
-	}
-	return rerunIsolated(kvVariable+"="+kv, "TMPDIR="+dir)
-}
-
-// build builds kv with additional flags for go build.
-func build(binary string, flags ...string) error {
-	args := append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary}, flags...)
-	cmd := exec.Command("go", append(args, "./examples/kv")...)
-	cmd.Dir = root
-	return execute(cmd)
-}
-
-// execute runs a command, and includes its output in the error.
-func execute(cmd *exec.Cmd) error {
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
-	}
-	return nil
+	proctest.IsolatedMain(m, func(dir string) error { return proctest.Build(root, dir, "./examples/kv") })
 }
 
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	for seed := *first; seed < *first+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			c := newCluster(t, os.Getenv(kvVariable), seed,
+			c := newCluster(t, filepath.Join(proctest.PreparedDir(), "kv"), seed,
 				fmt.Sprintf("go test -tags system ./examples/kv/e2e/faults -run TestFaults -timeout 0 -first %d -rounds %d", seed, *rounds))
 			if violations := c.run(newSchedule(seed, *rounds)); len(violations) > 0 {
 				t.Fatal(describe(violations))

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
 // A bug is a change to one file of the library.
@@ -82,7 +84,7 @@ func (b bug) build(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	if err := build(kv, "-overlay", overlay); err != nil {
+	if err := proctest.Build(root, kv, "-overlay", overlay, "./examples/kv"); err != nil {
 		t.Fatal(err)
 	}
 	return kv

@@ -11,8 +11,9 @@ import (
 )
 
 // A call to a release without calls fails with a clear error, and both nodes stay members.
-func TestCallsToTwoReleases(t *testing.T) {
-	t.Parallel()
+func TestCallsToTwoReleases(t *testing.T) { forEachRelease(t, testCallsToTwoReleases) }
+
+func testCallsToTwoReleases(t *testing.T, earlier release) {
 	old, now := newDaemon(t, "old"), newDaemon(t, "now")
 	old.start(earlier, nil)
 	now.start(current, []string{old.gossip})

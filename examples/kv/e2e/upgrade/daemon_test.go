@@ -3,29 +3,27 @@
 package upgrade
 
 import (
-	"bufio"
-	"bytes"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // A daemon is a kv node with a fixed name and addresses, which can be restarted with any release.
 type daemon struct {
+	*proctest.Process // of the latest start
+
 	t            *testing.T
 	name         string
 	gossip, http string
@@ -34,21 +32,11 @@ type daemon struct {
 	scheme       string   // of the HTTP API
 	client       *http.Client
 	release      release
-	cmd          *exec.Cmd
-	log          *bytes.Buffer
-	exited       chan struct{}
 }
 
-// hosts counts the loopback addresses that were given to daemons.
-var hosts atomic.Int32
-
-// newDaemon returns a daemon that has not started. On Linux it gets its own loopback address, so
-// that no other socket can take its ports while it restarts.
+// newDaemon returns a daemon that has not started.
 func newDaemon(t *testing.T, name string) *daemon {
-	addr := "127.0.0.1:0"
-	if runtime.GOOS == "linux" {
-		addr = fmt.Sprintf("127.%d.%d.%d:0", 1+os.Getpid()>>8%250, os.Getpid()%256, hosts.Add(1)%250+1)
-	}
+	addr := proctest.LoopbackHost() + ":0"
 	return &daemon{
 		t: t, name: name, gossip: addr, http: addr,
 		credentials: []string{"-key", "30313233343536373839616263646566"},
@@ -80,45 +68,11 @@ func (d *daemon) start(r release, join []string) {
 	if len(join) > 0 {
 		args = append(args, "-join", strings.Join(join, ","))
 	}
-	d.release, d.cmd, d.log, d.exited = r, exec.Command(r.kv, args...), new(bytes.Buffer), make(chan struct{})
-	d.cmd.Stderr = d.log
-	stdout, err := d.cmd.StdoutPipe()
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	if err := d.cmd.Start(); err != nil {
-		d.t.Fatal(err)
-	}
-	cmd, exited, log := d.cmd, d.exited, d.log
-	line, _ := bufio.NewReader(stdout).ReadString('\n') // also returns if the daemon exits
-	go func() {
-		io.Copy(io.Discard, stdout)
-		cmd.Wait()
-		close(exited)
-	}()
-	d.t.Cleanup(func() {
-		cmd.Process.Kill()
-		<-exited
-		if d.t.Failed() {
-			d.t.Logf("log of %s (%s):\n%s", d.name, r.name, log)
-		}
-	})
-	var name, gossip, http string
-	if _, err := fmt.Sscanf(line, "serving name=%s gossip=%s http=%s\n", &name, &gossip, &http); err != nil {
-		d.t.Fatalf("%s (%s) printed %q, want a line that starts with \"serving\": %v", d.name, r.name, line, err)
-	}
+	d.release, d.Process = r, proctest.Start(d.t, d.name+" ("+r.name+")", exec.Command(r.kv, args...))
+	gossip, http := d.AwaitServing(d.name)
 	if d.gossip != gossip { // keep the ports that the first start picked
 		d.gossip, d.http = gossip, http
 	}
-}
-
-// stop signals the daemon and waits until it exits.
-func (d *daemon) stop(s syscall.Signal) {
-	d.t.Helper()
-	if err := d.cmd.Process.Signal(s); err != nil {
-		d.t.Fatal(err)
-	}
-	<-d.exited
 }
 
 // do sends an HTTP request and returns the response body. A status other than 2xx is an error.
@@ -248,18 +202,20 @@ func (w *writer) converge(t *testing.T, what string) {
 
 // A cluster is upgraded one daemon at a time, and then downgraded, while keys are written and
 // deleted. With every mix of releases, all daemons must show exactly the latest writes.
-func TestRollingUpgrade(t *testing.T) {
-	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, func(*daemon) {}, current, earlier) })
+func TestRollingUpgrade(t *testing.T) { forEachRelease(t, testRollingUpgrade) }
+
+func testRollingUpgrade(t *testing.T, earlier release) {
+	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, earlier, func(*daemon) {}, current, earlier) })
 	if earlier.durable {
 		t.Run("on disk", func(t *testing.T) {
-			rollingUpgrade(t, func(d *daemon) { d.flags = []string{"-data", t.TempDir(), "-sync", "interval"} }, current, earlier)
+			rollingUpgrade(t, earlier, func(d *daemon) { d.flags = []string{"-data", t.TempDir(), "-sync", "interval"} }, current, earlier)
 		})
 	}
 	if earlier.certificates {
 		// The daemons keep no data on disk, so each new process must fetch everything over TLS.
 		t.Run("with certificates", func(t *testing.T) {
 			ca := gossiptest.NewAuthority()
-			daemons := rollingUpgrade(t, func(d *daemon) { d.useCertificate(ca) }, current)
+			daemons := rollingUpgrade(t, earlier, func(d *daemon) { d.useCertificate(ca) }, current)
 			checkRejectsOutsider(t, daemons[0])
 		})
 	}
@@ -291,7 +247,7 @@ func checkRejectsOutsider(t *testing.T, seed *daemon) {
 
 // rollingUpgrade starts three daemons of the earlier release, and moves them to each of the given
 // releases in turn. It calls configure before a daemon's first start, and returns the running daemons.
-func rollingUpgrade(t *testing.T, configure func(*daemon), releases ...release) []*daemon {
+func rollingUpgrade(t *testing.T, earlier release, configure func(*daemon), releases ...release) []*daemon {
 	t.Parallel() // the clusters mostly wait
 	w := &writer{want: map[string]string{}}
 	others := func(d *daemon) (join []string) {
@@ -318,11 +274,11 @@ func rollingUpgrade(t *testing.T, configure func(*daemon), releases ...release) 
 	for _, r := range releases {
 		for i, d := range w.daemons {
 			if i == 1 { // crash one daemon, while the others have all its writes
-				d.stop(syscall.SIGKILL)
+				d.Stop(syscall.SIGKILL)
 			}
 			w.during(func() {
 				if i != 1 {
-					d.stop(syscall.SIGTERM)
+					d.Stop(syscall.SIGTERM)
 				}
 				d.start(r, others(d))
 			})

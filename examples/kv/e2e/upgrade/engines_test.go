@@ -279,7 +279,9 @@ func (c *cluster) checkRepair(n *engineProcess, damage string) {
 
 // Engines of two releases replicate over a lossy network. This covers exchanges, live updates,
 // catch-up, tombstone collection, and the repair of damaged state.
-func TestEnginesOfTwoReleases(t *testing.T) {
+func TestEnginesOfTwoReleases(t *testing.T) { forEachRelease(t, testEnginesOfTwoReleases) }
+
+func testEnginesOfTwoReleases(t *testing.T, earlier release) {
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000, multiKey: true}
 	for i, r := range []release{earlier, current, earlier, current} {
 		n := &engineProcess{name: fmt.Sprint("n", i)}
@@ -317,7 +319,9 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 
 // Current nodes may differ in MaxUpdate from each other and from the earlier release. An update
 // that is too large for some nodes must not delay the updates of other writers.
-func TestMaxUpdateOfTwoReleases(t *testing.T) {
+func TestMaxUpdateOfTwoReleases(t *testing.T) { forEachRelease(t, testMaxUpdateOfTwoReleases) }
+
+func testMaxUpdateOfTwoReleases(t *testing.T, earlier release) {
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000}
 	for i, n := range []*engineProcess{{release: earlier}, {release: current, maxUpdate: 2000}, {release: earlier}, {release: current, maxUpdate: 8 << 20}} {
 		n.name = fmt.Sprint("n", i)

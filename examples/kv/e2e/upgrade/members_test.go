@@ -29,8 +29,9 @@ func (d *daemon) checkLists(want member) error {
 }
 
 // Daemons of both releases follow a name as it moves between addresses and releases.
-func TestMovesOfTwoReleases(t *testing.T) {
-	t.Parallel()
+func TestMovesOfTwoReleases(t *testing.T) { forEachRelease(t, testMovesOfTwoReleases) }
+
+func testMovesOfTwoReleases(t *testing.T, earlier release) {
 	old, now := newDaemon(t, "old"), newDaemon(t, "now")
 	old.start(earlier, nil)
 	now.start(current, []string{old.gossip})
@@ -53,7 +54,7 @@ func TestMovesOfTwoReleases(t *testing.T) {
 		x := newDaemon(t, "x")
 		x.start(step.release, []string{step.seed.gossip})
 		await(member{"x", x.gossip, "alive"})
-		if x.stop(step.end); step.end == syscall.SIGTERM {
+		if x.Stop(step.end); step.end == syscall.SIGTERM {
 			await(member{"x", x.gossip, "left"})
 		}
 	}

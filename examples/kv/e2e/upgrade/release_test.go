@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"testing"
@@ -11,8 +12,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-func TestMembersShowTheirReleases(t *testing.T) {
-	t.Parallel()
+func TestMembersShowTheirReleases(t *testing.T) { forEachRelease(t, testMembersShowTheirReleases) }
+
+func testMembersShowTheirReleases(t *testing.T, earlier release) {
 	old := newDaemon(t, "old")
 	old.start(earlier, nil)
 	node, err := gossip.Start(t.Context(), gossip.Config{
@@ -22,8 +24,7 @@ func TestMembersShowTheirReleases(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	numbers := map[string]string{"a77ffdc": "0.1", "81a32fe": "0.2", "627c2be": "0.3"}
-	want := map[string]string{"old": numbers[earlier.name], "now": gossip.Release}
+	want := map[string]string{"old": earlier.number, "now": gossip.Release}
 	gossiptest.Eventually(t, "the members have their releases", func() error {
 		got := map[string]string{}
 		for _, m := range node.Members() {
@@ -33,5 +34,25 @@ func TestMembersShowTheirReleases(t *testing.T) {
 			return fmt.Errorf("got %v, want %v", got, want)
 		}
 		return nil
+	})
+	if !earlier.listsReleases {
+		return
+	}
+	// A release cannot know the numbers of its successors.
+	want["now"] = ">" + earlier.number
+	gossiptest.Eventually(t, "the earlier release lists a later one", func() error {
+		var members []struct{ Name, Release string }
+		body, err := old.do("GET", "/v1/members", "")
+		if err == nil {
+			err = json.Unmarshal(body, &members)
+		}
+		got := map[string]string{}
+		for _, m := range members {
+			got[m.Name] = m.Release
+		}
+		if err == nil && !maps.Equal(got, want) {
+			err = fmt.Errorf("got %v, want %v", got, want)
+		}
+		return err
 	})
 }

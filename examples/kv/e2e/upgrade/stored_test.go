@@ -14,7 +14,9 @@ import (
 // The current daemon opens everything that a daemon of the earlier release has stored: its data
 // directory, after an orderly stop or a crash, and its backups. A release without a disk format
 // keeps its data in memory, and hands it to a current daemon, which stores it.
-func TestStoredData(t *testing.T) {
+func TestStoredData(t *testing.T) { forEachRelease(t, testStoredData) }
+
+func testStoredData(t *testing.T, earlier release) {
 	for _, stop := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(stop.String(), func(t *testing.T) {
 			d := newDaemon(t, "a")
@@ -30,19 +32,19 @@ func TestStoredData(t *testing.T) {
 				d.start(current, []string{old.gossip})
 				w.daemons = append(w.daemons, d)
 				w.converge(t, "the current daemon has the data")
-				old.stop(syscall.SIGTERM)
+				old.Stop(syscall.SIGTERM)
 			}
 			backup, err := d.do("GET", "/v1/backup", "")
 			if err != nil {
 				t.Fatal(err)
 			}
-			d.stop(stop)
+			d.Stop(stop)
 
 			d.start(current, nil)
 			if err := d.checkKeys(w.want); err != nil {
 				t.Errorf("from the directory: %v", err)
 			}
-			d.stop(syscall.SIGKILL)
+			d.Stop(syscall.SIGKILL)
 
 			file := filepath.Join(t.TempDir(), "backup")
 			if err := os.WriteFile(file, backup, 0o600); err != nil {
@@ -59,7 +61,9 @@ func TestStoredData(t *testing.T) {
 
 // An earlier release with a disk format continues a directory whose logs have grown in steps, and
 // the current daemon continues after it. Each of them crashes.
-func TestGrownLogs(t *testing.T) {
+func TestGrownLogs(t *testing.T) { forEachRelease(t, testGrownLogs) }
+
+func testGrownLogs(t *testing.T, earlier release) {
 	releases := []release{current, current}
 	if earlier.durable {
 		releases = []release{current, earlier, current}
@@ -79,7 +83,7 @@ func TestGrownLogs(t *testing.T) {
 			}
 			want[key] = value
 		}
-		d.stop(syscall.SIGKILL)
+		d.Stop(syscall.SIGKILL)
 	}
 }
 

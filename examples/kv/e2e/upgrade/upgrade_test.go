@@ -3,9 +3,9 @@
 // Package upgrade runs nodes of an earlier release and of the current code in one cluster, and
 // opens data that the earlier release has stored:
 //
-//	go test -tags system ./examples/kv/e2e/upgrade -released 81a32fe
+//	go test -tags system ./examples/kv/e2e/upgrade [-released 81a32fe]
 //
-// It builds the earlier release from the repository's history.
+// It builds the releases in .ci/releases from the repository's history, so it needs git and tar.
 package upgrade
 
 import (
@@ -17,27 +17,49 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
-var released = flag.String("released", "a77ffdc", "the `commit` of the earlier release")
+var released = flag.String("released", "", "test only the release with this `commit` (default: all in .ci/releases)")
 
 // A release holds the paths of the binaries built from one commit.
 type release struct {
 	name   string
+	number string // of an earlier release, such as 0.4
 	kv     string // the daemon of examples/kv
 	engine string // the command in ./engine
 
-	durable      bool // it can store its data on disk
-	certificates bool // its daemon can use mutual TLS for gossip
-	verdicts     bool // its repairs tell a deleted update from a missing one
-	calls        bool // its transport accepts calls
+	durable       bool // it can store its data on disk
+	certificates  bool // its daemon can use mutual TLS for gossip
+	verdicts      bool // its repairs tell a deleted update from a missing one
+	calls         bool // its transport accepts calls
+	listsReleases bool // its daemon shows the release of each member
 }
 
-// earlier and current are the releases that the tests mix.
-var earlier, current release
+// The tests mix the current code with each of the earlier releases.
+var (
+	current         release
+	earlierReleases []release
+)
+
+// forEachRelease runs test in a parallel subtest for each earlier release.
+func forEachRelease(t *testing.T, test func(t *testing.T, earlier release)) {
+	t.Parallel()
+	for _, r := range earlierReleases {
+		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
+}
 
 func TestMain(m *testing.M) {
+	flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) // the clusters mostly wait
 	flag.Parse()
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "upgrade-")
@@ -54,44 +76,61 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// buildAll builds both releases into dir. It keeps the earlier release's source in .ci/bin, so that
-// later runs can use the build cache.
+// buildAll builds the selected releases, and the current code into the temporary directory dir.
 func buildAll(dir string) error {
 	root, err := filepath.Abs("../../../..")
 	if err != nil {
 		return err
 	}
-	source := filepath.Join(root, ".ci/bin", *released)
-	if _, err := os.Stat(source); err != nil {
-		if err := extract(root, dir, source); err != nil {
-			return err
-		}
-	}
-	command, err := os.ReadFile("engine/main.go")
+	list, err := os.ReadFile(filepath.Join(root, ".ci/releases"))
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(source, "examples/kv/e2e/upgrade/engine/main.go"), command, 0o644); err != nil {
-		return err
+	for i, commit := range strings.Fields(string(list)) { // in order, from 0.1
+		if !strings.HasPrefix(commit, *released) && !strings.HasPrefix(*released, commit) {
+			continue
+		}
+		r, err := buildEarlier(root, dir, commit)
+		if err != nil {
+			return err
+		}
+		r.number, r.listsReleases = fmt.Sprint("0.", i+1), i+1 >= 4
+		earlierReleases = append(earlierReleases, r)
 	}
-	if earlier, err = build(source, filepath.Join(dir, "earlier"), *released); err != nil {
-		return err
+	if len(earlierReleases) == 0 {
+		return fmt.Errorf(".ci/releases has no release %q", *released)
 	}
-	current, err = build(root, filepath.Join(dir, "present"), "the current code")
+	current, err = build(root, dir, "the current code")
 	return err
 }
 
+// buildEarlier builds a release together with the current source of ./engine. It keeps the source
+// and the binaries in .ci/bin, so that later runs need not compile or link them.
+func buildEarlier(root, dir, commit string) (release, error) {
+	source := filepath.Join(root, ".ci/bin", commit)
+	if _, err := os.Stat(source); err != nil {
+		if err := extract(root, dir, commit, source); err != nil {
+			return release{}, err
+		}
+	}
+	engine := filepath.Join(source, "examples/kv/e2e/upgrade/engine")
+	if err := errors.Join(os.RemoveAll(engine), os.CopyFS(engine, os.DirFS("engine"))); err != nil {
+		return release{}, err
+	}
+	return build(source, filepath.Join(source, "bin"), commit)
+}
+
 // extract writes the source of the earlier release to the directory source.
-func extract(root, dir, source string) error {
+func extract(root, dir, commit, source string) error {
 	archive := filepath.Join(dir, "source.tar")
-	if err := run(root, "git", "archive", "-o", archive, *released); err != nil {
+	if err := proctest.Run(exec.Command("git", "-C", root, "archive", "-o", archive, commit)); err != nil {
 		return fmt.Errorf("%w\nthe earlier release is taken from the history; a shallow clone needs git fetch --unshallow", err)
 	}
 	part := source + ".part" // renamed when it is complete
-	if err := os.MkdirAll(filepath.Join(part, "examples/kv/e2e/upgrade/engine"), 0o755); err != nil {
+	if err := os.MkdirAll(part, 0o755); err != nil {
 		return err
 	}
-	if err := run(part, "tar", "-xf", archive); err != nil {
+	if err := proctest.Run(exec.Command("tar", "-C", part, "-xf", archive)); err != nil {
 		return err
 	}
 	return os.Rename(part, source)
@@ -104,7 +143,7 @@ func build(tree, to, name string) (release, error) {
 	r.durable = err == nil
 	_, err = os.Stat(filepath.Join(tree, "gossip/transport/swim/calls.go"))
 	r.calls = err == nil
-	if err := run(tree, "go", "build", "-buildvcs=false", "-tags=system", "-o", to+string(filepath.Separator), "./examples/kv", "./examples/kv/e2e/upgrade/engine"); err != nil {
+	if err := proctest.Build(tree, to+string(filepath.Separator), "-tags=system", "./examples/kv", "./examples/kv/e2e/upgrade/engine"); err != nil {
 		return r, err
 	}
 	usage, err := exec.Command(r.kv, "-h").CombinedOutput()
@@ -118,14 +157,4 @@ func build(tree, to, name string) (release, error) {
 	}
 	r.verdicts = bytes.Contains(messages, []byte("RepairVerdict"))
 	return r, nil
-}
-
-func run(dir, name string, args ...string) error {
-	cmd := exec.Command(name, args...)
-	var out bytes.Buffer
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &out, &out
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%v: %w\n%s", cmd.Args, err, &out)
-	}
-	return nil
 }

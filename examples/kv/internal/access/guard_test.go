@@ -3,6 +3,7 @@ package access
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +15,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
+
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "8") // the tests mostly wait for the next check of a role
+	m.Run()
+}
 
 // A request is cut off when its client loses the role, whatever its handler is waiting for.
 func TestRevocationCutsOffRequests(t *testing.T) {

@@ -12,12 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // fakeTerminal records what is drawn on it.
-type fakeTerminal struct{ kvtest.Buffer }
+type fakeTerminal struct{ proctest.Buffer }
 
 func (*fakeTerminal) Size() (cols, rows int, err error) { return 80, 24, nil }
 
@@ -33,7 +34,7 @@ func TestProgress(t *testing.T) {
 			p.stop()
 		}
 		var short, long fakeTerminal
-		var pipe kvtest.Buffer
+		var pipe proctest.Buffer
 		work(&short, progressDelay/2)
 		work(&pipe, time.Minute)
 		work(&long, time.Minute)

@@ -5,13 +5,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"unicode/utf16"
 
@@ -63,25 +60,6 @@ func Listen(t *testing.T) net.Listener {
 	return l
 }
 
-// hasLoopbackRange reports whether the system serves all of 127.0.0.0/8, as Linux does.
-var hasLoopbackRange = sync.OnceValue(func() bool {
-	l, err := net.Listen("tcp", "127.1.2.3:0")
-	if err == nil {
-		l.Close()
-	}
-	return err == nil
-})
-
-// LoopbackHost returns a random loopback IP address, or 127.0.0.1 if the system has no other. When
-// a daemon on such an address ends, no other test takes its ports. So it can restart on them, and
-// its peers and clients cannot reach another test's daemon by mistake.
-func LoopbackHost() string {
-	if !hasLoopbackRange() {
-		return "127.0.0.1"
-	}
-	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
-}
-
 // WriteFile creates or replaces a file.
 func WriteFile(t *testing.T, name, text string) {
 	t.Helper()
@@ -105,31 +83,4 @@ func ErrorHas(err error, want string) bool {
 		return err == nil && want == ""
 	}
 	return strings.Contains(err.Error(), want)
-}
-
-// Buffer collects output. It is safe for concurrent use.
-type Buffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *Buffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-// Take returns the collected text and clears the buffer.
-func (b *Buffer) Take() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	defer b.text.Reset()
-	return b.text.String()
-}
-
-// String returns the collected text.
-func (b *Buffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
 }

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -203,7 +204,7 @@ func TestUnitsInQueries(t *testing.T) {
 
 func TestIgnoredInputIsLogged(t *testing.T) {
 	t.Parallel()
-	cfg, log := newConfig(t, gossip.Config{}), new(kvtest.Buffer)
+	cfg, log := newConfig(t, gossip.Config{}), new(proctest.Buffer)
 	cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 	base, _ := serveConfig(t, cfg)
 	for _, tt := range []struct {
@@ -237,7 +238,7 @@ func TestIgnoredInputIsLogged(t *testing.T) {
 
 func TestWarningsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log kvtest.Buffer
+		var log proctest.Buffer
 		g := inputWarner{log: slog.New(slog.NewTextHandler(&log, nil))}
 		for period := range 2 {
 			for i := range 1000 {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -75,9 +76,9 @@ func TestKeys(t *testing.T) {
 // A write that is throttled for too long fails with Retry-After, and has no effect.
 func TestThrottledWrites(t *testing.T) {
 	t.Parallel()
-	slow := gossip.Config{Name: "a", Bind: kvtest.LoopbackHost() + ":0", Budget: 256, Interval: 500 * time.Millisecond, MinInterval: 500 * time.Millisecond}
+	slow := gossip.Config{Name: "a", Bind: proctest.LoopbackHost() + ":0", Budget: 256, Interval: 500 * time.Millisecond, MinInterval: 500 * time.Millisecond}
 	base, h := serveConfig(t, newConfig(t, slow), func(s *Server) { s.handler.writeTimeout = 20 * time.Millisecond })
-	slow.Name, slow.Bind, slow.Join = "b", kvtest.LoopbackHost()+":0", []string{h.node.Status().Addr}
+	slow.Name, slow.Bind, slow.Join = "b", proctest.LoopbackHost()+":0", []string{h.node.Status().Addr}
 	kvtest.StartNode(t, slow)
 	for deadline := time.Now().Add(gossiptest.Timeout); ; {
 		key := fmt.Sprint(time.Now().UnixNano())
@@ -209,7 +210,7 @@ func (skewedHost) Write(context.Context, bool, func(*model.Tx) error) error {
 
 // Writes that fail because of the clock get status 503, and a rate-limited warning.
 func TestClockError(t *testing.T) {
-	cfg, logged := newConfig(t, gossip.Config{}), new(kvtest.Buffer)
+	cfg, logged := newConfig(t, gossip.Config{}), new(proctest.Buffer)
 	cfg.Keys, cfg.Log = new(model.Map[[]byte]), slog.New(slog.NewTextHandler(logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if err := cfg.Keys.Bind(skewedHost{}); err != nil {
 		t.Fatal(err)

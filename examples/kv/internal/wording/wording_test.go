@@ -55,7 +55,7 @@ func parse(t *testing.T, fset *token.FileSet, name string) *ast.File {
 // Each Go name in a message of a package that the daemon links is rewritten, or cannot appear.
 func TestLibraryMessagesNameFlags(t *testing.T) {
 	const files = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
-	out, err := exec.Command("go", "list", "-deps", "-f", files, "../..").Output()
+	out, err := exec.Command("go", "list", "-buildvcs=false", "-deps", "-f", files, "../..").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

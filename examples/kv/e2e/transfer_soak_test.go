@@ -1,4 +1,4 @@
-//go:build long
+//go:build soak
 
 package e2e
 
@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -105,7 +106,7 @@ func TestMillionKeysThroughPipe(t *testing.T) {
 			if want := fmt.Sprintf("imported keys=%d\n", n); printed.String() != want {
 				t.Fatalf("import printed %q, want %q", &printed, want)
 			}
-			if !raceEnabled() && max(exportPeak, importPeak) > 48<<10 {
+			if !proctest.RaceEnabled() && max(exportPeak, importPeak) > 48<<10 {
 				t.Error("a command used more than 48 MiB")
 			}
 			waitForConvergence(t, []*process{to, peer})

@@ -3,19 +3,15 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"math"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -25,7 +21,7 @@ import (
 // residentBytes returns the resident set size of the process.
 func (p *process) residentBytes() int {
 	p.t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	if err != nil {
 		p.t.Skip("no /proc here: ", err)
 	}
@@ -42,7 +38,7 @@ func startWithKeys(t *testing.T, n int) *process {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	full, keys := kvtest.StartNode(t, gossip.Config{Name: "full", Cluster: "kv", Bind: kvtest.LoopbackHost() + ":0"})
+	full, keys := kvtest.StartNode(t, gossip.Config{Name: "full", Cluster: "kv", Bind: proctest.LoopbackHost() + ":0"})
 	defer full.Close()
 	for i := range n {
 		if err := keys.Set(ctx, fmt.Sprintf("key-%08d", i), make([]byte, 100)); err != nil {
@@ -81,7 +77,7 @@ func (p *process) peekWatch() {
 // Clients that start to watch many keys and disconnect leave almost no memory in use, although each
 // of them can resume.
 func TestAbandonedWatchesFreeMemory(t *testing.T) {
-	if raceEnabled() {
+	if proctest.RaceEnabled() {
 		t.Skip("the race detector has memory of its own")
 	}
 	p := startWithKeys(t, 200_000)
@@ -100,61 +96,4 @@ func TestAbandonedWatchesFreeMemory(t *testing.T) {
 		return nil
 	})
 	t.Logf("%d MiB before, %d MiB after 300 watches, %d MiB in the end", before>>20, peak>>20, p.residentBytes()>>20)
-}
-
-// A killed and a suspended daemon do not delay replication among the other three. This test
-// measures real processes in real time, so it is not parallel.
-func TestStalenessDuringFaults(t *testing.T) {
-	others, killed, stopped := startFive(t)
-	w := startWriters(others)
-	defer w.stop(t)
-	before := w.p99Staleness(t, time.Second)
-	killed.kill()
-	stopped.suspend()
-	time.Sleep(time.Second) // give the others time to notice
-	during := w.p99Staleness(t, 2*time.Second)
-	// The limit allows for a busy machine. A daemon that waits for a victim takes seconds,
-	// until a timeout fires or the membership changes.
-	if limit := max(1, 10*before); during > limit {
-		t.Errorf("p99 of staleness up to %v s, %v s before; want at most %v s", during, before, limit)
-	}
-}
-
-// p99Staleness returns an upper bound, in seconds, on the 99th percentile of the age of the updates
-// that arrive during the next d.
-func (w *writers) p99Staleness(t *testing.T, d time.Duration) float64 {
-	t.Helper()
-	from := w.staleness()
-	time.Sleep(d)
-	to := w.staleness()
-	count := to[math.Inf(1)] - from[math.Inf(1)]
-	if count == 0 {
-		t.Fatalf("no update arrived in %v", d)
-	}
-	for _, le := range slices.Sorted(maps.Keys(to)) {
-		if to[le]-from[le] >= 0.99*count {
-			return le
-		}
-	}
-	return math.Inf(1)
-}
-
-// staleness returns the sum of the daemons' staleness histograms, as cumulative counts by upper
-// bound in seconds.
-func (w *writers) staleness() map[float64]float64 {
-	all := map[float64]float64{}
-	for _, p := range w.procs {
-		for line := range bytes.Lines(p.mustDo("GET", "/metrics", nil)) {
-			var le, n float64
-			name, rest, ok := strings.Cut(string(line), `le="`)
-			if !ok || !strings.HasPrefix(name, "scuttlebutt_staleness_seconds_bucket") {
-				continue
-			}
-			if _, err := fmt.Sscanf(strings.Replace(rest, `"}`, " ", 1), "%g %g", &le, &n); err != nil {
-				p.t.Fatalf("%s: %q: %v", p.name, line, err)
-			}
-			all[le] += n
-		}
-	}
-	return all
 }
