@@ -40,6 +40,9 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 // RequireResync marks the engine as needing a resync.
 func (e *Engine) RequireResync() { e.state.requireResync() }
 
+// AgreeTo records that the engine has agreed to the view with this proof.
+func (e *Engine) AgreeTo(proof uint64) { e.state.agreeTo(proof) }
+
 // Flip corrupts the value of a retained update without updating any hash.
 func (e *Engine) Flip(d clock.Dot) {
 	en, _ := e.state.lookup(d.Replica).log.Get(d.Version)
@@ -122,9 +125,10 @@ func (e *Engine) SetScrub(updates, bytes int) {
 func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.last }
 
 // Scrub verifies some of the retained updates, as an exchange that finds equal vectors does.
-func (e *Engine) Scrub() {
+func (e *Engine) Scrub() (out Output) {
 	e.scrubber.lastAt = time.Time{}
-	e.scrubber.scrub(time.UnixMilli(1), new(Output))
+	e.scrubber.scrub(time.UnixMilli(1), &out)
+	return out
 }
 
 // Scheduled returns the partner that the schedule selects for a round at now.

@@ -241,3 +241,42 @@ func TestRetractedWritesAreReissuedAfterCrash(t *testing.T) {
 	w.wantEverywhere("published", "value")
 	w.wantEverywhere("retracted", "value")
 }
+
+// A report promises that the incarnation's further updates are later, and peers collect tombstones on
+// that promise. A reissued write keeps its timestamp, so it must not follow a report of its incarnation,
+// even if that incarnation has written nothing.
+func TestReissuedWriteDoesNotPredateReport(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 2)
+	n := w.nodes[0]
+	former := n.e.Self()
+	w.mustWrite(n, "s", "deleted", "") // a tombstone is a reason to report
+	w.mustWrite(n, "s", "retracted", "value")
+	stored := n.e.Standing()
+	stored.Came = n.e.RetainedAfter(clock.Dot{}, 2)
+
+	w.spaces = nil // the model is attached after the state is restored
+	n = w.restart(n, former.Epoch+1)
+	if err := n.e.Restore(stored); err != nil {
+		t.Fatal(err)
+	}
+	n.e.Restored(w.now)
+	w.attach(n)
+	w.announce()
+	w.tickUnheard(n)
+	reports := ackFor(t, w, n, 1).Reports
+	if len(reports) != 1 || reports[0].Member != n.e.Self() {
+		t.Fatalf("the node sent the reports %+v, want one of %v", reports, n.e.Self())
+	}
+
+	m := message(engine.Push, 0)
+	m.Retired = []engine.Retirement{{Node: former.Node, Gone: former.Epoch, Final: 1, Retracted: true}}
+	inject(t, w, n, m)
+	u := n.models["s"].byKey["retracted"]
+	if u == nil || u.Replica != n.e.Self() {
+		t.Fatalf("the retracted write is %v, want it reissued by %v", u, n.e.Self())
+	}
+	if r := reports[0]; u.Replica == r.Member && u.Time <= r.HLC {
+		t.Errorf("%v has the time %v, but its writer reported that all versions after %d are later than %v", u.Dot, u.Time, r.Head, r.HLC)
+	}
+}

@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -171,10 +172,8 @@ func TestNoAcknowledgmentBeyondFinalVersion(t *testing.T) {
 	}
 }
 
-// Members that have agreed to a pruning need no resync, whatever was pruned under that name before. If
-// the record kept the proof of an earlier pruning, they would mistake themselves for absent nodes, and an
-// absent node would mistake itself for one that had agreed.
-func TestEachPruningCarriesItsOwnProof(t *testing.T) {
+// Members that have agreed to a pruning need no resync, whatever was pruned under that name before.
+func TestRepeatedPruningsNeedNoResync(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
 	stays, n := w.nodes[0], w.nodes[2]
@@ -191,4 +190,59 @@ func TestEachPruningCarriesItsOwnProof(t *testing.T) {
 			return !slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.e.IsVanished(former) })
 		})
 	}
+}
+
+// A pruning does not inherit the proof of an earlier one under the same name. Otherwise a node that
+// agreed only to the earlier one would skip its resync, and keep a value that was deleted while it was away.
+func TestEachPruningCarriesItsOwnProof(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // the oracle does not know the deletes of a pruned replica
+	stays, deleter, away := w.nodes[0], w.nodes[1], w.nodes[2]
+	former := deleter.e.Self()
+	const earlierProof = math.MaxUint64 // a merge of unrelated prunings keeps the larger proof
+	for _, n := range w.nodes {
+		n.e.AgreeTo(earlierProof)
+		m := message(engine.Push, 0)
+		m.Retired = []engine.Retirement{{Node: former.Node, Vanished: []uint64{former.Epoch - 1}, Proof: earlierProof}}
+		inject(t, w, n, m)
+	}
+	w.writeTTL(stays, "k", time.Hour) // state hashes leave it out, so only a resync can remove it
+	w.converge(time.Minute)
+
+	w.isolate(away)
+	w.markFailed(away)
+	w.mustWrite(deleter, "s", "k", "")
+	w.until(time.Minute, "the delete has arrived", func() bool { return stays.valueOf("k") == "" })
+	deleter = w.restart(deleter, former.Epoch+1)
+	w.setPeerState(stays, engine.PeerAlive, deleter)
+	w.setPeerState(away, engine.PeerFailed, deleter)
+	w.until(2*time.Minute, "the incarnation is pruned", func() bool { return stays.e.IsVanished(former) && deleter.e.IsVanished(former) })
+
+	w.cut = nil
+	w.announce()
+	w.until(time.Minute, "the node has learned of the pruning", func() bool { return away.e.IsVanished(former) })
+	wantDirtyOrDeleted(t, away, "k")
+	w.converge(time.Minute)
+	w.wantEverywhere("k", "")
+}
+
+// The updates up to the pruned version stay dead after a revival, even on a dirty node, whose accounted
+// vector does not follow its version vector. Otherwise its resync would fetch them from the holder.
+func TestRevivalOnDirtyNodeKeepsDeletes(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 2)
+	n, holder := w.nodes[0], w.nodes[1]
+	shadowPush(t, w, holder, update(1, "deleted"), update(2, "late"))
+	m := message(engine.Push, 0)
+	m.Retired = []engine.Retirement{{Node: writer.Node, Vanished: []uint64{writer.Epoch}}}
+	m.Retired[0].Prunings = []wiremsg.Pruning{{Epoch: writer.Epoch, Version: 1}}
+	if inject(t, w, n, m); n.e.Clean() {
+		t.Fatal("the node is clean after a pruning to which it has not agreed")
+	}
+	inject(t, w, holder, m) // the holder objects
+
+	w.advance(time.Minute)
+	w.wantEverywhere("late", "v2")
+	w.wantEverywhere("deleted", "")
 }

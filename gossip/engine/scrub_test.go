@@ -1,8 +1,11 @@
 package engine_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand"
+	"slices"
 	"testing"
 	"time"
 
@@ -200,5 +203,71 @@ func TestScrubAmongEmptyReplicas(t *testing.T) {
 	}
 	if all := c.node.Stats().Damaged; first == 5 || all != 5 {
 		t.Errorf("one scrub found %d of 5 damaged updates and a whole pass %d, want fewer than 5 and 5", first, all)
+	}
+}
+
+// scriptedHost is the model.Host of the space "log". A watch runs the steps in order, and then ends.
+type scriptedHost struct {
+	noHost
+	e       *engine.Engine
+	steps   []func()
+	changed []model.Change // not yet passed to the watch
+}
+
+func (h *scriptedHost) Self() clock.Replica { return h.e.Self() }
+
+func (h *scriptedHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
+	var tx model.Tx
+	if err := f(&tx); err != nil {
+		return err
+	}
+	out, err := h.e.Write(startTime, "log", tx.Drafts())
+	h.changed = append(h.changed, out.Changed...)
+	return err
+}
+
+func (h *scriptedHost) Watch(_ context.Context, w model.Watcher) func(func() bool) {
+	return func(yield func() bool) {
+		w.Start()
+		for _, step := range h.steps {
+			step()
+			for _, c := range h.changed {
+				w.Note(c)
+			}
+			if h.changed = nil; w.Take() && !yield() {
+				return
+			}
+		}
+	}
+}
+
+// When a scrub puts back an event that a log has lost, a watch does not yield the event again.
+func TestScrubDoesNotRepeatLogEvent(t *testing.T) {
+	t.Parallel()
+	e := newWorld(t, 1, 1, engine.Config{}).nodes[0].e
+	h, log := &scriptedHost{e: e}, new(model.Log[[]byte])
+	if err := errors.Join(log.Bind(h), e.Attach("log", log)); err != nil {
+		t.Fatal(err)
+	}
+	add := func(event string) {
+		if err := log.Append(t.Context(), []byte(event)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.steps = []func(){
+		func() { add("first") },
+		func() { log.Discard(e.Retained(e.Self())[0]) },
+		func() { h.changed = e.Scrub().Changed },
+		func() { add("second") },
+	}
+	var got []string
+	for event := range log.Watch(t.Context(), clock.Vector{}) {
+		got = append(got, string(event.Value))
+	}
+	if want := []string{"first", "second"}; !slices.Equal(got, want) {
+		t.Errorf("the watch yielded %q, want %q", got, want)
+	}
+	if log.Len() != 2 || e.Stats().Damaged != 1 {
+		t.Errorf("the log has %d events, of which %d were put back; want 2 and 1", log.Len(), e.Stats().Damaged)
 	}
 }

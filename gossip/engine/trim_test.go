@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A relay drops what its peers have overwritten, deleted, or expired, even while writes never pause. It
@@ -139,5 +140,99 @@ func TestRelayedChainInAnyOrder(t *testing.T) {
 		if got := values(); len(got) != 1 {
 			t.Errorf("in the order %v, the register has %q, want one value", order, got)
 		}
+	}
+}
+
+// startRelaying makes n a relay in a manual world. Its first trim is due in its third syncOnce.
+func (w *world) startRelaying(n *node) {
+	w.detach(n)
+	w.tickUnheard(n) // computes the report interval, on which the schedule of trims depends
+}
+
+// trimAround makes relay start a trim with peer, calls event before the two compare their updates, and
+// then lets the trim finish. The trim must be due.
+func (w *world) trimAround(relay, peer *node, event func()) {
+	w.t.Helper()
+	var held []delivery
+	w.intercept = func(m *engine.Message, d *delivery) bool {
+		if m.Kind == engine.Repair {
+			held = append(held, *d)
+		}
+		return m.Kind != engine.Repair
+	}
+	if w.syncOnce(relay, peer); len(held) == 0 {
+		w.t.Fatal("the relay has not started a trim")
+	}
+	event()
+	w.intercept, w.queue = nil, held
+	w.drain()
+}
+
+// A trim compares only the updates that the peer had at its start. If a deleted value is not among them,
+// the relay must keep the tombstone, even though the peer has collected it.
+func TestTrimKeepsTombstoneOfUncomparedValue(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 3)
+	author, deleter, relay := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.startRelaying(relay)
+	w.mustWrite(deleter, "s", "earlier", "")
+	w.now = w.now.Add(time.Second)
+	w.mustWrite(author, "s", "k", "value")
+	w.now = w.now.Add(time.Second)
+	w.mustWrite(deleter, "s", "k", "")
+	w.syncOnce(relay, deleter)
+	w.syncOnce(relay, author)
+
+	w.trimAround(relay, deleter, func() { w.forceCollection(deleter) })
+	w.attach(relay)
+	if got := relay.valueOf("k"); got != "" {
+		t.Errorf("the relay has k = %q after the trim, want the key deleted", got)
+	}
+	if got := relay.e.Stats().Trimmed; got != 1 {
+		t.Errorf("the relay dropped %d updates, want only the tombstone that is earlier than the value", got)
+	}
+}
+
+// A peer that loses a damaged update during a trim seems to say that the update is dead. The relay must
+// keep it, because it may have the last copy.
+func TestTrimKeepsValueThatPeerLoses(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 2)
+	peer, relay := w.nodes[0], w.nodes[1]
+	w.startRelaying(relay)
+	u := update(1, "k")
+	shadowPush(t, w, peer, u)
+	w.syncOnce(relay, peer)
+	w.syncOnce(relay, peer)
+
+	w.trimAround(relay, peer, func() { peer.e.DiscardDamaged(u.Dot) })
+	w.attach(relay)
+	w.converge(time.Minute)
+	w.wantEverywhere("k", "v1")
+}
+
+// An overwritten value is live again if its successor loses a fork. A relay that learns of that during a
+// trim must keep the value, although the peer still takes it for dead.
+func TestTrimKeepsValueWhoseSuccessorIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 2)
+	peer, relay := w.nodes[0], w.nodes[1]
+	w.startRelaying(relay)
+	for _, u := range []*model.Update{update(1, "k"), update(2, "k")} {
+		shadowPush(t, w, peer, u)
+		w.syncOnce(relay, peer)
+	}
+
+	w.trimAround(relay, peer, func() {
+		for i := 0; !relay.e.IsUnsure(); i++ { // the larger content hash wins a fork
+			if i == 1000 {
+				t.Fatal("no fork has replaced the successor")
+			}
+			shadowPush(t, w, relay, update(2, fmt.Sprint("other", i)))
+		}
+	})
+	w.attach(relay)
+	if got := relay.valueOf("k"); got != "v1" {
+		t.Errorf("the relay has k = %q after the trim, want v1", got)
 	}
 }
