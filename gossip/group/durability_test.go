@@ -2,6 +2,7 @@ package group_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -21,7 +23,8 @@ import (
 // A watchedDisk records what has been written and synced. Writes fail while full is set.
 type watchedDisk struct {
 	store.Files
-	full atomic.Bool
+	full   atomic.Bool
+	fullAt string // if not empty, a write that contains this text sets full
 
 	mu              sync.Mutex
 	written, synced string
@@ -55,6 +58,9 @@ type watchedFile struct {
 }
 
 func (f watchedFile) WriteAt(b []byte, at int64) (int, error) {
+	if f.disk.fullAt != "" && strings.Contains(string(b), f.disk.fullAt) {
+		f.disk.full.Store(true)
+	}
 	if f.disk.full.Load() {
 		return 0, syscall.ENOSPC
 	}
@@ -129,5 +135,31 @@ func TestLastHoldersLeaveTogether(t *testing.T) {
 		if errs[0] == nil && errs[1] == nil {
 			t.Error("both holders have left, and the group has none")
 		}
+	})
+}
+
+// A member that joins during a handoff may be the only one to receive the data. The receipts of the
+// earlier members then prove nothing, and the copy must outlast a crash of the new member.
+func TestLeaveOutlastsReceiverThatJoinsMeanwhile(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, newcomer := c.start("a"), c.start("b"), c.start("c")
+		first, second := a.sync("g", stored), b.sync("g", stored)
+		a.awaitMembers("g", "a+* b+*")
+		resume := second.DropMessages()
+		want := first.fill("k", 10)
+
+		ctx, left := within(t, time.Minute), make(chan error, 1)
+		go func() { left <- first.Leave(ctx) }()
+		synctest.Wait() // the handoff has begun
+		disk := &watchedDisk{fullAt: "value of k"}
+		newcomer.join("g", disk.config()).await(want)
+		if err := <-left; !errors.Is(err, gossip.ErrNotHandedOver) {
+			t.Errorf("Leave returns %v while no other disk has the data, want %v", err, gossip.ErrNotHandedOver)
+		}
+		second.mustHave(nil)
+
+		c.net.Crash("c")
+		resume()
+		second.await(want)
 	})
 }
