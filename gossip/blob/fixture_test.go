@@ -34,6 +34,8 @@ type cluster struct {
 	net   *memnet.Network
 	dirs  map[string]string
 	procs map[string]*process // the running ones
+
+	nodeOptions map[string][]fixture.Option // by name
 }
 
 // A process is a node with its store.
@@ -47,7 +49,7 @@ type process struct {
 func inCluster(t *testing.T, f func(t *testing.T, c *cluster)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
-		f(t, &cluster{t, memnet.New(memnet.Config{}), map[string]string{}, map[string]*process{}})
+		f(t, &cluster{t: t, net: memnet.New(memnet.Config{}), dirs: map[string]string{}, procs: map[string]*process{}})
 	})
 }
 
@@ -60,7 +62,7 @@ func (c *cluster) start(name string, options ...func(*blob.Config)) *process {
 		c.dirs[name] = c.t.TempDir()
 	}
 	time.Sleep(time.Millisecond) // a restart takes time
-	p := &process{c: c, name: name, node: fixture.StartBare(c.t, c.net, name).Node}
+	p := &process{c: c, name: name, node: fixture.StartBare(c.t, c.net, name, c.nodeOptions[name]...).Node}
 	cfg := blob.Config{Dir: c.dirs[name]}
 	for _, o := range options {
 		o(&cfg)
