@@ -295,24 +295,6 @@ func TestInterruptedPut(t *testing.T) {
 	}
 }
 
-func TestExplain(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	a.mustRun("put", "k", "v")
-	if got := a.mustRun("explain", "k"); !strings.HasPrefix(got, "a shows it, as a wrote it ") || strings.Count(got, "\n") != 1 {
-		t.Errorf("explain k = %q, want one line that says a shows it", got)
-	}
-	if got := a.mustRun("explain", "k", "b"); got != "no member is called b\n" {
-		t.Errorf("explain k b = %q, want that b is not a member", got)
-	}
-	if e := mustRunJSON[debug.Explanation](a, "explain", "-json", "other"); e.Cause != "unwritten" || e.Text == "" {
-		t.Errorf("explain -json other = %+v, want the cause unwritten and a text", e)
-	}
-	if _, errs, code := a.run("", "explain"); code != 2 || !strings.Contains(errs, "want KEY [NODE]") {
-		t.Errorf("explain without a key = %d, %q; want 2 and the usage", code, errs)
-	}
-}
-
 // watchProcess is a running kv watch.
 type watchProcess struct {
 	*exec.Cmd

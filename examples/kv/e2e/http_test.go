@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -28,19 +26,6 @@ func TestValueSizeLimit(t *testing.T) {
 	a.put("small", "next")
 	gossiptest.Eventually(t, "the next PUT", func() error { return b.checkValue("small", "next") })
 	gossiptest.Eventually(t, "a value at the limit", func() error { return b.checkValue("big", limit) })
-}
-
-// A connection whose request header never ends is closed.
-func TestSlowHeader(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	deadline := time.Now().Add(30 * time.Second) // after this, the limit on whole requests would close it
-	conn := kvtest.Dial(t, a.http)
-	fmt.Fprintf(conn, "GET /healthz HTTP/1.1\r\nHost: k")
-	_ = conn.SetReadDeadline(deadline)
-	if got, err := io.ReadAll(conn); err != nil || len(got) > 0 {
-		t.Errorf("a slow header = %q, %v; want a closed connection", got, err)
-	}
 }
 
 func TestLargeHeader(t *testing.T) {

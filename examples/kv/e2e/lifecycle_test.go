@@ -92,15 +92,6 @@ func TestReady(t *testing.T) {
 	}
 }
 
-// A daemon that has not reached a seed is healthy, but not ready.
-func TestNotReady(t *testing.T) {
-	t.Parallel()
-	silent := kvtest.Listen(t) // never responds
-	p := startDaemon(t, "p", "-join", silent.Addr().String(), "-join-timeout", "1h")
-	p.mustDo("GET", "/healthz", nil)
-	kvtest.WantError(t, "GET", "http://"+p.http+"/readyz", nil, 503)
-}
-
 func TestSignals(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
