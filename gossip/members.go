@@ -83,7 +83,7 @@ func (n *Node) describeAll(members []transport.Member) []Member {
 // describe adds a member's metadata, tags, and readiness to the transport's entry.
 func (n *Node) describe(m transport.Member) Member {
 	p := metadata.DecodeProfile(n.profiles.Get(m))
-	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: n.releaseOf(m)}
+	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: releaseOf(m)}
 }
 
 // members returns the transport's list of members.

@@ -253,7 +253,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Calls: calls.Stats(s.Calls),
 
 		Members:     n.members(),
-		ReleaseOf:   n.releaseOf,
+		ReleaseOf:   releaseOf,
 		Replicas:    replicas,
 		Traffic:     n.counters.Counts(),
 		Transport:   n.transportCounters(),

@@ -84,6 +84,9 @@ type Member struct {
 	// while the process runs, and is the same in every member's list, including the process's own.
 	// Zero means that the transport does not know it.
 	Incarnation [16]byte `json:"-"`
+	// Release is the release of this library that the node runs, in the form of gossip.Member.Release.
+	// It is empty if the transport does not know it.
+	Release string `json:"-"`
 }
 
 // Packet is a received message.

@@ -1,36 +1,35 @@
 // Package release defines the library's release numbers, and determines which release a member runs.
 //
-// Every release has added a message format, and members announce the newest format that they can read. The
-// format therefore identifies the release, even for releases that predate release numbers.
+// Members announce their release as a serial number. Releases up to 0.4 do not, but each of them added a
+// message format, so the newest format that such a member can read identifies its release.
 package release
 
-import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+const (
+	// Current is the number of this release.
+	Current = "0.5"
+	// Serial is the serial number of this release. Release 0.1 is the first.
+	Serial = 5
+	// Later stands for any release after this one.
+	Later = ">" + Current
+
+	// FirstSerial is the serial number of the first release that announces one.
+	FirstSerial = 5
+	// SharedFormat is the newest message format of release 0.4. It is the first that several releases share.
+	SharedFormat = 8
 )
 
-// Current is the number of this release.
-const Current = "0.4"
+var bySerial = [...]string{1: "0.1", 2: "0.2", 3: "0.3", 4: "0.4", Serial: Current}
 
-// byFormat maps the newest format of each release to the release number.
-var byFormat = map[message.Format]string{
-	message.FormatBase:     "0.1",
-	message.FormatProofs:   "0.2",
-	message.FormatPrefixes: "0.3",
-	message.FormatPrunings: Current,
-}
-
-// Of returns the release of a member, or "" if it is unknown. Only the built-in transport always reports
-// the format. With other transports, format 0 usually means that the format was not reported.
-func Of(m transport.Member, isBuiltIn bool) string {
-	switch format := message.Format(m.Format); {
-	case m.Self:
-		return Current
-	case format == message.FormatBase && !isBuiltIn:
-		return ""
-	case format >= message.Formats:
-		return ">" + Current
-	default:
-		return byFormat[format]
+// BySerial returns the release with a serial number.
+func BySerial(serial uint8) string {
+	if serial > Serial {
+		return Later
 	}
+	return bySerial[serial]
 }
+
+// byFormat omits release 0.1, because its format, 0, also means that none was announced.
+var byFormat = map[uint8]string{5: "0.2", 7: "0.3", SharedFormat: "0.4"}
+
+// ByFormat returns the first release whose newest message format is the given one, or "" if it is unknown.
+func ByFormat(format uint8) string { return byFormat[format] }

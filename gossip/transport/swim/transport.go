@@ -176,7 +176,10 @@ func (t *Transport) start(ctx context.Context) error {
 // newComponents creates the components that need the advertised address.
 func (t *Transport) newComponents() {
 	cfg := &t.cfg
-	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone, Incarnation: [16]byte(t.incarnation)}
+	self := transport.Member{
+		Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone,
+		Incarnation: [16]byte(t.incarnation), Release: meta.Release(t.meta),
+	}
 	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
 	maxSuspicion := func(nodes int) time.Duration { return mlwire.MaxSuspicion(nodes, mult, interval) }
 	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, maxSuspicion)

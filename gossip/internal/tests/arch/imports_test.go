@@ -68,7 +68,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/pipe":                    {},
 	"gossip/internal/pipeline":                {"gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "gossip/message", "gossip/transport", "gossip/wire"},
 	"gossip/internal/query":                   {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/jobs", "gossip/message"},
-	"gossip/internal/release":                 {"gossip/message", "gossip/transport"},
+	"gossip/internal/release":                 {},
 	"gossip/internal/reload":                  {"gossip/internal/core"},
 	"gossip/internal/roster":                  {"clock", "gossip/engine", "gossip/transport", "gossip/transport/swim", "model"},
 	"gossip/internal/secure":                  {},
@@ -106,12 +106,11 @@ var allowedImports = map[string][]string{
 	"gossip/transport/swim/internal/addr":     {},
 	"gossip/transport/swim/internal/certs":    {"gossip/internal/logqueue", "gossip/internal/secure", "gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/mlwire", "gossip/transport/swim/internal/stats"},
 	"gossip/transport/swim/internal/inbox":    {"gossip/transport"},
-	"gossip/transport/swim/internal/meta":     {},
+	"gossip/transport/swim/internal/meta":     {"gossip/internal/release"},
 	"gossip/transport/swim/internal/mlwire":   {"gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/stats"},
 	"gossip/transport/swim/internal/roster":   {"gossip/transport", "gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/mlwire"},
 	"gossip/transport/swim/internal/stats":    {"gossip/internal/logqueue"},
 	"gossip/transport/swim/internal/testhook": {"gossip/transport/swim/internal/certs", "gossip/transport/swim/internal/mlwire", "gossip/transport/swim/internal/roster"},
-	"gossip/transport/swim/internal/tests":    {},
 
 	"gossip/transport/swim/internal/tests/random": {},
 
@@ -121,7 +120,6 @@ var allowedImports = map[string][]string{
 	"model/internal/index":           {},
 	"model/internal/sequence":        {},
 	"model/internal/testhost":        {"clock", "model"},
-	"model/internal/tests":           {},
 	"model/internal/value":           {},
 	"model/modeltest":                {"clock", "model"},
 }
@@ -248,7 +246,7 @@ var listPackages = sync.OnceValues(func() (map[string]listed, error) {
 	}
 	all := make(map[string]listed)
 	for _, args := range [][]string{{"./..."}, exported} {
-		cmd := exec.Command("go", append([]string{"list", "-e", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles"}, args...)...)
+		cmd := exec.Command("go", append([]string{"list", "-buildvcs=false", "-e", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles"}, args...)...)
 		cmd.Dir, cmd.Stderr = root, os.Stderr
 		out, err := cmd.Output()
 		if err != nil {

@@ -1,6 +1,6 @@
 // Package meta encodes the metadata that a node publishes through memberlist:
 //
-//	incarnation (16 bytes), version (1), Config.Format (1), packet key (32, only with certificates),
+//	incarnation (16 bytes), release (1), format (1), packet key (32, only with certificates),
 //	details: flags (1), the zone and each relay after its length (1), optionally 255 and After (8)
 //
 // An incarnation identifies a process. It consists of the start time and 8 random bytes, so
@@ -15,9 +15,12 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/binary"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 )
 
 // Field sizes, in bytes.
@@ -25,9 +28,6 @@ const (
 	IncarnationSize = 16
 	PacketKeySize   = 32
 )
-
-// version is the byte that follows the incarnation.
-const version = 1
 
 // baseSize is the length of the metadata without a packet key.
 const baseSize = IncarnationSize + 2
@@ -46,8 +46,14 @@ func StartTime(incarnation []byte) time.Time {
 }
 
 // Encode returns the part of a node's metadata that never changes. [Complete] adds the rest.
+//
+// Release 0.4 ignores the serial number, and takes any node with its own format for its own release. That
+// format and later ones are therefore published one higher. No release sends a format above its own.
 func Encode(incarnation []byte, format uint8) []byte {
-	return append(bytes.Clone(incarnation), version, format)
+	if format >= release.SharedFormat && format < math.MaxUint8 {
+		format++
+	}
+	return append(bytes.Clone(incarnation), release.Serial, format)
 }
 
 // Incarnation returns the incarnation in a node's metadata. It returns nil for nodes of a release
@@ -64,7 +70,28 @@ func Format(meta []byte) uint8 {
 	if len(meta) <= IncarnationSize+1 {
 		return 0
 	}
-	return meta[IncarnationSize+1]
+	format := meta[IncarnationSize+1]
+	if hasSerial(meta) && format > release.SharedFormat {
+		format-- // see Encode
+	}
+	return format
+}
+
+// Release returns the release of the node that published the metadata, or "" if it is unknown.
+func Release(meta []byte) string {
+	switch {
+	case len(meta) == IncarnationSize:
+		return release.BySerial(1)
+	case hasSerial(meta):
+		return release.BySerial(meta[IncarnationSize])
+	}
+	return release.ByFormat(Format(meta))
+}
+
+// hasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1
+// in its place.
+func hasSerial(meta []byte) bool {
+	return len(meta) > IncarnationSize && meta[IncarnationSize] >= release.FirstSerial
 }
 
 // PacketKey returns the packet key in a node's metadata, or nil.

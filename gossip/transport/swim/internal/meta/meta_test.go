@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 )
 
 // Each release publishes a prefix of the current metadata.
@@ -46,5 +48,35 @@ func TestDetails(t *testing.T) {
 				DetailsOf(b[:n]) // must not panic
 			}
 		}
+	}
+}
+
+func TestRelease(t *testing.T) {
+	incarnation := NewIncarnation(time.Now())
+	with := func(b ...byte) []byte { return append(bytes.Clone(incarnation), b...) }
+	for _, tt := range []struct {
+		meta    []byte
+		release string
+		format  uint8
+	}{
+		{nil, "", 0},
+		{with(), "0.1", 0},
+		{with(1, 5), "0.2", 5},
+		{with(1, 7), "0.3", 7},
+		{with(1, 8), "0.4", 8},
+		{with(1, 0), "", 0}, // Config.Format was not set
+		{with(5, 9), "0.5", 8},
+		{with(release.Serial+1, 9), ">" + release.Current, 8},
+		{Encode(incarnation, 0), release.Current, 0},
+		{Encode(incarnation, 7), release.Current, 7},
+		{Encode(incarnation, 8), release.Current, 8},
+		{Encode(incarnation, 9), release.Current, 9},
+	} {
+		if got, format := Release(tt.meta), Format(tt.meta); got != tt.release || format != tt.format {
+			t.Errorf("%x: got release %q and format %d, want %q and %d", tt.meta, got, format, tt.release, tt.format)
+		}
+	}
+	if format := Encode(incarnation, 8)[IncarnationSize+1]; format <= 8 {
+		t.Errorf("release 0.4 reads format %d, and would not list this release as a later one", format)
 	}
 }
