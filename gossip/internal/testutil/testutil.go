@@ -47,3 +47,11 @@ func check(cond any) error {
 	}
 	return nil
 }
+
+// SkipIfShort skips a test that is too slow for -short, with which CI runs the race detector.
+func SkipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"math/rand"
 	"net"
 	"testing"
 	"testing/quick"
@@ -43,7 +44,7 @@ func TestHello(t *testing.T) {
 		_, ok = decodeHello(append(b, 0))
 		return !ok
 	}
-	if err := quick.Check(check, nil); err != nil {
+	if err := quick.Check(check, &quick.Config{Rand: rand.New(rand.NewSource(1))}); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,59 +1,291 @@
-package swim
+package swim_test
 
 import (
-	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"testing"
+	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// Malformed queries and replies are counted, and those meant for another process are ignored. Only
-// the reply to the pending query is accepted.
-func TestQueries(t *testing.T) {
-	tr, err := Start(context.Background(), Config{Name: "a", Bind: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = tr.Close(doneContext()) }()
-	pending := &query{nonce: bytes.Repeat([]byte{7}, nonceBytes), reply: make(chan standing, 1)}
-	tr.conflicts.pending.Store(pending)
-	fixed := func(nonce byte) []byte {
-		return append(bytes.Repeat([]byte{nonce}, nonceBytes), bytes.Repeat([]byte{9}, meta.IncarnationSize)...)
-	}
-	queryWith := func(length byte, rest string) []byte {
-		return append(append(fixed(1), length), rest+string(queryTag)...)
-	}
-	for _, tt := range []struct {
-		name    string
-		payload []byte
-		bad     uint64
-	}{
-		{"empty query", []byte{queryTag}, 1},
-		{"truncated name", queryWith(9, "a"), 1},
-		{"no address", queryWith(1, "a"), 1},
-		{"bad address", queryWith(1, "anowhere:1"), 1},
-		{"for another name", queryWith(1, "b127.0.0.1:1"), 0},
-		{"own query", append(append(append(bytes.Clone(pending.nonce), tr.incarnation...), 1), "a127.0.0.1:1q"...), 0},
-		{"empty reply", []byte{replyTag}, 1},
-		{"long reply", append(fixed(7), 0, 0, replyTag), 1},
-		{"reply to another query", append(fixed(8), replyTag), 0},
-	} {
-		before := tr.Counters()["reject_malformed"]
-		tr.delegate.NotifyMsg(tt.payload)
-		if got := tr.Counters()["reject_malformed"] - before; got != tt.bad {
-			t.Errorf("%s: counted %d times as malformed, want %d", tt.name, got, tt.bad)
-		}
-		if len(pending.reply) > 0 {
-			t.Errorf("%s: accepted as the reply", tt.name)
+// The later of two live processes with one name fails to start, whether it joins through a third
+// node or through the earlier process.
+func TestNameTaken(t *testing.T) {
+	t.Parallel()
+	a := start(t, realConfig("a"))
+	x := start(t, realConfig("x", a.Addr()))
+	await(t, a, "x", transport.Alive)
+	for _, seed := range []string{a.Addr(), x.Addr()} {
+		tr, err := swim.Start(context.Background(), realConfig("x", seed))
+		if !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("Start of a second x = %v, %v, want %v", tr, err, swim.ErrNameTaken)
 		}
 	}
-	for range 2 { // a duplicate must not block
-		tr.delegate.NotifyMsg(append(fixed(7), replyTag))
+	if x.Err() != nil {
+		t.Errorf("the first x stopped: %v", x.Err())
 	}
-	if got := <-pending.reply; !bytes.Equal(got.incarnation, fixed(0)[nonceBytes:]) {
-		t.Errorf("reply = %+v, want the incarnation that was sent", got)
+	if m := await(t, a, "x", transport.Alive); m.Addr != x.Addr() {
+		t.Errorf("a has x at %s, want %s", m.Addr, x.Addr())
 	}
-	tr.conflicts.pending.Store(nil)
-	tr.delegate.NotifyMsg(append(fixed(7), replyTag))
+	reaches(t, a, x, "x")
+}
+
+// Two processes with one name start separately and meet through a third node. In either order, the
+// later one stops with ErrNameTaken.
+func TestNameTakenLater(t *testing.T) {
+	t.Parallel()
+	for _, laterFirst := range []bool{false, true} {
+		t.Run(fmt.Sprintf("later first %v", laterFirst), func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, nw network) {
+				first := start(t, nw.config("x"))
+				later := start(t, nw.config("x"))
+				seeds := []string{first.Addr(), later.Addr()}
+				if laterFirst {
+					seeds[0], seeds[1] = seeds[1], seeds[0]
+				}
+				c := start(t, nw.config("c", seeds[0]))
+				await(t, c, "x", transport.Alive)
+				d := start(t, nw.config("d", c.Addr(), seeds[1]))
+				select {
+				case <-drained(later):
+				case <-time.After(testutil.Timeout):
+					t.Fatal("the later x did not stop")
+				}
+				if err := later.Err(); !errors.Is(err, swim.ErrNameTaken) {
+					t.Errorf("later.Err() = %v, want %v", err, swim.ErrNameTaken)
+				}
+				if err := later.Send("c", transport.Stream, nil); !errors.Is(err, transport.ErrClosed) {
+					t.Errorf("later.Send = %v, want %v", err, transport.ErrClosed)
+				}
+				if first.Err() != nil {
+					t.Errorf("the first x stopped: %v", first.Err())
+				}
+				testutil.Eventually(t, "c and d have the first x", func() bool {
+					return listsAt(c, "x", first.Addr()) && listsAt(d, "x", first.Addr())
+				})
+				reaches(t, c, first, "x")
+			})
+		})
+	}
+}
+
+// With certificates too, the later of two processes with one name fails to start.
+func TestNameTakenWithCertificates(t *testing.T) {
+	t.Parallel()
+	cfg := realConfig("a")
+	withCertificate(&cfg)
+	a := start(t, cfg)
+	cfg = realConfig("b", a.Addr())
+	withCertificate(&cfg)
+	b := start(t, cfg)
+	await(t, b, "a", transport.Alive)
+	cfg = realConfig("a", b.Addr())
+	withCertificate(&cfg)
+	if tr, err := swim.Start(t.Context(), cfg); !errors.Is(err, swim.ErrNameTaken) {
+		t.Errorf("a second a: %v, want ErrNameTaken", err)
+		if err == nil {
+			kill(tr)
+		}
+	}
+}
+
+// A node that crashes and restarts at another address may start while its peers still list the old
+// process, and is admitted once they no longer do.
+func TestReturnAtAnotherAddress(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		b := start(t, nw.config("b", a.Addr()))
+		await(t, a, "b", transport.Alive)
+		kill(b)
+		again := start(t, nw.config("b", a.Addr()))
+		testutil.Eventually(t, "a has b at its new address", func() bool { return listsAt(a, "b", again.Addr()) })
+		testutil.Eventually(t, "b knows that it is listed", func() bool { return !again.parts.Unlisted() })
+		reaches(t, a, again, "b")
+		reaches(t, again, a, "a")
+		_ = again.Close(context.Background()) // after leaving, it may return at any address immediately
+		await(t, a, "b", transport.Left)
+		third := start(t, nw.config("b", a.Addr()))
+		testutil.Eventually(t, "a has b at its third address", func() bool { return listsAt(a, "b", third.Addr()) })
+	})
+}
+
+// A process is cut off, and another takes its place. When the first returns, it stops even though
+// it started earlier. It can rejoin under another name.
+func TestReplaced(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		b := start(t, nw.config("b", a.Addr()))
+		old := start(t, nw.config("x", a.Addr()))
+		for _, tr := range []*testNode{a, b} {
+			await(t, tr, "x", transport.Alive)
+			await(t, old, map[*testNode]string{a: "a", b: "b"}[tr], transport.Alive)
+		}
+		old.block(func(string) bool { return true })
+		for _, tr := range []*testNode{a, b} {
+			tr.block(func(addr string) bool { return addr == old.Addr() })
+		}
+		await(t, a, "x", transport.Failed)
+		await(t, old, "a", transport.Failed)
+		await(t, old, "b", transport.Failed)
+		testutil.Eventually(t, "the old x notices that it is cut off", old.returned)
+		replacement := start(t, nw.config("x", a.Addr()))
+		if settled, _ := replacement.parts.Standing(); !settled {
+			t.Error("the replacement is not settled when Start returns")
+		}
+		for _, tr := range []*testNode{a, b} {
+			testutil.Eventually(t, "the peer lists the new x", func() bool { return listsAt(tr, "x", replacement.Addr()) })
+		}
+		for _, tr := range []*testNode{a, b, old} {
+			tr.block(nil)
+		}
+		select {
+		case <-drained(old):
+		case <-time.After(testutil.Timeout):
+			t.Fatal("the replaced process did not stop")
+		}
+		if err := old.Err(); !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("old.Err() = %v, want %v", err, swim.ErrNameTaken)
+		}
+		if err := replacement.Err(); err != nil {
+			t.Errorf("the replacement stopped: %v", err)
+		}
+		reaches(t, a, replacement, "x")
+		again, err := old.Rename(t.Context(), "y")
+		if err != nil {
+			t.Fatal(err)
+		}
+		await(t, a, "y", transport.Alive)
+		await(t, again, "a", transport.Alive)
+		if err := again.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if _, err := replacement.Rename(t.Context(), "z"); err == nil {
+			t.Error("Rename of a running transport succeeded, want an error")
+		}
+	})
+}
+
+// A process of an earlier release replaces another while a peer still lists the old address. The
+// peer's messages arrive over the link that the new process opened.
+func TestSendToReplacedPeer(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		cfg := nw.config("a")
+		cfg.ProbeInterval = time.Hour // it never detects the failure
+		a := start(t, cfg)
+		old := start(t, nw.config("x", a.Addr()))
+		await(t, a, "x", transport.Alive)
+		await(t, old, "a", transport.Alive)
+		kill(old)
+		cfg = nw.config("x", a.Addr())
+		legacy(&cfg)
+		replacement := start(t, cfg)
+		replacement.Link([]string{"a"})
+		testutil.Eventually(t, "they are connected", func() bool { return len(a.Links(nil)) == 1 })
+		for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {
+			if err := a.Send("x", ch, []byte("hello")); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case p := <-replacement.Receive():
+				if string(p.Bytes) != "hello" {
+					t.Errorf("%s: got %q, want %q", ch, p.Bytes, "hello")
+				}
+			case <-time.After(testutil.Timeout):
+				t.Fatalf("the %s message did not arrive", ch)
+			}
+		}
+		if !listsAt(a, "x", old.Addr()) {
+			t.Error("a no longer lists the old address, so this test checked nothing")
+		}
+	})
+}
+
+// A duplicate is refused by a process that answers, even if that process was cut off a moment ago.
+func TestDuplicateOfReturned(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		x := start(t, nw.config("x", a.Addr()))
+		kill(a)
+		await(t, x, "a", transport.Failed)
+		b := start(t, nw.config("b", x.Addr()))
+		if !x.returned() {
+			t.Fatal("x does not count as returned")
+		}
+		if _, err := swim.Start(t.Context(), nw.config("x", b.Addr())); !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("Start of a duplicate: %v, want %v", err, swim.ErrNameTaken)
+		}
+		reaches(t, b, x, "x")
+	})
+}
+
+// wantReplaced waits until old stops, and checks that the replacement keeps running.
+func wantReplaced(t *testing.T, old, replacement *testNode) {
+	t.Helper()
+	testutil.Eventually(t, "one of the two stops", func() bool { return old.Err() != nil || replacement.Err() != nil })
+	if !errors.Is(old.Err(), swim.ErrNameTaken) || replacement.Err() != nil {
+		t.Fatalf("the old process has error %v, and the replacement %v; want only the old one to stop", old.Err(), replacement.Err())
+	}
+}
+
+// A process that never noticed its own absence still yields to one that started in its place,
+// whether or not the peers had marked it as failed.
+func TestReplacedWithoutNoticing(t *testing.T) {
+	t.Parallel()
+	for _, listed := range []transport.State{transport.Alive, transport.Failed} {
+		t.Run(listed.String(), func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) {
+				cfg := nw.config("a")
+				if listed == transport.Alive {
+					cfg.ProbeInterval = time.Hour
+				}
+				a := start(t, cfg)
+				cfg = nw.config("x", a.Addr())
+				cfg.ProbeInterval = time.Hour
+				old := start(t, cfg)
+				await(t, a, "x", transport.Alive)
+				old.block(func(string) bool { return true })
+				a.block(func(addr string) bool { return addr == old.Addr() })
+				await(t, a, "x", listed)
+				replacement := start(t, nw.config("x", a.Addr()))
+				if old.returned() {
+					t.Fatal("the old process noticed its absence")
+				}
+				old.block(nil)
+				a.block(nil)
+				_ = replacement.parts.PushPull(old.Addr()) // it may stop during the exchange
+				wantReplaced(t, old, replacement)
+			})
+		})
+	}
+}
+
+// A replacement that is ready keeps the name without any peer, and the old process can reach it
+// to hand off its writes.
+func TestReplacementAlone(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		old := start(t, nw.config("x", a.Addr()))
+		kill(a)
+		await(t, old, "a", transport.Failed)
+		replacement := start(t, nw.config("x"))
+		replacement.MarkReady()
+		_ = replacement.parts.PushPull(old.Addr()) // it may stop during the exchange
+		wantReplaced(t, old, replacement)
+		again, err := old.Rename(t.Context(), "y")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer kill(again)
+		await(t, replacement, "y", transport.Alive)
+	})
 }

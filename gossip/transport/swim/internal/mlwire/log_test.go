@@ -107,7 +107,7 @@ var ownLines = []string{
 // TestPhrases reads the source of the memberlist version in use, and checks that every line it can
 // log is classified.
 func TestPhrases(t *testing.T) {
-	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/memberlist").Output()
+	dir, err := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/memberlist").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,10 +22,11 @@ type cluster struct {
 	history *history
 	net     *network
 
-	removeAfter    time.Duration
-	security       string        // "none", "key", or "TLS"
-	gossipInterval time.Duration // the longest of any process
-	processes      []*process
+	removeAfter time.Duration
+	security    string // "none", "key", or "TLS"
+	processes   []*process
+
+	gossipInterval, pushPullInterval time.Duration // the longest of any process
 }
 
 var authority = gossiptest.NewAuthority()
@@ -54,7 +55,7 @@ func (c *cluster) close() {
 			p.observers.Wait()
 		}
 	}
-	c.history.check(c.gossipInterval)
+	c.history.check(c.gossipInterval, c.pushPullInterval)
 }
 
 // running returns the processes that have started and not ended, including suspended ones.
@@ -110,6 +111,7 @@ func (c *cluster) newProcess(l launch, running []*process) *process {
 	}
 	d := detectors[l.detector]
 	c.gossipInterval = max(c.gossipInterval, d.GossipInterval)
+	c.pushPullInterval = max(c.pushPullInterval, d.PushPullInterval)
 	p := &process{
 		record: &record{
 			id: fmt.Sprint(l.name, len(named(c.processes, l.name))+1), name: l.name, addr: l.addr,

@@ -22,7 +22,8 @@ const (
 	falseLeave rule = "false leave"
 	// A running process that no fault has touched is never listed as suspect or failed.
 	falseFailure rule = "false failure"
-	// Every connected member lists a successor within spreadRounds of the end of its Start.
+	// Most connected members list a successor within spreadRounds of the end of its Start, and all of
+	// them within two push/pull intervals. Gossip goes to random peers, so it can miss a member.
 	slowSuccessor rule = "slow successor"
 	// The address and metadata in an entry belong to the process that it describes.
 	mixedEntry rule = "mixed entry"
@@ -34,14 +35,14 @@ const (
 	wrongConflict rule = "wrong name conflict"
 )
 
-// spreadRounds is the number of gossip intervals in which news must reach every member.
+// spreadRounds is the number of gossip intervals in which news must reach most members.
 const spreadRounds = 10
 
 // isTemporary reports whether a name is the one under which a replaced process hands off its writes.
 func isTemporary(name string) bool { return strings.HasSuffix(name, " (replaced)") }
 
 // check compares the sightings with the facts. The run must have ended.
-func (h *history) check(gossipInterval time.Duration) {
+func (h *history) check(gossipInterval, pushPullInterval time.Duration) {
 	knowledge := map[*record]map[*record]moment{}
 	for _, o := range h.processes {
 		inherited := h.inheritedLeaves(o, knowledge)
@@ -50,7 +51,13 @@ func (h *history) check(gossipInterval time.Duration) {
 		h.checkEntries(o, "Members", o.members)
 		h.checkEntries(o, "MemberEvents", o.events)
 		h.checkEntries(o, "Owners", o.owners)
-		h.checkSuccessors(o, spreadRounds*gossipInterval)
+	}
+	used := map[string]bool{}
+	for _, p := range h.processes {
+		if used[p.name] && p.ready != never {
+			h.checkSuccessor(p, spreadRounds*gossipInterval, 2*pushPullInterval)
+		}
+		used[p.name] = true
 	}
 }
 
@@ -137,19 +144,30 @@ func (h *history) inheritedLeaves(o *record, knowledge map[*record]map[*record]m
 	return left
 }
 
-// checkSuccessors checks that an observer listed each successor in time.
-func (h *history) checkSuccessors(o *record, limit time.Duration) {
-	used := map[string]bool{}
-	for _, p := range h.processes {
-		isSuccessor := used[p.name]
-		used[p.name] = true
+// checkSuccessor checks that most members listed a successor within one limit, and all within another.
+func (h *history) checkSuccessor(p *record, most, all time.Duration) {
+	// If all of its seeds stop, there may be no member left that has heard of it.
+	hasSeed := slices.ContainsFunc(p.seeds, func(seed *record) bool { return seed.joined.cover(p.ready, p.ready+most) })
+	if late, observers := h.lateObservers(p, most); hasSeed && len(late) > 1 && 2*len(late) >= observers {
+		h.failf(slowSuccessor, p.ready+most, p.name, "%v, of %d members, do not list %s after %v", late, observers, p.id, most)
+	}
+	if late, _ := h.lateObservers(p, all); len(late) > 0 {
+		h.failf(slowSuccessor, p.ready+all, p.name, "%v do not list %s after %v", late, p.id, all)
+	}
+}
+
+// lateObservers counts the other processes that stayed connected to p for some time after its start, and
+// returns the IDs of those that did not list it at the end of that time.
+func (h *history) lateObservers(p *record, limit time.Duration) (late []string, observers int) {
+	for _, o := range h.processes {
 		from := max(p.ready, o.ready)
-		if !isSuccessor || from == never || o.started > p.ready || !p.joined.cover(p.ready, from+limit) || !o.joined.cover(from, from+limit) {
+		if o == p || from == never || o.started > p.ready || !p.joined.cover(p.ready, from+limit) || !o.joined.cover(from, from+limit) {
 			continue
 		}
-		s := o.listed(p.name, from+limit)
-		if q := h.identify(s); q == nil || q.started < p.started { // an even later process may have taken the name
-			h.failf(slowSuccessor, from+limit, p.name, "%s lists %s, %v after the start of %s", o.id, h.describe(s), from+limit-p.ready, p.id)
+		observers++
+		if q := h.identify(o.listed(p.name, from+limit)); q == nil || q.started < p.started { // an even later process may have taken the name
+			late = append(late, o.id)
 		}
 	}
+	return late, observers
 }

@@ -1,15 +1,17 @@
-package tests
+package swim_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -68,7 +70,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// Members publish their Config.Format.
+// Members publish their Config.Format, and their release, which does not depend on it.
 func TestFormatIsPublished(t *testing.T) {
 	t.Parallel()
 	older, newer := realConfig("older"), realConfig("newer")
@@ -81,6 +83,11 @@ func TestFormatIsPublished(t *testing.T) {
 	}
 	if got := await(t, b, "older", transport.Alive).Format; got != 0 {
 		t.Errorf("the older member reads format %d, want 0", got)
+	}
+	for _, m := range []transport.Member{await(t, a, "newer", transport.Alive), await(t, b, "older", transport.Alive)} {
+		if m.Release != release.Current {
+			t.Errorf("%s runs release %q, want %q", m.Name, m.Release, release.Current)
+		}
 	}
 }
 
@@ -153,6 +160,10 @@ func TestAdvertise(t *testing.T) {
 
 func TestBindAll(t *testing.T) {
 	t.Parallel()
+	addrs, _ := net.InterfaceAddrs()
+	if !slices.ContainsFunc(addrs, func(a net.Addr) bool { n, ok := a.(*net.IPNet); return ok && n.IP.IsGlobalUnicast() }) {
+		t.Skip("this machine has no address besides loopback")
+	}
 	cfg := realConfig("a")
 	cfg.Bind = "0.0.0.0:0"
 	a := start(t, cfg)

@@ -1,4 +1,4 @@
-package tests
+package swim_test
 
 import (
 	"bytes"

@@ -1,6 +1,6 @@
 //go:build long
 
-package tests
+package swim_test
 
 import (
 	"net"

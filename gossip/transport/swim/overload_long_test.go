@@ -1,4 +1,6 @@
-package tests
+//go:build long
+
+package swim_test
 
 import (
 	"context"

@@ -1,14 +1,15 @@
-package tests
+package swim_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
 )
 
 // sparse is a cluster size at which not all pairs of nodes have a link.
@@ -26,20 +27,43 @@ func (s *site) joinAndLeave(fault func(*host)) {
 		}
 	}
 	h := s.add(fault)
-	within(t, 3*time.Second, "joining", func(ctx context.Context) error {
-		defer s.awaitAll(h, transport.Alive)
-		return h.node.Synced(ctx)
+	deadline := time.Now().Add(3 * time.Second)
+	s.spreads(h, "the join", deadline, func(p roster.Peer, listed bool) bool {
+		return listed && p.State == transport.Alive && (len(p.Details.Relays) > 0 || !h.noTCPIn.Load())
 	})
+	// A member cannot answer before it has heard how to reach the node, so its query may have to be repeated.
+	const retry = 1500 * time.Millisecond
+	within(t, max(time.Until(deadline), retry), "syncing", h.node.Synced)
 	if n := h.data.Len(); n != keys {
 		t.Errorf("the node is synced with %d keys, want %d", n, keys)
 	}
 	s.staysUp(3*time.Second, transport.Suspect)
 	within(t, time.Second, "confirming the new node's write", h.confirmAll)
 	within(t, time.Second, "confirming an old node's write", s.hosts[1].confirmAll)
-	within(t, 3*time.Second, "leaving", func(ctx context.Context) error {
-		defer s.awaitAll(h, transport.Left)
-		return h.node.Leave(ctx)
-	})
+	deadline = time.Now().Add(3 * time.Second)
+	within(t, time.Until(deadline), "leaving", h.node.Leave)
+	s.spreads(h, "the departure", deadline, func(_ roster.Peer, listed bool) bool { return !listed })
+	s.awaitAll(h, transport.Left)
+}
+
+// spreads waits until all other running nodes know some news about h. Gossip goes to random peers, so one
+// of them may miss the deadline, and learn the news from an exchange of member lists.
+func (s *site) spreads(h *host, news string, deadline time.Time, knows func(p roster.Peer, listed bool) bool) {
+	s.nw.t.Helper()
+	for ; ; time.Sleep(10 * time.Millisecond) {
+		var late []string
+		for _, other := range s.hosts {
+			if other != h && other.node.Err() == nil && !knows(partsOf(other).Roster.Find(h.name)) {
+				late = append(late, other.name)
+			}
+		}
+		if len(late) == 0 {
+			return
+		}
+		if over := time.Since(deadline); over > 0 && len(late) > 1 || over > 2*gossip.DetectorLAN().PushPullInterval {
+			s.nw.t.Fatalf("%v have not heard of %s of %s, %v after the deadline", late, news, h.name, over)
+		}
+	}
 }
 
 func TestJoinAndLeaveOnFaultyNetworks(t *testing.T) {
