@@ -22,8 +22,9 @@ var writeFormat = flag.String("write-format", "", "write a store into this new s
 // formats maps each store in testdata to its contents. Each was written by the first release with
 // its format or its optional record types, and every later release must open it.
 var formats = map[string][]*record.Changes{
-	"format-1":         {snapshot1, write1, retire1},
-	"format-1-627c2be": {snapshot1, write1, signed1, recovery1, membership1},
+	"format-1":          {snapshot1, write1, retire1},
+	"format-1-627c2be":  {snapshot1, write1, signed1, recovery1, membership1},
+	"format-1-d4e7f7d0": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1},
 }
 
 var (
@@ -68,6 +69,12 @@ var (
 		Members: []clock.Replica{bob, {Node: "erin"}},
 		Former:  []clock.Replica{{Node: "erin", Epoch: 19}, {Node: "carol"}},
 	}
+
+	// These changes use the optional record type 35.
+	prunings1 = &record.Changes{Retired: []message.Retirement{
+		{Node: "carol", Gone: 17, Final: 4},
+		{Node: "dave", Gone: 21, Final: 2, Prunings: []message.Pruning{{Epoch: 18, Version: 300, Turn: 1}, {Epoch: 20, Version: 5, Turn: 2}}},
+	}}
 )
 
 func withProof(u *model.Update, value, proof string) *model.Update {
