@@ -14,9 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
-var (
-	_ MemberWatcher = (*presenceWatcher)(nil)
-)
+var _ MemberWatcher = (*presenceWatcher)(nil)
 
 // Presence holds one value for each node in the cluster. Each node sets only its own value. Its
 // latest write wins, and a write by a later incarnation wins over all writes by earlier ones.

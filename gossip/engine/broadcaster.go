@@ -16,13 +16,14 @@ type broadcaster struct {
 	state *state
 	peers *peerTable
 
-	links      links.Links[*replica]
+	links      links.Links
 	lastNumber uint64 // the number of the last live message
 	announced  uint64 // the number of state.changes that links announce, and that so need no extra round
 	busy       bool   // see Engine.SetBusy
 	relaying   bool   // the updates that are being applied are forwarded over links
 	sender     string // the node that sent those updates
 
+	origin  time.Time     // replica.streamedAt is relative to this time, to keep replicas small
 	writers recentWriters // the writers whose broadcast trees a new writer may borrow
 
 	// Up to Config.Mesh nodes, each has a link to every other and relays nothing. In a larger cluster,
@@ -113,7 +114,7 @@ func (bc *broadcaster) invalidate() { bc.stale = true }
 
 // markFresh records that the next updates of r are to be sent over links.
 func (bc *broadcaster) markFresh(r *replica, out *Output) {
-	if bc.links.MarkFresh(r) {
+	if bc.links.MarkFresh(&r.live) {
 		out.Fresh = true
 	}
 }
@@ -127,11 +128,11 @@ func (bc *broadcaster) recordApplied(r *replica, before uint64) {
 	direct := !bc.isSparse() && bc.isDirect(r) && (!zoned || bc.peers.sideOf(r.id.Node) == sideZoneless)
 	switch {
 	case !bc.relaying || direct:
-		bc.links.Skip(r, bc.relaying)
+		bc.links.Skip(&r.live, bc.relaying)
 	case zoned:
 		for _, l := range bc.links.All() {
 			if !bc.forwards(r, l.Peer) {
-				l.Advance(r, r.version)
+				l.Advance(&r.live, r.version)
 			}
 		}
 	}
@@ -153,7 +154,7 @@ func (bc *broadcaster) recordSent(out *Output) {
 		for j := range env.Message.Batches {
 			b := &env.Message.Batches[j]
 			if r := bc.state.lookup(b.Replica); r != nil {
-				l.Advance(r, b.Through)
+				l.Advance(&r.live, b.Through)
 			}
 		}
 	}
@@ -166,22 +167,22 @@ func (bc *broadcaster) recordKnown(m *Message) {
 		return
 	}
 	for _, r := range bc.links.Fresh() {
-		l.Advance(r, vector.VersionIn(m.Digest.Entries, r.id))
+		l.Advance(r, vector.VersionIn(m.Digest.Entries, replicaOf(r).id))
 	}
 	for i := range m.Batches {
 		if r := bc.state.lookup(m.Batches[i].Replica); r != nil {
-			l.Advance(r, m.Batches[i].Through)
+			l.Advance(&r.live, m.Batches[i].Through)
 		}
 	}
 }
 
 // updateRoom recomputes the results of [Engine.Room] and [Engine.Spread].
 func (bc *broadcaster) updateRoom(now time.Time) {
-	self, retained := bc.state.lookup(bc.state.self), 0
-	if self != nil {
-		retained = self.log.Len()
+	if self := bc.state.lookup(bc.state.self); self != nil {
+		bc.links.UpdateRoom(now, &self.live, self.log.Len())
+	} else {
+		bc.links.UpdateRoom(now, nil, 0)
 	}
-	bc.links.UpdateRoom(now, self, retained)
 }
 
 // Room returns how much more this node can write before too many of its links have more to send
@@ -197,7 +198,7 @@ func (e *Engine) Spread() clock.Version { return e.broadcast.links.Spread() }
 
 // forgetReplica drops all references to a replica that the state has released.
 func (bc *broadcaster) forgetReplica(r *replica) {
-	bc.links.Forget(r)
+	bc.links.Forget(&r.live)
 	bc.writers = slices.DeleteFunc(bc.writers, func(o *replica) bool { return o == r })
 }
 
@@ -270,28 +271,31 @@ func (bc *broadcaster) linkTrust() time.Duration { return 2 * bc.cfg.Interval }
 // recordStreamed marks the sender's own replica as streamed if its batch in a recent live message
 // was applied in full.
 func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
+	if bc.origin.IsZero() {
+		bc.origin = now
+	}
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		r := bc.state.lookup(b.Replica)
 		if r == nil || b.Replica != m.From {
 			continue
 		}
-		if r.streamedAt = (time.Time{}); r.version >= b.Through && now.Sub(m.HLC.Time()) < bc.linkTrust() {
-			r.streamedAt = now
+		if r.streamed = r.version >= b.Through && now.Sub(m.HLC.Time()) < bc.linkTrust(); r.streamed {
+			r.streamedAt = now.Sub(bc.origin)
 		}
 	}
 }
 
 // isStreamed reports whether the link to the writer of r is delivering its new updates.
 func (e *Engine) isStreamed(now time.Time, r *replica) bool {
-	return !r.streamedAt.IsZero() && now.Sub(r.streamedAt) < e.broadcast.linkTrust() && e.broadcast.links.To(r.id.Node) != nil &&
+	return r.streamed && now.Sub(e.broadcast.origin)-r.streamedAt < e.broadcast.linkTrust() && e.broadcast.links.To(r.id.Node) != nil &&
 		!e.IsUnsure() && !e.recovery.wantsResync(now, e.catchup.exchange != nil) && !e.recovery.isFetching(now)
 }
 
 // clearStreamed stops trusting the link to a peer until it delivers another update.
 func (bc *broadcaster) clearStreamed(peer string) {
 	for _, r := range bc.state.order.ofNode(peer) {
-		r.streamedAt = time.Time{}
+		r.streamed = false
 	}
 }
 

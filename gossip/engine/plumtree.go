@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
 )
 
 // Large clusters forward live updates with Plumtree. At first, a node relays each new update over
@@ -61,15 +62,15 @@ func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []Digest
 				e.broadcast.borrowTrees(r)
 			}
 			e.broadcast.writers.add(r, e.time.hlc.Last())
-			e.broadcast.links.RecordFirst(r, p.name)
+			e.broadcast.links.RecordFirst(&r.live, p.name)
 		case b.Through > d.Version || len(b.Updates) == 0:
-		case e.broadcast.links.IsWithheld(r): // an exchange was faster, but this is the first copy over a link
-			e.broadcast.links.RecordFirst(r, p.name)
-			e.broadcast.links.Resend(r, b.From)
+		case e.broadcast.links.IsWithheld(&r.live): // an exchange was faster, but this is the first copy over a link
+			e.broadcast.links.RecordFirst(&r.live, p.name)
+			e.broadcast.links.Resend(&r.live, b.From)
 			out.Fresh = true
 		case r.id.Node == p.name:
-			e.broadcast.links.RecordDirect(r, p.name)
-		case e.broadcast.links.RecordDuplicate(r, p.name):
+			e.broadcast.links.RecordDirect(&r.live, p.name)
+		case e.broadcast.links.RecordDuplicate(&r.live, p.name):
 			duplicates = append(duplicates, d)
 		}
 	}
@@ -112,13 +113,13 @@ func (bc *broadcaster) borrowTrees(r *replica) {
 	if own := bc.state.lookup(bc.state.self); own.isRecent(bc.time.hlc.Last()) {
 		bc.writers.add(own, bc.time.hlc.Last())
 	}
-	var others []*replica
+	var others []*links.Replica
 	for _, o := range bc.writers {
 		if o != r && o.isRecent(bc.time.hlc.Last()) && len(others) < maxBorrowedTrees {
-			others = append(others, o)
+			others = append(others, &o.live)
 		}
 	}
-	bc.links.BorrowTrees(r, others...)
+	bc.links.BorrowTrees(&r.live, others...)
 }
 
 // graftAround finds other routes for the writers whose updates came over a broken link.
@@ -136,14 +137,14 @@ func (e *Engine) onMissedLive(now time.Time, r *replica, b *Batch, out *Output) 
 	isWithin := func(d time.Duration) bool {
 		return len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(d) > e.time.hlc.Last()
 	}
-	expectsCopy := isWithin(bc.linkTrust()) && !bc.links.IsWithheld(r)
-	if bc.links.RecordMiss(r, isWithin(recentWindow)) {
-		e.graft(now, "", []*replica{r}, out)
+	expectsCopy := isWithin(bc.linkTrust()) && !bc.links.IsWithheld(&r.live)
+	if bc.links.RecordMiss(&r.live, isWithin(recentWindow)) {
+		e.graft(now, "", []*links.Replica{&r.live}, out)
 	}
 	switch {
-	case !bc.isSparse() || !bc.links.IsWithheld(r):
+	case !bc.isSparse() || !bc.links.IsWithheld(&r.live):
 	case bc.isRoot(bc.sender, r):
-		bc.links.RecordFirst(r, bc.sender)
+		bc.links.RecordFirst(&r.live, bc.sender)
 	case !expectsCopy:
 		e.Hurry(now)
 	}
@@ -165,14 +166,14 @@ func (bc *broadcaster) isRoot(peer string, r *replica) bool {
 }
 
 // graft asks linked peers, other than except, to send the updates of the lost replicas.
-func (e *Engine) graft(now time.Time, except string, lost []*replica, out *Output) {
+func (e *Engine) graft(now time.Time, except string, lost []*links.Replica, out *Output) {
 	if len(lost) == 0 {
 		return
 	}
 	ask := map[string][]DigestEntry{}
 	for _, r := range lost {
 		for _, l := range e.broadcast.links.ResetRoute(r) {
-			ask[l.Peer] = append(ask[l.Peer], e.state.entryOf(r.id))
+			ask[l.Peer] = append(ask[l.Peer], e.state.entryOf(replicaOf(r).id))
 		}
 	}
 	for _, l := range e.broadcast.links.All() {
@@ -204,7 +205,7 @@ func (e *Engine) onPrune(p *peer, m *Message) {
 	}
 	for _, d := range m.Digest.Entries {
 		if r := e.state.lookup(d.Replica); r != nil {
-			l.Prune(r)
+			l.Prune(&r.live)
 		}
 	}
 }
@@ -220,17 +221,17 @@ func (e *Engine) onGraft(now time.Time, p *peer, m *Message, out *Output) {
 	if l == nil {
 		return
 	}
-	var lost []*replica
+	var lost []*links.Replica
 	for _, d := range m.Digest.Entries {
 		r := e.state.lookup(d.Replica)
 		if r == nil {
 			continue
 		}
-		if l.Graft(r, d.Version) {
+		if l.Graft(&r.live, d.Version) {
 			out.Fresh = true
 		}
-		if e.broadcast.links.Source(r) == p.name {
-			lost = append(lost, r)
+		if e.broadcast.links.Source(&r.live) == p.name {
+			lost = append(lost, &r.live)
 		}
 	}
 	e.graft(now, p.name, lost, out)

@@ -172,7 +172,7 @@ func (e *Engine) serveNext(now time.Time, out *Output) {
 // hasLiveTraffic reports whether live messages are flowing on the link to some peer that is not
 // catching up from this node.
 func (e *Engine) hasLiveTraffic(now time.Time) bool {
-	return slices.ContainsFunc(e.broadcast.links.All(), func(l *links.Link[*replica]) bool {
+	return slices.ContainsFunc(e.broadcast.links.All(), func(l *links.Link) bool {
 		return now.Sub(l.LastActive) < liveActivityWindow && !e.isServing(l.Peer)
 	})
 }

@@ -34,13 +34,15 @@ const maxChanged = 10_000
 // of a value is therefore the writer's [transport.Member.Incarnation], and Get returns the value only
 // for that process. Releases 0.1, 0.2, and 0.3 ignore the key and write none.
 type Table struct {
-	presence model.Presence[[]byte] // orders the updates, and withdraws those of departed nodes
+	// withdraw is the Delete method of the handle's Presence. With a field of that generic type, every
+	// package that uses a gossip.Node would compile all of its methods again.
+	withdraw func(context.Context) error
 	host     model.Host
 	self     model.SelfHost
 	key      []byte // the key of the values that this process writes
 
 	mu     sync.Mutex               // taken after the node's locks
-	values map[string]*model.Update // by node: the update that presence retains, unless it is a withdrawal
+	values map[string]*model.Update // by node: the update that the Presence retains, unless it is a withdrawal
 	// own is this process's metadata. It is not read from values, which can hold the metadata of
 	// an earlier process, or lack a value that another node has withdrawn.
 	own       []byte
@@ -58,7 +60,9 @@ func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
 	t.key = keyOf(&self)
 	t.values = map[string]*model.Update{}
 	t.own, t.unwritten = bytes.Clone(initial), initial != nil
-	return handle{&t.presence, t}
+	presence := new(model.Presence[[]byte])
+	t.withdraw = presence.Delete
+	return handle{presence, t}
 }
 
 // Get returns a copy of a member's metadata. It returns nil if the process that m describes has none,
@@ -130,7 +134,7 @@ func (t *Table) remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.presence.Delete(ctx)
+	return t.withdraw(ctx)
 }
 
 // WriteInitial writes the initial value, unless it has been written or replaced.
@@ -173,7 +177,8 @@ func (t *Table) notify(node string) {
 	}
 }
 
-// handle is a Presence that keeps a Table up to date.
+// handle is a Presence that keeps a Table up to date. The Presence orders the updates, and withdraws
+// those of departed nodes.
 type handle struct {
 	*model.Presence[[]byte]
 	table *Table

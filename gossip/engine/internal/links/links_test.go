@@ -17,6 +17,10 @@ type fakeReplica struct {
 	version clock.Version
 }
 
+func newReplica(writer string) *Replica { return &Replica{&fakeReplica{writer: writer}} }
+
+func fake(r *Replica) *fakeReplica { return r.State.(*fakeReplica) }
+
 func (k *fakeReplica) Known() clock.Version   { return k.version }
 func (k *fakeReplica) IsFor(peer string) bool { return k.writer != peer }
 
@@ -27,16 +31,16 @@ func TestMissingMatchesModel(t *testing.T) {
 	peers := []string{"a", "b", "c"}
 	ops := []string{"set", "break", "write", "write", "write", "apply", "advance", "settle", "prune", "graft"}
 	rapid.Check(t, func(t *rapid.T) {
-		ls := &Links[*fakeReplica]{Sparse: rapid.Bool().Draw(t, "sparse")}
-		all := []*fakeReplica{{writer: "a"}, {writer: "b"}, {writer: "x"}, {writer: "self"}}
+		ls := &Links{Sparse: rapid.Bool().Draw(t, "sparse")}
+		all := []*Replica{newReplica("a"), newReplica("b"), newReplica("x"), newReplica("self")}
 		type end struct {
 			peer string
-			r    *fakeReplica
+			r    *Replica
 		}
 		has, refused := map[end]clock.Version{}, map[end]bool{}
 		begin := func(peer string) { // existing updates are left to exchanges
 			for _, r := range all {
-				has[end{peer, r}] = r.version
+				has[end{peer, r}] = fake(r).version
 				delete(refused, end{peer, r})
 			}
 		}
@@ -52,45 +56,45 @@ func TestMissingMatchesModel(t *testing.T) {
 				ls.Set(peer, false)
 			case op == "write":
 				ls.MarkFresh(r)
-				r.version++
+				fake(r).version++
 			case op == "apply": // an update that this node does not relay
-				r.version++
+				fake(r).version++
 				ls.Skip(r, false)
 				for _, p := range peers {
-					has[end{p, r}] = r.version
+					has[end{p, r}] = fake(r).version
 				}
 			case op == "settle":
 				ls.DropSettled()
 			case l == nil:
 			case op == "advance":
-				v := clock.Version(rapid.IntRange(0, int(r.version)).Draw(t, "version"))
+				v := clock.Version(rapid.IntRange(0, int(fake(r).version)).Draw(t, "version"))
 				l.Advance(r, v)
 				has[at] = max(has[at], v)
 			case op == "prune" && ls.Sparse:
 				l.Prune(r)
 				refused[at] = true
 			case op == "graft" && refused[at]:
-				v := clock.Version(rapid.IntRange(0, int(r.version)).Draw(t, "version"))
-				if more := l.Graft(r, v); more != (v < r.version) {
-					t.Fatalf("Graft from %d of %d versions = %t, want %t", v, r.version, more, !more)
+				v := clock.Version(rapid.IntRange(0, int(fake(r).version)).Draw(t, "version"))
+				if more := l.Graft(r, v); more != (v < fake(r).version) {
+					t.Fatalf("Graft from %d of %d versions = %t, want %t", v, fake(r).version, more, !more)
 				}
 				delete(refused, at)
 				has[at] = v
 			}
-			if err := ls.Check(func(*fakeReplica) bool { return true }); err != nil {
+			if err := ls.Check(func(*Replica) bool { return true }); err != nil {
 				t.Fatal(err)
 			}
 			for _, l := range ls.All() {
-				got := map[*fakeReplica]clock.Version{}
+				got := map[*Replica]clock.Version{}
 				for _, c := range l.appendMissing(nil) {
 					got[c.Replica] = c.From
 				}
 				for _, r := range all {
 					at := end{l.Peer, r}
 					from, lacks := got[r]
-					if want := has[at] < r.version && r.writer != l.Peer && !refused[at]; lacks != want || lacks && from != has[at] {
+					if want := has[at] < fake(r).version && fake(r).writer != l.Peer && !refused[at]; lacks != want || lacks && from != has[at] {
 						t.Fatalf("after %s: %s is missing updates of %s: got %t from %d, want %t from %d",
-							op, l.Peer, r.writer, lacks, from, want, has[at])
+							op, l.Peer, fake(r).writer, lacks, from, want, has[at])
 					}
 				}
 			}
@@ -101,11 +105,11 @@ func TestMissingMatchesModel(t *testing.T) {
 // A replica leaves no state once all peers have its updates.
 func TestDropSettled(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
+	ls, r := &Links{}, newReplica("self")
 	ls.Set("a", true)
 	ls.Set("b", true)
 	ls.MarkFresh(r)
-	r.version = 5
+	fake(r).version = 5
 	for _, l := range ls.All() {
 		if ls.DropSettled(); len(ls.Fresh()) != 1 {
 			t.Fatalf("%d fresh replicas while %s lacks updates, want 1", len(ls.Fresh()), l.Peer)
@@ -121,7 +125,7 @@ func TestDropSettled(t *testing.T) {
 // a row, the other links are grafted again.
 func TestTree(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "x"}
+	ls, r := &Links{}, newReplica("x")
 	for _, peer := range []string{"a", "b", "c"} {
 		ls.Set(peer, true)
 	}
@@ -163,15 +167,15 @@ func TestTree(t *testing.T) {
 // If the source of one tree is unknown, it uses all links.
 func TestBorrowTrees(t *testing.T) {
 	t.Parallel()
-	ls, one, two := &Links[*fakeReplica]{Sparse: true}, &fakeReplica{writer: "x"}, &fakeReplica{writer: "y"}
+	ls, one, two := &Links{Sparse: true}, newReplica("x"), newReplica("y")
 	for _, peer := range []string{"a", "b", "c", "d"} {
 		ls.Set(peer, true)
 	}
-	receivers := func(others ...*fakeReplica) (all []string) {
-		r := &fakeReplica{writer: "z"}
+	receivers := func(others ...*Replica) (all []string) {
+		r := newReplica("z")
 		ls.BorrowTrees(r, others...)
 		ls.MarkFresh(r)
-		r.version = 1
+		fake(r).version = 1
 		for _, l := range ls.All() {
 			if l.HasMissing() {
 				all = append(all, l.Peer)
@@ -188,13 +192,13 @@ func TestBorrowTrees(t *testing.T) {
 	}
 	ls.To("d").Graft(two, 0)
 	for _, tt := range []struct {
-		others []*fakeReplica
+		others []*Replica
 		want   []string
 	}{
 		{nil, []string{"a", "b", "c", "d"}},
-		{[]*fakeReplica{one}, []string{"a", "b"}},
-		{[]*fakeReplica{two}, []string{"b", "d"}},
-		{[]*fakeReplica{one, two}, []string{"a", "b", "d"}},
+		{[]*Replica{one}, []string{"a", "b"}},
+		{[]*Replica{two}, []string{"b", "d"}},
+		{[]*Replica{one, two}, []string{"a", "b", "d"}},
 	} {
 		if got := receivers(tt.others...); !slices.Equal(got, tt.want) {
 			t.Errorf("a replica that borrows %d trees is sent to %v, want %v", len(tt.others), got, tt.want)
@@ -209,7 +213,7 @@ func TestBorrowTrees(t *testing.T) {
 // Only 64 links can be pruned. Removing one of them frees its bit for a new link.
 func TestManyLinks(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "x"}
+	ls, r := &Links{}, newReplica("x")
 	for i := range 65 {
 		ls.Set(fmt.Sprintf("%02d", i), true)
 	}
@@ -234,7 +238,7 @@ func TestManyLinks(t *testing.T) {
 func TestRoom(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_700_000_000_000)
-	ls, own := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
+	ls, own := &Links{}, newReplica("self")
 	for _, peer := range []string{"a", "b", "c"} {
 		ls.Set(peer, true)
 		ls.Next(now, peer)
@@ -270,20 +274,20 @@ func TestRoom(t *testing.T) {
 // Check detects each broken invariant.
 func TestCheck(t *testing.T) {
 	t.Parallel()
-	fresh, other := &fakeReplica{writer: "x"}, &fakeReplica{writer: "y"}
-	for want, corrupt := range map[string]func(*Links[*fakeReplica]){
-		"2 replicas are fresh, 1": func(ls *Links[*fakeReplica]) { ls.fresh = append(ls.fresh, other) },
-		"is listed as fresh":      func(ls *Links[*fakeReplica]) { ls.fresh[0] = other },
-		"the route of":            func(ls *Links[*fakeReplica]) { ls.RecordFirst(other, "a") },
-		"counted 1":               func(ls *Links[*fakeReplica]) { ls.sorted[0].weight++ },
-		"does not list it":        func(ls *Links[*fakeReplica]) { ls.routes = map[*fakeReplica]route{fresh: {source: "a"}} },
-		"1 replicas are listed":   func(ls *Links[*fakeReplica]) { ls.sorted[0].delivers[fresh] = true },
-		"there is a cursor of":    func(ls *Links[*fakeReplica]) { ls.sorted[0].sent[other] = 1 },
+	fresh, other := newReplica("x"), newReplica("y")
+	for want, corrupt := range map[string]func(*Links){
+		"2 replicas are fresh, 1": func(ls *Links) { ls.fresh = append(ls.fresh, other) },
+		"is listed as fresh":      func(ls *Links) { ls.fresh[0] = other },
+		"the route of":            func(ls *Links) { ls.RecordFirst(other, "a") },
+		"counted 1":               func(ls *Links) { ls.sorted[0].weight++ },
+		"does not list it":        func(ls *Links) { ls.routes = map[*Replica]route{fresh: {source: "a"}} },
+		"1 replicas are listed":   func(ls *Links) { ls.sorted[0].delivers[fresh] = true },
+		"there is a cursor of":    func(ls *Links) { ls.sorted[0].sent[other] = 1 },
 	} {
-		ls := &Links[*fakeReplica]{}
+		ls := &Links{}
 		ls.Set("a", true)
 		ls.MarkFresh(fresh)
-		exists := func(r *fakeReplica) bool { return r == fresh }
+		exists := func(r *Replica) bool { return r == fresh }
 		if err := ls.Check(exists); err != nil {
 			t.Fatal(err)
 		}
@@ -297,12 +301,12 @@ func TestCheck(t *testing.T) {
 // Set reports a loss if the broken link had unsent updates.
 func TestSetReportsLoss(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*fakeReplica]{}, &fakeReplica{writer: "self"}
+	ls, r := &Links{}, newReplica("self")
 	if ls.Set("a", true) {
 		t.Error("Set of a new link = true, want false")
 	}
 	ls.MarkFresh(r)
-	r.version = 1
+	fake(r).version = 1
 	if !ls.Set("a", true) {
 		t.Error("Set of a link with an unsent update = false, want true")
 	}
@@ -316,12 +320,12 @@ func TestSetReportsLoss(t *testing.T) {
 func BenchmarkBreak(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			ls := &Links[*fakeReplica]{}
+			ls := &Links{}
 			ls.Set("a", true)
 			ls.Set("b", true)
-			all := make([]*fakeReplica, n)
+			all := make([]*Replica, n)
 			for i := range all {
-				all[i] = &fakeReplica{writer: fmt.Sprint(i)}
+				all[i] = newReplica(fmt.Sprint(i))
 				ls.RecordFirst(all[i], "b")
 				ls.RecordDuplicate(all[i], "a")
 			}
@@ -343,7 +347,7 @@ func BenchmarkBreak(b *testing.B) {
 // does. That must not prune the link to the parent, unless the parent is always late.
 func TestChildDoesNotReplaceSource(t *testing.T) {
 	t.Parallel()
-	ls, r := &Links[*fakeReplica]{Sparse: true}, &fakeReplica{writer: "x"}
+	ls, r := &Links{Sparse: true}, newReplica("x")
 	ls.Set("above", true)
 	ls.Set("below", true)
 	for i := range 2 * maxMisses {

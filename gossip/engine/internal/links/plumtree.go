@@ -32,7 +32,7 @@ func (s linkSet) has(other linkSet) bool { return s&other != 0 }
 // register starts a new generation of a link, in which it is not pruned, and assigns it a bit if
 // one is free. A link without a bit is never pruned. Routes drop their outdated bits when they are
 // read.
-func (ls *Links[R]) register(l *Link[R]) {
+func (ls *Links) register(l *Link) {
 	if l.bit == 0 {
 		l.bit = ^ls.usedBits & (ls.usedBits + 1)
 		ls.usedBits |= l.bit
@@ -42,14 +42,14 @@ func (ls *Links[R]) register(l *Link[R]) {
 }
 
 // unregister frees the bit of a removed link.
-func (ls *Links[R]) unregister(l *Link[R]) {
+func (ls *Links) unregister(l *Link) {
 	ls.usedBits &^= l.bit
 	ls.generation++
 }
 
 // route returns the route of r, without the bits of links that were reset or removed since it was
 // stored.
-func (ls *Links[R]) route(r R) route {
+func (ls *Links) route(r *Replica) route {
 	rt, ok := ls.routes[r]
 	if !ok || rt.generation == ls.generation {
 		return rt
@@ -66,21 +66,21 @@ func (ls *Links[R]) route(r R) route {
 }
 
 // setRoute stores a route that is valid in the current generation.
-func (ls *Links[R]) setRoute(r R, rt route) {
+func (ls *Links) setRoute(r *Replica, rt route) {
 	rt.generation = 0
 	if rt == (route{}) {
 		delete(ls.routes, r)
 		return
 	}
 	if ls.routes == nil {
-		ls.routes = map[R]route{}
+		ls.routes = map[*Replica]route{}
 	}
 	rt.generation = ls.generation
 	ls.routes[r] = rt
 }
 
 // setSource makes a peer the source of r. An empty name means that the source is unknown.
-func (ls *Links[R]) setSource(r R, rt *route, peer string) {
+func (ls *Links) setSource(r *Replica, rt *route, peer string) {
 	if rt.source == peer {
 		return
 	}
@@ -96,7 +96,7 @@ func (ls *Links[R]) setSource(r R, rt *route, peer string) {
 // BorrowTrees routes the updates of a new replica along the trees of others. A tree works for any
 // writer: it consists of the link to the source and the links that peers have not pruned. If the
 // source of one tree is unknown, r uses all links.
-func (ls *Links[R]) BorrowTrees(r R, others ...R) {
+func (ls *Links) BorrowTrees(r *Replica, others ...*Replica) {
 	pruned := ls.usedBits
 	for _, o := range others {
 		rt := ls.route(o)
@@ -118,7 +118,7 @@ func (ls *Links[R]) BorrowTrees(r R, others ...R) {
 // One such message does not replace the source. The peer may be a child in the tree that got the
 // updates from an exchange. The two nodes would then wait for each other, and prune all other
 // links. A peer that has pruned r on its link is not a child.
-func (ls *Links[R]) RecordFirst(r R, peer string) {
+func (ls *Links) RecordFirst(r *Replica, peer string) {
 	rt := ls.route(r)
 	rt.missed, rt.offTree = 0, false
 	switch {
@@ -135,7 +135,7 @@ func (ls *Links[R]) RecordFirst(r R, peer string) {
 }
 
 // RecordDirect makes the writer of r its source, because no route is shorter.
-func (ls *Links[R]) RecordDirect(r R, peer string) {
+func (ls *Links) RecordDirect(r *Replica, peer string) {
 	rt := ls.route(r)
 	ls.setSource(r, &rt, peer)
 	ls.setRoute(r, rt)
@@ -146,7 +146,7 @@ func (ls *Links[R]) RecordDirect(r R, peer string) {
 //
 // After a reset, one update does not prove the new source. It may have come from an exchange somewhere
 // below this node in the old tree, and the duplicate over the only link that leads to the writer.
-func (ls *Links[R]) RecordDuplicate(r R, peer string) bool {
+func (ls *Links) RecordDuplicate(r *Replica, peer string) bool {
 	l, rt := ls.links[peer], ls.route(r)
 	if rt.source == peer || ls.links[rt.source] == nil || l.bit == 0 || l.Fixed || rt.unproven || rt.prunedIn.has(l.bit) {
 		return false
@@ -159,7 +159,7 @@ func (ls *Links[R]) RecordDuplicate(r R, peer string) bool {
 // RecordMiss records that an exchange delivered new updates of r, and reports whether to graft
 // other links. That is so after maxMisses in a row, or if the updates are recent and r has no
 // source.
-func (ls *Links[R]) RecordMiss(r R, recent bool) bool {
+func (ls *Links) RecordMiss(r *Replica, recent bool) bool {
 	rt := ls.route(r)
 	rt.missed++
 	rt.offTree = true
@@ -168,7 +168,7 @@ func (ls *Links[R]) RecordMiss(r R, recent bool) bool {
 }
 
 // isInTree reports whether the link carries r as part of its tree.
-func (l *Link[R]) isInTree(r R) bool {
+func (l *Link) isInTree(r *Replica) bool {
 	rt := l.owner.route(r)
 	return !rt.prunedOut.has(l.bit) && (l.Background || !rt.isWithheld())
 }
@@ -177,12 +177,12 @@ func (rt route) isWithheld() bool { return rt.offTree && rt.source == "" }
 
 // IsWithheld reports whether some links leave out the newest updates of r, because those came from
 // an exchange and r has no source.
-func (ls *Links[R]) IsWithheld(r R) bool {
-	return ls.routes[r].isWithheld() && slices.ContainsFunc(ls.sorted, func(l *Link[R]) bool { return !l.Fixed && !l.Background })
+func (ls *Links) IsWithheld(r *Replica) bool {
+	return ls.routes[r].isWithheld() && slices.ContainsFunc(ls.sorted, func(l *Link) bool { return !l.Fixed && !l.Background })
 }
 
 // Resend makes the links that withheld updates of r send those after the version from.
-func (ls *Links[R]) Resend(r R, from clock.Version) {
+func (ls *Links) Resend(r *Replica, from clock.Version) {
 	ls.MarkFresh(r)
 	for _, l := range ls.sorted {
 		if !l.Fixed && !l.Background {
@@ -192,7 +192,7 @@ func (ls *Links[R]) Resend(r R, from clock.Version) {
 }
 
 // DeliveredBy returns the replicas whose source is a peer, in no particular order.
-func (ls *Links[R]) DeliveredBy(peer string) []R {
+func (ls *Links) DeliveredBy(peer string) []*Replica {
 	if l := ls.links[peer]; l != nil {
 		return slices.Collect(maps.Keys(l.delivers)) // order: the caller handles each independently
 	}
@@ -200,12 +200,12 @@ func (ls *Links[R]) DeliveredBy(peer string) []R {
 }
 
 // Source returns the peer whose link delivers r first, or "" if that is unknown.
-func (ls *Links[R]) Source(r R) string { return ls.routes[r].source }
+func (ls *Links) Source(r *Replica) string { return ls.routes[r].source }
 
 // ResetRoute forgets the source of r and the links that this node has pruned for it. It returns the
 // links to graft: those that were pruned in either direction. If there are none, it returns all
 // links, because the only other route may lead through a child. It never returns a fixed link.
-func (ls *Links[R]) ResetRoute(r R) (graft []*Link[R]) {
+func (ls *Links) ResetRoute(r *Replica) (graft []*Link) {
 	rt := ls.route(r)
 	for _, l := range ls.sorted {
 		if !l.Fixed && (rt.prunedOut | rt.prunedIn).has(l.bit) {
@@ -215,13 +215,13 @@ func (ls *Links[R]) ResetRoute(r R) (graft []*Link[R]) {
 	ls.setSource(r, &rt, "")
 	ls.setRoute(r, route{prunedOut: rt.prunedOut, offTree: rt.offTree, unproven: true})
 	if len(graft) == 0 {
-		return slices.DeleteFunc(slices.Clone(ls.sorted), func(l *Link[R]) bool { return l.Fixed })
+		return slices.DeleteFunc(slices.Clone(ls.sorted), func(l *Link) bool { return l.Fixed })
 	}
 	return graft
 }
 
 // Prune stops sending r over the link.
-func (l *Link[R]) Prune(r R) {
+func (l *Link) Prune(r *Replica) {
 	rt := l.owner.route(r)
 	rt.prunedOut |= l.bit
 	l.owner.setRoute(r, rt)
@@ -230,7 +230,7 @@ func (l *Link[R]) Prune(r R) {
 
 // Graft resumes sending r over the link, after the version from. It reports whether there are
 // updates to send.
-func (l *Link[R]) Graft(r R, from clock.Version) bool {
+func (l *Link) Graft(r *Replica, from clock.Version) bool {
 	rt := l.owner.route(r)
 	rt.prunedOut &^= l.bit
 	l.owner.setRoute(r, rt)

@@ -2,8 +2,8 @@ package links
 
 import "testing"
 
-func linksTo(peers ...string) *Links[*fakeReplica] {
-	ls := &Links[*fakeReplica]{Sparse: true}
+func linksTo(peers ...string) *Links {
+	ls := &Links{Sparse: true}
 	for _, peer := range peers {
 		ls.Set(peer, true)
 	}
@@ -13,15 +13,15 @@ func linksTo(peers ...string) *Links[*fakeReplica] {
 // A node without a source holds back the updates of an exchange until a live copy arrives.
 func TestWithholdUntilLiveCopy(t *testing.T) {
 	t.Parallel()
-	ls, r := linksTo("child", "parent", "stream"), &fakeReplica{writer: "w"}
+	ls, r := linksTo("child", "parent", "stream"), newReplica("w")
 	ls.To("stream").Background = true
 	ls.MarkFresh(r)
-	r.version++
+	fake(r).version++
 	ls.RecordMiss(r, true)
 	if child, stream := ls.To("child").appendMissing(nil), ls.To("stream").appendMissing(nil); len(child) != 0 || len(stream) != 1 {
 		t.Fatalf("after an exchange, the child is sent %v and the stream peer %v, want only the stream peer", child, stream)
 	}
-	ls.To("stream").Advance(r, r.version)
+	ls.To("stream").Advance(r, fake(r).version)
 	ls.DropSettled()
 	ls.RecordFirst(r, "parent")
 	ls.Resend(r, 0)
@@ -34,7 +34,7 @@ func TestWithholdUntilLiveCopy(t *testing.T) {
 // The link that leads to the writer must stay open, and become the source.
 func TestNoPruneBeforeNewSourceIsProven(t *testing.T) {
 	t.Parallel()
-	ls, r := linksTo("descendant", "old", "upward"), &fakeReplica{writer: "w"}
+	ls, r := linksTo("descendant", "old", "upward"), newReplica("w")
 	ls.RecordFirst(r, "old")
 	ls.Set("old", false)
 	ls.ResetRoute(r)
@@ -53,16 +53,16 @@ func TestNoPruneBeforeNewSourceIsProven(t *testing.T) {
 // A link that was on standby starts with the next update.
 func TestStandbySkipsUpdates(t *testing.T) {
 	t.Parallel()
-	ls, r := linksTo("bridge"), &fakeReplica{writer: "w"}
+	ls, r := linksTo("bridge"), newReplica("w")
 	l := ls.To("bridge")
 	l.SetStandby(true)
 	ls.MarkFresh(r)
-	r.version++
+	fake(r).version++
 	if got := l.appendMissing(nil); len(got) != 0 {
 		t.Errorf("on standby, the missing cursors are %v, want none", got)
 	}
 	l.SetStandby(false)
-	r.version++
+	fake(r).version++
 	if got := l.appendMissing(nil); len(got) != 1 || got[0].From != 1 {
 		t.Errorf("after standby, the missing cursors are %v, want the updates after version 1", got)
 	}

@@ -25,15 +25,15 @@ type writeRoom struct {
 // Room returns the weight of updates that this node can write before too many links have more to send
 // than their windows allow. It is negative if they already do. A third of the links may be full, or
 // one of two. Links that are stuck don't count at all.
-func (ls *Links[R]) Room() int { return ls.room.left }
+func (ls *Links) Room() int { return ls.room.left }
 
 // Spread returns the version up to which this node's updates have been sent over most links, or the
 // largest version if there are no links. It returns 0 while the node retains so little of its own
 // data that overwriting it cannot build a backlog.
-func (ls *Links[R]) Spread() clock.Version { return ls.room.spread }
+func (ls *Links) Spread() clock.Version { return ls.room.spread }
 
 // RecordWrite subtracts a new local update from the room.
-func (ls *Links[R]) RecordWrite(u *model.Update) {
+func (ls *Links) RecordWrite(u *model.Update) {
 	m, weight := &ls.room, weigh(u)
 	m.left -= weight
 	if m.avgWeight += (float64(weight) - m.avgWeight) / 64; m.avgWeight < minWeight {
@@ -42,10 +42,10 @@ func (ls *Links[R]) RecordWrite(u *model.Update) {
 }
 
 // UpdateRoom recomputes Room and Spread. own is the replica under which this node writes, or the
-// zero R if there is none, and retained is the number of its retained updates.
-func (ls *Links[R]) UpdateRoom(now time.Time, own R, retained int) {
+// zero *Replica if there is none, and retained is the number of its retained updates.
+func (ls *Links) UpdateRoom(now time.Time, own *Replica, retained int) {
 	m := &ls.room
-	if own == *new(R) {
+	if own == *new(*Replica) {
 		m.left, m.spread = math.MaxInt, math.MaxUint64
 		return
 	}

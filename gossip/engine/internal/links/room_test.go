@@ -16,16 +16,16 @@ func TestRoomToleratesSlowLinks(t *testing.T) {
 		"iiiiff": true, "iiifff": false,
 	} {
 		now := time.UnixMilli(1_700_000_000_000)
-		ls, own := &Links[*fakeReplica]{Sparse: true}, &fakeReplica{writer: "self"}
+		ls, own := &Links{Sparse: true}, newReplica("self")
 		for i := range states {
 			ls.Set(fmt.Sprint(i), true)
 		}
 		ls.MarkFresh(own)
-		own.version, ls.room.avgWeight = 1000, 1000
+		fake(own).version, ls.room.avgWeight = 1000, 1000
 		for i, l := range ls.All() {
 			switch l.progressAt = now; states[i] {
 			case 'i':
-				l.Advance(own, own.version)
+				l.Advance(own, fake(own).version)
 			case 's':
 				l.progressAt = now.Add(-time.Minute)
 			case 'p':

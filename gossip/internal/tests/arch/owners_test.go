@@ -22,7 +22,7 @@ var engineOwners = map[string]string{
 
 	"serveQueue": "serveQueue",
 
-	"broadcaster": "broadcaster", "replica.streamedAt": "broadcaster",
+	"broadcaster": "broadcaster", "replica.streamed": "broadcaster", "replica.streamedAt": "broadcaster",
 
 	"peerTable": "peerTable", "peer.epoch": "peerTable", "peer.state": "peerTable", "peer.role": "peerTable",
 	"peer.format": "peerTable", "peer.formatShown": "peerTable",
