@@ -15,7 +15,7 @@ import (
 )
 
 // This example does what a Serf query does. It asks all members with a tag, and collects each one's
-// answer or error until a deadline.
+// answer or error until it has enough of them or a deadline passes.
 func Example_askAllMembers() {
 	ctx := context.Background()
 	network := memnet.New(memnet.Config{})
@@ -56,22 +56,26 @@ func Example_askAllMembers() {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	isWeb := func(m gossip.Member) bool { return m.Tags["role"] == "web" }
-	for _, r := range askAll(ctx, eve, isWeb, "status", "load") {
+	received := 0
+	for r := range askAll(ctx, eve, isWeb, "status", "load") {
+		if received++; received == 3 {
+			cancel() // three replies are enough, so don't wait until the deadline
+		}
 		switch {
 		case r.err == nil:
 			fmt.Println(r.member, "says:", r.answer)
 		case errors.Is(r.err, gossip.ErrNoService):
 			fmt.Println(r.member, "has no such service")
-		case errors.Is(r.err, context.DeadlineExceeded):
+		case errors.Is(r.err, ctx.Err()):
 			fmt.Println(r.member, "did not answer in time")
 		default:
 			fmt.Println(r.member, "failed:", r.err)
 		}
 	}
-	// Output:
+	// Unordered output:
 	// amy says: load is 0.3
 	// bob says: load is 0.7
 	// cat did not answer in time
@@ -85,19 +89,24 @@ type reply struct {
 }
 
 // askAll asks all live members that match, concurrently. That may include the node itself. It returns
-// their replies, sorted by name, once all have replied or the context has ended.
-func askAll(ctx context.Context, node *gossip.Node, match func(gossip.Member) bool, service, question string) []*reply {
-	var replies []*reply
+// a channel with one reply from each, which is closed once all have replied or the context has ended.
+func askAll(ctx context.Context, node *gossip.Node, match func(gossip.Member) bool, service, question string) <-chan reply {
+	members := node.Members()
+	replies := make(chan reply, len(members))
 	var wg sync.WaitGroup
-	for _, m := range node.Members() {
+	for _, m := range members {
 		if m.State == transport.Failed || m.State == transport.Left || !match(m) {
 			continue
 		}
-		r := &reply{member: m.Name}
-		replies = append(replies, r)
-		wg.Go(func() { r.answer, r.err = askOne(ctx, node, m.Name, service, question) })
+		wg.Go(func() {
+			answer, err := askOne(ctx, node, m.Name, service, question)
+			replies <- reply{m.Name, answer, err}
+		})
 	}
-	wg.Wait()
+	go func() {
+		wg.Wait()
+		close(replies)
+	}()
 	return replies
 }
 
