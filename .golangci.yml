@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [long]
+  build-tags: [long, soak, system]
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
   enable:
