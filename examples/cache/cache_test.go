@@ -1,4 +1,4 @@
-//go:build unix
+//go:build (long || race) && unix
 
 package main
 
@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -210,4 +211,32 @@ func TestKilledOwner(t *testing.T) {
 		}
 	}
 	b.awaitRequests(t)
+}
+
+func TestRollingRestart(t *testing.T) {
+	t.Parallel()
+	o := startOrigin(t)
+	all := startCluster(t, o)
+	b := &balancer{inService: slices.Clone(all)}
+	stop := b.run(t)
+	for i, old := range all {
+		b.awaitRequests(t)
+		others := slices.Delete(slices.Clone(all), i, i+1)
+		b.use(others...)
+		old.Terminate()
+		b.awaitRequests(t)
+		all[i] = start(t, o, old.name, others...)
+		b.use(all...)
+		awaitOwners(t, all...)
+	}
+	stop()
+	t.Logf("%d requests", b.requests.Load())
+
+	// The whole cluster can stop at once, too.
+	for _, p := range all {
+		p.Signal(syscall.SIGTERM)
+	}
+	for _, p := range all {
+		p.WaitOK()
+	}
 }

@@ -54,7 +54,7 @@ var implicitImports = []string{
 
 // listExports returns the export data files of implicitImports and their dependencies, by import path.
 var listExports = sync.OnceValues(func() (map[string]string, error) {
-	cmd := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, implicitImports...)...)
+	cmd := exec.Command("go", append([]string{"list", "-buildvcs=false", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, implicitImports...)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	files := map[string]string{}

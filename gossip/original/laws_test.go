@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
@@ -25,6 +26,7 @@ func drafts[M any](changes ...string) func(*rand.Rand, M) []model.Draft {
 }
 
 func TestMapLaws(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*original.Map[any]]{
 		New:    func() *original.Map[any] { return new(original.Map[any]) },
@@ -35,6 +37,7 @@ func TestMapLaws(t *testing.T) {
 }
 
 func TestDocLaws(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*original.Doc]{
 		New:    func() *original.Doc { return new(original.Doc) },
@@ -45,6 +48,7 @@ func TestDocLaws(t *testing.T) {
 }
 
 func TestEventsLaws(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*original.Events]{
 		New:    func() *original.Events { return new(original.Events) },

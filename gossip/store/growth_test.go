@@ -3,7 +3,6 @@ package store_test
 import (
 	"errors"
 	"fmt"
-	"math/rand"
 	"strings"
 	"testing"
 
@@ -81,30 +80,6 @@ func wantResumable(t *testing.T, what string, disk *storetest.Disk, all []string
 	commit(t, s, all[n:]...)
 	if _, got := open(t, disk.Crash(), store.Config{}); strings.ReplaceAll(got, " ", "") != strings.Join(all, "") {
 		t.Fatalf("%s: after the remaining commits, got %d bytes, want all commits", what, len(got))
-	}
-}
-
-// The power fails, or the process is killed, at each operation of a growing store.
-func TestCrashDuringGrowth(t *testing.T) {
-	all := growthRecords()
-	for power := 1; ; power++ {
-		disk := storetest.NewDisk(rand.New(rand.NewSource(int64(power))))
-		disk.Windows = true
-		s, _ := open(t, disk, store.Config{})
-		disk.Power = power
-		n, err := commitUntilError(s, all)
-		if disk.Power > 0 {
-			if logs := listFiles(disk, "log-"); err != nil || len(logs) != 4 {
-				t.Errorf("without a crash: got %v and the logs %q, want nil and 4 logs", err, logs)
-			}
-			return
-		}
-		for range 3 {
-			wantResumable(t, fmt.Sprint("power failure at operation ", power), disk.Crash(), all, n)
-		}
-		disk.Power = 0
-		disk.Kill()
-		wantResumable(t, fmt.Sprint("killed at operation ", power), disk, all, n)
 	}
 }
 

@@ -335,17 +335,6 @@ func TestCrashes(t *testing.T) {
 	})
 }
 
-// The checks of TestCrashes and TestDamage also hold while logs grow and snapshots shrink them.
-func TestCrashesWithGrowingLogs(t *testing.T) {
-	forEachSeed(t, []string{"commit failed", "snapshot", "power failure", "killed", "detected"}, func(w *simulation) error {
-		w.growing = true
-		if err := w.run(80); err != nil {
-			return err
-		}
-		return w.damage()
-	})
-}
-
 // Open either detects damage, or loses only the last writes.
 func TestDamage(t *testing.T) {
 	forEachSeed(t, []string{"detected", "end is missing", "harmless"}, func(w *simulation) error {

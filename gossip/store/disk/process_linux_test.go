@@ -21,10 +21,14 @@ import (
 
 func init() { children["full"] = fillDisk }
 
+// exitNoMount is the exit status of a child that may not mount a file system.
+const exitNoMount = 77
+
 // fillDisk mounts a small file system, fills it, and makes room again.
 func fillDisk(dir string) error {
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=2m"); err != nil {
-		return fmt.Errorf("mount: %w", err)
+		fmt.Fprintln(os.Stderr, "mount:", err)
+		os.Exit(exitNoMount)
 	}
 	ballast := filepath.Join(dir, "ballast")
 	if err := os.WriteFile(ballast, make([]byte, 1<<20), 0o600); err != nil {
@@ -91,11 +95,12 @@ func TestFullDisk(t *testing.T) {
 		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 	}
-	err := cmd.Run()
-	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.ENOSPC) {
+	if err := cmd.Start(); err != nil {
 		t.Skip("user namespaces are unavailable: ", err) // package store also tests a simulated full disk
 	}
-	if err != nil {
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() == exitNoMount {
+		t.Skip("this system does not allow mounts in user namespaces")
+	} else if err != nil {
 		t.Error(err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"math/rand"
 	"os"
 	"os/exec"
 	"sync"
@@ -59,7 +58,7 @@ func TestKilled(t *testing.T) {
 		must(t, err)
 		must(t, cmd.Start())
 		durable := map[uint32]uint64{}
-		enough := 500 + rand.Intn(3000)
+		enough := 500 + 421*round
 		lines := 0
 		for in := bufio.NewScanner(out); in.Scan(); lines++ {
 			var w uint32

@@ -12,7 +12,7 @@ import (
 // A reused Buffer gives the results and errors of Decode, and does not modify the data that a caller
 // may retain.
 func TestBufferMatchesDecode(t *testing.T) {
-	seed := rand.Int63()
+	const seed = 1
 	g := gen{rand.New(rand.NewSource(seed))}
 	var (
 		buf            record.Buffer

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"reflect"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // clusters in virtual time create a lot of garbage
 	routeLookups()
 	testenv.RaiseParallel()
 	goleak.VerifyTestMain(m,

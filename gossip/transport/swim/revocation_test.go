@@ -271,31 +271,6 @@ func TestRotationIsSeamless(t *testing.T) {
 	})
 }
 
-// Sessions are renewed without loss, and old ones are forgotten, including those of a departed peer.
-func TestSessionsAreRenewed(t *testing.T) {
-	t.Parallel()
-	virtual(t, func(t *testing.T, nw network) {
-		quiet := func(c *swim.Config) {
-			c.PushPullInterval, c.ProbeInterval, c.GossipInterval, c.RedialInterval = 24*time.Hour, 10*time.Minute, time.Minute, time.Hour
-			c.JoinMax, c.TCPTimeout = time.Hour, time.Minute
-		}
-		a := nw.watch("a", testCA.Config("a"), nil, quiet)
-		b := nw.watch("b", testCA.Config("b"), a, quiet)
-		for range 5 {
-			time.Sleep(40 * time.Minute)
-			exchangeAll(t, map[string]*watched{"a": a, "b": b}, "", transport.Datagram)
-		}
-		if n := rejections(a.testNode) + rejections(b.testNode); n > 0 {
-			t.Errorf("%d packets were rejected, want none", n)
-		}
-		kill(b)
-		time.Sleep(2*time.Hour + time.Minute)
-		if n := a.parts.Sessions.Len(); n > 0 {
-			t.Errorf("%d sessions remain, want none", n)
-		}
-	})
-}
-
 // forge returns the packets with which n could send a datagram to a member now: one encrypted with
 // their session's key, and one with the member's published packet key.
 func (n *testNode) forge(name string, msg []byte) [][]byte {

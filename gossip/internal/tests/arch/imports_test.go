@@ -10,6 +10,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -331,14 +332,16 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
+// Only packages and tracked files count, because a user may keep other files in the directory.
 func TestTopLevel(t *testing.T) {
+	packages, _, _ := repository(t)
+	paths := slices.Sorted(maps.Keys(packages))
 	cmd := exec.CommandContext(t.Context(), "git", "ls-files")
 	cmd.Dir = root
-	out, err := cmd.Output()
-	if err != nil {
-		t.Skip("not a git checkout: ", err) // only tracked files count
+	if out, err := cmd.Output(); err == nil { // a source archive has no tracked files
+		paths = append(paths, strings.Fields(string(out))...)
 	}
-	for _, bad := range checkTop(strings.Fields(string(out))) {
+	for _, bad := range checkTop(paths) {
 		t.Error(bad)
 	}
 }

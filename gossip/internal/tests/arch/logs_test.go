@@ -125,7 +125,7 @@ func checkLogs(fset *token.FileSet, f *ast.File, info *types.Info, schema map[st
 // Every log field of the library and the daemon has the name and the type that the manual lists.
 func TestLogSchema(t *testing.T) {
 	t.Parallel()
-	cmd := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./examples/kv", "./gossip/blob", "./gossip/group",
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./examples/kv", "./gossip/blob", "./gossip/group",
 		"./gossip/original", "./gossip/sealed", "./gossip/signing", "./gossip/transport/memnet")
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()

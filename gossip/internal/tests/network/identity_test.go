@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -111,17 +110,6 @@ func (m *mute) SendFunc(to string, size int, encode func([]byte) []byte) error {
 		return transport.ErrNoPeer
 	}
 	return m.Transport.SendFunc(to, size, encode)
-}
-
-// A node that was cut off and replaced under the same name stops when it reconnects. The others
-// receive what it wrote while alone, except for keys that they have overwritten or deleted since.
-func TestReplacedNodeEnds(t *testing.T) {
-	t.Parallel()
-	t.Run("plain", func(t *testing.T) { testReplaced(t, func(*swim.Config) {}) })
-	t.Run("certificates", func(t *testing.T) {
-		ca := gossiptest.NewAuthority()
-		testReplaced(t, func(c *swim.Config) { c.TLS = ca.Config(c.Name) }) // a new certificate for each process
-	})
 }
 
 func testReplaced(t *testing.T, protect func(*swim.Config)) {

@@ -18,6 +18,7 @@ import (
 // Every kind of write that exceeds Config.MaxUpdate fails with an error that names the limit. It
 // has no effect, and allocates little more than its own size.
 func TestWritesPastMaxUpdate(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	testutil.Subprocess(t, testWritesPastMaxUpdate)
 }
@@ -104,6 +105,7 @@ func checkLinear(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 }
 
 func TestAllocationIsLinearInData(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	testutil.Subprocess(t, testAllocationIsLinearInData)
 }
@@ -165,6 +167,7 @@ func testAllocationIsLinearInData(t *testing.T) {
 // The cost of a write per watch does not depend on the number of watches. The watches are blocked
 // until all writes are done, so that their buffering does not depend on scheduling.
 func TestAllocationIsLinearInWatches(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	testutil.Subprocess(t, testAllocationIsLinearInWatches)
 }

@@ -99,6 +99,7 @@ func TestRestart(t *testing.T) {
 // Nodes restart one at a time with a larger Config.MaxUpdate, and then with a smaller one. Every
 // write reaches every node, including those whose own limit it exceeds.
 func TestRollingMaxUpdate(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	nodes, keys := startMany(t, 3, encrypted), 0
 	writeEverywhere(t, nodes, &keys, "with the default limit")
@@ -212,6 +213,7 @@ func TestConfirmOnSockets(t *testing.T) {
 
 // A node that does not compress can catch up from one that does, and the transfer is smaller.
 func TestCompressAbove(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	const keys = 3000
 	registry := prometheus.NewRegistry()

@@ -187,6 +187,7 @@ func startWriting(t *testing.T, p *fixture.Node, prefix string) (end func() int)
 // A node gets a new key, or its first one, while all nodes write. No write is rejected or lost, and
 // a node that joins later accepts the updates that the old key signed.
 func TestSigningKeyChanges(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	bob, old, next := fixture.PrivateKey("bob"), fixture.PrivateKey("old"), fixture.PrivateKey("next")
 	t.Run("directory", func(t *testing.T) {
@@ -263,6 +264,7 @@ func testNewKey(t *testing.T, bobs, old, next fixture.Option, announce func()) {
 // signatures are not valid in another cluster. There, the node signs the updates under its own name
 // again, and the rest need SignedFrom.
 func TestSignedBackup(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	amy := startSigned(t, "amy", fixture.Dir(t.TempDir()))
 	bob := startSigned(t, "bob", fixture.Join(amy))

@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -43,6 +44,7 @@ func TestCatchUp(t *testing.T) {
 
 // A long catch-up logs its progress and its end. A short one logs nothing.
 func TestCatchUpIsLogged(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, delay := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 		bubble.Test(t, func(t *testing.T) {
 			log := new(fixture.Log)
@@ -219,6 +221,7 @@ func TestSyncedHasEverything(t *testing.T) {
 // Synced returns promptly if there is nothing to fetch, and waits a bounded time for a silent
 // member.
 func TestSyncedDuration(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, tt := range []struct {
 		name  string
 		start func(t *testing.T, net *memnet.Network) *fixture.Node

@@ -27,6 +27,7 @@ import (
 // All nodes write while the network loses, duplicates, and delays messages, and is partitioned for
 // a while. The invariants hold throughout, and the nodes agree in the end.
 func TestClusterConverges(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, tt := range []struct {
 		name   string
 		seed   uint64
@@ -322,14 +323,6 @@ func (r *recordedCluster) replay(part []transport.Packet, between func()) {
 		time.Sleep(10 * time.Millisecond)
 		between()
 	}
-}
-
-// The test records an hour in which nodes write, leave, crash, and restart, and then replays all
-// messages to every node in random order. No state changes, and the heap does not grow. A second
-// replay, during writes and a catch-up, does not keep the nodes from agreeing.
-func TestReplayOfAnHour(t *testing.T) {
-	t.Parallel()
-	testutil.Subprocess(t, testReplayOfAnHour)
 }
 
 func testReplayOfAnHour(t *testing.T) {

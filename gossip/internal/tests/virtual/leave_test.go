@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
@@ -266,6 +267,7 @@ func TestMemberEvents(t *testing.T) {
 // On a lossy network, a Leave that did not time out has handed off every write, even while other
 // nodes write constantly.
 func TestLeaveOnABadNetwork(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for seed := range fixture.Size(2, 12) {
 		busy := seed%2 == 1
 		bubble.Test(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -24,6 +25,7 @@ import (
 // In a cluster that is too large for a full mesh, a write still reaches all nodes within a few
 // hops, without a round.
 func TestLiveInALargeCluster(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		const nodes = 24
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 2 * time.Millisecond}})
@@ -210,6 +212,7 @@ func TestUpdateTooLargeForTransport(t *testing.T) {
 // between the other nodes is back to normal. The bytes that they send to the faulty peer do not
 // grow with their writes, and all nodes converge when it returns.
 func TestPeerFaults(t *testing.T) {
+	testutil.SkipIfShort(t)
 	tests := []struct {
 		name   string
 		writes bool // whether the victim keeps writing

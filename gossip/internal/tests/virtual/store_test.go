@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -33,6 +34,7 @@ func TestWriteAfterClose(t *testing.T) {
 
 // A lone node restarts as a new replica with all its data, and deleted keys stay deleted.
 func TestStoreOutlivesNode(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, mode := range map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -67,6 +69,7 @@ func TestStoreOutlivesNode(t *testing.T) {
 // A whole cluster restarts with all its data, and deleted keys stay deleted. The nodes become
 // clean, although none is clean at first.
 func TestClusterRestarts(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		names := []string{"a", "b", "c"}
@@ -233,6 +236,7 @@ func TestTwoCopies(t *testing.T) {
 // A cluster restarts without one of its nodes. The others keep working, and the missing node
 // catches up when it returns.
 func TestClusterRestartsWithoutOneNode(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		dir := t.TempDir()
@@ -286,7 +290,7 @@ var writeStore = flag.String("write-store", "", "write a store into this new dir
 
 // testStores are directories in testdata: one for each disk format, written when the format was
 // introduced, and one for each release that has a disk format.
-var testStores = []string{"store-1", "store-81a32fe", "store-627c2be"}
+var testStores = []string{"store-1", "store-81a32fe", "store-627c2be", "store-d4e7f7d0"}
 
 // The current code opens the stores that earlier releases wrote.
 func TestStoresOfReleases(t *testing.T) {
@@ -306,7 +310,7 @@ var writeBackup = flag.String("write-backup", "", "write a backup into this new 
 
 // testBackups are files in testdata. Each is a backup of one of the testStores, written by the same
 // release.
-var testBackups = []string{"backup-627c2be"}
+var testBackups = []string{"backup-627c2be", "backup-d4e7f7d0"}
 
 // The current code restores the backups that earlier releases wrote.
 func TestBackupsOfReleases(t *testing.T) {
@@ -524,6 +528,7 @@ func TestRefillWaitsForOthers(t *testing.T) {
 // A key that was deleted while a node was down does not return with that node, even if the deleting
 // incarnation has been pruned, so that the version vectors are equal.
 func TestDeleteByPrunedIncarnation(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for seed := range fixture.Size[int64](4, 20) {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})

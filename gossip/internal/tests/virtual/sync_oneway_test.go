@@ -11,6 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -52,6 +53,7 @@ func TestSyncOneWay(t *testing.T) {
 // A cluster follows another one with long pauses. It applies the upstream's deletes and keeps its
 // own writes. A key that it deleted does not return, although the upstream still has it.
 func TestSyncOneWayAfterLongPause(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, followers := range []int{1, 2, 3} {
 		bubble.Test(t, func(t *testing.T) {
 			here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})

@@ -19,6 +19,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -237,6 +238,7 @@ func TestSyncWithoutHeartbeats(t *testing.T) {
 // If a stream is cut during a transfer, both ends get an error. The next stream resumes the
 // transfer.
 func TestSyncCut(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
@@ -380,6 +382,7 @@ func checkShortQueue(t *testing.T, n *fixture.Node, peer string) {
 // A slow stream blocks nothing else, and its queue stays short. Updates that are overwritten before
 // their turn are not sent, and the slow node still converges.
 func TestSlowStream(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
@@ -399,6 +402,7 @@ func TestSlowStream(t *testing.T) {
 
 // The same holds for a slow follower, which does not block collection either.
 func TestSlowFollower(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := startSeparate(t, "a", "b", "c")
 		a, b, c := all[0], all[1], all[2]

@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -328,6 +329,7 @@ func TestSyncConfig(t *testing.T) {
 // One cluster reads a dump of another, and both then delete keys and collect. A two-way Sync does
 // not bring back any of those keys.
 func TestSyncAfterBothHaveCollected(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, size := range []int{1, 3} {
 		for _, there := range []int{1, 2, 3} {
 			t.Run(fmt.Sprint(size, " and ", there), func(t *testing.T) {

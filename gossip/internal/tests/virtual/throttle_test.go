@@ -18,6 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -187,6 +188,7 @@ func TestWritersAreServedInOrder(t *testing.T) {
 
 // Writes are no longer throttled once the last peer has left.
 func TestLoneSurvivorIsNotThrottled(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		_, a, b := startPair(t)
 		exhaust(t, a)
@@ -205,6 +207,7 @@ func TestLoneSurvivorIsNotThrottled(t *testing.T) {
 // Overwriting or deleting an update that has not been sent yet is never throttled, because peers
 // receive only the last version.
 func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		net, a, b := startPair(t, func(c *gossip.Config) { c.RoundsOnly = true })
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
@@ -314,6 +317,7 @@ func TestThrottleMetrics(t *testing.T) {
 
 // A lone node is never throttled, whatever its budget is.
 func TestAloneIsNotThrottled(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", smallBudget)
 		start := time.Now()
@@ -334,6 +338,7 @@ func TestAloneIsNotThrottled(t *testing.T) {
 // With the default settings, an idle cluster accepts a burst of thousands of writes at once, and a
 // larger one within a second.
 func TestIdleClusterIsNotThrottled(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		peers := []*fixture.Node{fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")}
@@ -417,6 +422,7 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 
 // Overwrites of a small set of keys never wait for links.
 func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
@@ -443,6 +449,7 @@ func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
 // Four nodes write as fast as they may on a network that carries far less. No node falls far
 // behind, and all get the same rate.
 func TestOverloadIsBoundedAndFair(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, flow := range []gossip.FlowControl{gossip.FlowQuota, gossip.FlowAIMD} {
 		t.Run(flow.String(), func(t *testing.T) {
 			t.Parallel()

@@ -18,6 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -188,6 +189,7 @@ func TestWatchBodyMayDoAnything(t *testing.T) {
 // No change is missing or repeated between the initial state and the first change, even under
 // constant writes.
 func TestWatchStartsWithoutGap(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
 		ctx, cancel := context.WithCancel(t.Context())

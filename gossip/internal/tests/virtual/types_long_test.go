@@ -1,3 +1,7 @@
+//go:build long
+
+// These tests run quickly, but each of their map types takes about a second to compile.
+
 package virtual
 
 import (
