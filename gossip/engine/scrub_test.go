@@ -241,7 +241,7 @@ func (h *scriptedHost) Watch(_ context.Context, w model.Watcher) func(func() boo
 	}
 }
 
-// When a scrub puts back an event that a log has lost, a watch does not yield the event again.
+// When a scrub restores an event that a log has lost, a watch does not yield the event again.
 func TestScrubDoesNotRepeatLogEvent(t *testing.T) {
 	t.Parallel()
 	e := newWorld(t, 1, 1, engine.Config{}).nodes[0].e

@@ -193,7 +193,7 @@ func TestTrimKeepsTombstoneOfUncomparedValue(t *testing.T) {
 	}
 }
 
-// A peer that loses a damaged update during a trim seems to say that the update is dead. The relay must
+// A peer that loses a damaged update during a trim appears to report the update as dead. The relay must
 // keep it, because it may have the last copy.
 func TestTrimKeepsValueThatPeerLoses(t *testing.T) {
 	t.Parallel()
@@ -212,7 +212,7 @@ func TestTrimKeepsValueThatPeerLoses(t *testing.T) {
 }
 
 // An overwritten value is live again if its successor loses a fork. A relay that learns of that during a
-// trim must keep the value, although the peer still takes it for dead.
+// trim must keep the value, although the peer still considers it dead.
 func TestTrimKeepsValueWhoseSuccessorIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	w := newManualWorld(t, 2)

@@ -313,7 +313,7 @@ func forEachSeed(t *testing.T, want []string, f func(w *simulation) error) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		w := newSimulation(seed)
 		if err := f(w); err != nil {
-			t.Fatalf("replay: go test ./gossip/store -run '%s$' -first-seed %d -seeds 1\n%v", t.Name(), seed, err)
+			t.Fatalf("replay: go test -tags long ./gossip/store -run '%s$' -first-seed %d -seeds 1\n%v", t.Name(), seed, err)
 		}
 		for what, n := range w.seen {
 			seen[what] += n

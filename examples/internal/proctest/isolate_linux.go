@@ -91,7 +91,7 @@ func (h Host) Enter(args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"--target", fmt.Sprint(h.holder), "--net", "--uts"}, args...)...)
 }
 
-// IP runs commands of ip in the namespace of the test, which must use IsolatedMain.
+// IP runs ip commands in the namespace of the test, which must use IsolatedMain.
 func IP(t testing.TB, commands ...string) {
 	t.Helper()
 	if PreparedDir() == "" {

@@ -1,6 +1,6 @@
 // Package proctest builds programs and runs them as child processes of a test.
 //
-// It imports only the standard library, so that a test can judge a program from the outside.
+// It imports only the standard library, so that a test can check a program from the outside.
 package proctest
 
 import (

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Run runs a command to its end. An error includes the command's output.
+// Run runs a command to completion. An error includes the command's output.
 func Run(cmd *exec.Cmd) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", cmd, err, out)

@@ -48,7 +48,7 @@ func check(cond any) error {
 	return nil
 }
 
-// SkipIfShort skips a test that is too slow for -short, with which CI runs the race detector.
+// SkipIfShort skips a slow test if -short is set. CI sets it when it runs the race detector.
 func SkipIfShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -9,12 +9,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// A Replica identifies a replica by its address, and gives links their view of it.
+// A Replica gives links access to the state of a replica. Replicas are compared by pointer.
 //
 // It is not a type parameter, because every package that uses an engine would then compile this one again.
 type Replica struct{ State }
 
-// State is what links need to know about a replica.
+// State is the information about a replica that links need.
 type State interface {
 	// Known returns the version up to which this node has the replica's updates.
 	Known() clock.Version

@@ -41,8 +41,8 @@ func (ls *Links) RecordWrite(u *model.Update) {
 	}
 }
 
-// UpdateRoom recomputes Room and Spread. own is the replica under which this node writes, or the
-// zero *Replica if there is none, and retained is the number of its retained updates.
+// UpdateRoom recomputes Room and Spread. own is the replica under which this node writes, or nil
+// if there is none, and retained is the number of its retained updates.
 func (ls *Links) UpdateRoom(now time.Time, own *Replica, retained int) {
 	m := &ls.room
 	if own == *new(*Replica) {

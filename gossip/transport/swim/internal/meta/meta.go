@@ -47,7 +47,7 @@ func StartTime(incarnation []byte) time.Time {
 
 // Encode returns the part of a node's metadata that never changes. [Complete] adds the rest.
 //
-// Release 0.4 ignores the serial number, and takes any node with its own format for its own release. That
+// Release 0.4 ignores the serial number, and assumes that any node with the same format runs 0.4. That
 // format and later ones are therefore published one higher. No release sends a format above its own.
 func Encode(incarnation []byte, format uint8) []byte {
 	if format >= release.SharedFormat && format < math.MaxUint8 {
