@@ -45,7 +45,7 @@ func (ls *Links) RecordWrite(u *model.Update) {
 // if there is none, and retained is the number of its retained updates.
 func (ls *Links) UpdateRoom(now time.Time, own *Replica, retained int) {
 	m := &ls.room
-	if own == *new(*Replica) {
+	if own == nil {
 		m.left, m.spread = math.MaxInt, math.MaxUint64
 		return
 	}
