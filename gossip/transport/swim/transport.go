@@ -90,11 +90,15 @@ type listRef = atomic.Pointer[memberlist.Memberlist]
 // Config.JoinTimeout. It is not an error if no seed answers: the transport starts alone and keeps
 // trying in the background. The context is not used after Start returns.
 //
-// Start returns an error if cfg is invalid or the sockets cannot be opened, and [ErrNameTaken] if
-// another live process has the name. The caller must close the transport.
+// Start returns an error if cfg is invalid, the sockets cannot be opened, or the program was built with an
+// unsupported version of memberlist. It returns [ErrNameTaken] if another live process has the name.
+// The caller must close the transport.
 func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
+	}
+	if err := mlwire.CheckLayout(); err != nil {
+		return nil, fmt.Errorf("swim: %w", err)
 	}
 	cfg = cfg.withDefaults()
 	cfg.Join = slices.Clone(cfg.Join)

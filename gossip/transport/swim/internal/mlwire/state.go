@@ -1,52 +1,69 @@
 package mlwire
 
 import (
+	"fmt"
 	"net"
 	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/memberlist"
 )
 
 // memberlist keeps one entry for each name, and has no API to assign an entry to another process. The
-// functions in this file access its unexported fields instead. If a version of memberlist lacks those
-// fields, the functions do nothing, and a process replaces its predecessor only after the predecessor
-// is known to have left or failed.
+// functions in this file access its unexported fields instead. They require that CheckLayout has passed.
 
-// field returns a pointer to the named field of a struct, or nil if it has no such field of type T.
-func field[T any](v reflect.Value, name string) *T {
-	if v.Kind() != reflect.Struct {
-		return nil
+// CheckLayout returns an error if the program's version of memberlist lacks a field that this package uses.
+func CheckLayout() error { return checkLayout(reflect.TypeFor[memberlist.Memberlist]()) }
+
+func checkLayout(list reflect.Type) error {
+	const unsupported = "unsupported version of memberlist (check the replace directives in go.mod): %s has no field %s of type %v"
+	nodes, _ := list.FieldByName("nodeMap")
+	if t := nodes.Type; t == nil || t.Kind() != reflect.Map || t.Key() != reflect.TypeFor[string]() ||
+		t.Elem().Kind() != reflect.Pointer || t.Elem().Elem().Kind() != reflect.Struct {
+		return fmt.Errorf(unsupported, list.Name(), "nodeMap", "map[string]*nodeState")
 	}
-	f := v.FieldByName(name)
-	if !f.IsValid() || !f.CanAddr() || f.Type() != reflect.TypeFor[T]() {
-		return nil
+	node := nodes.Type.Elem().Elem()
+	for _, want := range []struct {
+		in    reflect.Type
+		name  string
+		types []reflect.Type
+	}{
+		// Grafana's fork, and versions before v0.6.0, apply atomic operations to a uint32.
+		{list, "incarnation", []reflect.Type{reflect.TypeFor[atomic.Uint32](), reflect.TypeFor[uint32]()}},
+		{node, "Addr", []reflect.Type{reflect.TypeFor[net.IP]()}},
+		{node, "Port", []reflect.Type{reflect.TypeFor[uint16]()}},
+		{node, "Incarnation", []reflect.Type{reflect.TypeFor[uint32]()}},
+		{node, "State", []reflect.Type{reflect.TypeFor[memberlist.NodeStateType]()}},
+	} {
+		if f, _ := want.in.FieldByName(want.name); !slices.Contains(want.types, f.Type) {
+			return fmt.Errorf(unsupported, want.in.Name(), want.name, want.types[0])
+		}
 	}
-	return (*T)(f.Addr().UnsafePointer())
+	return nil
 }
 
-// entry returns memberlist's entry for a name, or the zero Value. The caller holds memberlist's lock.
-func entry(m *memberlist.Memberlist, name string) reflect.Value {
-	nodes := reflect.ValueOf(m).Elem().FieldByName("nodeMap")
-	if nodes.Kind() != reflect.Map || nodes.Type().Key() != reflect.TypeFor[string]() {
-		return reflect.Value{}
-	}
-	return reflect.Indirect(nodes.MapIndex(reflect.ValueOf(name)))
+// field returns a pointer to the named field of a struct. The field must have the layout of T.
+func field[T any](v reflect.Value, name string) *T {
+	return (*T)(v.FieldByName(name).Addr().UnsafePointer())
+}
+
+// entry returns memberlist's entry for a name, and whether there is one. The caller holds memberlist's lock.
+func entry(m *memberlist.Memberlist, name string) (reflect.Value, bool) {
+	e := reflect.Indirect(reflect.ValueOf(m).Elem().FieldByName("nodeMap").MapIndex(reflect.ValueOf(name)))
+	return e, e.IsValid()
 }
 
 // OwnRevision returns the counter from which memberlist takes the revisions of its own node.
 func OwnRevision(m *memberlist.Memberlist) *atomic.Uint32 {
-	if counter := field[atomic.Uint32](reflect.ValueOf(m).Elem(), "incarnation"); counter != nil {
-		return counter
-	}
-	return new(atomic.Uint32)
+	return field[atomic.Uint32](reflect.ValueOf(m).Elem(), "incarnation")
 }
 
 // Revision returns the revision of memberlist's entry for a name, or 0 if it is unknown. It must be
 // called from a delegate, while memberlist's lock is held.
 func Revision(m *memberlist.Memberlist, name string) uint32 {
-	if revision := field[uint32](entry(m, name), "Incarnation"); revision != nil {
-		return *revision
+	if e, ok := entry(m, name); ok {
+		return *field[uint32](e, "Incarnation")
 	}
 	return 0
 }
@@ -55,21 +72,17 @@ func Revision(m *memberlist.Memberlist, name string) uint32 {
 // its entry for that name. It must be called from NotifyAlive, while memberlist's lock is held, so
 // that the announcement is applied before anything else can see the entry.
 func Vacate(m *memberlist.Memberlist, n *memberlist.Node) {
-	e := entry(m, n.Name)
-	ip, port, revision := field[net.IP](e, "Addr"), field[uint16](e, "Port"), field[uint32](e, "Incarnation")
-	if ip != nil && port != nil && revision != nil {
-		*ip, *port, *revision = n.Addr, n.Port, 0
+	if e, ok := entry(m, n.Name); ok {
+		*field[net.IP](e, "Addr"), *field[uint16](e, "Port"), *field[uint32](e, "Incarnation") = n.Addr, n.Port, 0
 	}
 }
 
 // Restore makes memberlist's entry for a name alive again, with the given revision, and reports whether
 // it could. It must be called from NotifyLeave, while memberlist's lock is held.
 func Restore(m *memberlist.Memberlist, name string, revision uint32) bool {
-	e := entry(m, name)
-	state, current := field[memberlist.NodeStateType](e, "State"), field[uint32](e, "Incarnation")
-	if state == nil || current == nil {
-		return false
+	e, ok := entry(m, name)
+	if ok {
+		*field[memberlist.NodeStateType](e, "State"), *field[uint32](e, "Incarnation") = memberlist.StateAlive, revision
 	}
-	*state, *current = memberlist.StateAlive, revision
-	return true
+	return ok
 }
