@@ -149,7 +149,6 @@ func (c *conflicts) mustYield(cl claim) bool {
 	case running || !c.mayTakeOver(cl):
 		return c.isUsurped(cl)
 	}
-	c.standings.recordSilent(meta.Incarnation(cl.news.Meta))
 	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr.String())
 	c.supersede(cl)
 	if cl.news.IsLive() {

@@ -289,3 +289,33 @@ func TestReplacementAlone(t *testing.T) {
 		await(t, replacement, "y", transport.Alive)
 	})
 }
+
+// A replaced process that returns yields to the process in service, however often that has restarted.
+func TestReplacedProcessYieldsAfterRestarts(t *testing.T) {
+	t.Parallel()
+	for restarts := range 3 {
+		virtual(t, func(t *testing.T, nw network) {
+			a := start(t, nw.defaults("a"))
+			cfg := nw.defaults("x", a.Addr())
+			cfg.ProbeInterval = time.Hour // it does not notice that it is cut off
+			stale := start(t, cfg)
+			stale.block(func(string) bool { return true })
+			a.block(func(addr string) bool { return addr == stale.Addr() })
+			serving := start(t, nw.defaults("x", a.Addr()))
+			for range restarts {
+				testutil.Eventually(t, "a lists the successor", func() bool { return listsAt(a, "x", serving.Addr()) })
+				_ = serving.Close(t.Context())
+				serving = start(t, nw.defaults("x", a.Addr()))
+			}
+			testutil.Eventually(t, "a lists the successor", func() bool { return listsAt(a, "x", serving.Addr()) })
+			stale.block(nil)
+			a.block(nil)
+			_ = stale.parts.PushPull(a.Addr())
+			testutil.Eventually(t, "one process stops", func() bool { return stale.Err() != nil || serving.Err() != nil })
+			if !errors.Is(stale.Err(), swim.ErrNameTaken) || serving.Err() != nil {
+				t.Errorf("after %d restarts, the replaced process has the error %v and the latest has %v; want ErrNameTaken and nil",
+					restarts, stale.Err(), serving.Err())
+			}
+		})
+	}
+}

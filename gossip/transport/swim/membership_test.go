@@ -365,3 +365,52 @@ func TestConcurrentAnnouncements(t *testing.T) {
 		testutil.Eventually(t, "b has the last zone", func() bool { return await(t, b, "a", transport.Alive).Zone == "south" })
 	})
 }
+
+// A node that is cut off declares a member failed, and returns while it is still gossiping that. The
+// other members keep listing each other as alive.
+func TestReturningNodeFailsNobody(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		cfg := nw.defaults("lone")
+		cfg.RedialInterval, cfg.PushPullInterval = time.Hour, time.Hour // so that its gossip arrives first
+		lone := start(t, cfg)
+		var healthy []*testNode
+		for _, name := range []string{"a", "b", "c", "d"} {
+			cfg := nw.defaults(name, lone.Addr())
+			cfg.ProbeInterval = time.Hour // any change in its list is due to the lone node
+			healthy = append(healthy, start(t, cfg))
+		}
+		var changes []<-chan struct{}
+		for _, n := range healthy {
+			testutil.Eventually(t, "all nodes are listed", func() bool { return len(liveNames(n)) == 5 })
+			n.block(func(addr string) bool { return addr == lone.Addr() })
+		}
+		lone.block(func(string) bool { return true })
+		testutil.Eventually(t, "the lone node declares a failure", func() bool { return len(liveNames(lone)) < 5 })
+		lone.block(nil)
+		for _, n := range healthy {
+			n.block(nil)
+			_, changed := n.Members()
+			changes = append(changes, changed)
+		}
+		var watchers sync.WaitGroup
+		for i, n := range healthy {
+			watchers.Go(func() {
+				for changed, end := changes[i], time.After(time.Minute); ; {
+					select {
+					case <-changed:
+					case <-end:
+						return
+					}
+					if _, changed = n.Members(); len(liveNames(n)) < 5 {
+						t.Errorf("healthy node %d lists only %q as live, want all five", i, liveNames(n))
+					}
+				}
+			})
+		}
+		watchers.Wait()
+		if got := liveNames(lone); len(got) < 5 {
+			t.Errorf("a minute after its return, the lone node lists only %q as live", got)
+		}
+	})
+}

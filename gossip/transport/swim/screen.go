@@ -27,10 +27,19 @@ type screen struct {
 	observeOther func(mlwire.News)     // called if another process has this node's name
 	markListed   func()                // called if a peer lists this process as alive
 	introduce    func(meta.Contact)    // exchanges member lists with a process
+
+	checkFailure func(name string, revision uint32) // see failureChecker.check
 }
 
 // gossip reports whether memberlist may see news that arrived in a packet.
-func (s *screen) gossip(n mlwire.News) bool { return s.judge(n).Pass }
+func (s *screen) gossip(n mlwire.News) bool {
+	pass := s.judge(n).Pass
+	if pass && n.State == memberlist.StateDead && n.Name != s.name {
+		s.checkFailure(n.Name, n.Revision) // in a member list, memberlist itself takes a failure for a suspicion
+		return false
+	}
+	return pass
+}
 
 func (s *screen) judge(n mlwire.News) roster.Verdict {
 	switch {

@@ -212,6 +212,14 @@ func (s *sockets) admit(msg []byte, from netip.AddrPort) {
 	}
 }
 
+// inject passes a message that this node has made up to memberlist, without screening it.
+func (s *sockets) inject(msg []byte) {
+	select {
+	case s.packets <- &memberlist.Packet{Buf: msg, From: net.UDPAddrFromAddrPort(s.addr), Timestamp: time.Now()}:
+	case <-s.ctx.Done():
+	}
+}
+
 func (s *sockets) accept(serve, serveCall func(net.Conn)) {
 	for {
 		raw, err := s.tcp.Accept()

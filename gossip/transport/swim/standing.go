@@ -13,7 +13,7 @@ type standing struct {
 	incarnation []byte
 	settled     bool // it has started, and has had a peer or serves alone, so clients may depend on it
 	returned    bool // it was suspended or cut off around or after the time the other one started
-	successor   bool // it took the name because the other one did not answer during Start
+	successor   bool // during Start, it superseded the other one or a later one
 	defers      bool // it yields to a successor; earlier releases do not
 }
 
@@ -45,15 +45,15 @@ const (
 type standingTracker struct {
 	counts func() (live, failed int) // of peers
 
-	mu          sync.Mutex
-	seen        time.Time // when the process was last known to run
-	away        time.Time // when it was last suspended or cut off; zero means never
-	suspended   bool      // it was suspended since the last call of tick
-	minority    int       // size of its side of a partition while that side is not a majority, or else 0
-	serving     bool      // it has had a live peer, or is ready without one
-	started     bool      // Start has accepted the name
-	yielded     bool      // it has given up the name
-	predecessor []byte    // incarnation that had the name and did not answer during Start, if any
+	mu        sync.Mutex
+	seen      time.Time    // when the process was last known to run
+	away      time.Time    // when it was last suspended or cut off; zero means never
+	suspended bool         // it was suspended since the last call of tick
+	minority  int          // size of its side of a partition while that side is not a majority, or else 0
+	serving   bool         // it has had a live peer, or is ready without one
+	started   bool         // Start has accepted the name
+	yielded   bool         // it has given up the name
+	process   meta.Process // this process at the end of Start
 }
 
 // update records that the process is running at the given time. The caller holds t.mu.
@@ -89,11 +89,11 @@ func (t *standingTracker) tick(now time.Time) (suspended bool) {
 
 // start records that Start is about to return successfully. Until then the process is not settled,
 // so a duplicate is refused even if the earlier process was away a moment ago.
-func (t *standingTracker) start(now time.Time) {
+func (t *standingTracker) start(now time.Time, p meta.Process) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.update(now)
-	t.started = true
+	t.started, t.process = true, p
 }
 
 // isStarting reports whether Start has not yet accepted the name.
@@ -108,17 +108,6 @@ func (t *standingTracker) markReady() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.serving = true
-}
-
-// recordSilent records that another process with this name did not answer. This process becomes the
-// other's successor only if that happens during Start. Otherwise it did not start in the other's
-// place.
-func (t *standingTracker) recordSilent(incarnation []byte) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.started {
-		t.predecessor = incarnation
-	}
 }
 
 // standing returns the standing of this process toward another one, given both incarnations.
@@ -138,7 +127,7 @@ func (t *standingTracker) standingLocked(now time.Time, own, other []byte) stand
 		incarnation: own,
 		settled:     t.started && t.serving && !t.yielded,
 		returned:    !t.away.IsZero() && since.Sub(t.away) < clockMargin,
-		successor:   bytes.Equal(t.predecessor, other),
+		successor:   t.process.Supersedes(meta.Process{Incarnation: meta.IDOf(other)}),
 		defers:      true,
 	}
 }

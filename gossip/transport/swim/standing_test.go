@@ -43,7 +43,7 @@ type testTracker struct {
 func newTestTracker(live int) *testTracker {
 	a := &testTracker{now: time.Now(), present: live}
 	a.counts = func() (int, int) { return a.present, a.failed }
-	a.start(a.now)
+	a.start(a.now, meta.Process{})
 	return a
 }
 

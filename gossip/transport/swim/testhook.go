@@ -1,10 +1,7 @@
 package swim
 
 import (
-	"net"
 	"time"
-
-	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -24,11 +21,9 @@ func (t *Transport) parts() testhook.Parts {
 		Sessions:    t.socks.sessions,
 		PacketKeys:  t.socks.packetKeys,
 		PushPull:    t.joiner.pushPull,
-		Inject: func(packet []byte) {
-			t.socks.packets <- &memberlist.Packet{Buf: packet, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
-		},
-		Suspect:  t.delegate.suspect,
-		Unlisted: t.joiner.unlisted.Load,
+		Inject:      t.socks.inject,
+		Suspect:     t.delegate.suspect,
+		Unlisted:    t.joiner.unlisted.Load,
 		Buffered: func() int {
 			t.socks.conns.mu.Lock()
 			defer t.socks.conns.mu.Unlock()

@@ -163,7 +163,7 @@ func (t *Transport) start(ctx context.Context) error {
 			return ErrNameTaken
 		}
 	}
-	t.conflicts.standings.start(time.Now())
+	t.conflicts.standings.start(time.Now(), t.conflicts.process())
 	t.wg.Go(t.joiner.run)
 	t.wg.Go(func() { t.diagnosis.run(t.ctx) })
 	t.wg.Go(func() {
@@ -219,8 +219,9 @@ func (t *Transport) newComponents() {
 		count: t.count, problems: t.problems, maxSuspicion: maxSuspicion,
 		standings: standingTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
 	}
+	failures := &failureChecker{ctx: t.ctx, roster: t.roster, socks: t.socks, hasDetour: t.router.hasDetour, spawn: t.joiner.spawn}
 	t.screen = &screen{
-		name: cfg.Name, incarnation: self.Incarnation, roster: t.roster, count: t.count,
+		name: cfg.Name, incarnation: self.Incarnation, roster: t.roster, count: t.count, checkFailure: failures.check,
 		outbid: t.publisher.outbid, observeOther: t.conflicts.observeOther, markListed: t.joiner.markListed, introduce: t.joiner.introduce,
 	}
 }

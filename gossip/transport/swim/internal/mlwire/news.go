@@ -39,6 +39,11 @@ func Failure(name string, revision uint32) []byte {
 	return encode(typeDead, map[string]any{"Node": name, "Incarnation": revision, "From": ""})
 }
 
+// Suspicion returns the packet that declares a process suspect.
+func Suspicion(name string, revision uint32) []byte {
+	return encode(typeSuspect, map[string]any{"Node": name, "Incarnation": revision, "From": ""})
+}
+
 // SelectNews returns a packet's message without the news for which keep returns false, or nil if
 // nothing is left. The message must have passed [CheckPacket].
 func SelectNews(msg []byte, keep func(News) bool) []byte {

@@ -1,0 +1,59 @@
+package swim
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+)
+
+// failureChecker verifies other nodes' reports that a member has failed. memberlist would accept such a
+// report as final, although its author may have been the one that was cut off.
+type failureChecker struct {
+	ctx       context.Context // canceled when Close begins
+	roster    *roster.Roster
+	socks     *sockets
+	hasDetour func(name string) bool
+	spawn     func(func())
+
+	running sync.Map // the names of the members that are being checked
+}
+
+// check handles a report about the listed process of a name, in the background. It raises a suspicion,
+// which the member can refute. It accepts the report only if this node cannot reach the member either.
+func (c *failureChecker) check(name string, revision uint32) {
+	p, ok := c.roster.Find(name)
+	if !ok || p.State == transport.Failed {
+		return
+	}
+	if _, busy := c.running.LoadOrStore(name, true); busy {
+		return
+	}
+	c.spawn(func() {
+		defer c.running.Delete(name)
+		c.socks.inject(mlwire.Suspicion(name, revision))
+		if c.isUnreachable(p) {
+			c.socks.inject(mlwire.Failure(name, revision)) // memberlist ignores it after a refutation
+		}
+	})
+}
+
+// isUnreachable reports whether a peer fails a probe over TCP. A peer with relays never answers one, so
+// only the suspicion can decide about it.
+func (c *failureChecker) isUnreachable(p roster.Peer) bool {
+	if len(p.Details.Relays) > 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.socks.minProbeTimeout(c.socks.probes.history(p.Node.Name).rtt))
+	defer cancel()
+	if c.socks.pingTCP(ctx, p.Node.FullAddress(), rand.Uint32()) == nil {
+		return false
+	}
+	if c.hasDetour(p.Node.Name) { // its process has not exited, so it may still refute the suspicion
+		<-ctx.Done()
+	}
+	return c.ctx.Err() == nil
+}
