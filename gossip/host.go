@@ -240,7 +240,17 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 }
 
 // First implements model.MemberHost.
-func (h *host) First() bool { return h.node.standings.IsFirst() }
+func (h *host) First() bool {
+	n := h.node
+	if !n.standings.IsFirst() {
+		return false
+	}
+	if !n.core.Engine.MayCleanUp(time.Now()) {
+		n.maintenance.Retry() // no event signals the majority's agreement
+		return false
+	}
+	return true
+}
 
 // OnStanding implements model.StandingHost.
 func (h *host) OnStanding(changed func(node string)) { h.onStanding = append(h.onStanding, changed) }

@@ -277,6 +277,7 @@ type MemberHost interface {
 	// or NoteMember method.
 	Standing(node string, heard clock.Timestamp) Standing
 	// First reports whether the local node's name sorts first among the nodes that are present.
+	// On a gossip.Node, it is false until a majority has agreed on which nodes are [Removed].
 	// Models use it to pick one node for cleanup work. Call it only in a function passed to Write.
 	First() bool
 }

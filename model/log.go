@@ -98,8 +98,8 @@ func (m *Log[T]) nextVersions(n int) clock.Version {
 // Truncate deletes only events that this node has. An older event that arrives later stays until the
 // next call, even if a node with the same name appended it.
 //
-// The present node whose name sorts first also deletes the old events of [Removed] nodes. Truncate
-// writes nothing if there is nothing to delete. It blocks and fails as [Map.Set] does.
+// One node of the majority also deletes the old events of [Removed] nodes; see [MemberHost.First].
+// Truncate writes nothing if there is nothing to delete. It blocks and fails as [Map.Set] does.
 //
 // Many events are deleted in several writes, oldest first, so that other calls can proceed in
 // between. If Truncate returns an error, it may have deleted some of them.

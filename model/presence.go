@@ -153,8 +153,8 @@ func (m *Presence[V]) Len() int {
 // Tend implements [Tender]. It is for the engine; applications must not call it.
 //
 // It withdraws a value left by an earlier incarnation of this node, and restores this node's value if
-// another node withdrew it or a node with the same name replaced it. On the present node whose name
-// sorts first, it also withdraws the values of [Removed] nodes.
+// another node withdrew it or a node with the same name replaced it. On one node of the majority, it
+// also withdraws the values of [Removed] nodes; see [MemberHost.First].
 func (m *Presence[V]) Tend(ctx context.Context) error {
 	if m.host == nil {
 		return ErrDetached

@@ -64,6 +64,9 @@ func (s *Scheduler) Remove(space string) {
 // Wake schedules a pass.
 func (s *Scheduler) Wake() { s.job.RunIn(s.cfg.Delay) }
 
+// Retry schedules a pass for work that had to be postponed.
+func (s *Scheduler) Retry() { s.job.RunIn(s.cfg.Retry) }
+
 // Notify schedules a pass if a change affects a registered model. The ordering lock must be held.
 func (s *Scheduler) Notify(changes []model.Change) {
 	for _, c := range changes {

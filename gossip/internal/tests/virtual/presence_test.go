@@ -94,11 +94,14 @@ func TestPresence(t *testing.T) {
 		show("healed", ofC, c, all)
 
 		net.Partition([]string{"a", "b"}, []string{"c"})
-		for _, n := range []*fixture.Node{a, b, c} {
-			fixture.Eventually(t, 2*testRemoveAfter, n.Name+" withdraws the removed members", func() bool {
+		for _, n := range []*fixture.Node{a, b} { // they agree on the removal within two report intervals
+			fixture.Eventually(t, 4*testRemoveAfter, n.Name+" withdraws the removed member", func() bool {
 				values, withdrawals := retained(n, "roles")
-				return values+withdrawals == 3 && withdrawals == map[bool]int{true: 2, false: 1}[n == c]
+				return values == 2 && withdrawals == 1
 			})
+		}
+		if values, withdrawals := retained(c, "roles"); values != 3 || withdrawals != 0 {
+			t.Errorf("the minority has %d values and %d withdrawals, want 3 and 0", values, withdrawals)
 		}
 		net.Heal()
 		show("healed after removal", ofA, a, all)

@@ -1,0 +1,64 @@
+package virtual
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A minority of any size deletes nothing that belongs to the others, even when it returns and reaches
+// only some of them at first. The majority still cleans up after the minority.
+func TestMinorityNeverCleansUp(t *testing.T) {
+	t.Parallel()
+	names := []string{"a", "b", "c", "d", "e"}
+	for size := 1; size <= 2; size++ {
+		bubble.Test(t, func(t *testing.T) {
+			const removeAfter = time.Minute
+			c, ctx := gossiptest.Start(t), t.Context()
+			logs, presences := make([]model.Log[string], len(names)), make([]model.Presence[string], len(names))
+			for i, name := range names {
+				n := c.JoinWith(gossip.Config{Name: name, RemoveAfter: removeAfter})
+				fixture.Must(t, errors.Join(n.Attach("log", &logs[i]), n.Attach("presence", &presences[i]), n.SetReady(ctx, true)))
+				fixture.Must(t, errors.Join(logs[i].Append(ctx, name), presences[i].Set(ctx, name)))
+			}
+			c.Agree()
+			fixture.Must(t, logs[0].TruncateBefore(ctx, time.Now().Add(time.Second))) // its own event
+			c.Agree()
+			version := func() clock.Version { s := c.Node("a").Status(); return s.Vector.Version(s.Self) }
+			before := version()
+
+			c.Partition(names[:size])
+			for range 5 * removeAfter / time.Second {
+				time.Sleep(time.Second)
+				fixture.Must(t, logs[0].TruncateBefore(ctx, time.Now()))
+			}
+			if got := version() - before; got != 0 {
+				t.Errorf("a minority of %d wrote %d updates, want none", size, got)
+			}
+
+			fixture.Must(t, logs[size].TruncateBefore(ctx, time.Now()))
+			c.Partition([]string{"e"})
+			for range 5 {
+				time.Sleep(time.Second)
+				fixture.Must(t, logs[0].TruncateBefore(ctx, time.Now()))
+			}
+			c.Heal()
+			c.Agree()
+			var got []string
+			for e := range logs[0].All() {
+				got = append(got, e.Value)
+			}
+			if slices.Sort(got); !slices.Equal(got, names[size+1:]) {
+				t.Errorf("with a minority of %d, the events of %q remain, want %q", size, got, names[size+1:])
+			}
+		})
+	}
+}
