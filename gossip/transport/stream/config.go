@@ -50,6 +50,11 @@ type Config struct {
 	// the peer's address. It is called concurrently and must not block.
 	Expect func(peer string) (instance [16]byte, ok bool)
 
+	// Refuse, if set, is called after the handshake of an incoming link. If it returns a packet, the link
+	// is closed after that packet is sent, and the peer's existing link stays. It is called concurrently
+	// and must not block.
+	Refuse func(peer string, instance [16]byte) (packet []byte)
+
 	// Dial opens a connection to a peer. It is required. Calls for different peers may be
 	// concurrent, but calls for one peer are not. Dial may block and may call methods of [Links],
 	// but it must return when ctx is done, because Close waits for it.

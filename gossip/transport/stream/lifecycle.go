@@ -148,6 +148,24 @@ func (l *Links) untrack(raw net.Conn) {
 	delete(l.conns, raw)
 }
 
+// refuse reports whether Config.Refuse rejects an incoming connection. If so, it sends the packet, and
+// waits until the peer closes its end, because closing with unread data could discard the packet.
+func (l *Links) refuse(c *conn) bool {
+	if l.cfg.Refuse == nil {
+		return false
+	}
+	packet := l.cfg.Refuse(c.peer, c.instance)
+	if packet == nil {
+		return false
+	}
+	l.count.inc(linksDuplicate)
+	if c.appendPacket(outgoing{msg: packet, packetFor: &c.instance}); c.flush() == nil {
+		c.retire()
+		_, _ = io.Copy(io.Discard, c.Conn) // retire has set a deadline
+	}
+	return true
+}
+
 // attach makes c its peer's connection, or retires it if the existing connection takes precedence.
 // In either case, c is read until it ends.
 func (l *Links) attach(c *conn) {

@@ -153,6 +153,10 @@ func (l *Links) Serve(raw net.Conn) {
 			l.failHandshake(raw, err)
 			return
 		}
+		if l.refuse(c) {
+			l.untrack(raw)
+			return
+		}
 		l.count.inc(linksAccepted)
 		l.attach(c)
 	})

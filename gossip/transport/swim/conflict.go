@@ -133,6 +133,9 @@ func (c *conflicts) mustYield(cl claim) bool {
 	c.markUnlisted() // peers that believe the claim do not list this process
 	addr := cl.news.Addr
 	other, answered, running := c.ask(cl)
+	if self := c.process(); meta.IDOf(other.incarnation) == cl.process.Incarnation && cl.process.Tracks {
+		other.supersedes, other.superseded = cl.process.Supersedes(self), self.Supersedes(cl.process)
+	}
 	switch {
 	case c.ctx.Err() != nil:
 		return false

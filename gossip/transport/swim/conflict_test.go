@@ -10,6 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // The later of two live processes with one name fails to start, whether it joins through a third
@@ -290,22 +291,26 @@ func TestReplacementAlone(t *testing.T) {
 	})
 }
 
-// A replaced process that returns yields to the process in service, however often that has restarted.
+// A replaced process that returns yields to the process in service, however often that has restarted,
+// and even if its clock is behind.
 func TestReplacedProcessYieldsAfterRestarts(t *testing.T) {
 	t.Parallel()
-	for restarts := range 3 {
+	for i := range 6 {
+		restarts, offset := i%3, time.Duration(i/3)*-time.Hour
 		virtual(t, func(t *testing.T, nw network) {
 			a := start(t, nw.defaults("a"))
-			cfg := nw.defaults("x", a.Addr())
+			cfg, next := nw.defaults("x", a.Addr()), nw.defaults("x", a.Addr())
+			_ = start(t, cfg).Close(t.Context()) // the replaced process is a successor too
+			testhook.HooksOf(&next).ClockOffset = offset
 			cfg.ProbeInterval = time.Hour // it does not notice that it is cut off
 			stale := start(t, cfg)
 			stale.block(func(string) bool { return true })
 			a.block(func(addr string) bool { return addr == stale.Addr() })
-			serving := start(t, nw.defaults("x", a.Addr()))
+			serving := start(t, next)
 			for range restarts {
 				testutil.Eventually(t, "a lists the successor", func() bool { return listsAt(a, "x", serving.Addr()) })
 				_ = serving.Close(t.Context())
-				serving = start(t, nw.defaults("x", a.Addr()))
+				serving = start(t, next)
 			}
 			testutil.Eventually(t, "a lists the successor", func() bool { return listsAt(a, "x", serving.Addr()) })
 			stale.block(nil)
@@ -313,9 +318,38 @@ func TestReplacedProcessYieldsAfterRestarts(t *testing.T) {
 			_ = stale.parts.PushPull(a.Addr())
 			testutil.Eventually(t, "one process stops", func() bool { return stale.Err() != nil || serving.Err() != nil })
 			if !errors.Is(stale.Err(), swim.ErrNameTaken) || serving.Err() != nil {
-				t.Errorf("after %d restarts, the replaced process has the error %v and the latest has %v; want ErrNameTaken and nil",
-					restarts, stale.Err(), serving.Err())
+				t.Errorf("after %d restarts with a clock offset of %v, the replaced process has the error %v and the latest has %v; want ErrNameTaken and nil",
+					restarts, offset, stale.Err(), serving.Err())
 			}
+		})
+	}
+}
+
+// A replaced process that dials a member does not get its successor's link, and learns that it must stop.
+func TestReplacedProcessGetsNoLink(t *testing.T) {
+	t.Parallel()
+	for name, secure := range map[string]func(*swim.Config){"plain": func(*swim.Config) {}, "key": withSharedKey, "TLS": withCertificate} {
+		virtual(t, func(t *testing.T, nw network) {
+			quiet := func(name string, join ...string) *testNode { // only a link can reveal the conflict
+				cfg := nw.defaults(name, join...)
+				cfg.ProbeInterval, cfg.PushPullInterval, cfg.JoinInterval, cfg.JoinMax, cfg.RedialInterval = time.Hour, time.Hour, time.Hour, time.Hour, time.Hour
+				secure(&cfg)
+				return start(t, cfg)
+			}
+			a := quiet("a")
+			stale := quiet("x", a.Addr())
+			stale.block(func(string) bool { return true })
+			serving := quiet("x", a.Addr())
+			serving.Link([]string{"a"})
+			testutil.Eventually(t, "a is linked to the successor", func() bool { return listsAt(a, "x", serving.Addr()) && len(a.Links(nil)) == 1 })
+			before := a.Counters()["links_accepted"]
+			stale.block(nil)
+			stale.Link([]string{"a"})
+			time.Sleep(2 * time.Second)
+			if n := a.Counters()["links_accepted"] - before; n > 0 || !errors.Is(stale.Err(), swim.ErrNameTaken) {
+				t.Errorf("%s: %d links were accepted, and the replaced process has the error %v; want 0 and ErrNameTaken", name, n, stale.Err())
+			}
+			reaches(t, a, serving, "x")
 		})
 	}
 }

@@ -22,7 +22,8 @@ const maxStream = 16 << 20
 // port, and find their peers in the roster.
 func (t *Transport) newLinks() (*stream.Links, error) {
 	return stream.New(stream.Config{
-		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expectedInstance,
+		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation),
+		Expect: t.expectedInstance, Refuse: t.refuseLink,
 		Dial: t.dialLink, Deliver: t.deliver, DeliverPacket: t.deliverPacket, IsMember: t.isMember, IsCut: t.isCut, HandleCall: t.handleCall,
 		MaxMessage: maxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
 		OnDial:   func(name string, err error) { t.diagnosis.dials.record(name, err) },
@@ -69,6 +70,11 @@ func (t *Transport) expectedInstance(name string) (incarnation [16]byte, ok bool
 		return incarnation, false
 	}
 	return [16]byte(p), true
+}
+
+// refuseLink keeps a superseded process from taking its successor's link, and tells it of the conflict.
+func (t *Transport) refuseLink(name string, incarnation [16]byte) []byte {
+	return t.roster.AnnounceSuccessor(name, incarnation)
 }
 
 // isReplaced reports whether the link to p leads to a different process than the roster lists. Such

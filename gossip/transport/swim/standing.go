@@ -15,12 +15,19 @@ type standing struct {
 	returned    bool // it was suspended or cut off around or after the time the other one started
 	successor   bool // during Start, it superseded the other one or a later one
 	defers      bool // it yields to a successor; earlier releases do not
+
+	// These fields are not reported. They come from the two processes' announcements, if known.
+	supersedes, superseded bool // it supersedes the other one, or the other one supersedes it
 }
 
 // yieldsTo reports whether a process gives up its name to another one. The earlier process keeps
 // the name unless the later one has replaced it. Both ends reach the same result.
 func (s standing) yieldsTo(other standing) bool {
-	if bytes.Compare(s.incarnation, other.incarnation) > 0 {
+	isLater := bytes.Compare(s.incarnation, other.incarnation) > 0
+	if other.supersedes && other.successor || other.superseded && s.successor {
+		isLater = other.superseded // whatever their clocks say
+	}
+	if isLater {
 		return !s.replaces(other)
 	}
 	return other.replaces(s)

@@ -14,7 +14,7 @@ import (
 func TestStanding(t *testing.T) {
 	earlier, later := bytes.Repeat([]byte{1}, meta.IncarnationSize), bytes.Repeat([]byte{2}, meta.IncarnationSize)
 	with := func(incarnation []byte, flags int) standing {
-		return standing{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0}
+		return standing{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0, false, false}
 	}
 	for flags := range 256 {
 		a, b := with(earlier, flags), with(later, flags>>4)
@@ -28,6 +28,9 @@ func TestStanding(t *testing.T) {
 		}
 		if got, ok := decodeStanding(a.encode()); !ok || !reflect.DeepEqual(got, a) {
 			t.Errorf("%+v was decoded as %+v, %v", a, got, ok)
+		}
+		if a.supersedes, b.superseded = true, true; a.yieldsTo(b) == b.yieldsTo(a) {
+			t.Errorf("%+v and %+v: yieldsTo = %v at both ends, want exactly one to yield", a, b, a.yieldsTo(b))
 		}
 	}
 }

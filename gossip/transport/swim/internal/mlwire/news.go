@@ -34,6 +34,13 @@ func (n News) IsLive() bool {
 	return n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect
 }
 
+// Announcement returns the packet that declares a process alive.
+func Announcement(n *memberlist.Node, revision uint32) []byte {
+	return encode(typeAlive, map[string]any{
+		"Node": n.Name, "Incarnation": revision, "Addr": []byte(n.Addr), "Port": n.Port, "Meta": n.Meta, "Vsn": protocolVersions,
+	})
+}
+
 // Failure returns the packet that declares a process failed.
 func Failure(name string, revision uint32) []byte {
 	return encode(typeDead, map[string]any{"Node": name, "Incarnation": revision, "From": ""})

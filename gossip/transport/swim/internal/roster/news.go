@@ -140,6 +140,16 @@ func (p *Peer) news() mlwire.News {
 	return n
 }
 
+// AnnounceSuccessor returns the announcement of the live process that has superseded the given one, or
+// nil if there is none.
+func (r *Roster) AnnounceSuccessor(name string, incarnation [meta.IncarnationSize]byte) []byte {
+	p, ok := r.Find(name)
+	if !ok || !p.isLive() || p.is(incarnation[:]) || !p.process().Supersedes(meta.Process{Incarnation: incarnation}) {
+		return nil
+	}
+	return mlwire.Announcement(&p.Node, p.revision)
+}
+
 // Departures returns the encoding of the latest departures, in at most limit bytes. The caller must
 // not modify it.
 func (r *Roster) Departures(limit int) []byte {
