@@ -75,7 +75,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if len(updates) == 0 {
 		return out, nil
 	}
-	if err := s.checkQuota(updates); err != nil {
+	if err := s.checkQuota(updates, e.Awaited); err != nil {
 		return out, err
 	}
 	e.time.hlc = hlc
