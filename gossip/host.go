@@ -36,6 +36,8 @@ type host struct {
 	model model.Model
 	gone  chan struct{} // closed when the model is detached
 	ready chan struct{} // closed when Attach returns
+	// urgent exempts writes from the throttle and the disk, so that a node can always take itself out of service.
+	urgent bool
 
 	// Guarded by mu.
 	attaching  bool // ready is still open
@@ -116,7 +118,7 @@ func (h *host) write(ctx context.Context, wait bool, r writeRequest) error {
 		at, err = h.writeThrottled(ctx, &r)
 	}
 	switch {
-	case err == nil:
+	case err == nil && !h.urgent:
 		return n.store.Wait(ctx, at)
 	case errors.Is(err, errBusy):
 		h.await()
@@ -145,7 +147,7 @@ func (h *host) writeThrottled(ctx context.Context, r *writeRequest) (at disk.Pos
 // in the store, and a local write gives the monitor nothing to report.
 func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	n := h.node
-	if err := n.store.Err(); err != nil {
+	if err := n.store.Err(); err != nil && !h.urgent {
 		return disk.Position{}, err
 	}
 	n.core.LockOrder()
@@ -159,7 +161,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		case h.isBusy():
 			return engine.Output{}, errBusy
 		}
-		open := waited || n.throttle.IsOpen(now)
+		open := waited || h.urgent || n.throttle.IsOpen(now)
 		if !open && !n.throttle.HasUnsent(e) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}
@@ -234,9 +236,16 @@ func (h *host) HasSeen(d clock.Dot) bool {
 // Seed implements model.SeedHost.
 func (h *host) Seed() uint64 { return rand.Uint64() }
 
-// Standing implements model.MemberHost.
+// Standing implements model.MemberHost. The member list alone does not make a node Removed, because a node
+// that returns from a partition has a majority before it has found all the members that it had removed.
 func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
-	return h.node.standings.Of(node, heard)
+	n := h.node
+	standing := n.standings.Of(node, heard)
+	if standing == model.Removed && !n.core.Engine.IsGone(node) {
+		n.maintenance.Retry() // no event signals an exclusion
+		return model.Absent
+	}
+	return standing
 }
 
 // First implements model.MemberHost.
@@ -245,8 +254,8 @@ func (h *host) First() bool {
 	if !n.standings.IsFirst() {
 		return false
 	}
-	if !n.core.Engine.MayCleanUp(time.Now()) {
-		n.maintenance.Retry() // no event signals the majority's agreement
+	if !n.core.Engine.HasMajority(time.Now()) {
+		n.maintenance.Retry() // no event signals a new majority
 		return false
 	}
 	return true

@@ -288,7 +288,8 @@ func (n *Node) connect(t transport.Transport) {
 		n.waiters.Check(now, nil)
 	}
 	n.startup = startup.Begin(n.core, startup.Config{
-		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: hasSeeds, Refilling: n.store.NeedsRefill(),
+		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: hasSeeds,
+		Refilling: n.store.NeedsRefill(), Stored: n.store.HasLoaded(),
 		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval,
 	})
 	n.receiver = &pipeline.Receiver{
@@ -349,6 +350,7 @@ func (n *Node) run(t transport.Transport) (err error) {
 	}
 	if n.store.NeedsRefill() {
 		n.loops.Go(func() { n.store.RecordRefill(n.startup.Synced()) })
+		n.loops.Go(n.seekIntactPeers)
 	}
 	return nil
 }

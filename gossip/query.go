@@ -10,6 +10,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
@@ -28,16 +29,22 @@ const (
 	maxResponse = 1 << 20
 )
 
-// A request asks for a key's state or for the node's View.
+// A request asks one of several questions. The response has a field with the same name.
 type request struct {
 	Key  *keyRequest `json:",omitempty"`
 	View bool        `json:",omitempty"`
+
+	Draining *clock.Replica `json:",omitempty"` // whether the node shows this incarnation as draining
+	Intact   bool           `json:",omitempty"` // see startup.Tracker.IsIntact
 }
 
 type response struct {
 	Error string    `json:",omitempty"`
 	Key   *keyState `json:",omitempty"`
 	View  *View     `json:",omitempty"`
+
+	Draining bool           `json:",omitempty"`
+	Intact   *clock.Replica `json:",omitempty"` // the incarnation that answers, or nil if it is not intact
 }
 
 // A keyRequest asks what a node holds for a key, and how far it has received the updates of the
@@ -100,6 +107,12 @@ func (n *Node) answer(encoded []byte) []byte {
 	case req.View:
 		v := n.ownView()
 		r.View = &v
+	case req.Draining != nil:
+		r.Draining = metadata.DecodeProfile(n.profiles.WrittenBy(*req.Draining)).Draining
+	case req.Intact:
+		if n.startup.IsIntact() {
+			r.Intact = new(n.self())
+		}
 	default:
 		r.Error = "unsupported request"
 	}
@@ -111,6 +124,12 @@ func (n *Node) answer(encoded []byte) []byte {
 		b, _ = json.Marshal(response{Error: "the answer exceeds the size limit"})
 	}
 	return b
+}
+
+// self returns the node's current incarnation.
+func (n *Node) self() clock.Replica {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	return n.core.Engine.Self()
 }
 
 // keyStateOf returns the state of a key on this node or a peer.

@@ -12,6 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -76,7 +77,7 @@ func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 
 func (n *Node) attach(space string, m model.Handle, cfg SpaceConfig) error {
 	h := &host{
-		node: n, mu: n.core.Mu, space: space, model: m,
+		node: n, mu: n.core.Mu, space: space, model: m, urgent: space == metadata.ProfileSpace,
 		gone: make(chan struct{}), ready: make(chan struct{}), attaching: true,
 	}
 	defer h.open()

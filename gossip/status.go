@@ -227,6 +227,9 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 		s.Oldest = oldest.Time()
 	}
 	s.Synced = n.startup.IsSynced()
+	if n.startup.LacksSource(now) {
+		s.Problems = append(slices.Clip(s.Problems), refillProblem)
+	}
 	s.ClockAhead, _ = e.ClockAhead()
 	more(&s, e)
 	return s

@@ -277,7 +277,7 @@ type MemberHost interface {
 	// or NoteMember method.
 	Standing(node string, heard clock.Timestamp) Standing
 	// First reports whether the local node's name sorts first among the nodes that are present.
-	// On a gossip.Node, it is false until a majority has agreed on which nodes are [Removed].
+	// On a gossip.Node, it is always false without a majority.
 	// Models use it to pick one node for cleanup work. Call it only in a function passed to Write.
 	First() bool
 }
@@ -303,7 +303,7 @@ const (
 	// Absent means that the node failed recently or is not known yet, and may still appear.
 	Absent
 	// Removed means that the node left the cluster, or has been failed or silent for longer than
-	// the removal timeout (gossip.Config.RemoveAfter).
+	// the removal timeout (gossip.Config.RemoveAfter) and was excluded by a majority.
 	Removed
 )
 

@@ -82,9 +82,11 @@ func run(ctx context.Context, cfg gossip.Config, addr, origin string) error {
 	}
 
 	// Wait until no member chooses this node, finish the requests in progress, and only then leave.
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second)
 	defer cancel()
-	return errors.Join(node.Drain(ctx), front.Shutdown(ctx), back.Shutdown(ctx), node.Leave(ctx))
+	drain, cancel := context.WithTimeout(ctx, 30*time.Second) // leaves time for the other steps
+	defer cancel()
+	return errors.Join(node.Drain(drain), front.Shutdown(ctx), back.Shutdown(ctx), node.Leave(ctx))
 }
 
 func newServer(get http.HandlerFunc) *http.Server {

@@ -106,9 +106,11 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	}
 	stopPlacement()
 
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second)
 	defer cancel()
-	return errors.Join(node.Drain(ctx), front.Shutdown(ctx), back.Shutdown(ctx), host.Close(), node.Leave(ctx))
+	drain, cancel := context.WithTimeout(ctx, 30*time.Second) // leaves time for the other steps
+	defer cancel()
+	return errors.Join(node.Drain(drain), front.Shutdown(ctx), back.Shutdown(ctx), host.Close(), node.Leave(ctx))
 }
 
 // warnings is the log handler for the partitions. There are too many of them to log every event.

@@ -22,6 +22,7 @@ type initialSync struct {
 	silent         peerList         // peers that have sent no vector, or only a partial one
 	ahead          peerList         // peers whose goals this node may not have reached
 	starting       bool             // the caller does not consider this node synced yet
+	refilling      bool             // see Engine.SetRefilling
 	active         bool             // Await has been called, and the sync is not complete
 	since          time.Time        // when Await was called
 	reachedAt      time.Time        // when this node had received everything and began waiting to become clean, or zero
@@ -71,6 +72,17 @@ func (e *Engine) SetStarting(starting bool) {
 	}
 }
 
+// SetRefilling tells the engine whether this node has lost its stored state and not yet recovered it.
+// Meanwhile, a starting node tells its peers that it is missing state, so they do not rely on it.
+func (e *Engine) SetRefilling(refilling bool) { e.initialSync.refilling = refilling }
+
+// HasStateOf reports whether the initial sync has received everything that an incarnation of a peer
+// reported. It must not run concurrently with readers.
+func (e *Engine) HasStateOf(now time.Time, r clock.Replica) bool {
+	p := e.peers.byName[r.Node]
+	return p != nil && p.goal != nil && p.goal.epoch == r.Epoch && e.initialSync.reaches(now, p.goal)
+}
+
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
 // by the peers that are alive now, excluding stream peers. [Engine.Synced] reports when the sync is
 // complete.
@@ -78,7 +90,7 @@ func (e *Engine) Await(now time.Time) { e.initialSync.begin(now) }
 
 func (is *initialSync) begin(now time.Time) {
 	is.end()
-	*is = initialSync{cfg: is.cfg, state: is.state, peers: is.peers, starting: is.starting, active: true, since: now}
+	*is = initialSync{cfg: is.cfg, state: is.state, peers: is.peers, starting: is.starting, refilling: is.refilling, active: true, since: now}
 	for _, p := range is.peers.alive {
 		if !p.isStreamPeer() {
 			p.goal = &goal{}
@@ -212,7 +224,8 @@ func (is *initialSync) dropReached(now time.Time) {
 // of a member that failed before it answered.
 func (is *initialSync) isIncomplete(now time.Time) bool {
 	is.dropReached(now)
-	return len(is.ahead)+len(is.lost) > 0 || slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerFailed })
+	return is.refilling || len(is.ahead)+len(is.lost) > 0 ||
+		slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerFailed })
 }
 
 // queryMembers starts exchanges with members whose vectors the initial sync still needs. The first

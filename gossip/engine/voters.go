@@ -91,9 +91,9 @@ func (vs *voters) view(now time.Time) members.View {
 // neither collects tombstones nor concludes a survey. It is not safe for concurrent readers.
 func (e *Engine) HasMajority(now time.Time) bool { return e.voters.view(now).HasMajority() }
 
-// MayCleanUp reports whether this node may delete data on behalf of removed nodes: it has a majority,
-// and that majority has agreed to every removal (R16). It is not safe for concurrent readers.
-func (e *Engine) MayCleanUp(now time.Time) bool { return e.voters.view(now).AgreesOnRemovals() }
+// IsGone reports whether a node has left, was retired, or was excluded by a majority (R16), and is not
+// known to have returned. It is safe for concurrent readers.
+func (e *Engine) IsGone(node string) bool { return e.voters.census.IsGone(node) }
 
 // canConfirm reports whether a peer counts toward [Copies]: it is a member, and not a stream peer. A
 // live member counts even if its last known incarnation has left, because membership may be listing

@@ -40,6 +40,9 @@ const (
 	ProblemLoopback ProblemKind = "loopback"
 	// ProblemName means that another process has the node's name.
 	ProblemName ProblemKind = "name"
+	// ProblemRefill means that the node has lost its stored state, and finds no member that has the data.
+	// The node reports it, not the transport.
+	ProblemRefill ProblemKind = "refill"
 	// ProblemSeed means that the node has peers, but that one of its seeds does not answer.
 	ProblemSeed ProblemKind = "seed"
 )

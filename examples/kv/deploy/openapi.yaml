@@ -407,7 +407,7 @@ paths:
       parameters:
         - name: verbose
           in: query
-          description: If present, a line for each of the daemon's problems follows `ok`.
+          description: If present, a line for each of the daemon's problems, and for a failing disk, follows `ok`.
           allowEmptyValue: true
           schema: {$ref: "#/components/schemas/Flag"}
       responses:
@@ -807,7 +807,7 @@ components:
             type: object
             required: [kind, addr, text]
             properties:
-              kind: {type: string, description: "`alone`, `isolated`, `link`, `loopback`, `name`, or `seed`. Later releases may add kinds."}
+              kind: {type: string, description: "`alone`, `isolated`, `link`, `loopback`, `name`, `refill`, or `seed`. Later releases may add kinds."}
               addr: {type: string, description: The address that the problem is about.}
               text: {type: string, description: "The problem, with its address and cause."}
         failed_reloads:

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -83,6 +84,17 @@ func (t *Table) Get(m transport.Member) []byte {
 		return nil
 	}
 	return append([]byte{}, u.Value...)
+}
+
+// WrittenBy returns a node's value if the given incarnation wrote it, and otherwise nil. The caller must
+// not modify it.
+func (t *Table) WrittenBy(r clock.Replica) []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if u := t.values[r.Node]; u != nil && u.Replica == r {
+		return u.Value
+	}
+	return nil
 }
 
 // keyOf returns the key of the values that a process writes, or nil if its incarnation is unknown.

@@ -31,6 +31,7 @@ type Store struct {
 	dir      string      // as configured
 	disk     *disk.Store // nil without a directory
 	deferred *sendQueue  // nil without a directory
+	loaded   bool        // Open found the state of an earlier run
 
 	// Guarded by the ordering lock.
 	backups []*backlog // one for each backup in progress
@@ -131,6 +132,7 @@ func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte)
 					return err
 				}
 				updates += len(c.Came)
+				s.loaded = true
 				if c.Check != nil && c.Check.Sum == (engine.Hash{}) {
 					s.scan = c.Check.Scan
 				}
@@ -156,6 +158,9 @@ func SetAside(dir string, log *slog.Logger, damage error) error {
 
 // OnDisk reports whether the Store has a directory.
 func (s *Store) OnDisk() bool { return s.disk != nil }
+
+// HasLoaded reports whether Open found the state of an earlier run.
+func (s *Store) HasLoaded() bool { return s.loaded }
 
 // NeedsRefill reports whether the directory was emptied by SetAside, and has not been refilled from
 // other nodes since.

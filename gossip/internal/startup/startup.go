@@ -31,6 +31,7 @@ type Config struct {
 
 	HasSeeds  bool
 	Refilling bool // the node's files were damaged, so only other nodes have its state
+	Stored    bool // the node has loaded the state of an earlier run
 
 	JoinTimeout, Interval, MinInterval time.Duration
 }
@@ -62,6 +63,7 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 		c.Engine.Join(now)
 	}
 	c.Engine.SetStarting(true)
+	c.Engine.SetRefilling(cfg.Refilling)
 	if joining || cfg.HasSeeds || c.Engine.MissesMembers(now) {
 		t.aloneAt = now.Add(cfg.JoinTimeout)
 		_, t.seeking = cfg.Transport.(transport.SeedWaiter)
@@ -128,7 +130,7 @@ func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
 	// If no member is synced, a seed or a stored member that has not answered may hold the state.
 	switch answered, synced := e.SyncSources(); {
 	case synced:
-	case awaitsHolder(t.cfg.Transport):
+	case t.refilling, awaitsHolder(t.cfg.Transport):
 		return false, now.Add(t.cfg.Interval)
 	case t.seeking:
 		return false, time.Time{}
@@ -137,7 +139,7 @@ func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
 	case answered:
 	case !t.foundPeers && t.cfg.HasPeers(): // the engine has not been told about the peers yet
 		return false, now.Add(peerPoll)
-	case t.refilling, isForeign(t.cfg.Transport):
+	case isForeign(t.cfg.Transport):
 		return false, now.Add(t.cfg.Interval)
 	}
 	return true, time.Time{}
@@ -162,17 +164,6 @@ func (t *Tracker) SetPeers(now time.Time, alive int) {
 	if alive > 0 && !t.foundPeers && !t.IsSynced() {
 		t.foundPeers = true
 		t.core.Engine.Await(now)
-	}
-}
-
-// NoteFullState records that the node has received a complete state over a stream. A refilling node
-// normally waits for other members. If it has no seeds, a stream may be its only source, so it
-// stops waiting for them.
-func (t *Tracker) NoteFullState() {
-	t.core.Mu.Lock()
-	defer t.core.Mu.Unlock()
-	if !t.cfg.HasSeeds {
-		t.refilling = false
 	}
 }
 

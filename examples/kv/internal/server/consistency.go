@@ -31,7 +31,11 @@ func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
 	}
 	h.health(w, r)
 	if r.URL.Query().Has("verbose") {
-		for _, p := range h.node.Status().Problems {
+		s := h.node.Status()
+		if s.Store.Failure != "" {
+			fmt.Fprintf(w, "\nstore: %s", s.Store.Failure)
+		}
+		for _, p := range s.Problems {
 			fmt.Fprintf(w, "\n%s: %s", p.Kind, p.Text)
 		}
 		fmt.Fprintln(w)

@@ -137,10 +137,12 @@ func (v View) isMajorityOf(electorate int) bool {
 	return voters == 0 || 2*v.tally.votes[electorate] > voters
 }
 
-// AgreesOnRemovals reports whether a majority has agreed to exclude every voter that this node has seen
-// fail. HasMajority is not enough: a node that returns from a partition has a majority before it has found
-// all the members that it had removed.
-func (v View) AgreesOnRemovals() bool { return v.HasMajority() && !v.Has(failed|changing) }
+// IsGone reports whether a node is neither a member nor a voter, at the time of the latest view. It does
+// not modify c.
+func (c *Census) IsGone(node string) bool {
+	s := c.statusOf(node)
+	return !s.member && (c.Seats.IsExcluded(node) || !c.mayBeAlive(&s))
+}
 
 // AgreesOnSeats reports whether all reported seats match this node's.
 func (v View) AgreesOnSeats() bool { return v.tally.seats.allEqual(v.census.Seats.Stamp()) }

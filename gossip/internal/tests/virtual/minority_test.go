@@ -11,6 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -61,4 +63,38 @@ func TestMinorityNeverCleansUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+// hidingTransport leaves one member out of its list.
+type hidingTransport struct {
+	transport.Transport
+	hidden string
+}
+
+func (t hidingTransport) Members() ([]transport.Member, <-chan struct{}) {
+	all, changed := t.Transport.Members()
+	return slices.DeleteFunc(all, func(m transport.Member) bool { return m.Name == t.hidden }), changed
+}
+
+// A node with a majority does not clean up after a member that only its own list lacks.
+func TestUnlistedMemberKeepsItsEvents(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		net, ctx := memnet.New(memnet.Config{}), t.Context()
+		a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Transport, c.RemoveAfter = hidingTransport{c.Transport, "c"}, 2*time.Minute })
+		fixture.Start(t, net, "b")
+		c := fixture.Start(t, net, "c")
+		var ofA, ofC model.Log[string]
+		fixture.Must(t, errors.Join(a.Attach("log", &ofA), c.Attach("log", &ofC), ofC.Append(ctx, "event")))
+		for _, reporting := range []bool{false, true} {
+			for range 20 {
+				if time.Sleep(10 * time.Second); reporting {
+					c.Delete(t, "k") // members report while there are tombstones
+				}
+				if err := ofA.TruncateBefore(ctx, time.Now().Add(-3*time.Minute)); err != nil || ofA.Len() != 1 {
+					t.Fatalf("with reports: %t: TruncateBefore = %v and leaves %d events, want nil and 1", reporting, err, ofA.Len())
+				}
+			}
+		}
+	})
 }

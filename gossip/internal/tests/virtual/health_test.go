@@ -1,0 +1,125 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Drain ends once the members know, whatever holds up the node's other writes.
+func TestDrainDespiteFaults(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"own disk", "peer's disk", "slow peer"} {
+		bubble.Test(t, func(t *testing.T) {
+			c, dirs := gossiptest.Start(t, "c", "d"), map[string]string{"own disk": t.TempDir(), "peer's disk": t.TempDir()}
+			a := c.JoinWith(gossip.Config{Name: "a", Dir: dirs["own disk"], Sync: gossip.SyncNever})
+			b := c.JoinWith(gossip.Config{Name: "b", Dir: dirs["peer's disk"], Sync: gossip.SyncNever})
+			var m model.Map[string]
+			fixture.Must(t, errors.Join(a.Attach("m", &m), a.SetReady(t.Context(), true)))
+			c.Agree()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			var writer sync.WaitGroup
+			defer writer.Wait()
+			defer cancel()
+			if dir := dirs[fault]; dir != "" {
+				fixture.Must(t, os.Rename(dir, filepath.Join(t.TempDir(), "gone")))
+				fixture.Eventually(t, time.Minute, "the disk fails", func() bool { return a.Status().Store.Failure+b.Status().Store.Failure != "" })
+			} else {
+				c.Network.SetBandwidth("b", 1_000_000)
+				writer.Go(func() { // 1.2 Mbit/s
+					for i := 0; m.Set(ctx, fmt.Sprint(i), strings.Repeat("x", 15_000)) == nil; i++ {
+						time.Sleep(100 * time.Millisecond)
+					}
+				})
+				time.Sleep(10 * time.Second)
+			}
+			if err := a.Drain(ctx); err != nil || len(b.ReadyOwners("key", 1, nil)) > 0 {
+				t.Errorf("%s: Drain = %v, and b has the ready owners %v; want nil and none", fault, err, b.ReadyOwners("key", 1, nil))
+			}
+		})
+	}
+}
+
+// Two emptied nodes and a new one wait until a node with an intact store starts, or the operator gives up.
+func TestEmptyNodesDoNotVouch(t *testing.T) {
+	t.Parallel()
+	for _, giveUp := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			net, root := memnet.New(memnet.Config{}), t.TempDir()
+			start := func(name string) *fixture.Node {
+				return fixture.Start(t, net, name, func(c *gossip.Config) { c.Dir, c.Refill = filepath.Join(root, name), true })
+			}
+			nodes := []*fixture.Node{start("a"), start("b"), start("c")}
+			nodes[0].Set(t, "k", "v")
+			fixture.Must(t, nodes[0].Confirm(t.Context(), 3))
+			for _, n := range nodes {
+				fixture.Must(t, n.Close())
+			}
+			for _, name := range []string{"a", "b"} {
+				logs, _ := filepath.Glob(filepath.Join(root, name, "log-*"))
+				flipBit(t, logs[0], 100)
+			}
+			net = memnet.New(memnet.Config{})
+			nodes = []*fixture.Node{start("a"), start("b"), start("new")}
+			time.Sleep(time.Minute)
+			for _, n := range nodes {
+				if n.Status().Synced {
+					t.Fatalf("%s is synced without the data", n.Name)
+				}
+			}
+			if got := nodes[0].Status().Problems; len(got) != 1 || got[0].Kind != "refill" || !strings.Contains(got[0].Text, `"bare"`) {
+				t.Errorf("the problems are %v, want one that names the remedy", got)
+			}
+			keys := 1
+			if giveUp {
+				fixture.Must(t, errors.Join(nodes[0].Close(), os.Remove(filepath.Join(root, "a", "bare"))))
+				nodes[0], keys = start("a"), 0
+			} else {
+				nodes = append(nodes, start("c"))
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			for _, n := range nodes {
+				if err := n.Synced(ctx); err != nil || n.Map.Len() != keys || len(n.Status().Problems) > 0 {
+					t.Errorf("%s: Synced = %v with %d keys and the problems %v, want nil with %d and none", n.Name, err, n.Map.Len(), n.Status().Problems, keys)
+				}
+			}
+		})
+	}
+}
+
+// If expired values fill a quota, the error names the failed member, and its remedy works.
+func TestQuotaErrorNamesFailedMember(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c, ctx := gossiptest.Start(t, "a", "lost"), t.Context()
+		var m model.Map[string]
+		fixture.Must(t, c.Node("a").AttachWith("m", &m, gossip.SpaceConfig{MaxBytes: 10_000}))
+		c.Agree()
+		fixture.Must(t, c.Node("lost").Close())
+		set := func() error { return m.SetTTL(ctx, time.Now().String(), strings.Repeat("x", 1000), time.Second) }
+		var err error
+		for i := 0; i < 20 && err == nil; i++ {
+			time.Sleep(10 * time.Second)
+			err = set()
+		}
+		if !errors.Is(err, gossip.ErrQuota) || !strings.Contains(err.Error(), "waiting for lost; restart or retire") {
+			t.Fatalf("got %v, want ErrQuota with the member and the remedy", err)
+		}
+		fixture.Must(t, c.Node("a").Retire(ctx, "lost"))
+		fixture.Eventually(t, 5*time.Minute, "writes succeed again", func() bool { return set() == nil })
+	})
+}

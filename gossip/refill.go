@@ -1,0 +1,61 @@
+package gossip
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+var refillProblem = transport.Problem{
+	Kind: transport.ProblemRefill,
+	Text: "this node's store was damaged, and no reachable member has the data: start a node that has it, or restore a backup; " +
+		"to continue without the data, stop one damaged node, remove the file \"bare\" from its directory, and start it again",
+}
+
+// seekIntactPeers asks the members whether their stores are intact, until this node is refilled or closed.
+// When a whole cluster starts, no member is synced, and vectors do not show which ones started empty.
+func (n *Node) seekIntactPeers() {
+	for !n.startup.IsIntact() {
+		select {
+		case <-time.After(n.cfg.Interval):
+		case <-n.startup.Synced():
+			return
+		case <-n.core.Done():
+			return
+		}
+		var wg sync.WaitGroup
+		for _, m := range n.members() {
+			if !m.Self && roster.IsLive(m) {
+				wg.Go(func() {
+					if peer := n.askIntact(m.Name); peer != nil {
+						n.startup.NoteIntact(*peer)
+					}
+				})
+			}
+		}
+		wg.Wait()
+	}
+}
+
+// askIntact returns the incarnation of a peer if it is intact, and otherwise nil.
+func (n *Node) askIntact(peer string) *clock.Replica {
+	ctx, cancel := context.WithTimeout(context.Background(), targetTimeout)
+	defer cancel()
+	contact := n.contact(peer)
+	r, err := n.ask(ctx, peer, request{Intact: true})
+	if err == nil || r.Error == "" {
+		return r.Intact
+	}
+	// Releases before 0.5 do not support the request. Such a peer counts if it has a store with data.
+	v := n.viewOf(ctx, peer)
+	if v.Store.Dir != "" && slices.ContainsFunc(v.Spaces, func(s engine.SpaceStatus) bool { return s.Updates > 0 }) {
+		return &contact.Life
+	}
+	return nil
+}
