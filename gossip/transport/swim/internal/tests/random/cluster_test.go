@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // A cluster starts processes and causes faults. It makes no random choices, so a test can script it.
@@ -78,6 +79,8 @@ type launch struct {
 	name, detector string
 	addr           netip.AddrPort // a new one if zero
 	seeds          []*process     // only their addresses count, and they may have ended
+	dir            string
+	clockOffset    time.Duration // of the start time
 }
 
 // start starts processes at the same time, and waits until each Start has returned.
@@ -117,12 +120,13 @@ func (c *cluster) newProcess(l launch, running []*process) *process {
 			id: fmt.Sprint(l.name, len(named(c.processes, l.name))+1), name: l.name, addr: l.addr,
 			started: c.history.now(), ready: never, leaving: never, ended: never,
 		},
-		history: c.history, host: &host{net: c.net, name: l.name},
+		history: c.history, dir: l.dir, host: &host{net: c.net, name: l.name},
 		cfg: swim.Config{
 			ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
 			GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval, RemoveAfter: c.removeAfter,
 		},
 	}
+	testhook.HooksOf(&p.cfg).ClockOffset = l.clockOffset
 	switch c.security {
 	case "key":
 		p.cfg.Key = bytes.Repeat([]byte{7}, 32)

@@ -90,6 +90,7 @@ type host struct {
 
 	socket    *socket
 	listener  *listener
+	delay     time.Duration // of its packets in both directions; also the interval at which it reads connections
 	suspended bool
 	killed    bool // the process can do nothing more
 	unplugged bool // its machine neither closes nor refuses connections
@@ -214,6 +215,12 @@ func (c *conn) Read(b []byte) (n int, err error) {
 	if len(c.held) == 0 {
 		n, err = c.Conn.Read(b)
 		c.held = append(c.held, b[:n]...)
+		c.host.net.mu.Lock()
+		delay := c.host.delay
+		c.host.net.mu.Unlock()
+		if delay > 0 {
+			time.Sleep(time.Until(time.Now().Add(delay - 1).Truncate(delay)))
+		}
 	}
 	if err == nil || errors.Is(err, io.EOF) {
 		if held := c.awaitPeer(); held != nil {
@@ -328,7 +335,10 @@ func (s *socket) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 		return len(b), nil
 	}
 	for again := true; again; again = n.rand.Float64() < n.noise.duplicate {
-		delay := testenv.Latency
+		delay := testenv.Latency + s.host.delay
+		if peer := n.hosts[to]; peer != nil {
+			delay += peer.delay
+		}
 		if n.rand.Float64() < n.noise.late {
 			delay += time.Duration(n.rand.Int64N(int64(n.noise.maxDelay)))
 		}

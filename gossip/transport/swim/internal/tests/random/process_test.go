@@ -23,6 +23,7 @@ type process struct {
 	history *history
 	host    *host
 	cfg     swim.Config
+	dir     string
 
 	node      *gossip.Node // nil if Start failed
 	transport *swim.Transport
@@ -52,7 +53,7 @@ func (p *process) start() error {
 			}
 		}
 		p.node, err = gossip.Start(context.Background(), gossip.Config{
-			Name: p.name, Transport: p.transport, RemoveAfter: p.cfg.RemoveAfter, Metadata: []byte(p.metadata),
+			Name: p.name, Transport: p.transport, RemoveAfter: p.cfg.RemoveAfter, Metadata: []byte(p.metadata), Dir: p.dir,
 		})
 	}
 	if err != nil {
