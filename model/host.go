@@ -303,7 +303,7 @@ const (
 	// Absent means that the node failed recently or is not known yet, and may still appear.
 	Absent
 	// Removed means that the node left the cluster, or has been failed or silent for longer than
-	// the removal timeout (gossip.Config.RemoveAfter) and was excluded by a majority.
+	// the removal timeout (gossip.Config.RemoveAfter) and was retired or excluded by a majority.
 	Removed
 )
 

@@ -42,7 +42,7 @@ func (c *failureChecker) check(name string, revision uint32) {
 }
 
 // isUnreachable reports whether a peer fails a probe over TCP. A peer with relays never answers one, so
-// only the suspicion can decide about it.
+// it fails only when the suspicion times out.
 func (c *failureChecker) isUnreachable(p roster.Peer) bool {
 	if len(p.Details.Relays) > 0 {
 		return false

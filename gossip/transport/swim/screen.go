@@ -35,7 +35,7 @@ type screen struct {
 func (s *screen) gossip(n mlwire.News) bool {
 	pass := s.judge(n).Pass
 	if pass && n.State == memberlist.StateDead && n.Name != s.name {
-		s.checkFailure(n.Name, n.Revision) // in a member list, memberlist itself takes a failure for a suspicion
+		s.checkFailure(n.Name, n.Revision) // in a member list, memberlist itself treats a failure as a suspicion
 		return false
 	}
 	return pass

@@ -212,7 +212,7 @@ func (s *sockets) admit(msg []byte, from netip.AddrPort) {
 	}
 }
 
-// inject passes a message that this node has made up to memberlist, without screening it.
+// inject passes a locally generated message to memberlist, without screening it.
 func (s *sockets) inject(msg []byte) {
 	select {
 	case s.packets <- &memberlist.Packet{Buf: msg, From: net.UDPAddrFromAddrPort(s.addr), Timestamp: time.Now()}:
