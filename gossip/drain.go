@@ -70,7 +70,7 @@ func (n *Node) awaitDrained(ctx context.Context) error {
 		lacking := len(short.Lacking) // if it is 0, Confirm waits for another reason, such as the seeds
 		short.Lacking = slices.DeleteFunc(short.Lacking, func(name string) bool { return isSettled(members[name]) })
 		switch {
-		case lacking > 0 && len(short.Lacking) == 0 && len(members) > 0:
+		case lacking > 0 && len(short.Lacking) == 0 && len(members) > 0 && !n.hasPendingMembers():
 			return nil
 		case ctx.Err() != nil:
 			short.Err = ctx.Err()

@@ -347,9 +347,9 @@ func (n *Node) run(t transport.Transport) (err error) {
 	}
 	if n.store.OnDisk() {
 		n.loops.Go(func() { n.store.SendDeferred(n.graceful, n.router.Send) })
+		n.loops.Go(func() { n.store.RecordRefill(n.startup.Synced()) })
 	}
 	if n.store.NeedsRefill() {
-		n.loops.Go(func() { n.store.RecordRefill(n.startup.Synced()) })
 		n.loops.Go(n.seekIntactPeers)
 	}
 	return nil

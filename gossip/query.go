@@ -112,6 +112,8 @@ func (n *Node) answer(encoded []byte) []byte {
 	case req.Intact:
 		if n.startup.IsIntact() {
 			r.Intact = new(n.self())
+		} else {
+			n.store.NoteRefillingPeer()
 		}
 	default:
 		r.Error = "unsupported request"

@@ -14,8 +14,8 @@ import (
 
 var refillProblem = transport.Problem{
 	Kind: transport.ProblemRefill,
-	Text: "this node's store was damaged, and no reachable member has the data: start a node that has it, or restore a backup; " +
-		"to continue without the data, stop one damaged node, remove the file \"bare\" from its directory, and start it again",
+	Text: "this node's store is new or was damaged, and no reachable member has the data: start a node that has it, or restore a backup; " +
+		"to continue without the data, stop one such node, remove the file \"bare\" from its directory, and start it again",
 }
 
 // seekIntactPeers asks the members whether their stores are intact, until this node is refilled or closed.

@@ -77,10 +77,10 @@ func (e *Engine) SetStarting(starting bool) {
 func (e *Engine) SetRefilling(refilling bool) { e.initialSync.refilling = refilling }
 
 // HasStateOf reports whether the initial sync has received everything that an incarnation of a peer
-// reported. It must not run concurrently with readers.
+// reported while it knew of no missing state. It must not run concurrently with readers.
 func (e *Engine) HasStateOf(now time.Time, r clock.Replica) bool {
 	p := e.peers.byName[r.Node]
-	return p != nil && p.goal != nil && p.goal.epoch == r.Epoch && e.initialSync.reaches(now, p.goal)
+	return p != nil && p.goal != nil && p.goal.epoch == r.Epoch && p.goal.completeness != partial && e.initialSync.reaches(now, p.goal)
 }
 
 // Await begins the initial sync of a node that has just started. The goal is to get everything held

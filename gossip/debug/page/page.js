@@ -61,7 +61,7 @@ const isLagging = node => milliseconds(node.Lag?.Time) >= 5000
 
 // problemNames holds the short names of the kinds in View.Problems.
 const problemNames = new Map(Object.entries({
-  alone: 'Failed to join', isolated: 'Isolated', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', seed: 'Seed missing'
+  alone: 'Failed to join', isolated: 'Isolated', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', refill: 'Missing data', seed: 'Seed missing'
 }))
 
 // findProblems returns the current faults, most urgent first. Each has a level, a short name for its

@@ -33,6 +33,8 @@ type Store struct {
 	deferred *sendQueue  // nil without a directory
 	loaded   bool        // Open found the state of an earlier run
 
+	refillSeen chan struct{} // see NoteRefillingPeer; capacity 1
+
 	// Guarded by the ordering lock.
 	backups []*backlog // one for each backup in progress
 	scan    uint64     // ID of the latest snapshot on disk; see record.Check
@@ -42,7 +44,9 @@ type Store struct {
 }
 
 // New returns a Store without a directory.
-func New(c *core.Core, log *logqueue.Queue) *Store { return &Store{core: c, log: log} }
+func New(c *core.Core, log *logqueue.Queue) *Store {
+	return &Store{core: c, log: log, refillSeen: make(chan struct{}, 1)}
+}
 
 // Config describes a store's directory.
 type Config struct {
@@ -166,9 +170,25 @@ func (s *Store) HasLoaded() bool { return s.loaded }
 // other nodes since.
 func (s *Store) NeedsRefill() bool { return s.disk != nil && disk.IsBare(s.disk.Dir()) }
 
+// NoteRefillingPeer tells [Store.RecordRefill] that a peer has lost its state, and that this node lacks
+// it too. A new store then needs a refill as well, so that a restart does not make it look intact.
+func (s *Store) NoteRefillingPeer() { core.Signal(s.refillSeen) }
+
 // RecordRefill waits until synced is closed, and then records on disk that the refill is complete.
 // If the core closes first, the node waits for other nodes again at its next start.
 func (s *Store) RecordRefill(synced <-chan struct{}) {
+	if !s.NeedsRefill() {
+		select {
+		case <-synced:
+			return
+		case <-s.core.Done():
+			return
+		case <-s.refillSeen:
+		}
+		if err := disk.MarkBare(s.disk.Dir()); err != nil {
+			s.log.Logger().Warn("cannot record that the store lacks the cluster's data", "error", err)
+		}
+	}
 	select {
 	case <-synced:
 	case <-s.core.Done():
@@ -178,7 +198,12 @@ func (s *Store) RecordRefill(synced <-chan struct{}) {
 			return
 		}
 	}
-	if err := disk.Refilled(s.disk.Dir()); err != nil {
+	s.core.Flush()
+	err := s.disk.Flush(context.Background()) // the data must be on disk before the marker is removed
+	if err == nil {
+		err = disk.Refilled(s.disk.Dir())
+	}
+	if err != nil {
 		s.log.Logger().Warn("cannot record that the refill is complete: the next start will wait for other nodes again", "error", err)
 	}
 }

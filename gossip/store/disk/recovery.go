@@ -62,6 +62,14 @@ func IsBare(dir string) bool {
 	return err == nil
 }
 
+// MarkBare records that the store in dir lacks its cluster's state, so that [IsBare] reports true.
+func MarkBare(dir string) error {
+	if err := os.WriteFile(filepath.Join(dir, bareName), nil, 0o600); err != nil {
+		return err
+	}
+	return syncPath(dir)
+}
+
 // Refilled records that the store in dir has recovered as much of its state as is available, so
 // that [IsBare] reports false.
 func Refilled(dir string) error {
@@ -95,11 +103,8 @@ func moveStore(dir, to string) error {
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(dir, bareName), nil, 0o600); err != nil {
-		return err
-	}
 	// Otherwise a crash could leave an empty store that does not know it lost its state.
-	if err := syncPath(dir); err != nil {
+	if err := MarkBare(dir); err != nil {
 		return err
 	}
 	for _, prefix := range prefixes {

@@ -19,7 +19,12 @@ type failureChecker struct {
 	hasDetour func(name string) bool
 	spawn     func(func())
 
-	running sync.Map // the names of the members that are being checked
+	running sync.Map // its keys are the reports that are being checked
+}
+
+type failureReport struct {
+	name     string
+	revision uint32
 }
 
 // check handles a report about the listed process of a name, in the background. It raises a suspicion,
@@ -29,11 +34,12 @@ func (c *failureChecker) check(name string, revision uint32) {
 	if !ok || p.State == transport.Failed {
 		return
 	}
-	if _, busy := c.running.LoadOrStore(name, true); busy {
+	report := failureReport{name, revision}
+	if _, busy := c.running.LoadOrStore(report, true); busy {
 		return
 	}
 	c.spawn(func() {
-		defer c.running.Delete(name)
+		defer c.running.Delete(report)
 		c.socks.inject(mlwire.Suspicion(name, revision))
 		if c.isUnreachable(p) {
 			c.socks.inject(mlwire.Failure(name, revision)) // memberlist ignores it after a refutation

@@ -74,7 +74,10 @@ func TestEmptyNodesDoNotVouch(t *testing.T) {
 			}
 			net = memnet.New(memnet.Config{})
 			nodes = []*fixture.Node{start("a"), start("b"), start("new")}
-			time.Sleep(time.Minute)
+			time.Sleep(30 * time.Second)
+			fixture.Must(t, nodes[2].Close())
+			nodes[2] = start("new") // it now has a store, but still no data
+			time.Sleep(30 * time.Second)
 			for _, n := range nodes {
 				if n.Status().Synced {
 					t.Fatalf("%s is synced without the data", n.Name)

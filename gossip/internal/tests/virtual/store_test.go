@@ -420,6 +420,7 @@ func TestMissingLogIsRefilled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a", fixture.Dir("data")), fixture.Start(t, net, "b")
+		fixture.Must(t, b.Synced(t.Context())) // until then, b cannot tell that it has everything
 		a = restart(t, net, a, fixture.Dir("data"))
 		a.Set(t, "k", "v")
 		fixture.Must(t, a.Leave(t.Context()))
@@ -455,6 +456,7 @@ func TestRefill(t *testing.T) {
 				dir := t.TempDir()
 				refill := func(c *gossip.Config) { c.Dir, c.Refill = dir, true }
 				a, b := fixture.Start(t, net, "a", refill), fixture.Start(t, net, "b")
+				fixture.Must(t, b.Synced(t.Context())) // until then, b cannot tell that it has everything
 				a.Set(t, "k", "v")
 				a.Set(t, "deleted", "v")
 				fixture.Eventually(t, time.Minute, "b has both keys", fixture.HaveLen(2, b))
@@ -494,6 +496,7 @@ func TestRefillWaitsForOthers(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
 		refill := func(c *gossip.Config) { c.Dir, c.Refill = dir, true }
 		a, b := fixture.Start(t, net, "a", refill), fixture.Start(t, net, "b")
+		fixture.Must(t, b.Synced(t.Context())) // until then, b cannot tell that it has everything
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", "v"))
 		fixture.Must(t, a.Close())
