@@ -27,8 +27,9 @@ type failureReport struct {
 	revision uint32
 }
 
-// check handles a report about the listed process of a name, in the background. It raises a suspicion,
-// which the member can refute. It accepts the report only if this node cannot reach the member either.
+// check handles a report about the listed process of a name, in the background. It asks the member to
+// refute the report, and accepts the report only if this node cannot reach the member either. It avoids
+// starting a suspicion, which would end in a failure if the refutation missed this node.
 func (c *failureChecker) check(name string, revision uint32) {
 	p, ok := c.roster.Find(name)
 	if !ok || p.State == transport.Failed {
@@ -40,19 +41,20 @@ func (c *failureChecker) check(name string, revision uint32) {
 	}
 	c.spawn(func() {
 		defer c.running.Delete(report)
-		c.socks.inject(mlwire.Suspicion(name, revision))
+		suspicion := mlwire.Suspicion(name, revision)
+		if len(p.Details.Relays) > 0 { // it cannot be dialed
+			c.socks.inject(suspicion)
+			return
+		}
+		_, _ = c.socks.WriteToAddress(suspicion, p.Node.FullAddress()) // the probe does not depend on it
 		if c.isUnreachable(p) {
 			c.socks.inject(mlwire.Failure(name, revision)) // memberlist ignores it after a refutation
 		}
 	})
 }
 
-// isUnreachable reports whether a peer fails a probe over TCP. A peer with relays never answers one, so
-// it fails only when the suspicion times out.
+// isUnreachable reports whether a peer fails a probe over TCP.
 func (c *failureChecker) isUnreachable(p roster.Peer) bool {
-	if len(p.Details.Relays) > 0 {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.socks.minProbeTimeout(c.socks.probes.history(p.Node.Name).rtt))
 	defer cancel()
 	if c.socks.pingTCP(ctx, p.Node.FullAddress(), rand.Uint32()) == nil {

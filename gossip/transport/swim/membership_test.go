@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
 // A silent node becomes suspect before it fails, and can recover.
@@ -411,6 +412,31 @@ func TestReturningNodeFailsNobody(t *testing.T) {
 		watchers.Wait()
 		if got := liveNames(lone); len(got) < 5 {
 			t.Errorf("a minute after its return, the lone node lists only %q as live", got)
+		}
+	})
+}
+
+// A member that answers a probe stays alive, even if its refutation of a false report is lost.
+func TestFalseReportWithLostRefutation(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		config := func(name string, join ...string) swim.Config {
+			cfg := nw.defaults(name, join...)
+			cfg.JoinInterval, cfg.JoinMax, cfg.RedialInterval, cfg.PushPullInterval = time.Hour, time.Hour, time.Hour, time.Hour
+			return cfg
+		}
+		a := start(t, config("a"))
+		cfg := config("b", a.Addr())
+		legacy(&cfg) // without detours, it answers only over TCP
+		cfg.Cut = func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram }
+		b := start(t, cfg)
+		await(t, a, "b", transport.Alive)
+		report := mlwire.Failure("b", mlwire.OwnRevision(b.parts.Memberlist).Load())
+		a.parts.Admit(report)
+		for range 300 {
+			if time.Sleep(100 * time.Millisecond); len(liveNames(a)) != 2 {
+				t.Fatalf("a lists only %q as live, want both nodes", liveNames(a))
+			}
 		}
 	})
 }

@@ -21,6 +21,7 @@ func (t *Transport) parts() testhook.Parts {
 		Sessions:    t.socks.sessions,
 		PacketKeys:  t.socks.packetKeys,
 		PushPull:    t.joiner.pushPull,
+		Admit:       func(packet []byte) { t.socks.admit(packet, t.socks.addr) },
 		Inject:      t.socks.inject,
 		Suspect:     t.delegate.suspect,
 		Unlisted:    t.joiner.unlisted.Load,

@@ -52,6 +52,7 @@ type Parts struct {
 	PacketKeys  *certs.PacketKeys
 
 	PushPull func(addr string) error         // exchanges member lists with the node at addr
+	Admit    func(packet []byte)             // handles a packet as if a member had sent it
 	Inject   func(packet []byte)             // passes a packet to memberlist, without screening it
 	Suspect  func(name string)               // repeats memberlist's report that its latest probe has failed
 	Unlisted func() bool                     // whether peers may list this node's name at another address
