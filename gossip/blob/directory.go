@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
 // A store's directory has these files, where REF is the result of Ref.String:
@@ -80,7 +82,7 @@ type listing struct {
 func openDirectory(path string, maxBytes int64, log *slog.Logger) (*directory, error) {
 	d := &directory{path: path, maxBytes: maxBytes, log: log, copies: map[Ref]*entry{}}
 	d.openFile = func(name string) (diskFile, error) { return os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600) }
-	if err := os.MkdirAll(path, 0o700); err != nil {
+	if err := dirs.Make(path); err != nil {
 		return nil, err
 	}
 	files, err := os.ReadDir(path)
@@ -97,7 +99,6 @@ func openDirectory(path string, maxBytes int64, log *slog.Logger) (*directory, e
 		if err := d.createEmpty(filepath.Join(path, d.id+idSuffix)); err != nil {
 			return nil, err
 		}
-		return d, syncDir(filepath.Dir(path))
 	}
 	return d, nil
 }
@@ -301,19 +302,7 @@ func (d *directory) createEmpty(name string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Close(), syncDir(d.path))
-}
-
-// syncDir makes the changes to a directory's list of files durable.
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" { // it cannot sync a directory
-		return nil
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return errors.Join(f.Close(), dirs.Sync(d.path))
 }
 
 // diskError wraps err in ErrFull if it reports a full disk or an exceeded disk quota.

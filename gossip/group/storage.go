@@ -7,8 +7,9 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
 // A stored group has a subdirectory of the host's directory, with these files:
@@ -53,7 +54,7 @@ func (s storage) load() (holders map[string]bool, err error) {
 	if s == "" {
 		return holders, nil
 	}
-	if err := os.MkdirAll(string(s), 0o700); err != nil {
+	if err := dirs.Make(string(s)); err != nil {
 		return nil, err
 	}
 	files, err := os.ReadDir(string(s))
@@ -83,19 +84,14 @@ func unescape(file, prefix string) (group string, ok bool) {
 }
 
 // create makes the subdirectory of a group, if it is missing.
-func (s storage) create(group string) error {
-	if err := os.MkdirAll(s.path(group), 0o700); err != nil {
-		return err
-	}
-	return syncDir(string(s))
-}
+func (s storage) create(group string) error { return dirs.Make(s.path(group)) }
 
 // markHolder records that a copy has been synced.
 func (s storage) markHolder(group string) error {
 	if err := os.WriteFile(s.path(group, "holder"), nil, 0o600); err != nil {
 		return err
 	}
-	return syncDir(s.path(group))
+	return dirs.Sync(s.path(group))
 }
 
 // erase deletes a copy. It reports whether the copy is gone, which it can be despite an error.
@@ -109,20 +105,8 @@ func (s storage) erase(group string) (gone bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	if err := syncDir(string(s)); err != nil {
+	if err := dirs.Sync(string(s)); err != nil {
 		return true, err
 	}
 	return true, os.RemoveAll(trash)
-}
-
-// syncDir makes the changes to a directory's list of files durable.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // it cannot sync a directory
-		return nil
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

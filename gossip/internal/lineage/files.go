@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
 // A record takes two files. One is an empty file, the seal. The other holds the record and the seal's
@@ -50,18 +51,10 @@ func takeRecord(dir string) (r record, ok bool) {
 	data, readErr := os.ReadFile(filepath.Join(dir, recordName))
 	seal, sealErr := sealID(dir)
 	err := errors.Join(readErr, sealErr, os.Remove(filepath.Join(dir, sealName)), os.Remove(filepath.Join(dir, recordName)))
-	if err != nil || syncDir(dir) != nil {
+	if err != nil || dirs.Sync(dir) != nil {
 		return record{}, false
 	}
 	return decode(data, seal)
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // header is the fixed part of a record's file. The node's name and a checksum follow it.

@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"sync"
 	"syscall"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
@@ -36,8 +36,8 @@ var _ store.Volume = (*directory)(nil)
 
 // openDirectory locks the directory at an absolute path, and creates it if necessary.
 func openDirectory(dir string) (*directory, error) {
-	if err := makeDir(dir); err != nil {
-		return nil, err
+	if err := dirs.Make(dir); err != nil {
+		return nil, fmt.Errorf("disk: %w", err)
 	}
 	d := &directory{dir: dir}
 	if err := d.acquireLock(); err != nil {
@@ -62,7 +62,7 @@ func (d *directory) acquireLock() error {
 		return err
 	}
 	// The directory's creator may not have synced its name. The parent need not be readable.
-	_ = syncPath(filepath.Dir(d.dir))
+	_ = dirs.Sync(filepath.Dir(d.dir))
 	if d.lock != nil {
 		d.lock.close()
 	}
@@ -244,7 +244,7 @@ func (d *directory) Remove(name string) error {
 	return err
 }
 
-func (d *directory) Sync() error { return d.do(func() error { return syncDir(d.lock.dir) }) }
+func (d *directory) Sync() error { return d.do(func() error { return dirs.SyncOpen(d.lock.dir) }) }
 
 // reopenSize is the size for which directory.Create reopens a file instead of creating it.
 const reopenSize = -1
@@ -280,47 +280,3 @@ func (f file) Read(b []byte) (int, error) {
 func (f file) Sync() error { return syncData(f.File) }
 
 func (f file) Close() error { return reserve.release(f.File) }
-
-// makeDir creates the directory at an absolute path and its missing parents, and makes their names
-// durable.
-func makeDir(path string) error {
-	for _, dir := range slices.Backward(missingDirs(path)) {
-		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("disk: %w", err)
-		}
-		if err := syncPath(filepath.Dir(dir)); err != nil {
-			return fmt.Errorf("disk: %w", err)
-		}
-	}
-	return nil
-}
-
-// missingDirs returns the directories that makeDir would create, the innermost first.
-func missingDirs(dir string) []string {
-	var all []string
-	for ; ; dir = filepath.Dir(dir) {
-		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
-			return all
-		}
-		all = append(all, dir)
-	}
-}
-
-// syncPath makes the names in the directory at path durable.
-func syncPath(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return syncDir(dir)
-}
-
-// syncDir makes the names in an open directory durable. It is a variable so that tests can observe
-// it.
-var syncDir = func(dir *os.File) error {
-	if runtime.GOOS == "windows" {
-		return nil // Windows cannot sync a directory; NTFS journals changes of names in order
-	}
-	return dir.Sync()
-}

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"os"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
 // BlockWrites keeps the store from writing until release is called.
@@ -15,12 +17,12 @@ func (s *Store) BlockWrites() (release func()) {
 // OnSyncDir calls f with the path of each directory that is synced, until the test ends.
 func OnSyncDir(t testing.TB, f func(path string)) {
 	t.Helper()
-	sync := syncDir
-	syncDir = func(dir *os.File) error {
+	sync := dirs.SyncOpen
+	dirs.SyncOpen = func(dir *os.File) error {
 		f(dir.Name())
 		return sync(dir)
 	}
-	t.Cleanup(func() { syncDir = sync })
+	t.Cleanup(func() { dirs.SyncOpen = sync })
 }
 
 // WriteSnapshot creates a store in dir whose snapshot holds state.

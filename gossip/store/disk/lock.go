@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
 const (
@@ -92,7 +94,7 @@ func (l *lock) renew() error {
 	case errors.Is(err, errBusy):
 		return l.explain(err)
 	case err == nil:
-		_ = syncDir(l.dir) // a crash releases the lock anyway
+		_ = dirs.SyncOpen(l.dir) // a crash releases the lock anyway
 	}
 	return nil // the directory is still locked, and the next call tries again
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
@@ -21,7 +22,7 @@ func Restore(dir string, cfg store.Config, backup io.Reader, change func(records
 	if err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
-	created := missingDirs(dir)
+	created := dirs.Missing(dir)
 	if err = restore(dir, cfg, backup, change); err != nil {
 		for _, d := range created {
 			_ = os.Remove(d) // fails if another program has added files
@@ -67,7 +68,7 @@ func MarkBare(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, bareName), nil, 0o600); err != nil {
 		return err
 	}
-	return syncPath(dir)
+	return dirs.Sync(dir)
 }
 
 // Refilled records that the store in dir has recovered as much of its state as is available, so
@@ -116,7 +117,7 @@ func moveStore(dir, to string) error {
 				return err
 			}
 		}
-		if err := errors.Join(syncPath(to), syncPath(dir)); err != nil {
+		if err := errors.Join(dirs.Sync(to), dirs.Sync(dir)); err != nil {
 			return err
 		}
 	}
