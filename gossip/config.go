@@ -159,6 +159,7 @@ type Config struct {
 	CompressAbove int
 
 	// MaxCalls limits the number of open calls to this node's services; see [Node.Listen].
+	// The calls of groups and blobs do not count.
 	// Further callers get [ErrTooManyCalls]. Each call takes a file descriptor. The default is 1,024.
 	MaxCalls int
 
@@ -277,6 +278,8 @@ type Config struct {
 	Seed int64
 
 	wrapFiles func(store.Files) store.Files // lets tests inject faults into Dir
+	clock     engine.Clock                  // replaces the wall clock; a group has its parent's sharedClock
+	isHolder  func() bool                   // set only for a group; see parts.Node.Adopt
 	temporary bool                          // the node exists only to serve a dump
 }
 

@@ -73,7 +73,7 @@ var (
 	ErrAlive = engine.ErrAlive
 
 	// ErrNotHandedOver is wrapped by the error from [Node.Leave] if the handoff failed, so that
-	// keys or deletes held only by this node may be lost.
+	// data held only by this node may be lost. [Node.HandOff] and [Node.Decommission] also return it.
 	ErrNotHandedOver = errors.New("gossip: no other member received the handoff")
 )
 

@@ -67,6 +67,9 @@ func (n *Node) apply(m *engine.Message) error {
 		if errors.Is(err, engine.ErrExpiring) {
 			return out, err
 		}
+		if m.Kind == message.Ack { // it carries a clock
+			n.clock.update(now, e)
+		}
 		n.waiters.Check(now, m)
 		n.monitor.CheckConflicts()
 		n.monitor.CompareVectors(now, m)
@@ -96,6 +99,7 @@ func (n *Node) applyRelayed(m *engine.Message) error {
 // tick is the core.Func for the engine's timer.
 func (n *Node) tick(now time.Time, e *engine.Engine) (engine.Output, error) {
 	out := e.Tick(now)
+	n.clock.update(now, e)
 	n.monitor.NoteTick()
 	n.waiters.Check(now, nil)
 	n.throttle.CheckRoom(e)

@@ -22,6 +22,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/monitor"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
@@ -66,6 +67,8 @@ type Node struct {
 	metadata    metadata.Table
 	profiles    metadata.Table // tags and readiness
 	reloads     reload.Set
+	parts       parts.Set // the group host and the blob store
+	clock       *sharedClock
 
 	// These components need the transport. See connect.
 	transport transport.Transport
@@ -81,11 +84,12 @@ type Node struct {
 	metrics   *metrics.Collector // nil without Config.Metrics
 
 	// Guarded by core.Mu.
-	spaces    map[string]*host // the attached spaces
-	standings *roster.Standings
-	lineage   lineage.Lineage
+	spaces      map[string]*host // the attached spaces
+	standings   *roster.Standings
+	lineage     lineage.Lineage
+	suspensions int // see suspend
 
-	handingOff, departing atomic.Bool // HandOff or Leave has been called
+	departing atomic.Bool // a call has committed to a handoff that ends by closing the node
 
 	undecodable atomic.Uint64 // reads of values that a model could not decode
 
@@ -191,6 +195,8 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gossip: start: %w", err)
 	}
+	n.clock = &sharedClock{started: n.started}
+	n.clock.update(n.started, e)
 	n.core = core.New(e, n.handle)
 	n.verifier = verify.NewVerifier(n.core, logs, cfg.Cluster, cfg.Verify, cfg.SignedFrom)
 	n.store = persist.New(n.core, logs)
@@ -224,6 +230,7 @@ func (n *Node) engineConfig() engine.Config {
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: startup.AdmissionTimeout,
 		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true, MaxSpaces: maxSpaces,
+		Clock: cfg.clock, TrustClock: cfg.isHolder != nil,
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: verify.Rules(cfg.MayWrite).ForEngine(cfg.Name, n.logs),
 	}
 	if cfg.WholeVectors {

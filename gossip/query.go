@@ -36,6 +36,7 @@ type request struct {
 
 	Draining *clock.Replica `json:",omitempty"` // whether the node shows this incarnation as draining
 	Intact   bool           `json:",omitempty"` // see startup.Tracker.IsIntact
+	Receipt  bool           `json:",omitempty"`
 }
 
 type response struct {
@@ -45,6 +46,7 @@ type response struct {
 
 	Draining bool           `json:",omitempty"`
 	Intact   *clock.Replica `json:",omitempty"` // the incarnation that answers, or nil if it is not intact
+	Receipt  *receipt       `json:",omitempty"`
 }
 
 // A keyRequest asks what a node holds for a key, and how far it has received the updates of the
@@ -109,6 +111,8 @@ func (n *Node) answer(encoded []byte) []byte {
 		r.View = &v
 	case req.Draining != nil:
 		r.Draining = metadata.DecodeProfile(n.profiles.WrittenBy(*req.Draining)).Draining
+	case req.Receipt:
+		r.Receipt = n.issueReceipt()
 	case req.Intact:
 		if n.startup.IsIntact() {
 			r.Intact = new(n.self())

@@ -76,10 +76,18 @@ func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 }
 
 func (n *Node) attach(space string, m model.Handle, cfg SpaceConfig) error {
-	h := &host{
+	return n.attachHost(n.newHost(space, m), m, cfg)
+}
+
+func (n *Node) newHost(space string, m model.Handle) *host {
+	return &host{
 		node: n, mu: n.core.Mu, space: space, model: m, urgent: space == metadata.ProfileSpace,
 		gone: make(chan struct{}), ready: make(chan struct{}), attaching: true,
 	}
+}
+
+func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
+	space := h.space
 	defer h.open()
 	var abandoned iter.Seq[*model.Update] // the contents of the model, if the node was closed before it was complete
 	err := n.core.DoInSteps(func(e *engine.Engine, pause func(work func())) error {

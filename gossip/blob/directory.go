@@ -255,6 +255,20 @@ func (d *directory) has(ref Ref) bool {
 	return d.copies[ref] != nil && d.copies[ref].condition.complete.Load()
 }
 
+// isUnchanged reports whether a copy is complete, has a readable hash list, and has not been modified since
+// it was completed. The check counts as a use.
+func (d *directory) isUnchanged(ref Ref) bool {
+	f, err := d.open(ref)
+	if err != nil {
+		return false
+	}
+	defer d.release(f)
+	f.checkList()
+	data, dataErr := os.Stat(d.name(ref, dataSuffix))
+	marker, markerErr := os.Stat(d.name(ref, completeSuffix))
+	return f.condition.complete.Load() && dataErr == nil && markerErr == nil && data.ModTime().Before(marker.ModTime())
+}
+
 // reserve counts n more bytes of a Put against the quota.
 func (d *directory) reserve(n int64) error {
 	d.mu.Lock()

@@ -12,8 +12,8 @@
 // and verify each chunk against a SHA-256 hash.
 //
 // The name passed to Put pins the blob. The stores maintain the requested number of copies of a pinned blob,
-// and eventually delete a blob that has no pin. To remove a node permanently, call [Store.Leave] before the
-// node's Leave.
+// and eventually delete a blob that has no pin. A store stops with its node. To remove a node
+// permanently, call [gossip.Node.Decommission].
 //
 // See gossip/docs/blobs.md.
 package blob

@@ -3,7 +3,8 @@ package blob
 import (
 	"errors"
 	"fmt"
-	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 // Sentinel errors. They are wrapped, so test for them with [errors.Is].
@@ -18,7 +19,7 @@ var (
 	// ErrUnavailable indicates that no reachable node has supplied a blob, or one of its chunks.
 	ErrUnavailable = errors.New("the blob is unavailable")
 
-	// ErrLastCopy indicates that [Store.Leave] found no other store to take a pinned blob.
+	// ErrLastCopy indicates that a handoff found no other store to take a pinned blob.
 	ErrLastCopy = errors.New("no other store has taken the blob")
 )
 
@@ -34,18 +35,10 @@ func (f *failures) add(node string, err error) { *f = append(*f, fmt.Errorf("%s:
 
 // Error returns the first few errors on one line.
 func (f failures) Error() string {
-	const maxShown = 5
-	var texts []string
-	for _, err := range f[:min(len(f), maxShown)] {
-		texts = append(texts, err.Error())
-	}
-	switch {
-	case len(f) == 0:
+	if len(f) == 0 {
 		return "no other store is live"
-	case len(f) > maxShown:
-		texts = append(texts, fmt.Sprintf("and %d more", len(f)-maxShown))
 	}
-	return strings.Join(texts, "; ")
+	return parts.Join(f...).Error()
 }
 
 func (f failures) Unwrap() []error { return f }

@@ -1,14 +1,16 @@
 package blob
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
-// Leave hands off this node's pinned blobs, and then closes the store. Call it before the node's Leave when
-// the node is removed permanently. For a restart, use [Store.Close].
+// Leave hands off this node's pinned blobs, and then closes the store. Use it to remove the store from a node
+// that keeps running. To stop the node, call [gossip.Node.Leave] or [gossip.Node.Decommission] instead.
 //
 // For each pinned blob, Leave asks other stores to fetch it or to verify their copies, until the requested
 // number of them have it. If some but too few succeed, Leave logs a warning and continues. If none succeeds,
@@ -18,44 +20,106 @@ import (
 //
 // Leave deletes no files. Once it has returned nil, the directory can be discarded.
 func (s *Store) Leave(ctx context.Context) error {
-	if err := s.life.do(ctx, s.handOff); err != nil {
+	defer s.suspend()()
+	if err := s.handOff(ctx, someCopies); err != nil {
 		return fmt.Errorf("blob: leave: %w", err)
 	}
+	s.handedOff.Store(true)
 	return s.Close()
 }
 
-func (s *Store) handOff(ctx context.Context) (err error) {
-	if s.leaving.Swap(true) {
-		return errLeaving
+// part implements parts.Part, which documents its methods.
+type part struct{ store *Store }
+
+func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
+	s := p.store
+	resume = s.suspend()
+	switch isClosed := s.life.ctx.Err() != nil; {
+	case isClosed:
+		if <-s.closed; permanent && s.heldPinned {
+			err = errors.New("the blob store has pinned blobs, but is closed: open it again")
+		}
+	case permanent:
+		err = s.handOff(ctx, allCopies)
+	default:
+		err = s.handOff(ctx, oneCopy)
 	}
-	defer func() { s.leaving.Store(err == nil) }()
-	census, done := s.peers.newCensus(), map[Ref]bool{}
-	for again := true; again; { // until the pins stop changing
-		again = false
-		pins := s.pins.byRef()
-		for _, l := range s.dir.list() {
-			pin, ok := pins[l.ref]
-			if !ok || done[l.ref] {
-				continue
-			}
-			stores, others := s.peers.ranked(l.ref)
-			holders, rest := census.find(ctx, stores, l.ref, pin.Copies)
-			got, failed := s.place(ctx, slices.Concat(holders, rest, others), pin.Copies, pin)
-			switch {
-			case ctx.Err() != nil:
-				return fmt.Errorf("handing off %.100q: %w", pin.name, context.Cause(ctx))
-			case !s.pins.holds(pin.name, l.ref):
-			case got == 0:
-				done[l.ref] = true
-				err = cmp.Or(err, fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed))
-			case got < pin.Copies:
-				s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "pin", pin.name, "blob", l.ref.String(), "missing", pin.Copies-got, "error", failed)
-				fallthrough
-			default:
-				done[l.ref] = true
-			}
-			again = true
+	return resume, err
+}
+
+func (p part) Depart(context.Context, bool) error { return p.Close() }
+
+func (p part) Close() error { return p.store.Close() }
+
+// suspend stops the store from taking or confirming copies, until resume is called.
+func (s *Store) suspend() (resume func()) {
+	s.handoffs.Add(1)
+	return func() { s.handoffs.Add(-1) }
+}
+
+func (s *Store) isLeaving() bool { return s.handoffs.Load() > 0 }
+
+// A goal is the number of copies of each blob that a handoff must leave on other stores.
+type goal int
+
+const (
+	oneCopy    goal = iota // for a restart
+	someCopies             // as many as the pin requests if possible, and at least one
+	allCopies              // as many as the pin requests
+)
+
+// A pinnedCopy is a local copy, complete or not, with its pin.
+type pinnedCopy struct {
+	listing
+	pin namedPin
+}
+
+func (s *Store) pinnedCopies() (all []pinnedCopy) {
+	pins := s.pins.byRef()
+	for _, l := range s.dir.list() {
+		if pin, ok := pins[l.ref]; ok {
+			all = append(all, pinnedCopy{l, pin})
 		}
 	}
-	return err
+	return all
+}
+
+// handOff hands off the pinned blobs of a suspended store, and returns the errors of those that are left.
+func (s *Store) handOff(ctx context.Context, g goal) error {
+	return s.life.do(ctx, func(ctx context.Context) error {
+		var left []error
+		census, done := s.peers.newCensus(), map[namedPin]bool{}
+		for again := true; again; { // until the pins stop changing
+			again = false
+			for _, c := range s.pinnedCopies() {
+				if !done[c.pin] {
+					done[c.pin], again = true, true
+					left = append(left, s.handOffCopy(ctx, census, c, g))
+				}
+			}
+		}
+		return parts.Join(left...)
+	})
+}
+
+func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g goal) error {
+	pin, want, r := c.pin, c.pin.Copies, c.pin.request(opStore)
+	if g == oneCopy {
+		want, r.Chunk = 1, flagQuick
+	}
+	stores, others := s.peers.ranked(c.ref)
+	holders, rest := census.find(ctx, stores, c.ref, pin.Copies)
+	isPinned := func() bool { return s.pins.holds(pin.name, c.ref) }
+	switch got, failed := s.peers.askSome(ctx, slices.Concat(holders, rest, others), want, r, isPinned); {
+	case got == want || !isPinned() || g == oneCopy && !c.complete:
+	case ctx.Err() != nil:
+		return fmt.Errorf("handing off the blob %.100q: %w", pin.name, context.Cause(ctx))
+	case got == 0:
+		return fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed)
+	case g == allCopies:
+		return fmt.Errorf("%w: %d of %d other nodes have the blob %.100q (%w)", ErrTooFewCopies, got, want, pin.name, failed)
+	default:
+		s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "pin", pin.name, "blob", c.ref.String(), "missing", want-got, "error", failed)
+	}
+	return nil
 }

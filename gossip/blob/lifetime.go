@@ -2,6 +2,7 @@ package blob
 
 import (
 	"context"
+	"io"
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -56,6 +57,43 @@ func (l *lifetime) do(ctx context.Context, f func(context.Context) error) error 
 	ctx, release := l.bind(ctx)
 	defer release()
 	return f(ctx)
+}
+
+// doReading is like do for an operation that reads from the program's reader. Nothing can interrupt such a
+// read, so the store can close during one. The read then fails, and f must only clean up.
+func (l *lifetime) doReading(ctx context.Context, r io.Reader, f func(context.Context, io.Reader) error) error {
+	if err := l.enter(ctx); err != nil {
+		return err
+	}
+	outside := &outsideReader{life: l, from: r, entered: true}
+	defer outside.exit()
+	ctx, release := l.bind(ctx)
+	defer release()
+	return f(ctx, outside)
+}
+
+// An outsideReader leaves its operation for the duration of each read.
+type outsideReader struct {
+	life    *lifetime
+	from    io.Reader
+	entered bool
+}
+
+func (r *outsideReader) Read(b []byte) (int, error) {
+	r.exit()
+	n, err := r.from.Read(b)
+	if err := r.life.enter(context.Background()); err != nil {
+		return 0, err
+	}
+	r.entered = true
+	return n, err
+}
+
+func (r *outsideReader) exit() {
+	if r.entered {
+		r.entered = false
+		r.life.exit()
+	}
 }
 
 // end cancels all operations, and prevents new ones.

@@ -32,6 +32,12 @@ const (
 	opStore                   // like opVouch, but the node first fetches any missing chunks
 )
 
+// In opStore, header.Chunk holds these flags, which release 0.4 ignores.
+const (
+	// flagQuick lets the node skip the verification of a copy that has not changed since it was completed.
+	flagQuick = 1 << iota
+)
+
 // A request is a header in big-endian byte order, followed by the name of a pin.
 type request struct {
 	header

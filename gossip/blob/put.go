@@ -16,7 +16,7 @@ import (
 // [ErrTooFewCopies] and the causes. The pin then remains, and the stores add the missing copies when they can.
 func (s *Store) Put(ctx context.Context, name string, r io.Reader, copies int) (ref Ref, err error) {
 	if err = checkPin(name, copies); err == nil {
-		err = s.life.do(ctx, func(ctx context.Context) error {
+		err = s.life.doReading(ctx, r, func(ctx context.Context, r io.Reader) error {
 			f, err := s.copier.ingest(ctx, r)
 			if err != nil {
 				return err
@@ -52,7 +52,7 @@ func (s *Store) Pin(ctx context.Context, name string, ref Ref, copies int) error
 
 // pinCopy pins a blob of which this node has a complete, open copy, and asks other stores to fetch it.
 func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
-	if s.leaving.Load() {
+	if s.isLeaving() {
 		return errLeaving
 	}
 	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
@@ -62,7 +62,7 @@ func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
 		return err
 	}
 	own := 1
-	if s.leaving.Load() { // Leave may not have seen the pin
+	if s.isLeaving() { // Leave may not have seen the pin
 		own = 0
 	}
 	stores, others := s.peers.ranked(pin.Ref)

@@ -61,7 +61,7 @@ func (s *Store) answer(conn net.Conn) {
 func (s *Store) sendInventory(to io.Writer) {
 	var refs []Ref
 	for _, l := range s.dir.list() {
-		if l.complete && !s.leaving.Load() {
+		if l.complete && !s.isLeaving() {
 			refs = append(refs, l.ref)
 		}
 	}
@@ -74,7 +74,7 @@ func (s *Store) sendInventory(to io.Writer) {
 // delete the copy only if the pin is removed, or if other nodes confirm their copies later.
 func (s *Store) confirm(ctx context.Context, caller string, r request) error {
 	checkStaying := func() error {
-		if s.leaving.Load() {
+		if s.isLeaving() {
 			return errLeaving
 		}
 		return nil
@@ -87,6 +87,9 @@ func (s *Store) confirm(ctx context.Context, caller string, r request) error {
 	}
 	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy
 		return err
+	}
+	if r.Chunk&flagQuick != 0 && s.dir.isUnchanged(r.Ref) {
+		return checkStaying()
 	}
 	var from source = noSource{}
 	if r.Op == opStore {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 // The spaces that a store attaches to its node. If the cluster has a gossip.Config.MayWrite, it must let every
@@ -37,14 +38,17 @@ type Store struct {
 	collector *collector
 	copier    copier
 
-	leaving atomic.Bool
+	handoffs   atomic.Int64 // while it is positive, the store takes no copies
+	heldPinned bool         // the store had a needed copy when it closed; set before closed is closed
+	handedOff  atomic.Bool  // Leave has succeeded
+
 	fetched atomic.Int64 // see Status
 	short   atomic.Int64
 }
 
 // Open opens a node's blob store. A node can have only one open store at a time. Open waits for
 // [gossip.Node.Synced], so that the store knows the pins. The context applies only to Open itself. The store
-// closes when the node does.
+// stops with the node: [gossip.Node.Leave] and [gossip.Node.Decommission] hand off its blobs, and then close it.
 func Open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	s, err := open(ctx, node, cfg)
 	if err != nil {
@@ -59,7 +63,7 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{}), pins: new(pinSet), peers: &peers{node: node}}
-	if s.listener, err = node.Listen(service); errors.Is(err, gossip.ErrListening) {
+	if s.listener, err = parts.Of(node).Listen(service); errors.Is(err, gossip.ErrListening) {
 		return nil, errors.New("the node already has a store")
 	} else if err != nil {
 		return nil, err
@@ -77,6 +81,9 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 		}
 		s.shutdown()
 	}()
+	if err := parts.Of(node).Add(parts.Blobs, part{s}); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
 	return s, nil
 }
 
@@ -90,7 +97,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 	if err := s.node.Attach(PinsSpace, &s.pins.m); err != nil {
 		return err
 	}
-	if err := s.node.Attach(StoresSpace, &s.peers.stores); err != nil {
+	if err := parts.Of(s.node).Attach(StoresSpace, &s.peers.stores); err != nil {
 		return err
 	}
 	if err := s.node.Synced(ctx); err != nil {
@@ -103,7 +110,9 @@ func (s *Store) start(ctx context.Context) (err error) {
 }
 
 // Close stops the store without a handoff, and keeps its files. It interrupts all transfers, and waits for
-// the calls in progress, including a [Store.Put] that is blocked in its reader. It always returns nil.
+// the calls in progress, except a [Store.Put] that is blocked in its reader. It always returns nil.
+//
+// Do not call Close before [gossip.Node.Leave], which hands off blobs only while the store is open.
 func (s *Store) Close() error {
 	s.life.end()
 	<-s.closed
@@ -117,6 +126,7 @@ func (s *Store) shutdown() {
 	s.life.running.Wait()
 	if s.dir != nil {
 		s.dir.close()
+		s.heldPinned = !s.handedOff.Load() && len(s.pinnedCopies()) > 0
 	}
 	// If these calls fail, the node is closed or overloaded. Other stores then find that this one does not answer.
 	if s.node.Model(StoresSpace) == &s.peers.stores {

@@ -126,6 +126,9 @@ type Config struct {
 	// Clock supplies the node's wall clock, for simulations that set the clock without affecting
 	// timers. By default, the engine uses the wall clock reading of the time passed to each call.
 	Clock Clock
+	// TrustClock makes Clock the cluster time, regardless of the peers' clocks. Set it if Clock shows the
+	// time of a larger cluster.
+	TrustClock bool
 
 	// Formats is the number of message formats that this node supports, starting with [FormatBase].
 	// A lower number makes the node behave like an earlier release. The default is all formats.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
@@ -57,7 +58,7 @@ func newCarrier(node *gossip.Node, name string) (*carrier, error) {
 		return nil, err
 	}
 	c.links.SetHeaderFunc(header)
-	if c.listener, err = node.Listen(service); err != nil {
+	if c.listener, err = parts.Of(node).Listen(service); err != nil {
 		c.links.Close()
 		return nil, err
 	}

@@ -66,7 +66,7 @@ type Config struct {
 	Admit func(node string) bool
 
 	// Node configures the group's node. Name, Cluster, Zone, Dir, Transport, and the network settings must
-	// be unset. The node has the parent's name and zone, but inherits no other setting, not even Sign or
+	// be unset. The node has the parent's name, zone, and cluster time, but no other setting, not even Sign or
 	// MayWrite. The default MaxInterval is 30 seconds, or four times Interval if that is longer. Set
 	// Metrics only if there are few groups, because each group adds over a hundred series.
 	Node gossip.Config
@@ -109,6 +109,7 @@ func (h *Host) nodeConfig(group string, cfg Config) (gossip.Config, error) {
 	if cfg.Stored {
 		c.Dir = h.storage.storeDir(group)
 	}
+	h.parent.Adopt(&c, func() bool { return h.isListedHolder(group) })
 	check := c
 	check.Transport = new(endpoint)
 	return c, check.Validate()

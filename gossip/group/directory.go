@@ -24,11 +24,12 @@ type entry struct {
 	Holder bool `msgpack:"h,omitempty"` // the copy has been synced
 	Stored bool `msgpack:"s,omitempty"` // the copy is on disk
 	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has declared the copy lost, and the members should retire it
+	Left   bool `msgpack:"x,omitempty"` // the stored copy was stopped after a handoff
 }
 
 func (e entry) equal(other entry) bool {
 	return e.Run == other.Run && string(e.Process) == string(other.Process) &&
-		e.Holder == other.Holder && e.Stored == other.Stored && e.Lost == other.Lost
+		e.Holder == other.Holder && e.Stored == other.Stored && e.Lost == other.Lost && e.Left == other.Left
 }
 
 // A directory holds the entries of all groups and nodes. It is the model of Space.
@@ -54,6 +55,16 @@ func (d *directory) entries(group string) iter.Seq2[string, entry] {
 			}
 		}
 	}
+}
+
+// holders returns the nodes other than self that are listed as holders of a group.
+func (d *directory) holders(group, self string, onlyStored bool) (nodes []string) {
+	for node, e := range d.entries(group) {
+		if node != self && e.Holder && (e.Stored || !onlyStored) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }
 
 // correct makes an entry equal to the result of want, or deletes it if want returns false. The last
@@ -87,8 +98,9 @@ func (d *directory) remove(ctx context.Context, key string, old entry) error {
 	})
 }
 
-// A sweeper deletes entries that have been stale for some time. An entry is stale if it is marked as lost,
-// or describes an in-memory copy whose node is down.
+// A sweeper deletes entries that have been stale for some time. An entry is stale if it describes an in-memory
+// copy whose node is down. The entry of a lost stored copy stays while the group has a holder, so that the
+// copy learns of it if it returns.
 type sweeper struct {
 	directory *directory
 	after     time.Duration
@@ -100,7 +112,8 @@ type sweeper struct {
 func (s *sweeper) sweep(ctx context.Context) {
 	now, since := time.Now(), map[string]time.Time{}
 	for key, e := range s.directory.All() {
-		if _, node := splitKey(key); e.Stored || s.isLive(node, e) {
+		group, node := splitKey(key)
+		if s.isLive(node, e) || e.Stored && (!e.Lost || s.directory.holders(group, node, false) != nil) {
 			continue
 		}
 		first, ok := s.since[key]

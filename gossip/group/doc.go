@@ -6,7 +6,6 @@
 //	if err != nil {
 //		return err
 //	}
-//	defer host.Close()
 //	eu, err := host.Join(ctx, "eu-west", group.Config{Stored: true})
 //	if err != nil {
 //		return err
@@ -19,7 +18,7 @@
 //
 // A [Group] is an ordinary [gossip.Node], so every model, watch, and guarantee works within it. It
 // shares the port, the credentials, and the failure detector of the node given to [Open], which is its
-// parent. Nothing is atomic or ordered across groups.
+// parent, and stops with that node. Nothing is atomic or ordered across groups.
 //
 // See [Groups] in the manual.
 //

@@ -29,7 +29,6 @@ type endpoint struct {
 	members      []transport.Member
 	changed      chan struct{}     // closed when members changes
 	runs         map[string]uint64 // entry.Run of each live peer
-	runChanges   uint64            // how often runs has changed
 	losses       map[string]uint64 // how many messages of each peer have been dropped
 	awaitsHolder bool
 	kept         []string
@@ -65,7 +64,6 @@ func (e *endpoint) setMembers(members []transport.Member, runs map[string]uint64
 	}
 	if !maps.Equal(runs, e.runs) {
 		e.runs = runs
-		e.runChanges++
 		e.wakeLinks()
 	}
 }
@@ -75,13 +73,6 @@ func (e *endpoint) hasLivePeer() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.runs) > 0
-}
-
-// liveRuns returns the runs of the live peers, which must not be modified, and how often they have changed.
-func (e *endpoint) liveRuns() (runs map[string]uint64, changes uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.runs, e.runChanges
 }
 
 func (e *endpoint) Members() ([]transport.Member, <-chan struct{}) {

@@ -14,6 +14,7 @@ var (
 	// are running.
 	ErrTooManyGroups = errors.New("this node has too many groups")
 
-	// ErrLastMember is returned by [Group.Leave] if no other member of the group is live.
+	// ErrLastMember is returned by [Group.Leave] if no other member of the group is live. The errors of
+	// [gossip.Node.Leave] and [gossip.Node.Decommission] can also wrap it.
 	ErrLastMember = errors.New("this node is the last live member")
 )

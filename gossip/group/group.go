@@ -3,10 +3,10 @@ package group
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -30,19 +30,18 @@ type Group struct {
 	stopped  chan struct{} // closed when supervise has released the copy
 	eraseErr error         // set before stopped is closed
 
-	leaving    atomic.Bool // a handoff has started
-	refreshing sync.Mutex  // held by refresh, so that an old list of members cannot replace a newer one
+	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
 
-	mu      sync.Mutex
-	erase   bool            // the copy is to be erased once the node has stopped
-	lost    map[string]bool // the nodes that are to be retired
-	changed chan struct{}   // closed by the next refresh
+	mu    sync.Mutex
+	erase bool            // the copy is to be erased once the node has stopped
+	left  bool            // see entry.Left
+	lost  map[string]bool // the nodes that are to be retired
 }
 
 func newGroup(h *Host, name string, cfg Config) *Group {
 	g := &Group{
 		host: h, name: name, admit: cfg.Admit,
-		wake: make(chan struct{}, 1), stopped: make(chan struct{}), changed: make(chan struct{}), lost: map[string]bool{},
+		wake: make(chan struct{}, 1), stopped: make(chan struct{}), lost: map[string]bool{},
 	}
 	if g.admit == nil {
 		g.admit = func(string) bool { return true }
@@ -76,7 +75,9 @@ func (g *Group) refresh() {
 		otherHolder = otherHolder || e.Holder
 		if parent, live := h.parentOf(node, e); live {
 			members, runs[node] = append(members, inRun(parent, e.Run)), e.Run
-		} else { // even if its parent has left, because the copy may return
+		} else if e.Left {
+			members = append(members, transport.Member{Name: node, State: transport.Left})
+		} else {
 			members = append(members, transport.Member{Name: node, State: transport.Failed})
 		}
 	}
@@ -85,8 +86,6 @@ func (g *Group) refresh() {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	close(g.changed)
-	g.changed = make(chan struct{})
 	known := g.lost
 	g.lost = make(map[string]bool, len(lost))
 	for _, node := range lost {
@@ -115,8 +114,8 @@ func (g *Group) Close() error {
 
 // close is like Close, but returns nil if the group was already closed.
 func (g *Group) close() error {
-	if err := g.Close(); !errors.Is(err, gossip.ErrClosed) {
-		return err
+	if err := g.Close(); err != nil && !errors.Is(err, gossip.ErrClosed) {
+		return fmt.Errorf("group %q: %w", g.name, err)
 	}
 	return nil
 }

@@ -6,48 +6,52 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A Host runs the groups of one node, and knows the members of all groups in the cluster. All methods are
 // safe for concurrent use.
 type Host struct {
-	cfg       HostConfig
-	node      *gossip.Node
-	self      transport.Member
-	storage   storage
-	directory directory
-	carrier   *carrier
-	receipts  *receipts
-	fetches   chan struct{} // has an element for each group that is fetching its data; see Group.awaitFetch
+	cfg            HostConfig
+	node           *gossip.Node
+	parent         parts.Node // the same node
+	parentIsStored bool
+	self           transport.Member
+	storage        storage
+	directory      directory
+	carrier        *carrier
+	receipts       *receiptServer
+	fetches        chan struct{} // has an element for each group that is fetching its data; see Group.awaitFetch
 
-	ctx      context.Context // ends when Close is called
+	ctx      context.Context // ends when h shuts down
 	stop     context.CancelFunc
 	loops    sync.WaitGroup // also counts the calls of Join and Restore, and the running groups
 	closed   chan struct{}  // closed once h has shut down
 	closeErr error          // set before closed is closed
 
 	// mu is taken after the parent's locks, so the parent must not be called while it is held.
-	mu      sync.Mutex
-	copies  map[string]*localCopy       // by group
-	active  int                         // the number of copies that are in use
-	live    map[string]transport.Member // the parent's live members
-	lastRun uint64
+	mu       sync.Mutex
+	copies   map[string]*localCopy       // by group
+	active   int                         // the number of copies that are in use
+	live     map[string]transport.Member // the parent's live members
+	lastRun  uint64
+	handoffs int     // while it is positive, no group can start
+	closing  bool    // Close has been called
+	loss     error   // the data that Close could not hand off
+	unsaved  []error // the errors of the groups whose departure could not flush their stores
 }
 
 // A localCopy is the state of a group on this node. A copy in memory exists only while it is in use.
 type localCopy struct {
-	stored, holder bool
-	inUse          bool   // by a Group, or by a call of Join or Restore
-	group          *Group // nil unless it is running
+	stored, holder, left bool   // as in entry
+	inUse                bool   // by a Group, or by a call of Join or Restore
+	group                *Group // nil unless it is running
 }
 
 // Open makes node the host of groups, which are stored in subdirectories of dir. If dir is empty, groups
@@ -59,12 +63,17 @@ func Open(ctx context.Context, node *gossip.Node, dir string) (*Host, error) {
 // OpenWith makes node the host of groups. It waits for [gossip.Node.Synced], so that the host knows the
 // groups that exist. It starts no group; join those that [Host.Stored] lists.
 //
-// A node can have one host at a time. The context limits only the opening. The host closes when the
-// node does.
+// A node can have one host at a time. The context limits only the opening. The host stops with the
+// node: [gossip.Node.Leave] and [gossip.Node.Decommission] hand off its groups, and then close it.
 func OpenWith(ctx context.Context, node *gossip.Node, cfg HostConfig) (*Host, error) {
 	h, err := newHost(node, cfg)
 	if err == nil {
 		err = h.start(ctx)
+	}
+	if err == nil {
+		if err = h.parent.Add(parts.Groups, part{h}); err != nil {
+			_ = h.Close() // it has no groups yet
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("group: open: %w", err)
@@ -87,12 +96,12 @@ func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
 		return nil, cmp.Or(node.Err(), gossip.ErrClosed)
 	}
 	h = &Host{
-		cfg: cfg, node: node, self: members[i].Member, storage: storage(cfg.Dir), fetches: make(chan struct{}, maxFetches),
+		cfg: cfg, node: node, parent: parts.Of(node), self: members[i].Member, storage: storage(cfg.Dir), fetches: make(chan struct{}, maxFetches),
 		closed: make(chan struct{}),
 		copies: map[string]*localCopy{}, live: map[string]transport.Member{},
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
-	h.directory.host = h
+	h.directory.host, h.parentIsStored = h, node.Status().Store.Dir != ""
 	return h, nil
 }
 
@@ -110,7 +119,7 @@ func (h *Host) start(ctx context.Context) (err error) {
 			close(h.closed)
 		}
 	}()
-	if h.receipts, err = newReceipts(h.node, h.issueReceipt); err != nil {
+	if h.receipts, err = newReceiptServer(h.parent, h.issueReceipt); err != nil {
 		return err
 	}
 	holders, err := h.storage.load()
@@ -120,10 +129,13 @@ func (h *Host) start(ctx context.Context) (err error) {
 	for group, holder := range holders {
 		h.copies[group] = &localCopy{stored: true, holder: holder}
 	}
-	if err := h.node.Attach(Space, &h.directory); err != nil {
+	if err := h.parent.Attach(Space, &h.directory); err != nil {
 		return err
 	}
 	if err := h.node.Synced(ctx); err != nil {
+		return err
+	}
+	if err := h.relistHolders(ctx); err != nil {
 		return err
 	}
 	if err := h.publishAll(ctx); err != nil {
@@ -154,32 +166,6 @@ func HostOf(node *gossip.Node) *Host {
 		return d.host
 	}
 	return nil
-}
-
-// Close closes all groups as [Group.Close] does, and waits for them. Call it before the parent's Leave or
-// Close. It returns the errors of the groups, and the same result if it is called again.
-func (h *Host) Close() error {
-	h.stop()
-	<-h.closed
-	return h.closeErr
-}
-
-func (h *Host) shutdown() error {
-	h.stop()
-	groups := h.running() // no group is added after this
-	errs := make([]error, len(groups))
-	var closing sync.WaitGroup
-	for i, g := range groups {
-		closing.Go(func() { errs[i] = g.close() })
-	}
-	closing.Wait()
-	h.loops.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
-	defer cancel()
-	_ = h.publishAll(ctx) // otherwise the others notice when the parent stops
-	h.unregisterMetrics()
-	h.release()
-	return errors.Join(errs...)
 }
 
 // release detaches the directory from the parent, and ends the host's calls.
@@ -264,7 +250,7 @@ func (h *Host) Groups() []string {
 // Forget declares that a node's copy of a group is permanently lost. New members stop waiting for that
 // copy, and the group's members retire the node as [gossip.Node.Retire] does. Call Forget on any one
 // host. If the node still has the stored copy, its host lists it as a member again, even if the group is
-// not running there.
+// not running there. If the group has another holder, that copy must then sync like a new one.
 //
 // Forget returns [gossip.ErrAlive] if the node is running the group.
 func (h *Host) Forget(ctx context.Context, group, node string) error {
@@ -272,7 +258,7 @@ func (h *Host) Forget(ctx context.Context, group, node string) error {
 	if e, ok := h.directory.Get(key); ok && h.isLive(node, e) {
 		err = gossip.ErrAlive
 	} else if err == nil {
-		err = h.directory.Set(ctx, key, entry{Lost: true})
+		err = h.directory.Set(ctx, key, entry{Lost: true, Stored: e.Stored || !ok})
 	}
 	if err != nil {
 		return fmt.Errorf("group: forget %q at %q: %w", group, node, err)
@@ -292,98 +278,4 @@ func (h *Host) parentOf(node string, e entry) (_ transport.Member, live bool) {
 func (h *Host) isLive(node string, e entry) bool {
 	_, live := h.parentOf(node, e)
 	return live
-}
-
-// publishTimeout limits a write to the directory when there is no caller's context to use.
-const publishTimeout = 5 * time.Second
-
-// publish makes this node's entry for a group describe its copy.
-func (h *Host) publish(ctx context.Context, group string) error {
-	return h.directory.correct(ctx, keyOf(group, h.self.Name), func() (e entry, ok bool) {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		c := h.copies[group]
-		if c == nil || c.group == nil && !c.stored {
-			return e, false
-		}
-		if e = (entry{Holder: c.holder, Stored: c.stored}); c.group != nil {
-			e.Run, e.Process = c.group.run, h.self.Incarnation[:]
-		}
-		return e, true
-	})
-}
-
-// publishAll corrects all entries of this node, including those of earlier processes.
-func (h *Host) publishAll(ctx context.Context) error {
-	h.mu.Lock()
-	groups := slices.Sorted(maps.Keys(h.copies))
-	h.mu.Unlock()
-	for key, e := range h.directory.All() {
-		if group, node := splitKey(key); node == h.self.Name && !e.Lost {
-			groups = append(groups, group)
-		}
-	}
-	for _, group := range groups {
-		if err := h.publish(ctx, group); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// watchMembers passes the parent's membership on to the groups. It closes started once h.live is filled.
-func (h *Host) watchMembers(started chan<- struct{}) {
-	note := func(m transport.Member) {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if h.live[m.Name] = m; m.State != transport.Alive && m.State != transport.Suspect {
-			delete(h.live, m.Name)
-		}
-	}
-	for _, m := range h.node.Members() {
-		note(m.Member)
-	}
-	close(started)
-	for e := range h.node.MemberEvents(h.ctx) {
-		note(e.Member.Member)
-		for _, g := range h.running() {
-			if _, ok := h.directory.Get(keyOf(g.name, e.Name)); ok {
-				g.refresh()
-			}
-		}
-	}
-}
-
-// watchDirectory passes the changes of the directory on to the groups, and corrects the entries of this
-// node that others have changed.
-func (h *Host) watchDirectory() {
-	for c := range h.directory.Watch(h.ctx, model.WatchConfig{State: true}) {
-		group, node := splitKey(c.Key)
-		g := h.Group(group)
-		if g != nil {
-			g.refresh()
-		}
-		if node == h.self.Name && (g != nil || !c.Value.Lost || slices.Contains(h.Stored(), group)) {
-			ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
-			_ = h.publish(ctx, group) // maintain tries again
-			cancel()
-		}
-	}
-}
-
-// maintain periodically retries failed writes to the directory, and deletes stale entries.
-func (h *Host) maintain() {
-	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive}
-	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))
-	for {
-		select {
-		case <-h.ctx.Done():
-			return
-		case <-tick:
-		}
-		if err := h.publishAll(h.ctx); err != nil && h.ctx.Err() == nil && !errors.Is(err, gossip.ErrClosed) {
-			h.cfg.Logger.Warn("group: cannot update this node's entries in the list of groups", "error", err)
-		}
-		s.sweep(h.ctx)
-	}
 }

@@ -72,6 +72,11 @@ func (h *Host) startGroup(ctx context.Context, name string, cfg Config, node gos
 		if err := h.createStored(name); err != nil {
 			return nil, err
 		}
+		// Start creates an empty store if there is none, so the check cannot wait until afterward.
+		if err := errors.Join(h.demoteIfEmpty(name), h.demoteIfForgotten(name)); err != nil {
+			return nil, err
+		}
+		h.rememberHolders(name)
 	}
 	g = newGroup(h, name, cfg)
 	node.Transport = g.endpoint
@@ -81,9 +86,12 @@ func (h *Host) startGroup(ctx context.Context, name string, cfg Config, node gos
 		return nil, err
 	}
 	g.started = time.Now()
+	if err := h.demoteIfEmpty(name); err != nil { // Refill may have emptied the store
+		return nil, errors.Join(err, g.Node.Close())
+	}
 
 	h.mu.Lock()
-	closed := h.ctx.Err() != nil
+	closed := h.isStopping()
 	if !closed {
 		h.copies[name].group = g
 	}
@@ -131,6 +139,9 @@ func (h *Host) restore(ctx context.Context, name string, from io.Reader) error {
 		}
 		return err
 	}
+	if err := h.publish(ctx, name); err != nil { // replaces the entry of a lost copy, which would demote this one
+		return err
+	}
 	if err := h.markHolder(name); err != nil {
 		return err
 	}
@@ -143,7 +154,7 @@ func (h *Host) acquire(name string, stored bool) error {
 	defer h.mu.Unlock()
 	c := h.copies[name]
 	switch {
-	case h.ctx.Err() != nil:
+	case h.isStopping():
 		return gossip.ErrClosed
 	case c != nil && c.inUse:
 		return ErrJoined
@@ -204,15 +215,4 @@ func (h *Host) eraseStored(name string) error {
 		h.editCopy(name, func(c *localCopy) { c.stored, c.holder = false, false })
 	}
 	return err
-}
-
-// markHolder records that a copy has been synced.
-func (h *Host) markHolder(name string) error {
-	if h.copyOf(name).stored {
-		if err := h.storage.markHolder(name); err != nil {
-			return err
-		}
-	}
-	h.editCopy(name, func(c *localCopy) { c.holder = true })
-	return nil
 }

@@ -1,116 +1,92 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
-// minHandoffRetry is the time between the first two attempts to hand off a copy.
-const minHandoffRetry = 10 * time.Millisecond
-
-// Leave hands off this node's copy, erases it, and closes the group's node. The copy is erased only once
-// the other members have all of its data, on disk if their copies are stored, and one of them is a holder
-// that is not leaving. A member whose disk is failing therefore delays Leave.
+// Leave removes this node from the group, while the parent keeps running. It hands off this node's copy,
+// erases it, and closes the group's node. The copy is erased only once a holder that is not leaving has all
+// of its data, on disk if the copies are stored. The copy rejects writes during the handoff.
 //
-// If no other member is live, Leave returns [ErrLastMember], and the group keeps working. To delete the
-// last copy, call [Group.Drop]. A new member that is not synced and has no data can always leave.
+// If no other member is live, Leave returns [ErrLastMember]. To delete the last copy, call [Group.Drop]. A new
+// member that is not synced and has no data can always leave.
 //
-// Once the handoff starts, the copy rejects writes. If the context ends during the handoff, as it does if
-// all members are leaving, the copy is kept, and can still be read and fetched by new members. Leave then
-// returns an error that wraps [gossip.ErrNotHandedOver], and can be called again. It also wraps
-// ErrLastMember if the other members disappeared meanwhile.
+// If the context ends during the handoff, as it does if all members are leaving, the error wraps
+// [gossip.ErrNotHandedOver]. It also wraps ErrLastMember if the other members disappeared meanwhile. After a
+// failed handoff, the group keeps working, and Leave can be called again.
 func (g *Group) Leave(ctx context.Context) error {
-	err := g.handOff(ctx)
-	if err == nil {
-		err = g.stopAndErase(ctx)
-	}
-	if err != nil {
+	if err := g.leave(ctx); err != nil {
 		return fmt.Errorf("group: leave %q: %w", g.name, err)
 	}
 	return nil
 }
 
-// handOff returns nil once this node's copy is no longer needed.
-func (g *Group) handOff(ctx context.Context) error {
+// Decommission is the same as [Group.Leave]. It does not affect the parent.
+func (g *Group) Decommission(ctx context.Context) error { return g.Leave(ctx) }
+
+func (g *Group) leave(ctx context.Context) error {
 	if err := errors.Join(g.Err(), ctx.Err()); err != nil {
 		return err
 	}
-	g.refresh()
-	// A new member without data may always leave. Any other copy is needed, even an empty one, because it
-	// records that the group exists.
-	s := g.Status()
-	isNeeded := s.Synced || g.host.copyOf(g.name).holder || s.Stats.UpdatesApplied+s.Stats.UpdatesWritten > 0
-	if isNeeded && !g.endpoint.hasLivePeer() {
+	if g.refresh(); g.isNeeded() && !g.endpoint.hasLivePeer() {
 		return ErrLastMember
 	}
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	if isNeeded {
-		watcher.Go(func() { cancel(g.await(ctx, func() bool { return !g.endpoint.hasLivePeer() }, ErrLastMember)) })
+	defer parts.Of(g.Node).Suspend()()
+	if err := g.transfer(ctx, handoff.Terms{Permanent: true, OnDisk: g.isStored() && g.hasStoredPeer()}); err != nil {
+		return cmp.Or(g.Err(), fmt.Errorf("%w: %w", gossip.ErrNotHandedOver, err))
 	}
-	g.leaving.Store(true)
-	var obstacle error
-	for delay := minHandoffRetry; ; delay = min(2*delay, retryPeriod) {
-		err := g.tryHandOff(ctx, isNeeded)
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() == nil {
-			obstacle = err
-		}
-		select {
-		case <-g.Done():
-			return g.Err()
-		case <-ctx.Done():
-			if err = fmt.Errorf("%w: %w", gossip.ErrNotHandedOver, context.Cause(ctx)); obstacle != nil {
-				err = fmt.Errorf("%w: %w", obstacle, err)
-			}
-			return err
-		case <-time.After(delay):
-		}
-	}
+	return g.stopAndErase(ctx)
 }
 
-// tryHandOff makes one attempt to hand off the copy.
-//
-// HandOff shows that other members have all of the data in memory, but not which members have it. Every
-// member that was running during the handoff must therefore flush its copy. If a member has stopped, it may
-// have lost its part of the data, so the attempt fails.
-func (g *Group) tryHandOff(ctx context.Context, needsReceipts bool) error {
-	runs, before := g.endpoint.liveRuns()
-	if err := g.HandOff(ctx); err != nil || !needsReceipts {
-		return err
-	}
-	if _, after := g.endpoint.liveRuns(); after != before {
-		return errors.New("the members changed during the handoff")
-	}
-	return g.host.receipts.collect(ctx, g.name, runs)
+// isNeeded reports whether the copy must be handed off. Even an empty one records that the group exists, so
+// only a new member without data is not needed.
+func (g *Group) isNeeded() bool {
+	s := g.Status()
+	return s.Synced || g.host.copyOf(g.name).holder || s.Stats.UpdatesApplied+s.Stats.UpdatesWritten > 0 || g.hasData()
 }
 
-// await returns result once a condition on the members holds, or an error if ctx ends or the node stops.
-func (g *Group) await(ctx context.Context, holds func() bool, result error) error {
-	for {
-		g.mu.Lock()
-		changed := g.changed
-		g.mu.Unlock()
-		if holds() {
-			return result
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-g.Done():
-			return g.Err()
+// hasData reports whether losing the copy could lose a key, or let another copy revive a deleted one.
+func (g *Group) hasData() bool {
+	s, hasOthers := g.Status(), len(g.host.Members(g.name)) > 1
+	for _, space := range s.Spaces {
+		if space.Keys() > 0 || hasOthers && space.Updates > 0 {
+			return true
 		}
 	}
+	return hasOthers && s.Synced // it may have collected deletes
+}
+
+func (g *Group) isStored() bool { return g.host.copyOf(g.name).stored }
+
+// hasStoredPeer reports whether another live member stores its copy.
+func (g *Group) hasStoredPeer() bool {
+	h := g.host
+	for node, e := range h.directory.entries(g.name) {
+		if node != h.self.Name && e.Stored && g.admit(node) && h.isLive(node, e) {
+			return true
+		}
+	}
+	return false
+}
+
+// transfer hands off a suspended copy, if it is needed.
+func (g *Group) transfer(ctx context.Context, terms handoff.Terms) error {
+	if g.refresh(); !g.isNeeded() {
+		return nil
+	}
+	terms.AskOld = func(ctx context.Context, member string) error { return g.askReceipt(ctx, member, terms.OnDisk) }
+	err := parts.Of(g.Node).Transfer(ctx, terms)
+	if errors.Is(err, handoff.ErrAlone) {
+		return ErrLastMember
+	}
+	return err
 }
 
 // Drop erases this node's copy even if it is the last, and closes the group's node. It first tries to hand

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,9 +10,11 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
-// receiptService is the name under which a leaving member asks the others to store their copies.
+// receiptService is the name under which a leaving member asks another to store its copy, if one of them
+// runs release 0.4. Later releases ask within the group, which also reaches a member that cannot be dialed.
 //
 // A request consists of the ID of the run that must answer (8 bytes), the length of the group's name (1 byte),
 // and the name. The response is a receipt (1 byte).
@@ -35,21 +36,20 @@ const (
 // An issuer returns this node's receipt for one run of a group.
 type issuer func(ctx context.Context, caller, group string, run uint64) receipt
 
-// receipts requests receipts from other nodes, and answers their requests.
-type receipts struct {
-	node     *gossip.Node
+// A receiptServer answers requests for receipts.
+type receiptServer struct {
 	listener net.Listener
 	stop     context.CancelFunc
 	calls    sync.WaitGroup
 }
 
-func newReceipts(node *gossip.Node, issue issuer) (*receipts, error) {
+func newReceiptServer(node parts.Node, issue issuer) (*receiptServer, error) {
 	listener, err := node.Listen(receiptService)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	r := &receipts{node: node, listener: listener, stop: stop}
+	r := &receiptServer{listener: listener, stop: stop}
 	r.calls.Go(func() {
 		for call, err := listener.Accept(); err == nil; call, err = listener.Accept() {
 			r.calls.Go(func() { answer(ctx, call, issue) })
@@ -58,7 +58,7 @@ func newReceipts(node *gossip.Node, issue issuer) (*receipts, error) {
 	return r, nil
 }
 
-func (r *receipts) close() {
+func (r *receiptServer) close() {
 	r.stop()
 	_ = r.listener.Close() // it cannot fail
 	r.calls.Wait()
@@ -82,33 +82,27 @@ func answer(ctx context.Context, call net.Conn, issue issuer) {
 	_, _ = call.Write([]byte{byte(r)}) // if this fails, the caller asks again
 }
 
-// collect requests a receipt from each member in runs, which maps node names to run IDs. It returns nil if
-// all of them have flushed their copies, and at least one keeps its copy.
-func (r *receipts) collect(ctx context.Context, group string, runs map[string]uint64) error {
-	isKept := false
-	for node, run := range runs { // one at a time, because many groups may be leaving
-		switch got, err := r.request(ctx, node, group, run); {
-		case err != nil:
-			return fmt.Errorf("asking member %q to store the data: %w", node, err)
-		case got == notStored:
-			return fmt.Errorf("member %q cannot write to its disk", node)
-		case got == kept:
-			isKept = true
-		case got != flushed:
-			return fmt.Errorf("member %q is not running the group", node)
-		}
+// askReceipt returns nil if a member has flushed its copy, and keeps it.
+func (g *Group) askReceipt(ctx context.Context, member string, onDisk bool) error {
+	e, _ := g.host.directory.Get(keyOf(g.name, member))
+	if onDisk && !e.Stored {
+		return fmt.Errorf("member %q keeps the data only in memory", member)
 	}
-	if !isKept {
-		// If the directory listed no holder, a new member would assume that the group is new.
-		return errors.New("no remaining member has the group's data")
+	switch got, err := requestReceipt(ctx, g.host.node, member, g.name, e.Run); {
+	case err != nil:
+		return fmt.Errorf("asking member %q to store the data: %w", member, err)
+	case got == notStored:
+		return fmt.Errorf("member %q cannot write to its disk", member)
+	case got != kept:
+		return fmt.Errorf("member %q is leaving, or is not synced", member)
 	}
 	return nil
 }
 
-func (r *receipts) request(ctx context.Context, node, group string, run uint64) (receipt, error) {
+func requestReceipt(ctx context.Context, node *gossip.Node, member, group string, run uint64) (receipt, error) {
 	ctx, cancel := context.WithTimeout(ctx, receiptTimeout)
 	defer cancel()
-	call, err := r.node.Dial(ctx, node, receiptService)
+	call, err := node.Dial(ctx, member, receiptService)
 	if err != nil {
 		return 0, err
 	}
@@ -132,8 +126,7 @@ func (h *Host) issueReceipt(ctx context.Context, caller, group string, run uint6
 		return notStored
 	case g.Err() != nil:
 		return notRunning
-	}
-	if e, _ := h.directory.Get(keyOf(group, h.self.Name)); e.Holder && !g.leaving.Load() {
+	case h.isListedHolder(group) && parts.Of(g.Node).Available() == nil:
 		return kept
 	}
 	return flushed

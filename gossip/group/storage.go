@@ -1,21 +1,25 @@
 package group
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
 
 // A stored group has a subdirectory of the host's directory, with these files:
 //
 //	g-NAME/store   the node's Config.Dir
-//	g-NAME/holder  exists once the copy has been synced
+//	g-NAME/holder  exists once the copy has been synced; it counts only together with the store
+//	g-NAME/peers   optional: the other stored holders as a JSON array, if the parent has no directory
 //
 // A copy is erased by renaming it first, so that a crash leaves either all of it or nothing.
 const (
@@ -67,11 +71,9 @@ func (s storage) load() (holders map[string]bool, err error) {
 				return nil, err
 			}
 		} else if group, ok := unescape(f.Name(), copyPrefix); ok {
-			_, err := os.Stat(s.path(group, "holder"))
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if holders[group], err = s.isHolder(group); err != nil {
 				return nil, err
 			}
-			holders[group] = err == nil
 		}
 	}
 	return holders, nil
@@ -92,6 +94,55 @@ func (s storage) markHolder(group string) error {
 		return err
 	}
 	return dirs.Sync(s.path(group))
+}
+
+// isMarked reports whether markHolder has marked a copy.
+func (s storage) isMarked(group string) (bool, error) {
+	info, err := os.Stat(s.path(group, "holder"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil && info.Mode().IsRegular(), err
+}
+
+// isHolder reports whether a copy has been synced, and still has its store.
+func (s storage) isHolder(group string) (bool, error) {
+	if ok, err := s.isMarked(group); !ok {
+		return false, err
+	}
+	ok, err := disk.HasState(s.storeDir(group))
+	return ok || err != nil, nil // an unreadable store fails its own Join, and no other
+}
+
+// unmarkHolder undoes markHolder.
+func (s storage) unmarkHolder(group string) error {
+	if ok, err := s.isMarked(group); !ok {
+		return err
+	}
+	if err := os.Remove(s.path(group, "holder")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return dirs.Sync(s.path(group))
+}
+
+// savePeers records the other holders of a group.
+func (s storage) savePeers(group string, nodes []string) error {
+	if slices.Equal(nodes, s.peers(group)) {
+		return nil
+	}
+	f, err := os.OpenFile(s.path(group, "peers"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(f).Encode(nodes), f.Sync(), f.Close(), dirs.Sync(s.path(group)))
+}
+
+// peers returns the nodes that savePeers has recorded, or nil if they cannot be read.
+func (s storage) peers(group string) (nodes []string) {
+	if b, err := os.ReadFile(s.path(group, "peers")); err != nil || json.Unmarshal(b, &nodes) != nil {
+		return nil
+	}
+	return nodes
 }
 
 // erase deletes a copy. It reports whether the copy is gone, which it can be despite an error.

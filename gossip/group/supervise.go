@@ -54,7 +54,7 @@ func (g *Group) supervise() {
 }
 
 // awaitSynced waits until the copy is synced, and returns false if ctx ends first. Synced fails at once
-// after a call of Leave, but the copy may stay and become a holder.
+// during a handoff, but the copy may stay and become a holder.
 func (g *Group) awaitSynced(ctx context.Context) bool {
 	for g.Synced(ctx) != nil && !g.Status().Synced {
 		select {
@@ -130,11 +130,13 @@ func (g *Group) finish() {
 	h := g.host
 	_ = g.Node.Close() // waits for the store to close; the call that stopped the node has the error
 	g.mu.Lock()
-	erase := g.erase
+	erase, left := g.erase, g.left
 	g.mu.Unlock()
 	if erase && h.copyOf(g.name).stored {
 		g.eraseErr = h.eraseStored(g.name)
 	}
+	h.editCopy(g.name, func(c *localCopy) { c.left = left })
+	h.rememberHolders(g.name)
 	// A node's start time in milliseconds is its epoch, which the next run must not share.
 	time.Sleep(min(time.Until(g.started.Add(time.Millisecond)), time.Millisecond))
 	h.relinquish(g.name)

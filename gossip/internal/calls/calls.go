@@ -36,8 +36,11 @@ const (
 const (
 	// maxService is the length of the longest service name, in bytes.
 	maxService = 128
-	// maxUnanswered limits the incoming streams that have no answer yet. Further ones are closed.
+	// maxUnanswered limits the incoming streams without a request, and those in each quota that wait for
+	// room in a backlog.
 	maxUnanswered = 1024
+	// minApart is the smallest limit of a listener with its own quota.
+	minApart = 4096
 	// answerTimeout limits the wait for a request, and the wait for room in a listener's backlog.
 	answerTimeout = 5 * time.Second
 )
@@ -46,7 +49,7 @@ const (
 type Config struct {
 	Name      string           // of the local node
 	Transport transport.Caller // nil if the transport has no calls; the node can then call only itself
-	MaxCalls  int              // limits the incoming calls that are open
+	MaxCalls  int              // limits the open incoming calls to the listeners of Listen
 }
 
 // Stats counts a node's calls. A call to the node itself is both outgoing and incoming.
@@ -55,6 +58,12 @@ type Stats struct {
 
 	Accepted, NoService, TooMany uint64 // incoming calls, by the answer
 	Dialed, Failed               uint64 // outgoing calls, by the result
+}
+
+// A quota limits the incoming calls of some listeners. It is guarded by Table.mu.
+type quota struct {
+	limit, open int
+	waiting     int // calls that wait for room in a backlog
 }
 
 // A Table holds the listeners and the open calls of one node. It is safe for concurrent use.
@@ -67,12 +76,15 @@ type Table struct {
 	listeners  map[string]*listener
 	conns      map[*conn]struct{} // all open streams, answered or not
 	unanswered int
-	stats      Stats
+	shared     quota             // of the program's listeners
+	apart      map[string]*quota // of the library's listeners, by service
+	stats      Stats             // without Incoming
 }
 
 // New returns a Table that answers the calls that arrive at cfg.Transport.
 func New(cfg Config) *Table {
 	t := &Table{cfg: cfg, listeners: map[string]*listener{}, conns: map[*conn]struct{}{}}
+	t.shared.limit, t.apart = cfg.MaxCalls, map[string]*quota{}
 	if cfg.Transport != nil {
 		cfg.Transport.HandleCalls(t.answer)
 	}
@@ -83,7 +95,12 @@ func New(cfg Config) *Table {
 func (t *Table) Stats() Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.stats
+	s := t.stats
+	s.Incoming = t.shared.open
+	for _, q := range t.apart {
+		s.Incoming += q.open
+	}
+	return s
 }
 
 // Close closes all listeners and calls. Later calls of Listen and Dial return [transport.ErrClosed].
@@ -257,16 +274,20 @@ func readRequest(c *conn) (service string, err error) {
 // reserved room for it.
 func (t *Table) admit(c *conn, service string) (*listener, byte) {
 	t.mu.Lock()
-	l, full := t.listeners[service], t.stats.Incoming >= t.cfg.MaxCalls
+	l := t.listeners[service]
+	mayWait := l != nil && l.quota.open < l.quota.limit && l.quota.waiting < maxUnanswered
+	if mayWait {
+		c.countIn(&l.quota.waiting)
+	}
 	t.mu.Unlock()
 	// A call that waits for a slow listener does not count toward MaxCalls, so it blocks no other service.
-	reserved := l != nil && !full && l.reserve()
+	reserved := mayWait && l.reserve()
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if reserved && t.stats.Incoming < t.cfg.MaxCalls {
+	if reserved && l.quota.open < l.quota.limit {
 		t.stats.Accepted++
-		c.countIn(&t.stats.Incoming)
+		c.countIn(&l.quota.open)
 		return l, accepted
 	}
 	if reserved {

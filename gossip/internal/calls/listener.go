@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"cmp"
 	"net"
 	"time"
 
@@ -14,13 +15,25 @@ const backlog = 128
 type listener struct {
 	table   *Table
 	service string
+	quota   *quota
 	room    chan struct{} // has an element for each call that is in queue or about to be
 	queue   chan *conn    // sent to with table.mu held, and only before done is closed
 	done    chan struct{} // closed by Close
 }
 
 // Listen returns a listener for a service that has none.
-func (t *Table) Listen(service string) (net.Listener, error) {
+func (t *Table) Listen(service string) (net.Listener, error) { return t.listen(service, &t.shared) }
+
+// ListenApart is like Listen for a service of the library, whose calls have their own limit.
+func (t *Table) ListenApart(service string) (net.Listener, error) {
+	t.mu.Lock()
+	q := cmp.Or(t.apart[service], &quota{limit: max(t.cfg.MaxCalls, minApart)})
+	t.apart[service] = q
+	t.mu.Unlock()
+	return t.listen(service, q)
+}
+
+func (t *Table) listen(service string, q *quota) (net.Listener, error) {
 	if err := checkService(service); err != nil {
 		return nil, err
 	}
@@ -33,7 +46,7 @@ func (t *Table) Listen(service string) (net.Listener, error) {
 		return nil, ErrListening
 	}
 	l := &listener{
-		table: t, service: service,
+		table: t, service: service, quota: q,
 		room: make(chan struct{}, backlog), queue: make(chan *conn, backlog), done: make(chan struct{}),
 	}
 	t.listeners[service] = l

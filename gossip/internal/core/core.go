@@ -247,12 +247,12 @@ func (c *Core) Available() error {
 // IsClosed reports whether the core is closed. The caller must hold Mu.
 func (c *Core) IsClosed() bool { return c.closed != nil }
 
-// IsLeaving reports whether SetLeaving was called. The caller must hold Mu.
+// IsLeaving reports whether the node is leaving. The caller must hold Mu.
 func (c *Core) IsLeaving() bool { return c.leaving }
 
-// SetLeaving marks the node as leaving: the engine keeps running, but local writes must be
+// SetLeaving sets whether the node is leaving. The engine then keeps running, but local writes must be
 // rejected. The caller must hold Mu for writing.
-func (c *Core) SetLeaving() { c.leaving = true }
+func (c *Core) SetLeaving(leaving bool) { c.leaving = leaving }
 
 // Recycle lets the engine reuse the memory of a large message that has been encoded. The caller
 // must not use m again. Recycle does not wait for either lock.

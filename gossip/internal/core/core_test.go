@@ -39,7 +39,7 @@ func TestOutputsAreHandledInOrder(t *testing.T) {
 
 func TestClose(t *testing.T) {
 	c, cause := coretest.New(t, "a").Core, errors.New("cause")
-	c.SetLeaving()
+	c.SetLeaving(true)
 	if err, avail := c.Do(nothing), c.Available(); err != nil || !errors.Is(avail, core.ErrClosed) {
 		t.Errorf("while leaving: Do = %v and Available = %v, want nil and ErrClosed", err, avail)
 	}

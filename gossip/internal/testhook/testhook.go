@@ -24,6 +24,9 @@ var (
 	// WrapFiles makes a node access Config.Dir through the result of wrap.
 	WrapFiles func(cfg any, wrap func(store.Files) store.Files)
 
+	// SetClock replaces the wall clock from which a node derives cluster time.
+	SetClock func(cfg any, c engine.Clock)
+
 	// QueuedBytes returns the number of bytes that wait for the stream to a peer.
 	QueuedBytes func(node any, peer string) int
 

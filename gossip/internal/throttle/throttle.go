@@ -162,12 +162,12 @@ func (t *Throttle) SetPeers(now time.Time, peers int) {
 	t.adjust(now)
 }
 
-// Disable lifts the rate limit, so that the blocked writers of a leaving node fail promptly.
-func (t *Throttle) Disable(now time.Time) {
+// SetDisabled lifts or restores the rate limit. Without it, the blocked writers of a leaving node fail promptly.
+func (t *Throttle) SetDisabled(now time.Time, disabled bool) {
 	if t == nil {
 		return
 	}
-	t.disabled = true
+	t.disabled = disabled
 	t.adjust(now)
 }
 

@@ -68,7 +68,7 @@ func TestWaitIsInterrupted(t *testing.T) {
 	}{
 		{"cancel", func(_ *Throttle, _ *core.Core, cancel context.CancelFunc) { cancel() }, ErrThrottled},
 		{"close", func(_ *Throttle, c *core.Core, _ context.CancelFunc) { c.Close(core.ErrClosed) }, core.ErrClosed},
-		{"disable", func(th *Throttle, _ *core.Core, _ context.CancelFunc) { th.Disable(time.Now()) }, nil},
+		{"disable", func(th *Throttle, _ *core.Core, _ context.CancelFunc) { th.SetDisabled(time.Now(), true) }, nil},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			th, c, start := emptyThrottle(), coretest.New(t, "a").Core, time.Now()

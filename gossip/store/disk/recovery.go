@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,6 +62,15 @@ const bareName = "bare"
 func IsBare(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, bareName))
 	return err == nil
+}
+
+// HasState reports whether dir has the files of a store, and is not bare. It does not check them for damage.
+func HasState(dir string) (bool, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return storeFile.MatchString(e.Name()) }) && !IsBare(dir), err
 }
 
 // MarkBare records that the store in dir lacks its cluster's state, so that [IsBare] reports true.

@@ -1,0 +1,86 @@
+package gossip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+)
+
+// stopAfterFailure stops a node whose transport has stopped by itself.
+func (n *Node) stopAfterFailure() {
+	cause := transportFailure(n.transport)
+	handed, left := n.handOffReplaced(cause)
+	if first, _ := n.stop(canceled(), cause); first {
+		n.log.Error("node stopped; keys_at_risk counts the keys that only it may have", "error", n.Err(), "keys_handed_off", handed, "keys_at_risk", left)
+	}
+}
+
+// transportFailure returns the reason why a transport stopped by itself.
+func transportFailure(in transport.Transport) error {
+	t, ok := in.(interface{ Err() error })
+	switch {
+	case !ok:
+		return fmt.Errorf("%w: its transport was closed", ErrClosed)
+	case errors.Is(t.Err(), swim.ErrNameTaken):
+		return fmt.Errorf("%w: %w", ErrClosed, ErrNameTaken)
+	default:
+		return fmt.Errorf("%w: its transport stopped: %w", ErrClosed, t.Err())
+	}
+}
+
+// handOffReplaced hands off the writes that only this node has, if it failed because a newer
+// process took its name. The node can no longer gossip under that name, so a handoff node joins
+// under another one for a few seconds. The results are the numbers of keys that were handed off,
+// and that only this node may have.
+func (n *Node) handOffReplaced(cause error) (handed, left int) {
+	updates, left := handoff.Unpublished(n.core)
+	t, ok := n.transport.(transport.Renamer)
+	if !ok || len(updates) == 0 || n.store.OnDisk() || !errors.Is(cause, ErrNameTaken) || n.Err() != nil || n.departing.Swap(true) {
+		return 0, left
+	}
+	n.suspend()
+	ctx, cancel := context.WithTimeout(n.graceful, handoff.Timeout)
+	defer cancel()
+	var h *handoff.Handoff
+	proxy, err := startHandoffNode(ctx, n.cfg, t)
+	if err == nil {
+		defer func() { _ = proxy.shutdown(n.graceful) }() // it has no writes of its own to lose
+		h = proxy.beginHandoff()
+		err = proxy.Err()
+	}
+	if err != nil {
+		n.log.Warn("handoff failed: writes that only this node has did not reach the cluster", "error", err)
+		return 0, left
+	}
+	if err := proxy.startup.WaitAdmitted(ctx); err != nil || !proxy.hasPeers() {
+		return 0, left
+	}
+	if left, ok = h.Forward(ctx, n.core); ok {
+		return left, 0
+	}
+	return 0, left
+}
+
+// startHandoffNode starts the handoff node for a replaced node with the given configuration.
+func startHandoffNode(ctx context.Context, cfg Config, t transport.Renamer) (*Node, error) {
+	cfg.Name = strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), engine.MaxName-len(verify.ReplacedSuffix))], "") + verify.ReplacedSuffix
+	cfg.Bind, cfg.Advertise, cfg.Join, cfg.Key, cfg.Keys, cfg.CompressAbove = "", "", nil, nil, nil, 0
+	cfg.Discover, cfg.Detector = nil, Detector{}
+	cfg.Metadata, cfg.Tags, cfg.Metrics, cfg.Logger, cfg.Flow, cfg.Seed = nil, nil, nil, nil, FlowOff, 0
+	var err error
+	if cfg.Transport, err = t.Rename(ctx, cfg.Name); err != nil {
+		return nil, err
+	}
+	n, err := Start(ctx, cfg)
+	if err != nil {
+		return nil, errors.Join(err, cfg.Transport.Close(canceled()))
+	}
+	return n, nil
+}

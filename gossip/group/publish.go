@@ -1,0 +1,127 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// This file keeps the directory, the parent's members, and the running groups in step.
+
+// publishTimeout limits a write to the directory when there is no caller's context to use.
+const publishTimeout = 5 * time.Second
+
+// publish makes this node's entry for a group describe its copy.
+func (h *Host) publish(ctx context.Context, group string) error {
+	if err := h.demoteIfForgotten(group); err != nil {
+		return err
+	}
+	return h.directory.correct(ctx, keyOf(group, h.self.Name), func() (e entry, ok bool) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		c := h.copies[group]
+		if c == nil || c.group == nil && !c.stored {
+			return e, false
+		}
+		if e = (entry{Holder: c.holder, Stored: c.stored, Left: c.left && c.group == nil}); c.group != nil {
+			e.Run, e.Process = c.group.run, h.self.Incarnation[:]
+		}
+		return e, true
+	})
+}
+
+// publishAll corrects all entries of this node, including those of earlier processes.
+func (h *Host) publishAll(ctx context.Context) error {
+	h.mu.Lock()
+	groups := slices.Sorted(maps.Keys(h.copies))
+	h.mu.Unlock()
+	for key, e := range h.directory.All() {
+		if group, node := splitKey(key); node == h.self.Name && !e.Lost {
+			groups = append(groups, group)
+		}
+	}
+	for _, group := range groups {
+		if err := h.publish(ctx, group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchMembers passes the parent's membership on to the groups. It closes started once h.live is filled.
+func (h *Host) watchMembers(started chan<- struct{}) {
+	note := func(m transport.Member) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.live[m.Name] = m; m.State != transport.Alive && m.State != transport.Suspect {
+			delete(h.live, m.Name)
+		}
+	}
+	for _, m := range h.node.Members() {
+		note(m.Member)
+	}
+	close(started)
+	for e := range h.node.MemberEvents(h.ctx) {
+		note(e.Member.Member)
+		for _, g := range h.running() {
+			if _, ok := h.directory.Get(keyOf(g.name, e.Name)); ok {
+				g.refresh()
+			}
+		}
+	}
+}
+
+// watchDirectory passes the changes of the directory on to the groups, and corrects the entries of this
+// node that others have changed.
+func (h *Host) watchDirectory() {
+	for c := range h.directory.Watch(h.ctx, model.WatchConfig{State: true}) {
+		group, node := splitKey(c.Key)
+		g := h.Group(group)
+		if g != nil {
+			g.refresh()
+		}
+		if node == h.self.Name && (g != nil || !c.Value.Lost || slices.Contains(h.Stored(), group)) {
+			ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
+			_ = h.publish(ctx, group) // maintain tries again
+			cancel()
+		}
+	}
+}
+
+// maintain periodically retries failed writes to the directory, and deletes stale entries.
+func (h *Host) maintain() {
+	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive}
+	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))
+	for {
+		select {
+		case <-h.ctx.Done():
+			return
+		case <-tick:
+		}
+		if err := h.publishAll(h.ctx); err != nil && h.ctx.Err() == nil && !errors.Is(err, gossip.ErrClosed) {
+			h.cfg.Logger.Warn("group: cannot update this node's entries in the list of groups", "error", err)
+		}
+		s.sweep(h.ctx)
+		h.retireDeparted()
+	}
+}
+
+// retireDeparted retires the nodes that have left the parent's cluster in all groups. A node usually does
+// that itself, but cannot if it closes a group first. The group would then wait for it to collect deleted keys.
+func (h *Host) retireDeparted() {
+	groups := h.running()
+	for _, m := range h.node.Members() {
+		if m.State != transport.Left {
+			continue
+		}
+		for _, g := range groups {
+			_ = g.Retire(h.ctx, m.Name) // it fails if the node was not a member, or has returned
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+)
+
+// Close stops all groups and the host, while the parent keeps running. A program that stops the parent need
+// not call it.
+//
+// Close first hands off each group as [gossip.Node.Leave] does, and gives up on one after five seconds
+// without progress. If that loses data, Close logs an error, and the parent's Leave returns it. Close itself
+// returns only the errors of closing the groups, and the same result if it is called again.
+func (h *Host) Close() error {
+	h.mu.Lock()
+	first := !h.closing
+	h.closing = true
+	h.mu.Unlock()
+	if first && h.node.Err() == nil {
+		_, loss := part{h}.HandOff(h.ctx, false)
+		if loss != nil {
+			h.cfg.Logger.Error("group: closed the host without a handoff of some groups", "error", loss)
+		}
+		h.mu.Lock()
+		h.loss = loss
+		h.mu.Unlock()
+		_ = part{h}.Depart(h.ctx, false) // it returns the loss
+	}
+	return part{h}.Close()
+}
+
+// part implements parts.Part, which documents its methods.
+type part struct{ host *Host }
+
+func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
+	h := p.host
+	groups, resume := h.suspend()
+	var left []error
+	for _, name := range h.Stored() {
+		if permanent && h.Group(name) == nil {
+			left = append(left, fmt.Errorf("group %q is stored, but is not running: join it", name))
+		}
+	}
+	terms := func(g *Group) handoff.Terms {
+		return handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
+	}
+	caughtUp, catchingUp := make(chan struct{}), new(atomic.Bool)
+	return resume, parts.Join(append(left, parts.Each(groups, func(g *Group) error {
+		err := g.transfer(ctx, terms(g))
+		if errors.Is(err, ErrLastMember) { // the entry of a member that has just joined may not have arrived
+			if !catchingUp.Swap(true) {
+				h.parent.CatchUp(ctx)
+				close(caughtUp)
+			}
+			<-caughtUp
+			err = g.transfer(ctx, terms(g))
+		}
+		if err == nil || g.isErased() || !g.hasData() && g.Err() == nil || !permanent && g.isStored() && g.Status().Store.Failure == "" {
+			return nil
+		}
+		return fmt.Errorf("group %q: %w", g.name, err)
+	}))...)
+}
+
+func (p part) Depart(ctx context.Context, permanent bool) error {
+	h := p.host
+	err := parts.Each(h.running(), func(g *Group) error {
+		if !permanent {
+			g.depart(ctx)
+		} else if err := g.Drop(ctx); !errors.Is(err, gossip.ErrClosed) {
+			return err
+		}
+		return nil
+	})
+	h.stop()
+	if <-h.closed; permanent {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.loss
+}
+
+func (p part) Close() error {
+	<-p.host.closed
+	return p.host.closeErr
+}
+
+// suspend makes the host start no groups, and the running groups reject writes, until resume is called.
+func (h *Host) suspend() (running []*Group, resume func()) {
+	add := func(delta int) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.handoffs += delta
+	}
+	add(+1)
+	running = h.running()
+	slices.SortFunc(running, func(a, b *Group) int { return strings.Compare(a.name, b.name) })
+	var resumes []func()
+	for _, g := range running {
+		resumes = append(resumes, parts.Of(g.Node).Suspend())
+	}
+	return running, func() {
+		for _, f := range resumes {
+			f()
+		}
+		add(-1)
+	}
+}
+
+// isStopping reports whether groups must not start. The caller holds h.mu.
+func (h *Host) isStopping() bool { return h.handoffs > 0 || h.ctx.Err() != nil }
+
+// isErased reports whether Leave or Drop has given up the copy.
+func (g *Group) isErased() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.erase
+}
+
+// depart tells the other members that this one is leaving, and closes the group. It keeps a stored copy.
+func (g *Group) depart(ctx context.Context) {
+	g.mu.Lock()
+	g.left = true
+	g.mu.Unlock()
+	if err := g.Node.Leave(ctx); errors.Is(err, gossip.ErrNotDurable) { // the handoff has reported any other loss
+		h := g.host
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.unsaved = append(h.unsaved, fmt.Errorf("group %q: %w", g.name, err))
+	}
+}
+
+// shutdown closes the groups that are still running, and releases the host's resources.
+func (h *Host) shutdown() error {
+	h.stop()
+	err := parts.Each(h.running(), (*Group).close) // no group is added after stop
+	h.loops.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
+	defer cancel()
+	_ = h.publishAll(ctx) // otherwise the others notice when the parent stops
+	h.unregisterMetrics()
+	h.release()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return parts.Join(append(h.unsaved, err)...)
+}

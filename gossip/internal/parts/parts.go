@@ -1,0 +1,57 @@
+// Package parts connects a node with its parts, which are its group host and its blob store. The node hands
+// off and closes its parts when it stops, and they use it in a few ways that programs cannot.
+package parts
+
+import (
+	"context"
+	"net"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A Part holds data outside its node's spaces. If permanent is set, its files are about to be discarded.
+// The methods are also called after the program has closed the part.
+type Part interface {
+	// HandOff passes on the data that the cluster would lack without this node. Whether or not it succeeds,
+	// the part accepts no new data until resume is called.
+	HandOff(ctx context.Context, permanent bool) (resume func(), err error)
+
+	// Depart follows HandOff. It tells the other members, and closes the part. Unless permanent is set, it
+	// reports any data that was lost when the program closed the part.
+	Depart(ctx context.Context, permanent bool) error
+
+	// Close waits until the part has closed. The node has already stopped.
+	Close() error
+}
+
+// Of returns the internal interface of a *gossip.Node. Package gossip sets it when it is initialized.
+var Of func(node any) Node
+
+// A Node is a node as its parts see it.
+type Node interface {
+	// Add registers a part, in place of a closed one of the same kind. It fails if the node is stopping.
+	Add(Kind, Part) error
+
+	// Attach is like gossip.Node.Attach, but the space accepts writes while the node is leaving.
+	Attach(space string, h model.Handle) error
+
+	// Listen is like gossip.Node.Listen, but the calls do not count toward Config.MaxCalls.
+	Listen(service string) (net.Listener, error)
+
+	// Available returns an error if the node is closed or leaving.
+	Available() error
+
+	// CatchUp waits for a few seconds at most, until the node has the writes of its live peers.
+	CatchUp(ctx context.Context)
+
+	// Adopt changes a *gossip.Config so that its node uses this node's cluster time. That node promises
+	// leaving members to keep their data only while isHolder returns true.
+	Adopt(cfg any, isHolder func() bool)
+
+	// Suspend makes the node reject writes and handoffs until resume is called.
+	Suspend() (resume func())
+
+	// Transfer hands off the spaces of a suspended node to one member that promises to keep them.
+	Transfer(ctx context.Context, terms handoff.Terms) error
+}

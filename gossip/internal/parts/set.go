@@ -1,0 +1,102 @@
+package parts
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+)
+
+// A Kind is a kind of [Part]. A node has at most one of each.
+type Kind int
+
+// The kinds, in the order of [Set.HandOff]. Groups erase their copies afterward, so they come last.
+const (
+	Blobs Kind = iota
+	Groups
+	kinds
+)
+
+// A Set holds the parts of a node. The zero value is empty. It is safe for concurrent use.
+type Set struct {
+	mu     sync.Mutex
+	parts  [kinds]Part
+	frozen int // while it is positive, Add fails
+}
+
+// Add implements [Node.Add].
+func (s *Set) Add(k Kind, p Part) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.frozen > 0 {
+		return core.ErrClosed
+	}
+	s.parts[k] = p
+	return nil
+}
+
+// freeze returns the parts, and prevents new ones until thaw is called.
+func (s *Set) freeze() []Part {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.frozen++
+	return slices.DeleteFunc(slices.Clone(s.parts[:]), func(p Part) bool { return p == nil })
+}
+
+func (s *Set) thaw() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.frozen--
+}
+
+// HandOff calls [Part.HandOff] for one part after another.
+func (s *Set) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
+	undo := []func(){s.thaw}
+	for _, p := range s.freeze() {
+		resume, failure := p.HandOff(ctx, permanent)
+		undo, err = append(undo, resume), Join(err, failure)
+	}
+	return func() {
+		for _, f := range undo {
+			f()
+		}
+	}, err
+}
+
+// Remove closes the parts after a permanent [Set.HandOff].
+func (s *Set) Remove(ctx context.Context) error {
+	return Each(s.freeze(), func(p Part) error { return p.Depart(ctx, true) })
+}
+
+// Leave hands off and closes the parts. It does so concurrently, so that a slow one cannot use up the time
+// of another. If there are any parts, it runs meanwhile with a context that ends when they are done.
+func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist bool, err error) {
+	all := s.freeze()
+	if len(all) == 0 {
+		return false, nil
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() { meanwhile(ctx) })
+	return true, Each(all, func(p Part) error {
+		_, err := p.HandOff(ctx, false)
+		return Join(err, p.Depart(ctx, false))
+	})
+}
+
+// Close closes the parts of a node that has stopped.
+func (s *Set) Close() error { return Each(s.freeze(), Part.Close) }
+
+// Each calls f for all elements concurrently, and combines the errors with [Join].
+func Each[T any](all []T, f func(T) error) error {
+	errs := make([]error, len(all))
+	var wg sync.WaitGroup
+	for i, v := range all {
+		wg.Go(func() { errs[i] = f(v) })
+	}
+	wg.Wait()
+	return Join(errs...)
+}

@@ -1,0 +1,72 @@
+package gossip
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func init() {
+	parts.Of = func(node any) parts.Node { return forParts{node.(*Node)} }
+}
+
+// forParts implements parts.Node, which documents its methods.
+type forParts struct{ node *Node }
+
+func (f forParts) Add(k parts.Kind, p parts.Part) error { return f.node.parts.Add(k, p) }
+
+func (f forParts) Attach(space string, h model.Handle) error {
+	host := f.node.newHost(space, h)
+	host.ofPart = true
+	return f.node.attachHost(host, h, SpaceConfig{})
+}
+
+func (f forParts) Listen(service string) (net.Listener, error) {
+	l, err := f.node.calls.ListenApart(service)
+	return l, f.node.explainCall(err, f.node.cfg.Name)
+}
+
+func (f forParts) Available() error { return f.node.core.Available() }
+
+func (f forParts) CatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, handoff.Timeout)
+	defer cancel()
+	f.node.flushMembers()
+	_ = f.node.startup.CatchUp(ctx) // the caller continues with the writes that have arrived
+}
+
+func (f forParts) Adopt(cfg any, isHolder func() bool) {
+	c := cfg.(*Config)
+	c.clock, c.isHolder = f.node.clock, isHolder
+}
+
+func (f forParts) Suspend() (resume func()) { return f.node.suspend() }
+
+func (f forParts) Transfer(ctx context.Context, terms handoff.Terms) error {
+	return f.node.transfer(ctx, terms)
+}
+
+// A sharedClock shows a node's cluster time to its groups, without the node's locks. Between two updates it
+// follows the monotonic clock, so a jump of the wall clock reaches the groups only if the node accepts it.
+type sharedClock struct {
+	started time.Time
+	atStart atomic.Int64 // the cluster time at started, in Unix microseconds
+}
+
+// update copies the engine's cluster time. The engine is locked for writing.
+func (c *sharedClock) update(now time.Time, e *engine.Engine) {
+	if t, ok := e.CertainTime(now); ok {
+		c.atStart.Store(t.Add(-now.Sub(c.started)).UnixMicro())
+	}
+}
+
+// Shows implements engine.Clock.
+func (c *sharedClock) Shows(now time.Time) time.Time {
+	return time.UnixMicro(c.atStart.Load()).Add(now.Sub(c.started))
+}

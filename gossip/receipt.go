@@ -1,0 +1,79 @@
+package gossip
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+)
+
+// A receipt answers a leaving member that has handed off its state to this node.
+type receipt struct {
+	From    clock.Replica
+	OnDisk  bool
+	Refusal string `json:",omitempty"` // why the member must not rely on this node, to follow its name
+}
+
+// receiptTimeout limits the wait for the disk, because few requests are answered at a time.
+const receiptTimeout = 3 * time.Second
+
+// issueReceipt flushes the node's state, and says whether the node will keep it.
+func (n *Node) issueReceipt() *receipt {
+	ctx, cancel := context.WithTimeout(n.graceful, receiptTimeout)
+	defer cancel()
+	r := &receipt{From: n.self(), OnDisk: n.store.OnDisk()}
+	switch err := n.Flush(ctx); {
+	case n.core.Available() != nil:
+		r.Refusal = "is leaving"
+	case err != nil:
+		r.Refusal = "cannot write to its disk"
+	case !n.startup.IsSynced() || n.cfg.isHolder != nil && !n.cfg.isHolder():
+		r.Refusal = "is not synced"
+	}
+	return r
+}
+
+// transfer hands off the spaces of a suspended node to one member that issues a receipt.
+func (n *Node) transfer(ctx context.Context, terms handoff.Terms) error {
+	n.flushMembers()
+	return n.beginHandoff().Transfer(ctx, terms, func(ctx context.Context, member clock.Replica) error {
+		switch r, err := n.askReceipt(ctx, member.Node, terms); {
+		case err != nil:
+			return err
+		case r.From != member:
+			return fmt.Errorf("member %q has restarted", member.Node)
+		case r.Refusal != "":
+			return fmt.Errorf("member %q %s", member.Node, r.Refusal)
+		case terms.OnDisk && !r.OnDisk:
+			return fmt.Errorf("member %q keeps the data only in memory", member.Node)
+		}
+		return nil
+	})
+}
+
+func (n *Node) askReceipt(ctx context.Context, member string, terms handoff.Terms) (*receipt, error) {
+	r, err := n.ask(ctx, member, request{Receipt: true})
+	if r.Error != "" { // releases before 0.5 do not support the request
+		if err := terms.AskOld(ctx, member); err != nil {
+			return nil, err
+		}
+		// Only the incarnation that a request names can answer it, so a second answer rules out a restart.
+		if r, err = n.ask(ctx, member, request{Receipt: true}); r.Error != "" {
+			return &receipt{From: n.contact(member).Life, OnDisk: terms.OnDisk}, nil
+		}
+	}
+	if err == nil && r.Receipt == nil {
+		err = fmt.Errorf("member %q has answered without a receipt", member)
+	}
+	return r.Receipt, err
+}
+
+// checkOldStore stands in for the receipt of a member that cannot be asked to flush its store.
+func (n *Node) checkOldStore(ctx context.Context, member string) error {
+	if s := n.viewOf(ctx, member).Store; n.store.OnDisk() && (s.Dir == "" || s.Failure != "") {
+		return fmt.Errorf("member %q has no working disk", member)
+	}
+	return nil
+}
