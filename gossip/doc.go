@@ -44,7 +44,7 @@
 //
 // # Where to start
 //
-//   - [Start] and [Config] start a node, and [Node.Leave] and [Node.Close] stop it.
+//   - [Start] and [Config] start a node, and [Node.Leave] stops it. [Node.Decommission] removes it permanently.
 //   - [Node.Attach] adds a data type, such as a [model.Map].
 //   - [Node.Synced] waits until a new node has the cluster's data.
 //   - [Node.Confirm] waits until other nodes have a write.

@@ -44,7 +44,6 @@ func putAndGet(ctx context.Context) error {
 		if stores[name], err = blob.Open(ctx, node, blob.Config{Dir: filepath.Join(dir, name)}); err != nil {
 			return err
 		}
-		defer stores[name].Close()
 	}
 
 	ref, err := stores["a"].Put(ctx, "fox", strings.NewReader("the quick fox jumps"), 1)
