@@ -3,10 +3,13 @@ package blob_test
 import (
 	"bytes"
 	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
@@ -79,4 +82,19 @@ func TestPinSurvivesPowerFailure(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNewDirectoriesAreSynced(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		node, root, synced, original := fixture.StartBare(t, c.net, "a").Node, t.TempDir(), map[string]bool{}, dirs.SyncOpen
+		defer func() { dirs.SyncOpen = original }()
+		dirs.SyncOpen = func(dir *os.File) error {
+			synced[dir.Name()] = true
+			return nil
+		}
+		_, err := blob.Open(t.Context(), node, blob.Config{Dir: filepath.Join(root, "app", "data")})
+		if fixture.Must(t, err); !synced[root] || !synced[filepath.Join(root, "app")] {
+			t.Errorf("Open has synced %v, want the parents of both new directories", synced)
+		}
+	})
 }

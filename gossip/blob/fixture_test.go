@@ -35,6 +35,7 @@ type cluster struct {
 	dirs  map[string]string
 	procs map[string]*process // the running ones
 
+	options     []fixture.Option            // of the nodes that start from now on
 	nodeOptions map[string][]fixture.Option // by name
 }
 
@@ -62,7 +63,7 @@ func (c *cluster) start(name string, options ...func(*blob.Config)) *process {
 		c.dirs[name] = c.t.TempDir()
 	}
 	time.Sleep(time.Millisecond) // a restart takes time
-	p := &process{c: c, name: name, node: fixture.StartBare(c.t, c.net, name, c.nodeOptions[name]...).Node}
+	p := &process{c: c, name: name, node: fixture.StartBare(c.t, c.net, name, slices.Concat(c.options, c.nodeOptions[name])...).Node}
 	cfg := blob.Config{Dir: c.dirs[name]}
 	for _, o := range options {
 		o(&cfg)

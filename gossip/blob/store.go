@@ -97,7 +97,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 	if err := s.node.Attach(PinsSpace, &s.pins.m); err != nil {
 		return err
 	}
-	if err := parts.Of(s.node).Attach(StoresSpace, &s.peers.stores); err != nil {
+	if err := s.node.Attach(StoresSpace, &s.peers.stores); err != nil {
 		return err
 	}
 	if err := s.node.Synced(ctx); err != nil {
@@ -128,7 +128,7 @@ func (s *Store) shutdown() {
 		s.dir.close()
 		s.heldPinned = !s.handedOff.Load() && len(s.pinnedCopies()) > 0
 	}
-	// If these calls fail, the node is closed or overloaded. Other stores then find that this one does not answer.
+	// If these calls fail, the node is stopping or overloaded. Other stores then find that this one does not answer.
 	if s.node.Model(StoresSpace) == &s.peers.stores {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 		defer cancel()

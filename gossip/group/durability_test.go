@@ -15,6 +15,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
@@ -39,12 +40,17 @@ func (d *watchedDisk) hasSynced(text string) bool {
 
 // config returns the configuration of a group that is stored on d, and that never syncs by itself.
 func (d *watchedDisk) config() group.Config {
-	cfg := group.Config{Stored: true, Node: gossip.Config{Sync: gossip.SyncNever}}
-	testhook.WrapFiles(&cfg.Node, func(files store.Files) store.Files {
+	cfg := group.Config{Stored: true}
+	d.use(&cfg.Node)
+	return cfg
+}
+
+func (d *watchedDisk) use(cfg *gossip.Config) {
+	cfg.Sync = gossip.SyncNever
+	testhook.WrapFiles(cfg, func(files store.Files) store.Files {
 		d.Files = files
 		return d
 	})
-	return cfg
 }
 
 func (d *watchedDisk) Create(name string, size int64) (store.File, error) {
@@ -161,5 +167,20 @@ func TestLeaveOutlastsReceiverThatJoinsMeanwhile(t *testing.T) {
 		c.net.Crash("c")
 		resume()
 		second.await(want)
+	})
+}
+
+func TestNewDirectoriesAreSynced(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		node, root, synced, original := fixture.StartBare(t, c.net, "a").Node, t.TempDir(), map[string]bool{}, dirs.SyncOpen
+		defer func() { dirs.SyncOpen = original }()
+		dirs.SyncOpen = func(dir *os.File) error {
+			synced[dir.Name()] = true
+			return nil
+		}
+		_, err := group.Open(t.Context(), node, filepath.Join(root, "app", "data"))
+		if fixture.Must(t, err); !synced[root] || !synced[filepath.Join(root, "app")] {
+			t.Errorf("Open has synced %v, want the parents of both new directories", synced)
+		}
 	})
 }

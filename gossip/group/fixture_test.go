@@ -24,9 +24,10 @@ var (
 
 // A cluster is a set of hosts in virtual time.
 type cluster struct {
-	t    *testing.T
-	net  *memnet.Network
-	dirs map[string]string
+	t       *testing.T
+	net     *memnet.Network
+	dirs    map[string]string
+	options []fixture.Option // of the nodes that start from now on
 }
 
 // A host is one process.
@@ -46,7 +47,7 @@ type replica struct {
 
 func inCluster(t *testing.T, f func(t *testing.T, c *cluster)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) { f(t, &cluster{t, memnet.New(memnet.Config{}), map[string]string{}}) })
+	bubble.Test(t, func(t *testing.T) { f(t, &cluster{t: t, net: memnet.New(memnet.Config{}), dirs: map[string]string{}}) })
 }
 
 // inEachKind runs a test with groups in memory and with stored ones.
@@ -63,7 +64,7 @@ func (c *cluster) start(name string, options ...func(*group.HostConfig)) *host {
 		c.dirs[name] = c.t.TempDir()
 	}
 	time.Sleep(time.Millisecond) // a restart takes time
-	h := &host{t: c.t, name: name, node: fixture.StartBare(c.t, c.net, name).Node}
+	h := &host{t: c.t, name: name, node: fixture.StartBare(c.t, c.net, name, c.options...).Node}
 	cfg := group.HostConfig{Dir: c.dirs[name]}
 	for _, o := range options {
 		o(&cfg)
