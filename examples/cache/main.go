@@ -82,11 +82,14 @@ func run(ctx context.Context, cfg gossip.Config, addr, origin string) error {
 	}
 
 	// Wait until no member chooses this node, finish the requests in progress, and only then leave.
-	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second)
+	return errors.Join(step(node.Drain), step(front.Shutdown), step(back.Shutdown), step(node.Leave))
+}
+
+// step gives one step of a shutdown its own deadline, so that a slow step takes no time from the next.
+func step(f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	drain, cancel := context.WithTimeout(ctx, 30*time.Second) // leaves time for the other steps
-	defer cancel()
-	return errors.Join(node.Drain(drain), front.Shutdown(ctx), back.Shutdown(ctx), node.Leave(ctx))
+	return f(ctx)
 }
 
 func newServer(get http.HandlerFunc) *http.Server {

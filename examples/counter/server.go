@@ -16,7 +16,7 @@ import (
 
 const (
 	startTimeout    = 10 * time.Second // for one attempt to join
-	shutdownTimeout = 3 * time.Second  // for requests in flight and the handoff together
+	shutdownTimeout = 3 * time.Second  // for requests in flight, and again for the handoff
 	writeTimeout    = 2 * time.Second  // for a write that is throttled
 
 	maxPathLen = 1024   // bytes
@@ -85,7 +85,9 @@ func (s *server) serve(ctx context.Context) error {
 	if served := <-failed; !errors.Is(served, http.ErrServerClosed) {
 		err = cmp.Or(err, served)
 	}
-	return cmp.Or(s.node.Leave(shutdown), err)
+	leave, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	defer cancel()
+	return cmp.Or(s.node.Leave(leave), err)
 }
 
 // visit counts a visit and responds with the page's total.

@@ -77,7 +77,6 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = store.Close() }()
 	d, err := newDownloader(store, o.dir, o.limit, newProgress(terminal.Detect(os.Stdout)))
 	if err != nil {
 		return err
@@ -94,15 +93,17 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 		err = nil
 	}
 
-	// The store needs the node to hand off its blobs, so it leaves first.
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	handoff := store.Leave(ctx)
-	if errors.Is(handoff, blob.ErrLastCopy) { // as on the last node of a cluster
-		slog.Warn("keep this node's directory, because it may have the only copy of a file", "err", handoff)
-		handoff = nil
+	isLast := len(store.Stores()) == 1 && store.Status().Blobs > 0 // Leave reports no error when a cluster ends
+	left := node.Leave(ctx)
+	if errors.Is(left, blob.ErrLastCopy) && !errors.Is(left, gossip.ErrNotDurable) {
+		isLast, left = true, nil
 	}
-	return errors.Join(err, node.Err(), handoff, store.Close(), node.Leave(ctx))
+	if isLast {
+		slog.Warn("keep this node's directory, because it may have the only copy of a file")
+	}
+	return errors.Join(err, left)
 }
 
 // publish stores a file on the given number of nodes, and only then announces it.

@@ -96,4 +96,4 @@ func start(ctx context.Context, dir, name string, keys *sealed.Keyring, seeds ..
 	return m, nil
 }
 
-func (m member) close() { _, _ = m.vault.store.Close(), m.node.Close() }
+func (m member) close() { _ = m.node.Close() }

@@ -74,7 +74,6 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = host.Close() }()
 	if len(cfg.Join) > 0 && len(node.Members()) == 1 && len(host.Groups()) == 0 {
 		return errors.New("no node in -join answered; refusing to start alone with an empty map")
 	}
@@ -106,11 +105,18 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	}
 	stopPlacement()
 
-	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second)
+	leave := node.Leave
+	if ctx.Err() == nil { // placement has given each partition to both of its new owners
+		leave = node.Decommission
+	}
+	return errors.Join(step(node.Drain), step(front.Shutdown), step(back.Shutdown), step(leave))
+}
+
+// step gives one step of a shutdown its own deadline, so that a slow step takes no time from the next.
+func step(f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	drain, cancel := context.WithTimeout(ctx, 30*time.Second) // leaves time for the other steps
-	defer cancel()
-	return errors.Join(node.Drain(drain), front.Shutdown(ctx), back.Shutdown(ctx), host.Close(), node.Leave(ctx))
+	return f(ctx)
 }
 
 // warnings is the log handler for the partitions. There are too many of them to log every event.

@@ -110,8 +110,7 @@ func (p *partition) hold(ctx context.Context) error {
 	}
 	p.setServing(nil)
 
-	// After a Leave that fails, the group refuses writes. Close it, so that run joins it again.
-	defer func() { _ = g.Close() }()
+	defer func() { _ = g.Close() }() // if Leave fails, run joins the group again
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	return g.Leave(ctx)
