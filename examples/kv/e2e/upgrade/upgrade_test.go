@@ -27,12 +27,19 @@ import (
 
 var released = flag.String("released", "", "test only the release with this `commit` (default: all in .ci/releases)")
 
+// The sources of the test programs, relative to the root of the module.
+const (
+	engineSource = "./examples/kv/e2e/upgrade/engine"
+	memberSource = "./examples/internal/lifecycle/member"
+)
+
 // A release holds the paths of the binaries built from one commit.
 type release struct {
 	name   string
 	number string // of an earlier release, such as 0.4
 	kv     string // the daemon of examples/kv
 	engine string // the command in ./engine
+	member string // the command in memberSource, if the release has groups and blobs
 
 	durable       bool // it can store its data on disk
 	certificates  bool // its daemon can use mutual TLS for gossip
@@ -104,7 +111,7 @@ func buildAll(dir string) error {
 	return err
 }
 
-// buildEarlier builds a release together with the current source of ./engine. It keeps the source
+// buildEarlier builds a release together with the current source of the test programs. It keeps the source
 // and the binaries in .ci/bin, so that later runs need not compile or link them.
 func buildEarlier(root, dir, commit string) (release, error) {
 	source := filepath.Join(root, ".ci/bin", commit)
@@ -113,9 +120,11 @@ func buildEarlier(root, dir, commit string) (release, error) {
 			return release{}, err
 		}
 	}
-	engine := filepath.Join(source, "examples/kv/e2e/upgrade/engine")
-	if err := errors.Join(os.RemoveAll(engine), os.CopyFS(engine, os.DirFS("engine"))); err != nil {
-		return release{}, err
+	for _, program := range []string{engineSource, memberSource} {
+		to := filepath.Join(source, program)
+		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(root, program)))); err != nil {
+			return release{}, err
+		}
 	}
 	return build(source, filepath.Join(source, "bin"), commit)
 }
@@ -143,7 +152,11 @@ func build(tree, to, name string) (release, error) {
 	r.durable = err == nil
 	_, err = os.Stat(filepath.Join(tree, "gossip/transport/swim/calls.go"))
 	r.calls = err == nil
-	if err := proctest.Build(tree, to+string(filepath.Separator), "-tags=system", "./examples/kv", "./examples/kv/e2e/upgrade/engine"); err != nil {
+	args := []string{"-tags=system", "./examples/kv", engineSource}
+	if _, err := os.Stat(filepath.Join(tree, "gossip/blob")); err == nil {
+		r.member, args = filepath.Join(to, "member"), append(args, memberSource)
+	}
+	if err := proctest.Build(tree, to+string(filepath.Separator), args...); err != nil {
 		return r, err
 	}
 	usage, err := exec.Command(r.kv, "-h").CombinedOutput()
