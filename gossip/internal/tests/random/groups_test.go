@@ -2,16 +2,15 @@ package random
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
@@ -19,8 +18,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// TestRandomGroups joins and leaves groups during partitions and restarts. No copy is ever destroyed except
-// by a Leave, so there are no exceptions: every write must survive, and every delete must last.
+// TestRandomGroups restarts and replaces nodes that have a map, groups, and blobs, and joins and leaves the
+// groups, all during partitions. No copy is destroyed except by a call that hands it off. Every write must
+// survive and every delete must last, unless that call reports a loss or the whole cluster leaves.
 func TestRandomGroups(t *testing.T) {
 	begin := time.Now()
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag && (*limitFlag == 0 || time.Since(begin) < *limitFlag); seed++ {
@@ -47,15 +47,11 @@ type groupRun struct {
 	report *report
 	hosts  []*groupHost
 	groups []*groupOracle
-	keys   int // the number of keys written, each of them once
-}
-
-// A groupOracle tracks the keys that a group must hold.
-type groupOracle struct {
-	name    string
-	stored  bool
-	exists  map[string]bool // by key; false once it is deleted
-	settled []string        // the keys that all copies had when the cluster last converged
+	parent *groupOracle // for the map of the nodes themselves
+	blobs  []*pinnedBlob
+	keys   int      // the number of keys written, each of them once
+	split  bool     // the network may be partitioned
+	checks []func() // see afterStops
 }
 
 // A groupHost is a machine.
@@ -63,7 +59,12 @@ type groupHost struct {
 	name   string
 	node   *gossip.Node // nil while it is down
 	host   *group.Host
+	store  *blob.Store                 // closed while it is down, and nil until it first starts
+	own    *groupCopy                  // the node's own map, without a Group
 	copies map[*groupOracle]*groupCopy // those that are running
+
+	stopping bool // an orderly stop is in progress
+	last     bool // at some time during that stop, no node was staying
 }
 
 // A groupCopy is a running copy of a group.
@@ -82,15 +83,16 @@ func playGroups(t *testing.T, seed int64, dir string, found *report) {
 		driver: &driver{ctx: ctx, posted: make(chan func())}, dice: dice{rand.New(rand.NewPCG(uint64(seed), 0))},
 	}
 	for _, name := range []string{"stored", "memory"} {
-		r.groups = append(r.groups, &groupOracle{name: name, stored: name == "stored", exists: map[string]bool{}})
+		r.groups = append(r.groups, newGroupOracle(name, name == "stored"))
 	}
+	r.parent = newGroupOracle("parent", true)
 	for i := range r.dice.between(3, 5) {
 		r.hosts = append(r.hosts, &groupHost{name: fmt.Sprint("n", i)})
 		r.start(r.hosts[i])
 	}
 	defer func() {
 		for _, h := range r.up() {
-			r.stop(h, false)
+			r.crash(h)
 		}
 	}()
 	for range *roundsFlag {
@@ -100,17 +102,32 @@ func playGroups(t *testing.T, seed int64, dir string, found *report) {
 		}
 		r.converge()
 	}
+	r.checkCollection()
+	r.readBlobs()
 }
 
 func (r *groupRun) up() []*groupHost {
 	return filter(r.hosts, func(h *groupHost) bool { return h.node != nil })
 }
 
+func (r *groupRun) staying() []*groupHost {
+	return filter(r.up(), func(h *groupHost) bool { return !h.stopping })
+}
+
+func (r *groupRun) heal() {
+	r.report.tracef("heal")
+	r.net.Partition()
+	r.split = false
+}
+
 // step makes one random move.
 func (r *groupRun) step() {
 	h, g := oneOf(r.dice, r.hosts...), oneOf(r.dice, r.groups...)
 	c := h.copies[g]
-	switch move := r.dice.IntN(10); {
+	switch move := r.dice.IntN(14); {
+	case h.stopping:
+	case h.store == nil && (r.split || r.staying() == nil): // a new machine would found its own cluster
+		r.heal()
 	case h.node == nil:
 		r.start(h)
 	case move == 0:
@@ -120,8 +137,18 @@ func (r *groupRun) step() {
 		}
 		r.report.tracef("partition %v", side)
 		r.net.Partition(side)
+		r.split = true
 	case move == 1 && !slices.ContainsFunc(r.groups, func(g *groupOracle) bool { return !g.stored && h.copies[g] != nil }):
-		r.stop(h, r.dice.percent(50))
+		r.crash(h)
+	case move == 10:
+		r.stop(h)
+		for r.staying() != nil && r.dice.percent(30) {
+			r.stop(oneOf(r.dice, r.staying()...))
+		}
+	case move == 11 && len(r.blobs) < maxBlobs:
+		r.put(h)
+	case move == 12:
+		r.write(h, r.parent, h.own)
 	case c == nil:
 		r.join(h, g)
 	case c.leaving:
@@ -134,37 +161,6 @@ func (r *groupRun) step() {
 	default:
 		r.write(h, g, c)
 	}
-}
-
-func (r *groupRun) start(h *groupHost) {
-	r.report.tracef("start %s", h.name)
-	r.driver.sleep(time.Millisecond)
-	endpoint, err := r.net.Join(h.name)
-	fixture.Must(r.t, err)
-	dir := filepath.Join(r.dir, h.name)
-	h.node, err = gossip.Start(r.driver.ctx, gossip.Config{Name: h.name, Transport: endpoint, Dir: filepath.Join(dir, "node"), Sync: gossip.SyncNever})
-	fixture.Must(r.t, err)
-	open := func(ctx context.Context) (err error) {
-		h.host, err = group.Open(ctx, h.node, filepath.Join(dir, "groups"))
-		return err
-	}
-	if r.driver.block(20*time.Second, open) != nil { // the parent can be waiting for a member that is cut off
-		r.report.tracef("heal, so that %s can start", h.name)
-		r.net.Partition()
-		fixture.Must(r.t, r.driver.block(15*time.Minute, open))
-	}
-	h.copies = map[*groupOracle]*groupCopy{}
-}
-
-func (r *groupRun) stop(h *groupHost, crash bool) {
-	r.report.tracef("stop %s, crash=%t", h.name, crash)
-	_ = r.driver.block(time.Minute, func(ctx context.Context) error { // a handoff may fail, but the data is on disk
-		if crash {
-			return errors.Join(h.node.Close(), h.host.Close())
-		}
-		return errors.Join(h.host.Close(), h.node.Leave(ctx))
-	})
-	h.node, h.copies = nil, nil
 }
 
 // join joins a group, and checks that the copy has all settled keys once it is synced.
@@ -183,15 +179,18 @@ func (r *groupRun) join(h *groupHost, g *groupOracle) {
 		return c.Attach("data", &c.data)
 	}))
 	h.copies[g] = c
-	if len(settled) > 0 && !knowsHolder {
-		r.report.fail(falseJoin, "%s knows no holder of %s", h.name, g.name)
-	}
-	r.driver.spawn(time.Hour, c.Synced, func(err error) {
-		for _, key := range settled {
-			if _, ok := c.data.Get(key); err == nil && !ok && g.exists[key] {
-				r.report.fail(falseJoin, "%s is synced in %s without %s", h.name, g.name, key)
-			}
+	r.afterStops(func() {
+		if !knowsHolder && !g.mayLackHolder && slices.ContainsFunc(settled, g.requires) {
+			r.report.fail(falseJoin, "%s knows no holder of %s", h.name, g.name)
 		}
+	})
+	r.driver.spawn(time.Hour, c.Synced, func(err error) {
+		missing := filter(settled, func(key string) bool { return err == nil && !anyShows(key, c) })
+		r.afterStops(func() {
+			if missing := filter(missing, g.requires); missing != nil && !g.mayLackHolder {
+				r.report.fail(falseJoin, "%s is synced in %s without %v", h.name, g.name, missing)
+			}
+		})
 	})
 }
 
@@ -209,19 +208,20 @@ func (r *groupRun) leave(h *groupHost, g *groupOracle, c *groupCopy) {
 // write adds some keys, and deletes some that the copy has.
 func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 	for _, key := range filter(slices.Sorted(maps.Keys(maps.Collect(c.data.All()))), func(string) bool { return r.dice.percent(15) }) {
-		existed := g.exists[key]
 		g.exists[key] = false // before other copies can show the delete
-		if r.driver.block(time.Minute, func(ctx context.Context) error { return c.data.Delete(ctx, key) }) != nil {
-			g.exists[key] = existed
+		if err := r.driver.block(time.Minute, func(ctx context.Context) error { return c.data.Delete(ctx, key) }); err != nil {
+			r.report.fail(callFailed, "%s cannot delete %s: %v", h.name, key, err)
 			return
 		}
+		g.deleters[key] = c
 		r.report.tracef("%s deletes %s", h.name, key)
 	}
 	for range r.dice.between(1, 4) {
 		r.keys++
 		key := fmt.Sprint(g.name, "-", r.keys)
-		if r.driver.block(time.Minute, func(ctx context.Context) error { return c.data.Set(ctx, key, key) }) != nil {
-			return // a copy that has tried to leave refuses writes
+		if err := r.driver.block(time.Minute, func(ctx context.Context) error { return c.data.Set(ctx, key, key) }); err != nil {
+			r.report.fail(callFailed, "%s cannot write %s: %v", h.name, key, err)
+			return
 		}
 		g.exists[key] = true
 		r.report.tracef("%s writes %s", h.name, key)
@@ -230,9 +230,16 @@ func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 
 // converge ends all faults, and checks that every copy has exactly the keys that exist.
 func (r *groupRun) converge() {
-	r.report.tracef("heal")
-	r.net.Partition()
-	r.driver.sleep(30 * time.Second) // longer than any Leave
+	r.heal()
+	r.driver.sleep(20 * time.Second) // longer than any Group.Leave
+	for deadline := time.Now().Add(time.Minute); len(r.staying()) < len(r.up()); r.driver.sleep(time.Second) {
+		if time.Now().After(deadline) {
+			r.t.Fatal("a node is still stopping long after its deadline")
+		}
+	}
+	for _, h := range filter(r.hosts, func(h *groupHost) bool { return h.node == nil && h.store != nil }) {
+		r.start(h) // before the new machines
+	}
 	for _, h := range r.hosts {
 		if h.node == nil {
 			r.start(h)
@@ -244,11 +251,16 @@ func (r *groupRun) converge() {
 		}
 	}
 	r.driver.sleep(90 * time.Second)
+	r.checkBlobs()
+	r.parent.settle(nil)
+	for _, h := range r.hosts {
+		r.checkCopy(h, r.parent, h.own, h.node.Status())
+	}
 	for _, g := range r.groups {
-		g.settled = filter(slices.Sorted(maps.Keys(g.exists)), func(key string) bool { return g.exists[key] })
+		g.settle(r.stayingCopies(g))
 		var want []group.Member
 		for _, h := range filter(r.hosts, func(h *groupHost) bool { return h.copies[g] != nil }) {
-			r.checkCopy(h, g)
+			r.checkCopy(h, g, h.copies[g], h.copies[g].Status())
 			want = append(want, group.Member{Name: h.name, Live: true, Holder: true})
 		}
 		if want == nil && len(g.settled) > 0 {
@@ -262,9 +274,8 @@ func (r *groupRun) converge() {
 	}
 }
 
-func (r *groupRun) checkCopy(h *groupHost, g *groupOracle) {
-	c := h.copies[g]
-	if s := c.Status(); !s.Synced || !s.Clean {
+func (r *groupRun) checkCopy(h *groupHost, g *groupOracle, c *groupCopy, s gossip.Status) {
+	if !s.Synced || !s.Clean {
 		r.report.fail(notConverged, "%s in %s: synced %t, clean %t", h.name, g.name, s.Synced, s.Clean)
 	}
 	for _, key := range g.settled {
@@ -280,4 +291,33 @@ func (r *groupRun) checkCopy(h *groupHost, g *groupOracle) {
 			r.report.fail(revived, "%s has %s", h.name, key)
 		}
 	}
+}
+
+// checkCollection checks that no departure keeps a converged cluster from collecting its tombstones.
+// A departure that the others missed counts as a failure, which delays collection by Config.RemoveAfter.
+func (r *groupRun) checkCollection() {
+	for deadline := time.Now().Add(15 * time.Minute); r.uncollected() != nil; r.driver.sleep(5 * time.Second) {
+		if time.Now().After(deadline) {
+			r.report.fail(notCollected, "%q", r.uncollected())
+			return
+		}
+	}
+}
+
+// uncollected describes the copies that have tombstones.
+func (r *groupRun) uncollected() (found []string) {
+	for _, h := range r.hosts {
+		nodes := map[*groupOracle]*gossip.Node{r.parent: h.node}
+		for g, c := range h.copies {
+			nodes[g] = c.Node
+		}
+		for g, n := range nodes {
+			for _, s := range n.Status().Spaces {
+				if s.Tombstones > 0 {
+					found = append(found, fmt.Sprintf("%s has %d in %s/%s, and waits for %v", h.name, s.Tombstones, g.name, s.Space, n.Status().WaitingFor))
+				}
+			}
+		}
+	}
+	return found
 }

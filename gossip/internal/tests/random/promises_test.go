@@ -107,9 +107,14 @@ func (c *cluster) holders(writes []*write, since time.Time) (names []string) {
 	return names
 }
 
-// leave calls Leave on n, and reports whether the result promises a complete handoff.
+// leave calls Leave on n, often after Drain, and reports whether the result promises a complete handoff.
 func (c *cluster) leave(n *node) (handedOff bool) {
 	healthy := c.isConnected() && c.notReady() == ""
+	if c.dice.percent(50) { // otherwise, the latest writes have no time to spread before Leave
+		if err := c.driver.block(callTimeout, n.Drain); err != nil && healthy {
+			c.report.fail(callFailed, "Drain on %v: %v", n, err)
+		}
+	}
 	err := c.driver.block(callTimeout, func(ctx context.Context) error { return c.hooks.leave(n.Node, ctx) })
 	if err != nil {
 		c.report.tracef("Leave on %v: %v", n, err)

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
@@ -26,7 +28,7 @@ import (
 const harmedBystander rule = "harmed bystander"
 
 // TestBystanders keeps a majority healthy while the other nodes have faults. At all times, the healthy
-// nodes must see no change in each other, and their calls must complete.
+// nodes must see no change in each other, and their calls must complete. That includes groups and blobs.
 func TestBystanders(t *testing.T) {
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -41,7 +43,7 @@ func TestBystanders(t *testing.T) {
 				c := newCluster(seed, pick(r, []string{"none", "key", "TLS"}), time.Minute)
 				defer report(t, c.history)
 				defer c.close()
-				(&bystanderRun{t: t, cluster: c, rand: r}).play(*roundsFlag)
+				(&bystanderRun{t: t, cluster: c, rand: r, leases: map[string][]string{}}).play(*roundsFlag)
 			})
 		})
 	}
@@ -52,6 +54,11 @@ type service struct {
 	*process
 	presence model.Presence[string]
 	log      model.Log[string]
+
+	partsDir string // holds the stored groups and the blobs
+	groups   *group.Host
+	copies   map[string]*groupCopy // by group
+	blobs    *blob.Store
 }
 
 // A bystanderRun is one run of TestBystanders.
@@ -61,8 +68,9 @@ type bystanderRun struct {
 	rand    *rand.Rand
 
 	healthy, sick []*service
-	calls         []net.Conn // between healthy nodes
-	written       []string   // the events of healthy nodes
+	calls         []net.Conn          // between healthy nodes
+	written       []string            // the events of healthy nodes
+	leases        map[string][]string // by group, the keys that healthy nodes have written with a TTL
 }
 
 func (b *bystanderRun) failf(format string, args ...any) {
@@ -94,12 +102,27 @@ func (b *bystanderRun) play(rounds int) {
 		b.openCall(b.healthy[(i+1)%len(b.healthy)], s)
 	}
 	for round := range rounds {
+		stopWatching := b.watchGroups("", "")
 		b.injectFaults()
-		b.work(time.Duration(5+b.rand.IntN(pick(b.rand, []int{40, 160}))) * time.Second)
+		d := time.Duration(5+b.rand.IntN(pick(b.rand, []int{40, 160}))) * time.Second
+		early := time.Duration(b.rand.Int64N(int64(d))) * time.Duration(b.rand.IntN(2))
+		b.work(early)
+		for _, i := range b.rand.Perm(2) { // either may run before the faults are detected
+			if i == 0 {
+				b.copyBlob(fmt.Sprint("blob-", round))
+				continue
+			}
+			stopWatching()
+			b.rejoin(pick(b.rand, b.healthy), pick(b.rand, groupNames))
+			stopWatching = b.watchGroups("", "")
+		}
+		b.work(d - early)
 		b.drain(b.healthy[round%len(b.healthy)])
 		b.heal()
 		b.work(10 * time.Second)
 		b.cluster.settle()
+		stopWatching()
+		b.checkLeases()
 	}
 	for _, s := range b.healthy {
 		var got []string
@@ -123,6 +146,7 @@ func (b *bystanderRun) start(l launch) *service {
 	}
 	fixture.Must(b.t, errors.Join(s.node.Attach("presence", &s.presence), s.node.Attach("log", &s.log)))
 	fixture.Must(b.t, errors.Join(s.node.SetTags(ctx, map[string]string{"id": s.id}), s.presence.Set(ctx, s.id), s.node.SetReady(ctx, true)))
+	b.openParts(s)
 	return s
 }
 
@@ -182,6 +206,7 @@ func (b *bystanderRun) injectFaults() {
 		case 2:
 			c.history.notef("the disk of %s fails", s.id)
 			fixture.Must(b.t, os.Rename(s.dir, filepath.Join(b.t.TempDir(), "gone")))
+			fixture.Must(b.t, os.Rename(s.partsDir, s.partsDir+".gone"))
 		case 3:
 			s.suspend()
 			b.sick[i] = b.start(launch{name: s.name, dir: b.t.TempDir(), clockOffset: pick(b.rand, []time.Duration{0, 0, -time.Hour, time.Hour})})
@@ -198,6 +223,9 @@ func (b *bystanderRun) heal() {
 	for _, s := range b.sick {
 		b.cluster.net.change(func() { s.host.delay = 0 })
 		fixture.Must(b.t, os.MkdirAll(s.dir, 0o700))
+		if _, err := os.Stat(s.partsDir + ".gone"); err == nil {
+			fixture.Must(b.t, errors.Join(os.RemoveAll(s.partsDir), os.Rename(s.partsDir+".gone", s.partsDir)))
+		}
 	}
 	b.cluster.heal()
 }
@@ -211,6 +239,7 @@ func (b *bystanderRun) work(d time.Duration) {
 		if err := errors.Join(s.log.Append(ctx, b.written[len(b.written)-1]), s.node.Confirm(ctx, gossip.Majority)); err != nil {
 			b.failf("a write of %s: %v", s.id, err)
 		}
+		b.writeLease(s, pick(b.rand, groupNames))
 		for i, c := range b.calls {
 			c.SetDeadline(time.Now().Add(time.Second))
 			c.Write([]byte{1})

@@ -80,7 +80,7 @@ type launch struct {
 	addr           netip.AddrPort // a new one if zero
 	seeds          []*process     // only their addresses count, and they may have ended
 	dir            string
-	clockOffset    time.Duration // of the start time
+	clockOffset    time.Duration // of the wall clock
 }
 
 // start starts processes at the same time, and waits until each Start has returned.
@@ -120,7 +120,7 @@ func (c *cluster) newProcess(l launch, running []*process) *process {
 			id: fmt.Sprint(l.name, len(named(c.processes, l.name))+1), name: l.name, addr: l.addr,
 			started: c.history.now(), ready: never, leaving: never, ended: never,
 		},
-		history: c.history, dir: l.dir, host: &host{net: c.net, name: l.name},
+		history: c.history, dir: l.dir, clock: offsetClock(l.clockOffset), host: &host{net: c.net, name: l.name},
 		cfg: swim.Config{
 			ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
 			GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval, RemoveAfter: c.removeAfter,

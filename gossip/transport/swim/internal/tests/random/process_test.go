@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -24,6 +25,7 @@ type process struct {
 	host    *host
 	cfg     swim.Config
 	dir     string
+	clock   offsetClock
 
 	node      *gossip.Node // nil if Start failed
 	transport *swim.Transport
@@ -31,6 +33,11 @@ type process struct {
 	metadata  string // the latest value, or empty if a failed call has left it unknown
 	versions  int    // of the metadata
 }
+
+// An offsetClock is a wall clock that is ahead by a fixed time, or behind if that is negative.
+type offsetClock time.Duration
+
+func (c offsetClock) Shows(now time.Time) time.Time { return now.Add(time.Duration(c)) }
 
 // start starts the node, and the goroutines that record what it lists.
 func (p *process) start() error {
@@ -52,9 +59,13 @@ func (p *process) start() error {
 				p.incarnation = m.Incarnation
 			}
 		}
-		p.node, err = gossip.Start(context.Background(), gossip.Config{
+		cfg := gossip.Config{
 			Name: p.name, Transport: p.transport, RemoveAfter: p.cfg.RemoveAfter, Metadata: []byte(p.metadata), Dir: p.dir,
-		})
+		}
+		if p.clock != 0 {
+			nodehook.SetClock(&cfg, p.clock)
+		}
+		p.node, err = gossip.Start(context.Background(), cfg)
 	}
 	if err != nil {
 		h.notef("%s does not start: %v", p.id, err)
