@@ -18,7 +18,8 @@ import (
 //
 // If something cannot be handed off before the context ends, the error wraps [ErrNotHandedOver] and says
 // what is left. Nothing has been erased then, and the node keeps running and accepts writes again. Call
-// Decommission again later, or call Leave and keep the directories.
+// Decommission again later, or call Leave and keep the directories. A drained node stays draining. After any
+// other error, the node is closed.
 //
 // The context does not limit the announcement that follows a complete handoff; [Node.Close] interrupts it.
 func (n *Node) Decommission(ctx context.Context) error {

@@ -38,8 +38,8 @@ type host struct {
 	ready chan struct{} // closed when Attach returns
 	// urgent exempts writes from the throttle and the disk, so that a node can always take itself out of service.
 	urgent bool
-	// ofPart allows writes while the node is leaving, so that a part can announce its departure.
-	ofPart bool
+	// writesWhileLeaving lets a part of the node announce its departure.
+	writesWhileLeaving bool
 
 	// Guarded by mu.
 	attaching  bool // ready is still open
@@ -156,7 +156,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	defer n.core.UnlockOrder()
 	out, changes, err := n.core.Call(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		switch {
-		case n.core.IsLeaving() && !h.ofPart:
+		case n.core.IsLeaving() && !h.writesWhileLeaving:
 			return engine.Output{}, ErrClosed
 		case h.detached:
 			return engine.Output{}, model.ErrDetached

@@ -19,8 +19,9 @@ import (
 // as long as it makes progress, and is abandoned after five seconds without progress. With the
 // built-in transport, the announcement takes up to ten seconds if no peer answers.
 //
-// Leave also hands off and closes the node's groups and its blob store. It keeps their files, and copies
-// only the data that no other live member has. To discard a node's disks, use [Node.Decommission].
+// Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
+// only the data that no other live member has. Only the context limits the copying of blobs.
+// To discard a node's disks, use [Node.Decommission].
 //
 // If the context ends or Close is called, Leave stops waiting. If that cuts the handoff short, the
 // error that it returns wraps the context's error. The node is closed in every case.
@@ -62,7 +63,8 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It stops
 // accepting writes permanently, and waits until members that are not leaving have every update that this
-// node has. It covers groups and blobs as Leave does. Unlike Leave, it never gives up by itself, and the node
+// node has. It also waits for in-memory groups and for the last live copies of blobs.
+// Unlike Leave, it never gives up by itself, and the node
 // keeps running. Call Leave afterward.
 //
 // If the context ends first, as it does if no other member remains, the error wraps [ErrNotHandedOver] and the
@@ -172,8 +174,8 @@ func missesOthers(members []Member, failed []transport.SeedFailure) bool {
 // [Node.Leave] for a graceful shutdown. Close also closes the node's groups and its blob store.
 //
 // Close waits for writes in progress, including functions passed to Update, and for all of the
-// node's goroutines. It must therefore not be called from a function that the node calls. The
-// exception is the handler of [Config.Logger], for which Close waits at most one second.
+// node's goroutines. It must therefore not be called from a function that the node or one of its
+// groups calls. The exception is the handler of [Config.Logger], for which Close waits at most one second.
 //
 // Blocked writes return [ErrClosed]. Watches and [Node.MemberEvents] iterations end after the last
 // change, and Close does not wait for them. Attached models can still be read.

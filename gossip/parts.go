@@ -23,12 +23,12 @@ func (f forParts) Add(k parts.Kind, p parts.Part) error { return f.node.parts.Ad
 
 func (f forParts) Attach(space string, h model.Handle) error {
 	host := f.node.newHost(space, h)
-	host.ofPart = true
+	host.writesWhileLeaving = true
 	return f.node.attachHost(host, h, SpaceConfig{})
 }
 
 func (f forParts) Listen(service string) (net.Listener, error) {
-	l, err := f.node.calls.ListenApart(service)
+	l, err := f.node.calls.ListenInternal(service)
 	return l, f.node.explainCall(err, f.node.cfg.Name)
 }
 

@@ -13,7 +13,7 @@ import (
 type receipt struct {
 	From    clock.Replica
 	OnDisk  bool
-	Refusal string `json:",omitempty"` // why the member must not rely on this node, to follow its name
+	Refusal string `json:",omitempty"` // a phrase such as "is leaving"; empty if the node keeps the data
 }
 
 // receiptTimeout limits the wait for the disk, because few requests are answered at a time.

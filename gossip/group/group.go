@@ -26,7 +26,7 @@ type Group struct {
 	admit    func(node string) bool
 	endpoint *endpoint
 	started  time.Time
-	wake     chan struct{} // capacity 1; tells supervise of a lost copy
+	wake     chan struct{} // capacity 1; tells supervise that the entries have changed
 	stopped  chan struct{} // closed when supervise has released the copy
 	eraseErr error         // set before stopped is closed
 
@@ -90,11 +90,15 @@ func (g *Group) refresh() {
 	g.lost = make(map[string]bool, len(lost))
 	for _, node := range lost {
 		if g.lost[node] = true; !known[node] {
-			select {
-			case g.wake <- struct{}{}:
-			default:
-			}
+			g.wakeSupervisor()
 		}
+	}
+}
+
+func (g *Group) wakeSupervisor() {
+	select {
+	case g.wake <- struct{}{}:
+	default:
 	}
 }
 

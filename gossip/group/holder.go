@@ -63,7 +63,11 @@ func (h *Host) rememberHolders(group string) {
 	if h.parentIsStored || !h.copyOf(group).stored {
 		return
 	}
-	if err := h.storage.savePeers(group, h.directory.holders(group, h.self.Name, true)); err != nil {
+	nodes := h.directory.holders(group, h.self.Name, true)
+	if nodes == nil && h.copyOf(group).holder { // the others may not have restarted yet
+		return
+	}
+	if err := h.storage.savePeers(group, nodes); err != nil {
 		h.cfg.Logger.Warn("group: cannot record the other holders", "group", group, "error", err)
 	}
 }

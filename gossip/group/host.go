@@ -250,7 +250,7 @@ func (h *Host) Groups() []string {
 // Forget declares that a node's copy of a group is permanently lost. New members stop waiting for that
 // copy, and the group's members retire the node as [gossip.Node.Retire] does. Call Forget on any one
 // host. If the node still has the stored copy, its host lists it as a member again, even if the group is
-// not running there. If the group has another holder, that copy must then sync like a new one.
+// not running there. If the group has another holder, a copy that was stopped must then sync like a new one.
 //
 // Forget returns [gossip.ErrAlive] if the node is running the group.
 func (h *Host) Forget(ctx context.Context, group, node string) error {
@@ -258,7 +258,7 @@ func (h *Host) Forget(ctx context.Context, group, node string) error {
 	if e, ok := h.directory.Get(key); ok && h.isLive(node, e) {
 		err = gossip.ErrAlive
 	} else if err == nil {
-		err = h.directory.Set(ctx, key, entry{Lost: true, Stored: e.Stored || !ok})
+		err = h.directory.Set(ctx, key, entry{Lost: true, Stored: e.Stored})
 	}
 	if err != nil {
 		return fmt.Errorf("group: forget %q at %q: %w", group, node, err)

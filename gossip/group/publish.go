@@ -85,6 +85,7 @@ func (h *Host) watchDirectory() {
 		g := h.Group(group)
 		if g != nil {
 			g.refresh()
+			g.wakeSupervisor()
 		}
 		if node == h.self.Name && (g != nil || !c.Value.Lost || slices.Contains(h.Stored(), group)) {
 			ctx, cancel := context.WithTimeout(h.ctx, publishTimeout)
@@ -112,10 +113,10 @@ func (h *Host) maintain() {
 	}
 }
 
-// retireDeparted retires the nodes that have left the parent's cluster in all groups. A node usually does
-// that itself, but cannot if it closes a group first. The group would then wait for it to collect deleted keys.
+// retireDeparted retires, in every synced group, the nodes that have left the parent's cluster. A node usually
+// does that itself, but cannot if it closes a group first. The group would then wait for it to collect deleted keys.
 func (h *Host) retireDeparted() {
-	groups := h.running()
+	groups := slices.DeleteFunc(h.running(), func(g *Group) bool { return !h.copyOf(g.name).holder })
 	for _, m := range h.node.Members() {
 		if m.State != transport.Left {
 			continue

@@ -81,12 +81,10 @@ func (p part) Depart(ctx context.Context, permanent bool) error {
 		return nil
 	})
 	h.stop()
-	if <-h.closed; permanent {
-		return err
-	}
+	<-h.closed
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.loss
+	return parts.Join(err, h.loss)
 }
 
 func (p part) Close() error {

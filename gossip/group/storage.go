@@ -130,11 +130,14 @@ func (s storage) savePeers(group string, nodes []string) error {
 	if slices.Equal(nodes, s.peers(group)) {
 		return nil
 	}
-	f, err := os.OpenFile(s.path(group, "peers"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.OpenFile(s.path(group, "peers.tmp"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	return errors.Join(json.NewEncoder(f).Encode(nodes), f.Sync(), f.Close(), dirs.Sync(s.path(group)))
+	if err := errors.Join(json.NewEncoder(f).Encode(nodes), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(f.Name(), s.path(group, "peers")), dirs.Sync(s.path(group)))
 }
 
 // peers returns the nodes that savePeers has recorded, or nil if they cannot be read.

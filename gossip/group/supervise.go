@@ -44,6 +44,7 @@ func (g *Group) supervise() {
 		case <-g.wake:
 		case <-retry:
 		}
+		g.host.rememberHolders(g.name)
 		if retry = nil; !g.retireLost(ctx, retired) {
 			retry = time.After(retryPeriod)
 		}
@@ -136,7 +137,6 @@ func (g *Group) finish() {
 		g.eraseErr = h.eraseStored(g.name)
 	}
 	h.editCopy(g.name, func(c *localCopy) { c.left = left })
-	h.rememberHolders(g.name)
 	// A node's start time in milliseconds is its epoch, which the next run must not share.
 	time.Sleep(min(time.Until(g.started.Add(time.Millisecond)), time.Millisecond))
 	h.relinquish(g.name)

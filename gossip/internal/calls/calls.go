@@ -39,8 +39,8 @@ const (
 	// maxUnanswered limits the incoming streams without a request, and those in each quota that wait for
 	// room in a backlog.
 	maxUnanswered = 1024
-	// minApart is the smallest limit of a listener with its own quota.
-	minApart = 4096
+	// minInternalCalls is the smallest limit of a listener with its own quota.
+	minInternalCalls = 4096
 	// answerTimeout limits the wait for a request, and the wait for room in a listener's backlog.
 	answerTimeout = 5 * time.Second
 )
@@ -77,14 +77,14 @@ type Table struct {
 	conns      map[*conn]struct{} // all open streams, answered or not
 	unanswered int
 	shared     quota             // of the program's listeners
-	apart      map[string]*quota // of the library's listeners, by service
+	internal   map[string]*quota // of the library's listeners, by service
 	stats      Stats             // without Incoming
 }
 
 // New returns a Table that answers the calls that arrive at cfg.Transport.
 func New(cfg Config) *Table {
 	t := &Table{cfg: cfg, listeners: map[string]*listener{}, conns: map[*conn]struct{}{}}
-	t.shared.limit, t.apart = cfg.MaxCalls, map[string]*quota{}
+	t.shared.limit, t.internal = cfg.MaxCalls, map[string]*quota{}
 	if cfg.Transport != nil {
 		cfg.Transport.HandleCalls(t.answer)
 	}
@@ -97,7 +97,7 @@ func (t *Table) Stats() Stats {
 	defer t.mu.Unlock()
 	s := t.stats
 	s.Incoming = t.shared.open
-	for _, q := range t.apart {
+	for _, q := range t.internal {
 		s.Incoming += q.open
 	}
 	return s

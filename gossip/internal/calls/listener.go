@@ -24,11 +24,11 @@ type listener struct {
 // Listen returns a listener for a service that has none.
 func (t *Table) Listen(service string) (net.Listener, error) { return t.listen(service, &t.shared) }
 
-// ListenApart is like Listen for a service of the library, whose calls have their own limit.
-func (t *Table) ListenApart(service string) (net.Listener, error) {
+// ListenInternal is like Listen for a service of the library, whose calls have their own limit.
+func (t *Table) ListenInternal(service string) (net.Listener, error) {
 	t.mu.Lock()
-	q := cmp.Or(t.apart[service], &quota{limit: max(t.cfg.MaxCalls, minApart)})
-	t.apart[service] = q
+	q := cmp.Or(t.internal[service], &quota{limit: max(t.cfg.MaxCalls, minInternalCalls)})
+	t.internal[service] = q
 	t.mu.Unlock()
 	return t.listen(service, q)
 }

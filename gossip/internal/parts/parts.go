@@ -17,7 +17,7 @@ type Part interface {
 	// the part accepts no new data until resume is called.
 	HandOff(ctx context.Context, permanent bool) (resume func(), err error)
 
-	// Depart follows HandOff. It tells the other members, and closes the part. Unless permanent is set, it
+	// Depart follows HandOff. It tells the other members, and closes the part. It also
 	// reports any data that was lost when the program closed the part.
 	Depart(ctx context.Context, permanent bool) error
 

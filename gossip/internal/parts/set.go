@@ -56,6 +56,9 @@ func (s *Set) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	for _, p := range s.freeze() {
 		resume, failure := p.HandOff(ctx, permanent)
 		undo, err = append(undo, resume), Join(err, failure)
+		if err != nil && ctx.Err() != nil {
+			break
+		}
 	}
 	return func() {
 		for _, f := range undo {
