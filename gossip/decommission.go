@@ -9,6 +9,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 )
 
+var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned that this node left its groups: " +
+	"call Forget for them on another host")
+
 // Decommission removes the node from its cluster permanently. It restores the number of copies of the
 // node's pinned blobs on other stores, and hands off its groups and its own spaces. Data that this node has
 // on disk must reach another member's disk. Decommission then erases the stored groups, and closes the node
@@ -38,8 +41,11 @@ func (n *Node) Decommission(ctx context.Context) error {
 	if n.departing.Swap(true) {
 		return ErrClosed
 	}
+	written := n.Token()
 	err = n.parts.Remove(n.graceful)
-	n.beginHandoff().Depart(n.graceful)
+	if hasNews := n.Token() != written; !n.beginHandoff().Depart(n.graceful) && hasNews && (n.hasPeers() || n.missesOthers()) {
+		err = errors.Join(err, errNotAnnounced)
+	}
 	if closeErr := n.shutdown(n.graceful); !errors.Is(closeErr, ErrNotDurable) { // the disk no longer matters
 		err = errors.Join(err, closeErr)
 	}
@@ -53,7 +59,7 @@ func (n *Node) transferPermanently(ctx context.Context) error {
 	for _, s := range status.Spaces {
 		keys += s.Keys()
 	}
-	if err == nil || errors.Is(err, handoff.ErrAlone) && keys == 0 && !missesOthers(n.Members(), status.FailedSeeds) {
+	if err == nil || errors.Is(err, handoff.ErrAlone) && keys == 0 && !n.missesOthers() {
 		return nil
 	}
 	return fmt.Errorf("the node's own spaces, with %d keys: %w", keys, err)

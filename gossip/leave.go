@@ -30,7 +30,7 @@ import (
 // memory may be lost, or if no other live store has one of its pinned blobs. Keys in a working [Config.Dir]
 // or stored group never cause that error, because they are back after a restart. If all other members have
 // left or are leaving, the cluster ends. Leave then returns the error only if the node should have had
-// other peers: a member has failed, its seeds fail and have never led to another node, or a seed has a
+// other peers: a member is missing, its seeds fail and have never led to another node, or a seed has a
 // different key or cluster name.
 func (n *Node) Leave(ctx context.Context) error {
 	if n.departing.Swap(true) || n.Err() != nil {
@@ -123,7 +123,7 @@ func (n *Node) reportLoss() error {
 		for _, s := range status.Spaces {
 			keys += left[s.Space]
 		}
-	case missesOthers(n.Members(), status.FailedSeeds):
+	case n.missesOthers():
 		for _, s := range status.Spaces {
 			keys += s.Keys()
 		}
@@ -150,24 +150,27 @@ func (n *Node) reportLossOfParts(left error) error {
 	n.core.Mu.Lock()
 	allLeaving := n.core.Engine.Handoff().AllLeaving
 	n.core.Mu.Unlock()
-	if (allLeaving || !n.hasPeers()) && !missesOthers(n.Members(), n.Status().FailedSeeds) && n.Err() == nil {
+	if (allLeaving || !n.hasPeers()) && !n.missesOthers() && n.Err() == nil {
 		return nil
 	}
 	n.log.Error("left the cluster without a handoff of some groups or blobs", "error", left)
 	return fmt.Errorf("%w: %w", ErrNotHandedOver, left)
 }
 
-// missesOthers reports whether a node that is alone should not be: a member has failed, a seed has a
-// different key or cluster name, or no seed has ever led to another node.
-func missesOthers(members []Member, failed []transport.SeedFailure) bool {
+// missesOthers reports whether a node that is alone should not be: a member has failed, a stored member has
+// not been found, a seed has a different key or cluster name, or no seed has ever led to another node.
+func (n *Node) missesOthers() bool {
+	n.core.Mu.Lock()
+	missing := n.core.Engine.MissesMembers(time.Now())
+	n.core.Mu.Unlock()
 	met := false
-	for _, m := range members {
+	for _, m := range n.members() {
 		if m.State == transport.Failed {
 			return true
 		}
 		met = met || m.State == transport.Left
 	}
-	return slices.ContainsFunc(failed, func(f transport.SeedFailure) bool { return f.Foreign || !met })
+	return missing || slices.ContainsFunc(n.Status().FailedSeeds, func(f transport.SeedFailure) bool { return f.Foreign || !met })
 }
 
 // Close stops the node immediately, without a handoff, so the other members see it as failed. Use

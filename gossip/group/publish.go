@@ -113,16 +113,24 @@ func (h *Host) maintain() {
 	}
 }
 
-// retireDeparted retires, in every synced group, the nodes that have left the parent's cluster. A node usually
-// does that itself, but cannot if it closes a group first. The group would then wait for it to collect deleted keys.
+// retireDeparted retires, in every synced group, the members that have gone without telling the group, which
+// would wait for them to collect deleted keys. Their parents have left, or are running without a copy.
 func (h *Host) retireDeparted() {
-	groups := slices.DeleteFunc(h.running(), func(g *Group) bool { return !h.copyOf(g.name).holder })
-	for _, m := range h.node.Members() {
-		if m.State != transport.Left {
+	members := h.node.Members()
+	for _, g := range h.running() {
+		if !h.copyOf(g.name).holder {
 			continue
 		}
-		for _, g := range groups {
-			_ = g.Retire(h.ctx, m.Name) // it fails if the node was not a member, or has returned
+		awaited := g.Status().WaitingFor
+		for _, m := range members {
+			isGone := m.State == transport.Left
+			if m.State == transport.Alive && slices.Contains(awaited, m.Name) {
+				_, hasCopy := h.directory.Get(keyOf(g.name, m.Name))
+				isGone = !hasCopy
+			}
+			if isGone {
+				_ = g.Retire(h.ctx, m.Name) // it fails if the node was not a member, or has returned
+			}
 		}
 	}
 }

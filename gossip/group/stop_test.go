@@ -186,3 +186,49 @@ func TestLeaveBesideAFailingDisk(t *testing.T) {
 		b.mustHave(want)
 	})
 }
+
+// A node that has restarted in a partition remembers its members, so it knows that the cluster is not ending.
+func TestLeaveAfterRestartInPartition(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.start("b")
+		c.options = []fixture.Option{fixture.Dir(t.TempDir())}
+		a := c.start("a")
+		a.sync("g", inMemory)
+		time.Sleep(time.Minute)
+		a.crash()
+		c.net.Partition([]string{"a"})
+		a = c.start("a")
+		a.sync("g", inMemory).fill("k", 1)
+		wantError(t, "Leave", leave(a), gossip.ErrNotHandedOver)
+	})
+}
+
+func TestCollectsAfterRestartWithoutCopy(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		a.sync("g", inMemory).fill("k", 1)
+		r := c.start("b").sync("g", inMemory)
+		time.Sleep(time.Minute)
+		a.crash()
+		c.start("a")
+		fixture.Must(t, r.m.Delete(t.Context(), "k0"))
+		fixture.Eventually(t, 5*time.Minute, "b collects", func() bool { return r.Status().Spaces[0].Tombstones == 0 })
+	})
+}
+
+// The network fails after the handoff, so the other member still lists the erased copy.
+func TestDecommissionReportsStaleEntries(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.net.SetFaults(memnet.Faults{MinDelay: time.Millisecond, MaxDelay: time.Millisecond})
+		a := c.start("a")
+		r := a.sync("g", stored)
+		c.start("b").sync("g", stored)
+		go func() {
+			<-r.Done()
+			c.net.Partition([]string{"a"})
+		}()
+		if err := decommission(a); err == nil || !strings.Contains(err.Error(), "Forget") || errors.Is(err, gossip.ErrNotHandedOver) {
+			t.Errorf("Decommission returns %v, want the advice to call Forget", err)
+		}
+	})
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -97,6 +99,9 @@ func (r *groupRun) afterLeave(h *groupHost, err error) {
 
 // afterDecommission replaces the machine with an empty one, or checks that the node still works.
 func (r *groupRun) afterDecommission(h *groupHost, err error) {
+	if err != nil && strings.Contains(err.Error(), "call Forget") { // all data must still be safe
+		r.unannounced, err = append(r.unannounced, h.name), nil
+	}
 	if err == nil {
 		r.checkBlobHandoff(h, true)
 		fixture.Must(r.t, os.RemoveAll(filepath.Join(r.dir, h.name)))
@@ -122,4 +127,16 @@ func (r *groupRun) stayingCopies(g *groupOracle) (copies []*groupCopy) {
 		}
 	}
 	return copies
+}
+
+// forgetUnannounced follows the advice of Decommission for the nodes that have not been replaced under their names.
+func (r *groupRun) forgetUnannounced() {
+	for _, name := range r.unannounced {
+		for _, g := range r.groups {
+			if !slices.ContainsFunc(r.hosts, func(h *groupHost) bool { return h.name == name }) {
+				fixture.Must(r.t, r.driver.block(time.Minute, func(ctx context.Context) error { return r.hosts[0].host.Forget(ctx, g.name, name) }))
+			}
+		}
+	}
+	r.unannounced = nil
 }

@@ -52,6 +52,8 @@ type groupRun struct {
 	keys   int      // the number of keys written, each of them once
 	split  bool     // the network may be partitioned
 	checks []func() // see afterStops
+
+	unannounced []string // decommissioned nodes that could not tell the others
 }
 
 // A groupHost is a machine.
@@ -250,6 +252,7 @@ func (r *groupRun) converge() {
 			}
 		}
 	}
+	r.forgetUnannounced()
 	r.driver.sleep(90 * time.Second)
 	r.checkBlobs()
 	r.parent.settle(nil)
