@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 )
 
-var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned that this node left its groups: " +
-	"call Forget for them on another host")
+var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned of the departure: " +
+	"if this node had stored groups, call Forget for them on another host")
 
 // Decommission removes the node from its cluster permanently. It restores the number of copies of the
 // node's pinned blobs on other stores, and hands off its groups and its own spaces. Data that this node has

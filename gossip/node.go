@@ -91,7 +91,8 @@ type Node struct {
 
 	departing atomic.Bool // a call has committed to a handoff that ends by closing the node
 
-	undecodable atomic.Uint64 // reads of values that a model could not decode
+	underreplicated atomic.Int64  // set by the blob store
+	undecodable     atomic.Uint64 // reads of values that a model could not decode
 
 	loops   sync.WaitGroup     // the background goroutines
 	jobs    *jobs.Set          // the background work that needs no goroutine of its own

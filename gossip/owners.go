@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -77,12 +75,12 @@ func chooseOwners(members []transport.Member, key string, count int, acrossZones
 		score  uint64
 		inZone int // owners already chosen from the member's zone
 	}
-	seed := xxh3.HashString(key)
+	score := roster.Scorer(key)
 	candidates := make([]candidate, 0, len(members))
 	for i, m := range members {
 		// A handoff node is a member for a few seconds, and does not run the program.
 		if roster.IsLive(m) && !strings.HasSuffix(m.Name, verify.ReplacedSuffix) {
-			candidates = append(candidates, candidate{member: &members[i], score: xxh3.HashStringSeed(m.Name, seed)})
+			candidates = append(candidates, candidate{member: &members[i], score: score(m.Name)})
 		}
 	}
 	for len(owners) < count && len(candidates) > 0 {

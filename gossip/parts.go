@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
@@ -40,6 +41,23 @@ func (f forParts) CatchUp(ctx context.Context) {
 	f.node.flushMembers()
 	_ = f.node.startup.CatchUp(ctx) // the caller continues with the writes that have arrived
 }
+
+func (f forParts) LastWrite(space, key string) (clock.Dot, bool) {
+	if u, _ := f.node.find(space, []byte(key)); u != nil {
+		return u.Dot, true
+	}
+	return clock.Dot{}, false
+}
+
+func (f forParts) HasSeen(d clock.Dot) bool {
+	c := f.node.core
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	seen, void := c.Engine.HasSeen(d)
+	return seen && !void
+}
+
+func (f forParts) Underreplicated() *atomic.Int64 { return &f.node.underreplicated }
 
 func (f forParts) Adopt(cfg any, isHolder func() bool) {
 	c := cfg.(*Config)

@@ -253,7 +253,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
 		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
 		Zone: s.Zone, Unreachable: s.Unreachable, Problems: s.Problems, Lag: s.Lag, LaggingPeers: map[string]Lag{},
-		Calls: calls.Stats(s.Calls),
+		Calls: calls.Stats(s.Calls), Underreplicated: n.underreplicated.Load(),
 
 		Members:     n.members(),
 		ReleaseOf:   releaseOf,

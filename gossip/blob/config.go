@@ -28,6 +28,10 @@ type Config struct {
 	// missing in two consecutive counts, so a quick restart moves no data. The default is one minute.
 	RepairInterval time.Duration
 
+	// ScanRate limits the background scan for damaged copies, in bytes per second. A scan starts at most once in
+	// 60 times RepairInterval. The default is 4 MiB, which covers 1 TiB in three days.
+	ScanRate int64
+
 	// Logger receives messages about damage and repairs. By default nothing is logged.
 	Logger *slog.Logger
 }
@@ -38,6 +42,8 @@ func (c Config) withDefaults() (_ Config, err error) {
 		return c, errors.New("Config.Dir is required")
 	case c.MaxBytes < 0:
 		return c, fmt.Errorf("Config.MaxBytes: %d is negative", c.MaxBytes)
+	case c.ScanRate < 0:
+		return c, fmt.Errorf("Config.ScanRate: %d is negative", c.ScanRate)
 	case c.KeepUnpinned < 0:
 		return c, fmt.Errorf("Config.KeepUnpinned: %v is negative", c.KeepUnpinned)
 	case c.RepairInterval < 0:
@@ -46,6 +52,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 	c.MaxBytes = cmp.Or(c.MaxBytes, math.MaxInt64)
 	c.KeepUnpinned = cmp.Or(c.KeepUnpinned, time.Hour)
 	c.RepairInterval = cmp.Or(c.RepairInterval, time.Minute)
+	c.ScanRate = cmp.Or(c.ScanRate, 4<<20)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.Dir, err = filepath.Abs(c.Dir)
 	return c, err

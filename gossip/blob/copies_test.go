@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -134,7 +133,7 @@ func TestLeaveVerifiesOtherCopies(t *testing.T) {
 // A damaged copy may still have the last intact chunks.
 func TestLeaveWithDamagedCopy(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data, other := c.start("a"), c.start("b"), content(1, 2*mib), content(2, 100)
+		a, b, data, other := c.start("a"), c.start("b"), owned(1, 2*mib, "a", "b"), owned(2, 100, "a", "b")
 		ref := a.put("x", data, 2)
 		a.put("y", other, 1)
 		b.crash()
@@ -155,7 +154,7 @@ func TestLeaveWithDamagedCopy(t *testing.T) {
 // After a failed sync, the data that the system still returns does not count.
 func TestFailedSync(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a"), c.start("b"), content(1, 2*mib)
+		a, b, data := c.start("a"), c.start("b"), owned(1, 2*mib, "a", "b")
 		var failing atomic.Bool
 		b.FailSyncs(&failing)
 		ref := a.put("x", data, 1)
@@ -197,7 +196,7 @@ func TestAllLeaveAtOnce(t *testing.T) {
 func TestUnpinnedBlobsExpire(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a, b := c.start("a"), c.start("b")
-		pinned, twice, replaced, unpinned, open := content(1, 50), content(2, 50), content(3, 50), content(4, 50), content(5, 50)
+		pinned, twice, replaced, unpinned, open := owned(1, 50, "a", "b"), owned(2, 50, "a", "b"), owned(3, 50, "a", "b"), owned(4, 50, "a", "b"), owned(5, 50, "a", "b")
 		a.put("pinned", replaced, 2)
 		a.put("pinned", pinned, 2)
 		fixture.Must(t, b.Pin(t.Context(), "second", a.put("first", twice, 1), 2))
@@ -242,8 +241,8 @@ func TestLostPinsDeleteNothing(t *testing.T) {
 
 func TestQuota(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b := c.start("a", maxBytes(3500)), c.start("b")
-		needed, surplus, unpinned := content(1, 1000), content(2, 1000), content(3, 1000)
+		a, b := c.start("a", maxBytes(3500)), c.start("b", maxBytes(2500)) // b has no room for moved copies
+		needed, surplus, unpinned := owned(1, 1000, "a", "b"), owned(2, 1000, "b", "a"), owned(3, 1000, "a", "b")
 		a.put("needed", needed, 2)
 		surplusRef := b.put("surplus", surplus, 1)
 		a.mustRead(surplusRef, surplus)
@@ -253,7 +252,7 @@ func TestQuota(t *testing.T) {
 		wantFull := func(size int) {
 			t.Helper()
 			before := c.files("a")
-			ref, err := a.Put(t.Context(), "too much", bytes.NewReader(content(9, size)), 1)
+			ref, err := a.Put(t.Context(), "too much", bytes.NewReader(owned(9, size, "a", "b")), 1)
 			wantError(t, "Put", err, blob.ErrFull)
 			if _, ok := a.Lookup("too much"); ok || ref != (blob.Ref{}) || !slices.Equal(c.files("a"), before) {
 				t.Fatalf("a failed Put returns %v, and leaves a pin (%v) or changes the files to %q", ref, ok, c.files("a"))
@@ -261,15 +260,14 @@ func TestQuota(t *testing.T) {
 		}
 		wantFull(4000) // it can never fit, so nothing is deleted for it
 
-		a.put("fourth", content(4, 1000), 1)
+		a.put("fourth", owned(4, 1000, "a", "b"), 1)
 		c.wantHolders(unpinned)
 		c.wantHolders(surplus, "a", "b")
 
 		c.flip("b", surplusRef, 0)
-		wantFull(1000) // the other copy is damaged, so this one is not surplus
+		wantError(t, "MakeRoom", a.MakeRoom(t.Context()), blob.ErrFull) // the other copy is damaged, so this one is not surplus
 		b.mustRead(surplusRef, surplus)
-		synctest.Wait() // a cannot delete its copy until the call that sent it has ended
-		a.put("fifth", content(5, 1000), 1)
+		a.put("fifth", owned(5, 1000, "a", "b"), 1)
 		c.wantHolders(surplus, "b")
 
 		wantFull(1000)
@@ -286,7 +284,7 @@ func TestQuota(t *testing.T) {
 // may rely on that and delete its own. So the first store must keep its copy.
 func TestSurplusCopyIsConfirmed(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, data := c.start("a", maxBytes(1500)), content(1, 1000)
+		a, data := c.start("a", maxBytes(1500)), owned(1, 1000, "a", "b")
 		b := c.start("b")
 		ref := a.put("x", data, 1)
 		b.mustRead(ref, data)
@@ -294,14 +292,14 @@ func TestSurplusCopyIsConfirmed(t *testing.T) {
 		time.Sleep(time.Second)
 		b.DelayReads(10 * time.Second)
 		errs := concurrently(
-			func() error { return errorOf(a.Put(t.Context(), "y", bytes.NewReader(content(2, 1000)), 1)) },
+			func() error { return a.MakeRoom(t.Context()) },
 			func() error {
 				time.Sleep(time.Second)
 				return b.Vouch(t.Context(), "a", "x", ref)
 			},
 		)
 		fixture.Must(t, errs[1])
-		wantError(t, "Put", errs[0], blob.ErrFull)
+		wantError(t, "MakeRoom", errs[0], blob.ErrFull)
 		c.wantHolders(data, "a", "b")
 	})
 }
@@ -309,7 +307,7 @@ func TestSurplusCopyIsConfirmed(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	for _, room := range []int64{0, mib + 200, 2*mib + 10} { // the last lacks room only for the hash list
 		inCluster(t, func(t *testing.T, c *cluster) {
-			a, b, data := c.start("a"), c.start("b"), content(1, 2*mib)
+			a, b, data := c.start("a"), c.start("b"), owned(1, 2*mib, "a", "b")
 			var free atomic.Int64
 			b.LimitDisk(&free)
 			ref := a.put("x", data, 1)

@@ -66,6 +66,7 @@ func (c copier) open(ctx context.Context, ref Ref, from source) (_ *file, err er
 }
 
 // loadChunk reads chunk i into buf, which has its length. If the copy lacks it, loadChunk fetches and stores it.
+// After an accessError, buf has the chunk anyway.
 func (c copier) loadChunk(ctx context.Context, f *file, from source, i int, buf []byte) error {
 	if !f.readChunk(i, buf) {
 		if err := from.readChunk(ctx, f.hashList(), i, buf); err != nil {
@@ -85,6 +86,9 @@ func (c copier) fill(ctx context.Context, f *file, from source) error {
 		defer func() { <-f.filling }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+	if err := c.dir.checkExists(f.ref); err != nil {
+		return err
 	}
 	f.checkList()
 	buf := make([]byte, f.ref.chunkLen(0))

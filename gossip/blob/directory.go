@@ -1,7 +1,7 @@
 package blob
 
 import (
-	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -10,11 +10,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
-	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
@@ -25,7 +22,7 @@ import (
 //	REF.data      the content, followed by the hash list; it may have gaps
 //	REF.complete  exists once all of REF.data has been verified and synced
 //	RANDOM.put    the content of a Put in progress
-//	RANDOM.id     identifies the directory; see pinSet.recoverLost
+//	RANDOM.id     identifies the directory, and holds its journal
 //
 // Completeness is a separate file because Windows cannot rename a file that is being read.
 const (
@@ -64,6 +61,7 @@ type entry struct {
 
 	// Guarded by directory.mu.
 	users   int
+	senders int   // the users that only send the copy to other nodes
 	file    *file // nil without users
 	lastUse uint64
 	usedAt  time.Time
@@ -71,11 +69,12 @@ type entry struct {
 
 // A listing describes a copy at one moment.
 type listing struct {
-	ref      Ref
-	complete bool
-	inUse    bool
-	lastUse  uint64 // changes whenever a user releases the copy
-	usedAt   time.Time
+	ref                 Ref
+	complete            bool // and readable
+	isSending           bool
+	damaged, unreadable bool   // see condition
+	lastUse             uint64 // changes whenever a user other than a sender releases the copy
+	usedAt              time.Time
 }
 
 // openDirectory loads a directory. It cleans up after a crash, and ignores files that are not its own.
@@ -90,9 +89,7 @@ func openDirectory(path string, maxBytes int64, log *slog.Logger) (*directory, e
 		return nil, err
 	}
 	for _, f := range files {
-		if err := d.load(f.Name()); err != nil {
-			return nil, err
-		}
+		d.load(f.Name())
 	}
 	if d.id == "" {
 		d.id = rand.Text()
@@ -103,8 +100,8 @@ func openDirectory(path string, maxBytes int64, log *slog.Logger) (*directory, e
 	return d, nil
 }
 
-// load handles one file that openDirectory has found.
-func (d *directory) load(name string) error {
+// load handles one file that openDirectory has found. The disk may be read-only, so cleaning up is optional.
+func (d *directory) load(name string) {
 	suffix := filepath.Ext(name)
 	base := strings.TrimSuffix(name, suffix)
 	ref, err := ParseRef(base)
@@ -114,21 +111,20 @@ func (d *directory) load(name string) error {
 	case isRandom && suffix == idSuffix:
 		d.id = base
 	case isRandom && suffix == putSuffix:
-		return os.Remove(filepath.Join(d.path, name))
+		_ = os.Remove(filepath.Join(d.path, name))
 	case isRef && suffix == dataSuffix:
 		d.add(ref)
 	case isRef && suffix == completeSuffix:
 		info, err := os.Stat(d.name(ref, dataSuffix))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if err != nil || info.Size() < ref.fileLen() {
+		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < ref.fileLen() {
 			d.log.Warn("blob: a copy is missing or truncated", "blob", ref.String())
-			return os.Remove(d.name(ref, completeSuffix))
+			_ = os.Remove(d.name(ref, completeSuffix))
+			return
 		}
-		d.add(ref).condition.complete.Store(true)
+		c := &d.add(ref).condition
+		c.complete.Store(true)
+		c.unreadable.Store(err != nil)
 	}
-	return nil
 }
 
 func (d *directory) name(ref Ref, suffix string) string {
@@ -152,66 +148,30 @@ func (d *directory) checkRoom(n int64) error {
 	return nil
 }
 
-// open opens an existing copy, or returns errMissing. The caller must release it.
-func (d *directory) open(ref Ref) (*file, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.copies[ref] == nil {
-		return nil, errMissing
-	}
-	return d.acquire(ref)
-}
-
-// create is like open, but starts an empty copy if there is none.
-func (d *directory) create(ref Ref) (*file, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.copies[ref] == nil {
-		if err := d.checkRoom(ref.fileLen()); err != nil {
-			return nil, err
-		}
-	}
-	return d.acquire(ref)
-}
-
-// acquire adds a user to a copy, which it creates if necessary. The caller holds d.mu.
-func (d *directory) acquire(ref Ref) (*file, error) {
-	e := d.copies[ref]
-	if e == nil || e.file == nil {
-		disk, err := d.openFile(d.name(ref, dataSuffix))
-		if err != nil {
-			return nil, diskError(err)
-		}
-		isNew := e == nil
-		e = d.add(ref)
-		e.file = newFile(d, ref, disk, &e.condition, isNew)
-	}
-	e.users++
-	return e.file, nil
-}
-
-// release undoes open, create, or adopt. It removes a new copy that could not be written.
-func (d *directory) release(f *file) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	e := d.copies[f.ref]
-	d.uses++
-	e.lastUse, e.usedAt = d.uses, time.Now()
-	if e.users--; e.users > 0 {
-		return
-	}
-	e.file = nil
-	_ = f.disk.Close() // a complete copy has been synced, and any other is verified before it is used
-	if f.isNew && f.writeFailed.Load() && !e.condition.complete.Load() && !d.closed {
-		d.erase(f.ref)
-	}
-}
-
 // close stops a late release from deleting a file.
 func (d *directory) close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closed = true
+}
+
+// isUnused reports whether a copy has had no users other than senders since it was listed.
+func (d *directory) isUnused(l listing) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.copies[l.ref]
+	return e != nil && e.users == e.senders && e.lastUse == l.lastUse
+}
+
+// awaitRemoval is like removeUnused, but briefly waits for senders. A receiver can confirm its copy before
+// the sender has closed the file.
+func (d *directory) awaitRemoval(ctx context.Context, l listing) bool {
+	for delay := time.Millisecond; delay < 50*time.Millisecond; delay *= 2 {
+		if now, _ := d.lookup(l.ref); !now.isSending || !pause(ctx, delay) {
+			break
+		}
+	}
+	return d.removeUnused(l)
 }
 
 // removeUnused deletes a copy, unless it has been used since it was listed. It reports whether it did.
@@ -236,23 +196,39 @@ func (d *directory) erase(ref Ref) bool {
 	return true
 }
 
-// list returns all copies, starting with the one that was used least recently.
+// list returns all copies, in no particular order.
 func (d *directory) list() []listing {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	all := make([]listing, 0, len(d.copies))
 	for ref, e := range d.copies {
-		all = append(all, listing{ref: ref, complete: e.condition.complete.Load(), inUse: e.users > 0, lastUse: e.lastUse, usedAt: e.usedAt})
+		all = append(all, e.describe(ref))
 	}
-	slices.SortFunc(all, func(a, b listing) int { return cmp.Compare(a.lastUse, b.lastUse) })
 	return all
+}
+
+// lookup returns the listing of one copy, if it exists.
+func (d *directory) lookup(ref Ref) (listing, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := d.copies[ref]; e != nil {
+		return e.describe(ref), true
+	}
+	return listing{}, false
+}
+
+func (e *entry) describe(ref Ref) listing {
+	c := &e.condition
+	return listing{
+		ref: ref, complete: c.counts(), damaged: c.damaged.Load(), unreadable: c.unreadable.Load(),
+		isSending: e.senders > 0, lastUse: e.lastUse, usedAt: e.usedAt,
+	}
 }
 
 // has reports whether there is a complete copy.
 func (d *directory) has(ref Ref) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.copies[ref] != nil && d.copies[ref].condition.complete.Load()
+	l, _ := d.lookup(ref)
+	return l.complete
 }
 
 // isUnchanged reports whether a copy is complete, has a readable hash list, and has not been modified since
@@ -266,7 +242,7 @@ func (d *directory) isUnchanged(ref Ref) bool {
 	f.checkList()
 	data, dataErr := os.Stat(d.name(ref, dataSuffix))
 	marker, markerErr := os.Stat(d.name(ref, completeSuffix))
-	return f.condition.complete.Load() && dataErr == nil && markerErr == nil && data.ModTime().Before(marker.ModTime())
+	return f.condition.counts() && dataErr == nil && markerErr == nil && data.ModTime().Before(marker.ModTime())
 }
 
 // reserve counts n more bytes of a Put against the quota.
@@ -317,14 +293,4 @@ func (d *directory) createEmpty(name string) error {
 		return err
 	}
 	return errors.Join(f.Close(), dirs.Sync(d.path))
-}
-
-// diskError wraps err in ErrFull if it reports a full disk or an exceeded disk quota.
-func diskError(err error) error {
-	const handleDiskFull, diskFull = 39, 112 // the error codes of Windows
-	errno, _ := errors.AsType[syscall.Errno](err)
-	if errno == syscall.ENOSPC || errno == syscall.EDQUOT || runtime.GOOS == "windows" && (errno == handleDiskFull || errno == diskFull) {
-		return fmt.Errorf("%w: %w", ErrFull, err)
-	}
-	return err
 }

@@ -40,10 +40,12 @@ type download struct {
 	peers   *peers
 	dir     *directory
 	ref     Ref
+	copies  int           // the number of holders to expect
 	patient bool          // whether to retry until the context ends
 	fetched *atomic.Int64 // counts the bytes of all chunks that arrive
 
 	holder   string         // the node to ask first
+	located  members        // the result of peers.locate
 	failures int            // how many requests have failed
 	failedAt map[string]int // the value of failures after the last failure of each node
 	stream   *call          // the open response of holder, if any
@@ -58,7 +60,7 @@ func (d *download) close() {
 }
 
 func (d *download) hashList(ctx context.Context) (list []byte, err error) {
-	err = d.fromAnyHolder(ctx, func(node string) error {
+	err = d.fromAnyHolder(ctx, func(node member) error {
 		body, err := d.peers.start(ctx, node, request{header: header{Op: opList, Ref: d.ref}})
 		if err != nil {
 			return err
@@ -83,12 +85,12 @@ func (d *download) readChunk(ctx context.Context, list []byte, i int, buf []byte
 		}
 		d.noteFailure(d.holder)
 	}
-	return d.fromAnyHolder(ctx, func(node string) (err error) {
+	return d.fromAnyHolder(ctx, func(node member) (err error) {
 		if d.stream, err = d.peers.start(ctx, node, request{header: header{Op: opRead, Ref: d.ref, Chunk: uint32(i)}}); err != nil {
 			return err
 		}
 		d.next = i
-		return d.receive(ctx, node, list, i, buf)
+		return d.receive(ctx, node.name, list, i, buf)
 	})
 }
 
@@ -109,26 +111,27 @@ func (d *download) receive(ctx context.Context, node string, list []byte, i int,
 	}
 	// A holder does not verify the chunks of a complete copy as it sends them. Report the damage, so that
 	// the copy stops counting as complete.
-	_ = d.peers.ask(ctx, node, request{header: header{Op: opCheck, Ref: d.ref, Chunk: uint32(i)}})
+	_ = d.peers.ask(ctx, member{name: node}, request{header: header{Op: opCheck, Ref: d.ref, Chunk: uint32(i)}})
 	return fmt.Errorf("chunk %d is damaged", i)
 }
 
 // fromAnyHolder calls try with one store after another, until it succeeds.
-func (d *download) fromAnyHolder(ctx context.Context, try func(node string) error) error {
+func (d *download) fromAnyHolder(ctx context.Context, try func(node member) error) error {
 	var reported failures // of the last round, or of the first one so far
+	if d.holder == "" && d.failures == 0 {
+		d.located = d.peers.locate(ctx, d.ref, d.copies)
+	}
 	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
-		var failed failures
-		for _, node := range d.candidates() {
+		found, failed := d.candidates().place(ctx, 1, func(node member) error {
 			err := try(node)
-			if err == nil {
-				d.holder = node
-				return nil
+			if err != nil && ctx.Err() == nil {
+				d.noteFailure(node.name)
 			}
-			if ctx.Err() != nil {
-				break
-			}
-			d.noteFailure(node)
-			failed.add(node, err)
+			return err
+		})
+		if len(found) > 0 {
+			d.holder = found[0].name
+			return nil
 		}
 		if ctx.Err() == nil || reported == nil {
 			reported = failed
@@ -141,7 +144,7 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node string) erro
 	switch {
 	case ctx.Err() == nil:
 		return fmt.Errorf("%w (%s)", ErrUnavailable, reported.Error())
-	case reported == nil && len(d.candidates()) > 0: // no store has failed yet
+	case d.failures == 0 && len(d.candidates()) > 0: // no store has failed yet
 		return context.Cause(ctx)
 	default:
 		return fmt.Errorf("%w (%s): %w", ErrUnavailable, reported.Error(), context.Cause(ctx))
@@ -150,16 +153,14 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node string) erro
 
 // candidates returns the stores in the order in which to ask them. The current holder comes first, and
 // the stores that failed most recently come last.
-func (d *download) candidates() []string {
-	stores, _ := d.peers.ranked(d.ref)
-	if d.dir.has(d.ref) { // a local Put has stored the blob while the download waited
-		stores = append([]string{d.peers.node.Status().Self.Node}, stores...)
-	}
-	slices.SortStableFunc(stores, func(a, b string) int { return cmp.Compare(d.failedAt[a], d.failedAt[b]) })
+func (d *download) candidates() members {
+	// A local Put may have stored the blob while the download waited.
+	stores := d.located.then(d.peers.members().filter(func(m member) bool { return isOtherStore(m) || m.self && d.dir.has(d.ref) }).rank(d.ref))
+	slices.SortStableFunc(stores, func(a, b member) int { return cmp.Compare(d.failedAt[a.name], d.failedAt[b.name]) })
 	if d.holder == "" {
 		return stores
 	}
-	return append([]string{d.holder}, slices.DeleteFunc(stores, func(node string) bool { return node == d.holder })...)
+	return members{{name: d.holder}}.then(stores)
 }
 
 func (d *download) noteFailure(node string) {

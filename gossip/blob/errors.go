@@ -3,6 +3,8 @@ package blob
 import (
 	"errors"
 	"fmt"
+	"runtime"
+	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
@@ -13,7 +15,7 @@ var (
 	// store has deleted the copies that are not needed.
 	ErrFull = errors.New("no room for the blob")
 
-	// ErrTooFewCopies indicates that a blob is pinned, but that fewer nodes than requested have stored it.
+	// ErrTooFewCopies indicates that a blob is kept, but that fewer nodes than requested have stored it.
 	ErrTooFewCopies = errors.New("too few copies")
 
 	// ErrUnavailable indicates that no reachable node has supplied a blob, or one of its chunks.
@@ -24,8 +26,9 @@ var (
 )
 
 var (
-	errMissing = errors.New("no copy")
-	errLeaving = errors.New("the store is leaving")
+	errMissing  = errors.New("no copy")
+	errUnpinned = errors.New("the pin has changed")
+	errLeaving  = errors.New("the store is leaving")
 )
 
 // failures lists the errors of requests to different nodes.
@@ -42,3 +45,28 @@ func (f failures) Error() string {
 }
 
 func (f failures) Unwrap() []error { return f }
+
+// An accessError means that this node cannot open or write a copy, for a reason other than a lack of room.
+type accessError struct{ error }
+
+func (e accessError) Unwrap() error { return e.error }
+
+// failedAccess is like diskError, but returns any other error as an accessError.
+func failedAccess(err error) error {
+	if err = diskError(err); err == nil || errors.Is(err, ErrFull) {
+		return err
+	}
+	return accessError{err}
+}
+
+func isFailedAccess(err error) bool { return errors.As(err, new(accessError)) }
+
+// diskError wraps err in ErrFull if it reports a full disk or an exceeded disk quota.
+func diskError(err error) error {
+	const handleDiskFull, diskFull = 39, 112 // the error codes of Windows
+	errno, _ := errors.AsType[syscall.Errno](err)
+	if errno == syscall.ENOSPC || errno == syscall.EDQUOT || runtime.GOOS == "windows" && (errno == handleDiskFull || errno == diskFull) {
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	}
+	return err
+}

@@ -26,6 +26,7 @@ func TestBadArguments(t *testing.T) {
 		}{
 			{errorOf(blob.Open(ctx, bare, blob.Config{})), "Config.Dir is required"},
 			{errorOf(blob.Open(ctx, bare, blob.Config{Dir: "x", MaxBytes: -1})), "Config.MaxBytes: -1 is negative"},
+			{errorOf(blob.Open(ctx, bare, blob.Config{Dir: "x", ScanRate: -1})), "Config.ScanRate: -1 is negative"},
 			{errorOf(blob.Open(ctx, bare, blob.Config{Dir: file})), file},
 			{errorOf(blob.Open(ctx, a.node, blob.Config{Dir: t.TempDir()})), "already has a store"},
 			{errorOf(a.Put(ctx, "", strings.NewReader("x"), 1)), "1 to 1024 bytes"},
@@ -66,7 +67,7 @@ func TestFailingReader(t *testing.T) {
 func TestWrongSize(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a, b := c.start("a"), c.start("b")
-		ref := a.put("x", content(1, 100), 1)
+		ref := a.put("x", owned(1, 100, "a", "b"), 1)
 		_, err := b.read(blob.Ref{Hash: ref.Hash, Size: 99})
 		wantError(t, "Get", err, blob.ErrUnavailable, context.DeadlineExceeded)
 		if !strings.Contains(err.Error(), "a: no copy") || !a.Has(ref) || c.files("b") != nil {
@@ -78,9 +79,9 @@ func TestWrongSize(t *testing.T) {
 // Malformed and stalled requests do not disturb a store.
 func TestBadRequests(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a"), c.start("b"), content(1, 100)
+		a, b, data := c.start("a"), c.start("b"), owned(1, 100, "a", "b")
 		ref := a.put("x", data, 1)
-		for op := range byte(8) {
+		for op := range byte(10) {
 			for _, rest := range []string{
 				"",
 				"\x00\x00\x00\x00\x00\x00\x00\x64" + "\xff\xff\xff\xff" + "\x00\x00", // a chunk beyond the end

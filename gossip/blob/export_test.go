@@ -9,7 +9,7 @@ import (
 
 // Vouch asks another store to confirm its copy, as a store does before it deletes a surplus copy.
 func (s *Store) Vouch(ctx context.Context, node, name string, ref Ref) error {
-	return s.peers.ask(ctx, node, namedPin{Pin{Ref: ref}, name}.request(opVouch))
+	return s.peers.ask(ctx, member{name: node}, namedPin{Pin{Ref: ref}, name}.request(opVouch))
 }
 
 // wrapFiles wraps the files that the store opens from now on. The store must be idle.
@@ -73,4 +73,19 @@ func (f failingFile) Sync() error {
 		return syscall.EIO
 	}
 	return f.diskFile.Sync()
+}
+
+// MakeRoom deletes one copy that is not needed, or returns ErrFull. Unlike a Put, it moves no copy.
+func (s *Store) MakeRoom(ctx context.Context) error {
+	if !s.collector.evict(ctx) {
+		return ErrFull
+	}
+	return nil
+}
+
+// MakeReadOnly makes the store fail to open any copy for writing.
+func (s *Store) MakeReadOnly() {
+	s.dir.mu.Lock()
+	defer s.dir.mu.Unlock()
+	s.dir.openFile = func(string) (diskFile, error) { return nil, syscall.EROFS }
 }

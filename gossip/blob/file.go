@@ -17,13 +17,18 @@ const (
 	verified
 )
 
-// A condition is the part of a copy's state that outlasts its open file. It changes only while file.mu is held.
+// A condition is the part of a copy's state that outlasts its open file.
 type condition struct {
-	complete atomic.Bool
+	complete   atomic.Bool
+	damaged    atomic.Bool // the copy was complete, and has not been repaired
+	unreadable atomic.Bool // its file is missing or cannot be opened, which may be temporary
 	// syncFailed means that the copy must be written again. The system may still return data from its cache
 	// that it has given up writing, and a second sync would succeed.
 	syncFailed atomic.Bool
 }
+
+// counts reports whether the copy is complete and readable.
+func (c *condition) counts() bool { return c.complete.Load() && !c.unreadable.Load() }
 
 // A file is an open copy, which all of its users share.
 //
@@ -128,7 +133,7 @@ func (f *file) writeChunk(i int, data []byte) error {
 func (f *file) write(data []byte, offset int64) error {
 	_, err := f.disk.WriteAt(data, offset)
 	f.writeFailed.Store(err != nil)
-	return diskError(err)
+	return failedAccess(err)
 }
 
 // trust records that all chunks are present, because their hashes were computed while they were written.
@@ -163,20 +168,22 @@ func (f *file) finish() error {
 	if f.condition.complete.Load() || f.count < len(f.states) || f.list == nil {
 		return nil
 	}
-	_, err := f.disk.WriteAt(f.list, f.ref.Size) // in case it is damaged, or an earlier sync failed
-	if err == nil {
-		err = f.disk.Sync()
+	err := f.write(f.list, f.ref.Size) // in case it is damaged, or an earlier sync failed
+	if err != nil {
+		return err
 	}
+	err = diskError(f.disk.Sync())
 	if f.condition.syncFailed.Store(err != nil); err != nil {
 		for i := range f.states {
 			f.setState(i, absent)
 		}
 	} else {
-		err = f.dir.createEmpty(f.dir.name(f.ref, completeSuffix))
+		err = failedAccess(f.dir.createEmpty(f.dir.name(f.ref, completeSuffix)))
 	}
 	f.condition.complete.Store(err == nil)
+	f.condition.damaged.CompareAndSwap(true, err != nil)
 	f.writeFailed.Store(err != nil)
-	return diskError(err)
+	return err
 }
 
 // demote records that the copy is not complete. The caller holds f.mu.
@@ -184,6 +191,7 @@ func (f *file) demote() {
 	if !f.condition.complete.Swap(false) {
 		return
 	}
+	f.condition.damaged.Store(true)
 	f.dir.log.Warn("blob: a copy is damaged, and no longer counts as complete", "blob", f.ref.String())
 	if err := os.Remove(f.dir.name(f.ref, completeSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.dir.log.Warn("blob: cannot record that a copy is damaged", "blob", f.ref.String(), "error", err)

@@ -2,9 +2,14 @@ package blob_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -17,8 +22,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 const (
@@ -88,6 +95,22 @@ func content(seed byte, n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b)
 	return b
+}
+
+// owned is like content, but the blob prefers the given owners, in that order.
+func owned(seed byte, n int, owners ...string) []byte {
+	for b := content(seed, n); ; b[0]++ {
+		var list []byte
+		for chunk := range slices.Chunk(b, mib) {
+			hash := sha256.Sum256(chunk)
+			list = append(list, hash[:]...)
+		}
+		hash := sha256.Sum256(binary.BigEndian.AppendUint64(list, uint64(n)))
+		score := roster.Scorer(string(hash[:]))
+		if slices.IsSortedFunc(owners, func(a, b string) int { return cmp.Compare(score(b), score(a)) }) {
+			return b
+		}
+	}
 }
 
 func (p *process) put(name string, data []byte, copies int) blob.Ref {
@@ -210,4 +233,49 @@ func wantError(t *testing.T, what string, err error, want ...error) {
 			t.Fatalf("%s returns %v, want %v", what, err, w)
 		}
 	}
+}
+
+// awaitStores waits until all running stores know each other.
+func (c *cluster) awaitStores() {
+	c.t.Helper()
+	for _, p := range c.procs {
+		fixture.Eventually(c.t, time.Minute, p.name+" knows all stores", func() bool { return len(p.Stores()) == len(c.procs) })
+	}
+}
+
+// startMany starts the processes with the names prefix0, prefix1, and so on.
+func (c *cluster) startMany(prefix string, n int, options ...func(*blob.Config)) (all []*process) {
+	c.t.Helper()
+	for i := range n {
+		all = append(all, c.start(fmt.Sprint(prefix, i), options...))
+	}
+	c.awaitStores()
+	return all
+}
+
+// withUploader returns the sorted names of a blob's uploader and owners.
+func withUploader(uploader string, owners []gossip.Member) []string {
+	names := []string{uploader}
+	for _, m := range owners {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func keepBriefly(c *blob.Config) { c.KeepUnpinned = time.Second }
+
+// wantKeys checks all keys of the pins, including the hidden ones.
+func (p *process) wantKeys(want ...string) {
+	p.c.t.Helper()
+	if got := slices.Sorted(maps.Keys(maps.Collect(p.node.Model(blob.PinsSpace).(*model.Map[blob.Pin]).All()))); !slices.Equal(got, want) {
+		p.c.t.Fatalf("the pins of %s have the keys %q, want %q", p.name, got, want)
+	}
+}
+
+// mustReadName checks the blob that a name pins.
+func (p *process) mustReadName(name string, want []byte) {
+	p.c.t.Helper()
+	pin, _ := p.Lookup(name)
+	p.mustRead(pin.Ref, want)
 }

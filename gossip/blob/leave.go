@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
@@ -47,7 +49,12 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	return resume, err
 }
 
-func (p part) Depart(context.Context, bool) error { return p.Close() }
+func (p part) Depart(ctx context.Context, _ bool) error {
+	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
+	defer cancel()
+	_ = p.store.peers.stores.Delete(ctx) // otherwise the node's departure hides the key
+	return p.Close()
+}
 
 func (p part) Close() error { return p.store.Close() }
 
@@ -75,7 +82,7 @@ type pinnedCopy struct {
 }
 
 func (s *Store) pinnedCopies() (all []pinnedCopy) {
-	pins := s.pins.byRef()
+	pins, _ := s.pins.byRef()
 	for _, l := range s.dir.list() {
 		if pin, ok := pins[l.ref]; ok {
 			all = append(all, pinnedCopy{l, pin})
@@ -84,21 +91,35 @@ func (s *Store) pinnedCopies() (all []pinnedCopy) {
 	return all
 }
 
+// maxHandoffs is the number of blobs that a store hands off at a time.
+const maxHandoffs = 8
+
 // handOff hands off the pinned blobs of a suspended store, and returns the errors of those that are left.
 func (s *Store) handOff(ctx context.Context, g goal) error {
 	return s.life.do(ctx, func(ctx context.Context) error {
 		var left []error
 		census, done := s.peers.newCensus(), map[namedPin]bool{}
-		for again := true; again; { // until the pins stop changing
-			again = false
-			for _, c := range s.pinnedCopies() {
-				if !done[c.pin] {
-					done[c.pin], again = true, true
-					left = append(left, s.handOffCopy(ctx, census, c, g))
-				}
+		slots := make(chan struct{}, maxHandoffs)
+		for { // until the pins stop changing
+			copies := slices.DeleteFunc(s.pinnedCopies(), func(c pinnedCopy) bool {
+				return done[c.pin] || g == oneCopy && !c.complete && !c.damaged
+			})
+			if len(copies) == 0 {
+				return parts.Join(left...)
 			}
+			errs := make([]error, len(copies))
+			var running sync.WaitGroup
+			for i, c := range copies {
+				done[c.pin] = true
+				slots <- struct{}{}
+				running.Go(func() {
+					errs[i] = s.handOffCopy(ctx, census, c, g)
+					<-slots
+				})
+			}
+			running.Wait()
+			left = append(left, errs...)
 		}
-		return parts.Join(left...)
 	})
 }
 
@@ -107,11 +128,17 @@ func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g
 	if g == oneCopy {
 		want, r.Chunk = 1, flagQuick
 	}
-	stores, others := s.peers.ranked(c.ref)
-	holders, rest := census.find(ctx, stores, c.ref, pin.Copies)
-	isPinned := func() bool { return s.pins.holds(pin.name, c.ref) }
-	switch got, failed := s.peers.askSome(ctx, slices.Concat(holders, rest, others), want, r, isPinned); {
-	case got == want || !isPinned() || g == oneCopy && !c.complete:
+	others := census.members.filter(isOther).rank(c.ref)
+	isPinned := func() bool { return s.pins.holds(c.pin.name, c.ref) }
+	placed, failed := census.holders(ctx, others, c.ref, pin.Copies).then(others).place(ctx, want, func(m member) error {
+		if !isPinned() {
+			return errUnpinned
+		}
+		return census.store(ctx, m, r)
+	})
+	pin.name = strings.TrimSuffix(pin.name, pendingSuffix)
+	switch got := len(placed); {
+	case got == want || !isPinned():
 	case ctx.Err() != nil:
 		return fmt.Errorf("handing off the blob %.100q: %w", pin.name, context.Cause(ctx))
 	case got == 0:

@@ -1,14 +1,16 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -23,11 +25,18 @@ type Pin struct {
 const (
 	maxName = 1024 // bytes
 
-	// markPrefix is the prefix of the marker key that each directory adds to the pins; see recoverLost.
-	markPrefix = "\x00"
-
 	// pinTimeout is how long a store waits for a pin to arrive by gossip, before it refuses a request.
 	pinTimeout = 5 * time.Second
+)
+
+// The keys that the stores themselves add to the pins. Those with a zero byte are hidden from programs, and
+// release 0.4 ignores those that start with one.
+const (
+	hiddenPrefix    = "\x00"
+	stagedPrefix    = hiddenPrefix + "put/"  // and a random ID: the temporary pin of a Put in progress
+	claimPrefix     = hiddenPrefix + "lost/" // see recovery
+	recoveredPrefix = "recovered/"           // and a reference; see recovery
+	pendingSuffix   = "\x00pending"          // after a name: a blob with too few copies to replace that name's
 )
 
 func checkName(name string) error {
@@ -46,13 +55,47 @@ func checkPin(name string, copies int) error {
 
 // A pinSet holds the pins of the whole cluster, by name.
 type pinSet struct {
-	m model.Map[Pin] // the model of PinsSpace
+	node    *gossip.Node
+	m       model.Map[Pin] // the model of PinsSpace
+	claimed chan struct{}  // capacity 1; signals a new claim
+
+	names sync.Map // by Ref, the name that pinned it last; see find
+}
+
+// isAttached reports whether m is in use. Otherwise it reads as empty, and proves nothing.
+func (p *pinSet) isAttached() bool { return p.node.Model(PinsSpace) == &p.m }
+
+// watch follows the changes of the pins until ctx ends.
+func (p *pinSet) watch(ctx context.Context) {
+	for c := range p.m.Watch(ctx, model.WatchConfig{State: true}) {
+		p.names.CompareAndDelete(c.Old.Ref, c.Key)
+		switch {
+		case c.Deleted:
+		case checkName(c.Key) == nil:
+			p.names.Store(c.Value.Ref, c.Key)
+		case strings.HasPrefix(c.Key, claimPrefix):
+			select {
+			case p.claimed <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// find returns the latest pin of a blob in constant time. It may miss a pin that byRef would return.
+func (p *pinSet) find(ref Ref) (namedPin, bool) {
+	if name, ok := p.names.Load(ref); ok {
+		if pin, _ := p.m.Get(name.(string)); pin.Ref == ref {
+			return namedPin{pin, name.(string)}, true
+		}
+	}
+	return namedPin{}, false
 }
 
 func (p *pinSet) all() iter.Seq2[string, Pin] {
 	return func(yield func(string, Pin) bool) {
 		for name, pin := range p.m.All() {
-			if !strings.HasPrefix(name, markPrefix) && !yield(name, pin) {
+			if !strings.Contains(name, "\x00") && !yield(name, pin) {
 				return
 			}
 		}
@@ -68,15 +111,33 @@ type namedPin struct {
 // request returns a request that concerns the pin.
 func (p namedPin) request(op op) request { return request{header{Op: op, Ref: p.Ref}, p.name} }
 
-// byRef returns the pin with the most copies for each pinned blob.
-func (p *pinSet) byRef() map[Ref]namedPin {
-	pins := map[Ref]namedPin{}
-	for name, pin := range p.all() {
-		if pin.Copies = max(pin.Copies, 1); pin.Copies > pins[pin.Ref].Copies {
+func (p namedPin) isRecovered() bool { return strings.HasPrefix(p.name, recoveredPrefix) }
+
+// byRef returns the pin with the most copies for each pinned blob, and the copies that temporary pins request.
+func (p *pinSet) byRef() (pins map[Ref]namedPin, staged map[Ref]int) {
+	pins, staged = map[Ref]namedPin{}, map[Ref]int{}
+	previous := ""
+	for name, pin := range p.m.All() {
+		base, isPending := strings.CutSuffix(name, pendingSuffix)
+		switch pin.Copies = max(pin.Copies, 1); {
+		case strings.HasPrefix(name, stagedPrefix):
+			staged[pin.Ref] = max(staged[pin.Ref], pin.Copies)
+		case strings.HasPrefix(name, hiddenPrefix):
+		case isPending && base != previous: // a node that did not know of this key has removed the name
+		case pin.Copies > pins[pin.Ref].Copies:
 			pins[pin.Ref] = namedPin{pin, name}
 		}
+		previous = name
 	}
-	return pins
+	return pins, staged
+}
+
+// dropPending unpins the blob that failed to replace a name, if there is one.
+func (p *pinSet) dropPending(ctx context.Context, name string) error {
+	if _, ok := p.m.Get(name + pendingSuffix); !ok {
+		return nil
+	}
+	return p.m.Delete(ctx, name+pendingSuffix)
 }
 
 // holds reports whether name pins ref.
@@ -98,37 +159,6 @@ func (p *pinSet) await(ctx context.Context, name string, ref Ref) error {
 	return nil
 }
 
-// recoverLost guards against the loss of all pins, as happens when a cluster without gossip.Config.Dir
-// restarts. The directory's copies would then look unpinned, and be deleted.
-//
-// To detect the loss, each directory adds a marker key to the pins. If the marker is missing, recoverLost
-// pins each complete copy that has no pin.
-func (p *pinSet) recoverLost(ctx context.Context, dir *directory, log *slog.Logger) error {
-	if p.isMarkedBy(dir) {
-		return nil
-	}
-	pinned, n := p.byRef(), 0
-	for _, l := range dir.list() {
-		if _, ok := pinned[l.ref]; !ok && l.complete {
-			if err := p.m.Set(ctx, "recovered/"+l.ref.String(), Pin{Ref: l.ref, Copies: 1}); err != nil {
-				return err
-			}
-			n++
-		}
-	}
-	if n > 0 {
-		log.Warn(`blob: the cluster has lost its pins, so this node's copies are now pinned under "recovered/"`, "blobs", n)
-	}
-	return p.m.Set(ctx, markPrefix+dir.id, Pin{})
-}
-
-// isMarkedBy reports whether the pins include a directory's marker. If they do not, the pins may have been
-// lost, so a copy without a pin must not be deleted.
-func (p *pinSet) isMarkedBy(dir *directory) bool {
-	_, ok := p.m.Get(markPrefix + dir.id)
-	return ok
-}
-
 // Lookup returns the pin with the given name. Like any replicated value, a pin takes a moment to reach
 // the other nodes.
 func (s *Store) Lookup(name string) (pin Pin, ok bool) {
@@ -146,7 +176,9 @@ func (s *Store) Pins() iter.Seq2[string, Pin] { return s.pins.all() }
 func (s *Store) Unpin(ctx context.Context, name string) error {
 	err := checkName(name)
 	if err == nil {
-		err = s.life.do(ctx, func(ctx context.Context) error { return s.pins.m.Delete(ctx, name) })
+		err = s.life.do(ctx, func(ctx context.Context) error {
+			return cmp.Or(s.pins.m.Delete(ctx, name), s.pins.dropPending(ctx, name))
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("blob: unpin %.100q: %w", name, err)

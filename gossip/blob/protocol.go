@@ -30,12 +30,16 @@ const (
 	opInventory               // the number of complete copies in 4 bytes, and their references
 	opVouch                   // none; the node knows the given pin, and has just verified its whole copy
 	opStore                   // like opVouch, but the node first fetches any missing chunks
+	opHas                     // none; the node has a complete copy (since 0.5)
+	opDialBack                // a second status, which says whether the node can dial the caller (since 0.5)
 )
 
 // In opStore, header.Chunk holds these flags, which release 0.4 ignores.
 const (
 	// flagQuick lets the node skip the verification of a copy that has not changed since it was completed.
 	flagQuick = 1 << iota
+	// flagInline lets the node fetch the content on the same call; see sendInline.
+	flagInline
 )
 
 // A request is a header in big-endian byte order, followed by the name of a pin.
@@ -72,6 +76,7 @@ const (
 	statusOK = iota
 	statusFailed
 	statusFull
+	statusSendInline
 
 	maxErrorText = 1 << 10
 )
@@ -94,8 +99,11 @@ func readStatus(from io.Reader) error {
 	if _, err := io.ReadFull(from, status[:]); err != nil {
 		return fmt.Errorf("no response: %w", err)
 	}
-	if status[0] == statusOK {
+	switch status[0] {
+	case statusOK:
 		return nil
+	case statusSendInline:
+		return errSendInline
 	}
 	text, _ := io.ReadAll(io.LimitReader(from, maxErrorText)) // a truncated message is still useful
 	return remoteError{text: string(text), isFull: status[0] == statusFull}
@@ -135,10 +143,17 @@ func (c *call) Write(b []byte) (int, error) {
 	return c.conn.Write(b)
 }
 
-// awaitHangup returns when the other side or the context ends the call.
-func (c *call) awaitHangup() {
+// watch returns the rest of the input, and calls hungUp when the call ends, even if nothing is reading. The
+// caller must close the result.
+func (c *call) watch(hungUp func()) io.ReadCloser {
+	r, w := io.Pipe()
 	_ = c.conn.SetReadDeadline(time.Time{})
-	_, _ = c.conn.Read(make([]byte, 1))
+	go func() {
+		defer hungUp()
+		_, err := io.Copy(w, c.conn)
+		_ = w.CloseWithError(err) // it cannot fail
+	}()
+	return r
 }
 
 func (c *call) close() {

@@ -1,27 +1,44 @@
 package blob
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
-// Put stores the content of r, and pins it under a name. It returns once the given number of nodes,
-// including this one, have the blob on disk. The name must have 1 to 1,024 bytes, and no zero byte. It
-// replaces any earlier pin with that name.
+const (
+	// stageTTL is how long the copies of a Put stay pinned after its node is lost.
+	stageTTL = 2 * time.Minute
+	// settleTimeout limits the writes that end a Put, whose context may have ended.
+	settleTimeout = time.Second
+)
+
+// Put stores the content of r, and pins it under a name. It returns once the given number of nodes have the
+// blob and its pin on disk. Those nodes are the blob's owners, in different zones if possible. If this node is
+// not one of them, it keeps its copy only as a cache. The name must have 1 to 1,024 bytes, and no zero byte.
+//
+// If the name pins another blob, that pin is replaced only once the new blob has all of its copies.
 //
 // If r fails, or if the error wraps [ErrFull] and the reference is zero, nothing is stored or pinned. If too
 // few stores take the blob before the context ends, Put returns the reference and an error that wraps
-// [ErrTooFewCopies] and the causes. The pin then remains, and the stores add the missing copies when they can.
+// [ErrTooFewCopies] and the causes. The reference stays valid until the next Put, Pin, or Unpin of the name,
+// and the stores add the missing copies when they can. If the name has kept its old blob, call [Store.Pin]
+// to try again.
 func (s *Store) Put(ctx context.Context, name string, r io.Reader, copies int) (ref Ref, err error) {
 	if err = checkPin(name, copies); err == nil {
 		err = s.life.doReading(ctx, r, func(ctx context.Context, r io.Reader) error {
-			f, err := s.copier.ingest(ctx, r)
+			f, err := copier{dir: s.dir, evict: s.collector.newMover()}.ingest(ctx, r)
 			if err != nil {
 				return err
 			}
-			defer s.dir.release(f) // until then, the copy cannot be deleted as unpinned
+			defer s.dir.release(f) // until then, the copy cannot be deleted
 			ref = f.ref
 			return s.pinCopy(ctx, namedPin{Pin{ref, copies}, name})
 		})
@@ -50,39 +67,110 @@ func (s *Store) Pin(ctx context.Context, name string, ref Ref, copies int) error
 	return nil
 }
 
-// pinCopy pins a blob of which this node has a complete, open copy, and asks other stores to fetch it.
+// pinCopy pins a blob of which this node has a complete, open copy. It places the copies under a temporary
+// pin, then writes the name, and then has the holders confirm that they know it. Even a new name takes these
+// steps, because its earlier pin may not have arrived.
 func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
 	if s.isLeaving() {
 		return errLeaving
 	}
+	staged, unstage, err := s.stage(ctx, pin.Pin)
+	if err != nil {
+		return err
+	}
+	defer unstage()
+	holders, err := s.placeAll(ctx, nil, staged, 0)
+	if err != nil {
+		return s.keepShort(ctx, pin, err)
+	}
+	if err := s.commit(ctx, pin); err != nil {
+		return err
+	}
+	_, err = s.placeAll(ctx, holders, pin, flagQuick)
+	return err
+}
+
+// stage adds a temporary pin, and renews it until unstage is called.
+func (s *Store) stage(ctx context.Context, pin Pin) (_ namedPin, unstage func(), err error) {
+	name := stagedPrefix + rand.Text()
+	if err := s.pins.m.SetTTL(ctx, name, pin, stageTTL); err != nil {
+		return namedPin{}, nil, err
+	}
+	var renewer sync.WaitGroup
+	ctx, stop := context.WithCancel(ctx)
+	renewer.Go(func() {
+		for pause(ctx, stageTTL/4) {
+			_ = s.pins.m.SetTTL(ctx, name, pin, stageTTL) // if the pin expires, the Put fails
+		}
+	})
+	return namedPin{pin, name}, func() {
+		stop()
+		renewer.Wait()
+		ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
+		defer cancel()
+		_ = s.pins.m.Delete(ctx, name) // otherwise it expires
+	}, nil
+}
+
+// commit writes a pin, and makes it as durable as this node's copy.
+func (s *Store) commit(ctx context.Context, pin namedPin) error {
 	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
 		return err
 	}
-	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy
+	if err := s.pins.dropPending(ctx, pin.name); err != nil {
 		return err
 	}
-	own := 1
-	if s.isLeaving() { // Leave may not have seen the pin
-		own = 0
-	}
-	stores, others := s.peers.ranked(pin.Ref)
-	got, failed := s.place(ctx, append(stores, others...), pin.Copies-own, pin)
-	if got += own; got >= pin.Copies {
-		return nil
-	}
-	err := fmt.Errorf("%w: %d of %d nodes have the blob", ErrTooFewCopies, got, pin.Copies)
-	switch {
-	case ctx.Err() != nil:
-		return fmt.Errorf("%w: %w", err, context.Cause(ctx))
-	case !s.pins.holds(pin.name, pin.Ref):
-		return fmt.Errorf("%w, and another call has changed the pin", err)
-	default:
-		return fmt.Errorf("%w (%w)", err, failed)
-	}
+	_ = s.recovery.note(pin) // placeAll checks this if the copy counts
+	return s.node.Flush(ctx)
 }
 
-// place asks the given nodes to store a blob until want of them have succeeded, and returns the number of
-// successes. It stops if the pin changes.
-func (s *Store) place(ctx context.Context, nodes []string, want int, pin namedPin) (int, failures) {
-	return s.peers.askSome(ctx, nodes, want, pin.request(opStore), func() bool { return s.pins.holds(pin.name, pin.Ref) })
+// keepShort pins a blob that has too few copies, without replacing another one. It returns the error for Put.
+func (s *Store) keepShort(ctx context.Context, pin namedPin, shortage error) error {
+	if _, ok := s.pins.m.Get(pin.name); !ok || s.pins.holds(pin.name, pin.Ref) {
+		parts.Of(s.node).CatchUp(ctx) // another node may have just written the name
+	}
+	if old, ok := s.pins.m.Get(pin.name); ok && old.Ref != pin.Ref {
+		pin.name += pendingSuffix
+		shortage = fmt.Errorf("%w; the name still pins the previous blob", shortage)
+	}
+	if ctx.Err() != nil {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(s.life.ctx, settleTimeout)
+		defer cancel()
+	}
+	if err := s.commit(ctx, pin); err != nil {
+		return cmp.Or(context.Cause(s.life.ctx), err)
+	}
+	return shortage
+}
+
+// placeAll has as many stores as a pin requests confirm their copies. It prefers the given holders, and then
+// the blob's owners. Its error wraps ErrTooFewCopies.
+func (s *Store) placeAll(ctx context.Context, holders members, pin namedPin, flags uint32) (members, error) {
+	r := pin.request(opStore)
+	r.Chunk = flags
+	holders, failed := holders.then(s.peers.members().rank(pin.Ref)).place(ctx, pin.Copies, func(m member) error {
+		switch {
+		case !s.pins.holds(pin.name, pin.Ref):
+			return errUnpinned
+		case !m.self:
+			return s.peers.ask(ctx, m, r)
+		case s.isLeaving(): // the handoff may not have seen the pin
+			return errLeaving
+		case m.tier != lastResort && s.peers.isHidden(ctx):
+			return errSilent
+		}
+		return s.recovery.note(pin)
+	})
+	err := fmt.Errorf("%w: %d of %d nodes have the blob", ErrTooFewCopies, len(holders), pin.Copies)
+	switch {
+	case len(holders) == pin.Copies:
+		return holders, nil
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+	case !s.pins.holds(pin.name, pin.Ref):
+		return nil, fmt.Errorf("%w, and another call has changed the pin", err)
+	default:
+		return nil, fmt.Errorf("%w (%w)", err, failed)
+	}
 }

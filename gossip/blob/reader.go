@@ -6,16 +6,20 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sync/atomic"
 )
 
-// A Reader reads one blob. It is not safe for concurrent use; to interrupt a call, end the context that
-// was passed to [Store.Get].
+// A Reader reads one blob. Like an [os.File], it is safe for concurrent use, and Close interrupts a Read.
 type Reader struct {
 	store  *Store
 	ctx    context.Context
 	cancel func()
-	from   *download
-	file   *file // nil after Close
+	closed atomic.Bool
+
+	turn chan struct{} // has an element while a call uses the fields below, which may wait for the network
+	from *download
+	file *file  // nil after Close, or if the disk cannot hold a copy
+	list []byte // the hash list, if there is no file
 
 	offset int64
 	buf    []byte
@@ -28,7 +32,7 @@ var _ io.ReadSeekCloser = (*Reader)(nil)
 // chunk before it returns any of it. The caller must close the reader.
 //
 // Fetched chunks are stored, so a later Get continues where this one ended, even after a crash. Once all chunks
-// have been read, this node has a complete copy.
+// have been read, this node has a complete copy. If its disk fails or is read-only, the chunks are only passed on.
 //
 // The context limits both Get and the reads. While no reachable node has the data, they wait until it ends,
 // and then return an error that wraps [ErrUnavailable]. They return [ErrFull] if the blob does not fit in
@@ -38,10 +42,12 @@ func (s *Store) Get(ctx context.Context, ref Ref) (*Reader, error) {
 		return nil, fmt.Errorf("blob: get: %w", err)
 	}
 	ctx, cancel := s.life.bind(ctx)
-	r := &Reader{store: s, ctx: ctx, cancel: cancel, from: s.newDownload(ref), loaded: -1}
+	r := &Reader{store: s, ctx: ctx, cancel: cancel, turn: make(chan struct{}, 1), from: s.newDownload(ref), loaded: -1}
 	r.from.patient = true
 	if err := s.life.do(ctx, func(ctx context.Context) (err error) {
-		r.file, err = s.copier.open(ctx, ref, r.from)
+		if r.file, err = s.copier.open(ctx, ref, r.from); isFailedAccess(err) {
+			r.list, err = r.from.hashList(ctx)
+		}
 		return err
 	}); err != nil {
 		cancel()
@@ -53,10 +59,15 @@ func (s *Store) Get(ctx context.Context, ref Ref) (*Reader, error) {
 // Size returns the length of the blob in bytes.
 func (r *Reader) Size() int64 { return r.from.ref.Size }
 
+func (r *Reader) lock()   { r.turn <- struct{}{} }
+func (r *Reader) unlock() { <-r.turn }
+
 // Read implements [io.Reader].
 func (r *Reader) Read(b []byte) (int, error) {
+	r.lock()
+	defer r.unlock()
 	switch {
-	case r.file == nil:
+	case r.closed.Load():
 		return 0, fmt.Errorf("blob: read: %w", fs.ErrClosed)
 	case r.offset >= r.Size():
 		return 0, io.EOF
@@ -65,6 +76,9 @@ func (r *Reader) Read(b []byte) (int, error) {
 	}
 	if i := int(r.offset / chunkSize); i != r.loaded {
 		if err := r.load(i); err != nil {
+			if r.closed.Load() {
+				err = fs.ErrClosed
+			}
 			return 0, fmt.Errorf("blob: read %v at byte %d: %w", r.from.ref, r.offset, err)
 		}
 	}
@@ -83,7 +97,7 @@ func (r *Reader) load(i int) error {
 		r.buf = make([]byte, ref.chunkLen(0))
 	}
 	r.buf, r.loaded = r.buf[:ref.chunkLen(i)], -1
-	if err := r.store.copier.loadChunk(r.ctx, r.file, r.from, i, r.buf); err != nil {
+	if err := r.fetch(i); err != nil {
 		return err
 	}
 	if r.loaded = i; i == ref.chunks()-1 {
@@ -92,9 +106,31 @@ func (r *Reader) load(i int) error {
 	return nil
 }
 
+// fetch reads chunk i into r.buf.
+func (r *Reader) fetch(i int) error {
+	if r.file == nil {
+		return r.from.readChunk(r.ctx, r.list, i, r.buf)
+	}
+	s, counted := r.store, r.file.condition.counts()
+	if err := s.copier.loadChunk(r.ctx, r.file, r.from, i, r.buf); err != nil && !isFailedAccess(err) {
+		return err
+	}
+	if !counted && r.file.condition.counts() {
+		if pin, ok := s.pins.find(r.from.ref); ok {
+			_ = s.recovery.note(pin) // the next review tries again
+		}
+	}
+	return nil
+}
+
 // Seek implements [io.Seeker]. The chunks that it skips are not fetched, except for a few that are already
 // in flight.
 func (r *Reader) Seek(offset int64, whence int) (int64, error) {
+	r.lock()
+	defer r.unlock()
+	if r.closed.Load() {
+		return 0, fmt.Errorf("blob: seek: %w", fs.ErrClosed)
+	}
 	switch whence {
 	case io.SeekStart:
 	case io.SeekCurrent:
@@ -111,13 +147,17 @@ func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	return offset, nil
 }
 
-// Close ends the transfer, if any, and allows the store to delete the copy. It always returns nil.
+// Close ends the transfer, if any, and allows the store to delete the copy. A Read that is waiting, and all
+// later calls of Read and Seek, return an error that wraps [fs.ErrClosed]. Close always returns nil.
 func (r *Reader) Close() error {
+	r.closed.Store(true)
+	r.cancel()
+	r.lock()
+	defer r.unlock()
+	r.from.close()
 	if r.file != nil {
-		r.from.close()
-		r.cancel()
 		r.store.dir.release(r.file)
-		r.file, r.buf = nil, nil
 	}
+	r.file, r.buf = nil, nil
 	return nil
 }

@@ -1,9 +1,13 @@
 package blob
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 // repairTimeout returns the time for one attempt to add copies of a blob, so that a node with a hung disk
@@ -14,60 +18,105 @@ func repairTimeout(ref Ref) time.Duration {
 
 // maintain periodically replaces lost copies, and deletes unpinned ones.
 func (s *Store) maintain() {
-	short := map[Ref]int{}
-	for pause(s.life.ctx, s.cfg.RepairInterval) {
+	ctx, lacking := s.life.ctx, map[Ref]int{}
+	for pause(ctx, s.cfg.RepairInterval) {
+		s.dir.checkPresence()
+		_ = s.recovery.review(ctx) // it keeps the copies that it could not pin, and tries again
+		s.recovery.withdraw(ctx)
 		s.collector.expire()
-		short = s.repair(s.life.ctx, short)
-		s.short.Store(int64(len(short)))
+		s.peers.dialer.prune()
+		lacking = s.repair(ctx, lacking)
 	}
 }
 
-// repair counts the copies of the pinned blobs that this node holds in whole or in part, and adds the
-// missing copies. All holders do this, and ask the same stores. The maps before and short give, for each
-// underreplicated blob, the number of consecutive counts that found too few copies.
-func (s *Store) repair(ctx context.Context, before map[Ref]int) (short map[Ref]int) {
-	pins, census, short := s.pins.byRef(), s.peers.newCensus(), map[Ref]int{}
+// A shortage describes a blob that has too few copies, or has them in too few zones.
+type shortage struct {
+	pin     namedPin
+	holders members
+}
+
+// repair counts the copies of all pinned blobs, and adds copies of those that this node holds in whole or in
+// part. All holders do this, and ask the same stores. The maps before and lacking give, for each blob with a
+// shortage, the number of consecutive counts that found one.
+func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref]int) {
+	pins, _ := s.pins.byRef()
+	census := s.peers.newCensus()
+	census.patient = true
+	stores := census.members.filter(isStore)
+	if len(pins) > 0 && s.peers.isHidden(ctx) {
+		stores = stores.filter(isOther)
+	}
+	var due []shortage
+	lacking, short, zones := map[Ref]int{}, 0, stores.zones()
+	for ref, pin := range pins {
+		holders := census.holders(ctx, stores.rank(ref), ref, pin.Copies)
+		if len(holders) < pin.Copies {
+			short++
+		} else if holders.zones() >= min(pin.Copies, zones) {
+			continue
+		}
+		if lacking[ref] = before[ref] + 1; before[ref] > 0 {
+			due = append(due, shortage{pin, holders})
+		}
+	}
+	s.setUnderreplicated(short) // before the transfers, which may take long
+	slices.SortFunc(due, func(a, b shortage) int { return cmp.Compare(len(a.holders), len(b.holders)) })
+	for _, d := range due {
+		ref, name := d.pin.Ref, strings.TrimSuffix(d.pin.name, pendingSuffix)
+		switch placed, failed := s.addCopies(ctx, census, stores, d); {
+		case len(d.holders) == d.pin.Copies || ctx.Err() != nil: // only a zone was missing
+		case len(placed) == d.pin.Copies:
+			short--
+			s.setUnderreplicated(short)
+			delete(lacking, ref)
+			s.cfg.Logger.Info("blob: restored the number of copies", "pin", name, "blob", ref.String(), "copies", d.pin.Copies)
+		case before[ref] == 1 && (failed != nil || s.Has(ref)):
+			s.cfg.Logger.Warn("blob: too few copies", "pin", name, "blob", ref.String(), "missing", d.pin.Copies-len(placed), "error", failed)
+		}
+	}
 	for _, l := range s.dir.list() {
-		pin, ok := pins[l.ref]
-		if !ok {
-			continue
-		}
-		want := pin.Copies
-		if l.complete {
-			want--
-		}
-		stores, _ := s.peers.ranked(l.ref)
-		holders, rest := census.find(ctx, stores, l.ref, want)
-		if want -= len(holders); want == 0 {
-			continue
-		}
-		if short[l.ref] = before[l.ref] + 1; before[l.ref] == 0 {
-			continue
-		}
-		switch got, failed := s.addCopies(ctx, pin, !l.complete, rest, want); {
-		case got == want:
-			delete(short, l.ref)
-			s.cfg.Logger.Info("blob: restored the number of copies", "pin", pin.name, "blob", l.ref.String(), "copies", pin.Copies)
-		case before[l.ref] == 1 && ctx.Err() == nil:
-			s.cfg.Logger.Warn("blob: too few copies", "pin", pin.name, "blob", l.ref.String(), "missing", want-got, "error", failed)
+		if _, ok := pins[l.ref]; ok && l.damaged {
+			_ = s.completeCopy(ctx, l.ref) // the next count reports a shortage, if there is one
 		}
 	}
-	return short
+	return lacking
 }
 
-// addCopies tries to add want copies of a blob, starting with this node's if that is partial.
-func (s *Store) addCopies(ctx context.Context, pin namedPin, isPartial bool, nodes []string, want int) (got int, failed failures) {
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout(pin.Ref))
-	defer cancel()
-	if isPartial {
-		from := s.newDownload(pin.Ref)
-		defer from.close()
-		if err := s.copier.withComplete(ctx, pin.Ref, from, func() error { return nil }); err == nil {
-			got++
-		} else if failed.add("this node", err); errors.Is(err, ErrUnavailable) {
-			return 0, failed // no other node could complete a copy either
+// addCopies tries to end a shortage, starting with this node's copy if that is partial. It returns the holders.
+func (s *Store) addCopies(ctx context.Context, census *census, stores members, d shortage) (placed members, failed failures) {
+	ref, holders := d.pin.Ref, d.holders
+	switch l, ok := s.dir.lookup(ref); {
+	case !ok && len(holders) == 0:
+		return nil, failures{ErrUnavailable}
+	case !ok:
+		return holders, nil
+	case !l.complete:
+		if err := s.completeCopy(ctx, ref); err != nil {
+			failed.add("this node", err)
+			return holders, failed // the holders of complete copies continue
 		}
+		holders = holders.then(stores.filter(func(m member) bool { return m.self }))
 	}
-	more, others := s.place(ctx, nodes, want-got, pin)
-	return got + more, append(failed, others...)
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout(ref))
+	defer cancel()
+	return holders.then(stores.rank(ref)).place(ctx, d.pin.Copies, func(m member) error {
+		switch {
+		case m.self || holders.has(m):
+			return nil
+		case !s.pins.holds(d.pin.name, ref):
+			return errUnpinned
+		}
+		return census.store(ctx, m, d.pin.request(opStore))
+	})
 }
+
+// completeCopy fetches the chunks that this node's copy lacks.
+func (s *Store) completeCopy(ctx context.Context, ref Ref) error {
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout(ref))
+	defer cancel()
+	from := s.newDownload(ref)
+	defer from.close()
+	return s.copier.withComplete(ctx, ref, from, func() error { return nil })
+}
+
+func (s *Store) setUnderreplicated(n int) { parts.Of(s.node).Underreplicated().Store(int64(n)) }

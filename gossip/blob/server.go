@@ -25,12 +25,22 @@ func (s *Store) serve() {
 func (s *Store) answer(conn net.Conn) {
 	c := newCall(s.life.ctx, conn, stallTimeout)
 	defer c.close()
+	caller := conn.RemoteAddr().String()
+	if caller != conn.LocalAddr().String() {
+		s.peers.called.Store(true)
+	}
 	r, err := readRequest(c)
 	if err != nil {
 		return
 	}
-	if r.Op == opInventory {
+	switch r.Op {
+	case opInventory:
 		s.sendInventory(c)
+		return
+	case opDialBack:
+		if writeStatus(c, nil) == nil {
+			_ = writeStatus(c, s.peers.dialer.check(s.life.ctx, caller))
+		}
 		return
 	}
 	if err := r.Ref.check(); err != nil {
@@ -39,19 +49,19 @@ func (s *Store) answer(conn net.Conn) {
 	}
 	switch r.Op {
 	case opVouch, opStore:
-		ctx, cancel := context.WithCancel(s.life.ctx)
-		go func() {
-			defer cancel()
-			c.awaitHangup()
-		}()
-		_ = writeStatus(c, s.confirm(ctx, conn.RemoteAddr().String(), r))
+		_ = writeStatus(c, s.confirm(c, caller, r))
+	case opHas:
+		if !s.dir.has(r.Ref) {
+			err = errMissing
+		}
+		_ = writeStatus(c, err)
 	case opList, opRead, opCheck:
-		f, err := s.dir.open(r.Ref)
+		f, done, err := s.dir.openToSend(r.Ref)
 		if err != nil {
 			_ = writeStatus(c, err)
 			return
 		}
-		defer s.dir.release(f)
+		defer done()
 		sendPart(c, f, r)
 	default:
 		_ = writeStatus(c, fmt.Errorf("unknown request %d", r.Op))
@@ -72,15 +82,13 @@ func (s *Store) sendInventory(to io.Writer) {
 
 // confirm returns nil if this node has an intact copy on disk, and commits to keeping it. The node will
 // delete the copy only if the pin is removed, or if other nodes confirm their copies later.
-func (s *Store) confirm(ctx context.Context, caller string, r request) error {
-	checkStaying := func() error {
-		if s.isLeaving() {
-			return errLeaving
-		}
-		return nil
-	}
-	if err := checkStaying(); err != nil {
-		return err
+func (s *Store) confirm(c *call, caller string, r request) error {
+	ctx, cancel := context.WithCancel(s.life.ctx)
+	defer cancel()
+	input := c.watch(cancel)
+	defer input.Close()
+	if s.isLeaving() {
+		return errLeaving
 	}
 	if err := s.pins.await(ctx, r.name, r.Ref); err != nil {
 		return err
@@ -88,16 +96,25 @@ func (s *Store) confirm(ctx context.Context, caller string, r request) error {
 	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy
 		return err
 	}
+	keep := func() error {
+		if s.isLeaving() { // if a handoff starts later, it sees the copy
+			return errLeaving
+		}
+		return s.recovery.note(namedPin{Pin{Ref: r.Ref}, r.name})
+	}
 	if r.Chunk&flagQuick != 0 && s.dir.isUnchanged(r.Ref) {
-		return checkStaying()
+		return keep()
 	}
 	var from source = noSource{}
 	if r.Op == opStore {
 		d := s.newDownload(r.Ref)
 		defer d.close()
-		d.holder, from = caller, d
+		d.holder = caller
+		from = inlineSource{requests: c, answers: input, download: d, isNeeded: sync.OnceValue(func() bool {
+			return r.Chunk&flagInline != 0 && s.peers.dialer.check(ctx, caller) != nil
+		})}
 	}
-	return s.copier.withComplete(ctx, r.Ref, from, checkStaying) // if Leave starts later, it sees the copy
+	return s.copier.withComplete(ctx, r.Ref, from, keep)
 }
 
 // sendPart answers a request for the hash list or for chunks.

@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ type Store struct {
 	dir       *directory
 	pins      *pinSet
 	peers     *peers
+	recovery  *recovery
 	collector *collector
 	copier    copier
 
@@ -43,7 +45,6 @@ type Store struct {
 	handedOff  atomic.Bool  // Leave has succeeded
 
 	fetched atomic.Int64 // see Status
-	short   atomic.Int64
 }
 
 // Open opens a node's blob store. A node can have only one open store at a time. Open waits for
@@ -62,7 +63,9 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{}), pins: new(pinSet), peers: &peers{node: node}}
+	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{})}
+	s.pins = &pinSet{node: node, claimed: make(chan struct{}, 1)}
+	s.peers = &peers{node: node, dialer: &dialer{node: node, life: s.life, stores: s.Stores, routes: map[string]route{}}}
 	if s.listener, err = parts.Of(node).Listen(service); errors.Is(err, gossip.ErrListening) {
 		return nil, errors.New("the node already has a store")
 	} else if err != nil {
@@ -74,6 +77,9 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	}
 	s.life.running.Go(s.serve)
 	s.life.running.Go(s.maintain)
+	s.life.running.Go(func() { s.pins.watch(s.life.ctx) })
+	s.life.running.Go(func() { s.recovery.run(s.life.ctx) })
+	s.life.running.Go(func() { scanner{s.dir, cfg.ScanRate}.run(s.life.ctx, cfg.RepairInterval) })
 	go func() {
 		select {
 		case <-s.life.ctx.Done():
@@ -92,18 +98,21 @@ func (s *Store) start(ctx context.Context) (err error) {
 	if s.dir, err = openDirectory(s.cfg.Dir, s.cfg.MaxBytes, s.cfg.Logger); err != nil {
 		return err
 	}
-	s.collector = &collector{dir: s.dir, pins: s.pins, peers: s.peers, keep: s.cfg.KeepUnpinned}
+	journal := openJournal(s.dir)
+	s.peers.dir = s.dir
+	s.collector = &collector{dir: s.dir, journal: journal, pins: s.pins, peers: s.peers, keep: s.cfg.KeepUnpinned}
 	s.copier = copier{dir: s.dir, evict: s.collector.evict}
 	if err := s.node.Attach(PinsSpace, &s.pins.m); err != nil {
 		return err
 	}
-	if err := s.node.Attach(StoresSpace, &s.peers.stores); err != nil {
+	if err := parts.Of(s.node).Attach(StoresSpace, &s.peers.stores); err != nil {
 		return err
 	}
 	if err := s.node.Synced(ctx); err != nil {
 		return err
 	}
-	if err := s.pins.recoverLost(ctx, s.dir, s.cfg.Logger); err != nil {
+	s.recovery = &recovery{node: parts.Of(s.node), dir: s.dir, journal: journal, pins: s.pins, log: s.cfg.Logger}
+	if err := s.recovery.review(ctx); err != nil {
 		return err
 	}
 	return s.peers.stores.Set(ctx, true)
@@ -124,7 +133,9 @@ func (s *Store) shutdown() {
 	s.life.end()
 	_ = s.listener.Close() // it cannot fail
 	s.life.running.Wait()
-	if s.dir != nil {
+	s.setUnderreplicated(0)
+	if s.recovery != nil {
+		_ = s.recovery.review(s.life.ctx) // records the latest removals of pins, and writes no pin
 		s.dir.close()
 		s.heldPinned = !s.handedOff.Load() && len(s.pinnedCopies()) > 0
 	}
@@ -132,16 +143,19 @@ func (s *Store) shutdown() {
 	if s.node.Model(StoresSpace) == &s.peers.stores {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 		defer cancel()
-		_ = s.peers.stores.Delete(ctx)
+		if parts.Of(s.node).Available() == nil { // otherwise see part.Depart
+			_ = s.peers.stores.Delete(ctx)
+		}
 		_ = s.node.Detach(StoresSpace)
 	}
-	if s.node.Model(PinsSpace) == &s.pins.m {
+	if s.pins.isAttached() {
 		_ = s.node.Detach(PinsSpace)
 	}
 }
 
 func (s *Store) newDownload(ref Ref) *download {
-	return &download{peers: s.peers, dir: s.dir, ref: ref, fetched: &s.fetched, failedAt: map[string]int{}}
+	pin, _ := s.pins.find(ref)
+	return &download{peers: s.peers, dir: s.dir, ref: ref, copies: cmp.Or(pin.Copies, usualCopies), fetched: &s.fetched, failedAt: map[string]int{}}
 }
 
 // Has reports whether this node has a complete copy of a blob. It does not verify the copy.
@@ -163,14 +177,14 @@ type Status struct {
 	Bytes int64
 	// Fetched is the number of bytes of content received from other nodes since the store was opened.
 	Fetched int64
-	// Underreplicated is the number of this node's pinned blobs that had too few copies at the last count;
-	// see Config.RepairInterval.
+	// Underreplicated is the number of pinned blobs in the whole cluster that had too few readable copies, or
+	// none, at the last count; see Config.RepairInterval.
 	Underreplicated int
 }
 
 // Status returns the current state of the store.
 func (s *Store) Status() Status {
-	status := Status{Bytes: s.dir.bytes(), Fetched: s.fetched.Load(), Underreplicated: int(s.short.Load())}
+	status := Status{Bytes: s.dir.bytes(), Fetched: s.fetched.Load(), Underreplicated: int(parts.Of(s.node).Underreplicated().Load())}
 	for _, l := range s.dir.list() {
 		if l.complete {
 			status.Blobs++

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -25,11 +27,13 @@ func TestPutAndGet(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		all := []*process{c.start("a"), c.start("b"), c.start("c")}
 		fixture.StartBare(t, c.net, "without-a-store")
+		c.awaitStores()
 		for i, size := range []int{1, 0, mib - 1, mib, mib + 1, 2*mib + 100} {
 			data := content(byte(i), size)
 			ref := all[0].put(fmt.Sprint(size), data, 2)
-			if got := c.holders(data); size > 1 && len(got) != 2 {
-				t.Errorf("when Put returns, %d bytes are on the disks of %q, want two nodes", size, got)
+			if size > 1 {
+				owners := slices.DeleteFunc(all[0].node.Owners(string(ref.Hash[:]), 4), func(m gossip.Member) bool { return c.procs[m.Name] == nil })
+				c.wantHolders(data, withUploader("a", owners[:2])...)
 			}
 			for _, p := range all {
 				if p.mustRead(ref, data); !p.Has(ref) {
@@ -69,8 +73,8 @@ func TestRef(t *testing.T) {
 
 func TestSeek(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a"), c.start("b"), content(1, 12*mib+7)
-		small := content(2, 1000)
+		a, b, data := c.start("a"), c.start("b"), owned(1, 12*mib+7, "a", "b")
+		small := owned(2, 1000, "a", "b")
 		fixture.Must(t, iotest.TestReader(b.open(a.put("small", small, 1)), small))
 
 		ref := a.put("large", data, 1)
@@ -115,7 +119,7 @@ func TestHolderStops(t *testing.T) {
 
 func TestReaderOutwaitsAnAbsence(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a"), c.start("b"), content(1, 5*mib)
+		a, b, data := c.start("a"), c.start("b"), owned(1, 5*mib, "a", "b")
 		ref := a.put("x", data, 1)
 		r := b.open(ref)
 		mustContinue(t, r, data[:mib])
@@ -153,7 +157,7 @@ func TestGetBeforeLocalPut(t *testing.T) {
 
 func TestResumeAfterCrash(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a"), c.start("b"), content(1, 6*mib)
+		a, b, data := c.start("a"), c.start("b"), owned(1, 6*mib, "a", "b")
 		ref := a.put("x", data, 1)
 		r := b.open(ref)
 		mustContinue(t, r, data[:4*mib])
@@ -239,7 +243,7 @@ func TestAllCopiesDamaged(t *testing.T) {
 
 func TestConcurrentReaders(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, data := c.start("a"), c.start("b"), content(1, 4*mib+1)
+		a, b, data := c.start("a"), c.start("b"), owned(1, 4*mib+1, "a", "b")
 		ref := a.put("x", data, 1)
 		read := func() error {
 			got, err := b.read(ref)
@@ -278,4 +282,21 @@ func TestCloseInterrupts(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReaderCloseDuringRead(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, data := c.start("a"), content(1, 2*mib)
+		ref := a.put("x", data, 1)
+		local, waiting := a.open(ref), c.start("b").open(ref)
+		for _, err := range concurrently(func() error { return errorOf(io.ReadAll(local)) }, local.Close, local.Close) {
+			if err != nil {
+				wantError(t, "Read", err, fs.ErrClosed)
+			}
+		}
+		a.crash()
+		time.AfterFunc(time.Second, func() { _ = waiting.Close() })
+		wantError(t, "a waiting Read", errorOf(waiting.Read(data)), fs.ErrClosed)
+		wantError(t, "Seek", errorOf(waiting.Seek(0, io.SeekStart)), fs.ErrClosed)
+	})
 }

@@ -35,6 +35,7 @@ type Snapshot struct {
 	Lag                         engine.Lag
 	LaggingPeers                map[string]engine.Lag
 	Calls                       calls.Stats
+	Underreplicated             int64
 
 	Members               []transport.Member
 	ReleaseOf             func(transport.Member) string
@@ -140,6 +141,8 @@ var nodeMetrics = []metric{
 		}),
 	gauge("links", "Open connections that carry live updates.",
 		func(s *Snapshot) float64 { return float64(s.Links) }),
+	gauge("underreplicated_blobs", "Pinned blobs in the cluster that have too few readable copies, or none. It is 0 on a node without a blob store.",
+		func(s *Snapshot) float64 { return float64(s.Underreplicated) }),
 	family("open_calls", "Open calls between this node and the members, by direction: incoming or outgoing.",
 		[]string{"direction"}, func(s *Snapshot, emit emitFunc) {
 			emit(float64(s.Calls.Incoming), "incoming")

@@ -5,7 +5,9 @@ package parts
 import (
 	"context"
 	"net"
+	"sync/atomic"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -44,6 +46,15 @@ type Node interface {
 
 	// CatchUp waits for a few seconds at most, until the node has the writes of its live peers.
 	CatchUp(ctx context.Context)
+
+	// LastWrite returns the latest write to a key of an attached map.
+	LastWrite(space, key string) (d clock.Dot, ok bool)
+
+	// HasSeen reports whether the node is known to have a write, or a later one that replaced it.
+	HasSeen(d clock.Dot) bool
+
+	// Underreplicated returns the number of blobs with too few copies, which the node exports as a metric.
+	Underreplicated() *atomic.Int64
 
 	// Adopt changes a *gossip.Config so that its node uses this node's cluster time. That node promises
 	// leaving members to keep their data only while isHolder returns true.

@@ -1,0 +1,118 @@
+package blob_test
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+)
+
+// A store restarts twice before it finds its cluster, which has removed one pin meanwhile.
+func TestLateJoinRevivesNothing(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, kept, removed := c.start("a"), c.start("b", keepBriefly), content(1, 100), content(2, 100)
+		b.put("kept", kept, 2)
+		b.put("removed", removed, 2)
+		c.net.Partition([]string{"a"})
+		fixture.Must(t, b.Unpin(t.Context(), "removed"))
+		for range 2 {
+			a.crash()
+			a = c.start("a", keepBriefly)
+			time.Sleep(repairTime)
+			c.wantHolders(kept, "a", "b")
+		}
+		c.net.Heal()
+		a.awaitPin("kept")
+		time.Sleep(5 * time.Second)
+		b.wantKeys("kept")
+		time.Sleep(repairTime)
+		c.wantHolders(removed)
+		c.wantHolders(kept, "a", "b")
+	})
+}
+
+func TestOlderBackupDeletesNothing(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, old, newer, removed := c.start("a"), content(1, 100), content(2, 100), content(3, 100)
+		a.put("x", old, 1)
+		var backup bytes.Buffer
+		fixture.Must(t, a.node.Backup(t.Context(), &backup))
+		name := "recovered/" + a.put("x", newer, 1).String()
+		a.put("removed", removed, 1)
+		fixture.Must(t, a.Unpin(t.Context(), "removed"))
+
+		dir := t.TempDir()
+		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, &backup))
+		c.options = []fixture.Option{fixture.Dir(dir)}
+		for range 2 {
+			a.crash()
+			a = c.start("a", keepBriefly)
+			a.mustReadName("x", old)
+			a.put("x", old, 1) // lets the writer of the lost pin be pruned
+			time.Sleep(30 * time.Minute)
+			a.mustReadName(name, newer)
+			c.wantHolders(removed)
+		}
+		fixture.Must(t, a.Unpin(t.Context(), name))
+		a.crash()
+		a = c.start("a", keepBriefly)
+		time.Sleep(repairTime)
+		c.wantHolders(newer)
+		a.wantKeys("x")
+	})
+}
+
+// The pins are lost together with a store that had no chance to close, and whose journal is in some state.
+func TestJournalAfterCrash(t *testing.T) {
+	for name, edit := range map[string]func([]byte) []byte{
+		"intact":  func(b []byte) []byte { return b },
+		"torn":    func(b []byte) []byte { return append(b, `{"Ref":"12`...) },
+		"damaged": func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("{"), []byte("x")) },
+		"of 0.4":  func([]byte) []byte { return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				all, data := c.startMany("n", 2), content(1, 100)
+				ref := all[0].put("x", data, 2)
+				all = append(all, c.start("reader"))
+				synctest.Wait()
+				all[2].mustRead(ref, data)
+				for _, p := range all {
+					dir := t.TempDir()
+					fixture.Must(t, os.CopyFS(dir, os.DirFS(c.dirs[p.name])))
+					journals, _ := filepath.Glob(filepath.Join(dir, "*.id"))
+					b, err := os.ReadFile(journals[0])
+					fixture.Must(t, errors.Join(err, os.WriteFile(journals[0], edit(b), 0o600)))
+					c.dirs[p.name] = dir
+					p.crash()
+				}
+				for _, p := range all {
+					p = c.start(p.name, keepBriefly)
+					time.Sleep(repairTime)
+					p.mustReadName("recovered/"+ref.String(), data)
+					p.crash()
+				}
+			})
+		})
+	}
+}
+
+func TestDepartedStoresLeaveNoKeys(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		all := c.startMany("n", 4)
+		all[0].put("x", content(1, 100), 1)
+		fixture.Must(t, errors.Join(all[0].leave(), all[1].node.Decommission(t.Context()), all[2].Leave(t.Context())))
+		time.Sleep(time.Minute)
+		for _, s := range all[3].node.Status().Spaces {
+			if s.Keys() != 1 {
+				t.Errorf("%s has %d keys, want one for the blob or the remaining store", s.Space, s.Keys())
+			}
+		}
+	})
+}
