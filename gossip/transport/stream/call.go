@@ -62,6 +62,7 @@ type call struct {
 	out  io.Writer // conn or its tunnel
 
 	written   atomic.Uint64
+	closed    atomic.Bool   // Close was called; ctx may end later, or have ended for another reason
 	deadlines sync.Mutex    // held to set a deadline; once the call has ended, only finish sets one
 	reading   chan struct{} // capacity 1; a lock for conn.in and rest, which finish holds across a timeout
 	settled   chan struct{} // closed once rest is set, if the peer is gone
@@ -142,9 +143,16 @@ func (c *call) cause() error {
 	return cause
 }
 
-// ended returns the error for an operation on a call that has ended.
+// isOpen reports whether the call has neither ended nor begun to close.
+func (c *call) isOpen() bool { return c.ctx.Err() == nil && !c.closed.Load() }
+
+// ended returns the error for an operation on a call that is not open.
 func (c *call) ended(op string) error {
-	return &net.OpError{Op: op, Net: "call", Addr: c.RemoteAddr(), Err: c.cause()}
+	cause := c.cause()
+	if cause == nil {
+		cause = errCallClosed
+	}
+	return &net.OpError{Op: op, Net: "call", Addr: c.RemoteAddr(), Err: cause}
 }
 
 // setLinger sets whether closing the socket resets the connection (0) or delivers its data (-1).
@@ -171,7 +179,7 @@ func (c *call) Read(b []byte) (int, error) {
 	}
 	<-c.reading
 	switch {
-	case c.ctx.Err() == nil:
+	case c.isOpen():
 		return n, err
 	case n > 0:
 		return n, nil
@@ -179,15 +187,15 @@ func (c *call) Read(b []byte) (int, error) {
 	return c.readRest(b)
 }
 
-// readRest reads from a call that has ended.
+// readRest reads from a call that is not open.
 func (c *call) readRest(b []byte) (int, error) {
-	if !errors.As(c.cause(), new(peerGoneError)) {
+	if c.closed.Load() || !errors.As(c.cause(), new(peerGoneError)) {
 		return 0, c.ended("read")
 	}
 	<-c.settled
 	c.reading <- struct{}{}
 	defer func() { <-c.reading }()
-	if c.rest == nil {
+	if c.closed.Load() || c.rest == nil {
 		return 0, c.ended("read")
 	}
 	return c.rest.Read(b)
@@ -203,7 +211,7 @@ func (c *call) Write(b []byte) (int, error) {
 		c.end(errCallLimit)
 	default:
 		n, err := c.out.Write(b)
-		if err != nil && c.ctx.Err() != nil {
+		if err != nil && !c.isOpen() {
 			err = c.ended("write")
 		}
 		return n, err
@@ -226,6 +234,7 @@ func (c *call) CloseWrite() error {
 
 // Close implements net.Conn. It does not wait for the peer.
 func (c *call) Close() error {
+	c.closed.Store(true) // first, so that a pending Read does not report the peer's reaction as io.EOF
 	err := c.CloseWrite()
 	c.end(errCallClosed)
 	if errors.Is(err, errors.ErrUnsupported) {

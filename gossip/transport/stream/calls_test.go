@@ -203,3 +203,61 @@ func TestClosedCallIsReleased(t *testing.T) {
 		}
 	})
 }
+
+// slowCloseWrite gives the peer time to react before CloseWrite returns.
+type slowCloseWrite struct{ net.Conn }
+
+func (c slowCloseWrite) CloseWrite() error {
+	defer time.Sleep(time.Second)
+	return c.Conn.(interface{ CloseWrite() error }).CloseWrite()
+}
+
+// A read that Close interrupts must not look complete, even if the peer closes its end in response.
+func TestCallCloseIsNotEOF(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *testNet) {
+		a, b := w.start("a", modes[0].set), w.startCallee(modes[0].set)
+		c, err := a.Call(t.Context(), "b", calleeInstance, func(ctx context.Context) (net.Conn, error) {
+			raw, err := b.dial(ctx)
+			return slowCloseWrite{raw}, err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			far := <-b.calls
+			_, _ = io.Copy(io.Discard, far)
+			_ = far.Close()
+		}()
+		time.AfterFunc(time.Second, func() { _ = c.Close() })
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("pending Read = %v, want net.ErrClosed", err)
+		}
+		time.Sleep(time.Second) // until Close has returned
+	})
+}
+
+// The bytes that a failed peer left behind can be read only until Close.
+func TestCallCloseAfterPeerIsGone(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *testNet) {
+		a, b := w.start("a", modes[0].set), w.startCallee(modes[0].set)
+		c, err := a.Call(t.Context(), "b", calleeInstance, b.dial)
+		if err != nil {
+			t.Fatal(err)
+		}
+		far := <-b.calls
+		if _, err := far.Write([]byte("xy")); err != nil {
+			t.Fatal(err)
+		}
+		_ = far.Close()
+		a.EndCalls("b", calleeInstance, errors.New("failed"))
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			t.Fatalf("Read before Close: %v", err)
+		}
+		_ = c.Close()
+		if got, err := io.ReadAll(c); len(got) > 0 || err == nil {
+			t.Errorf("ReadAll after Close = %q, %v, want only an error", got, err)
+		}
+	})
+}

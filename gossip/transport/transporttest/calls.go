@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,6 +27,7 @@ func testCalls(t *testing.T, newCluster func(t *testing.T) Cluster) {
 		{"no handler", testCallWithoutHandler},
 		{"deadlines", testCallDeadlines},
 		{"close", testCallClose},
+		{"concurrent close", testCallConcurrentClose},
 		{"leave", testCallLeave},
 		{"failure", testCallFailure},
 		{"restart", testCallRestart},
@@ -263,6 +265,45 @@ func testCallClose(t *testing.T, _ *suite, a, b *caller) {
 	wantEnded(t, "Write after Close", flood(near))
 	wantRest(t, far, []byte("last words"))
 	wantEnded(t, "Write after the other end's Close", flood(far))
+}
+
+// testCallConcurrentClose closes a call from several goroutines while others use it. The other end is
+// stalled in the first round, and busy in the second.
+func testCallConcurrentClose(t *testing.T, _ *suite, a, b *caller) {
+	drain := func(conn net.Conn) error {
+		_, err := io.Copy(io.Discard, conn)
+		return err
+	}
+	for _, busy := range []bool{false, true} {
+		near, far := a.connect(t, b)
+		half, ok := near.(interface{ CloseWrite() error })
+		if !ok {
+			t.Fatalf("%T has no CloseWrite method", near)
+		}
+		var users, peers sync.WaitGroup
+		for range 2 {
+			users.Go(func() { wantEnded(t, "Read during Close", drain(near)) })
+			users.Go(func() { wantEnded(t, "Write during Close", flood(near)) })
+		}
+		if busy {
+			peers.Go(func() { _ = flood(far) })
+		}
+		if _, err := io.CopyN(io.Discard, far, 1<<20); err != nil {
+			t.Errorf("Read before Close: %v", err)
+		}
+		if busy {
+			peers.Go(func() { _ = drain(far) })
+			users.Go(func() { _ = half.CloseWrite() })
+		}
+		for range 3 {
+			users.Go(func() { _ = near.Close() })
+		}
+		users.Wait()
+		wantEnded(t, "Read after Close", drain(near))
+		wantEnded(t, "CloseWrite after Close", half.CloseWrite())
+		_ = far.Close()
+		peers.Wait()
+	}
 }
 
 // testCallLeave reads the bytes of a closed call only after their writer has left.
