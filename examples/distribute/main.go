@@ -106,7 +106,8 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 	return errors.Join(err, left)
 }
 
-// publish stores a file on the given number of nodes, and only then announces it.
+// publish stores a file on the given number of nodes, and only then announces it. If too few nodes take
+// a new version of a file, publish fails, and the previous version stays.
 func publish(ctx context.Context, store *blob.Store, files *model.Map[blob.Ref], path string, copies int) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -123,11 +124,14 @@ func publish(ctx context.Context, store *blob.Store, files *model.Map[blob.Ref],
 	}
 	name := filepath.Base(path)
 	ref, err := store.Put(ctx, name, f, copies)
-	if errors.Is(err, blob.ErrTooFewCopies) { // the new version has taken over the pin, and gets its copies later
-		fmt.Println("warning:", err)
+	if pin, _ := store.Lookup(name); errors.Is(err, blob.ErrTooFewCopies) && pin.Ref == ref {
+		fmt.Println("warning:", err) // the stores add the missing copies later
 	} else if err != nil {
 		return err
 	}
+	// The previous version is no longer pinned, so announce this one even during a shutdown.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
 	if err := files.Set(ctx, name, ref); err != nil {
 		return err
 	}

@@ -107,6 +107,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot write to its disk and is rejecting writes"
+      - alert: BlobsUnderreplicated
+        # Every store reports the count for the whole cluster.
+        expr: max by (job) (scuttlebutt_underreplicated_blobs) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} blobs have too few readable copies, or none"
+          description: The logs of the blob stores name them. Add stores or room, or unpin a blob that is lost.
       - alert: StrangersRefused
         expr: rate(scuttlebutt_transport_total{counter=~"reject_key|reject_label"}[5m]) > 0
         for: 5m

@@ -154,3 +154,20 @@ tests:
               description: &missing Look for pods that are pending. If you removed the members on purpose, silence this alert for a day.
           - exp_labels: {severity: warning, job: gone}
             exp_annotations: {summary: 3 members have disappeared and have not been replaced, description: *missing}
+  - name: blobs with too few copies
+    interval: 1m
+    input_series:
+      # Two stores count the same blobs, and the third node has no store.
+      - {series: 'scuttlebutt_underreplicated_blobs{job="full",node="a"}', values: "2x30"}
+      - {series: 'scuttlebutt_underreplicated_blobs{job="full",node="b"}', values: "2x30"}
+      - {series: 'scuttlebutt_underreplicated_blobs{job="full",node="c"}', values: "0x30"}
+      - {series: 'scuttlebutt_underreplicated_blobs{job="repaired",node="a"}', values: "5x10 0x19"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: BlobsUnderreplicated, exp_alerts: []}
+      - eval_time: 16m
+        alertname: BlobsUnderreplicated
+        exp_alerts:
+          - exp_labels: {severity: warning, job: full}
+            exp_annotations:
+              summary: 2 blobs have too few readable copies, or none
+              description: The logs of the blob stores name them. Add stores or room, or unpin a blob that is lost.

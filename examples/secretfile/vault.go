@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"filippo.io/age"
 
@@ -38,9 +39,12 @@ func (v vault) put(ctx context.Context, name string, r io.Reader, copies int) er
 	if err != nil {
 		return err
 	}
-	// Each version has its own pin, so a failure leaves the previous version readable.
+	// Each version has its own pin, so the previous one stays readable until the new key is stored.
 	file := secretFile{Pin: name + "/" + rand.Text(), Key: key.String()}
 	if file.Ref, err = v.store.Put(ctx, file.Pin, encrypted, copies); err != nil {
+		// A blob with too few copies stays pinned even if ctx has ended, and is useless without its key.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+		defer cancel()
 		return errors.Join(err, v.store.Unpin(ctx, file.Pin))
 	}
 	var previous secretFile
