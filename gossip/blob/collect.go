@@ -110,7 +110,7 @@ func (c *collector) evict(ctx context.Context) bool {
 }
 
 // newMover returns a function like evict for one upload. Once every copy is needed, it moves copies to other
-// stores, so a full store can upload while the cluster has room. One move never causes another.
+// stores, so a full store can upload while the cluster has room. A receiver only evicts, so moves do not cascade.
 func (c *collector) newMover() func(context.Context) bool {
 	var moves *eviction
 	return func(ctx context.Context) bool {

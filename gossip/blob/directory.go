@@ -21,7 +21,7 @@ import (
 //
 //	REF.data      the content, followed by the hash list; it may have gaps
 //	REF.complete  exists once all of REF.data has been verified and synced
-//	RANDOM.put    the content of a Put in progress
+//	RANDOM.put    the content of a Put in progress, or a new journal
 //	RANDOM.id     identifies the directory, and holds its journal
 //
 // Completeness is a separate file because Windows cannot rename a file that is being read.
@@ -229,20 +229,6 @@ func (e *entry) describe(ref Ref) listing {
 func (d *directory) has(ref Ref) bool {
 	l, _ := d.lookup(ref)
 	return l.complete
-}
-
-// isUnchanged reports whether a copy is complete, has a readable hash list, and has not been modified since
-// it was completed. The check counts as a use.
-func (d *directory) isUnchanged(ref Ref) bool {
-	f, err := d.open(ref)
-	if err != nil {
-		return false
-	}
-	defer d.release(f)
-	f.checkList()
-	data, dataErr := os.Stat(d.name(ref, dataSuffix))
-	marker, markerErr := os.Stat(d.name(ref, completeSuffix))
-	return f.condition.counts() && dataErr == nil && markerErr == nil && data.ModTime().Before(marker.ModTime())
 }
 
 // reserve counts n more bytes of a Put against the quota.

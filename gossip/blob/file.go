@@ -197,3 +197,12 @@ func (f *file) demote() {
 		f.dir.log.Warn("blob: cannot record that a copy is damaged", "blob", f.ref.String(), "error", err)
 	}
 }
+
+// isUnchanged reports whether the copy is complete, has a readable hash list, and has not been modified since
+// it was completed.
+func (f *file) isUnchanged() bool {
+	f.checkList()
+	data, dataErr := os.Stat(f.dir.name(f.ref, dataSuffix))
+	marker, markerErr := os.Stat(f.dir.name(f.ref, completeSuffix))
+	return f.condition.counts() && dataErr == nil && markerErr == nil && data.ModTime().Before(marker.ModTime())
+}

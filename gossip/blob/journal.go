@@ -2,6 +2,7 @@ package blob
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,10 @@ import (
 // journalHeader is the first line of a journal. Each other line is a record in JSON, which replaces the
 // earlier ones for its blob. Release 0.4 leaves the file empty, and ignores its content.
 const journalHeader = "pins 1\n"
+
+// closedLine follows the header if the store was closed. The journal then has a line for every complete copy,
+// so any other copy was added later, by release 0.4 or from a backup.
+const closedLine = "closed\n"
 
 // A record says why a copy is kept. A copy without one is a cache, or has been unpinned.
 type record struct {
@@ -37,27 +42,30 @@ type journal struct {
 	stale   bool // the file must be rewritten
 }
 
-// openJournal loads a journal. If there is none, each complete copy gets a record that refers to the
-// directory's marker; see markerID.
+// openJournal loads a journal. Each complete copy for which it cannot account gets a record that refers to
+// the directory's marker; see markerID.
 func openJournal(dir *directory) *journal {
 	j := &journal{dir: dir, records: map[Ref]record{}}
 	content, _ := os.ReadFile(j.path()) // without the content, all copies are in doubt
 	content, ok := bytes.CutPrefix(content, []byte(journalHeader))
+	content, closed := bytes.CutPrefix(content, []byte(closedLine))
+	listed := map[Ref]bool{}
 	for line := range bytes.Lines(content) {
 		r := record{inDoubt: true}
 		if j.lines++; json.Unmarshal(line, &r) == nil {
 			j.apply(r)
+			listed[r.Ref] = true
 		} else {
 			j.stale = true
 			ok = ok && !bytes.HasSuffix(line, []byte("\n")) // a crash can only cut the last line short
 		}
 	}
 	for _, l := range dir.list() {
-		if _, known := j.records[l.ref]; !ok && !known && l.complete {
+		if _, known := j.records[l.ref]; l.complete && (!ok && !known || closed && !listed[l.ref]) {
 			j.apply(record{Ref: l.ref, Pinned: markerID(dir), inDoubt: true})
 		}
 	}
-	j.stale = j.stale || !ok || len(content) > 0 && content[len(content)-1] != '\n'
+	j.stale = j.stale || !ok || closed || len(content) > 0 && content[len(content)-1] != '\n'
 	return j
 }
 
@@ -99,16 +107,27 @@ func (j *journal) update(records []record, before map[Ref]record) (err error) {
 	}
 	j.lines += len(changed)
 	if j.stale || j.lines > 2*len(j.records)+1000 || changed != nil && writeRecords(j.path(), os.O_APPEND, "", changed) != nil {
-		err = j.rewrite()
+		err = j.rewrite(journalHeader, slices.Collect(maps.Values(j.records)))
 	}
 	j.stale = err != nil
 	return diskError(err)
 }
 
+// close records which copies exist.
+func (j *journal) close() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var records []record
+	for _, l := range j.dir.list() {
+		records = append(records, cmp.Or(j.records[l.ref], record{Ref: l.ref}))
+	}
+	_ = j.rewrite(journalHeader+closedLine, records) // otherwise the next Open finds the journal as after a crash
+}
+
 // rewrite replaces the file. The caller holds j.mu.
-func (j *journal) rewrite() error {
+func (j *journal) rewrite(header string, records []record) error {
 	temp := filepath.Join(j.dir.path, rand.Text()+putSuffix)
-	err := writeRecords(temp, os.O_CREATE, journalHeader, slices.Collect(maps.Values(j.records)))
+	err := writeRecords(temp, os.O_CREATE, header, records)
 	if err == nil {
 		err = os.Rename(temp, j.path())
 	}

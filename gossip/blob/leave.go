@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
@@ -136,14 +135,14 @@ func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g
 		}
 		return census.store(ctx, m, r)
 	})
-	pin.name = strings.TrimSuffix(pin.name, pendingSuffix)
+	pin.name = pin.label()
 	switch got := len(placed); {
 	case got == want || !isPinned():
 	case ctx.Err() != nil:
 		return fmt.Errorf("handing off the blob %.100q: %w", pin.name, context.Cause(ctx))
 	case got == 0:
 		return fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed)
-	case g == allCopies:
+	case g == allCopies && !c.pin.isPending():
 		return fmt.Errorf("%w: %d of %d other nodes have the blob %.100q (%w)", ErrTooFewCopies, got, want, pin.name, failed)
 	default:
 		s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "pin", pin.name, "blob", c.ref.String(), "missing", want-got, "error", failed)

@@ -17,14 +17,17 @@ const (
 	// stageTTL is how long the copies of a Put stay pinned after its node is lost.
 	stageTTL = 2 * time.Minute
 	// settleTimeout limits the writes that end a Put, whose context may have ended.
-	settleTimeout = time.Second
+	settleTimeout = 5 * time.Second
+	// catchUpTimeout limits the wait of a failed Put for the latest pins.
+	catchUpTimeout = time.Second
 )
 
 // Put stores the content of r, and pins it under a name. It returns once the given number of nodes have the
 // blob and its pin on disk. Those nodes are the blob's owners, in different zones if possible. If this node is
 // not one of them, it keeps its copy only as a cache. The name must have 1 to 1,024 bytes, and no zero byte.
 //
-// If the name pins another blob, that pin is replaced only once the new blob has all of its copies.
+// If the name pins another blob, that pin is replaced only once the new blob has all of its copies. Put can
+// still fail after that; [Store.Lookup] tells which blob has the name.
 //
 // If r fails, or if the error wraps [ErrFull] and the reference is zero, nothing is stored or pinned. If too
 // few stores take the blob before the context ends, Put returns the reference and an error that wraps
@@ -79,11 +82,15 @@ func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
 		return err
 	}
 	defer unstage()
+	began := time.Now()
 	holders, err := s.placeAll(ctx, nil, staged, 0)
-	if err != nil {
-		return s.keepShort(ctx, pin, err)
+	if err == nil && time.Since(began) > time.Second { // the fastest holder may have gone meanwhile
+		holders, err = s.placeAll(ctx, holders, staged, flagQuick)
 	}
-	if err := s.commit(ctx, pin); err != nil {
+	if err != nil {
+		return s.keepShort(pin, err)
+	}
+	if err := s.commit(ctx, pin, true); err != nil {
 		return err
 	}
 	_, err = s.placeAll(ctx, holders, pin, flagQuick)
@@ -112,36 +119,50 @@ func (s *Store) stage(ctx context.Context, pin Pin) (_ namedPin, unstage func(),
 	}, nil
 }
 
-// commit writes a pin, and makes it as durable as this node's copy.
-func (s *Store) commit(ctx context.Context, pin namedPin) error {
-	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
+// errTaken means that a name pins another blob.
+var errTaken = errors.New("the name still pins the previous blob")
+
+// commit writes a pin, and makes it as durable as this node's copy. Unless replace is set, it may return errTaken.
+func (s *Store) commit(ctx context.Context, pin namedPin, replace bool) error {
+	if err := s.pins.m.SetIf(ctx, pin.name, pin.Pin, 0, func(old Pin, ok bool) error {
+		if ok && old.Ref != pin.Ref && !replace {
+			return errTaken
+		}
+		return nil
+	}); err != nil {
 		return err
 	}
-	if err := s.pins.dropPending(ctx, pin.name); err != nil {
+	if err := s.pins.dropHidden(ctx, pin.name); err != nil {
 		return err
 	}
-	_ = s.recovery.note(pin) // placeAll checks this if the copy counts
+	_ = s.recovery.note(pin) // if this node is a holder, placeAll tries again and reports the error
 	return s.node.Flush(ctx)
 }
 
 // keepShort pins a blob that has too few copies, without replacing another one. It returns the error for Put.
-func (s *Store) keepShort(ctx context.Context, pin namedPin, shortage error) error {
-	if _, ok := s.pins.m.Get(pin.name); !ok || s.pins.holds(pin.name, pin.Ref) {
-		parts.Of(s.node).CatchUp(ctx) // another node may have just written the name
-	}
-	if old, ok := s.pins.m.Get(pin.name); ok && old.Ref != pin.Ref {
+func (s *Store) keepShort(pin namedPin, shortage error) error {
+	catchUp, cancel := context.WithTimeout(s.life.ctx, catchUpTimeout)
+	defer cancel()
+	parts.Of(s.node).CatchUp(catchUp) // another node may have just written the name
+	ctx, cancel := context.WithTimeout(s.life.ctx, settleTimeout)
+	defer cancel()
+	err := s.commit(ctx, pin, false)
+	if errors.Is(err, errTaken) {
 		pin.name += pendingSuffix
-		shortage = fmt.Errorf("%w; the name still pins the previous blob", shortage)
+		shortage, err = fmt.Errorf("%w; %w", shortage, errTaken), s.commit(ctx, pin, true)
 	}
-	if ctx.Err() != nil {
-		var cancel func()
-		ctx, cancel = context.WithTimeout(s.life.ctx, settleTimeout)
-		defer cancel()
-	}
-	if err := s.commit(ctx, pin); err != nil {
+	if err != nil {
 		return cmp.Or(context.Cause(s.life.ctx), err)
 	}
 	return shortage
+}
+
+// keep records that this node keeps its copy for a pin.
+func (s *Store) keep(ctx context.Context, pin namedPin) error {
+	if s.isLeaving() { // if a handoff starts later, it sees the copy and the pin
+		return errLeaving
+	}
+	return s.copier.withRoom(ctx, func() error { return s.recovery.note(pin) })
 }
 
 // placeAll has as many stores as a pin requests confirm their copies. It prefers the given holders, and then
@@ -155,12 +176,10 @@ func (s *Store) placeAll(ctx context.Context, holders members, pin namedPin, fla
 			return errUnpinned
 		case !m.self:
 			return s.peers.ask(ctx, m, r)
-		case s.isLeaving(): // the handoff may not have seen the pin
-			return errLeaving
 		case m.tier != lastResort && s.peers.isHidden(ctx):
 			return errSilent
 		}
-		return s.recovery.note(pin)
+		return s.keep(ctx, pin)
 	})
 	err := fmt.Errorf("%w: %d of %d nodes have the blob", ErrTooFewCopies, len(holders), pin.Copies)
 	switch {

@@ -2,28 +2,23 @@ package blob
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A recovery tells a pin that was removed from one that was lost, as when a cluster without gossip.Config.Dir
 // restarts, or is restored from an older backup.
 //
 // The journal records the write that pinned each copy. If the node has seen that write and the pin is gone,
-// it was removed. Otherwise the store pins the blob again under recoveredPrefix, together with a claim that
-// names the missing write. If the store had only not found its cluster yet, a node that has the write
-// withdraws that pin as soon as it arrives.
+// it was removed. Otherwise the store pins the blob again with a claim, whose key names the missing write.
+// A claim is void on every node that has that write, so a store that finds its cluster late revives nothing.
 type recovery struct {
-	node    parts.Node
 	dir     *directory
 	journal *journal
 	pins    *pinSet
@@ -41,7 +36,7 @@ func markerID(dir *directory) writeID { return writeID(hiddenPrefix + dir.id) }
 
 // writeOf returns the write that made a pin, or "" if the pin has changed.
 func (r *recovery) writeOf(pin namedPin) writeID {
-	d, ok := r.node.LastWrite(PinsSpace, pin.name)
+	d, ok := parts.Of(r.pins.node).LastWrite(PinsSpace, pin.name)
 	if !ok || !r.pins.holds(pin.name, pin.Ref) {
 		return ""
 	}
@@ -49,14 +44,14 @@ func (r *recovery) writeOf(pin namedPin) writeID {
 }
 
 // hasSeen reports whether the pins reflect a write, or a later one that replaced it.
-func (r *recovery) hasSeen(id writeID) bool {
+func (p *pinSet) hasSeen(id writeID) bool {
 	if strings.HasPrefix(string(id), hiddenPrefix) {
-		_, ok := r.pins.m.Get(string(id))
+		_, ok := p.m.Get(string(id))
 		return ok
 	}
 	var d clock.Dot
 	_, err := fmt.Sscanf(string(id), writeFormat, &d.Replica.Epoch, &d.Version, &d.Replica.Node)
-	return err == nil && r.node.HasSeen(d)
+	return err == nil && parts.Of(p.node).HasSeen(d)
 }
 
 // recordOf returns the record of a copy that has a pin.
@@ -64,7 +59,7 @@ func (r *recovery) recordOf(pin namedPin, old record) record {
 	switch id := r.writeOf(pin); {
 	case id == "":
 		return old
-	case pin.isRecovered() && old.Pinned != "":
+	case pin.isClaim() && old.Pinned != "":
 		return record{Ref: pin.Ref, Pinned: old.Pinned, Recovered: id}
 	default:
 		return record{Ref: pin.Ref, Pinned: id}
@@ -84,7 +79,7 @@ func (r *recovery) review(ctx context.Context) (err error) {
 	before, missing := r.journal.all(), map[Ref]bool{}
 	after := map[Ref]record{}
 	for ref, old := range before { // first, because a write may arrive after the pins are read
-		missing[ref] = old.inDoubt && !r.hasSeen(old.Pinned) && !r.hasSeen(old.Recovered)
+		missing[ref] = old.inDoubt && !r.pins.hasSeen(old.Pinned) && !r.pins.hasSeen(old.Recovered)
 		after[ref] = record{Ref: ref}
 	}
 	pins, _ := r.pins.byRef()
@@ -95,7 +90,7 @@ func (r *recovery) review(ctx context.Context) (err error) {
 	for _, l := range r.dir.list() {
 		old := before[l.ref]
 		pin, ok := pins[l.ref]
-		if missing[l.ref] && (!ok || pin.isRecovered()) {
+		if missing[l.ref] && (!ok || pin.isClaim()) {
 			if err == nil {
 				pin, err = r.repin(ctx, old)
 			}
@@ -114,7 +109,7 @@ func (r *recovery) review(ctx context.Context) (err error) {
 	}
 	if failure := r.journal.update(slices.Collect(maps.Values(after)), before); failure != nil {
 		r.log.Warn("blob: cannot record which copies are pinned", "error", failure)
-	} else if marker := markerID(r.dir); r.hasSeen(marker) && r.withdraw(ctx) {
+	} else if marker := markerID(r.dir); r.pins.hasSeen(marker) && r.withdraw(ctx) {
 		_ = r.pins.m.Delete(ctx, string(marker)) // the journal has replaced it; the next review tries again
 	}
 	return err
@@ -122,51 +117,16 @@ func (r *recovery) review(ctx context.Context) (err error) {
 
 // repin pins a blob whose pin is missing.
 func (r *recovery) repin(ctx context.Context, lost record) (namedPin, error) {
-	pin := namedPin{Pin{Ref: lost.Ref, Copies: 1}, recoveredPrefix + lost.Ref.String()}
-	return pin, r.pins.m.Edit(ctx, func(e *model.MapEdit[Pin]) error {
-		return errors.Join(e.Set(claimKey(lost.Ref, lost.Pinned), pin.Pin), e.Set(pin.name, pin.Pin))
-	})
+	pin := namedPin{Pin{Ref: lost.Ref, Copies: 1}, recoveredPrefix + lost.Ref.String() + claimSeparator + string(lost.Pinned)}
+	return pin, r.pins.m.Set(ctx, pin.name, pin.Pin)
 }
 
-func claimKey(ref Ref, id writeID) string { return claimPrefix + ref.String() + "/" + string(id) }
-
-// withdraw removes the recovered pins whose claims have all turned out to be wrong, and the claims of
-// recovered pins that have been removed. It reports whether its writes succeeded.
+// withdraw deletes the void claims, and reports whether it has deleted all of them.
 func (r *recovery) withdraw(ctx context.Context) bool {
-	claims, stands := map[Ref][]string{}, map[Ref]bool{}
-	for key, pin := range r.pins.m.Prefix(claimPrefix) {
-		claims[pin.Ref] = append(claims[pin.Ref], key)
-		stands[pin.Ref] = stands[pin.Ref] || !r.hasSeen(writeID(strings.TrimPrefix(key, claimKey(pin.Ref, ""))))
-	}
-	for ref, keys := range claims {
-		switch name := recoveredPrefix + ref.String(); {
-		case !r.pins.holds(name, ref):
-		case stands[ref]:
-			continue
-		default:
-			keys = append(keys, name)
-		}
-		if r.pins.m.Edit(ctx, func(e *model.MapEdit[Pin]) error {
-			for _, key := range keys {
-				e.Delete(key)
-			}
-			return nil
-		}) != nil {
+	for key := range r.pins.m.Prefix(recoveredPrefix) {
+		if r.pins.isVoid(key) && r.pins.m.Delete(ctx, key) != nil {
 			return false
 		}
 	}
 	return true
-}
-
-// run withdraws wrong claims as they arrive, until ctx ends.
-func (r *recovery) run(ctx context.Context) {
-	for {
-		select {
-		case <-r.pins.claimed:
-			r.withdraw(ctx) // after a failure, Store.maintain tries again
-			pause(ctx, 100*time.Millisecond)
-		case <-ctx.Done():
-			return
-		}
-	}
 }

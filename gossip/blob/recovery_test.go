@@ -3,6 +3,7 @@ package blob_test
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -18,6 +19,9 @@ func TestLateJoinRevivesNothing(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a, b, kept, removed := c.start("a"), c.start("b", keepBriefly), content(1, 100), content(2, 100)
 		b.put("kept", kept, 2)
+		ref := b.put("removed", content(3, 100), 2)
+		earlier := "recovered/" + ref.String() // as release 0.4 writes it
+		fixture.Must(t, b.Pin(t.Context(), earlier, ref, 2))
 		b.put("removed", removed, 2)
 		c.net.Partition([]string{"a"})
 		fixture.Must(t, b.Unpin(t.Context(), "removed"))
@@ -29,9 +33,12 @@ func TestLateJoinRevivesNothing(t *testing.T) {
 		}
 		c.net.Heal()
 		a.awaitPin("kept")
-		time.Sleep(5 * time.Second)
-		b.wantKeys("kept")
+		fixture.Must(t, a.node.Confirm(t.Context(), 2))
+		if got := maps.Collect(b.Pins()); len(got) != 2 {
+			t.Errorf("got the pins %v, want only the two that b had", got)
+		}
 		time.Sleep(repairTime)
+		b.wantKeys("kept", earlier)
 		c.wantHolders(removed)
 		c.wantHolders(kept, "a", "b")
 	})
@@ -65,6 +72,20 @@ func TestOlderBackupDeletesNothing(t *testing.T) {
 		time.Sleep(repairTime)
 		c.wantHolders(newer)
 		a.wantKeys("x")
+	})
+}
+
+// A copy was added while the store was closed, as during a rollback to release 0.4.
+func TestForeignCopyIsRecovered(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.start("a").crash()
+		b, data := c.start("b"), content(1, 100)
+		ref := b.put("x", data, 1)
+		b.crash()
+		for _, path := range c.files("b") {
+			fixture.Must(t, os.Rename(path, filepath.Join(c.dirs["a"], filepath.Base(path))))
+		}
+		c.start("a").mustReadName("recovered/"+ref.String(), data)
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
@@ -62,7 +61,7 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 	s.setUnderreplicated(short) // before the transfers, which may take long
 	slices.SortFunc(due, func(a, b shortage) int { return cmp.Compare(len(a.holders), len(b.holders)) })
 	for _, d := range due {
-		ref, name := d.pin.Ref, strings.TrimSuffix(d.pin.name, pendingSuffix)
+		ref, name := d.pin.Ref, d.pin.label()
 		switch placed, failed := s.addCopies(ctx, census, stores, d); {
 		case len(d.holders) == d.pin.Copies || ctx.Err() != nil: // only a zone was missing
 		case len(placed) == d.pin.Copies:

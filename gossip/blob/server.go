@@ -96,14 +96,12 @@ func (s *Store) confirm(c *call, caller string, r request) error {
 	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy
 		return err
 	}
-	keep := func() error {
-		if s.isLeaving() { // if a handoff starts later, it sees the copy
-			return errLeaving
+	keep := func() error { return s.keep(ctx, namedPin{Pin{Ref: r.Ref}, r.name}) }
+	if f, err := s.dir.open(r.Ref); err == nil {
+		defer s.dir.release(f)
+		if r.Chunk&flagQuick != 0 && f.isUnchanged() {
+			return keep()
 		}
-		return s.recovery.note(namedPin{Pin{Ref: r.Ref}, r.name})
-	}
-	if r.Chunk&flagQuick != 0 && s.dir.isUnchanged(r.Ref) {
-		return keep()
 	}
 	var from source = noSource{}
 	if r.Op == opStore {

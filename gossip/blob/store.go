@@ -64,7 +64,7 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{})}
-	s.pins = &pinSet{node: node, claimed: make(chan struct{}, 1)}
+	s.pins = &pinSet{node: node, names: map[Ref][]string{}}
 	s.peers = &peers{node: node, dialer: &dialer{node: node, life: s.life, stores: s.Stores, routes: map[string]route{}}}
 	if s.listener, err = parts.Of(node).Listen(service); errors.Is(err, gossip.ErrListening) {
 		return nil, errors.New("the node already has a store")
@@ -78,7 +78,6 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	s.life.running.Go(s.serve)
 	s.life.running.Go(s.maintain)
 	s.life.running.Go(func() { s.pins.watch(s.life.ctx) })
-	s.life.running.Go(func() { s.recovery.run(s.life.ctx) })
 	s.life.running.Go(func() { scanner{s.dir, cfg.ScanRate}.run(s.life.ctx, cfg.RepairInterval) })
 	go func() {
 		select {
@@ -111,7 +110,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 	if err := s.node.Synced(ctx); err != nil {
 		return err
 	}
-	s.recovery = &recovery{node: parts.Of(s.node), dir: s.dir, journal: journal, pins: s.pins, log: s.cfg.Logger}
+	s.recovery = &recovery{dir: s.dir, journal: journal, pins: s.pins, log: s.cfg.Logger}
 	if err := s.recovery.review(ctx); err != nil {
 		return err
 	}
@@ -136,6 +135,7 @@ func (s *Store) shutdown() {
 	s.setUnderreplicated(0)
 	if s.recovery != nil {
 		_ = s.recovery.review(s.life.ctx) // records the latest removals of pins, and writes no pin
+		s.recovery.journal.close()
 		s.dir.close()
 		s.heldPinned = !s.handedOff.Load() && len(s.pinnedCopies()) > 0
 	}

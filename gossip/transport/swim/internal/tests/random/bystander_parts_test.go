@@ -21,7 +21,7 @@ import (
 
 const (
 	// blobTimeout limits a Put or a Get between healthy nodes, which may try the sick stores first.
-	blobTimeout = 3 * time.Minute
+	blobTimeout = 20 * time.Second
 
 	// groupTimeout limits a call to a group on a healthy node.
 	groupTimeout = 15 * time.Second
