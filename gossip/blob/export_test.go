@@ -89,3 +89,30 @@ func (s *Store) MakeReadOnly() {
 	defer s.dir.mu.Unlock()
 	s.dir.openFile = func(string) (diskFile, error) { return nil, syscall.EROFS }
 }
+
+// Intercept calls beforeOpen before a copy is opened for writing, and beforeWrite before each write to one.
+// An error fails that operation.
+func (s *Store) Intercept(beforeOpen, beforeWrite func() error) {
+	s.dir.mu.Lock()
+	defer s.dir.mu.Unlock()
+	open := s.dir.openFile
+	s.dir.openFile = func(name string) (diskFile, error) {
+		if err := beforeOpen(); err != nil {
+			return nil, err
+		}
+		f, err := open(name)
+		return interceptedFile{f, beforeWrite}, err
+	}
+}
+
+type interceptedFile struct {
+	diskFile
+	beforeWrite func() error
+}
+
+func (f interceptedFile) WriteAt(b []byte, offset int64) (int, error) {
+	if err := f.beforeWrite(); err != nil {
+		return 0, err
+	}
+	return f.diskFile.WriteAt(b, offset)
+}
