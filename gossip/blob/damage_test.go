@@ -50,6 +50,7 @@ func TestVanishedDisk(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a, _, data, away := c.start("a"), c.start("b"), content(1, mib+1), filepath.Join(t.TempDir(), "away")
 		ref := a.put("x", data, 2)
+		a.put("unpinned", content(2, 100), 2)
 		spare := c.start("c")
 		time.Sleep(90 * time.Second) // the scan is over
 		fixture.Must(t, os.Rename(c.dirs["a"], away))
@@ -57,6 +58,8 @@ func TestVanishedDisk(t *testing.T) {
 			t.Errorf("Has is %t without the disk and %t on the spare store", a.Has(ref), spare.Has(ref))
 		}
 		a.mustRead(ref, data)
+		fixture.Must(t, a.Unpin(t.Context(), "unpinned"))
+		wantError(t, "MakeRoom without the disk", a.MakeRoom(t.Context()), blob.ErrFull)
 		fixture.Must(t, os.Rename(away, c.dirs["a"]))
 		fixture.Eventually(t, repairTime, "the copy counts again", func() bool { return a.Has(ref) })
 	})

@@ -184,6 +184,9 @@ func (d *directory) removeUnused(l listing) bool {
 
 // erase deletes a copy that has no users, and reports whether it did. The caller holds d.mu.
 func (d *directory) erase(ref Ref) bool {
+	if _, err := os.Stat(d.path); err != nil { // the files may return with their disk
+		return false
+	}
 	for _, suffix := range []string{completeSuffix, dataSuffix} {
 		if err := os.Remove(d.name(ref, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			d.log.Warn("blob: cannot delete a copy", "blob", ref.String(), "error", err)

@@ -142,7 +142,7 @@ func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g
 		return fmt.Errorf("handing off the blob %.100q: %w", pin.name, context.Cause(ctx))
 	case got == 0:
 		return fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed)
-	case g == allCopies && !c.pin.isPending():
+	case g == allCopies && got < s.pins.requiredCopies(c.pin):
 		return fmt.Errorf("%w: %d of %d other nodes have the blob %.100q (%w)", ErrTooFewCopies, got, want, pin.name, failed)
 	default:
 		s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "pin", pin.name, "blob", c.ref.String(), "missing", want-got, "error", failed)

@@ -3,6 +3,7 @@ package blob
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -31,6 +32,14 @@ func (p *peers) members() (all members) {
 		}
 	}
 	return all
+}
+
+// hasOldStore reports whether a live store runs release 0.4.
+func (p *peers) hasOldStore() bool {
+	return slices.ContainsFunc(p.node.Members(), func(m gossip.Member) bool {
+		_, ok := p.stores.Get(m.Name)
+		return ok && m.Release == "0.4"
+	})
 }
 
 // start sends a request, and returns the call with the body of a successful response.

@@ -33,9 +33,12 @@ const (
 // The keys that the stores themselves add to the pins. Those with a zero byte are hidden from programs, and
 // release 0.4 ignores those that start with one.
 const (
-	hiddenPrefix  = "\x00"
-	stagedPrefix  = hiddenPrefix + "put/" // and a random ID: the temporary pin of a Put in progress
-	pendingSuffix = "\x00pending"         // follows a name, and pins a blob that had too few copies to replace the name's blob
+	hiddenPrefix = "\x00"
+	stagedPrefix = hiddenPrefix + "put/" // and a random ID: the temporary pin of a Put in progress
+
+	// A failed Put must not write its name, because an earlier pin may not have arrived. It adds one of these.
+	firstSuffix   = "\x00first"   // if it knows no pin; programs see this key as the name, unless the name exists
+	pendingSuffix = "\x00pending" // otherwise; this key only keeps the blob
 
 	// A claim replaces a lost pin. Its key is recoveredPrefix, the reference, claimSeparator, and the writeID of
 	// the lost pin. Programs see only the part before the separator. See recovery.
@@ -107,7 +110,7 @@ func (p *pinSet) find(ref Ref) (best namedPin, ok bool) {
 // pending for a name that has been removed.
 func (p *pinSet) isVoid(key string) bool {
 	if name, ok := strings.CutSuffix(key, pendingSuffix); ok {
-		_, exists := p.m.Get(name)
+		_, exists := p.lookup(name)
 		return !exists
 	}
 	_, lost, ok := strings.Cut(key, claimSeparator)
@@ -117,17 +120,51 @@ func (p *pinSet) isVoid(key string) bool {
 // all returns the pins that programs see.
 func (p *pinSet) all() iter.Seq2[string, Pin] {
 	return func(yield func(string, Pin) bool) {
-		previous := "" // the claims for a name sort directly after it
+		previous := "" // the other keys of a name sort directly after it
 		for key, pin := range p.m.All() {
-			name, _, _ := strings.Cut(key, claimSeparator)
-			if name == previous || strings.Contains(name, "\x00") || p.isVoid(key) {
+			name, _, _ := strings.Cut(key, "\x00")
+			if name == previous || name == "" || strings.HasSuffix(key, pendingSuffix) || p.isVoid(key) {
 				continue
 			}
-			if previous = name; !yield(name, pin) {
+			if previous = name; !yield(name, p.withPending(name, pin)) {
 				return
 			}
 		}
 	}
+}
+
+// lookup returns the pin that programs see under a name.
+func (p *pinSet) lookup(name string) (Pin, bool) {
+	// The name comes again last, because a Put may have just replaced one of the other keys with it.
+	for _, key := range slices.Concat([]string{name, name + firstSuffix}, p.claims(name), []string{name}) {
+		if pin, ok := p.m.Get(key); ok && !p.isVoid(key) {
+			return p.withPending(name, pin), true
+		}
+	}
+	return Pin{}, false
+}
+
+// withPending adds the copies that a failed call has requested for the same name and blob.
+func (p *pinSet) withPending(name string, pin Pin) Pin {
+	if pending, _ := p.m.Get(name + pendingSuffix); pending.Ref == pin.Ref {
+		pin.Copies = max(pin.Copies, pending.Copies)
+	}
+	return pin
+}
+
+// requiredCopies returns the number of copies that a blob must keep. A failed replacement needs only one,
+// unless another name pins the same blob.
+func (p *pinSet) requiredCopies(pin namedPin) int {
+	if !pin.isPending() {
+		return pin.Copies
+	}
+	n := 1
+	for _, other := range p.all() {
+		if other.Ref == pin.Ref {
+			n = max(n, other.Copies)
+		}
+	}
+	return n
 }
 
 // claims returns the keys of the claims that programs see under a name.
@@ -177,9 +214,9 @@ func (p *pinSet) byRef() (pins map[Ref]namedPin, staged map[Ref]int) {
 	return pins, staged
 }
 
-// dropHidden removes the pending pin and the claims of a name.
+// dropHidden removes all keys of a name except the name itself.
 func (p *pinSet) dropHidden(ctx context.Context, name string) error {
-	for _, key := range append(p.claims(name), name+pendingSuffix) {
+	for _, key := range append(p.claims(name), name+pendingSuffix, name+firstSuffix) {
 		if _, ok := p.m.Get(key); ok {
 			if err := p.m.Delete(ctx, key); err != nil {
 				return err
@@ -214,12 +251,7 @@ func (s *Store) Lookup(name string) (pin Pin, ok bool) {
 	if checkName(name) != nil {
 		return Pin{}, false
 	}
-	for _, key := range append([]string{name}, s.pins.claims(name)...) {
-		if pin, ok := s.pins.m.Get(key); ok && !s.pins.isVoid(key) {
-			return pin, true
-		}
-	}
-	return Pin{}, false
+	return s.pins.lookup(name)
 }
 
 // Pins returns an iterator over all pins in the cluster, in order of name.
@@ -231,7 +263,7 @@ func (s *Store) Unpin(ctx context.Context, name string) error {
 	err := checkName(name)
 	if err == nil {
 		err = s.life.do(ctx, func(ctx context.Context) error {
-			return cmp.Or(s.pins.m.Delete(ctx, name), s.pins.dropHidden(ctx, name))
+			return cmp.Or(s.pins.dropHidden(ctx, name), s.pins.m.Delete(ctx, name))
 		})
 	}
 	if err != nil {

@@ -9,8 +9,6 @@ import (
 	"io"
 	"sync"
 	"time"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 const (
@@ -18,8 +16,6 @@ const (
 	stageTTL = 2 * time.Minute
 	// settleTimeout limits the writes that end a Put, whose context may have ended.
 	settleTimeout = 5 * time.Second
-	// catchUpTimeout limits the wait of a failed Put for the latest pins.
-	catchUpTimeout = time.Second
 )
 
 // Put stores the content of r, and pins it under a name. It returns once the given number of nodes have the
@@ -90,7 +86,7 @@ func (s *Store) pinCopy(ctx context.Context, pin namedPin) error {
 	if err != nil {
 		return s.keepShort(pin, err)
 	}
-	if err := s.commit(ctx, pin, true); err != nil {
+	if err := s.commit(ctx, pin); err != nil {
 		return err
 	}
 	_, err = s.placeAll(ctx, holders, pin, flagQuick)
@@ -119,17 +115,9 @@ func (s *Store) stage(ctx context.Context, pin Pin) (_ namedPin, unstage func(),
 	}, nil
 }
 
-// errTaken means that a name pins another blob.
-var errTaken = errors.New("the name still pins the previous blob")
-
-// commit writes a pin, and makes it as durable as this node's copy. Unless replace is set, it may return errTaken.
-func (s *Store) commit(ctx context.Context, pin namedPin, replace bool) error {
-	if err := s.pins.m.SetIf(ctx, pin.name, pin.Pin, 0, func(old Pin, ok bool) error {
-		if ok && old.Ref != pin.Ref && !replace {
-			return errTaken
-		}
-		return nil
-	}); err != nil {
+// commit writes a pin, and makes it as durable as this node's copy.
+func (s *Store) commit(ctx context.Context, pin namedPin) error {
+	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
 		return err
 	}
 	if err := s.pins.dropHidden(ctx, pin.name); err != nil {
@@ -141,17 +129,18 @@ func (s *Store) commit(ctx context.Context, pin namedPin, replace bool) error {
 
 // keepShort pins a blob that has too few copies, without replacing another one. It returns the error for Put.
 func (s *Store) keepShort(pin namedPin, shortage error) error {
-	catchUp, cancel := context.WithTimeout(s.life.ctx, catchUpTimeout)
-	defer cancel()
-	parts.Of(s.node).CatchUp(catchUp) // another node may have just written the name
+	switch old, ok := s.pins.lookup(pin.name); {
+	case ok && old.Ref != pin.Ref:
+		shortage = fmt.Errorf("%w; the name still pins the previous blob", shortage)
+		fallthrough
+	case ok:
+		pin.name += pendingSuffix
+	case !s.peers.hasOldStore(): // such a store would not find the name
+		pin.name += firstSuffix
+	}
 	ctx, cancel := context.WithTimeout(s.life.ctx, settleTimeout)
 	defer cancel()
-	err := s.commit(ctx, pin, false)
-	if errors.Is(err, errTaken) {
-		pin.name += pendingSuffix
-		shortage, err = fmt.Errorf("%w; %w", shortage, errTaken), s.commit(ctx, pin, true)
-	}
-	if err != nil {
+	if err := s.commit(ctx, pin); err != nil {
 		return cmp.Or(context.Cause(s.life.ctx), err)
 	}
 	return shortage

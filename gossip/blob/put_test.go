@@ -64,3 +64,25 @@ func TestSlowPut(t *testing.T) {
 		fixture.Must(t, a.Pin(t.Context(), "x", ref, 3))
 	})
 }
+
+// The uploader is cut off, and knows neither the new name nor the new version of the old name.
+func TestFailedPutYieldsToUnseenVersion(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		all, stale, confirmed := c.startMany("n", 3, keepBriefly), content(1, 100), content(2, 100)
+		all[0].put("old", stale, 3)
+		c.net.Partition([]string{"n0"})
+		for _, name := range []string{"old", "new"} {
+			all[1].put(name, confirmed, 2)
+			time.Sleep(time.Second)
+			wantError(t, "Put", errorOf(all[0].Put(t.Context(), name, bytes.NewReader(stale), 2)), blob.ErrTooFewCopies)
+			all[0].mustReadName(name, stale)
+		}
+		c.net.Heal()
+		time.Sleep(repairTime)
+		for _, name := range []string{"old", "new"} {
+			all[0].mustReadName(name, confirmed)
+			fixture.Must(t, all[0].Unpin(t.Context(), name))
+		}
+		all[0].wantKeys()
+	})
+}
