@@ -80,6 +80,7 @@ func cacheResult(f func() bool) func() bool {
 const (
 	kindPlain   Kind = 1 // the raw bytes of a []byte or string
 	kindMsgpack Kind = 2
+	kindSealed  Kind = 3 // see SealedCodec
 )
 
 // kindOf returns the Kind of the values that codec encodes.
@@ -89,6 +90,8 @@ func kindOf[V any](codec Codec[V]) Kind {
 		return kindPlain
 	case value.Codec[V]:
 		return kindMsgpack
+	case SealedCodec:
+		return kindSealed
 	}
 	return 0
 }
@@ -107,11 +110,8 @@ func hasStableOutput[V any](codec Codec[V]) bool {
 // decodeValue decodes u's value with a codec of the given kind. It returns an error if u was
 // written with a different encoding.
 func decodeValue[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {
-	if u.Kind != kind && u.Kind != 0 && kind != 0 {
-		if kind == kindPlain {
-			return v, errNotPlain
-		}
-		return v, errPlain
+	if err := checkKind(kind, u.Kind); err != nil {
+		return v, err
 	}
 	if v, err = codec.Decode(u.Value); err != nil {
 		var zero V
@@ -120,7 +120,23 @@ func decodeValue[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {
 	return v, nil
 }
 
+// checkKind returns an error if a codec of one kind must not decode a value of another.
+func checkKind(codec, value Kind) error {
+	switch {
+	case value == codec || codec == kindSealed:
+		return nil
+	case value == kindSealed:
+		return errSealed
+	case value == 0 || codec == 0:
+		return nil
+	case codec == kindPlain:
+		return errNotPlain
+	}
+	return errPlain
+}
+
 var (
+	errSealed   = errors.New("the value is encrypted; attach the space with package sealed")
 	errPlain    = errors.New("the value was written as a string or []byte, but the handle has a different type")
 	errNotPlain = errors.New("the handle expects a string or []byte, but the value was written as a different type")
 )
@@ -147,3 +163,13 @@ func (stringCodec) Append(b []byte, v string) ([]byte, error) { return append(b,
 
 // Decode returns a string that aliases b.
 func (stringCodec) Decode(b []byte) (string, error) { return unsafeString(b), nil }
+
+// SealedCodec is the codec of package gossip/sealed; applications do not need it. It stores bytes unchanged,
+// but marks them as ciphertext, which is undecodable for every other codec. It reads values of any type.
+type SealedCodec struct{}
+
+// Append implements [Codec].
+func (SealedCodec) Append(b, v []byte) ([]byte, error) { return append(b, v...), nil }
+
+// Decode implements [Codec].
+func (SealedCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b...), nil }

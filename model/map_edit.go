@@ -13,6 +13,9 @@ import (
 // [Map.Update], f runs with the whole node locked, must not call the node or its handles, and may
 // run twice.
 //
+// An edit writes all keys that f sets, even those whose values stay the same. The exception is an edit
+// that only calls [MapEdit.Set] with unchanged values, which writes nothing.
+//
 // The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
 // [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
 // state after it.
@@ -63,31 +66,26 @@ const maxEditSize = 2048
 // keepExpiry is the TTL of a draft in a MapEdit that inherits the expiry time of the key's value.
 const keepExpiry time.Duration = -1
 
-// resolve compares the drafts of an edit with the current values. It fills in inherited expiry times,
-// and removes the drafts that would change nothing. It modifies the slice.
+// resolve fills in the inherited expiry times of an edit's drafts. It returns the drafts, or nil if they
+// only set unchanged values.
 func (m *Map[V]) resolve(drafts []Draft) []Draft {
-	kept := 0
+	writes := false
 	for i := range drafts {
 		d := &drafts[i]
+		if d.TTL != keepExpiry {
+			writes = true
+			continue
+		}
 		old := m.lookupLocked(unsafeString(d.Key))
-		if d.TTL == keepExpiry {
-			if d.TTL = 0; old != nil {
-				d.Expires = old.Expires
-			}
+		if d.TTL = 0; old != nil {
+			d.Expires = old.Expires
 		}
-		if !isNoOp(d, old) {
-			drafts[kept] = *d
-			kept++
-		}
+		writes = writes || !m.holds(old, d.Value)
 	}
-	clear(drafts[kept:])
-	return drafts[:kept]
-}
-
-// isNoOp reports whether d sets the value that the key already has. The key's visible update is u,
-// which may be nil.
-func isNoOp(d *Draft, u *Update) bool {
-	return u != nil && d.Kind != Tombstone && d.TTL == 0 && d.Expires == u.Expires && bytes.Equal(d.Value, u.Value)
+	if !writes {
+		return nil
+	}
+	return drafts
 }
 
 // MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
@@ -125,14 +123,14 @@ func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	return found, true, err
 }
 
-// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not
-// written again. Set returns an error if value cannot be encoded.
+// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is written
+// only if the edit writes something else. Set returns an error if value cannot be encoded.
 func (e *MapEdit[V]) Set(key string, value V) error {
 	return e.set(key, value, keepExpiry)
 }
 
-// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an
-// error if ttl is negative or value cannot be encoded.
+// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It is a write
+// even if the value is unchanged. It returns an error if ttl is negative or value cannot be encoded.
 func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	if ttl < 0 {
 		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
@@ -185,16 +183,4 @@ func (e *MapEdit[V]) grow() {
 	for i := range e.drafts {
 		e.byKey[unsafeString(e.drafts[i].Key)] = i
 	}
-}
-
-// draft returns the current value of key as a draft, and reports whether the key has a value.
-func (e *MapEdit[V]) draft(key string) (Draft, bool) {
-	if i, ok := e.byKey[key]; ok {
-		return e.drafts[i], e.drafts[i].Kind != Tombstone
-	}
-	u := e.m.lookupLocked(key)
-	if u == nil {
-		return Draft{}, false
-	}
-	return Draft{Kind: u.Kind, Value: u.Value}, true
 }

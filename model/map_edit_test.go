@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
-// Edits of any size, in any sequence, write exactly the keys that change, with the right expiry times.
+// Edits of any size, in any sequence, write all of their keys or none, with the right expiry times.
 func TestEditsMatchOracle(t *testing.T) {
 	type entry struct {
 		value   string
@@ -26,7 +26,7 @@ func TestEditsMatchOracle(t *testing.T) {
 		var m model.Map[string]
 		h, state := testhost.Attach(&m), map[string]entry{}
 		for range 4 {
-			pending, written := map[string]entry{}, len(h.Log)
+			pending, written, writes := map[string]entry{}, len(h.Log), false
 			err := m.Edit(ctx, func(e *model.MapEdit[string]) error {
 				for range rapid.SampledFrom([]int{1, 5, 20, 60}).Draw(t, "calls") {
 					key, value := fmt.Sprint(rapid.IntRange(0, 40).Draw(t, "key")), rapid.SampledFrom([]string{"a", "b"}).Draw(t, "value")
@@ -37,7 +37,8 @@ func TestEditsMatchOracle(t *testing.T) {
 					if got, _ := e.Get(key); got != old.value {
 						t.Fatalf("Get(%s) = %q, want %q", key, got, old.value)
 					}
-					switch call := rapid.IntRange(0, 4).Draw(t, "call"); call {
+					call := rapid.IntRange(0, 4).Draw(t, "call")
+					switch writes = writes || call > 1; call {
 					case 0, 1:
 						e.Set(key, value)
 						pending[key] = entry{value: value, ttl: old.ttl, expires: old.expires}
@@ -55,9 +56,10 @@ func TestEditsMatchOracle(t *testing.T) {
 				t.Fatal(err)
 			}
 			for key, want := range pending {
-				if want == state[key] {
-					delete(pending, key)
-				}
+				writes = writes || want != state[key]
+			}
+			if !writes {
+				clear(pending)
 			}
 			for _, u := range h.Log[written:] {
 				key := string(u.Key)

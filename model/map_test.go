@@ -760,10 +760,10 @@ func TestEditIsAtomic(t *testing.T) {
 		})
 	}
 	must(t, set(1), set(2))
-	first, second := h.Log[1:4], h.Log[4:]
+	first, second := h.Log[1:5], h.Log[5:]
 	for _, step := range [][]*model.Update{first, second} {
-		if len(step) != 3 || step[1].Time != step[0].Time || step[2].Time != step[0].Time {
-			t.Errorf("Edit wrote %+v, want 3 updates with one timestamp", step)
+		if len(step) != 4 || step[1].Time != step[0].Time || step[3].Time != step[0].Time {
+			t.Errorf("Edit wrote %+v, want 4 updates with one timestamp", step)
 		}
 	}
 	if first[0].Time >= second[0].Time {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
@@ -40,16 +41,28 @@ type Sibling[V any] struct {
 // that arrived after the caller last read the register, so use [Register.Update] if the new value
 // depends on the old ones. Set blocks and fails as [Map.Set] does.
 func (m *Register[V]) Set(ctx context.Context, name string, value V) error {
-	return m.set(ctx, true, name, value)
+	return m.set(ctx, true, name, value, 0)
+}
+
+// SetTTL is like [Register.Set], but the value expires ttl after the write, as with [Map.SetTTL]. Each
+// sibling expires by itself, and the values that it replaced do not return. A value written by Set or
+// Update does not expire. SetTTL returns an error if ttl is not positive.
+//
+// Nodes of releases before 0.5 keep showing an expired value.
+func (m *Register[V]) SetTTL(ctx context.Context, name string, value V, ttl time.Duration) error {
+	if err := checkTTL(ttl); err != nil {
+		return err
+	}
+	return m.set(ctx, true, name, value, ttl)
 }
 
 // TrySet is like [Register.Set], but returns gossip.ErrThrottled instead of waiting when writes are
 // throttled.
 func (m *Register[V]) TrySet(ctx context.Context, name string, value V) error {
-	return m.set(ctx, false, name, value)
+	return m.set(ctx, false, name, value, 0)
 }
 
-func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V) error {
+func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V, ttl time.Duration) error {
 	if m.host == nil {
 		return ErrDetached
 	}
@@ -58,7 +71,7 @@ func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V) 
 		return err
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		m.put(tx, name, b)
+		m.put(tx, name, Draft{Value: b, TTL: ttl})
 		return nil
 	})
 }
@@ -81,6 +94,18 @@ func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V) 
 // ([ErrUndecodable]) or the new one cannot be encoded. Otherwise it blocks and fails as [Map.Set]
 // does.
 func (m *Register[V]) Update(ctx context.Context, name string, f func(values []V) V) error {
+	return m.update(ctx, name, 0, f)
+}
+
+// UpdateTTL is like [Register.Update], but the result expires as with [Register.SetTTL].
+func (m *Register[V]) UpdateTTL(ctx context.Context, name string, ttl time.Duration, f func(values []V) V) error {
+	if err := checkTTL(ttl); err != nil {
+		return err
+	}
+	return m.update(ctx, name, ttl, f)
+}
+
+func (m *Register[V]) update(ctx context.Context, name string, ttl time.Duration, f func(values []V) V) error {
 	if m.host == nil {
 		return ErrDetached
 	}
@@ -89,13 +114,13 @@ func (m *Register[V]) Update(ctx context.Context, name string, f func(values []V
 		if err != nil {
 			return err
 		}
-		return m.encodeAndPut(tx, name, f(values))
+		return m.encodeAndPut(tx, name, f(values), Draft{TTL: ttl})
 	})
 }
 
 // Resolve merges the siblings in the named register. If [Register.Values] would return more than
 // one value, Resolve passes them to f, newest first, and atomically sets the register to the
-// result. Otherwise it writes nothing.
+// result. Otherwise it writes nothing. The result expires when the last sibling would have, if ever.
 //
 // If the register has several values and one of them cannot be decoded, Resolve writes nothing and
 // returns an error wrapping [ErrUndecodable]. Use [Register.Set] to replace such a value.
@@ -110,14 +135,14 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if len(distinctValues(m.state.group(name))) < 2 {
+		if len(m.state.shown(name)) < 2 {
 			return nil
 		}
 		values, err := m.current(name)
 		if err != nil || len(values) < 2 {
 			return err
 		}
-		return m.encodeAndPut(tx, name, f(values))
+		return m.encodeAndPut(tx, name, f(values), Draft{Expires: m.state.lastExpiry(name)})
 	})
 }
 
@@ -164,9 +189,9 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 		return nil
 	}
 	reader := m.host.RLock()
-	group := m.state.group(name)
+	group, expired := m.state.group(name), m.state.expiredThrough
 	m.host.RUnlock(reader)
-	return m.siblings(distinctValues(group))
+	return m.siblings(distinctValues(group, expired))
 }
 
 // Get returns the newest value of the named register and reports whether there is one. It ignores
@@ -176,12 +201,12 @@ func (m *Register[V]) Get(name string) (value V, ok bool) {
 		return value, false
 	}
 	reader := m.host.RLock()
-	newest := m.state.newest.Get(name)
+	newest, expired := m.state.newest.Get(name), m.state.expiredThrough
 	m.host.RUnlock(reader)
 	if newest == nil {
 		return value, false
 	}
-	if !newest.IsTombstone() { // fast path
+	if isVisible(newest, expired) { // fast path
 		if v, err := decodeValue(m.codec, m.kind, newest); err == nil {
 			return v, true
 		}
@@ -210,7 +235,7 @@ func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 		}
 		s := m.state.newSnapshot(m.host)
 		for _, group := range s.take("") {
-			if found := m.siblings(distinctValues(group)); len(found) > 0 && !yield(string(group[0].Key), found) {
+			if found := m.siblings(distinctValues(group, s.expiredThrough)); len(found) > 0 && !yield(string(group[0].Key), found) {
 				return
 			}
 		}
@@ -228,6 +253,9 @@ func (m *Register[V]) Prepare(u *Update) { m.state.prepare(u) }
 
 // Discard implements [Model]. It is for the engine; applications must not call it.
 func (m *Register[V]) Discard(u *Update) { m.state.discard(u) }
+
+// Expire implements [Expirer]. It is for the engine; applications must not call it.
+func (m *Register[V]) Expire(u *Update) { m.state.expire(u) }
 
 // Verify implements [Verifier]. It is for the engine; applications must not call it.
 func (m *Register[V]) Verify(u *Update) bool { return m.state.verify(u) }
@@ -251,17 +279,17 @@ func (m *Register[V]) Bind(h Host) error {
 	return nil
 }
 
-func (m *Register[V]) put(tx *Tx, name string, value []byte) {
-	tx.Put(Draft{Key: unsafeBytes(name), Value: value, Kind: m.kind, Context: contextAfter(m.state.group(name), stableTime(m.host))})
+// put completes a draft that has its value and expiry, so that it replaces the values of the named register.
+func (m *Register[V]) put(tx *Tx, name string, d Draft) {
+	d.Key, d.Kind, d.Context = unsafeBytes(name), m.kind, contextAfter(m.state.group(name), stableTime(m.host))
+	tx.Put(d)
 }
 
-func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V) error {
-	b, err := m.encode(name, value)
-	if err != nil {
-		return err
+func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V, d Draft) (err error) {
+	if d.Value, err = m.encode(name, value); err == nil {
+		m.put(tx, name, d)
 	}
-	m.put(tx, name, b)
-	return nil
+	return err
 }
 
 // putTombstone deletes the values of the named register, if it has any.
@@ -274,7 +302,7 @@ func (m *Register[V]) putTombstone(tx *Tx, name string) {
 // current returns the values of the named register, newest first, or an error if any cannot be
 // decoded. The caller must hold the lock.
 func (m *Register[V]) current(name string) ([]V, error) {
-	found, err := m.decode(distinctValues(m.state.group(name)))
+	found, err := m.decode(m.state.shown(name))
 	if err != nil {
 		return nil, err
 	}
@@ -326,16 +354,32 @@ func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable err
 	return all, undecodable
 }
 
-// distinctValues returns the live updates in group, newest first. Of updates with equal values, it
+// shown returns the distinct values of a register. The caller must hold the lock.
+func (s *siblings) shown(name string) []*Update {
+	return distinctValues(s.group(name), s.expiredThrough)
+}
+
+// lastExpiry returns when the last value of a register expires, or 0 if one of them never does.
+func (s *siblings) lastExpiry(name string) (last clock.Timestamp) {
+	for _, u := range s.group(name) {
+		if !u.Collectable() {
+			return 0
+		}
+		last = max(last, u.Expires)
+	}
+	return last
+}
+
+// distinctValues returns the visible updates in group, newest first. Of updates with equal values, it
 // keeps the newest.
-func distinctValues(group []*Update) []*Update {
-	if len(group) == 1 && !group[0].IsTombstone() {
+func distinctValues(group []*Update, expiredThrough clock.Timestamp) []*Update {
+	if len(group) == 1 && isVisible(group[0], expiredThrough) {
 		return group // fast path
 	}
 	var shown []*Update
 	values := make(map[string]bool, len(group))
 	for _, u := range slices.Backward(group) {
-		if value := unsafeString(u.Value); !u.IsTombstone() && !values[value] {
+		if value := unsafeString(u.Value); isVisible(u, expiredThrough) && !values[value] {
 			values[value] = true
 			shown = append(shown, u)
 		}
@@ -349,7 +393,7 @@ func (m *Register[V]) List() iter.Seq2[string, any] { return anyOf(m.All()) }
 // RegisterChange describes a change to one register in a [Register].
 type RegisterChange[V any] struct {
 	Name   string       // name of the register
-	Values []Sibling[V] // new values, as from Register.Values; empty if deleted
+	Values []Sibling[V] // new values, as from Register.Values; empty if deleted or expired
 	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
 	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
@@ -370,7 +414,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 				start.open()
 				return func(yield func(string, []*Update) bool) {
 					for _, group := range start.readAndClose(ctx, cfg.Prefix) {
-						if !yield(keyOf(group[0]), distinctValues(group)) {
+						if !yield(keyOf(group[0]), distinctValues(group, start.expiredThrough)) {
 							return
 						}
 					}
@@ -378,7 +422,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 			},
 			key: func(u *Update) (string, bool) { return string(u.Key), true },
 			read: func(name string) ([]*Update, bool) {
-				shown := distinctValues(m.state.group(name))
+				shown := m.state.shown(name)
 				return shown, len(shown) > 0
 			},
 			equal:    slices.Equal[[]*Update],

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -24,7 +26,11 @@ func TestRegisterKeepsTheLaws(t *testing.T) {
 		Write: func(rng *rand.Rand, m *model.Register[int]) error {
 			ctx, name, v := context.Background(), names[rng.IntN(len(names))], rng.IntN(4)
 			n := 1
-			switch rng.IntN(7) {
+			switch ttl := time.Duration(1+rng.IntN(3)) * time.Millisecond; rng.IntN(9) {
+			case 7:
+				return m.SetTTL(ctx, name, v, ttl)
+			case 8:
+				return m.UpdateTTL(ctx, name, ttl, func(all []int) int { return slices.Max(append(all, v)) })
 			case 0:
 				n = 0
 				if err := m.Delete(ctx, name); err != nil {

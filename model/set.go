@@ -59,8 +59,8 @@ func (m *Set[T]) Add(ctx context.Context, set string, elems ...T) error {
 // expiry time: AddTTL sets a new one, and Add makes the element permanent. AddTTL returns an error
 // if ttl is not positive.
 func (m *Set[T]) AddTTL(ctx context.Context, set string, ttl time.Duration, elems ...T) error {
-	if ttl <= 0 {
-		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
+	if err := checkTTL(ttl); err != nil {
+		return err
 	}
 	return m.add(ctx, true, set, ttl, elems)
 }

@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -93,6 +94,13 @@ func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update 
 		u.Expires = max(d.Expires, at.Add(time.Millisecond)) // an update never expires before its timestamp
 	}
 	return u
+}
+
+func checkTTL(ttl time.Duration) error {
+	if ttl <= 0 {
+		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
+	}
+	return nil
 }
 
 // record holds an update and the buffer for its key and value. They have the same lifetime, and a

@@ -1,7 +1,11 @@
 package sealed
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -28,6 +32,11 @@ func (m *Map[V]) editor(f func(*Edit[V]) error) func(*model.MapEdit[[]byte]) err
 		if err := f(&e); err != nil {
 			return err
 		}
+		if e.writes {
+			for _, key := range slices.Sorted(maps.Keys(e.unchanged)) {
+				e.err = cmp.Or(e.err, e.put(key, e.unchanged[key]))
+			}
+		}
 		return e.err
 	}
 }
@@ -38,6 +47,9 @@ type Edit[V any] struct {
 	m     *Map[V]
 	boxes *model.MapEdit[[]byte]
 	err   error // first error from Get
+
+	writes    bool                 // the edit has changed something
+	unchanged map[string]plaintext // the values that are written only in that case
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -57,14 +69,21 @@ func (e *Edit[V]) Lookup(key string) (found model.Entry[V], ok bool, err error) 
 	return e.m.lookup(e.boxes.Lookup, key)
 }
 
-// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not written
-// again, even if an old key sealed it.
+// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is written only
+// if the edit writes something else, even if an old key sealed it.
 func (e *Edit[V]) Set(key string, value V) error {
 	p, err := e.m.encode(key, value)
-	if err != nil || e.holds(key, p) {
+	if err != nil {
 		return err
 	}
-	return e.put(key, p)
+	if e.writes || !e.holds(key, p) {
+		return e.put(key, p)
+	}
+	if e.unchanged == nil {
+		e.unchanged = map[string]plaintext{}
+	}
+	e.unchanged[key] = plaintext{p.encoding, bytes.Clone(p.data)} // a custom codec may alias the value
+	return nil
 }
 
 // SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an error
@@ -78,7 +97,15 @@ func (e *Edit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 }
 
 // Delete removes key. It counts as a write even if key has no value on this node.
-func (e *Edit[V]) Delete(key string) { e.boxes.Delete(key) }
+func (e *Edit[V]) Delete(key string) {
+	e.boxes.Delete(key)
+	e.noteWrite(key)
+}
+
+func (e *Edit[V]) noteWrite(key string) {
+	e.writes = true
+	delete(e.unchanged, key)
+}
 
 // put seals and writes p, and keeps the key's expiry time.
 func (e *Edit[V]) put(key string, p plaintext) error {
@@ -86,6 +113,7 @@ func (e *Edit[V]) put(key string, p plaintext) error {
 	if err != nil {
 		return err
 	}
+	e.noteWrite(key)
 	return e.boxes.Set(key, box)
 }
 
@@ -95,16 +123,30 @@ func (e *Edit[V]) putTTL(key string, p plaintext, ttl time.Duration) error {
 	if err != nil {
 		return err
 	}
-	return e.boxes.SetTTL(key, box, ttl)
+	if err = e.boxes.SetTTL(key, box, ttl); err == nil {
+		e.noteWrite(key)
+	}
+	return err
 }
 
-// holds reports whether the value of key can be opened and equals want.
+// holds reports whether the value of key can be opened and equals want. Its own bytes may differ, for
+// example if it was written before a field was added.
 func (e *Edit[V]) holds(key string, want plaintext) bool {
 	box, ok := e.boxes.Get(key)
 	if !ok {
 		return false
 	}
 	p, err := e.m.keys.current().open(e.m.space, key, box)
+	if err != nil || !p.encoding.matches(want.encoding) {
+		return false
+	}
+	if p.equal(want) {
+		return true
+	}
+	v, err := e.m.codec.Decode(p.data)
+	if err == nil {
+		p, err = e.m.encode(key, v)
+	}
 	return err == nil && p.equal(want)
 }
 

@@ -48,7 +48,7 @@ func AttachWith[V any](node *gossip.Node, space string, keys *Keyring, codec mod
 			m.encoding = encodingMsgpack
 		}
 	}
-	m.boxes.Codec = boxCodec{}
+	m.boxes.Codec = model.SealedCodec{}
 	if err := node.AttachWith(space, &m.boxes, cfg); err != nil {
 		return nil, err
 	}
@@ -61,14 +61,6 @@ func Relay(node *gossip.Node, space string) error {
 	_, err := Attach[[]byte](node, space, nil, nil)
 	return err
 }
-
-// boxCodec stores bytes unchanged. Unlike the default codec, it also reads values that were written
-// as another type, which the model would otherwise skip, or report as deleted.
-type boxCodec struct{}
-
-func (boxCodec) Append(b, box []byte) ([]byte, error) { return append(b, box...), nil }
-
-func (boxCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b...), nil }
 
 // Get returns the value of key and reports whether it exists. If the value cannot be read, Get returns
 // the zero value, false, and an error.

@@ -1,8 +1,10 @@
 package sealed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -93,19 +95,17 @@ func (m *Map[V]) Create(ctx context.Context, key string, value V) error {
 }
 
 // CompareAndSet sets key to value if its current value equals old, and otherwise returns
-// [model.ErrChanged]. It compares the encodings before encryption, and keeps the expiry time. If the
+// [model.ErrChanged]. It compares as [model.Map.CompareAndSet] does, and keeps the expiry time. If the
 // current value cannot be read, it returns that error instead. The check is atomic on this node only.
 func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) error {
-	want, err := m.encode(key, old)
-	if err != nil {
-		return err
-	}
+	want, unencodable := m.encode(key, old)
 	return m.Edit(ctx, func(e *Edit[V]) error {
-		if _, _, err := e.Lookup(key); err != nil {
+		switch current, ok, err := e.Lookup(key); {
+		case err != nil:
 			return err
-		}
-		if !e.holds(key, want) {
-			return model.ErrChanged
+		case unencodable == nil && e.holds(key, want):
+		case !ok || m.encoding == encodingRaw || !reflect.DeepEqual(current.Value, old): // holds compares raw secrets in constant time
+			return cmp.Or(unencodable, model.ErrChanged)
 		}
 		return e.Set(key, value)
 	})

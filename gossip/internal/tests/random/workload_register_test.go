@@ -24,11 +24,15 @@ func (l *registerLoad) read() []int          { return siblingIDs(maps.Collect(l.
 func (l *registerLoad) watched() []int       { return siblingIDs(l.copy) }
 
 func (l *registerLoad) write(ctx context.Context, e *edit) error {
-	const registers, deletePercent = 20, 35
+	const registers, deletePercent, withTTL = 20, 35, 15
 	name := fmt.Sprint("r", e.dice.IntN(e.dice.between(1, registers))) // the first ones are the busiest
 	e.remove(e.under(name)...)
 	if e.dice.percent(deletePercent) {
 		return l.m.Delete(ctx, name)
+	}
+	if e.dice.percent(withTTL) {
+		id, ttl := e.addWithTTL(name)
+		return l.m.SetTTL(ctx, name, id, ttl)
 	}
 	return l.m.Set(ctx, name, e.add(name).id)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -139,6 +140,42 @@ func TestRegisterUpdateIsTooLarge(t *testing.T) {
 		err := r.Update(t.Context(), "v", func([][]byte) []byte { return make([]byte, 1<<20) })
 		if got, _ := r.Get("v"); !errors.Is(err, gossip.ErrTooLarge) || string(got) != "kept" {
 			t.Errorf("Update = %v and left %d bytes, want ErrTooLarge and the old value", err, len(got))
+		}
+	})
+}
+
+func TestRegisterExpiry(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, ctx := gossiptest.Start(t, "a", "b"), t.Context()
+		var a, b model.Register[string]
+		fixture.Must(t, errors.Join(c.Node("a").Attach("s", &a), c.Node("b").Attach("s", &b), a.Set(ctx, "siblings", "replaced")))
+		c.Agree()
+		c.Partition([]string{"a"}, []string{"b"})
+		for _, name := range []string{"siblings", "resolved", "permanent"} {
+			fixture.Must(t, a.SetTTL(ctx, name, "long", 3*time.Minute))
+			time.Sleep(time.Second)
+			fixture.Must(t, b.UpdateTTL(ctx, name, time.Minute, func([]string) string { return "short" }))
+		}
+		fixture.Must(t, a.Set(ctx, "permanent", "forever"))
+		c.Heal()
+		c.Agree()
+		fixture.Must(t, errors.Join(a.Resolve(ctx, "resolved", slices.Max), a.Resolve(ctx, "permanent", slices.Min)))
+		c.Close("b") // expired values are no longer collected
+
+		for _, want := range []string{"permanent=forever resolved=short siblings=long", "permanent=forever"} {
+			time.Sleep(2 * time.Minute)
+			var got []string
+			for name, siblings := range a.All() {
+				if v, _ := a.Get(name); len(siblings) == 1 && len(a.Values(name)) == 1 {
+					got = append(got, name+"="+v)
+				}
+			}
+			if strings.Join(got, " ") != want || a.Len() != len(got) {
+				t.Errorf("got %q in %d registers, want %s", got, a.Len(), want)
+			}
+		}
+		if a.SetTTL(ctx, "x", "v", 0) == nil || a.UpdateTTL(ctx, "x", -1, slices.Max) == nil {
+			t.Error("a TTL that is not positive is accepted")
 		}
 	})
 }
