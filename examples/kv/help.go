@@ -95,8 +95,9 @@ routes:
   GET /debug/pprof/               runtime profiles for go tool pprof (needs -pprof)
   GET /v1/members, /v1/status, /metrics
 
-An unknown query parameter or a Content-Encoding is ignored, with a warning in the
-log. A write from a web page of another origin is refused with 403.
+A write with an unknown query parameter is refused with 400, as is a read with one
+of Consul's, such as recurse. Other parameters and Content-Encoding are ignored, with
+a warning in the log. A write from a web page of another origin gets 403.
 
 limits, with the status of a request that exceeds them:
   400  1 KiB per key, 10,000 keys per page

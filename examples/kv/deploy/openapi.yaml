@@ -6,8 +6,9 @@ info:
     The HTTP API of kv, a replicated key-value daemon. Every daemon holds all keys and accepts writes. If two daemons
     write the same key concurrently, the later write wins everywhere.
 
-    Every `GET` operation also accepts `HEAD`. Any other method gets status 405, and any other path gets 404. An unknown
-    query parameter is ignored. Later versions may add fields to responses.
+    Every `GET` operation also accepts `HEAD`. Any other method gets status 405, and any other path gets 404. A write
+    with an unknown query parameter gets 400. A read ignores one, except that `/v1/kv` refuses those that change the
+    meaning of a request to Consul, such as `recurse`. Later versions may add fields to responses.
 
     A daemon without `-access` needs no credentials. With it, `GET` needs the read role, and other methods need the
     write role. A client presents a token, or a TLS client certificate.
@@ -324,14 +325,14 @@ paths:
       operationId: importKeys
       tags: [keys]
       summary: Write a batch of keys, either all or none
-      description: The command `kv import` divides a file of any size into batches.
+      description: Unchanged values are written too. The command `kv import` divides a file of any size into batches.
       parameters:
         - $ref: "#/components/parameters/Confirm"
         - $ref: "#/components/parameters/WriteToken"
       requestBody:
         description: |
-          Up to 1,000 lines and 4 MiB in the format of `/v1/export`. A line may have a duration in `ttl` in place of
-          `expires`. The keys and values together must fit in one update. The content type is ignored.
+          Up to 1,000 entries and 4 MiB in the format of `/v1/export`. An entry may span lines, and have a duration in `ttl`
+          in place of `expires`. The keys and values together must fit in one update. The content type is ignored.
         content:
           application/octet-stream:
             schema: {type: string, format: binary}
@@ -717,7 +718,7 @@ components:
 
         | Status | Cause |
         |---|---|
-        | 400 | `X-Write-Token` is invalid. |
+        | 400 | `X-Write-Token` is invalid, or a parameter or header is not supported. |
         | 401 | The client is not in the `-access` file. The two probes are exempt. |
         | 403 | The client may only read, the host name is not in `-allow-host`, or a page of another origin tried to write. |
         | 412 | The write in `X-Write-Token` was lost. |

@@ -216,15 +216,15 @@ func TestIgnoredInputIsLogged(t *testing.T) {
 		{"GET /v1/kv?prefix=k&limit=1&after=a", "", 200, ""},
 		{"HEAD /v1/watch?prefix=k&state-end", "", 200, ""},
 		{"GET /spaces/kv?prefix=k&limit=1&cut=9&writers=true", "", 200, ""},
-		{"PUT /v1/kv/secret?TTL=secret", "", 204, "input=TTL"},
-		{"PUT /v1/kv/k?confrim=3", "", 204, "input=confrim"},
-		{"PUT /v1/kv/other?confrim=2", "", 204, ""}, // already logged
+		{"GET /v1/kv/secret?TTL=secret", "", 404, "input=TTL"},
+		{"GET /v1/kv/k?confrim=3", "", 200, "input=confrim"},
+		{"GET /v1/kv/other?confrim=2", "", 404, ""}, // already logged
 		{"GET /v1/kv/k?confirm=2", "", 200, "input=confirm"},
-		{"DELETE /v1/kv/k?ttl=1s", "", 204, "input=ttl"},
+		{"DELETE /v1/kv/k?ttl=1s", "", 400, ""},
 		{"GET /v1/kv?prefx=k", "", 200, "input=prefx"},
 		{"GET /v1/status?json", "", 200, "input=json"},
 		{"GET /healthz?a=%zz", "", 200, "malformed"},
-		{"POST /v1/members/b/retire?force", "", 404, "input=force"},
+		{"POST /v1/members/b/retire?force", "", 400, ""},
 		{"GET /spaces/kv?prefix=a&prefix=b", "", 200, "repeats"},
 		{"PUT /v1/kv/k", "identity, gzip", 204, "ignoring Content-Encoding"},
 	} {

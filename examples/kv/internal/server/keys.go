@@ -78,10 +78,6 @@ func (h *handler) get(w http.ResponseWriter, r *http.Request, key string, conds 
 }
 
 func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
-	if r.Header.Get("Content-Range") != "" {
-		api.WriteError(w, http.StatusBadRequest, "Content-Range is not supported: send the whole value")
-		return
-	}
 	h.warner.checkEncoding(r, keyPath)
 	ttl, err := parseTTL(r)
 	if err != nil {

@@ -86,6 +86,10 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			others = append(others, rt.Method)
 			continue
 		}
+		if err := rt.checkSupported(r); err != nil {
+			api.WriteError(w, http.StatusBadRequest, err.Error())
+			return
+		}
 		h.warner.checkQuery(r, rt.Path, rt.Parameters...)
 		if name != "" {
 			value, err := url.PathUnescape(escaped)
