@@ -110,6 +110,20 @@ func TestIncompleteTLS(t *testing.T) {
 	}
 }
 
+// A write through a redirecting proxy succeeds only if it reaches the daemon as a write.
+func TestRedirectedWrite(t *testing.T) {
+	base := serve(t)
+	for status, want := range map[int]int{301: exitFailed, 302: exitFailed, 303: exitFailed, 307: 0, 308: 0} {
+		kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("old"))
+		proxy := httptest.NewServer(http.RedirectHandler(base+"/v1/kv/k", status))
+		t.Cleanup(proxy.Close)
+		_, stderr, code := runCommand(t, "put", "-http", proxy.URL, "k", "new")
+		if _, value, _ := kvtest.Do(t, "GET", base+"/v1/kv/k", nil); code != want || (string(value) == "new") != (want == 0) {
+			t.Errorf("put with redirect %d = %d, %q, and k = %q; want exit %d", status, code, stderr, value, want)
+		}
+	}
+}
+
 // A command fails if it cannot write its output.
 func TestFullDisk(t *testing.T) {
 	base := serve(t)

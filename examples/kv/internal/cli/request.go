@@ -56,12 +56,25 @@ func (c *caller) execute(ctx context.Context, cmd command) error {
 		return err
 	}
 	defer client.CloseIdleConnections()
+	client.CheckRedirect = checkRedirect
 	addr, _ := parse.Addr(c.addr, 1)                               // check has validated it
 	if addr.Host == "" || net.ParseIP(addr.Host).IsUnspecified() { // KV_HTTP may be a daemon's address to listen on
 		addr.Host = "localhost"
 	}
 	c.client, c.base = client, cmp.Or(addr.Scheme, scheme)+"://"+addr.HostPort(api.DefaultPort)
 	return cmd.run(c, ctx)
+}
+
+// maxRedirects is the default limit of an http.Client.
+const maxRedirects = 10
+
+// checkRedirect refuses a redirect that turns a write into a GET, whose success would be mistaken
+// for that of the write.
+func checkRedirect(next *http.Request, via []*http.Request) error {
+	if next.Method != via[0].Method || len(via) >= maxRedirects {
+		return http.ErrUseLastResponse
+	}
+	return nil
 }
 
 // busyError is a refusal that the node expects to be temporary.
