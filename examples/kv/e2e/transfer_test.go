@@ -110,7 +110,7 @@ func TestImportOutcomes(t *testing.T) {
 				code  int
 				want  string // pattern for the output
 			}{
-				{"", 0, "^imported keys=0\n$"},
+				{"", 0, "^imported keys=0\n.*warning: nothing was imported.*\n$"},
 				{`{"key":"a","text":"1","ttl":"1d"}` + "\n" + `{"key":"a","text":"2"}` + "\n" + `{"key":"gone","text":"","expires":"2001-01-01T00:00:00Z"}`, 0, "^imported keys=2 expired=1\n$"},
 				{`[{"key":"b","flags":42,"value":"Mw=="}]`, 0, "^imported keys=1\n.*Consul's flags.*: 1\n$"},
 				{`{"key":"c"}`, 1, "line 1: .*-values; keys written: 0\n$"},

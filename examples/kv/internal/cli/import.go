@@ -38,6 +38,11 @@ func (i Import) Run(ctx context.Context, stdout, stderr io.Writer) int {
 	for _, warning := range i.Warnings {
 		report(stderr, "kv: warning: %s", warning)
 	}
+	for _, name := range []string{"KV_PREFIX", "KV_CONFIRM"} {
+		if os.Getenv(name) != "" {
+			report(stderr, "kv: warning: -import ignores %s; use kv import", name)
+		}
+	}
 	if err := i.caller(stdout, stderr).execute(ctx, importCommand); err != nil {
 		report(stderr, "kv: %s", i.Env.Rename("-import: "+err.Error()))
 		return exitFailed
@@ -90,6 +95,15 @@ func (c *caller) importFile(ctx context.Context) error {
 		return fmt.Errorf("%w; keys written: %d", err, out.written)
 	case source.flagged > 0:
 		report(c.stderr, "kv import: warning: kv does not store Consul's flags; entries in the input that had some: %d", source.flagged)
+	}
+	if out.written == 0 {
+		cause := "the input has no keys"
+		if out.expired > 0 {
+			cause = "the entries have expired"
+		} else if source.skipped > 0 {
+			cause = fmt.Sprintf("no key begins with %q; -prefix selects keys, and is not added to them", c.only)
+		}
+		report(c.stderr, "kv import: warning: nothing was imported: %s", cause)
 	}
 	if c.json {
 		return c.printJSON(transferJSON{c.args[0], out.written, out.expired, source.skipped})

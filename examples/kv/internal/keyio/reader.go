@@ -24,7 +24,7 @@ var (
 )
 
 // Reader reads the lines of kv export or kv list -json -values, or the array of consul kv export.
-// The input may be UTF-8 or UTF-16. A Reader keeps only one entry in memory.
+// The input may be indented, and in UTF-8 or UTF-16. A Reader keeps only one entry in memory.
 type Reader struct {
 	// Flagged counts the entries read so far that had nonzero Consul flags, which the Reader drops.
 	Flagged int
@@ -62,15 +62,15 @@ func (r *Reader) read(yield func(Entry) bool) (err error) {
 		return r.readArray(yield)
 	}
 	for {
-		end := r.readLine()
+		end := r.readEntry(first)
 		if end != nil && !errors.Is(end, io.EOF) {
 			return end
 		}
 		if err := cmp.Or(r.emit(false, yield), end); err != nil {
 			return err
 		}
-		r.line++
-		if _, err := r.peek(); err != nil {
+		r.line += bytes.Count(r.text, []byte("\n"))
+		if first, err = r.peek(); err != nil {
 			return err
 		}
 	}
@@ -101,9 +101,16 @@ func (r *Reader) peek() (byte, error) {
 	}
 }
 
-// readLine reads the rest of the line into r.text.
-func (r *Reader) readLine() error {
+// readEntry reads into r.text an object, which may span lines, and the rest of its last line, so that
+// fields.decode rejects trailing text. first is the next byte of the input.
+func (r *Reader) readEntry(first byte) error {
 	r.text = r.text[:0]
+	if first == '{' {
+		_, _ = r.in.Discard(1) // the byte is buffered
+		if err := r.readObject(); err != nil || bytes.HasSuffix(r.text, []byte("\n")) {
+			return err
+		}
+	}
 	for {
 		part, err := r.in.ReadSlice('\n')
 		if r.text = append(r.text, part...); len(r.text) > maxObject {

@@ -39,6 +39,7 @@ func TestFormatsAndEncodings(t *testing.T) {
 		{"", ""},
 		{"[ ]\n", ""},
 		{want, want},
+		{"{\n  \"key\": \"é😀}\",\n  \"text\": \"a\\n\"\n}\n{\n\t\"key\":\n\"dir/\",\"text\": \"\"\n}\n", want},
 		{want + "\ufeff" + want, want + want},
 		{`{"key":"\u00e9\ud83d\ude00}","value":"YQo="}` + "\n" + ` { "value" : "" , "key" : "dir\/" }` + "\n", want},
 		{"[\n\t{\n\t\t\"key\": \"é😀}\",\n\t\t\"flags\": 18446744073709551615,\n\t\t\"value\": \"YQo=\"\n\t},\n" +
@@ -92,6 +93,16 @@ func TestBadInput(t *testing.T) {
 		strings.Repeat("v", 9*api.MaxValue):                                "longer than",
 	} {
 		check(good+"\n\n"+line, want)
+	}
+	for rest, want := range map[string]string{
+		"{\n\"key\":\"k\",\n\"text\":\"v\"\n":        "invalid JSON",
+		"{\n\"key\":\"k\",\n\"text\":\"v\"\n" + good: "invalid JSON",
+		"{\n\"key\":\"k\",\n\"text\":\"v\"\n},":      "invalid JSON",
+		"{\n\"key\":\"k\",\n\"text\":\"v\n\"}":       "invalid JSON",
+		"{\n\"key\":\"k\",\n\"key\":\"l\"\n}":        "twice",
+		"{" + strings.Repeat("\n", 9*api.MaxValue):   "longer than",
+	} {
+		check("{\"key\":\"k\",\n\"text\":\"v\"}\n"+rest, want)
 	}
 	for rest, want := range map[string]string{
 		``:               "closing ]",
