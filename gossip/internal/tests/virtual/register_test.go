@@ -160,7 +160,7 @@ func TestRegisterExpiry(t *testing.T) {
 		c.Heal()
 		c.Agree()
 		fixture.Must(t, errors.Join(a.Resolve(ctx, "resolved", slices.Max), a.Resolve(ctx, "permanent", slices.Min)))
-		c.Close("b") // expired values are no longer collected
+		fixture.Must(t, c.Node("b").Close()) // expired values are no longer collected
 
 		for _, want := range []string{"permanent=forever resolved=short siblings=long", "permanent=forever"} {
 			time.Sleep(2 * time.Minute)
