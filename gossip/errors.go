@@ -105,7 +105,8 @@ var (
 	// ErrExists is returned by [Restore] if Config.Dir already holds a state.
 	ErrExists = store.ErrExists
 
-	// ErrOwner is returned by [Start] if Config.Dir belongs to another node or cluster.
+	// ErrOwner is returned by [Start] if Config.Dir belongs to another node or cluster. If the
+	// node's name changes between runs, get it from [StableName].
 	ErrOwner = engine.ErrOwner
 )
 

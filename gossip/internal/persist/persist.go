@@ -71,7 +71,7 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 	if err != nil {
 		s.core.Mu.Unlock()
 		if foreign != nil { // the position in a file that err adds would suggest damage
-			return fmt.Errorf("gossip: Config.Dir: %s: %w", cfg.Dir, foreign)
+			return fmt.Errorf("gossip: Config.Dir: %s: %w; gossip.StableName returns the stored node name", cfg.Dir, foreign)
 		}
 		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, store.ErrDamaged) && !cfg.Refill {
 			err = fmt.Errorf("%w; set Config.Refill to move the damaged files aside and fetch the state from other nodes", err)
@@ -148,6 +148,19 @@ func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte)
 			return nil
 		}
 	}
+}
+
+// Name returns the name of the node that a directory belongs to. A new directory gets the name initial.
+func Name(dir, initial string) (string, error) {
+	return disk.Name(dir, initial, func(records []byte) (name string) {
+		_ = record.Decode(records, func(c *record.Changes) error { // Open reports invalid records
+			if c.Owner != nil {
+				name = c.Owner.Node
+			}
+			return nil
+		})
+		return name
+	})
 }
 
 // SetAside moves the files of a damaged store to a subdirectory, so that Open finds an empty one.
