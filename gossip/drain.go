@@ -73,7 +73,7 @@ func (n *Node) awaitDrained(ctx context.Context) error {
 		case lacking > 0 && len(short.Lacking) == 0 && len(members) > 0 && !n.hasPendingMembers():
 			return nil
 		case ctx.Err() != nil:
-			short.Err = ctx.Err()
+			short.Err, short.Failed = ctx.Err(), nil // Drain does not wait for failed members
 			return short
 		}
 	}

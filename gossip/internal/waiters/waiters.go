@@ -27,13 +27,20 @@ func (tooOldError) Is(target error) bool { return target == ErrLost }
 
 // A Set holds the blocked calls of one node.
 type Set struct {
+	// OnStall, if not nil, is called with core.Mu held while a call of Confirm has waited for stallAfter,
+	// at most once in that time. Set it before the first use.
+	OnStall func(copies engine.Copies, lacking []string)
+
 	core    *core.Core
 	cluster string
 
 	// Guarded by core.Mu.
 	confirms []*confirmCall // in call order, so each needs at least the writes of the ones before it
 	awaits   []*awaitCall
+	stalled  time.Time // when OnStall was last called
 }
+
+const stallAfter = 30 * time.Second
 
 // New returns an empty Set for a node of the named cluster.
 func New(c *core.Core, cluster string) *Set { return &Set{core: c, cluster: cluster} }
@@ -68,6 +75,19 @@ func (s *Set) Check(now time.Time, m *engine.Message) {
 		return true
 	})
 	s.stopAskingIfIdle()
+	s.reportStall(now)
+}
+
+// reportStall passes the oldest call of Confirm to OnStall, if that is due.
+func (s *Set) reportStall(now time.Time) {
+	if s.OnStall == nil || len(s.confirms) == 0 {
+		return
+	}
+	if c := s.confirms[0]; now.Sub(c.started) >= stallAfter && now.Sub(s.stalled) >= stallAfter {
+		s.stalled = now
+		lacking, _ := s.core.Engine.Lacking(now, c.request)
+		s.OnStall(c.copies, lacking)
+	}
 }
 
 // stopAskingIfIdle stops the engine's ack requests if no call of Confirm is waiting.
@@ -80,6 +100,7 @@ func (s *Set) stopAskingIfIdle() {
 type confirmCall struct {
 	copies  engine.Copies
 	request *engine.Inquiry
+	started time.Time
 	done    chan struct{} // closed when enough nodes have the writes
 }
 
@@ -97,6 +118,7 @@ func (s *Set) Confirm(ctx context.Context, copies engine.Copies) (*Shortfall, er
 		if c.request, out = e.Inquire(now, copies); e.IsConfirmed(now, c.request) {
 			close(c.done)
 		} else {
+			c.started = now
 			s.confirms = append(s.confirms, c)
 		}
 		return out, nil
