@@ -16,6 +16,10 @@ func init() {
 		defer c.UnlockOrder()
 		f()
 	}
+	testhook.Settle = func(node any) bool {
+		n := node.(*Node)
+		return !n.hasPendingMembers() && !n.maintenance.Hurry()
+	}
 	testhook.ReadEngine = func(node any, f func(*engine.Engine)) {
 		c := node.(*Node).core
 		defer c.Mu.RUnlock(c.Mu.RLock())

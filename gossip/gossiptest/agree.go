@@ -8,15 +8,21 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // Agree waits until the running nodes on each side of the partition agree:
 //
-//   - They have equal version vectors, which means that they have received the same writes.
+//   - They have received the same writes, and their models hold the same data. That includes the repair of
+//     deletes that a node missed during a long partition.
 //   - Each lists all of them as alive, with their current incarnation, metadata, tags, readiness, and
 //     draining state.
 //   - None lists a node as live that has stopped or is on another side.
+//   - Their models have reacted to all of this. For example, a Presence hides the values of failed nodes
+//     and of earlier processes, and shows those of nodes that have returned.
+//
+// Agree does not wait for watches to deliver their events, for values to expire, or for groups and blobs.
 //
 // Agree marks stopped and unreachable nodes as failed without waiting for the failure detector. It
 // ignores nodes that the test has connected to [Cluster.Network] itself. It fails the test if the nodes
@@ -30,7 +36,7 @@ func (c *Cluster) Agree() {
 type snapshot struct {
 	self    gossip.Member
 	members map[string]gossip.Member
-	vector  clock.Vector
+	status  gossip.Status
 }
 
 // checkAgreement returns an error that describes two nodes that should agree and do not, or nil.
@@ -40,6 +46,7 @@ func (c *Cluster) checkAgreement() error {
 	c.Network.DetectFailures()
 	names := slices.Sorted(maps.Keys(c.latest))
 	running := map[string]*snapshot{}
+	var unsettled error
 	for _, name := range names {
 		node := c.latest[name].node
 		if node.Err() != nil {
@@ -52,7 +59,12 @@ func (c *Cluster) checkAgreement() error {
 		if len(s.members) == 0 { // it has crashed through Network, and has yet to notice
 			return fmt.Errorf("%s is stopping", name)
 		}
-		s.self, s.vector = s.members[name], node.Status().Vector
+		s.self = s.members[name]
+		var settled bool
+		testhook.Pause(node, func() { settled, s.status = testhook.Settle(node), node.Status() })
+		if !settled {
+			unsettled = fmt.Errorf("the models of %s have not reacted to the latest changes", name)
+		}
 		running[name] = s
 	}
 	for _, name := range names {
@@ -70,7 +82,7 @@ func (c *Cluster) checkAgreement() error {
 			}
 		}
 	}
-	return nil
+	return unsettled
 }
 
 // checkPeer returns an error if s is not up to date with a node on its side.
@@ -81,8 +93,18 @@ func (s *snapshot) checkPeer(peer *snapshot) error {
 		return fmt.Errorf("%s does not list the running %s as alive", name, want.Name)
 	case !bytes.Equal(got.Metadata, want.Metadata) || !maps.Equal(got.Tags, want.Tags) || got.Ready != want.Ready || got.Draining != want.Draining:
 		return fmt.Errorf("%s lists %s with %s, but it has %s", name, want.Name, describe(got), describe(want))
-	case s.vector.Compare(peer.vector) != clock.Equal:
-		return fmt.Errorf("version vectors differ: %s has %v, %s has %v", name, s.vector, want.Name, peer.vector)
+	case s.status.Vector.Compare(peer.status.Vector) != clock.Equal:
+		return fmt.Errorf("version vectors differ: %s has %v, %s has %v", name, s.status.Vector, want.Name, peer.status.Vector)
+	case !s.status.Clean && peer.status.Clean: // a side with no clean node may stay dirty until the partition heals
+		return fmt.Errorf("%s is not clean, but %s is", name, want.Name)
+	}
+	for _, ours := range s.status.Spaces {
+		for _, theirs := range peer.status.Spaces {
+			// A node without a model also retains the updates that a model would discard.
+			if ours.Space == theirs.Space && ours.Attached && theirs.Attached && ours.Type == theirs.Type && ours.Hash != theirs.Hash {
+				return fmt.Errorf("%s and %s have different data in space %q", name, want.Name, ours.Space)
+			}
+		}
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
@@ -33,6 +34,9 @@ type Scheduler struct {
 	core *core.Core
 	cfg  Config
 	job  *jobs.Job
+
+	wakeups atomic.Uint64 // calls of Wake
+	served  atomic.Uint64 // those that came before the start of the latest finished pass
 
 	// Guarded by the ordering lock.
 	models map[string]model.Tender // by space
@@ -62,7 +66,18 @@ func (s *Scheduler) Remove(space string) {
 }
 
 // Wake schedules a pass.
-func (s *Scheduler) Wake() { s.job.RunIn(s.cfg.Delay) }
+func (s *Scheduler) Wake() {
+	s.wakeups.Add(1)
+	s.job.RunIn(s.cfg.Delay)
+}
+
+// Hurry reports whether a pass that Wake scheduled has yet to finish, and if so, skips its delay.
+func (s *Scheduler) Hurry() (pending bool) {
+	if pending = s.served.Load() != s.wakeups.Load(); pending {
+		s.job.RunIn(0)
+	}
+	return pending
+}
 
 // Retry schedules a pass for work that had to be postponed.
 func (s *Scheduler) Retry() { s.job.RunIn(s.cfg.Retry) }
@@ -82,6 +97,7 @@ func (s *Scheduler) Notify(changes []model.Change) {
 
 // run makes a pass, and schedules the next.
 func (s *Scheduler) run() {
+	defer s.served.Store(s.wakeups.Load())
 	wait := s.cfg.Period
 	if err := s.pass(context.Background()); err != nil { // closing the node ends a blocked write
 		s.cfg.Log.Debug("space maintenance failed, will retry", "error", err)

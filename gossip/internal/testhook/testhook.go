@@ -1,5 +1,5 @@
-// Package testhook gives the tests outside package gossip access to a few of its internals. Package
-// gossip sets the variables when it is initialized. Each node argument is a *gossip.Node, and each
+// Package testhook gives gossiptest and the tests outside package gossip access to a few of its internals.
+// Package gossip sets the variables when it is initialized. Each node argument is a *gossip.Node, and each
 // cfg a *gossip.Config.
 package testhook
 
@@ -13,6 +13,10 @@ import (
 var (
 	// Pause calls f while the node's state cannot change. f may read the node and its models.
 	Pause func(node any, f func())
+
+	// Settle reports whether the node's models know the transport's members, and have made the writes with
+	// which they react to changes. If not, it hurries that work, but does not wait. Call it within Pause.
+	Settle func(node any) bool
 
 	// ReadEngine calls f with the node's engine locked for reading. f must not call the node.
 	ReadEngine func(node any, f func(*engine.Engine))
