@@ -139,7 +139,8 @@ func startInZones(zones map[string]string) (nodes map[string]*gossip.Node, close
 	}
 }
 
-// The nodes divide jobs among themselves without exchanging a message.
+// The nodes divide jobs among themselves without exchanging a message. Ownership is not a lock: during
+// a partition, each side runs every job, and the jobs of a crashed node move only once it has failed.
 func ExampleNode_Owners() {
 	nodes, closeAll := startInZones(map[string]string{"amy": "", "bob": "", "cat": ""})
 	defer closeAll()

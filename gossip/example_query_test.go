@@ -15,7 +15,8 @@ import (
 )
 
 // This example does what a Serf query does. It asks all members with a tag, and collects each one's
-// answer or error until it has enough of them or a deadline passes.
+// answer or error until it has enough of them or a deadline passes. Members that are listed as failed,
+// as during a partition, are not asked and yield no error.
 func Example_askAllMembers() {
 	ctx := context.Background()
 	network := memnet.New(memnet.Config{})

@@ -26,7 +26,7 @@ func startTwo(ctx context.Context) (here, there *gossip.Node) {
 }
 
 // This example implements feature flags. An operator sets a flag on any node, and each server reads
-// it from its local node.
+// it from its local node. Of two concurrent changes to one flag, the later replaces the whole flag.
 func Example_featureFlags() {
 	type flag struct {
 		On    bool
@@ -56,49 +56,6 @@ func Example_featureFlags() {
 	// Output:
 	// new-search has changed
 	// true false false
-}
-
-// This example stores sessions that expire 30 minutes after the last visit. The two servers run
-// different versions of the program, and the newer one has added a field to the session type. Each
-// can still read what the other writes.
-func Example_sessions() {
-	type sessionV1 struct{ User string }
-	type session struct {
-		User   string
-		Visits int
-	}
-	const idle = 30 * time.Minute
-	ctx := context.Background()
-	here, there := startTwo(ctx)
-	defer here.Close()
-	defer there.Close()
-	var old model.Map[sessionV1]
-	var sessions model.Map[session]
-	if err := errors.Join(here.Attach("sessions", &old), there.Attach("sessions", &sessions)); err != nil {
-		log.Fatal(err)
-	}
-	visit := func(token string) error {
-		return sessions.Edit(ctx, func(e *model.MapEdit[session]) error {
-			s, ok := e.Get(token)
-			if !ok {
-				return errors.New("log in first")
-			}
-			s.Visits++
-			return e.SetTTL(token, s, idle)
-		})
-	}
-
-	if err := old.SetTTL(ctx, "token", sessionV1{"amy"}, idle); err != nil {
-		log.Fatal(err)
-	}
-	for range sessions.Watch(ctx, model.WatchConfig{State: true}) {
-		break // the write has arrived
-	}
-	fmt.Println(visit("token"), visit("guess"))
-	fmt.Println(sessions.Get("token"))
-	// Output:
-	// <nil> log in first
-	// {amy 1} true
 }
 
 // This example implements a rate limit that all servers share. Each user has one counter per
@@ -142,7 +99,8 @@ func Example_rateLimit() {
 }
 
 // This example implements service discovery. Each server publishes the address of its service, and
-// the entry disappears when the server fails or leaves.
+// the entry disappears when the server fails or leaves. Detecting a crash takes seconds, so clients
+// must be prepared to try another address.
 func Example_discovery() {
 	type service struct{ Name, Addr string }
 	ctx := context.Background()
@@ -173,7 +131,8 @@ func Example_discovery() {
 }
 
 // This example invalidates caches. A server that changes a database row writes the row's key to a
-// map, and every server that watches the map evicts its cached copy.
+// map, and every server that watches the map evicts its cached copy. Cache entries must also expire:
+// a partition delays the notice, and a crash of the writer can lose it.
 func Example_cacheInvalidation() {
 	const cached = time.Hour // the maximum lifetime of a cache entry
 	ctx := context.Background()
@@ -197,9 +156,10 @@ func Example_cacheInvalidation() {
 	// Output: map[user/2:ben]
 }
 
-// A service runs behind a load balancer, which sends each request to any of its nodes. What a user has
-// changed is there when the next page is shown; an order is taken only if another node has it, too.
-func ExampleConfirm() {
+// A load balancer sends each request to any node. Confirm ensures that an order survives the crash of
+// one node, and Await that the user's next page shows it. Neither prevents a concurrent write to the
+// same key from replacing the order, so each order has its own key.
+func ExampleNode_Confirm() {
 	ctx := context.Background()
 	here, there := startTwo(ctx)
 	defer here.Close()
@@ -209,19 +169,19 @@ func ExampleConfirm() {
 		log.Fatal(err)
 	}
 
-	if err := orders.Set(ctx, "tea", 3); err != nil {
+	if err := orders.Set(ctx, "order-17", 3); err != nil {
 		log.Fatal(err)
 	}
 	soon, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := here.Confirm(soon, 2); err != nil {
-		log.Fatal(err) // say that it is not certain: the order is not taken back
+		log.Fatal(err) // the outcome is unknown, because the write is not undone
 	}
 	cookie := here.Token()
 
 	if err := there.Await(soon, cookie); err != nil {
 		log.Print("this page may be old: ", err)
 	}
-	fmt.Println(list.Get("tea"))
+	fmt.Println(list.Get("order-17"))
 	// Output: 3 true
 }

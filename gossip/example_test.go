@@ -72,7 +72,8 @@ func ExampleConfig_transport() {
 	// Output: 7 true
 }
 
-// This example limits a space to 1,000 sessions, each of which expires after its TTL.
+// This example limits a space to 1,000 sessions, each of which expires after its TTL. The limit applies
+// to local writes, so several nodes together can exceed it.
 func ExampleNode_AttachWith() {
 	ctx := context.Background()
 	node, err := gossip.Start(ctx, gossip.Config{Name: "amy", Bind: "127.0.0.1:0"})

@@ -6,12 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand/v2"
 	"strconv"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
@@ -111,10 +111,17 @@ func TestRecordsKeepTheLaws(t *testing.T) {
 // This example uses a custom model, Records, defined in example_custom_test.go. A custom model is
 // attached like a built-in one and tested with package modeltest.
 func Example_custom() {
-	var records Records
-	testhost.Attach(&records) // in a real program: node.Attach("records", &records)
-
 	ctx := context.Background()
+	node, err := gossip.Start(ctx, gossip.Config{Name: "a", Bind: "127.0.0.1:0"})
+	if err != nil {
+		panic(err)
+	}
+	defer node.Close()
+	var records Records
+	if err := node.Attach("records", &records); err != nil {
+		panic(err)
+	}
+
 	for _, n := range []int{7, 9, 8} {
 		if err := records.Enter(ctx, "jump", n); err != nil {
 			panic(err)

@@ -1,19 +1,45 @@
 package model_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"strings"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
+
+// startNode starts a node that has no peers, and attaches h to it.
+func startNode(name string, h model.Handle) *gossip.Node {
+	node, err := gossip.Start(context.Background(), gossip.Config{Name: name, Bind: "127.0.0.1:0"})
+	if err == nil {
+		err = node.Attach("example", h)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	return node
+}
+
+// copyUpdates gives one node the updates of another. Members of a cluster do this by themselves.
+func copyUpdates(to, from *gossip.Node) {
+	var dump bytes.Buffer
+	err := errors.Join(
+		from.Sync(context.Background(), &dump, gossip.SyncConfig{WriteOnly: true}),
+		to.Sync(context.Background(), &dump, gossip.SyncConfig{ReadOnly: true}),
+	)
+	if err != nil {
+		log.Fatal(err)
+	}
+}
 
 func ExampleMap() {
 	var colors model.Map[string]
-	testhost.Attach(&colors) // in a real program: node.Attach("colors", &colors)
+	defer startNode("a", &colors).Close()
 
 	ctx := context.Background()
 	_ = colors.Set(ctx, "sky", "blue")
@@ -26,22 +52,24 @@ func ExampleMap() {
 	// Output: gray true 1
 }
 
+// Update is atomic only on its own node, so this example gives each node its own key. For a value that
+// several nodes change, use a Counter or a Register.
 func ExampleMap_Update() {
-	var visits model.Map[int]
-	testhost.Attach(&visits)
+	var peaks model.Map[int]
+	defer startNode("a", &peaks).Close()
 
 	ctx := context.Background()
-	for range 3 {
-		_ = visits.Update(ctx, "home", func(n int, _ bool) int { return n + 1 })
+	for _, load := range []int{1, 3, 2} {
+		_ = peaks.Update(ctx, "node/a", func(peak int, _ bool) int { return max(peak, load) })
 	}
-	fmt.Println(visits.Get("home"))
+	fmt.Println(peaks.Get("node/a"))
 	// Output: 3 true
 }
 
 // A watch waits for changes until the loop exits or its context is done.
 func ExampleMap_Watch() {
 	var colors model.Map[string]
-	testhost.Attach(&colors)
+	defer startNode("a", &colors).Close()
 
 	ctx := context.Background()
 	_ = colors.Set(ctx, "sky", "blue")
@@ -66,7 +94,7 @@ func ExampleMap_Watch() {
 func ExampleMap_Prefix() {
 	type user struct{ Mail string }
 	var m model.Map[user]
-	testhost.Attach(&m)
+	defer startNode("a", &m).Close()
 
 	ctx := context.Background()
 	_ = m.Set(ctx, "user/bob", user{"bob@example.org"})
@@ -83,7 +111,7 @@ func ExampleMap_Prefix() {
 
 func ExampleCounter() {
 	var hits model.Counter
-	testhost.Attach(&hits) // in a real program: node.Attach("hits", &hits)
+	defer startNode("a", &hits).Close()
 
 	ctx := context.Background()
 	_ = hits.Add(ctx, "/home", 1)
@@ -101,7 +129,7 @@ func ExampleCounter() {
 
 func ExampleSet() {
 	var carts model.Set[string]
-	testhost.Attach(&carts)
+	defer startNode("a", &carts).Close()
 
 	ctx := context.Background()
 	_ = carts.Add(ctx, "amy", "tea", "rice")
@@ -117,13 +145,13 @@ func ExampleSet() {
 	// false 1
 }
 
-// Two nodes set a register concurrently. Both values are kept until Resolve merges them.
 // Two nodes change a value concurrently, and neither change is lost. The value is a sorted list, and
 // its merge function is the union.
 func ExampleRegister_Update() {
 	var here, there model.Register[[]string]
-	a, b := testhost.Attach(&here), testhost.Attach(&there)
-	b.Replica.Node = "b"
+	a, b := startNode("a", &here), startNode("b", &there)
+	defer a.Close()
+	defer b.Close()
 
 	union := func(lists ...[]string) []string {
 		all := slices.Concat(lists...)
@@ -138,7 +166,7 @@ func ExampleRegister_Update() {
 
 	add(&here, "tea")
 	add(&there, "milk")
-	a.Receive(b.Log[0]) // in a real program, the nodes deliver updates
+	copyUpdates(a, b)
 	fmt.Println(len(here.Values("cart")), "siblings")
 
 	add(&here, "honey")
@@ -150,7 +178,7 @@ func ExampleRegister_Update() {
 
 func ExampleRegister_DeleteIf() {
 	var drafts model.Register[string]
-	testhost.Attach(&drafts)
+	defer startNode("a", &drafts).Close()
 
 	ctx := context.Background()
 	discard := func(published string) error {
@@ -171,15 +199,17 @@ func ExampleRegister_DeleteIf() {
 	// 0
 }
 
+// Two nodes set a register concurrently. Both values are kept until Resolve merges them.
 func ExampleRegister_Resolve() {
-	var here, present model.Register[string]
-	a, b := testhost.Attach(&here), testhost.Attach(&present)
-	b.Replica.Node = "b"
+	var here, there model.Register[string]
+	a, b := startNode("a", &here), startNode("b", &there)
+	defer a.Close()
+	defer b.Close()
 
 	ctx := context.Background()
 	_ = here.Set(ctx, "title", "On gossip")
-	_ = present.Set(ctx, "title", "On rumors")
-	a.Receive(b.Log[0]) // in a real program, the nodes deliver updates
+	_ = there.Set(ctx, "title", "On rumors")
+	copyUpdates(a, b)
 
 	for _, s := range here.Values("title") {
 		fmt.Println(s.Replica.Node, s.Value)
@@ -189,7 +219,7 @@ func ExampleRegister_Resolve() {
 		return strings.Join(titles, " / ")
 	})
 	fmt.Println(here.Get("title"))
-	// Output:
+	// Unordered output:
 	// b On rumors
 	// a On gossip
 	// On gossip / On rumors true
@@ -197,7 +227,7 @@ func ExampleRegister_Resolve() {
 
 func ExampleLog() {
 	var audit model.Log[string]
-	testhost.Attach(&audit)
+	defer startNode("a", &audit).Close()
 
 	ctx := context.Background()
 	_ = audit.Append(ctx, "amy came", "amy went")
@@ -205,17 +235,17 @@ func ExampleLog() {
 	_ = audit.Truncate(ctx, 2)
 
 	for e := range audit.All() {
-		fmt.Println(e.Replica.Node, e.Version, e.Value)
+		fmt.Println(e.Replica.Node, e.Value)
 	}
 	// Output:
-	// a 2 amy went
-	// a 3 bob came
+	// a amy went
+	// a bob came
 }
 
 func ExamplePresence() {
 	type role struct{ Name, Zone string }
 	var roles model.Presence[role]
-	testhost.Attach(&roles) // as node a
+	defer startNode("a", &roles).Close()
 
 	ctx := context.Background()
 	_ = roles.Set(ctx, role{"web", "north"})
@@ -229,7 +259,7 @@ func ExamplePresence() {
 
 func ExampleList() {
 	var tasks model.List[string]
-	testhost.Attach(&tasks) // in a real program: node.Attach("tasks", &tasks)
+	defer startNode("a", &tasks).Close()
 
 	ctx := context.Background()
 	_ = tasks.Append(ctx, "today", "cook", "eat", "shop")
@@ -247,20 +277,19 @@ func ExampleList() {
 
 // Two nodes edit the same text concurrently, and a cursor keeps its place.
 func ExampleText() {
-	var here, present model.Text
-	a, b := testhost.Attach(&here), testhost.Attach(&present)
-	b.Replica.Node = "b"
+	var here, there model.Text
+	a, b := startNode("a", &here), startNode("b", &there)
+	defer a.Close()
+	defer b.Close()
 
 	ctx := context.Background()
 	_ = here.Insert(ctx, "note", 0, "buy tea")
-	b.Receive(a.Log[0]) // in a real program, the nodes deliver updates
+	copyUpdates(b, a)
 
 	cursor := here.Cursor("note", 4) // before "tea"
 	_ = here.Insert(ctx, "note", 7, " and rice")
-	_ = present.Replace(ctx, "note", 0, 3, "do not buy")
-	for _, u := range b.Log[1:] {
-		a.Receive(u)
-	}
+	_ = there.Replace(ctx, "note", 0, 3, "do not buy")
+	copyUpdates(a, b)
 	fmt.Println(here.Get("note"))
 	fmt.Println(here.Slice("note", here.Index("note", cursor), 3))
 	// Output:

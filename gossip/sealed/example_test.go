@@ -63,6 +63,7 @@ func Example() {
 }
 
 // A key rotation has three steps. In a cluster, finish each on all key holders before starting the next.
+// Pause other writers while resealing, because Reseal undoes a change that has not arrived yet.
 func ExampleMap_Reseal() {
 	ctx, node := context.Background(), start(memnet.New(memnet.Config{}), "a")
 	defer node.Close()
@@ -84,7 +85,7 @@ func ExampleMap_Reseal() {
 	for key := range secrets.Stale() {
 		must(secrets.Reseal(ctx, key))
 	}
-	must(node.Confirm(ctx, gossip.All))
+	must(node.Confirm(ctx, 1)) // the number of nodes; gossip.All omits those that have been cut off for long
 	fmt.Println("stale:", slices.Collect(secrets.Stale()))
 	must(keys.SetKeys(next)) // 3: remove the old key
 

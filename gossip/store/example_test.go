@@ -3,14 +3,15 @@ package store_test
 import (
 	"fmt"
 	"log"
-	"math/rand/v2"
+	"math/rand"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
 // This example commits a record, simulates a power failure, and reads the record back.
 func Example() {
-	disk := newDisk() // a simulated disk; package disk uses real files
+	disk := storetest.NewDisk(rand.New(rand.NewSource(1))) // a simulated disk; package disk uses real files
 	show := func(records []byte) error {
 		for len(records) > 0 {
 			t, data, rest, err := store.ReadRecord(records)
