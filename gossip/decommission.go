@@ -10,7 +10,7 @@ import (
 )
 
 var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned of the departure: " +
-	"if this node had stored groups, call Forget for them on another host")
+	"if this node had stored groups, use Host.Forget for them on another node")
 
 // Decommission removes the node from its cluster permanently. It restores the number of copies of the
 // node's pinned blobs on other stores, and hands off its groups and its own spaces. Data that this node has

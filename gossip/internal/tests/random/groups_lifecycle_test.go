@@ -99,7 +99,7 @@ func (r *groupRun) afterLeave(h *groupHost, err error) {
 
 // afterDecommission replaces the machine with an empty one, or checks that the node still works.
 func (r *groupRun) afterDecommission(h *groupHost, err error) {
-	if err != nil && strings.Contains(err.Error(), "call Forget") { // all data must still be safe
+	if err != nil && strings.Contains(err.Error(), "Host.Forget") { // all data must still be safe
 		r.unannounced, err = append(r.unannounced, h.name), nil
 	}
 	if err == nil {
