@@ -25,9 +25,11 @@ const (
 	// callReadBuffer is small, because there can be many calls, and programs bring their own buffers.
 	callReadBuffer = 512
 
-	// maxDiscard is how much a closed call reads and discards while it waits for the peer to close too.
-	// Closing a socket with unread data resets it, and the data that it has not sent yet is lost.
-	maxDiscard = 256 << 10
+	// A closed call discards at most maxDiscard bytes. It checks every drainInterval whether its own bytes
+	// have arrived. If the system cannot tell, it waits for drainGrace, as net/http does.
+	maxDiscard    = 256 << 10
+	drainInterval = 50 * time.Millisecond
+	drainGrace    = 500 * time.Millisecond
 
 	// A peer may have closed a call before it failed or was replaced. The only way to tell is to read the
 	// remaining bytes, for at most salvageTimeout and up to maxSalvage, about the size of a socket's buffer.
@@ -115,12 +117,26 @@ func (c *call) finish() {
 	defer close(c.settled)
 	switch cause := c.cause(); {
 	case errors.Is(cause, errCallClosed):
-		_ = c.conn.SetReadDeadline(time.Now().Add(c.conn.timeout))
-		_, _ = io.CopyN(io.Discard, c.conn.Conn, maxDiscard)
+		c.drain()
 	case errors.As(cause, new(peerGoneError)):
 		_ = c.conn.SetReadDeadline(time.Now().Add(salvageTimeout))
 		if b, err := io.ReadAll(io.LimitReader(c.conn.in, maxSalvage)); err == nil && len(b) < maxSalvage {
 			c.rest = bytes.NewReader(b)
+		}
+	}
+}
+
+// drain discards the input of a closed call until the peer has received the output, or closes too. Input
+// resets a closed socket. That makes the peer's writes fail, but it also destroys any undelivered output.
+func (c *call) drain() {
+	in := io.LimitReader(c.conn.Conn, maxDiscard)
+	for start := time.Now(); time.Since(start) < c.conn.timeout; {
+		_ = c.conn.SetReadDeadline(time.Now().Add(drainInterval))
+		if _, err := io.Copy(io.Discard, in); !errors.Is(err, os.ErrDeadlineExceeded) {
+			return
+		}
+		if n, known := unacknowledged(c.conn.Conn); known && n == 0 || !known && time.Since(start) >= drainGrace {
+			return
 		}
 	}
 }

@@ -261,3 +261,23 @@ func TestCallCloseAfterPeerIsGone(t *testing.T) {
 		}
 	})
 }
+
+// Writes to a closed call soon fail, even if the system cannot tell which bytes have arrived.
+func TestWriteToClosedCall(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *testNet) {
+		a, b := w.start("a", nil), w.startCallee(func(c *stream.Config) { c.Timeout = time.Minute })
+		c, err := a.Call(t.Context(), "b", calleeInstance, b.dial)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = (<-b.calls).Close()
+		for range 60 {
+			if _, err := c.Write([]byte("event")); err != nil {
+				return
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		t.Error("writes succeeded for 600 ms after the peer closed the call, want an error")
+	})
+}

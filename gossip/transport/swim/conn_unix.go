@@ -5,7 +5,6 @@ package swim
 import (
 	"errors"
 	"fmt"
-	"net"
 	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
@@ -21,10 +20,18 @@ type nonblockingWrite struct {
 	err  error
 }
 
+// SyscallConn implements syscall.Conn.
+func (c *conn) SyscallConn() (syscall.RawConn, error) {
+	if s, ok := c.Conn.(syscall.Conn); ok {
+		return s.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
+}
+
 // WriteNow implements stream.NowWriter. Like Write, it is called by one goroutine at a time.
 func (c *conn) WriteNow(b []byte) (int, error) {
 	w := &c.nonblocking
-	if w.raw == nil && !w.init(c.Conn) {
+	if w.raw == nil && !w.init(c) {
 		return 0, nil
 	}
 	w.b, w.n, w.err = b, 0, nil
@@ -38,12 +45,8 @@ func (c *conn) WriteNow(b []byte) (int, error) {
 }
 
 // init prepares to write to c, and reports whether c supports nonblocking writes.
-func (w *nonblockingWrite) init(c net.Conn) bool {
-	s, ok := c.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := s.SyscallConn()
+func (w *nonblockingWrite) init(c syscall.Conn) bool {
+	raw, err := c.SyscallConn()
 	if err != nil {
 		return false
 	}
