@@ -21,7 +21,7 @@ import (
 //	go http.Serve(listener, handler)
 //
 // The remote address of each connection, such as Request.RemoteAddr, is the caller's node name. Only
-// [Config.TLS] proves that name. See gossip/docs/services.md.
+// [Config.TLS] without [Config.TLSSharedName] proves that name. See gossip/docs/services.md.
 //
 // Closing the listener frees the service's name, and leaves the accepted connections open. Closing the
 // node closes both. Listen returns [ErrListening] if the service already has a listener, and
@@ -40,7 +40,8 @@ func (n *Node) Listen(service string) (net.Listener, error) {
 //
 // The context limits only the opening. The call ends when either side closes it or its node, when the
 // member is declared failed, or when its credentials are no longer accepted. The connection has a
-// CloseWrite method like that of [net.TCPConn].
+// CloseWrite method like that of [net.TCPConn]. If the call is encrypted, with a key or with certificates,
+// then as with [crypto/tls.Conn], all writes fail once one has timed out.
 //
 // Dial tries once. If it fails, the service has received nothing. Unless the service name is invalid,
 // the error wraps one of these:

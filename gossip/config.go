@@ -16,7 +16,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
 // Config configures a [Node]. Only Name is required; the zero value of every other field selects
@@ -26,7 +25,8 @@ import (
 // key in common.
 type Config struct {
 	// Name identifies the node. It must be unique in the cluster and should stay the same across
-	// restarts. It is required, and must be at most 128 bytes of valid UTF-8.
+	// restarts. It is required, and must be at most 128 bytes of valid UTF-8. A program that has no
+	// stable name can keep one in Dir with [StableName].
 	Name string
 
 	// Cluster is the cluster name, at most 128 bytes long. Nodes with different cluster names
@@ -113,6 +113,12 @@ type Config struct {
 	// one of Keys. The default is nil, for no certificates. See gossip/docs/security.md.
 	TLS *tls.Config
 
+	// TLSSharedName lets all nodes share one certificate. If it is set, the certificates of this node
+	// and its peers must be issued for this DNS name or URI instead of their nodes' names. As with Key,
+	// any member can then claim any name. Use the same value on all nodes. It requires TLS, whose
+	// ServerName is always ignored. By default each certificate must name its node.
+	TLSSharedName string
+
 	// Sign returns this node's signature of message, or nil if it cannot sign at the moment. If
 	// Sign is set, the node signs the updates that it writes. Package signing provides
 	// implementations of Sign and Verify. Both must be safe for concurrent use, and neither blocks
@@ -165,9 +171,9 @@ type Config struct {
 
 	// Transport replaces the built-in networking and failure detection, for example with the
 	// in-memory network of package memnet. If it is set, Bind, Advertise, Join, Discover, Detector,
-	// Key, Keys, TLS, and CompressAbove must be unset. Once Start succeeds, the node owns the
-	// transport and closes it. The node calls it while holding locks; see [transport.Transport]. The
-	// default is UDP and TCP, as implemented by package swim.
+	// Key, Keys, TLS, TLSSharedName, and CompressAbove must be unset. Once Start succeeds, the node
+	// owns the transport and closes it. The node calls it while holding locks; see
+	// [transport.Transport]. The default is UDP and TCP, as implemented by package swim.
 	Transport transport.Transport
 
 	// Interval is the normal time between gossip rounds. In each round the node runs an exchange
@@ -443,6 +449,8 @@ func (c Config) validateNoSockets(bad func(field, format string, args ...any) er
 		return bad("Keys", why)
 	case c.TLS != nil:
 		return bad("TLS", why)
+	case c.TLSSharedName != "":
+		return bad("TLSSharedName", why)
 	case c.CompressAbove > 0:
 		return bad("CompressAbove", why)
 	}
@@ -450,8 +458,7 @@ func (c Config) validateNoSockets(bad func(field, format string, args ...any) er
 }
 
 func (c Config) validateSockets(bad func(field, format string, args ...any) error) error {
-	sockets := swim.Config{Name: c.Name, Key: c.Key, Keys: c.Keys, TLS: c.TLS, Bind: c.Bind, Advertise: c.Advertise, Join: c.Join}
-	if field, err := sockets.CheckNetwork(); err != nil {
+	if field, err := swimConfig(c).CheckNetwork(); err != nil {
 		return bad(field, "%v", err)
 	}
 	if field, err := c.Detector.check(); err != nil {

@@ -72,7 +72,7 @@ func (n *Node) handOffReplaced(cause error) (handed, left int) {
 func startHandoffNode(ctx context.Context, cfg Config, t transport.Renamer) (*Node, error) {
 	cfg.Name = strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), engine.MaxName-len(verify.ReplacedSuffix))], "") + verify.ReplacedSuffix
 	cfg.Bind, cfg.Advertise, cfg.Join, cfg.Key, cfg.Keys, cfg.CompressAbove = "", "", nil, nil, nil, 0
-	cfg.Discover, cfg.Detector = nil, Detector{}
+	cfg.Discover, cfg.Detector, cfg.TLS, cfg.TLSSharedName = nil, Detector{}, nil, ""
 	cfg.Metadata, cfg.Tags, cfg.Metrics, cfg.Logger, cfg.Flow, cfg.Seed = nil, nil, nil, nil, FlowOff, 0
 	var err error
 	if cfg.Transport, err = t.Rename(ctx, cfg.Name); err != nil {

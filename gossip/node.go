@@ -35,7 +35,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/waiters"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/watch"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/proof"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -203,6 +202,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n.store = persist.New(n.core, logs)
 	n.watches = watch.NewHub(n.core)
 	n.waiters = waiters.New(n.core, cfg.Cluster)
+	n.waiters.OnStall = n.logStalledConfirm
 	n.maintenance = maintenance.New(n.core, n.jobs, maintenance.Config{
 		Delay: cfg.MinInterval, Retry: cfg.Interval, Period: cfg.RemoveAfter, Log: n.log,
 	})
@@ -255,12 +255,12 @@ func listen(ctx context.Context, cfg Config) (transport.Transport, error) {
 func swimConfig(cfg Config) swim.Config {
 	d := cfg.Detector
 	return swim.Config{
-		Name: cfg.Name, Cluster: cfg.Cluster, Zone: cfg.Zone, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS,
+		Name: cfg.Name, Cluster: cfg.Cluster, Zone: cfg.Zone, Key: cfg.Key, Keys: cfg.Keys, TLS: cfg.TLS, TLSSharedName: cfg.TLSSharedName,
 		Bind: cfg.Bind, Advertise: cfg.Advertise, Join: cfg.Join, Discover: cfg.Discover,
 		ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
 		GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval,
-		MaxDatagram: cfg.MaxDatagram, MaxStream: pipeline.MaxMessage, CompressAbove: cfg.CompressAbove,
-		RemoveAfter: cfg.RemoveAfter, Logger: cfg.Logger, Format: uint8(message.Formats - 1),
+		MaxDatagram: cfg.MaxDatagram, CompressAbove: cfg.CompressAbove,
+		RemoveAfter: cfg.RemoveAfter, Logger: cfg.Logger,
 	}
 }
 

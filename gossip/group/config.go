@@ -59,7 +59,7 @@ type Config struct {
 
 	// Admit reports whether the named node may belong to the group. This node sends nothing to a rejected
 	// node, and ignores its messages. Give all members the same rule. Names are authenticated only if the
-	// parent uses gossip.Config.TLS.
+	// parent uses gossip.Config.TLS without TLSSharedName.
 	//
 	// Admit is called concurrently for each message, so it must be fast, and must not call a node, a host,
 	// or a group. Its results must not change while the group runs.

@@ -137,8 +137,8 @@ const (
 	RemoteAlert = "remote error"
 )
 
-// Check returns an error if the named node cannot use a TLS configuration.
-func Check(given *tls.Config, node string) error {
+// Check returns an error if the named node cannot use a TLS configuration. See [CheckName] for shared.
+func Check(given *tls.Config, node, shared string) error {
 	c, err := Config(context.Background(), given, Acceptor, nil)
 	if err != nil {
 		return err
@@ -147,25 +147,44 @@ func Check(given *tls.Config, node string) error {
 	if err != nil {
 		return err
 	}
-	return CheckName(leaf, node)
+	return CheckName(leaf, node, shared)
+}
+
+// RequireShared makes a handshake with c, which must come from [Config], fail unless the peer's
+// certificate has the shared name. It does nothing if that name is empty.
+func RequireShared(c *tls.Config, shared string) {
+	if shared == "" {
+		return
+	}
+	verify := c.VerifyConnection
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		if err := CheckName(s.PeerCertificates[0], "", shared); err != nil || verify == nil {
+			return err
+		}
+		return verify(s)
+	}
 }
 
 // replacedSuffix ends the name under which a replaced node hands off its writes.
 const replacedSuffix = " (replaced)"
 
 // CheckName returns an error unless a certificate is valid for a node. It must have the node's name
-// as a DNS name, possibly through a wildcard, or as a URI.
-func CheckName(cert *x509.Certificate, node string) error {
-	node = strings.TrimSuffix(node, replacedSuffix)
-	if slices.Contains(cert.DNSNames, node) || cert.VerifyHostname(node) == nil {
+// as a DNS name, possibly through a wildcard, or as a URI. If shared is not empty, it must have that
+// name instead, and is then valid for every node.
+func CheckName(cert *x509.Certificate, node, shared string) error {
+	want := cmp.Or(shared, strings.TrimSuffix(node, replacedSuffix))
+	if slices.Contains(cert.DNSNames, want) || cert.VerifyHostname(want) == nil {
 		return nil
 	}
 	names := slices.Clone(cert.DNSNames)
 	for _, uri := range cert.URIs {
-		if uri.String() == node {
+		if uri.String() == want {
 			return nil
 		}
 		names = append(names, uri.String())
 	}
-	return fmt.Errorf("the certificate is for %q, not for node %q", names, node)
+	if shared != "" {
+		return fmt.Errorf("the certificate is for %q, not for the shared name %q", names, want)
+	}
+	return fmt.Errorf("the certificate is for %q, not for node %q; if all nodes share one certificate, set Config.TLSSharedName", names, want)
 }

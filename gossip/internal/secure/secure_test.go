@@ -177,7 +177,7 @@ func TestCallbackArguments(t *testing.T) {
 	client := &tls.Config{RootCAs: base.RootCAs}
 	client.GetClientCertificate = func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) { return check(r.Context()) }
 	for _, c := range []*tls.Config{server, client} {
-		if err := secure.Check(c, "leaf"); err != nil {
+		if err := secure.Check(c, "leaf", ""); err != nil {
 			t.Fatal(err)
 		}
 		connect(t, c, secure.Dialer, base)

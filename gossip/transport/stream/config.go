@@ -42,6 +42,10 @@ type Config struct {
 	// are used.
 	TLS *tls.Config
 
+	// TLSSharedName, if set, is the name that every certificate must have in place of its node's name,
+	// so that all nodes can share one certificate. Node names are then not authenticated. It requires TLS.
+	TLSSharedName string
+
 	// Instance identifies this incarnation of the node. The default is a random value.
 	Instance [16]byte
 
@@ -163,7 +167,7 @@ func (c Config) Validate() error {
 		return bad("Keys", "%v", err)
 	}
 	if c.TLS != nil {
-		if err := secure.Check(c.TLS, c.Name); err != nil {
+		if err := secure.Check(c.TLS, c.Name, c.TLSSharedName); err != nil {
 			return bad("TLS", "%v", err)
 		}
 	}
@@ -172,6 +176,8 @@ func (c Config) Validate() error {
 		return bad("Name", "is %d bytes long, must be 1 to %d", len(c.Name), maxName)
 	case len(c.Cluster) > maxCluster:
 		return bad("Cluster", "is %d bytes long, must be at most %d", len(c.Cluster), maxCluster)
+	case c.TLSSharedName != "" && c.TLS == nil:
+		return bad("TLSSharedName", "requires TLS")
 	case c.Dial == nil:
 		return bad("Dial", "is required")
 	case c.Deliver == nil && c.DeliverFrom == nil:

@@ -390,7 +390,7 @@ func (hs *handshake) checkHello(b []byte) (hello, error) {
 	case hs.cfg.PeerOf != nil && hs.cfg.PeerOf(hs.conn.Conn) != h.from:
 		return hello{}, errWrongPeer
 	case hs.conn.certified:
-		return h, hs.conn.checkCertificate(h.from)
+		return h, hs.conn.checkCertificate(h.from, hs.cfg.TLSSharedName)
 	}
 	return h, nil
 }

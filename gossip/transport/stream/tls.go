@@ -86,6 +86,7 @@ func (hs *handshake) startCertificateTLS(role secure.Role) error {
 	if err != nil {
 		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", ErrCertificate, err)
 	}
+	secure.RequireShared(cfg, hs.cfg.TLSSharedName)
 	hs.conn.certified = true
 	if err := hs.conn.startTLS(cfg, role); err != nil {
 		return wrapTLSError(hs.authError(), err)
@@ -125,10 +126,10 @@ func wrapTLSError(reason, err error) error {
 }
 
 // checkCertificate returns an error if the peer's certificate is not valid for the name that it
-// claims.
-func (c *conn) checkCertificate(name string) error {
+// claims, or for the shared name if there is one.
+func (c *conn) checkCertificate(name, shared string) error {
 	leaf := c.tunnel.ConnectionState().PeerCertificates[0]
-	if err := secure.CheckName(leaf, name); err != nil {
+	if err := secure.CheckName(leaf, name, shared); err != nil {
 		return fmt.Errorf("%w: %w", ErrCertificate, err)
 	}
 	return nil

@@ -79,7 +79,7 @@ func expectEnded(t *testing.T, c net.Conn, text string) {
 func everywhere(string) bool { return true }
 
 // slowDetection keeps a node from declaring a member failed during a test.
-func slowDetection(c *swim.Config) { c.ProbeInterval = time.Hour }
+func slowDetection(c *swim.Config) { setProbeInterval(c, time.Hour) }
 
 func TestCallNeedsLiveMember(t *testing.T) {
 	t.Parallel()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/addr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
@@ -55,6 +56,10 @@ type Config struct {
 	// certificate. If there are no keys, such peers are rejected. See gossip/docs/security.md.
 	TLS *tls.Config
 
+	// TLSSharedName, if set, is the name that every certificate must have in place of its node's name,
+	// so that all nodes can share one certificate. Node names are then not authenticated. It requires TLS.
+	TLSSharedName string
+
 	// Bind is the host:port to listen on, for both UDP and TCP. The default is "127.0.0.1:7946".
 	// Port 0 selects a port that is free for both protocols. An empty host listens on all
 	// addresses, and 0.0.0.0 on all IPv4 addresses.
@@ -82,9 +87,7 @@ type Config struct {
 	Discover func(context.Context) ([]string, error)
 
 	// Format is the newest message format that this node reads. Peers see it as Format in
-	// [transport.Member]. For a gossip.Node, set it to message.Formats - 1, as gossip.Start does.
-	// With 0, the first exchange between two nodes carries a full version vector, which is costly
-	// in a large cluster, where most exchanges are first ones.
+	// [transport.Member]. The default is the newest format of this release, which suits a gossip.Node.
 	Format uint8
 
 	// MaxDatagram is the maximum size of a sent datagram, in bytes, excluding the cluster name and
@@ -93,9 +96,9 @@ type Config struct {
 	// as MaxDatagram or 1,400 bytes, whichever is greater.
 	MaxDatagram int
 
-	// MaxStream is the maximum size of a sent stream message, in bytes. The default is 4 MiB. The
-	// maximum is 16 MiB, which is the value that gossip.Start uses. Incoming messages may always be
-	// as large as that maximum. The first one that exceeds MaxStream causes a warning.
+	// MaxStream is the maximum size of a sent stream message, in bytes. The default and the maximum
+	// are 16 MiB. Incoming messages may always be as large as that maximum. The first one that
+	// exceeds MaxStream causes a warning.
 	MaxStream int
 
 	// CompressAbove enables zstd compression for stream messages larger than this many bytes. The
@@ -171,7 +174,7 @@ type Config struct {
 	ProbeInterval time.Duration
 
 	// ProbeTimeout is how long a node waits for the answer to a UDP probe before it tries indirect
-	// probes and TCP. The default is 500 milliseconds.
+	// probes and TCP. The default is half of ProbeInterval, but at least 10 milliseconds.
 	ProbeTimeout time.Duration
 
 	// SuspicionMult scales how long a member is suspected before it is declared failed. In a
@@ -180,7 +183,7 @@ type Config struct {
 	SuspicionMult int
 
 	// GossipInterval is the time between the packets that spread membership changes. The default is
-	// 200 milliseconds.
+	// a fifth of ProbeInterval, but at least 10 milliseconds.
 	GossipInterval time.Duration
 
 	// PushPullInterval is the time between exchanges of the full member list with a random peer. It
@@ -257,9 +260,9 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// CheckNetwork validates only Key, Keys, TLS, Bind, Advertise, and Join. It returns the name of the
-// first invalid field and the reason, so that a configuration that wraps this one can format its
-// own error. It does not resolve DNS names.
+// CheckNetwork validates only Key, Keys, TLS, TLSSharedName, Bind, Advertise, and Join. It returns the
+// name of the first invalid field and the reason, so that a configuration that wraps this one can
+// format its own error. It does not resolve DNS names.
 func (c Config) CheckNetwork() (field string, err error) {
 	if _, err := checkKeys(c.Key, c.Keys, c.TLS); err != nil {
 		if len(c.Keys) > 0 {
@@ -268,9 +271,11 @@ func (c Config) CheckNetwork() (field string, err error) {
 		return "Key", err
 	}
 	if c.TLS != nil {
-		if err := certs.Check(c.TLS, c.Name); err != nil {
+		if err := certs.Check(c.TLS, c.Name, c.TLSSharedName); err != nil {
 			return "TLS", err
 		}
+	} else if c.TLSSharedName != "" {
+		return "TLSSharedName", errors.New("requires TLS")
 	}
 	return addr.Check(cmp.Or(c.Bind, defaultBind), c.Advertise, c.Join)
 }
@@ -279,7 +284,8 @@ func (c Config) withDefaults() Config {
 	c.Cluster = cmp.Or(c.Cluster, "scuttlebutt")
 	c.Bind = cmp.Or(c.Bind, defaultBind)
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1200)
-	c.MaxStream = cmp.Or(c.MaxStream, 4<<20)
+	c.MaxStream = cmp.Or(c.MaxStream, maxStream)
+	c.Format = cmp.Or(c.Format, uint8(message.Formats-1))
 	c.ReceiveQueue = cmp.Or(c.ReceiveQueue, 1024)
 	c.ReceiveBytes = cmp.Or(c.ReceiveBytes, 64<<20)
 	c.SendQueue = cmp.Or(c.SendQueue, 256)
@@ -297,9 +303,9 @@ func (c Config) withDefaults() Config {
 	c.TCPTimeout = cmp.Or(c.TCPTimeout, 10*time.Second)
 	c.LeaveTimeout = cmp.Or(c.LeaveTimeout, 5*time.Second)
 	c.ProbeInterval = cmp.Or(c.ProbeInterval, time.Second)
-	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, 500*time.Millisecond)
+	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, max(c.ProbeInterval/2, 10*time.Millisecond))
 	c.SuspicionMult = cmp.Or(c.SuspicionMult, 4)
-	c.GossipInterval = cmp.Or(c.GossipInterval, 200*time.Millisecond)
+	c.GossipInterval = cmp.Or(c.GossipInterval, max(c.ProbeInterval/5, 10*time.Millisecond))
 	c.PushPullInterval = cmp.Or(c.PushPullInterval, 30*time.Second)
 	c.GossipToTheDead = cmp.Or(c.GossipToTheDead, 30*time.Second)
 	return c

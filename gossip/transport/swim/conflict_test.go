@@ -179,7 +179,7 @@ func TestSendToReplacedPeer(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
 		cfg := nw.config("a")
-		cfg.ProbeInterval = time.Hour // it never detects the failure
+		setProbeInterval(&cfg, time.Hour) // it never detects the failure
 		a := start(t, cfg)
 		old := start(t, nw.config("x", a.Addr()))
 		await(t, a, "x", transport.Alive)
@@ -246,11 +246,11 @@ func TestReplacedWithoutNoticing(t *testing.T) {
 			virtual(t, func(t *testing.T, nw network) {
 				cfg := nw.config("a")
 				if listed == transport.Alive {
-					cfg.ProbeInterval = time.Hour
+					setProbeInterval(&cfg, time.Hour)
 				}
 				a := start(t, cfg)
 				cfg = nw.config("x", a.Addr())
-				cfg.ProbeInterval = time.Hour
+				setProbeInterval(&cfg, time.Hour)
 				old := start(t, cfg)
 				await(t, a, "x", transport.Alive)
 				old.block(func(string) bool { return true })
@@ -302,7 +302,7 @@ func TestReplacedProcessYieldsAfterRestarts(t *testing.T) {
 			cfg, next := nw.defaults("x", a.Addr()), nw.defaults("x", a.Addr())
 			_ = start(t, cfg).Close(t.Context()) // the replaced process is a successor too
 			testhook.HooksOf(&next).ClockOffset = offset
-			cfg.ProbeInterval = time.Hour // it does not notice that it is cut off
+			setProbeInterval(&cfg, time.Hour) // it does not notice that it is cut off
 			stale := start(t, cfg)
 			stale.block(func(string) bool { return true })
 			a.block(func(addr string) bool { return addr == stale.Addr() })
@@ -332,7 +332,8 @@ func TestReplacedProcessGetsNoLink(t *testing.T) {
 		virtual(t, func(t *testing.T, nw network) {
 			quiet := func(name string, join ...string) *testNode { // only a link can reveal the conflict
 				cfg := nw.defaults(name, join...)
-				cfg.ProbeInterval, cfg.PushPullInterval, cfg.JoinInterval, cfg.JoinMax, cfg.RedialInterval = time.Hour, time.Hour, time.Hour, time.Hour, time.Hour
+				setProbeInterval(&cfg, time.Hour)
+				cfg.PushPullInterval, cfg.JoinInterval, cfg.JoinMax, cfg.RedialInterval = time.Hour, time.Hour, time.Hour, time.Hour
 				secure(&cfg)
 				return start(t, cfg)
 			}

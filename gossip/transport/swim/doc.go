@@ -7,13 +7,11 @@
 // gossip.Config does not expose, such as the sizes of its queues:
 //
 //	tr, err := swim.Start(ctx, swim.Config{
-//		Name:          "a",
-//		Bind:          "10.0.0.1:7946",
-//		Join:          []string{"seeds.example.com:7946"},
-//		Key:           key,
-//		Format:        uint8(message.Formats - 1),
-//		MaxStream:     16 << 20,
-//		ReceiveQueue:  4096,
+//		Name:         "a",
+//		Bind:         "10.0.0.1:7946",
+//		Join:         []string{"seeds.example.com:7946"},
+//		Key:          key,
+//		ReceiveQueue: 4096,
 //	})
 //	if err != nil {
 //		return err

@@ -116,6 +116,7 @@ func (x *exchange) handshake() error {
 		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", errCertificate, err)
 	}
 	x.s.monitor.Inspect(cfg)
+	secure.RequireShared(cfg, x.s.sharedName)
 	if !x.s.legacy {
 		cfg.NextProtos = []string{certs.Protocol}
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -55,7 +54,7 @@ func (s *site) add(fault func(*host)) *host {
 	h := &host{name: fmt.Sprint("n", len(s.hosts)), addr: s.nw.NewAddr()}
 	fault(h)
 	s.byAddr.Store(h.addr.String(), h)
-	cfg := swim.Config{Name: h.name, Bind: h.addr.String(), Format: uint8(message.Formats - 1), MaxStream: 16 << 20, Logger: h.logs.logger()}
+	cfg := swim.Config{Name: h.name, Bind: h.addr.String(), Logger: h.logs.logger()}
 	if len(s.hosts) > 0 {
 		cfg.Join = []string{s.hosts[0].addr.String()}
 	}

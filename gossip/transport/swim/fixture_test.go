@@ -2,6 +2,7 @@ package swim_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -16,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -119,6 +121,12 @@ func realConfig(name string, join ...string) swim.Config {
 		ProbeInterval: time.Hour, ProbeTimeout: testutil.Timeout,
 		JoinTimeout: testutil.Timeout, DialTimeout: testutil.Timeout, TCPTimeout: testutil.Timeout, LeaveTimeout: testutil.Timeout,
 	}
+}
+
+// setProbeInterval changes ProbeInterval, but not the settings whose defaults follow it.
+func setProbeInterval(cfg *swim.Config, d time.Duration) {
+	lan := gossip.DetectorLAN()
+	cfg.ProbeInterval, cfg.ProbeTimeout, cfg.GossipInterval = d, cmp.Or(cfg.ProbeTimeout, lan.ProbeTimeout), cmp.Or(cfg.GossipInterval, lan.GossipInterval)
 }
 
 // detectFailures makes a node notice a failure within a second.

@@ -20,8 +20,8 @@ const (
 	typePushPull, typeCompound, typeUser, typeNack, typeError             = 6, 7, 8, 11, 13
 )
 
-// message encodes a memberlist message.
-func message(typ byte, parts ...map[string]any) []byte {
+// encodeMessage encodes a memberlist message.
+func encodeMessage(typ byte, parts ...map[string]any) []byte {
 	b := []byte{typ}
 	for _, p := range parts {
 		part, err := msgpack.Marshal(p)
@@ -38,19 +38,19 @@ func samples() [][]byte {
 	vsn, addr := []byte{1, 5, 2, 0, 0, 0}, []byte{127, 0, 0, 1}
 	alive := map[string]any{"Incarnation": 1, "Node": "b", "Addr": addr, "Port": 1, "Meta": make([]byte, 16), "Vsn": vsn}
 	member := map[string]any{"Name": "b", "Addr": addr, "Port": 1, "Meta": make([]byte, 16), "Incarnation": 1, "State": 0, "Vsn": vsn}
-	ping := message(typePing, map[string]any{"SeqNo": 1, "Node": "a"})
+	ping := encodeMessage(typePing, map[string]any{"SeqNo": 1, "Node": "a"})
 	return [][]byte{
 		ping,
-		message(typeIndirectPing, map[string]any{"SeqNo": 1, "Target": addr, "Port": 1, "Node": "b", "Nack": true}),
-		message(typeAck, map[string]any{"SeqNo": 1, "Payload": nil}),
-		message(typeNack, map[string]any{"SeqNo": 1}),
-		message(typeSuspect, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
-		message(typeDead, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
-		message(typeAlive, alive),
+		encodeMessage(typeIndirectPing, map[string]any{"SeqNo": 1, "Target": addr, "Port": 1, "Node": "b", "Nack": true}),
+		encodeMessage(typeAck, map[string]any{"SeqNo": 1, "Payload": nil}),
+		encodeMessage(typeNack, map[string]any{"SeqNo": 1}),
+		encodeMessage(typeSuspect, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
+		encodeMessage(typeDead, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
+		encodeMessage(typeAlive, alive),
 		append([]byte{typeUser}, "datagram d"...),
 		append([]byte{typeCompound, 2, 0, byte(len(ping)), 0, 2}, append(bytes.Clone(ping), typeUser, datagramTag)...),
-		message(typePushPull, map[string]any{"Nodes": 1, "UserStateLen": 0, "Join": true}, member),
-		message(typeError, map[string]any{"Error": "no"}),
+		encodeMessage(typePushPull, map[string]any{"Nodes": 1, "UserStateLen": 0, "Join": true}, member),
+		encodeMessage(typeError, map[string]any{"Error": "no"}),
 	}
 }
 

@@ -206,7 +206,7 @@ func TestAwayWhilePacketKeysChange(t *testing.T) {
 		virtual(t, func(t *testing.T, nw network) {
 			r := newRotatingCluster(nw, func(c *swim.Config) {
 				if c.Name == "away" {
-					c.ProbeInterval = time.Hour
+					setProbeInterval(c, time.Hour)
 				}
 			})
 			r.missRotations(func(*testNode) {})

@@ -378,7 +378,7 @@ func TestReturningNodeFailsNobody(t *testing.T) {
 		var healthy []*testNode
 		for _, name := range []string{"a", "b", "c", "d"} {
 			cfg := nw.defaults(name, lone.Addr())
-			cfg.ProbeInterval = time.Hour // any change in its list is due to the lone node
+			setProbeInterval(&cfg, time.Hour) // any change in its list is due to the lone node
 			healthy = append(healthy, start(t, cfg))
 		}
 		var changes []<-chan struct{}

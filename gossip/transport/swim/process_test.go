@@ -89,7 +89,7 @@ func TestSuccessorReplacesAtOnce(t *testing.T) {
 			virtual(t, func(t *testing.T, nw network) {
 				config := func(name string, join ...string) swim.Config {
 					cfg := nw.defaults(name, join...)
-					cfg.ProbeInterval = tt.probeInterval
+					setProbeInterval(&cfg, tt.probeInterval)
 					return cfg
 				}
 				old := start(t, config("x"))
@@ -147,7 +147,7 @@ func TestLeftStaysLeft(t *testing.T) {
 				a := start(t, nw.defaults("a"))
 				gone := start(t, nw.defaults("gone", a.Addr()))
 				cfg := nw.defaults("sleeper", a.Addr())
-				cfg.ProbeInterval = time.Hour
+				setProbeInterval(&cfg, time.Hour)
 				sleeper := start(t, cfg)
 				await(t, sleeper, "gone", transport.Alive)
 				heal := isolate(sleeper, a, gone)
@@ -184,7 +184,7 @@ func TestOutdatedNews(t *testing.T) {
 		a := start(t, nw.defaults("a"))
 		old := start(t, nw.defaults("x", a.Addr()))
 		cfg := nw.defaults("sleeper", a.Addr())
-		cfg.ProbeInterval = time.Hour
+		setProbeInterval(&cfg, time.Hour)
 		sleeper := start(t, cfg)
 		await(t, sleeper, "x", transport.Alive)
 		heal := isolate(sleeper, a, old)
@@ -389,7 +389,7 @@ func TestMissedSuccessor(t *testing.T) {
 				a := start(t, nw.defaults("a"))
 				old := start(t, nw.defaults("x", a.Addr()))
 				cfg := nw.defaults("sleeper", a.Addr())
-				cfg.ProbeInterval = time.Hour
+				setProbeInterval(&cfg, time.Hour)
 				sleeper := start(t, cfg)
 				crashed := await(t, sleeper, "x", transport.Alive)
 				heal := isolate(sleeper, a, old)

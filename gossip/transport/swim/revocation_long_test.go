@@ -15,7 +15,8 @@ func TestSessionsAreRenewed(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
 		quiet := func(c *swim.Config) {
-			c.PushPullInterval, c.ProbeInterval, c.GossipInterval, c.RedialInterval = 24*time.Hour, 10*time.Minute, time.Minute, time.Hour
+			setProbeInterval(c, 10*time.Minute)
+			c.PushPullInterval, c.GossipInterval, c.RedialInterval = 24*time.Hour, time.Minute, time.Hour
 			c.JoinMax, c.TCPTimeout = time.Hour, time.Minute
 		}
 		a := nw.watch("a", testCA.Config("a"), nil, quiet)

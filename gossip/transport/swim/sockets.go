@@ -62,8 +62,9 @@ type sockets struct {
 	withScreen func(f func(*screen)) // calls f
 	onMessage  func(msg []byte)      // sees each message that arrives on a membership connection
 
-	// These are nil if the node has no certificate.
+	// These are zero if the node has no certificate.
 	tls        *tls.Config
+	sharedName string // Config.TLSSharedName
 	monitor    *certs.Monitor
 	sessions   *certs.Sessions
 	packetKeys *certs.PacketKeys
@@ -109,12 +110,13 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 		envelope:      envelope,
 		dedup:         mlwire.NewDedup(),
 		tls:           cfg.TLS,
+		sharedName:    cfg.TLSSharedName,
 		legacy:        cfg.hooks.Legacy,
 		packets:       make(chan *memberlist.Packet),
 		streams:       make(chan net.Conn),
 	}
 	if s.tls != nil {
-		s.monitor = certs.NewMonitor(ctx, cfg.TLS, cfg.Name, count.Log)
+		s.monitor = certs.NewMonitor(ctx, cfg.TLS, cfg.Name, cfg.TLSSharedName, count.Log)
 		s.packetKeys = &certs.PacketKeys{}
 		s.packetKeys.Rotate()
 	}

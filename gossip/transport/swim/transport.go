@@ -182,7 +182,7 @@ func (t *Transport) newComponents() {
 	cfg := &t.cfg
 	self := transport.Member{
 		Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true, Zone: cfg.Zone,
-		Incarnation: [16]byte(t.incarnation), Release: meta.Release(t.meta),
+		Incarnation: [16]byte(t.incarnation), Format: cfg.Format, Release: meta.Release(t.meta),
 	}
 	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
 	maxSuspicion := func(nodes int) time.Duration { return mlwire.MaxSuspicion(nodes, mult, interval) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/transporttest"
@@ -74,15 +75,15 @@ func TestConformance(t *testing.T) {
 func TestFormatIsPublished(t *testing.T) {
 	t.Parallel()
 	older, newer := realConfig("older"), realConfig("newer")
-	newer.Format = 4
+	older.Format = 4
 	a := start(t, older)
 	newer.Join = []string{a.Addr()}
 	b := start(t, newer)
-	if got := await(t, a, "newer", transport.Alive).Format; got != 4 {
-		t.Errorf("the newer member reads format %d, want 4", got)
+	if got := await(t, a, "newer", transport.Alive).Format; got != uint8(message.Formats-1) {
+		t.Errorf("the newer member reads format %d, want the default, %d", got, message.Formats-1)
 	}
-	if got := await(t, b, "older", transport.Alive).Format; got != 0 {
-		t.Errorf("the older member reads format %d, want 0", got)
+	if got := await(t, b, "older", transport.Alive).Format; got != 4 {
+		t.Errorf("the older member reads format %d, want 4", got)
 	}
 	for _, m := range []transport.Member{await(t, a, "newer", transport.Alive), await(t, b, "older", transport.Alive)} {
 		if m.Release != release.Current {

@@ -18,4 +18,7 @@ func TestReplacedNodeEnds(t *testing.T) {
 		ca := gossiptest.NewAuthority()
 		testReplaced(t, func(c *swim.Config) { c.TLS = ca.Config(c.Name) }) // a new certificate for each process
 	})
+	t.Run("shared certificate", func(t *testing.T) {
+		testReplaced(t, func(c *swim.Config) { c.TLS, c.TLSSharedName = sharedTLS, sharedName })
+	})
 }

@@ -62,7 +62,7 @@ func TestStrangers(t *testing.T) {
 	}
 	t.Run("certificate of another name", func(t *testing.T) {
 		_, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: testutil.Loopback() + ":0", TLS: ca.Config("b")})
-		if want := `gossip: Config.TLS: the certificate is for ["b"], not for node "a"`; err == nil || err.Error() != want {
+		if want := `gossip: Config.TLS: the certificate is for ["b"], not for node "a"; if all nodes share one certificate, set Config.TLSSharedName`; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	})

@@ -28,8 +28,8 @@ var usages = []struct {
 
 // Check returns an error if the named node can never use a TLS configuration. Problems that time or
 // a renewed certificate can fix are left to [Monitor].
-func Check(given *tls.Config, node string) error {
-	if err := secure.Check(given, node); err != nil {
+func Check(given *tls.Config, node, shared string) error {
+	if err := secure.Check(given, node, shared); err != nil {
 		return err
 	}
 	c, err := secure.Config(context.Background(), given, secure.Acceptor, nil)
@@ -62,8 +62,9 @@ func checkUsages(leaf *x509.Certificate) error {
 // A Monitor logs why peers will reject this node's certificate, because they do not report the
 // reason to it. It is safe for concurrent use.
 type Monitor struct {
-	node string
-	log  *logqueue.Queue
+	node   string
+	shared string // see secure.CheckName
+	log    *logqueue.Queue
 
 	mu sync.Mutex
 	// Each certificate has its own reminder. Handshakes are concurrent, so one with a replaced
@@ -75,8 +76,8 @@ type Monitor struct {
 const maxRejected = 16
 
 // NewMonitor returns a Monitor that has inspected the certificate with which the named node starts.
-func NewMonitor(ctx context.Context, cfg *tls.Config, node string, log *logqueue.Queue) *Monitor {
-	o := &Monitor{node: node, log: log, rejected: map[string]*stats.Reminder{}}
+func NewMonitor(ctx context.Context, cfg *tls.Config, node, shared string, log *logqueue.Queue) *Monitor {
+	o := &Monitor{node: node, shared: shared, log: log, rejected: map[string]*stats.Reminder{}}
 	if c, err := secure.Config(ctx, cfg, secure.Acceptor, nil); err == nil { // otherwise each connection reports the error
 		o.Inspect(c)
 	}
@@ -92,7 +93,7 @@ func (o *Monitor) Inspect(c *tls.Config) {
 	if c.Time != nil {
 		now = c.Time()
 	}
-	if err := verifyOwn(c, o.node, now); err != nil && o.isDue(string(c.Certificates[0].Certificate[0])) {
+	if err := verifyOwn(c, o.node, o.shared, now); err != nil && o.isDue(string(c.Certificates[0].Certificate[0])) {
 		o.log.Log(slog.LevelWarn, "swim: other nodes refuse this node's certificate", "error", err)
 	}
 }
@@ -111,7 +112,7 @@ func (o *Monitor) isDue(der string) bool {
 }
 
 // verifyOwn returns the reason that peers with the same CAs reject this node's certificate, or nil.
-func verifyOwn(c *tls.Config, node string, now time.Time) error {
+func verifyOwn(c *tls.Config, node, shared string, now time.Time) error {
 	var chain []*x509.Certificate
 	for _, der := range c.Certificates[0].Certificate {
 		cert, err := x509.ParseCertificate(der)
@@ -130,7 +131,7 @@ func verifyOwn(c *tls.Config, node string, now time.Time) error {
 	case now.Before(leaf.NotBefore):
 		return fmt.Errorf("the certificate is not valid before %s, and this node's clock says %s", leaf.NotBefore.Format(time.RFC3339), now.Format(time.RFC3339))
 	}
-	if err := cmp.Or(secure.CheckName(leaf, node), checkUsages(leaf)); err != nil {
+	if err := cmp.Or(secure.CheckName(leaf, node, shared), checkUsages(leaf)); err != nil {
 		return err
 	}
 	for _, u := range usages {

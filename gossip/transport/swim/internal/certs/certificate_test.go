@@ -18,7 +18,7 @@ func TestMonitorLogsEachCertificateOnce(t *testing.T) {
 	testenv.Virtual(t, func(t *testing.T, _ *testenv.Network) {
 		var out strings.Builder
 		logs, ca := logqueue.New(slog.New(slog.NewTextHandler(&out, nil))), gossiptest.NewAuthority()
-		m := certs.NewMonitor(t.Context(), ca.Config("a"), "a", logs)
+		m := certs.NewMonitor(t.Context(), ca.Config("a"), "a", "", logs)
 		configs := map[rune]*tls.Config{}
 		for _, name := range "babcbacd" {
 			if configs[name] == nil {

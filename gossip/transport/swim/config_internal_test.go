@@ -1,0 +1,19 @@
+package swim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
+)
+
+// The defaults suit a gossip.Node, and follow ProbeInterval as those of gossip.Detector do.
+func TestDefaults(t *testing.T) {
+	c := Config{ProbeInterval: 300 * time.Millisecond}.withDefaults()
+	if c.MaxStream != pipeline.MaxMessage {
+		t.Errorf("MaxStream = %d, want %d", c.MaxStream, pipeline.MaxMessage)
+	}
+	if c.ProbeTimeout != 150*time.Millisecond || c.GossipInterval != 60*time.Millisecond {
+		t.Errorf("ProbeTimeout = %v and GossipInterval = %v, want 150ms and 60ms", c.ProbeTimeout, c.GossipInterval)
+	}
+}
