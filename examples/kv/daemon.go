@@ -88,6 +88,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		Detector:       o.detector,
 		Keys:           o.keys,
 		TLS:            gossipTLS,
+		TLSSharedName:  o.tlsSharedName,
 		Reload:         reload,
 		Flow:           o.flow,
 		RemoveAfter:    o.removeAfter,
@@ -121,7 +122,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 // store, it can take a long time.
 func startNode(ctx context.Context, o options, cfg gossip.Config) (*gossip.Node, *model.Map[[]byte], error) {
 	settings := cfg
-	settings.TLS = nil // a rejected certificate is worth retrying: it may be renewed, or the clock set
+	settings.TLS, settings.TLSSharedName = nil, "" // a rejected certificate is worth retrying: it may be renewed, or the clock set
 	if err := settings.Validate(); err != nil {
 		return nil, nil, invalid(err)
 	}

@@ -60,6 +60,7 @@ type options struct {
 	keys           [][]byte // gossip encryption keys; empty means no encryption
 	keyFile        string   // alternative source of keys
 	tls            flagutil.TLSFiles
+	tlsSharedName  string
 	access         string // name of the access file; empty allows everyone
 	flow           gossip.FlowControl
 	detector       gossip.Detector
@@ -112,7 +113,8 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
 	fs.StringVar(&o.tls.Cert, "tls-cert", "", "serve the API over HTTPS with the PEM certificate in this `file`; its subjectAltName must have the host name or IP address that clients use; reloaded when it changes")
 	fs.StringVar(&o.tls.Key, "tls-key", "", "`file` with the private key for -tls-cert")
-	fs.StringVar(&o.tls.CA, "tls-ca", "", "use TLS for gossip, and verify nodes and client certificates against the CAs in this `file`; the subjectAltName of -tls-cert must then include -name as a DNS name")
+	fs.StringVar(&o.tls.CA, "tls-ca", "", "use TLS for gossip, and verify nodes and client certificates against the CAs in this `file`; the subjectAltName of -tls-cert must then include -name or -tls-shared-name as a DNS name")
+	fs.StringVar(&o.tlsSharedName, "tls-shared-name", "", "let all nodes share one certificate, by requiring this `name` in each node's certificate instead of its -name; any member can then claim any -name; needs -tls-ca")
 	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes; a file without rules denies everyone (default: allow everyone)")
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
 	flagutil.DurationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
@@ -216,6 +218,9 @@ func (o *options) checkMode(fs *flag.FlagSet) error {
 			if flagutil.IsSet(fs, name) {
 				return fmt.Errorf("-%s: needs -import or a command", name)
 			}
+		}
+		if o.tlsSharedName != "" && o.tls.CA == "" {
+			return errors.New("-tls-shared-name: needs -tls-ca")
 		}
 		return cmp.Or(o.tls.CheckDaemon(), o.parseHTTP())
 	}

@@ -91,6 +91,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-restore", "file"}, "-restore: needs -data"},
 		{[]string{"-tls-cert", "c"}, "-tls-cert and -tls-key: must be set together"},
 		{[]string{"-tls-ca", "a", "-tls-key", "k"}, "-tls-cert and -tls-key: must be set together"},
+		{[]string{"-tls-shared-name", "n", "-tls-cert", "c", "-tls-key", "k"}, "-tls-shared-name: needs -tls-ca"},
 		{[]string{"-tls-ca", "a"}, "-tls-ca: needs -tls-cert and -tls-key"},
 		{[]string{"-import", "file", "-tls-ca", "a", "-tls-cert", "c"}, "-tls-cert and -tls-key: must be set together"},
 		{[]string{"-import", "file", "-tls-cert", "c", "-tls-key", "k"}, "also need -tls-ca"},
@@ -192,7 +193,7 @@ func TestFlagWarnings(t *testing.T) {
 		{[]string{"-join", "http://a:8080"}, "gossip does not use HTTP"},
 		{[]string{"-join", "a", "-bind", ":7947"}, "using 7947"},
 	}
-	for name := range strings.FieldsSeq("-key -key-file -zone -access -data -join -advertise -restore -tls-cert -tls-key -tls-ca -allow-host") {
+	for name := range strings.FieldsSeq("-key -key-file -zone -access -data -join -advertise -restore -tls-cert -tls-key -tls-ca -tls-shared-name -allow-host") {
 		tests = append(tests, test{[]string{name, ""}, name + " has an empty value"})
 	}
 	for _, tt := range tests {

@@ -228,3 +228,20 @@ func TestPEMFilesAsSaved(t *testing.T) {
 		t.Errorf("members with a DER file: %v, %q; want an error about a binary file", err, out)
 	}
 }
+
+func TestSharedCertificate(t *testing.T) {
+	t.Parallel()
+	ca := gossiptest.NewAuthority()
+	f, err := ca.Write(t.TempDir(), "kv", ca.Config("kv.example").Certificates[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-tls-shared-name", "kv.example", "-http", certifiedHTTP}
+	a := startDaemon(t, "a", args...)
+	b := startDaemon(t, "b", append(args, "-join", a.gossip)...)
+	a.run("", "put", "k", "v", "-tls-ca", f.CA)
+	gossiptest.Eventually(t, "b has the write", func() bool {
+		out, _, _ := b.run("", "get", "k", "-tls-ca", f.CA)
+		return out == "v"
+	})
+}

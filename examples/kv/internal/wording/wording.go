@@ -24,6 +24,7 @@ var terms = []string{
 	"Config.RemoveAfter", "-remove-after",
 	"Config.ReportInterval", "-report-interval",
 	"Config.Sync", "-sync",
+	"Config.TLSSharedName", "-tls-shared-name",
 	"Config.TLS", "-tls-cert",
 	"Config.Zone", "-zone",
 	"swim: Advertise:", "-advertise:",
@@ -32,6 +33,8 @@ var terms = []string{
 	"so Advertise must", "so -advertise must",
 	"raise MaxBytes", "raise -max-bytes",
 	"raise MaxKeys", "raise -max-keys",
+	"; gossip.StableName returns the stored node name", "",
+	"call Node.Retire for those", "run kv retire for those",
 	"use the original names or another directory", "use the original -name and -cluster, or another -data",
 	"node is closed: its transport stopped", "gossip stopped",
 
