@@ -36,7 +36,7 @@ func TestConfirmNamesFailedMembers(t *testing.T) {
 		c.Agree()
 		c.Network.SetFaults(memnet.Faults{MinDelay: 20 * time.Millisecond})
 		fixture.Must(t, a.SetMetadata(t.Context(), []byte("2")))
-		for copies, remedy := range map[gossip.Copies]string{gossip.All: "Node.Retire", 3: "add members"} {
+		for copies, remedy := range map[gossip.Copies]string{gossip.All: "Retire", 3: "add members"} {
 			err := confirm(copies, time.Millisecond)
 			e, ok := errors.AsType[*gossip.ConfirmError](err)
 			if !ok || len(e.Lacking) != 2 || !slices.Equal(e.Failed, []string{"crashed"}) ||

@@ -34,7 +34,7 @@ var terms = []string{
 	"raise MaxBytes", "raise -max-bytes",
 	"raise MaxKeys", "raise -max-keys",
 	"; gossip.StableName returns the stored node name", "",
-	"call Node.Retire for those", "run kv retire for those",
+	"use Retire for those", "run kv retire for those",
 	"use the original names or another directory", "use the original -name and -cluster, or another -data",
 	"node is closed: its transport stopped", "gossip stopped",
 
