@@ -63,9 +63,8 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It stops
 // accepting writes permanently, and waits until members that are not leaving have every update that this
-// node has. It also waits for in-memory groups and for the last live copies of blobs.
-// Unlike Leave, it never gives up by itself, and the node
-// keeps running. Call Leave afterward.
+// node has. It also waits for in-memory groups and for the last live copies of blobs. Unlike Leave, it never
+// gives up by itself, and the node keeps running. Call Leave afterward.
 //
 // If the context ends first, as it does if no other member remains, the error wraps [ErrNotHandedOver] and the
 // context's error, and HandOff can be called again. It returns [ErrClosed] if the node closes.

@@ -72,7 +72,7 @@ func (l *lifetime) doReading(ctx context.Context, r io.Reader, f func(context.Co
 	return f(ctx, outside)
 }
 
-// An outsideReader leaves its operation for the duration of each read.
+// An outsideReader wraps the program's reader, so that Close does not wait for a blocked read.
 type outsideReader struct {
 	life    *lifetime
 	from    io.Reader

@@ -32,7 +32,7 @@ var _ io.ReadSeekCloser = (*Reader)(nil)
 // chunk before it returns any of it. The caller must close the reader.
 //
 // Fetched chunks are stored, so a later Get continues where this one ended, even after a crash. Once all chunks
-// have been read, this node has a complete copy. If its disk is missing or read-only, the chunks are only passed on.
+// have been read, this node has a complete copy. If its disk is missing or read-only, reads work but store nothing.
 //
 // The context limits both Get and the reads. While no reachable node has the data, they wait until it ends,
 // and then return an error that wraps [ErrUnavailable]. They return [ErrFull] if the blob does not fit in

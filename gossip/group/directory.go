@@ -100,7 +100,7 @@ func (d *directory) remove(ctx context.Context, key string, old entry) error {
 
 // A sweeper deletes entries that have been stale for some time. An entry is stale if it describes an in-memory
 // copy whose node is down. The entry of a lost stored copy stays while the group has a holder, so that the
-// copy learns of it if it returns.
+// copy, if it returns, learns that it was declared lost.
 type sweeper struct {
 	directory *directory
 	after     time.Duration

@@ -73,7 +73,7 @@ func (s *Set) Remove(ctx context.Context) error {
 }
 
 // Leave hands off and closes the parts. It does so concurrently, so that a slow one cannot use up the time
-// of another. If there are any parts, it runs meanwhile with a context that ends when they are done.
+// of another. If there are any parts, it also calls meanwhile, with a context that ends when they are done.
 func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist bool, err error) {
 	all := s.freeze()
 	if len(all) == 0 {

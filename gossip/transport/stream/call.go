@@ -126,8 +126,8 @@ func (c *call) finish() {
 	}
 }
 
-// drain discards the input of a closed call until the peer has received the output, or closes too. Input
-// resets a closed socket. That makes the peer's writes fail, but it also destroys any undelivered output.
+// drain discards the input of a closed call until the peer has received the output, or closes too. A
+// closed socket answers input with a TCP reset, which fails the peer's writes but destroys undelivered output.
 func (c *call) drain() {
 	in := io.LimitReader(c.conn.Conn, maxDiscard)
 	for start := time.Now(); time.Since(start) < c.conn.timeout; {
