@@ -4,7 +4,7 @@
 //	go run ./bench paper -quick          # a small version, without figures
 //	go run ./bench versus                # the working tree, compared with every release
 //	go run ./bench throttle              # flow control on real sockets
-//	go run ./bench catchup -runs 5       # time for a new node to fetch 100,000 keys
+//	go run ./bench catchup               # time for a new node to fetch 100,000 keys
 //	go run ./bench latency -rate 16000   # time until a write is visible on all 8 nodes
 //	go run ./bench maxrate               # highest write rate that 8 nodes sustain
 //	go run ./bench store                 # writes with the state on disk
@@ -67,4 +67,7 @@ var commands = []cli.Command{
 
 var program = cli.Program{Name: "bench", About: "bench measures the library, in the simulator and on real sockets.", Commands: commands}
 
-func main() { program.Main() }
+func main() {
+	compare.ServeTrial()
+	program.Main()
+}

@@ -11,9 +11,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
 )
 
 func TestMain(m *testing.M) {
+	compare.ServeTrial()
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 

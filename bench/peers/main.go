@@ -1,7 +1,7 @@
 // Peers compares this library with memberlist and with NATS JetStream. It is a separate module, so
 // that users of the library do not depend on NATS.
 //
-//	go run -C bench/peers . ratios      # five ratios, with their targets
+//	go run -C bench/peers . ratios      # ratios for a fetch and for a write load
 //	go run -C bench/peers . workloads   # the same measurements under less favorable workloads
 //
 // The output and the exit status follow those of bench. The [README] describes the measurements and
@@ -23,9 +23,12 @@ var program = cli.Program{
 	Name:  "peers",
 	About: "peers compares the library with other systems, on real sockets.",
 	Commands: []cli.Command{
-		{Name: "ratios", Summary: "fetch time, memory, bytes, CPU time, and latency, with their targets", Run: compare.Ratios(peers...).Run},
+		{Name: "ratios", Summary: "fetch time, memory, bytes, CPU time, and latency, as ratios", Run: compare.Ratios(peers...).Run},
 		{Name: "workloads", Summary: "random overwrites, collected deletes, struct values, and watches", Run: compare.Workloads(peers...).Run},
 	},
 }
 
-func main() { program.Main() }
+func main() {
+	compare.ServeTrial(peers...)
+	program.Main()
+}

@@ -5,7 +5,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
 )
+
+func TestMain(m *testing.M) {
+	compare.ServeTrial(peers...)
+	m.Run()
+}
 
 const small = " -n 50 -nodes 4 -rate 200 -duration 200ms -runs 1"
 
@@ -20,8 +27,8 @@ func run(t *testing.T, args string) string {
 
 func TestRatios(t *testing.T) {
 	t.Parallel()
-	out := run(t, "ratios"+small)
-	for _, want := range []string{"time to fetch ÷ memberlist-tuned", "peak heap", "bytes per write ÷", "CPU time per write ÷", "p99 until", "of 5 targets met"} {
+	out := run(t, "ratios -targets"+small)
+	for _, want := range []string{"95% interval", "time to fetch ÷ memberlist-tuned", "peak heap", "bytes per write ÷", "CPU time per write ÷", "p99 until", "of 5 targets met"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}

@@ -57,3 +57,14 @@ func StartProfile(name string) (stop func() error, err error) {
 		return f.Close()
 	}, nil
 }
+
+// TargetsFlag defines the flag -targets.
+func TargetsFlag(fs *flag.FlagSet, p *bool) {
+	fs.BoolVar(p, "targets", false, "also print whether the results meet the project's targets")
+}
+
+// Given reports whether the command line has set the named flag.
+func Given(fs *flag.FlagSet, name string) (given bool) {
+	fs.Visit(func(f *flag.Flag) { given = given || f.Name == name })
+	return given
+}

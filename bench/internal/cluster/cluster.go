@@ -70,8 +70,8 @@ type Systems []System
 func Builtin() Systems {
 	return Systems{
 		Network{}.Scuttlebutt(),
+		{Name: "memberlist-tuned", Open: openTuned},
 		{Name: "memberlist", Open: openMemberlist, MaxState: maxMemberlistState},
-		{Name: "memberlist-tuned", Open: openTuned, MaxState: maxMemberlistState},
 	}
 }
 

@@ -174,7 +174,7 @@ func (n *memberlistNode) NodeMeta(int) []byte { return nil }
 // NotifyMsg implements memberlist.Delegate.
 func (n *memberlistNode) NotifyMsg(b []byte) {
 	key, e, _, err := n.codec.Decode(b)
-	if err != nil || !n.active.Load() {
+	if err != nil || !n.active.Load() || n.handleTransfer(b) {
 		return
 	}
 	n.mu.Lock()
@@ -198,9 +198,15 @@ func (n *memberlistNode) GetBroadcasts(overhead, limit int) [][]byte {
 }
 
 // LocalState implements memberlist.Delegate.
-func (n *memberlistNode) LocalState(bool) []byte {
+func (n *memberlistNode) LocalState(join bool) []byte {
 	if !n.active.Load() {
 		return nil
+	}
+	if n.codec == (RawCodec{}) && n.Len() > partRecords {
+		if !join {
+			return nil
+		}
+		return n.header(offerKey)
 	}
 	n.mu.RLock()
 	b := n.codec.EncodeAll(n.table)
@@ -211,7 +217,7 @@ func (n *memberlistNode) LocalState(bool) []byte {
 
 // MergeRemoteState implements memberlist.Delegate.
 func (n *memberlistNode) MergeRemoteState(b []byte, _ bool) {
-	if !n.active.Load() || len(b) == 0 {
+	if !n.active.Load() || len(b) == 0 || n.handleTransfer(b) {
 		return
 	}
 	n.mu.Lock()

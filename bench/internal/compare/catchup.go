@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
@@ -24,34 +22,20 @@ hand-written encoding, TCP, decoding, and insertion into a map.
 
 // Catchup is the catchup subcommand.
 var Catchup = Command{
-	name: "catchup", help: catchupHelp,
+	name: "catchup", help: catchupHelp, baseline: true,
 	defaults: options{n: 100_000, nodes: 2},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU, columnHeap},
-	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-		if s.Name == o.systems[0].Name {
-			r, err := measureWhole(o.n)
-			if err != nil {
-				return err
-			}
-			r.Case, r.Nodes = "catchup", o.nodes
-			emit(r)
-		}
-		r, err := measureCatchup(ctx, o, s)
-		if err != nil {
-			return err
-		}
-		emit(r)
-		return nil
-	},
-	summarize: printRatio,
+	series:   []series{{measure: catchupOnce, ratios: []column{columnSeconds, columnCPU}}},
 }
 
-// printRatio prints the median ratio of this library's time to that of memberlist-tuned in the same
-// run, unless there is no run in which both converged.
-func printRatio(w io.Writer, results []result) {
-	if q := medianRatio(results, "catchup", fetchPeer, columnSeconds); !math.IsNaN(q) {
-		fmt.Fprintf(w, "catchup: %s takes %s of the time of %s (median of runs)\n", ourSystem, report.Fixed(q, 2), fetchPeer)
+func catchupOnce(ctx context.Context, o options, s cluster.System, emit func(result)) error {
+	r, err := o.fetch(ctx, s, o.nodes)
+	if err != nil {
+		return err
 	}
+	r.Case, r.Nodes = "catchup", o.nodes
+	emit(r)
+	return nil
 }
 
 const (
@@ -73,8 +57,7 @@ func measureCatchup(ctx context.Context, o options, s cluster.System) (result, e
 	}
 	before := liveHeap()
 	r, err := runCatchup(ctx, o, s)
-	// A closed system may hold memory for some time, so either reading can be too high.
-	r.PeakHeap -= report.Number(min(before, liveHeap()))
+	r.PeakHeap -= report.Number(before)
 	return r, err
 }
 

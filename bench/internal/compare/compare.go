@@ -10,10 +10,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
 // A Command is a subcommand that runs the same measurement on each system.
@@ -28,11 +30,26 @@ type Command struct {
 	noSystems bool
 	// networkFaults enables the flags -refuse-streams and -loss.
 	networkFaults bool
-	// measure measures one system once, and calls emit with each result.
-	measure func(ctx context.Context, o options, s cluster.System, emit func(result)) error
-	// summarize, if not nil, prints a conclusion below the table.
+	// baseline adds [machine] to the systems.
+	baseline bool
+	// series lists the measurements. All runs of one end before the next starts.
+	series []series
+	// summarize, if not nil, prints further tables.
 	summarize func(w io.Writer, results []result)
 }
+
+// A series is a measurement at which the systems take turns.
+type series struct {
+	// measure measures one system once, and calls emit with each result.
+	measure func(ctx context.Context, o options, s cluster.System, emit func(result)) error
+	// skip, if not nil, reports whether the measurement does not apply to a system.
+	skip func(cluster.System) bool
+	// ratios lists the columns in which this library is compared with the other systems.
+	ratios []column
+}
+
+// machine stands for hand-written code that is not a replicated system.
+var machine = cluster.System{Name: "machine"}
 
 // options holds the validated flags.
 type options struct {
@@ -41,7 +58,8 @@ type options struct {
 	rate     float64 // total writes per second
 	duration time.Duration
 	p99      time.Duration // maxrate's limit for the 99th percentile of the latency; 0 means no limit
-	runs     int
+	runs     int           // 0 means until [report.Enough]
+	targets  bool
 	systems  []cluster.System
 	json     bool
 	profile  string
@@ -86,7 +104,11 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	if o.duration > 0 {
 		fs.DurationVar(&o.duration, "duration", o.duration, "length of each measurement")
 	}
-	fs.IntVar(&o.runs, "runs", max(1, o.runs), "number of `times` to run each measurement")
+	runsHelp := "number of `times` to run each measurement; a confidence interval needs 6"
+	if o.runs == 0 {
+		runsHelp += " (default: " + report.EnoughHelp + ")"
+	}
+	fs.IntVar(&o.runs, "runs", o.runs, runsHelp)
 	systems := c.systems
 	if systems == nil {
 		systems = cluster.Builtin()
@@ -105,9 +127,10 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	}
 	if c.name == "ratios" {
 		fs.StringVar(&o.chart, "chart", "", "write a chart of the results to this SVG `file`")
+		cli.TargetsFlag(fs, &o.targets)
 	}
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of a table")
-	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`")
+	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`; all measurements then share one process, which changes their results")
 	if err := cli.Parse(fs, args, c.help, stdout); err != nil {
 		return o, err
 	}
@@ -127,7 +150,7 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		return invalid("-p99: %v, want 0 to %v", o.p99, maxDuration)
 	case !(o.network.Loss >= 0 && o.network.Loss <= 0.9):
 		return invalid("-loss: %v, want 0 to 0.9", o.network.Loss)
-	case o.runs < 1 || o.runs > maxRuns:
+	case cli.Given(fs, "runs") && (o.runs < 1 || o.runs > maxRuns):
 		return invalid("-runs: %d, want 1 to %d", o.runs, maxRuns)
 	}
 	var err error
@@ -135,7 +158,7 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		return invalid("-systems: %w", err)
 	}
 	if c.noSystems {
-		o.systems = []cluster.System{{Name: "machine"}}
+		o.systems = []cluster.System{machine}
 	}
 	if o.network != (cluster.Network{}) {
 		if list != "scuttlebutt" {
@@ -143,11 +166,13 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		}
 		o.systems = []cluster.System{o.network.Scuttlebutt()}
 	}
+	if c.baseline {
+		o.systems = slices.Insert(o.systems, 0, machine)
+	}
 	return o, nil
 }
 
-// Run runs the command. The systems take turns within each run, so that background load affects
-// them equally.
+// Run runs the command.
 func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := c.parse(args, stdout)
 	if err != nil {
@@ -159,29 +184,21 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 		return err
 	}
 	var results []result
-	lines := json.NewEncoder(stdout)
-	for run := 1; run <= o.runs; run++ {
-		emit := func(r result) {
-			r.Run = run
-			results = append(results, r)
-			if o.json && err == nil {
-				err = lines.Encode(r)
-			}
+	var ratios []ratio
+	for _, s := range c.series {
+		measured, err := o.alternate(ctx, c.name, s, stdout)
+		if err != nil {
+			return errors.Join(err, stop())
 		}
-		for _, s := range o.systems {
-			fmt.Fprintf(stderr, "%s: run %d of %d, %s\n", c.name, run, o.runs, s.Name)
-			if err := c.measure(ctx, o, s, emit); err != nil {
-				return errors.Join(err, stop())
-			}
-		}
+		results, ratios = append(results, measured...), append(ratios, pairedRatios(measured, s.ratios)...)
 	}
 	if o.chart != "" {
-		err = errors.Join(err, writeChart(o.chart, results))
+		err = writeChart(o.chart, results)
 	}
 	if err := errors.Join(err, stop()); err != nil || o.json {
 		return err
 	}
-	title := fmt.Sprintf("%s: medians of %d", c.name, o.runs)
+	title := c.name + ": medians"
 	if o.runs == 1 {
 		title = c.name + ": one run"
 	}
@@ -191,5 +208,45 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	if c.summarize != nil {
 		c.summarize(stdout, results)
 	}
+	printRatios(stdout, ratios)
+	if o.targets {
+		report.PrintTargets(stdout, ratioTargets(ratios))
+	}
 	return nil
+}
+
+// alternate measures all runs of a series. The systems take turns, and their order is reversed after
+// each run, so that a drift in the machine's speed affects them equally.
+func (o options) alternate(ctx context.Context, name string, s series, stdout io.Writer) (results []result, err error) {
+	systems := slices.Clone(o.systems)
+	if s.skip != nil {
+		systems = slices.DeleteFunc(systems, s.skip)
+	}
+	total := ""
+	if o.runs > 0 {
+		total = fmt.Sprintf(" of %d", o.runs)
+	}
+	for run, begin := 1, time.Now(); ; run++ {
+		emit := func(r result) {
+			r.Run = run
+			results = append(results, r)
+			if o.json && err == nil {
+				err = json.NewEncoder(stdout).Encode(r)
+			}
+		}
+		for _, system := range systems {
+			fmt.Fprintf(o.progress, "%s: run %d%s, %s\n", name, run, total, system.Name)
+			if err := s.measure(ctx, o, system, emit); err != nil {
+				return nil, err
+			}
+		}
+		var estimates []report.Estimate
+		for _, r := range pairedRatios(results, s.ratios) {
+			estimates = append(estimates, r.estimate)
+		}
+		if err != nil || run == o.runs || o.runs == 0 && report.Enough(run, len(systems), time.Since(begin), estimates) {
+			return results, err
+		}
+		slices.Reverse(systems)
+	}
 }

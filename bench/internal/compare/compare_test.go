@@ -4,8 +4,10 @@ package compare
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
+	"io"
 	"math"
 	"slices"
 	"strings"
@@ -19,6 +21,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	ServeTrial()
 	flag.Set("test.parallel", "32") // the tests mostly wait; -parallel overrides this
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
@@ -26,7 +29,7 @@ func TestMain(m *testing.M) {
 // A minimal run of each command has a complete and plausible result for each system.
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	all := []string{"scuttlebutt", "memberlist", "memberlist-tuned"}
+	all := []string{"scuttlebutt", "memberlist-tuned", "memberlist"}
 	for _, tt := range []struct {
 		command  Command
 		args     string
@@ -34,8 +37,11 @@ func TestCommands(t *testing.T) {
 		measured []string // fields that must not be null
 	}{
 		{Limit, "-n 2000", []string{"scuttlebutt", "scuttlebutt", "machine", "machine", "machine", "machine"}, []string{"seconds", "rate", "bytes"}},
-		{Catchup, "-n 200 -nodes 3 -runs 2", slices.Concat([]string{"machine"}, all, []string{"machine"}, all), []string{"seconds", "rate", "bytes", "heap_bytes"}},
+		{Catchup, "-n 200 -nodes 3 -runs 2", slices.Concat([]string{"machine"}, all, []string{"memberlist", "memberlist-tuned", "scuttlebutt", "machine"}), []string{"seconds", "rate", "bytes", "heap_bytes"}},
 		{Latency, "-n 10 -nodes 2 -rate 100 -duration 300ms", all, []string{"asked_rate", "rate", "seconds", "p50_ms", "p99_ms", "bytes"}},
+		{Catchup, "-n 200 -runs 1 -systems scuttlebutt -tls", []string{"machine", "scuttlebutt, TLS"}, []string{"seconds"}},
+		// The map exceeds the state that memberlist exchanges.
+		{Catchup, "-n 170000 -runs 1 -systems memberlist-tuned", []string{"machine", "memberlist-tuned"}, []string{"seconds"}},
 		{Idle, "-n 10 -nodes 2 -duration 200ms", all, []string{"seconds", "bytes", "payload_bytes"}},
 	} {
 		t.Run(tt.command.name, func(t *testing.T) {
@@ -75,7 +81,7 @@ func TestCommands(t *testing.T) {
 
 // A state that memberlist cannot exchange is reported at once, and does not count as converged.
 func TestCatchupAboveLimit(t *testing.T) {
-	systems, _ := cluster.Builtin().Parse("memberlist,memberlist-tuned")
+	systems, _ := cluster.Builtin().Parse("memberlist")
 	for _, s := range systems {
 		var progress strings.Builder
 		s.Open = nil // no node may start
@@ -86,7 +92,7 @@ func TestCatchupAboveLimit(t *testing.T) {
 	}
 }
 
-// The search returns the highest rate that it tried and that converged.
+// The search returns the highest rate that it tried and that converged, even if any one attempt stalls.
 func TestMaxrateSearch(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
@@ -96,23 +102,48 @@ func TestMaxrateSearch(t *testing.T) {
 		want         float64
 	}{
 		{"up", 1000, 9000, math.Inf(1), 0, 9000},
-		{"down", 1000, 100, math.Inf(1), 0, 93.75},
+		{"down", 1000, 100, math.Inf(1), 0, 97.65625},
 		{"throttled", 1000, math.Inf(1), 5000, 0, 5000},
 		{"never", 1000, 0, math.Inf(1), 0, 0},
 		{"p99 limit", 1000, 9000, math.Inf(1), 3 * time.Millisecond, 3000},
 	} {
-		o := options{nodes: 2, rate: tt.start, p99: tt.p99, progress: t.Output()}
-		tries := 0
-		got, err := o.search(t.Context(), 10, "x", func(rate float64) (result, error) {
-			tries++
-			r := newResult("", "x", 2, 10)
-			r.Requested, r.Rate = report.Number(rate), report.Number(min(rate, tt.admitted))
-			r.P99 = r.Rate / 1000
-			r.Converged = rate <= tt.limit
-			return r, nil
-		})
-		if err != nil || float64(got.Rate) != tt.want || got.Converged != (tt.want > 0) || tries > 12 {
-			t.Errorf("%s: %v writes/s, converged %t, after %d tries, %v; want %v after at most 12", tt.name, got.Rate, got.Converged, tries, err, tt.want)
+		o := options{nodes: 2, rate: tt.start, p99: tt.p99, progress: io.Discard}
+		const maxTries = 24
+		for stall := range maxTries + 1 {
+			tries := 0
+			got, err := o.search(t.Context(), 10, "x", func(rate float64) (result, error) {
+				tries++
+				r := newResult("", "x", 2, 10)
+				r.Requested, r.Rate = report.Number(rate), report.Number(min(rate, tt.admitted))
+				r.P99 = r.Rate / 1000
+				r.Converged = rate <= tt.limit && tries != stall
+				return r, nil
+			})
+			if err != nil || float64(got.Rate) != tt.want || got.Converged != (tt.want > 0) || tries > maxTries {
+				t.Errorf("%s, stall in try %d: %v writes/s, converged %t, after %d tries, %v; want %v after at most %d", tt.name, stall, got.Rate, got.Converged, tries, err, tt.want, maxTries)
+			}
 		}
+	}
+}
+
+// Ratios pair the results of one run, and runs continue until the interval is narrow.
+func TestPairedRatios(t *testing.T) {
+	runs := map[string]int{}
+	c := Ratios()
+	c.series = []series{{ratios: []column{columnSeconds}, measure: func(_ context.Context, o options, s cluster.System, emit func(result)) error {
+		runs[s.Name]++
+		run, r := runs[s.Name], newResult("fetch", s.Name, 2, o.n)
+		r.Seconds, r.Converged = report.Number(run), run > 1 || s.Name == ourSystem
+		if s.Name == fetchPeer && run > 3 { // runs 2 and 3 are outliers
+			r.Seconds *= 2
+		}
+		emit(r)
+		return nil
+	}}}
+	var out strings.Builder
+	err := c.Run(t.Context(), nil, &out, io.Discard)
+	const want = "fetch memberlist-tuned seconds 100,000 0.50 0.50 to 0.50 12"
+	if err != nil || !strings.HasSuffix(strings.Join(strings.Fields(out.String()), " "), want) {
+		t.Errorf("Run = %v, want output that ends with %q:\n%s", err, want, &out)
 	}
 }

@@ -22,16 +22,18 @@ and is then measured.
 // Idle is the idle subcommand.
 var Idle = Command{
 	name: "idle", help: idleHelp,
-	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second},
+	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second, runs: 1},
 	columns:  []column{columnSeconds, columnNodeWire, columnNodeData, columnNodeCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-		r, err := o.measureIdle(ctx, s)
-		if err != nil {
-			return err
-		}
-		emit(r)
-		return nil
-	},
+	series:   []series{{measure: idleOnce, ratios: []column{columnNodeWire, columnNodeCPU}}},
+}
+
+func idleOnce(ctx context.Context, o options, s cluster.System, emit func(result)) error {
+	r, err := o.measureIdle(ctx, s)
+	if err != nil {
+		return err
+	}
+	emit(r)
+	return nil
 }
 
 const (

@@ -1,9 +1,11 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
@@ -23,17 +25,19 @@ The same load runs first as an unmeasured warm-up.
 // Latency is the latency subcommand.
 var Latency = Command{
 	name: "latency", help: latencyHelp, networkFaults: true,
-	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second},
+	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second, runs: 1},
 	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-		r, err := o.measureLoad(ctx, s, o.n, o.rate)
-		if err != nil {
-			return err
-		}
-		r.Case = "latency"
-		emit(r)
-		return nil
-	},
+	series:   []series{{measure: latencyOnce, ratios: []column{columnP50, columnP99}}},
+}
+
+func latencyOnce(ctx context.Context, o options, s cluster.System, emit func(result)) error {
+	r, err := o.load(ctx, s, o.n, o.rate)
+	if err != nil {
+		return err
+	}
+	r.Case = "latency"
+	emit(r)
+	return nil
 }
 
 const (
@@ -97,37 +101,39 @@ usage: bench maxrate [flags]
 
 With -p99, a rate passes only if 99% of the writes are also visible on all nodes within
 that time. The search doubles a rate that passes, halves one that fails, and then narrows
-the gap. Each rate is tested on a new cluster. For a system that throttles writers, the
-result is the rate that it accepted.
+the gap. Each rate is tested up to three times, on new clusters, and the median attempt
+counts. For a system that throttles writers, the result is the rate that it accepted.
 
 `
 
 // MaxRate is the maxrate subcommand.
 var MaxRate = Command{
 	name: "maxrate", help: maxrateHelp, networkFaults: true,
-	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second},
+	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second, runs: 1},
 	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-		loads := []int{50_000, 1000}
-		if o.n > 0 {
-			loads = []int{o.n}
+	series:   []series{{measure: maxrateOnce, ratios: []column{columnRate}}},
+}
+
+func maxrateOnce(ctx context.Context, o options, s cluster.System, emit func(result)) error {
+	loads := []int{50_000, 1000}
+	if o.n > 0 {
+		loads = []int{o.n}
+	}
+	for _, keys := range loads {
+		r, err := o.search(ctx, keys, s.Name, func(rate float64) (result, error) {
+			return o.load(ctx, s, keys, rate)
+		})
+		if err != nil {
+			return err
 		}
-		for _, keys := range loads {
-			r, err := o.search(ctx, keys, s.Name, func(rate float64) (result, error) {
-				return o.measureLoad(ctx, s, keys, rate)
-			})
-			if err != nil {
-				return err
-			}
-			r.Case = "maxrate"
-			emit(r)
-		}
-		return nil
-	},
+		r.Case = "maxrate"
+		emit(r)
+	}
+	return nil
 }
 
 const (
-	bisectSteps = 3    // between a rate that passes and twice that rate
+	bisectSteps = 4    // between a rate that passes and twice that rate
 	minAccepted = 0.95 // fraction of the requested rate that the system must accept
 	minRate     = 10   // writes per second; the search gives up below this
 )
@@ -139,16 +145,14 @@ func (o options) search(ctx context.Context, keys int, system string, try func(r
 	best = newResult("", system, o.nodes, keys)
 	best.Rate = 0
 	for rate, steps := o.rate, 0; ; {
-		r, err := try(rate)
-		if err != nil || ctx.Err() != nil {
-			return best, errors.Join(err, context.Cause(ctx))
+		r, err := o.medianAttempt(ctx, rate, try)
+		if err != nil {
+			return best, err
 		}
-		o.printAttempt(r)
-		ok := r.Converged && (o.p99 == 0 || float64(r.P99) <= report.Milliseconds(o.p99))
-		if ok && r.Rate >= best.Rate {
+		if o.sustained(r) > float64(best.Rate) {
 			best = r
 		}
-		if ok && float64(r.Rate) >= minAccepted*rate {
+		if o.sustained(r) >= minAccepted*rate {
 			passed = rate
 		} else {
 			failed = rate
@@ -169,10 +173,36 @@ func (o options) search(ctx context.Context, keys int, system string, try func(r
 	}
 }
 
+// sustained returns the rate of an attempt that converged and met the -p99 limit, and otherwise 0.
+func (o options) sustained(r result) float64 {
+	if r.Converged && (o.p99 == 0 || float64(r.P99) <= report.Milliseconds(o.p99)) {
+		return float64(r.Rate)
+	}
+	return 0
+}
+
+// medianAttempt returns the median of three attempts at a rate, so that neither one stall nor one
+// lucky attempt decides the search. It omits the third if the first two both pass, or both sustain nothing.
+func (o options) medianAttempt(ctx context.Context, rate float64, try func(rate float64) (result, error)) (result, error) {
+	var all []result
+	for {
+		r, err := try(rate)
+		if err != nil || ctx.Err() != nil {
+			return r, errors.Join(err, context.Cause(ctx))
+		}
+		o.printAttempt(r)
+		all = append(all, r)
+		slices.SortFunc(all, func(a, b result) int { return cmp.Compare(o.sustained(a), o.sustained(b)) })
+		if len(all) == 3 || len(all) == 2 && (o.sustained(all[0]) >= minAccepted*rate || o.sustained(all[1]) == 0) {
+			return all[1], nil
+		}
+	}
+}
+
 // printAttempt prints a progress line for one rate of the search.
 func (o options) printAttempt(r result) {
 	verdict := "too high"
-	if r.Converged {
+	if o.sustained(r) > 0 {
 		verdict = "visible in time"
 	}
 	fmt.Fprintf(o.progress, "maxrate: %s, %d keys per node: requested %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,

@@ -36,32 +36,34 @@ usage: bench limit [flags]
 // Limit is the limit subcommand.
 var Limit = Command{
 	name: "limit", help: limitHelp, noSystems: true,
-	defaults: options{n: 100_000},
+	defaults: options{n: 100_000, runs: 1},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU},
-	measure: func(ctx context.Context, o options, _ cluster.System, emit func(result)) error {
-		for _, c := range []struct {
-			name, system string
-			measure      func(n int) (result, error)
-		}{
-			{"codec", "scuttlebutt", measureCodec},
-			{"engine", "scuttlebutt", measureEngine},
-			{"hand", "machine", measureHand},
-			{"tcp", "machine", measureTCP},
-			{"map", "machine", measureMap},
-			{"whole", "machine", measureWhole},
-		} {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			r, err := c.measure(o.n)
-			if err != nil {
-				return fmt.Errorf("limit: %s: %w", c.name, err)
-			}
-			r.Case, r.System = "limit/"+c.name, c.system
-			emit(r)
+	series:   []series{{measure: limitOnce}},
+}
+
+func limitOnce(ctx context.Context, o options, _ cluster.System, emit func(result)) error {
+	for _, c := range []struct {
+		name, system string
+		measure      func(n int) (result, error)
+	}{
+		{"codec", "scuttlebutt", measureCodec},
+		{"engine", "scuttlebutt", measureEngine},
+		{"hand", "machine", measureHand},
+		{"tcp", "machine", measureTCP},
+		{"map", "machine", measureMap},
+		{"whole", "machine", measureWhole},
+	} {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
-		return nil
-	},
+		r, err := c.measure(o.n)
+		if err != nil {
+			return fmt.Errorf("limit: %s: %w", c.name, err)
+		}
+		r.Case, r.System = "limit/"+c.name, c.system
+		emit(r)
+	}
+	return nil
 }
 
 // measure times f, which processes n records and returns their size in bytes.

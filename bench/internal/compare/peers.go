@@ -17,7 +17,7 @@ new node to fetch all data, and the bytes, CPU time, and latency of a steady wri
 
 usage: peers ratios [flags]
 
-Each ratio is the median over the runs, and is printed with its target.
+Each ratio is the median over the runs, and is printed with a 95% confidence interval.
 
 `
 
@@ -45,14 +45,9 @@ const (
 func Ratios(peers ...cluster.System) Command {
 	return Command{
 		name: "ratios", help: ratiosHelp, systems: withPeers(peers),
-		defaults: options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second, runs: 5},
-		measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-			return o.measureVariant(ctx, s, "", emit)
-		},
-		summarize: func(w io.Writer, results []result) {
-			printPeers(w, results)
-			report.PrintTargets(w, ratioTargets(results))
-		},
+		defaults:  options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
+		series:    []series{fetchSeries("", cluster.Variant{}), loadSeries("", cluster.Variant{})},
+		summarize: printPeers,
 	}
 }
 
@@ -70,18 +65,14 @@ var workloads = []struct {
 
 // Workloads returns the workloads command, which compares the same systems as [Ratios].
 func Workloads(peers ...cluster.System) Command {
+	var all []series
+	for _, w := range workloads {
+		all = append(all, fetchSeries(w.name, w.variant), loadSeries(w.name, w.variant))
+	}
 	return Command{
 		name: "workloads", help: workloadsHelp, systems: withPeers(peers),
-		defaults: options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
-		measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-			for _, w := range workloads {
-				s.Variant = w.variant
-				if err := o.measureVariant(ctx, s, w.name, emit); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
+		defaults:  options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
+		series:    all,
 		summarize: printPeers,
 	}
 }
@@ -91,33 +82,44 @@ func withPeers(peers []cluster.System) cluster.Systems {
 	return append(chosen, peers...)
 }
 
-// measureVariant measures a fetch and a write load, as far as they apply to the system and its
-// variant. The suffix ends the names of the cases.
-func (o options) measureVariant(ctx context.Context, s cluster.System, suffix string, emit func(result)) error {
-	if !s.NeedsQuorum && !s.Variant.Random {
-		pair := o
-		pair.nodes = 2
-		r, err := measureCatchup(ctx, pair, s)
-		if err != nil {
-			return fmt.Errorf("%s: fetch%s: %w", s.Name, suffix, err)
-		}
-		r.Case = "fetch" + suffix
-		emit(r)
+// fetchSeries measures what the catchup command does with two nodes. The suffix ends the name of the case.
+func fetchSeries(suffix string, v cluster.Variant) series {
+	return series{
+		ratios: []column{columnSeconds, columnCPU, columnPeakHeap},
+		skip:   func(s cluster.System) bool { return s.NeedsQuorum || v.Random },
+		measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
+			s.Variant = v
+			r, err := o.fetch(ctx, s, 2)
+			if err != nil {
+				return fmt.Errorf("fetch%s: %w", suffix, err)
+			}
+			r.Case = "fetch" + suffix
+			emit(r)
+			return nil
+		},
 	}
-	if s.Name == fetchPeer {
-		return nil
-	}
+}
+
+// loadSeries measures what the latency command does. The suffix ends the name of the case.
+func loadSeries(suffix string, v cluster.Variant) series {
 	keys := loadKeys
-	if s.Variant.Random {
+	if v.Random {
 		keys = randomKeys
 	}
-	r, err := o.measureLoad(ctx, s, min(keys, o.n), o.rate)
-	if err != nil {
-		return fmt.Errorf("%s: load%s: %w", s.Name, suffix, err)
+	return series{
+		ratios: []column{columnWriteBytes, columnWriteCPU, columnP99},
+		skip:   func(s cluster.System) bool { return s.Name == fetchPeer },
+		measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
+			s.Variant = v
+			r, err := o.load(ctx, s, min(keys, o.n), o.rate)
+			if err != nil {
+				return fmt.Errorf("load%s: %w", suffix, err)
+			}
+			r.Case = "load" + suffix
+			emit(r)
+			return nil
+		},
 	}
-	r.Case = "load" + suffix
-	emit(r)
-	return nil
 }
 
 // printPeers prints one table for fetches and one for loads, each ordered by case.
@@ -141,41 +143,22 @@ func printPeers(w io.Writer, results []result) {
 
 // ratioTargets compares this library with fetchPeer for the fetch, and with the best other system on
 // each axis for the load.
-func ratioTargets(results []result) []report.Target {
-	target := func(name, kind, peer string, c column, limit float64) report.Target {
-		return report.AtMost(name+" ÷ "+peer, medianRatio(results, kind, peer, c), limit, 2, "")
-	}
-	underLoad := func(name string, c column, limit float64) report.Target {
-		best, worstRatio := "the best peer", math.Inf(-1)
-		for _, r := range results {
-			if q := medianRatio(results, "load", r.System, c); r.System != ourSystem && q > worstRatio {
-				best, worstRatio = r.System, q
+func ratioTargets(ratios []ratio) []report.Target {
+	const best = "the best peer"
+	target := func(name, peer string, c column, limit float64) report.Target {
+		label, worst := peer, math.NaN()
+		for _, r := range ratios {
+			if r.column == c.header && (peer == best || peer == r.peer) && (math.IsNaN(worst) || r.estimate.Median > worst) {
+				label, worst = r.peer, r.estimate.Median
 			}
 		}
-		return target(name, "load", best, c, limit)
+		return report.AtMost(name+" ÷ "+label, worst, limit, 2, "")
 	}
 	return []report.Target{
-		target("time to fetch", "fetch", fetchPeer, columnSeconds, 0.8),
-		target("peak heap during the fetch", "fetch", fetchPeer, columnPeakHeap, 1),
-		underLoad("bytes per write", columnWriteBytes, 1),
-		underLoad("CPU time per write", columnWriteCPU, 0.7),
-		underLoad("p99 until visible everywhere", columnP99, 0.6),
+		target("time to fetch", fetchPeer, columnSeconds, 0.8),
+		target("peak heap during the fetch", fetchPeer, columnPeakHeap, 1),
+		target("bytes per write", best, columnWriteBytes, 1),
+		target("CPU time per write", best, columnWriteCPU, 0.7),
+		target("p99 until visible everywhere", best, columnP99, 0.6),
 	}
-}
-
-// medianRatio returns the median ratio of this library's value to the peer's in the same run. It
-// returns NaN if there is no run in which both converged.
-func medianRatio(results []result, name, peer string, c column) float64 {
-	var ratios []float64
-	for _, ours := range results {
-		if ours.Case != name || ours.System != ourSystem || !ours.Converged {
-			continue
-		}
-		for _, r := range results {
-			if r.Case == name && r.System == peer && r.Run == ours.Run && r.Converged {
-				ratios = append(ratios, float64(c.value(ours)/c.value(r)))
-			}
-		}
-	}
-	return report.Quantile(ratios, 0.5)
 }
