@@ -39,13 +39,15 @@ func (c copyingCodec[V]) Append(b []byte, v V) ([]byte, error) { return c.aliasi
 
 func (c copyingCodec[V]) Decode(b []byte) (V, error) { return c.aliasing.Decode(bytes.Clone(b)) }
 
+func (c copyingCodec[V]) unwrap() any { return c.aliasing }
+
 // resolveCodec returns custom, or the default codec for V if custom is nil. It returns an error if
 // the default codec cannot store any value of type V.
 //
 // A default codec may alias the bytes that it decodes, because updates are immutable.
 func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
-	if c, ok := custom.(copyingCodec[V]); ok {
-		return c.aliasing, nil
+	if c, ok := any(custom).(interface{ unwrap() any }); ok { // naming copyingCodec would compile it for every V
+		return c.unwrap().(Codec[V]), nil
 	}
 	if custom != nil {
 		return custom, nil
@@ -59,7 +61,8 @@ func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.WithDirect(cacheResult), nil
+	c.Type.UseDirect(cacheResult)
+	return c, nil
 }
 
 // cacheResult is a value.OnceFunc that never blocks. Concurrent first calls may each call f.
@@ -88,7 +91,7 @@ func kindOf[V any](codec Codec[V]) Kind {
 	switch any(codec).(type) {
 	case bytesCodec, stringCodec:
 		return kindPlain
-	case value.Codec[V]:
+	case *value.Codec[V]:
 		return kindMsgpack
 	case SealedCodec:
 		return kindSealed
@@ -101,7 +104,7 @@ func kindOf[V any](codec Codec[V]) Kind {
 // return an alias.
 func hasStableOutput[V any](codec Codec[V]) bool {
 	switch any(codec).(type) {
-	case stringCodec, value.Codec[V]:
+	case stringCodec, *value.Codec[V]:
 		return true
 	}
 	return false

@@ -3,7 +3,6 @@ package model
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 )
@@ -29,35 +28,38 @@ import (
 // Otherwise Edit writes nothing and returns gossip.ErrTooLarge. In other respects it blocks and
 // fails as [Map.Set] does.
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
-	return m.edit(ctx, true, f)
+	return mapEdit(ctx, m, true, f)
 }
 
 // TryEdit is like [Map.Edit], but returns gossip.ErrThrottled instead of waiting when writes are
 // throttled.
 func (m *Map[V]) TryEdit(ctx context.Context, f func(e *MapEdit[V]) error) error {
-	return m.edit(ctx, false, f)
+	return mapEdit(ctx, m, false, f)
 }
 
-func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) error) error {
-	if m.host == nil {
-		return ErrDetached
-	}
-	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		e := MapEdit[V]{m: m, room: m.lastEditSize}
+//go:noinline
+func mapEdit[V any](ctx context.Context, m *Map[V], wait bool, f func(e *MapEdit[V]) error) error {
+	return m.core.write(ctx, wait, func(tx *Tx) error {
+		e := MapEdit[V]{m: m, edit: editState{room: m.core.lastEditSize}}
 		if err := f(&e); err != nil {
 			return err
 		}
-		if e.err != nil {
-			return e.err
-		}
-		drafts := e.drafts
-		e = MapEdit[V]{m: m} // f may have kept e, and must not be able to change the drafts through it
-		if len(drafts) > smallEdit {
-			m.lastEditSize = min(len(drafts), maxEditSize)
-		}
-		tx.putGroup(m.resolve(drafts))
-		return nil
+		return m.core.commit(tx, &e.edit)
 	})
+}
+
+// commit adds the drafts of an edit to tx.
+func (m *mapCore) commit(tx *Tx, e *editState) error {
+	if e.err != nil {
+		return e.err
+	}
+	drafts := e.drafts
+	*e = editState{} // the caller may have kept e, and must not be able to change the drafts through it
+	if len(drafts) > smallEdit {
+		m.lastEditSize = min(len(drafts), maxEditSize)
+	}
+	tx.putGroup(m.resolve(drafts))
+	return nil
 }
 
 // maxEditSize is the largest number of keys that an edit can write.
@@ -68,7 +70,7 @@ const keepExpiry time.Duration = -1
 
 // resolve fills in the inherited expiry times of an edit's drafts. It returns the drafts, or nil if they
 // only set unchanged values.
-func (m *Map[V]) resolve(drafts []Draft) []Draft {
+func (m *mapCore) resolve(drafts []Draft) []Draft {
 	writes := false
 	for i := range drafts {
 		d := &drafts[i]
@@ -91,7 +93,12 @@ func (m *Map[V]) resolve(drafts []Draft) []Draft {
 // MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
 // Edit returns.
 type MapEdit[V any] struct {
-	m      *Map[V]
+	m    *Map[V]
+	edit editState
+}
+
+// editState holds the writes of a MapEdit.
+type editState struct {
 	drafts []Draft        // at most one per key
 	byKey  map[string]int // index of each key in drafts
 	room   int            // expected number of keys
@@ -103,8 +110,8 @@ type MapEdit[V any] struct {
 // [MapEdit.Lookup] to handle the error instead.
 func (e *MapEdit[V]) Get(key string) (V, bool) {
 	found, ok, err := e.Lookup(key)
-	if err != nil && e.err == nil {
-		e.err = err
+	if e.edit.err == nil {
+		e.edit.err = err
 	}
 	return found.Value, ok && err == nil
 }
@@ -112,48 +119,51 @@ func (e *MapEdit[V]) Get(key string) (V, bool) {
 // Lookup is like [Map.Lookup], but includes changes made earlier in this edit. For a key that was
 // set in this edit, only the entry's Value is filled in.
 func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
-	i, ok := e.byKey[key]
+	i, ok := e.edit.byKey[key]
 	if !ok {
-		return e.m.entry(e.m.lookupLocked(key))
+		return mapEntry(e.m, e.m.core.lookupLocked(key))
 	}
-	if e.drafts[i].Kind == Tombstone {
+	if e.edit.drafts[i].Kind == Tombstone {
 		return found, false, nil
 	}
-	found.Value, err = e.m.codec.Decode(e.drafts[i].Value)
+	found.Value, err = e.m.codec.Decode(e.edit.drafts[i].Value)
 	return found, true, err
 }
 
 // Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is written
 // only if the edit writes something else. Set returns an error if value cannot be encoded.
 func (e *MapEdit[V]) Set(key string, value V) error {
-	return e.set(key, value, keepExpiry)
+	return editSet(e, key, value, keepExpiry)
 }
 
 // SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It is a write
 // even if the value is unchanged. It returns an error if ttl is negative or value cannot be encoded.
 func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	if ttl < 0 {
-		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
+		return negativeTTL(ttl)
 	}
-	return e.set(key, value, ttl)
+	return editSet(e, key, value, ttl)
 }
 
-func (e *MapEdit[V]) set(key string, value V, ttl time.Duration) error {
-	b, err := e.m.encode(key, value)
-	if err != nil {
-		return err
+func editSet[V any](e *MapEdit[V], key string, value V, ttl time.Duration) error {
+	b, err := mapEncode(e.m, key, value)
+	if err == nil {
+		e.edit.set(&e.m.core, key, b, ttl)
 	}
-	if !hasStableOutput(e.m.codec) {
-		b = bytes.Clone(b) // the caller may change value before the edit ends
+	return err
+}
+
+func (e *editState) set(m *mapCore, key string, value []byte, ttl time.Duration) {
+	if m.copies {
+		value = bytes.Clone(value) // the caller may change the value before the edit ends
 	}
-	e.put(Draft{Key: unsafeBytes(key), Value: b, Kind: e.m.kind, TTL: ttl})
-	return nil
+	e.put(m.draft(key, value, ttl))
 }
 
 // Delete removes key. As with [Map.Delete], that is a write even if key has no value on this node.
-func (e *MapEdit[V]) Delete(key string) { e.put(Draft{Key: unsafeBytes(key), Kind: Tombstone}) }
+func (e *MapEdit[V]) Delete(key string) { e.edit.put(Draft{Key: unsafeBytes(key), Kind: Tombstone}) }
 
-func (e *MapEdit[V]) put(d Draft) {
+func (e *editState) put(d Draft) {
 	key := unsafeString(d.Key)
 	if i, ok := e.byKey[key]; ok {
 		if d.TTL == keepExpiry {
@@ -177,7 +187,7 @@ func (e *MapEdit[V]) put(d Draft) {
 const smallEdit = 8
 
 // grow makes room for the expected number of keys at once, which costs far less than growing in steps.
-func (e *MapEdit[V]) grow() {
+func (e *editState) grow() {
 	e.drafts = slices.Grow(e.drafts, e.room-len(e.drafts))
 	e.byKey = make(map[string]int, e.room)
 	for i := range e.drafts {

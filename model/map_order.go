@@ -20,41 +20,56 @@ const (
 // time, so its cost depends on how much the loop consumes, not on the size of the map. The first
 // call after many keys have been added also sorts those keys.
 func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
-	return func(yield func(string, V) bool) {
-		if m.host == nil {
-			return
-		}
-		w := &mapWatcher{prefix: prefix, reading: true, nextKey: max(prefix, key)}
-		for w.reading && withSortedIndex(context.Background(), m.host, &m.index, func() { m.readPage(w) }) {
-			for _, u := range w.page {
-				if v, ok := m.value(u); ok && !yield(string(u.Key), v) {
-					return
-				}
-			}
-		}
-	}
+	return mapItems(m, mapCursor{prefix: prefix, paged: true, next: max(prefix, key)})
 }
 
-// readPage reads the next page of the initial state into w. It must run in withSortedIndex. With
-// the last page, w also takes the changes to earlier pages, so that together they add up to the
-// current state.
-func (m *Map[V]) readPage(w *mapWatcher) {
-	w.page = w.page[:0]
+// A mapCursor reads the visible updates whose keys start with a prefix, in order.
+type mapCursor struct {
+	prefix string
+	paged  bool   // read current values a page at a time, instead of one snapshot
+	next   string // the key at which the next page starts
+	done   bool
+	page   []*Update
+}
+
+// advance reads the next page into c, and reports whether there was one.
+func (m *mapCore) advance(c *mapCursor) bool {
+	if c.done || m.host == nil {
+		return false
+	}
+	if !c.paged {
+		c.page, c.done = m.snapshot(c.prefix), true
+		return true
+	}
+	return withSortedIndex(context.Background(), m.host, &tablesOf(m).index, func() { m.readPage(c) })
+}
+
+// readPage reads the next page into c. It must run in withSortedIndex.
+func (m *mapCore) readPage(c *mapCursor) {
+	c.page = c.page[:0]
 	keys, bytes := 0, 0
-	for u := range m.index.From(w.nextKey) {
-		if !strings.HasPrefix(keyOf(u), w.prefix) {
+	for u := range tablesOf(m).index.From(c.next) {
+		if !strings.HasPrefix(keyOf(u), c.prefix) {
 			break
 		}
 		if keys == maxPageKeys || bytes >= maxPageBytes {
-			w.nextKey, w.takenLen = strings.Clone(keyOf(u)), len(w.page)
+			c.next = strings.Clone(keyOf(u))
 			return
 		}
 		if keys++; m.isVisible(u) {
-			w.page = append(w.page, u)
+			c.page = append(c.page, u)
 			bytes += len(u.Value)
 		}
 	}
-	w.reading, w.nextKey = false, ""
+	c.done, c.next = true, ""
+}
+
+// readPage reads the next page of the initial state. It must run in withSortedIndex. With the last page, w
+// also takes the changes to earlier pages, so that together they add up to the current state.
+func (w *mapWatcher) readPage(m *mapCore) {
+	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: w.page}
+	m.readPage(&c)
+	w.page, w.nextKey, w.reading, w.takenLen = c.page, c.next, !c.done, 0
 	w.Take()
 	w.takenLen += len(w.page)
 }

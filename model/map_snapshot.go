@@ -8,16 +8,16 @@ import (
 
 // willChange records a change to u's key for any open snapshots. It must be called for each change to
 // the index, with the lock held. The argument old is the update that the key had before, or nil.
-func (m *Map[V]) willChange(u, old *Update) {
-	if m.undo.isActive() {
-		m.undo.record(keyOf(u), old)
+func (m *mapCore) willChange(u, old *Update) {
+	if tablesOf(m).undo.isActive() {
+		tablesOf(m).undo.record(keyOf(u), old)
 	}
 }
 
-// newSnapshot returns an unopened snapshot of the visible updates.
-func (m *Map[V]) newSnapshot() *snapshot[Update, updateKey, *Update] {
+// newMapSnapshot returns an unopened snapshot of the visible updates.
+func newMapSnapshot(m *mapCore) *snapshot[Update, updateKey, *Update] {
 	return &snapshot[Update, updateKey, *Update]{
-		host: m.host, index: &m.index, undo: &m.undo, expiry: &m.expiredThrough,
+		host: m.host, index: &tablesOf(m).index, undo: &tablesOf(m).undo, expiry: &m.expiredThrough,
 		stateOf: func(u *Update) *Update { return u },
 		keyOf:   keyOf,
 		exists:  func(u *Update, at clock.Timestamp) bool { return u != nil && isVisible(u, at) },
@@ -25,15 +25,15 @@ func (m *Map[V]) newSnapshot() *snapshot[Update, updateKey, *Update] {
 }
 
 // snapshot returns the visible updates whose keys start with prefix, sorted by key.
-func (m *Map[V]) snapshot(prefix string) []*Update {
+func (m *mapCore) snapshot(prefix string) []*Update {
 	if m.host == nil {
 		return nil
 	}
-	return m.newSnapshot().take(prefix)
+	return newMapSnapshot(m).take(prefix)
 }
 
 // snapshotOf returns the visible update of each key, or nil for a key that has none.
-func (m *Map[V]) snapshotOf(keys []string) []*Update {
+func (m *mapCore) snapshotOf(keys []string) []*Update {
 	if m.host == nil {
 		return nil
 	}
@@ -45,13 +45,13 @@ func (m *Map[V]) snapshotOf(keys []string) []*Update {
 		}
 		return found
 	}
-	s := m.newSnapshot()
+	s := newMapSnapshot(m)
 	s.lockAndOpen()
 	defer s.close()
 	for step := range slices.Chunk(keys, snapshotStep) {
 		reader := m.host.RLock()
 		for _, key := range step {
-			found = append(found, m.index.Get(key))
+			found = append(found, tablesOf(m).index.Get(key))
 		}
 		m.host.RUnlock(reader)
 	}

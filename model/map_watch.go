@@ -58,66 +58,63 @@ type MapChange[V any] struct {
 // it happens, as a delete with zero Replica and Time. So is a repair that removes a write because
 // it was deleted on other nodes or corrupted on this one.
 func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[V]] {
-	return func(yield func(MapChange[V]) bool) {
-		if m.host == nil {
-			return
-		}
-		w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, nextKey: cfg.Prefix}
-		end := cfg.stateEndFunc(func() bool { return yield(MapChange[V]{StateEnd: true}) })
-		if end != nil && !awaitSynced(ctx, m.host) {
-			return
-		}
-		for range m.host.Watch(ctx, w) {
-			if !m.yieldBatch(ctx, w, yield) || end != nil && (ctx.Err() != nil || !end()) {
-				return
-			}
-			end = nil
-		}
-	}
+	return mapChanges(ctx, m, cfg)
 }
 
-// yieldBatch yields one batch of changes, and reports whether the watch should continue. The first
-// batch may be the initial state, which is read page by page and followed by the changes made to it
-// in the meantime.
-func (m *Map[V]) yieldBatch(ctx context.Context, w *mapWatcher, yield func(MapChange[V]) bool) bool {
-	var next MapChange[V]
-	found := false
-	for more := true; more; more = w.reading {
-		if w.reading && !withSortedIndex(ctx, m.host, &m.index, func() { m.readPage(w) }) {
-			return false
-		}
-		for c := range w.drain {
-			change, ok := m.decodeChange(c)
-			if !ok {
-				continue
-			}
-			if found {
-				next.More = true
-				if ctx.Err() != nil || !yield(next) {
-					return false
+// mapChanges implements Map.Watch. It holds each change back until the next one, or the end of its batch, is known.
+//
+//go:noinline
+func mapChanges[V any](ctx context.Context, m *Map[V], cfg WatchConfig) iter.Seq[MapChange[V]] {
+	return func(yield func(MapChange[V]) bool) {
+		var held MapChange[V]
+		holding := false
+		m.core.watch(ctx, cfg, func(c Change, stateEnd bool) bool {
+			next, u := MapChange[V]{StateEnd: stateEnd}, c.latest()
+			if u != nil {
+				var ok bool
+				next.Old, next.Existed, _ = mapDecode(m, c.Old)
+				if next.Value, ok, _ = mapDecode(m, c.New); !ok && !next.Existed {
+					return true
+				}
+				next.Key, next.Deleted = string(u.Key), !ok // copy: an alias would keep the update's value in memory
+				if c.New != nil {
+					next.Replica, next.Time = u.Replica, u.Time
 				}
 			}
-			next, found = change, true
-		}
+			if held.More = u != nil; holding && (ctx.Err() != nil || !yield(held)) {
+				return false
+			}
+			held, holding = next, u != nil || stateEnd
+			return true
+		})
 	}
-	w.page = nil
-	return !found || ctx.Err() == nil && yield(next)
 }
 
-// decodeChange converts c to a MapChange. It returns false if there is nothing to report.
-func (m *Map[V]) decodeChange(c Change) (change MapChange[V], ok bool) {
-	u := c.latest()
-	if u == nil {
-		return change, false
+// watch passes each change to report, and a zero Change at the end of each batch, until report returns
+// false. The StateEnd marker is a batch of its own.
+func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c Change, stateEnd bool) bool) {
+	marks := cfg.State && cfg.StateEnd
+	if m.host == nil || marks && !awaitSynced(ctx, m.host) {
+		return
 	}
-	change.Key = string(u.Key) // copy: an alias would keep the update's value in memory
-	change.Old, change.Existed = m.value(c.Old)
-	change.Value, ok = m.value(c.New)
-	change.Deleted = !ok
-	if c.New != nil {
-		change.Replica, change.Time = c.New.Replica, c.New.Time
+	w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, nextKey: cfg.Prefix}
+	for range m.host.Watch(ctx, w) {
+		// The initial state is read page by page, and followed by the changes made to it in the meantime.
+		for more := true; more; more = w.reading {
+			if w.reading && !withSortedIndex(ctx, m.host, &tablesOf(m).index, func() { w.readPage(m) }) {
+				return
+			}
+			for c := range w.drain {
+				if c.latest() != nil && !report(c, false) {
+					return
+				}
+			}
+		}
+		if w.page = nil; marks && !report(Change{}, true) || !report(Change{}, false) {
+			return
+		}
+		marks = false
 	}
-	return change, ok || change.Existed
 }
 
 var _ PrefixWatcher = (*mapWatcher)(nil)

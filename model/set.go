@@ -387,8 +387,8 @@ func (m *Set[T]) identity(key []byte) string {
 		return unsafeString(key)
 	}
 	_, stored, _ := splitKey(key)
-	builtin, isBuiltin := m.codec.(value.Codec[T])
-	if isBuiltin && builtin.IsIdentity(stored) {
+	builtin, isBuiltin := m.codec.(*value.Codec[T])
+	if isBuiltin && builtin.Type.IsIdentity(stored) {
 		return unsafeString(key)
 	}
 	elem, err := m.codec.Decode(stored)
@@ -397,7 +397,7 @@ func (m *Set[T]) identity(key []byte) string {
 	}
 	id := append(make([]byte, 0, len(key)), key[:len(key)-len(stored)]...)
 	if isBuiltin {
-		id, err = builtin.AppendIdentity(id, elem)
+		id, err = value.AppendIdentity(builtin, id, elem)
 	} else {
 		id, err = m.codec.Append(id, elem)
 	}
@@ -410,7 +410,7 @@ func (m *Set[T]) identity(key []byte) string {
 // identityOfArgument is like identity for a key that this handle has just encoded. A custom Codec
 // and a regular type already encode equal elements identically.
 func (m *Set[T]) identityOfArgument(key []byte) string {
-	if builtin, ok := m.codec.(value.Codec[T]); !ok || builtin.IsRegular() {
+	if builtin, ok := m.codec.(*value.Codec[T]); !ok || builtin.Type.IsRegular() {
 		return unsafeString(key)
 	}
 	return cmp.Or(m.identity(key), unsafeString(key))

@@ -14,9 +14,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-func directCodec[V any]() Codec[V] {
+func directCodec[V any]() *Codec[V] {
 	c, _ := NewCodec[V]()
-	return c.WithDirect(sync.OnceValue)
+	c.Type.UseDirect(sync.OnceValue)
+	return c
 }
 
 type feature struct {
@@ -212,15 +213,15 @@ func FuzzDirectDecoder(f *testing.F) {
 	for _, v := range []any{someEveryOp(), everyOp{}, someFeature, feature{}} {
 		b, _ := encode(nil, v)
 		f.Add(b)
-		d := large.direct
+		d := large.Type.direct
 		if _, ok := v.(feature); ok {
-			d = small.direct
+			d = small.Type.direct
 		}
 		if accepted, _ := compareDecoders(d, b); !accepted {
 			f.Errorf("the direct decoder does not accept %+v", v)
 		}
 	}
-	f.Add(large.direct.plan.appendSample(nil))
+	f.Add(large.Type.direct.plan.appendSample(nil))
 	f.Add([]byte("\x82\xa4Tags\x91\xa1a\xa4Tags\xc0"))
 	f.Add([]byte("\x81\xa6Labels\xdf\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -229,13 +230,17 @@ func FuzzDirectDecoder(f *testing.F) {
 	})
 }
 
-func checkDecode[V any](t *testing.T, c Codec[V], b []byte) {
+func checkDecode[V any](t *testing.T, c *Codec[V], b []byte) {
 	got, gotErr := c.Decode(b)
-	want, wantErr := c.decode(b)
+	var want V
+	wantErr := decodeValue(b, &want, c.Type.shape)
+	if wantErr != nil {
+		want = *new(V)
+	}
 	if fmt.Sprint(gotErr) != fmt.Sprint(wantErr) || !identical(reflect.ValueOf(got), reflect.ValueOf(want)) {
 		t.Errorf("%x:\ngot  %+v, %v\nwant %+v, %v", b, got, gotErr, want, wantErr)
 	}
-	if _, err := compareDecoders(c.direct, b); err != nil {
+	if _, err := compareDecoders(c.Type.direct, b); err != nil {
 		t.Error(err)
 	}
 }

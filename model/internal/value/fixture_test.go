@@ -13,11 +13,12 @@ import (
 )
 
 // codecOf returns the codec that package model uses for V.
-func codecOf[V any](t *testing.T) value.Codec[V] {
+func codecOf[V any](t *testing.T) *value.Codec[V] {
 	t.Helper()
 	c, err := value.NewCodec[V]()
 	must(t, err)
-	return c.WithDirect(sync.OnceValue)
+	c.Type.UseDirect(sync.OnceValue)
+	return c
 }
 
 func must(t *testing.T, err error) {
@@ -78,9 +79,9 @@ func identityOf[V any](t *testing.T, stored string) string {
 	c := codecOf[V](t)
 	v, err := c.Decode([]byte(stored))
 	must(t, err)
-	id, err := c.AppendIdentity(nil, v)
+	id, err := value.AppendIdentity(c, nil, v)
 	must(t, err)
-	if c.IsIdentity([]byte(stored)) && string(id) != stored {
+	if c.Type.IsIdentity([]byte(stored)) && string(id) != stored {
 		t.Errorf("IsIdentity(%x) = true for %T, but the identity is %x", stored, v, id)
 	}
 	return string(id)

@@ -13,8 +13,9 @@ import (
 // AppendIdentity appends an encoding of v, a decoded value, that is the same for all equal values.
 // It is that of Append, except that maps are sorted even where the stored form must leave them as
 // released nodes do.
-func (c Codec[V]) AppendIdentity(b []byte, v V) ([]byte, error) {
-	all, err := c.Append(b, v)
+func AppendIdentity[V any](codec *Codec[V], b []byte, v V) ([]byte, error) {
+	c := &codec.Type
+	all, err := codec.Append(b, v)
 	if err == nil && c.shape.has.multiValue && c.shape.has.interfaces {
 		encoded := bytes.TrimPrefix(all[len(b):], []byte{exactPrefix})
 		if values, _ := (&scanner{b: encoded}).all(nil); values == 1 {
@@ -24,12 +25,12 @@ func (c Codec[V]) AppendIdentity(b []byte, v V) ([]byte, error) {
 	return all, err
 }
 
-// IsRegular reports whether V is a regular type, whose values read back without conversion.
-func (c Codec[V]) IsRegular() bool { return !c.shape.has.irregular }
+// IsRegular reports whether this is a regular type, whose values read back without conversion.
+func (c *Type) IsRegular() bool { return !c.shape.has.irregular }
 
 // IsIdentity reports whether AppendIdentity is sure to return b for the value that b decodes as, if
 // b can be decoded. It is much faster than decoding b, and recognizes the common forms only.
-func (c Codec[V]) IsIdentity(b []byte) bool {
+func (c *Type) IsIdentity(b []byte) bool {
 	if c.shape.has.walked || c.direct != nil && !c.direct.agrees() {
 		return false
 	}
@@ -37,7 +38,7 @@ func (c Codec[V]) IsIdentity(b []byte) bool {
 		return isOwnScalar(b, c.shape.kind) || c.shape.kind == reflect.Interface && b[0] == msgpcode.Int64
 	}
 	r := identityReader{b}
-	return r.value(reflect.TypeFor[V](), c.shape, 0) && len(r.b) == 0
+	return r.value(c.typ, c.shape, 0) && len(r.b) == 0
 }
 
 // identityReader holds the bytes that IsIdentity has not checked. Its methods consume one value, and

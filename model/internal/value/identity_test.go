@@ -46,7 +46,7 @@ func TestIdentitiesEncodeAsThemselves(t *testing.T) {
 func TestCommonElementsAreIdentities(t *testing.T) {
 	c := directCodec[feature]()
 	b, _ := c.Append(nil, someFeature)
-	if n := testing.AllocsPerRun(100, func() { c.IsIdentity(b) }); n > 0 || !c.IsIdentity(b) {
-		t.Errorf("IsIdentity(%x) = %t with %v allocations, want true with 0", b, c.IsIdentity(b), n)
+	if n := testing.AllocsPerRun(100, func() { c.Type.IsIdentity(b) }); n > 0 || !c.Type.IsIdentity(b) {
+		t.Errorf("IsIdentity(%x) = %t with %v allocations, want true with 0", b, c.Type.IsIdentity(b), n)
 	}
 }

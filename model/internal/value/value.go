@@ -35,73 +35,81 @@ const exactPrefix = 0xc1
 var ErrMalformed = errors.New("msgpack: malformed value")
 
 // Codec encodes and decodes values of type V. It is safe for concurrent use.
-type Codec[V any] struct {
+//
+// It has only two methods, because a program compiles each of them for every V.
+type Codec[V any] struct{ Type Type }
+
+// Type is the part of a [Codec] that is not generic.
+type Type struct {
+	typ     reflect.Type
 	shape   *shape
 	direct  *directDecoder // may be nil
 	encoder *directEncoder // may be nil
 }
 
 // NewCodec returns the codec for V, and an error if no value of that type can be stored.
-func NewCodec[V any]() (Codec[V], error) {
-	s := shapeOf(reflect.TypeFor[V]())
-	return Codec[V]{shape: s}, s.check()
+func NewCodec[V any]() (*Codec[V], error) {
+	c := new(Codec[V])
+	return c, c.Type.init((*V)(nil))
+}
+
+func (c *Type) init(pointer any) error {
+	c.typ = reflect.TypeOf(pointer).Elem()
+	c.shape = shapeOf(c.typ)
+	return c.shape.check()
 }
 
 // OnceFunc returns a function that caches the result of f and is safe for concurrent use, as
 // sync.OnceValue does. The caller supplies it, because this package has no shared state of its own.
 type OnceFunc func(f func() bool) func() bool
 
-// WithDirect returns a codec that gives the same results as c, but encodes and decodes the common
-// forms of a regular type in one pass.
-func (c Codec[V]) WithDirect(once OnceFunc) Codec[V] {
-	c.direct = newDirectDecoder(reflect.TypeFor[V](), c.shape, once)
+// UseDirect makes a new codec encode and decode the common forms of a regular type in one pass. The
+// results are the same.
+func (c *Type) UseDirect(once OnceFunc) {
+	c.direct = newDirectDecoder(c.typ, c.shape, once)
 	if c.direct != nil {
 		c.encoder = newDirectEncoder(c.direct.plan, c.shape, once)
 	}
-	return c
 }
 
 // Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
 // v would not read back correctly.
-func (c Codec[V]) Append(b []byte, v V) ([]byte, error) {
-	if c.encoder != nil {
-		if all, ok := c.encoder.append(b, unsafe.Pointer(&v)); ok {
+func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) {
+	t := &c.Type
+	if t.encoder != nil {
+		if all, ok := t.encoder.append(b, unsafe.Pointer(&v)); ok {
 			return all, nil
 		}
 	}
-	if c.shape.isPlain() {
+	if t.shape.isPlain() {
 		return encode(b, v)
 	}
-	return c.appendChecked(b, v)
+	onHeap := v // so that v does not escape
+	return t.appendChecked(b, &onHeap)
 }
 
-// appendChecked is separate from Append so that v escapes to the heap only here.
-func (c Codec[V]) appendChecked(b []byte, v V) ([]byte, error) {
-	return appendValue(b, reflect.ValueOf(&v).Elem(), c.shape)
+func (c *Type) appendChecked(b []byte, pointer any) ([]byte, error) {
+	return appendValue(b, reflect.ValueOf(pointer).Elem(), c.shape)
 }
 
 // Decode returns the value encoded in b. It has fast paths for integers and for the common forms
 // of regular types, because the msgpack package would otherwise dominate the cost of a read.
 //
 // Strings in the result may alias b, which must therefore never change.
-func (c Codec[V]) Decode(b []byte) (V, error) {
+func (c *Codec[V]) Decode(b []byte) (V, error) {
 	var v V
 	if ok, err := decodeInteger(b, &v); ok {
 		return v, err
 	}
-	if c.direct != nil && c.direct.decode(b, unsafe.Pointer(&v)) {
+	if d := c.Type.direct; d != nil && d.decode(b, unsafe.Pointer(&v)) {
 		return v, nil
 	}
-	return c.decode(b)
-}
-
-func (c Codec[V]) decode(b []byte) (V, error) {
-	var v V
-	if err := decodeValue(b, &v, c.shape); err != nil {
+	onHeap := new(V) // so that v does not escape
+	if err := decodeValue(b, onHeap, c.Type.shape); err != nil {
 		var zero V
 		return zero, err
 	}
-	return v, nil
+	return *onHeap, nil
 }
 
 // appendValue appends the encoding of v, whose shape is s, or returns why v would not read back.

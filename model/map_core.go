@@ -1,0 +1,292 @@
+package model
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"reflect"
+	"time"
+	"unsafe"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+)
+
+// mapCore is the part of a [Map] that does not depend on the type of its values. A program compiles every
+// method and closure of a generic type again for each type argument, so those of Map only convert values.
+//
+// A package also compiles the generic containers that it can reach through fields, signatures, and inlined
+// calls. They are therefore behind an untyped pointer, and the small methods that use it are not inlined.
+type mapCore struct {
+	host      Host
+	draftHost DraftHost // host, if it implements DraftHost
+	kind      Kind      // of the codec
+	copies    bool      // an encoding may alias its value, and must be copied if it is kept
+
+	tables         unsafe.Pointer  // see tablesOf
+	live           int             // number of visible entries in the index
+	expiredThrough clock.Timestamp // updates that expire at or before this time are hidden
+	lastFind       findResult      // result of find, cached until the next apply
+	lastEditSize   int             // number of keys in the last large edit
+	superseded     [1]*Update      // backs the last Effect's Superseded
+}
+
+// mapTables holds the containers of a mapCore.
+type mapTables struct {
+	index index.Index[Update, updateKey] // the retained update of every key, including tombstones
+	undo  undoLog[*Update]               // the earlier contents of index
+
+	// reencode decodes a value, and encodes it again. In mapCore, it would make a Map incomparable.
+	reencode func([]byte) ([]byte, error)
+}
+
+// tablesOf returns the containers of m. They exist once m is bound, so concurrent readers never create them.
+func tablesOf(m *mapCore) *mapTables {
+	if m.tables == nil {
+		m.tables = unsafe.Pointer(new(mapTables))
+	}
+	return (*mapTables)(m.tables)
+}
+
+// updateKey implements index.Keyer for updates.
+type updateKey struct{}
+
+func (updateKey) Key(u *Update) string { return keyOf(u) }
+
+//go:noinline
+func (m *mapCore) bind(h Host, reencode func([]byte) ([]byte, error)) {
+	m.host, tablesOf(m).reencode = h, reencode
+	m.draftHost, _ = h.(DraftHost)
+	if s, ok := h.(SeedHost); ok {
+		tablesOf(m).index.Seed(s.Seed())
+	}
+}
+
+func (m *mapCore) apply(u *Update) Effect {
+	pos, old := m.findOrAdd(u)
+	m.willChange(u, old)
+	if old == nil {
+		m.adjustLen(u, +1)
+		return Effect{}
+	}
+	switch c := compareUpdates(u, old); {
+	case c < 0:
+		return Effect{Redundant: true}
+	case c == 0:
+		return Effect{}
+	}
+	tablesOf(m).index.Replace(pos, u)
+	m.adjustLen(old, -1)
+	m.adjustLen(u, +1)
+	m.superseded[0] = old
+	return Effect{Superseded: m.superseded[:]}
+}
+
+//go:noinline
+func (m *mapCore) find(key []byte) *Update {
+	m.lastFind.pos, m.lastFind.update = tablesOf(m).index.Find(unsafeString(key))
+	return m.lastFind.update
+}
+
+func (m *mapCore) discard(u *Update) {
+	if old := tablesOf(m).index.Get(keyOf(u)); old != nil && old.Dot == u.Dot {
+		m.willChange(u, old)
+		tablesOf(m).index.Delete(keyOf(u))
+		m.adjustLen(old, -1)
+	}
+}
+
+//go:noinline
+func (m *mapCore) verify(u *Update) bool { return sameUpdate(tablesOf(m).index.Get(keyOf(u)), u) }
+
+func (m *mapCore) count() int {
+	if m.host == nil {
+		return 0
+	}
+	defer m.host.RUnlock(m.host.RLock())
+	return m.live
+}
+
+//go:noinline
+func (m *mapCore) prefetch(key string) { tablesOf(m).index.Prefetch(key) }
+
+// findResult is an update and its position in the index.
+type findResult struct {
+	pos    uint32
+	update *Update // nil if the key was not found
+}
+
+// findOrAdd returns the update for u's key and its position, or adds u and returns nil. It uses the
+// cached result of find if that is still valid, and clears the cache.
+func (m *mapCore) findOrAdd(u *Update) (pos uint32, old *Update) {
+	f := m.lastFind
+	m.lastFind = findResult{}
+	if f.update != nil && keyOf(f.update) == keyOf(u) && tablesOf(m).index.At(f.pos) == f.update {
+		return f.pos, f.update
+	}
+	return tablesOf(m).index.FindOrAdd(u)
+}
+
+// lookup returns the visible update for key, or nil if there is none.
+//
+// It takes the lock in two cases. A miss must be confirmed, because a lock-free read can miss an
+// entry that is being moved. An update with an expiry time may have arrived already expired, and is
+// then hidden only later in the same engine step.
+func (m *mapCore) lookup(key string) *Update {
+	if m.host == nil {
+		return nil
+	}
+	if u := tablesOf(m).index.Get(key); u != nil && u.Expires == 0 {
+		if !isLive(u) {
+			return nil
+		}
+		return u
+	}
+	defer m.host.RUnlock(m.host.RLock())
+	return m.lookupLocked(key)
+}
+
+// lookupLocked is like lookup, but the caller holds the lock.
+func (m *mapCore) lookupLocked(key string) *Update {
+	if u := tablesOf(m).index.Get(key); m.isVisible(u) {
+		return u
+	}
+	return nil
+}
+
+// adjustLen adds sign, which is +1 or -1, to the number of keys if u is visible.
+func (m *mapCore) adjustLen(u *Update, sign int) {
+	if m.isVisible(u) {
+		m.live += sign
+	}
+}
+
+// isVisible reports whether u is live and has not expired.
+func (m *mapCore) isVisible(u *Update) bool { return isLive(u) && !u.expired(m.expiredThrough) }
+
+// holds reports whether u, which may be nil, has the value with the given encoding. Its own bytes may differ,
+// for example if it was written before a field was added.
+func (m *mapCore) holds(u *Update, encoded []byte) bool {
+	if u == nil || checkKind(m.kind, u.Kind) != nil {
+		return false
+	}
+	if same := bytes.Equal(u.Value, encoded); same || m.kind == kindPlain || m.kind == kindSealed {
+		return same
+	}
+	again, err := tablesOf(m).reencode(u.Value)
+	return err == nil && bytes.Equal(again, encoded)
+}
+
+// putDraft returns a write function that puts d.
+func putDraft(d Draft) func(*Tx) error {
+	return func(tx *Tx) error {
+		tx.Put(d)
+		return nil
+	}
+}
+
+// put writes one draft.
+func (m *mapCore) put(ctx context.Context, wait bool, key string, value []byte, ttl time.Duration) error {
+	d := m.draft(key, value, ttl)
+	if m.draftHost != nil {
+		return m.draftHost.WriteDraft(ctx, wait, d)
+	}
+	return m.host.Write(ctx, wait, putDraft(d))
+}
+
+func (m *mapCore) draft(key string, value []byte, ttl time.Duration) Draft {
+	return Draft{Key: unsafeBytes(key), Value: value, Kind: m.kind, TTL: ttl}
+}
+
+// write calls Host.Write, if m is attached.
+func (m *mapCore) write(ctx context.Context, wait bool, f func(*Tx) error) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	return m.host.Write(ctx, wait, f)
+}
+
+func (m *mapCore) delete(ctx context.Context, key string) error {
+	return m.write(ctx, true, putDraft(Draft{Key: unsafeBytes(key), Kind: Tombstone}))
+}
+
+func (m *mapCore) create(ctx context.Context, key string, value []byte) error {
+	return m.write(ctx, true, func(tx *Tx) error {
+		if m.lookupLocked(key) != nil {
+			return ErrExists
+		}
+		tx.Put(m.draft(key, value, 0))
+		return nil
+	})
+}
+
+// An encoding is the result of encoding a value.
+type encoding struct {
+	bytes []byte
+	err   error
+}
+
+// A decoder returns the value of a live update, as a Map's type.
+type decoder func(*Update) (any, error)
+
+// compareAndSet implements Map.CompareAndSet. The arguments from and to are the encodings of its values.
+func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder) error {
+	return m.write(ctx, true, func(tx *Tx) error {
+		u := m.lookupLocked(key)
+		same := from.err == nil && m.holds(u, from.bytes)
+		if !same && u != nil {
+			v, err := decode(u)
+			same = err == nil && reflect.DeepEqual(v, old)
+		}
+		if !same {
+			return cmp.Or(from.err, ErrChanged)
+		}
+		if to.err == nil {
+			tx.putGroup(m.resolve([]Draft{m.draft(key, to.bytes, keepExpiry)}))
+		}
+		return to.err
+	})
+}
+
+// list implements Lister.
+//
+//go:noinline
+func (m *mapCore) list(decode decoder) iter.Seq2[string, any] {
+	return func(yield func(string, any) bool) {
+		for _, u := range m.snapshot("") {
+			v, err := decode(u)
+			if err != nil {
+				v = err
+			}
+			if !yield(string(u.Key), v) {
+				return
+			}
+		}
+	}
+}
+
+// undecodable reports that a value cannot be decoded, and returns an error that wraps ErrUndecodable.
+func (m *mapCore) undecodable(u *Update, cause error) error {
+	reportUndecodable(m.host, u, cause)
+	return fmt.Errorf("%w: %q: %w", ErrUndecodable, keyOf(u), cause)
+}
+
+//go:noinline
+func encodingError(key string, cause error) error {
+	return fmt.Errorf("model: encode value of %q: %w", key, cause)
+}
+
+//go:noinline
+func negativeTTL(ttl time.Duration) error {
+	return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
+}
+
+// expiryOf returns the expiry time of an update, or the zero time.
+func expiryOf(u *Update) time.Time {
+	if u.Expires == 0 {
+		return time.Time{}
+	}
+	return u.Expires.Reached()
+}

@@ -1,0 +1,105 @@
+package model
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// This file converts between the values of a Map and the updates of its mapCore. These are functions
+// because each generic method also costs a wrapper. Inlining would copy their closures into every caller.
+
+// mapEncode returns the encoding of value, which may alias it.
+func mapEncode[V any](m *Map[V], key string, value V) ([]byte, error) {
+	if m.core.kind == kindPlain {
+		if s, ok := any(&value).(*string); ok {
+			return unsafeBytes(*s), nil
+		}
+		return *any(&value).(*[]byte), nil
+	}
+	if m.codec == nil {
+		return nil, ErrDetached
+	}
+	b, err := m.codec.Append(nil, value)
+	if err != nil {
+		return nil, encodingError(key, err)
+	}
+	return b, nil
+}
+
+// mapDecode returns u's value, even if it has expired. The result ok is false if u is nil, is a tombstone,
+// or cannot be decoded. In the last case, err wraps ErrUndecodable.
+func mapDecode[V any](m *Map[V], u *Update) (zero V, ok bool, err error) {
+	if !isLive(u) {
+		return zero, false, nil
+	}
+	if err = checkKind(m.core.kind, u.Kind); err == nil {
+		var v V
+		if v, err = m.codec.Decode(u.Value); err == nil {
+			return v, true, nil
+		}
+	}
+	return zero, false, m.core.undecodable(u, err)
+}
+
+//go:noinline
+func mapDecoder[V any](m *Map[V]) decoder {
+	return func(u *Update) (any, error) {
+		v, _, err := mapDecode(m, u)
+		return v, err
+	}
+}
+
+// mapEntry returns the Entry for a visible update. The result ok is false if u is nil.
+func mapEntry[V any](m *Map[V], u *Update) (e Entry[V], ok bool, err error) {
+	if u != nil {
+		e.Replica, e.Time, e.Expires = u.Replica, u.Time, expiryOf(u)
+		e.Value, _, err = mapDecode(m, u)
+	}
+	return e, u != nil, err
+}
+
+// mapItems returns an iterator over the decodable values that a cursor finds.
+//
+//go:noinline
+func mapItems[V any](m *Map[V], start mapCursor) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for c := start; m.core.advance(&c); {
+			for _, u := range c.page {
+				// Copy the key, because an alias would keep the update's value in memory.
+				if v, ok, _ := mapDecode(m, u); ok && !yield(string(u.Key), v) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func mapSet[V any](ctx context.Context, m *Map[V], wait bool, key string, value V, ttl time.Duration) error {
+	if m.codec == nil {
+		return ErrDetached
+	}
+	m.core.prefetch(key) // the cache miss overlaps with encoding, locking, and copying
+	b, err := mapEncode(m, key, value)
+	if err != nil {
+		return err
+	}
+	return m.core.put(ctx, wait, key, b, ttl)
+}
+
+// mapPutIf writes d if f accepts the current value. A value that cannot be decoded is an error, because
+// overwriting it would lose data.
+//
+//go:noinline
+func mapPutIf[V any](ctx context.Context, m *Map[V], d Draft, f func(old V, ok bool) error) error {
+	return m.core.write(ctx, true, func(tx *Tx) error {
+		old, ok, err := mapDecode(m, m.core.lookupLocked(unsafeString(d.Key)))
+		if err == nil {
+			err = f(old, ok)
+		}
+		if err == nil {
+			tx.Put(d)
+		}
+		return err
+	})
+}
