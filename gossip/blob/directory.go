@@ -44,6 +44,7 @@ type diskFile interface {
 type directory struct {
 	path     string
 	id       string
+	otherIDs []string // of directories whose files were copied into this one
 	maxBytes int64
 	log      *slog.Logger
 	openFile func(name string) (diskFile, error) // creates the file if necessary
@@ -109,6 +110,9 @@ func (d *directory) load(name string) {
 	isRandom := len(base) >= 26 && strings.Trim(base, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == "" // see rand.Text
 	switch {
 	case isRandom && suffix == idSuffix:
+		if d.id != "" {
+			d.otherIDs = append(d.otherIDs, d.id)
+		}
 		d.id = base
 	case isRandom && suffix == putSuffix:
 		_ = os.Remove(filepath.Join(d.path, name))

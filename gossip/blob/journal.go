@@ -49,6 +49,7 @@ func openJournal(dir *directory) *journal {
 	content, _ := os.ReadFile(j.path()) // without the content, all copies are in doubt
 	content, ok := bytes.CutPrefix(content, []byte(journalHeader))
 	content, closed := bytes.CutPrefix(content, []byte(closedLine))
+	ok = ok && dir.otherIDs == nil
 	listed := map[Ref]bool{}
 	for line := range bytes.Lines(content) {
 		r := record{inDoubt: true}
@@ -136,6 +137,9 @@ func (j *journal) rewrite(header string, records []record) error {
 		return err
 	}
 	j.lines = len(j.records)
+	for _, id := range j.dir.otherIDs { // this journal now covers their copies
+		_ = os.Remove(filepath.Join(j.dir.path, id+idSuffix))
+	}
 	return dirs.Sync(j.dir.path)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
@@ -96,6 +97,11 @@ const maxHandoffs = 8
 // handOff hands off the pinned blobs of a suspended store, and returns the errors of those that are left.
 func (s *Store) handOff(ctx context.Context, g goal) error {
 	return s.life.do(ctx, func(ctx context.Context) error {
+		for s.commits.Load() > 0 {
+			if !pause(ctx, time.Millisecond) {
+				return fmt.Errorf("waiting for a Put: %w", context.Cause(ctx))
+			}
+		}
 		var left []error
 		census, done := s.peers.newCensus(), map[namedPin]bool{}
 		slots := make(chan struct{}, maxHandoffs)

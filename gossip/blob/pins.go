@@ -1,7 +1,6 @@
 package blob
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,6 +113,11 @@ func (p *pinSet) isVoid(key string) bool {
 		return !exists
 	}
 	_, lost, ok := strings.Cut(key, claimSeparator)
+	if ok && strings.HasPrefix(lost, hiddenPrefix) { // after a rollback, release 0.4 writes a lost marker again
+		marker, exists, _ := p.m.Lookup(lost)
+		claim, _, _ := p.m.Lookup(key)
+		return exists && marker.Time < claim.Time
+	}
 	return ok && p.hasSeen(writeID(lost))
 }
 
@@ -155,7 +159,7 @@ func (p *pinSet) withPending(name string, pin Pin) Pin {
 // requiredCopies returns the number of copies that a blob must keep. A failed replacement needs only one,
 // unless another name pins the same blob.
 func (p *pinSet) requiredCopies(pin namedPin) int {
-	if !pin.isPending() {
+	if !pin.isPending() && !strings.HasSuffix(pin.name, firstSuffix) {
 		return pin.Copies
 	}
 	n := 1
@@ -263,7 +267,10 @@ func (s *Store) Unpin(ctx context.Context, name string) error {
 	err := checkName(name)
 	if err == nil {
 		err = s.life.do(ctx, func(ctx context.Context) error {
-			return cmp.Or(s.pins.dropHidden(ctx, name), s.pins.m.Delete(ctx, name))
+			if err := s.pins.dropHidden(ctx, name); err != nil {
+				return err
+			}
+			return s.pins.m.Delete(ctx, name)
 		})
 	}
 	if err != nil {

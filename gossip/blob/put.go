@@ -117,6 +117,11 @@ func (s *Store) stage(ctx context.Context, pin Pin) (_ namedPin, unstage func(),
 
 // commit writes a pin, and makes it as durable as this node's copy.
 func (s *Store) commit(ctx context.Context, pin namedPin) error {
+	s.commits.Add(1)
+	defer s.commits.Add(-1)
+	if s.isLeaving() {
+		return errLeaving
+	}
 	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
 		return err
 	}

@@ -6,12 +6,15 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A store restarts twice before it finds its cluster, which has removed one pin meanwhile.
@@ -135,5 +138,20 @@ func TestDepartedStoresLeaveNoKeys(t *testing.T) {
 				t.Errorf("%s has %d keys, want one for the blob or the remaining store", s.Space, s.Keys())
 			}
 		}
+	})
+}
+
+// The pins are lost during an upgrade, and a rollback to release 0.4 then writes the marker again. The
+// directory also has a second journal, which does not know the copy.
+func TestNewMarkerVoidsNoClaim(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, data, id := c.start("a"), content(1, 100), strings.Repeat("Z", 26)
+		ref := a.put("x", data, 1)
+		a.crash()
+		fixture.Must(t, os.WriteFile(filepath.Join(c.dirs["a"], id+".id"), []byte("pins 1\n"), 0o600))
+		a = c.start("a", keepBriefly)
+		fixture.Must(t, a.node.Model(blob.PinsSpace).(*model.Map[blob.Pin]).Set(t.Context(), "\x00"+id, blob.Pin{}))
+		time.Sleep(repairTime)
+		a.mustReadName("recovered/"+ref.String(), data)
 	})
 }

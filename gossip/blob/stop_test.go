@@ -1,6 +1,7 @@
 package blob_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -104,5 +105,26 @@ func TestBlobsIgnoreMaxCalls(t *testing.T) {
 		fixture.UseUpCalls(t, b.node)
 		a.put("x", data, 2)
 		c.wantHolders(data, "a", "b")
+	})
+}
+
+// A Put that fails during a handoff must not pin a blob that the handoff has not seen.
+func TestPutDuringHandoffPinsNothing(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = []fixture.Option{fixture.Calls{PerByte: 5 * time.Microsecond}.Use}
+		a, b := c.start("a"), c.start("b")
+		a.put("slow", owned(1, mib, "a", "b"), 1)
+		errs := concurrently(
+			func() error {
+				return errorOf(a.Put(within(t, 2*time.Second), "x", bytes.NewReader(content(2, mib)), 2))
+			},
+			func() error {
+				time.Sleep(time.Second)
+				return a.node.Decommission(t.Context())
+			},
+		)
+		if _, ok := b.Lookup("x"); ok || errs[0] == nil || errors.Is(errs[0], blob.ErrTooFewCopies) || errs[1] != nil {
+			t.Errorf("the calls return %v, and the name exists: %t", errs, ok)
+		}
 	})
 }

@@ -41,6 +41,7 @@ type Store struct {
 	copier    copier
 
 	handoffs   atomic.Int64 // while it is positive, the store takes no copies
+	commits    atomic.Int64 // the calls that are writing a pin, which a handoff must see
 	heldPinned bool         // the store had a needed copy when it closed; set before closed is closed
 	handedOff  atomic.Bool  // Leave has succeeded
 

@@ -104,7 +104,7 @@ func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) er
 		case err != nil:
 			return err
 		case unencodable == nil && e.holds(key, want):
-		case !ok || m.encoding == encodingRaw || !reflect.DeepEqual(current.Value, old): // holds compares raw secrets in constant time
+		case !ok || unencodable == nil && m.encoding != encodingCustom || !reflect.DeepEqual(current.Value, old): // holds takes constant time, and DeepEqual does not
 			return cmp.Or(unencodable, model.ErrChanged)
 		}
 		return e.Set(key, value)
