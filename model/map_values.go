@@ -33,7 +33,10 @@ func mapDecode[V any](m *Map[V], u *Update) (zero V, ok bool, err error) {
 	if !isLive(u) {
 		return zero, false, nil
 	}
-	if err = checkKind(m.core.kind, u.Kind); err == nil {
+	if u.Kind != m.core.kind {
+		err = checkKind(m.core.kind, u.Kind)
+	}
+	if err == nil {
 		var v V
 		if v, err = m.codec.Decode(u.Value); err == nil {
 			return v, true, nil
@@ -59,9 +62,8 @@ func mapEntry[V any](m *Map[V], u *Update) (e Entry[V], ok bool, err error) {
 	return e, u != nil, err
 }
 
-// mapItems returns an iterator over the decodable values that a cursor finds.
-//
-//go:noinline
+// mapItems returns an iterator over the decodable values that a cursor finds. It is inlined, so that a loop
+// that does not keep the keys does not allocate them.
 func mapItems[V any](m *Map[V], start mapCursor) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for c := start; m.core.advance(&c); {
