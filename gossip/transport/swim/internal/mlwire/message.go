@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
@@ -124,6 +125,12 @@ func checkStream(r byteReader, maxNodes int, types ...byte) error {
 	return nil
 }
 
+// A fieldBuffer holds the name and the value of one field.
+type fieldBuffer [maxFieldName + maxFieldBytes]byte
+
+// fieldBuffers saves an allocation for each entry of a member list. A local buffer would escape to the heap.
+var fieldBuffers = sync.Pool{New: func() any { return new(fieldBuffer) }}
+
 // checkFields reads a MessagePack map and checks that its fields are few, small, and flat. It
 // accepts any names, so that later versions of memberlist can add fields. It stores the values of
 // the integer fields named in numbers.
@@ -135,9 +142,11 @@ func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 	if n < 0 || n > maxFields {
 		return fmt.Errorf("%w: %d fields exceed the limit of %d", ErrMalformed, n, maxFields)
 	}
-	var name, value [maxFieldBytes]byte
+	buf := fieldBuffers.Get().(*fieldBuffer)
+	defer fieldBuffers.Put(buf)
+	name, value := buf[:maxFieldName], buf[maxFieldName:]
 	for range n {
-		size, err := readBytes(d, name[:maxFieldName])
+		size, err := readBytes(d, name)
 		if err != nil {
 			return err
 		}
@@ -145,7 +154,7 @@ func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 		switch {
 		case err != nil:
 		case msgpcode.IsString(c) || msgpcode.IsBin(c):
-			_, err = readBytes(d, value[:])
+			_, err = readBytes(d, value)
 		case c == msgpcode.Nil || c == msgpcode.True || c == msgpcode.False:
 			err = d.Skip()
 		default: // DecodeInt64 rejects everything but integers
