@@ -427,6 +427,7 @@ func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterCh
 				c := m.counters.Get(name).read()
 				return c.value, c.exists
 			},
+			hash:     m.counters.Hash,
 			equal:    func(a, b int64) bool { return a == b },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),

@@ -135,15 +135,6 @@ func (c Change) latest() *Update {
 	return c.Old
 }
 
-// oldest returns c.Old, or c.New if there is no old update. That update stays in a mapWatcher's
-// entry, so the watcher's index may alias its key.
-func (c Change) oldest() *Update {
-	if c.Old != nil {
-		return c.Old
-	}
-	return c.New
-}
-
 // errNoSelf is returned by Bind if the handle requires a SelfHost.
 var errNoSelf = errors.New("model: the host does not implement SelfHost, which this model requires")
 

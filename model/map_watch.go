@@ -97,7 +97,7 @@ func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c Chan
 	if m.host == nil || marks && !awaitSynced(ctx, m.host) {
 		return
 	}
-	w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, nextKey: cfg.Prefix}
+	w := &mapWatcher{prefix: cfg.Prefix, hash: tablesOf(m).index.Hash, reading: cfg.State, nextKey: cfg.Prefix}
 	for range m.host.Watch(ctx, w) {
 		// The initial state is read page by page, and followed by the changes made to it in the meantime.
 		for more := true; more; more = w.reading {
@@ -124,6 +124,7 @@ var _ PrefixWatcher = (*mapWatcher)(nil)
 // that the watch last reported.
 type mapWatcher struct {
 	prefix string
+	hash   func(key string) uint32 // the seeded hash function of the map
 
 	// While the initial state is being read, only changes to keys before nextKey are recorded.
 	// Later keys get their current values when their page is read.
@@ -133,19 +134,17 @@ type mapWatcher struct {
 
 	// The pending changes are in the order of each key's latest change. In each, Old is the update
 	// that the watch last reported, and New is the current one. At least one of them is live.
-	pending linkedList[Change]
-	index   map[string]*linked[Change] // by key; see Change.oldest
-	peak    int                        // largest size that index has had
+	pending keyedQueue[Change]
 
-	taken    *linked[Change] // a list that the loop owns
-	takenLen int             // number of changes in page and taken
+	taken    keyedQueue[Change] // owned by the loop
+	takenLen int                // number of changes in page and taken
 }
 
 // Prefix implements [PrefixWatcher].
 func (w *mapWatcher) Prefix() (string, func(*Update) string) { return w.prefix, keyOf }
 
 // Start implements [Watcher].
-func (w *mapWatcher) Start() { w.index = make(map[string]*linked[Change]) }
+func (w *mapWatcher) Start() {}
 
 // Note implements [Watcher].
 func (w *mapWatcher) Note(c Change) {
@@ -153,26 +152,16 @@ func (w *mapWatcher) Note(c Change) {
 	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) || w.reading && keyOf(u) >= w.nextKey {
 		return
 	}
-	p := w.index[keyOf(u)]
-	if p != nil {
-		c.Old = p.value.Old
-		// Delete the index entry instead of overwriting it, because its key may alias an update
-		// that is no longer needed.
-		delete(w.index, keyOf(u))
-		w.pending.remove(p)
+	hash := w.hash(keyOf(u))
+	if pos, p := w.pending.find(hash, func(p *Change) bool { return keyOf(p.latest()) == keyOf(u) }); p != nil {
+		c.Old = p.Old
+		w.pending.remove(pos)
 	} else if !isLive(c.Old) {
 		c.Old = nil
 	}
-	if c.Old == nil && !isLive(c.New) {
-		return
+	if c.Old != nil || isLive(c.New) {
+		w.pending.push(hash, c)
 	}
-	if p == nil {
-		p = new(linked[Change])
-	}
-	p.value = c
-	w.pending.push(p)
-	w.index[keyOf(c.oldest())] = p
-	w.peak = max(w.peak, len(w.index))
 }
 
 // Take implements [Watcher]. Its running time does not grow with the number of changes. While the
@@ -181,16 +170,13 @@ func (w *mapWatcher) Take() bool {
 	if w.reading {
 		return true
 	}
-	w.taken, w.takenLen = w.pending.take(), len(w.index)
-	if w.peak > 4*bufferSlack {
-		w.index, w.peak = make(map[string]*linked[Change]), 0
-	}
-	clear(w.index)
-	return w.taken != nil
+	w.pending.moveTo(&w.taken)
+	w.takenLen = w.taken.len
+	return w.takenLen > 0
 }
 
 // Len implements [Watcher].
-func (w *mapWatcher) Len() int { return len(w.index) + w.takenLen }
+func (w *mapWatcher) Len() int { return w.pending.len + w.takenLen }
 
 // drain yields the page and then the taken changes, and releases each as it goes. Only the loop
 // may call it.
@@ -201,11 +187,5 @@ func (w *mapWatcher) drain(yield func(Change) bool) {
 		}
 	}
 	w.page = w.page[:0]
-	for w.taken != nil {
-		p := *w.taken
-		*w.taken = linked[Change]{}
-		if w.taken = p.next; !yield(p.value) {
-			return
-		}
-	}
+	w.taken.drain(yield)
 }

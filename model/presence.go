@@ -467,6 +467,7 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 				u := m.visible(node)
 				return u, u != nil
 			},
+			hash:     m.nodes.Hash,
 			equal:    func(a, b *Update) bool { return a == b },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
@@ -497,6 +498,6 @@ type presenceWatcher struct {
 // NoteMember implements [MemberWatcher].
 func (w *presenceWatcher) NoteMember(node string) {
 	if strings.HasPrefix(node, w.prefix) {
-		w.refresh(node)
+		w.refresh(node, Change{})
 	}
 }

@@ -407,33 +407,70 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 	return func(yield func(RegisterChange[V]) bool) {
 		start := m.state.newSnapshot(m.host)
 		defer start.close()
-		w := &stateWatcher[[]*Update]{
+		w := &stateWatcher[shownValues]{
 			prefix: cfg.Prefix,
 			nameOf: keyOf,
-			snapshot: func() iter.Seq2[string, []*Update] {
+			snapshot: func() iter.Seq2[string, shownValues] {
 				start.open()
-				return func(yield func(string, []*Update) bool) {
+				return func(yield func(string, shownValues) bool) {
 					for _, group := range start.readAndClose(ctx, cfg.Prefix) {
-						if !yield(keyOf(group[0]), distinctValues(group, start.expiredThrough)) {
+						if !yield(keyOf(group[0]), packShown(distinctValues(group, start.expiredThrough))) {
 							return
 						}
 					}
 				}
 			},
 			key: func(u *Update) (string, bool) { return string(u.Key), true },
-			read: func(name string) ([]*Update, bool) {
+			read: func(name string) (shownValues, bool) {
 				shown := m.state.shown(name)
-				return shown, len(shown) > 0
+				return packShown(shown), len(shown) > 0
 			},
-			equal:    slices.Equal[[]*Update],
+			implied:  m.state.shownAlone,
+			hash:     m.state.newest.Hash,
+			equal:    shownValues.equal,
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
 		}
-		watchStates(ctx, m.host, w, w, func(c stateChange[[]*Update]) (RegisterChange[V], bool) {
-			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.current)}, true
+		watchStates(ctx, m.host, w, w, func(c stateChange[shownValues]) (RegisterChange[V], bool) {
+			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.current.updates())}, true
 		}, func(c RegisterChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
 	}
+}
+
+// shownValues is the result of distinctValues as a watch stores it. A single value needs no allocation.
+// At most one field is set.
+type shownValues struct {
+	only    *Update
+	several *[]*Update
+}
+
+func packShown(shown []*Update) shownValues {
+	switch len(shown) {
+	case 0:
+		return shownValues{}
+	case 1:
+		return shownValues{only: shown[0]}
+	}
+	several := shown
+	return shownValues{several: &several}
+}
+
+func (v shownValues) updates() []*Update {
+	switch {
+	case v.only != nil:
+		return []*Update{v.only}
+	case v.several != nil:
+		return *v.several
+	}
+	return nil
+}
+
+func (v shownValues) equal(o shownValues) bool { return slices.Equal(v.updates(), o.updates()) }
+
+// shownAlone returns u as the values of its register. It reports whether u is visible and has no siblings.
+func (s *siblings) shownAlone(u *Update) (shownValues, bool) {
+	return shownValues{only: u}, isVisible(u, s.expiredThrough) && s.several.Get(keyOf(u)) == nil
 }

@@ -130,6 +130,7 @@ func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, 
 			list := r.byName.Get(name).snapshot()
 			return list, list.Len() > 0
 		},
+		hash:     r.byName.Hash,
 		equal:    sequence.List[runData].Identical,
 		initial:  cfg.State,
 		yieldEnd: end,

@@ -478,14 +478,18 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 				id := m.identity(u.Key) // m.aliases may have dropped the key by now
 				return strings.Clone(id), id != noIdentity
 			},
-			read:     func(id string) (struct{}, bool) { return struct{}{}, m.hasElement(id) },
+			read: func(id string) (struct{}, bool) { return struct{}{}, m.hasElement(id) },
+			implied: func(u *Update) (struct{}, bool) {
+				return struct{}{}, !m.aliases.used && isReadable([]*Update{u}, m.kind, m.state.expiredThrough)
+			},
+			hash:     m.state.newest.Hash,
 			equal:    func(_, _ struct{}) bool { return true },
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
 		}
 		watchStates(ctx, m.host, w, w, func(c stateChange[struct{}]) (SetChange[T], bool) {
-			name, _, _ := splitKey([]byte(c.key))
-			elem, err := m.elem([]byte(c.key))
+			name, _, _ := splitKey(unsafeBytes(c.key))
+			elem, err := m.elem(unsafeBytes(c.key))
 			return SetChange[T]{Set: name, Elem: elem, Deleted: !c.exists}, err == nil
 		}, func(c SetChange[T], more bool) bool {
 			c.More = more

@@ -5,8 +5,6 @@ import (
 	"iter"
 	"strings"
 	"sync/atomic"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 // WatchConfig configures a watch. The zero value reports every change made after iteration starts.
@@ -52,26 +50,23 @@ type stateWatcher[S any] struct {
 	snapshot func() iter.Seq2[string, S]
 	key      func(*Update) (string, bool) // returns a copy of an update's key, and whether it is watched
 	read     func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
+	hash     func(key string) uint32      // the Hash method of a seeded index
 	equal    func(a, b S) bool            // must not read the model
 	initial  bool                         // whether to report the initial state
 	yieldEnd func() bool                  // yields the StateEnd marker; nil if unwanted
+	// implied is an optional shortcut for read. If it returns true, the key of the new update u has the
+	// returned state, unless a later change in the same batch concerns that key too.
+	implied func(u *Update) (S, bool)
 
-	start    iter.Seq2[string, S]               // result of snapshot; nil once the loop has it
-	pending  linkedList[stateChange[S]]         // in the order of each key's latest change
-	index    map[string]*linked[stateChange[S]] // the pending changes by key
-	taken    *linked[stateChange[S]]            // first change of the last Take; nil once the loop has it
+	start    iter.Seq2[string, S]       // result of snapshot; nil once the loop has it
+	pending  keyedQueue[stateChange[S]] // in the order of each key's latest change
+	taken    keyedQueue[stateChange[S]] // owned by the loop
 	takenLen int
 
 	// reported holds the states that were handed to the loop, or existed at Start. The loop brings it
 	// up to date after each Take, and then sets settled. Note reads it only while settled is set.
-	reported index.Table[S]
+	reported stateTable[S]
 	settled  atomic.Bool
-}
-
-// keyState is a key and its state.
-type keyState[S any] struct {
-	key   string
-	state S
 }
 
 // stateChange is a key's current and previous state.
@@ -91,36 +86,36 @@ func (w *stateWatcher[S]) Start() { w.start = w.snapshot() }
 func (w *stateWatcher[S]) Note(c Change) {
 	if u := c.latest(); u != nil && strings.HasPrefix(w.nameOf(u), w.prefix) {
 		if key, ok := w.key(u); ok {
-			w.refresh(key)
+			w.refresh(key, c)
 		}
 	}
 }
 
-// refresh records the current state of key.
-func (w *stateWatcher[S]) refresh(key string) {
-	c := stateChange[S]{key: key}
-	c.current, c.exists = w.read(key)
-	if p := w.index[key]; p != nil {
-		if w.same(c.current, c.exists, p.value.current, p.value.exists) {
-			p.value.current = c.current
+// refresh records the state of key after cause, which is zero if no update has changed.
+func (w *stateWatcher[S]) refresh(key string, cause Change) {
+	c, hash := stateChange[S]{key: key}, w.hash(key)
+	if cause.New != nil && w.implied != nil {
+		c.current, c.exists = w.implied(cause.New)
+	}
+	if !c.exists {
+		c.current, c.exists = w.read(key)
+	}
+	if pos, p := w.pending.find(hash, func(p *stateChange[S]) bool { return p.key == key }); p != nil {
+		if w.same(c.current, c.exists, p.current, p.exists) {
+			p.current = c.current
 			return // an equal change is already pending
 		}
-		w.pending.remove(p)
-		delete(w.index, key)
+		w.pending.remove(pos)
 	}
 	// Dropping a change here keeps the queue of a stalled loop from growing with keys that come and
-	// go. The loop settles before it yields, and compares the states again.
-	if w.settled.Load() {
-		if old, existed := w.reported.Lookup(key); w.same(c.current, c.exists, old, existed) {
+	// go. The loop settles before it yields, and compares the states again. An added update nearly
+	// always changes the state, so it is not worth a lookup.
+	if added := c.exists && cause.New != nil && cause.Old == nil; !added && w.settled.Load() {
+		if old, existed := w.reported.lookup(hash, key); w.same(c.current, c.exists, old, existed) {
 			return
 		}
 	}
-	if w.index == nil {
-		w.index = make(map[string]*linked[stateChange[S]])
-	}
-	p := &linked[stateChange[S]]{value: c}
-	w.index[key] = p
-	w.pending.push(p)
+	w.pending.push(hash, c)
 }
 
 // same reports whether two states are equal or both missing.
@@ -130,9 +125,8 @@ func (w *stateWatcher[S]) same(a S, aExists bool, b S, bExists bool) bool {
 
 // Take implements [Watcher]. The first call always returns true, so that the loop reads the snapshot.
 func (w *stateWatcher[S]) Take() bool {
-	w.taken, w.takenLen = w.pending.take(), len(w.index)
-	w.index = nil
-	if w.taken == nil && w.start == nil {
+	w.pending.moveTo(&w.taken)
+	if w.takenLen = w.taken.len; w.takenLen == 0 && w.start == nil {
 		return false
 	}
 	w.settled.Store(false)
@@ -140,40 +134,35 @@ func (w *stateWatcher[S]) Take() bool {
 }
 
 // Len implements [Watcher].
-func (w *stateWatcher[S]) Len() int { return len(w.index) + w.takenLen }
+func (w *stateWatcher[S]) Len() int { return w.pending.len + w.takenLen }
 
-// settle records the results of the last Take in w.reported. It returns the changes that differ from
-// the states reported before. If this is the first call and w.initial is set, it also returns the
+// settle records the results of the last Take in w.reported. It completes each taken change with
+// the state reported before. If this is the first call and w.initial is set, it returns the
 // snapshot, which is not nil even if it is empty. It returns early if ctx ends.
-func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S], changes []stateChange[S]) {
+func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
 	if start := w.start; start != nil {
 		if w.start = nil; w.initial {
 			initial = []keyState[S]{}
 		}
 		for key, s := range start {
 			if ctx.Err() != nil {
-				return nil, nil
+				return nil
 			}
 			key = strings.Clone(key) // it may alias an update
-			if w.reported.Set(key, s); w.initial {
-				initial = append(initial, keyState[S]{key, s})
+			if w.reported.swap(w.hash(key), key, s); w.initial {
+				initial = append(initial, keyState[S]{s, key})
 			}
 		}
 	}
-	changes = make([]stateChange[S], 0, w.takenLen)
-	for ; w.taken != nil; w.taken = w.taken.next {
-		c := w.taken.value
-		if c.old, c.existed = w.reported.Lookup(c.key); w.same(c.current, c.exists, c.old, c.existed) {
-			continue
-		}
-		if changes = append(changes, c); c.exists {
-			w.reported.Set(c.key, c.current)
+	for hash, c := range w.taken.all {
+		if c.exists {
+			c.old, c.existed = w.reported.swap(hash, c.key, c.current)
 		} else {
-			w.reported.Delete(c.key)
+			c.old, c.existed = w.reported.remove(w.hash, c.key)
 		}
 	}
 	w.settled.Store(true)
-	return initial, changes
+	return initial
 }
 
 // watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
@@ -201,7 +190,10 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		return ok
 	}
 	for range h.Watch(ctx, watcher) {
-		initial, changes := w.settle(ctx)
+		initial := w.settle(ctx)
+		if ctx.Err() != nil {
+			return
+		}
 		if initial != nil {
 			for _, s := range initial {
 				if !report(stateChange[S]{key: s.key, current: s.state, exists: true}) {
@@ -212,9 +204,8 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 				return
 			}
 		}
-		for i, c := range changes {
-			changes[i] = stateChange[S]{} // release the states
-			if !report(c) {
+		for c := range w.taken.drain {
+			if !w.same(c.current, c.exists, c.old, c.existed) && !report(c) {
 				return
 			}
 		}

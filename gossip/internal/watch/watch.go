@@ -153,8 +153,12 @@ func (h *Hub) Notify(changes []model.Change) {
 	if len(h.spaces) == 0 {
 		return
 	}
-	for _, c := range changes {
-		r := h.spaces[core.SpaceOf(c)]
+	var space string
+	var r *routes
+	for i, c := range changes {
+		if s := core.SpaceOf(c); i == 0 || s != space {
+			space, r = s, h.spaces[s]
+		}
 		if r == nil {
 			continue
 		}
