@@ -117,15 +117,15 @@ func TestInterrupted(t *testing.T) {
 		args    []string
 		trigger string // the output that triggers the interrupt
 	}{
-		{[]string{"paper", "-quick", "-out", out}, "1 of "},
-		{[]string{"throttle", "-nodes", "2", "-duration", "1h"}, "writes/s"},
+		{[]string{"paper", "-quick", "-targets", "-out", out}, "1 of "},
+		{[]string{"throttle", "-targets", "-nodes", "2", "-duration", "1h"}, "writes/s"},
 		{[]string{"latency", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"idle", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
-		{[]string{"groups", "-n", "2", "-settle", "1h"}, "settling"},
-		{[]string{"blobs", "-quick", "-duration", "1h", "-dir", out}, "run 1 of 1"},
-		{[]string{"holds"}, "holds: Map"},
+		{[]string{"groups", "-targets", "-n", "2", "-settle", "1h"}, "settling"},
+		{[]string{"blobs", "-targets", "-quick", "-duration", "1h", "-dir", out}, "run 1 of 1"},
+		{[]string{"holds", "-targets"}, "holds: Map"},
 		{[]string{"scale"}, "simulated nodes"},
-		{[]string{"wan", "-cases", "zones", "-duration", "10m"}, "wan: zones"},
+		{[]string{"wan", "-targets", "-cases", "zones", "-duration", "10m"}, "wan: zones"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var stdout, stderr bytes.Buffer

@@ -34,16 +34,18 @@ type options struct {
 	mebibytes, runs int
 	duration        time.Duration
 	dir, cpuProfile string
+	targets         bool
 }
 
 func parse(args []string, stdout io.Writer) (o options, err error) {
 	fs := flag.NewFlagSet("blobs", flag.ContinueOnError)
 	fs.IntVar(&o.mebibytes, "mib", 1024, "size of the blob in MiB")
-	fs.IntVar(&o.runs, "runs", 3, "number of transfers of each kind")
+	fs.IntVar(&o.runs, "runs", 10, "number of transfers of each kind")
 	fs.DurationVar(&o.duration, "duration", time.Second, "time for which writes are measured before the transfers of each run")
 	fs.StringVar(&o.dir, "dir", os.TempDir(), "existing `directory` for temporary files of three times the size")
 	fs.StringVar(&o.cpuProfile, "cpuprofile", "", "write a CPU profile of the last fetch to this `file`")
 	quick := fs.Bool("quick", false, "use small and short defaults")
+	cli.TargetsFlag(fs, &o.targets)
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
 	}
@@ -93,7 +95,11 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		fmt.Fprintf(stderr, "blobs: download %.2f s, fetch %.2f s\n", r.download.seconds[run], r.fetch.seconds[run])
 	}
 	r.table().Print(stdout)
-	report.PrintTargets(stdout, r.targets())
+	ratio := r.ratio()
+	fmt.Fprintf(stdout, "time of a fetch ÷ a download: %s (95%% interval: %s)\n", report.Fixed(ratio.Median, 2), ratio.Interval(2))
+	if o.targets {
+		report.PrintTargets(stdout, r.targets())
+	}
 	return nil
 }
 

@@ -17,10 +17,10 @@ import (
 func TestQuick(t *testing.T) {
 	var out bytes.Buffer
 	dir := t.TempDir()
-	if err := Run(t.Context(), []string{"-quick", "-runs", "2", "-dir", dir}, &out, io.Discard); err != nil {
+	if err := Run(t.Context(), []string{"-quick", "-targets", "-runs", "2", "-dir", dir}, &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`Transfers of 8 MiB`, `HTTPS download +\d`, `blob fetch +\d`, `of 3 targets met\n$`} {
+	for _, want := range []string{`Transfers of 8 MiB`, `HTTPS download +\d`, `blob fetch +\d`, `÷ a download: \d`, `of 3 targets met\n$`} {
 		if !regexp.MustCompile(want).Match(out.Bytes()) {
 			t.Errorf("the output does not match %q:\n%s", want, &out)
 		}

@@ -80,10 +80,18 @@ func (r result) table() *report.Table {
 	return t
 }
 
+// ratio estimates the duration of a fetch divided by that of the download in the same run.
+func (r result) ratio() report.Estimate {
+	var ratios []float64
+	for i, seconds := range r.fetch.seconds {
+		ratios = append(ratios, seconds/r.download.seconds[i])
+	}
+	return report.EstimateMedian(ratios)
+}
+
 func (r result) targets() []report.Target {
-	ratio := report.Quantile(r.fetch.seconds, 0.5) / report.Quantile(r.download.seconds, 0.5)
 	return []report.Target{
-		report.AtMost("duration of a fetch, relative to a download", ratio, 1.2, 2, ""),
+		report.AtMost("duration of a fetch, relative to a download", r.ratio().Median, 1.2, 2, ""),
 		report.AtMost("heap growth at each end of a fetch", report.Quantile(r.fetch.heap, 1)/2, 4, 1, " MiB"),
 		report.AtMost("median write during a fetch", report.Quantile(r.fetch.latencies, 0.5), 5, 2, " ms"),
 	}

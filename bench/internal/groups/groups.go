@@ -32,6 +32,7 @@ type options struct {
 	cpuProfile       string
 	memProfile       string
 	progress         io.Writer
+	targets          bool
 }
 
 var allCases = []string{"idle", "stored", "catchup"}
@@ -47,6 +48,7 @@ func parse(args []string, stdout io.Writer) (o options, err error) {
 	fs.StringVar(&o.cpuProfile, "cpuprofile", "", "write a CPU profile of the last idle groups to this `file`")
 	fs.StringVar(&o.memProfile, "memprofile", "", "write a heap profile of the last idle groups to this `file`")
 	quick := fs.Bool("quick", false, "use small and short defaults, with which groups do not become idle")
+	cli.TargetsFlag(fs, &o.targets)
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
 	}
@@ -97,6 +99,8 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		r.table().Print(stdout)
 		targets = append(targets, r.targets()...)
 	}
-	report.PrintTargets(stdout, targets)
+	if o.targets {
+		report.PrintTargets(stdout, targets)
+	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 func TestQuick(t *testing.T) {
 	var out bytes.Buffer
-	if err := Run(t.Context(), []string{"-quick", "-n", "4"}, &out, io.Discard); err != nil {
+	if err := Run(t.Context(), []string{"-quick", "-targets", "-n", "4"}, &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

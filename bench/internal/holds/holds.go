@@ -11,7 +11,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
@@ -34,6 +33,7 @@ type options struct {
 	size    int
 	pattern *regexp.Regexp
 	gc      bool
+	targets bool
 }
 
 // A row is the result of one case.
@@ -50,6 +50,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	pattern := fs.String("run", "", "run only the cases whose names match this regular `expression`, such as '^Set\\.'")
 	fs.BoolVar(&o.gc, "gc", false, "keep Go's garbage collector running during the calls, so that its work counts")
 	profile := fs.String("cpuprofile", "", "write a CPU profile to this `file`")
+	cli.TargetsFlag(fs, &o.targets)
 	if err := cli.Parse(fs, args, about, stdout); err != nil {
 		return err
 	}
@@ -81,6 +82,9 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		return cli.Usagef("holds: -run: no case matches %q", *pattern)
 	}
 	printRows(stdout, o.size, rows)
+	if o.targets {
+		printTargets(stdout, rows)
+	}
 	return nil
 }
 
@@ -130,25 +134,29 @@ func (f *fixture) measure(c testCase, gc bool) (result, error) {
 }
 
 func printRows(w io.Writer, size int, rows []row) {
-	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 }
 	table := report.Table{
 		Title:  fmt.Sprintf("Longest hold with %s entries, in ms of %s", report.Fixed(size, 0), clockName),
 		Header: []string{"case", "blocks writes", "blocks reads too"},
 	}
+	for _, r := range rows {
+		table.Add(r.name, report.Fixed(report.Milliseconds(r.writes), 2), report.Fixed(report.Milliseconds(r.reads), 2))
+	}
+	table.Print(w)
+}
+
+func printTargets(w io.Writer, rows []row) {
 	var tooLong []string
 	longest := rows[0]
 	for _, r := range rows {
-		table.Add(r.name, report.Fixed(ms(r.writes), 2), report.Fixed(ms(r.reads), 2))
-		if ms(r.writes) > maxHold {
+		if report.Milliseconds(r.writes) > maxHold {
 			tooLong = append(tooLong, r.name)
 		}
 		if r.writes > longest.writes {
 			longest = r
 		}
 	}
-	table.Print(w)
 	if len(tooLong) > 0 {
 		fmt.Fprintf(w, "%d of %d cases exceed %v ms: %s\n", len(tooLong), len(rows), maxHold, strings.Join(tooLong, ", "))
 	}
-	report.PrintTargets(w, []report.Target{report.AtMost("longest hold, in "+longest.name, ms(longest.writes), maxHold, 2, " ms")})
+	report.PrintTargets(w, []report.Target{report.AtMost("longest hold, in "+longest.name, report.Milliseconds(longest.writes), maxHold, 2, " ms")})
 }

@@ -153,7 +153,7 @@ func (slowStart) Len() int          { return 0 }
 // The summary names the cases that exceed the limit, out of all cases.
 func TestSummary(t *testing.T) {
 	var out strings.Builder
-	printRows(&out, 10, []row{{"a", result{writes: 7 * time.Millisecond}}, {"b", result{}}, {"c", result{writes: 9 * time.Millisecond}}})
+	printTargets(&out, []row{{"a", result{writes: 7 * time.Millisecond}}, {"b", result{}}, {"c", result{writes: 9 * time.Millisecond}}})
 	for _, want := range []string{"2 of 3 cases exceed 5 ms: a, c\n", "short  longest hold, in c: 9.00 ms"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("output lacks %q:\n%s", want, &out)

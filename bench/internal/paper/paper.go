@@ -22,17 +22,18 @@ const help = `paper runs the paper's experiments on the real engine in the simul
 
 usage: bench paper [flags]
 
-It prints the published results next to the measured ones, and reports whether each target
-is met. It writes each figure as SVG, PNG, and CSV; the same seed produces the same CSV.
+It prints the published results next to the measured ones.
+It writes each figure as SVG, PNG, and CSV; the same seed produces the same CSV.
 A full run takes a few minutes on two cores.
 
 `
 
 // options holds the validated flags.
 type options struct {
-	out   string // directory for figures; empty if none are written
-	seed  int64
-	quick bool
+	out     string // directory for figures; empty if none are written
+	seed    int64
+	quick   bool
+	targets bool
 }
 
 // sizes holds the cluster sizes of all experiments.
@@ -111,11 +112,11 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	fs.StringVar(&o.out, "out", "", "`directory` for figures, created if needed (default: bench/figures in the repository root, otherwise the current directory; with -quick, no figures)")
 	fs.Int64Var(&o.seed, "seed", 1, "random seed")
 	fs.BoolVar(&o.quick, "quick", false, "run a small version with fewer nodes and the same load; its results are not comparable with the paper's")
+	cli.TargetsFlag(fs, &o.targets)
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
 	}
-	given := false
-	fs.Visit(func(f *flag.Flag) { given = given || f.Name == "out" })
+	given := cli.Given(fs, "out")
 	switch {
 	case given && o.out == "":
 		return o, cli.Usagef("paper: -out: must not be empty")
@@ -172,10 +173,13 @@ func (p *experiments) figures() []figure {
 	return slices.Concat(p.reconcileFigures(), p.controlFigures(), []figure{p.spreadFigure()})
 }
 
-// printResults prints all tables, followed by the targets.
+// printResults prints all tables, followed by the targets if they were requested.
 func (p *experiments) printResults(w io.Writer) {
 	fmt.Fprintf(w, "seed %d\n\n", p.seed)
 	targets := slices.Concat(p.printReconcile(w), p.printSkewed(w), p.printControl(w), p.printModest(w), p.printSpread(w))
+	if !p.targets {
+		return
+	}
 	if p.quick {
 		fmt.Fprintln(w, "-quick: the cluster is too small for most targets; the following apply at any size")
 	}

@@ -23,7 +23,7 @@ func runTiny(t *testing.T) (stdout string, files map[string]string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "new", "dir")
 	var out, progress bytes.Buffer
-	args := []string{"-quick", "-out", dir}
+	args := []string{"-quick", "-targets", "-out", dir}
 	if err := Run(t.Context(), args, &out, &progress); err != nil {
 		t.Fatalf("paper %q: %v\n%s", args, err, &progress)
 	}

@@ -46,6 +46,7 @@ type options struct {
 	interval time.Duration
 	value    int     // size in bytes
 	rate     float64 // writes per second per node in the run without flow control
+	targets  bool
 }
 
 const (
@@ -65,6 +66,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	fs.DurationVar(&o.interval, "interval", 250*time.Millisecond, "time between a node's gossip rounds")
 	fs.IntVar(&o.value, "value", 64, "size of each value in `bytes`")
 	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second per node in the run without flow control (default: three times the exchange capacity)")
+	cli.TargetsFlag(fs, &o.targets)
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
 	}
@@ -145,7 +147,9 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		fmt.Fprint(stdout, "\n\n")
 		runs = append(runs, run)
 	}
-	report.PrintTargets(stdout, targets(runs[0], runs[1]))
+	if o.targets {
+		report.PrintTargets(stdout, targets(runs[0], runs[1]))
+	}
 	return nil
 }
 

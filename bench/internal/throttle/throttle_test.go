@@ -75,7 +75,7 @@ func TestThrottleCapacity(t *testing.T) {
 func TestThrottle(t *testing.T) {
 	t.Parallel()
 	var stdout, stderr bytes.Buffer
-	err := Run(t.Context(), strings.Fields("-nodes 3 -duration 3s -interval 50ms -rate 100"), &stdout, &stderr)
+	err := Run(t.Context(), strings.Fields("-nodes 3 -duration 3s -interval 50ms -rate 100 -targets"), &stdout, &stderr)
 	if err != nil || stderr.Len() > 0 {
 		t.Fatalf("Run = %v with stderr %q, want no error and no stderr; stdout:\n%s", err, &stderr, &stdout)
 	}

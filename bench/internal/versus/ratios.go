@@ -25,6 +25,10 @@ type comparison struct {
 	Ratio report.Number `json:"ratio"`
 	Min   report.Number `json:"min"`
 	Max   report.Number `json:"max"`
+	// Low and High are the 95% confidence interval of Ratio.
+	Low    report.Number `json:"low"`
+	High   report.Number `json:"high"`
+	Rounds int           `json:"rounds"` // number of ratios
 }
 
 func compare(tree, release *side, benchmark, metric string) comparison {
@@ -47,7 +51,23 @@ func compare(tree, release *side, benchmark, metric string) comparison {
 	quantile := func(values []float64, q float64) report.Number { return report.Number(report.Quantile(values, q)) }
 	c.Old, c.New = quantile(olds, 0.5), quantile(news, 0.5)
 	c.Ratio, c.Min, c.Max = quantile(ratios, 0.5), quantile(ratios, 0), quantile(ratios, 1)
+	e := report.EstimateMedian(ratios)
+	c.Low, c.High, c.Rounds = report.Number(e.Low), report.Number(e.High), e.N
 	return c
+}
+
+func (c comparison) estimate() report.Estimate {
+	return report.Estimate{N: c.Rounds, Median: float64(c.Ratio), Low: float64(c.Low), High: float64(c.High)}
+}
+
+// timeRatios returns the ratios of all times that a case measures.
+func timeRatios(tree *side, releases []*side, c probe.Case) (ratios []report.Estimate) {
+	for _, release := range releases {
+		for _, name := range c.Benchmarks {
+			ratios = append(ratios, compare(tree, release, name, probe.Elapsed).estimate(), compare(tree, release, name, probe.CPU).estimate())
+		}
+	}
+	return ratios
 }
 
 // negligible is the cost per operation below which a ratio would only compare background work.
@@ -69,7 +89,7 @@ func (o options) print(w io.Writer, tree *side, releases []*side) error {
 			continue
 		}
 		t := table(tree, release, benchmarks)
-		t.Title = fmt.Sprintf("working tree (new) ÷ %s (old), per operation; keys: %s, rounds: %d", release.name, report.Fixed(o.keys, 0), o.rounds)
+		t.Title = fmt.Sprintf("working tree (new) ÷ %s (old), per operation; keys: %s", release.name, report.Fixed(o.keys, 0))
 		t.Print(w)
 	}
 	return nil
@@ -91,17 +111,15 @@ func printJSON(w io.Writer, tree, release *side, benchmarks []string) error {
 // table returns a table with a row for the main metric of each benchmark, which is usually CPU time. A
 // catch-up also has a row for its elapsed time, because it runs on several cores.
 func table(tree, release *side, benchmarks []string) *report.Table {
-	t := &report.Table{Header: []string{"benchmark", "metric", "old", "new", "ratio", "range", "allocations", "bytes allocated"}, TextColumns: 1}
+	t := &report.Table{Header: []string{"benchmark", "metric", "old", "new", "ratio", "95% interval", "rounds", "allocations", "bytes allocated"}, TextColumns: 1}
 	for _, name := range benchmarks {
 		get := func(metric string) comparison { return compare(tree, release, name, metric) }
 		add := func(label string, c comparison) {
-			spread := ""
+			spread := c.estimate().Interval(2)
 			if !c.Supported {
 				spread = "not in release"
-			} else if !math.IsNaN(float64(c.Ratio)) {
-				spread = report.Fixed(c.Min, 2) + " to " + report.Fixed(c.Max, 2)
 			}
-			t.Add(name, label, report.Fixed(c.Old, 0), report.Fixed(c.New, 0), report.Fixed(c.Ratio, 2), spread,
+			t.Add(name, label, report.Fixed(c.Old, 0), report.Fixed(c.New, 0), report.Fixed(c.Ratio, 2), spread, report.Fixed(c.Rounds, 0),
 				get(probe.Allocs).change(1), get(probe.Bytes).change(0))
 		}
 		elapsed, cpu, heap := get(probe.Elapsed), get(probe.CPU), get(probe.Heap)

@@ -15,8 +15,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/versus/probe"
 )
 
@@ -42,7 +44,7 @@ type options struct {
 	releases []string     // empty means all
 	cases    []probe.Case // each with only the selected benchmarks
 	keys     int
-	rounds   int
+	rounds   int // 0 means until [report.Enough]
 	json     bool
 }
 
@@ -58,7 +60,7 @@ func parse(args []string, stdout io.Writer) (options, error) {
 	})
 	run := fs.String("run", "", "run only the benchmarks whose names match this `regexp`")
 	fs.IntVar(&o.keys, "n", 200_000, "number of `keys`")
-	fs.IntVar(&o.rounds, "rounds", 5, "number of `times` to run each benchmark")
+	fs.IntVar(&o.rounds, "rounds", 0, "number of `times` to run each benchmark (default: "+report.EnoughHelp+")")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per release, benchmark, and metric instead of tables")
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
@@ -78,7 +80,7 @@ func parse(args []string, stdout io.Writer) (options, error) {
 		return o, cli.Usagef("versus: -run: no benchmark matches %q (see bench versus -h)", *run)
 	case o.keys < minKeys || o.keys > maxKeys:
 		return o, cli.Usagef("versus: -n: %d, want %d to %d", o.keys, minKeys, maxKeys)
-	case o.rounds < 1 || o.rounds > maxRounds:
+	case cli.Given(fs, "rounds") && (o.rounds < 1 || o.rounds > maxRounds):
 		return o, cli.Usagef("versus: -rounds: %d, want 1 to %d", o.rounds, maxRounds)
 	}
 	return o, nil
@@ -170,23 +172,29 @@ func runProbe(ctx context.Context, program, tmp, caseName string, keys int) (res
 
 // alternate measures all rounds. The sides take turns at each case, and their order is reversed from
 // one round to the next, so that a drift in the machine's speed affects them equally.
+// A case drops out when it has had enough rounds.
 func (o options) alternate(sides []*side, progress io.Writer) error {
-	sides = slices.Clone(sides)
-	for round := range o.rounds {
+	order, cases, spent := slices.Clone(sides), slices.Clone(o.cases), map[string]time.Duration{}
+	for round := 1; len(cases) > 0; round++ {
 		for _, s := range sides {
 			s.rounds = append(s.rounds, probe.Results{})
 		}
-		for _, c := range o.cases {
-			fmt.Fprintf(progress, "versus: round %d of %d, %s\n", round+1, o.rounds, c.Name)
-			for _, s := range sides {
+		for _, c := range cases {
+			fmt.Fprintf(progress, "versus: round %d, %s\n", round, c.Name)
+			begin := time.Now()
+			for _, s := range order {
 				results, err := s.measure(c.Name, o.keys)
 				if err != nil {
 					return fmt.Errorf("%s in %s: %w", c.Name, s.name, err)
 				}
-				maps.Copy(s.rounds[round], results)
+				maps.Copy(s.rounds[round-1], results)
 			}
+			spent[c.Name] += time.Since(begin)
 		}
-		slices.Reverse(sides)
+		slices.Reverse(order)
+		cases = slices.DeleteFunc(cases, func(c probe.Case) bool {
+			return round == o.rounds || o.rounds == 0 && report.Enough(round, len(sides), spent[c.Name], timeRatios(sides[0], sides[1:], c))
+		})
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func TestRatios(t *testing.T) {
 
 	var out strings.Builder
 	must(t, o.print(&out, sides[0], sides[1:]))
-	for _, want := range []string{"hot CPU ns 200 300 0.75 0.50 to 4.00", "edit CPU ns – 300 – not in release"} {
+	for _, want := range []string{"hot CPU ns 200 300 0.75 – 3", "edit CPU ns – 300 – not in release"} {
 		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 			t.Errorf("the table lacks %q:\n%s", want, &out)
 		}
@@ -88,11 +88,34 @@ func TestRatios(t *testing.T) {
 	out.Reset()
 	o.json = true
 	must(t, o.print(&out, sides[0], sides[1:]))
-	want := `{"release":"old","benchmark":"hot","metric":"cpu_ns","supported":true,"old":200,"new":300,"ratio":0.75,"min":0.5,"max":4}
-{"release":"old","benchmark":"edit","metric":"cpu_ns","supported":false,"old":null,"new":300,"ratio":null,"min":null,"max":null}
+	want := `{"release":"old","benchmark":"hot","metric":"cpu_ns","supported":true,"old":200,"new":300,"ratio":0.75,"min":0.5,"max":4,"low":null,"high":null,"rounds":3}
+{"release":"old","benchmark":"edit","metric":"cpu_ns","supported":false,"old":null,"new":300,"ratio":null,"min":null,"max":null,"low":null,"high":null,"rounds":0}
 `
 	if out.String() != want {
 		t.Errorf("JSON:\n%swant:\n%s", &out, want)
+	}
+}
+
+// By default, each case runs until its interval is narrow.
+func TestDefaultRounds(t *testing.T) {
+	sides := []*side{{name: "new"}, {name: "old"}}
+	for _, s := range sides {
+		s.measure = func(caseName string, _ int) (probe.Results, error) {
+			cpu := 100.0
+			if s.name == "new" && caseName == "hot" && len(s.rounds) <= 2 {
+				cpu = 900
+			}
+			return probe.Results{caseName: {probe.CPU: cpu}}, nil
+		}
+	}
+	o, err := parse([]string{"-run", "hot|edit"}, io.Discard)
+	must(t, err)
+	must(t, o.alternate(sides, io.Discard))
+	var out strings.Builder
+	must(t, o.print(&out, sides[0], sides[1:]))
+	const want = "hot CPU ns 100 100 1.00 1.00 to 1.00 12 edit CPU ns 100 100 1.00 1.00 to 1.00 10"
+	if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+		t.Errorf("the table lacks %q:\n%s", want, &out)
 	}
 }
 

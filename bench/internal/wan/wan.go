@@ -53,6 +53,7 @@ type options struct {
 	seed              int64
 	profile           string // file for a CPU profile, or empty
 	json              bool
+	targets           bool
 }
 
 const (
@@ -81,7 +82,8 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	fs.Int64Var(&o.seed, "seed", 1, "`seed` for the network's delays and the nodes' random choices")
 	quick := fs.Bool("quick", false, "run a small version: defaults of -far-mb 10 -thin-mb 0.8 -nodes 18 -duration 2s")
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`")
-	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables and targets")
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
+	cli.TargetsFlag(fs, &o.targets)
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
 	}
@@ -173,7 +175,9 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	printTable(stdout, catchUpTable, catchUps)
 	printTable(stdout, writeTable, writes)
 	printTable(stdout, zoneTable, zones)
-	report.PrintTargets(stdout, slices.Concat(catchUpTargets(catchUps), jitterTargets(jitter), slowTargets(slow), o.zoneTargets(zones)))
+	if o.targets {
+		report.PrintTargets(stdout, slices.Concat(catchUpTargets(catchUps), jitterTargets(jitter), slowTargets(slow), o.zoneTargets(zones)))
+	}
 	return nil
 }
 
