@@ -28,7 +28,7 @@ func (m *Map[V]) TryEdit(ctx context.Context, f func(e *Edit[V]) error) error {
 // could store a value under an old key after Stale had found none, and that key might then be removed.
 func (m *Map[V]) editor(f func(*Edit[V]) error) func(*model.MapEdit[[]byte]) error {
 	return func(boxes *model.MapEdit[[]byte]) error {
-		e := Edit[V]{m: m, boxes: boxes}
+		e := Edit[V]{m: m, boxes: boxes, editState: new(editState)}
 		if err := f(&e); err != nil {
 			return err
 		}
@@ -48,6 +48,11 @@ type Edit[V any] struct {
 	boxes *model.MapEdit[[]byte]
 	err   error // first error from Get
 
+	*editState // a pointer, so that Edit is comparable
+}
+
+// editState tracks which values an edit must still write.
+type editState struct {
 	writes    bool                 // the edit has changed something
 	unchanged map[string]plaintext // the values that are written only in that case
 }
