@@ -31,6 +31,19 @@ func TestScanFindsDamage(t *testing.T) {
 	}
 }
 
+// The scan skips a copy whose file is already known to be missing, so its repair must not depend on the scan.
+func TestFileRemovedBetweenScans(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		all, data := c.startMany("n", 2), content(1, mib+1)
+		ref := all[0].put("x", data, 2)
+		fixture.Must(t, all[0].Pin(t.Context(), "x", ref, 1))
+		time.Sleep(90 * time.Second) // the scan is over
+		fixture.Must(t, os.Remove(c.dataFile("n1", ref)))
+		time.Sleep(repairTime)
+		c.wantHolders(data, "n0", "n1")
+	})
+}
+
 func TestScanRate(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		a := c.start("a", func(c *blob.Config) { c.ScanRate = mib / 60 })

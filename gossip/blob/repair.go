@@ -74,7 +74,7 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 		}
 	}
 	for _, l := range s.dir.list() {
-		if _, ok := pins[l.ref]; ok && l.damaged {
+		if _, ok := pins[l.ref]; ok && (l.damaged || l.unreadable) {
 			_ = s.completeCopy(ctx, l.ref) // the next count reports a shortage, if there is one
 		}
 	}
