@@ -228,9 +228,9 @@ func setSuites() []*suite {
 func registerSuites() []*suite {
 	type M = *model.Register[string]
 	merge := func([]string) string { return value }
-	return []*suite{{
-		subject: "Register", reattach: true,
-		open:  func() model.Handle { return new(model.Register[string]) },
+	open := func() model.Handle { return new(model.Register[string]) }
+	permanent := &suite{
+		subject: "Register", open: open, reattach: true,
 		add:   func(f *fixture, i int) error { return f.handle.(M).Set(f.ctx, key(i), value) },
 		watch: watchOf(M.Watch, func(c model.RegisterChange[string]) bool { return c.More }),
 		cases: []testCase{
@@ -242,13 +242,18 @@ func registerSuites() []*suite {
 			write("Set", func(f *fixture, m M) error { return m.Set(f.ctx, f.anyKey(), value) }),
 			write("TrySet", func(f *fixture, m M) error { return m.TrySet(f.ctx, f.anyKey(), value) }),
 			write("Update", func(f *fixture, m M) error { return m.Update(f.ctx, f.anyKey(), merge) }),
+			write("SetTTL", func(f *fixture, m M) error { return m.SetTTL(f.ctx, f.anyKey(), value, time.Hour) }),
+			write("UpdateTTL", func(f *fixture, m M) error { return m.UpdateTTL(f.ctx, f.anyKey(), time.Hour, merge) }),
 			write("Resolve", func(f *fixture, m M) error { return m.Resolve(f.ctx, f.anyKey(), merge) }),
 			write("Delete", func(f *fixture, m M) error { return m.Delete(f.ctx, f.anyKey()) }),
 			write("DeleteIf", func(f *fixture, m M) error {
 				return m.DeleteIf(f.ctx, f.anyKey(), func([]string) error { return nil })
 			}),
 		},
-	}}
+	}
+	return []*suite{permanent, expiry("Register", open, func(f *fixture, m M, key string, ttl time.Duration) error {
+		return m.SetTTL(f.ctx, key, value, ttl)
+	})}
 }
 
 func counterSuites() []*suite {
