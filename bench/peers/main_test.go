@@ -28,7 +28,10 @@ func run(t *testing.T, args string) string {
 func TestRatios(t *testing.T) {
 	t.Parallel()
 	out := run(t, "ratios -targets"+small)
-	for _, want := range []string{"95% interval", "time to fetch ÷ memberlist-tuned", "peak heap", "bytes per write ÷", "CPU time per write ÷", "p99 until", "of 5 targets met"} {
+	for _, want := range []string{
+		"95% interval", "fetch, watches", "fetch, one core",
+		"time to fetch ÷ memberlist-tuned", "peak heap", "bytes per write ÷", "CPU time per write ÷", "p99 until", "of 5 targets met",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}

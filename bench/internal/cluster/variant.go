@@ -15,6 +15,7 @@ type Variant struct {
 	Aged    bool // delete keys and collect their tombstones before measuring; see [Nodes.Age]
 	Structs bool // values are of type [Record]
 	Watch   bool // every node watches all keys
+	OneCore bool // all nodes together run with GOMAXPROCS=1
 }
 
 // A Record is the value type of [Variant.Structs].

@@ -21,7 +21,9 @@ type panel struct {
 var panels = []panel{
 	{"Time for a new node to fetch all keys", "fetch", "ms", columnSeconds, 1000, 0},
 	{"Time until a write is on all nodes, p99", "load", "ms", columnP99, 1, 1},
+	{"The same fetch, with a watch", "fetch, watches", "ms", columnSeconds, 1000, 0},
 	{"Network traffic per write", "load", "bytes", columnWriteBytes, 1, 0},
+	{"The same fetch, on one core", "fetch, one core", "ms", columnSeconds, 1000, 0},
 	{"CPU time per write", "load", "µs", columnWriteCPU, 1, 0},
 }
 
@@ -44,7 +46,7 @@ func writeChart(name string, results []result) error {
 		systems[g[0].Case]++
 	}
 	panelHeight := 44 + rowHeight*max(systems["fetch"], systems["load"])
-	width, height := 2*panelWidth+20, 2*panelHeight+44
+	width, height := 2*panelWidth+20, len(panels)/2*panelHeight+44
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" height="%[2]d" font-family="sans-serif" font-size="13" fill="#24292f">`+"\n", width, height)
 	fmt.Fprintln(&b, `<rect width="100%" height="100%" rx="6" fill="#fff"/>`)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
@@ -14,6 +15,7 @@ import (
 
 const ratiosHelp = `ratios compares this library with other systems on five axes: the time and the memory for a
 new node to fetch all data, and the bytes, CPU time, and latency of a steady write load.
+It also measures the fetch with a watch, and on one core.
 
 usage: peers ratios [flags]
 
@@ -45,8 +47,13 @@ const (
 func Ratios(peers ...cluster.System) Command {
 	return Command{
 		name: "ratios", help: ratiosHelp, systems: withPeers(peers),
-		defaults:  options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
-		series:    []series{fetchSeries("", cluster.Variant{}), loadSeries("", cluster.Variant{})},
+		defaults: options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
+		series: []series{
+			fetchSeries("", cluster.Variant{}),
+			fetchSeries(", watches", cluster.Variant{Watch: true}),
+			fetchSeries(", one core", cluster.Variant{OneCore: true}),
+			loadSeries("", cluster.Variant{}),
+		},
 		summarize: printPeers,
 	}
 }
@@ -122,17 +129,10 @@ func loadSeries(suffix string, v cluster.Variant) series {
 	}
 }
 
-// printPeers prints one table for fetches and one for loads, each ordered by case.
+// printPeers prints one table for fetches and one for loads.
 func printPeers(w io.Writer, results []result) {
 	table := func(kind, title string, columns ...column) {
-		var rows []result
-		for _, load := range workloads {
-			for _, r := range results {
-				if r.Case == kind+load.name {
-					rows = append(rows, r)
-				}
-			}
-		}
+		rows := slices.DeleteFunc(slices.Clone(results), func(r result) bool { return !strings.HasPrefix(r.Case, kind) })
 		if len(rows) > 0 {
 			printResults(w, title, columns, rows)
 		}
@@ -148,7 +148,8 @@ func ratioTargets(ratios []ratio) []report.Target {
 	target := func(name, peer string, c column, limit float64) report.Target {
 		label, worst := peer, math.NaN()
 		for _, r := range ratios {
-			if r.column == c.header && (peer == best || peer == r.peer) && (math.IsNaN(worst) || r.estimate.Median > worst) {
+			isPlain := r.caseName == "fetch" || r.caseName == "load"
+			if isPlain && r.column == c.header && (peer == best || peer == r.peer) && (math.IsNaN(worst) || r.estimate.Median > worst) {
 				label, worst = r.peer, r.estimate.Median
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -72,6 +73,9 @@ func (o options) isolate(ctx context.Context, s cluster.System, t trial) (result
 
 func (t trial) run(ctx context.Context, s cluster.System, progress io.Writer) (result, error) {
 	o := options{n: t.Keys, nodes: t.Nodes, duration: t.Duration, progress: progress}
+	if s.Variant.OneCore {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	}
 	switch {
 	case s.Name == machine.Name:
 		return measureWhole(t.Keys)
