@@ -104,14 +104,14 @@ func (r *Router) probeAll(unconnected []string) {
 		r.holdFrom = now // this node is slow
 	}
 	delay := max(time.Duration(r.livePeers())*searchDelayPerMember, probeAfter)
-	maySearch := now.Sub(r.holdFrom) >= delay
+	maySearch, searchAfter := now.Sub(r.holdFrom) >= delay, min(delay, maxSearchDelay)
 	for _, name := range r.chooseProbed(now) {
 		p := r.peers[name]
-		if maySearch && p.probes.hasIgnored(now, min(delay, maxSearchDelay)) && !now.Before(p.nextSearch) {
+		if maySearch && p.probes.hasIgnored(now, searchAfter) && !now.Before(p.nextSearch) {
 			r.holdFrom = now
 			r.scheduleSearch(now, p)
 		}
-		r.probe(now, r.contact(name), p)
+		r.probe(now, r.contact(name), p, searchAfter-probeAfter)
 	}
 	r.probed = time.Time{}
 	if len(r.peers) > 0 || len(r.seen) > 0 || r.cfg.Unconnected != nil {
@@ -145,8 +145,10 @@ func (r *Router) chooseProbed(now time.Time) (names []string) {
 	return append(names, unrouted[:min(len(unrouted), maxUnrouted)]...)
 }
 
-// probe pings one peer, if that is due. r.mu is held.
-func (r *Router) probe(now time.Time, c engine.Contact, p *silentPeer) {
+// probe pings one peer, if that is due. A ping over the stream channel opens a connection, and usually a
+// datagram was just lost or late. A peer without a route therefore gets one only after it has ignored
+// pings for connectAfter. r.mu is held.
+func (r *Router) probe(now time.Time, c engine.Contact, p *silentPeer, connectAfter time.Duration) {
 	s := &p.probes
 	if now.Before(s.next) {
 		return
@@ -156,7 +158,7 @@ func (r *Router) probe(now time.Time, c engine.Contact, p *silentPeer) {
 	}
 	if c.ReadsAsk {
 		r.ping(c.Life, false)
-		if p.route != nil || !s.unanswered.IsZero() { // this opens a connection, and usually a datagram was just lost
+		if p.route != nil || s.hasIgnored(now, connectAfter) {
 			r.ping(c.Life, true)
 		}
 	}
