@@ -3,11 +3,14 @@ package swim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"net"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -32,6 +35,7 @@ type probe struct {
 	sent     time.Time
 	answered context.Context // canceled by the answer
 	answer   context.CancelFunc
+	awaited  atomic.Bool // a fallback is waiting for the answer
 }
 
 // probeHistory summarizes the answered probes of one peer.
@@ -45,7 +49,7 @@ func (t *probeTable) begin(seq uint32, peer string) *probe {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.pending[seq] == nil {
-		maps.DeleteFunc(t.pending, func(_ uint32, p *probe) bool { return time.Since(p.sent) > t.maxAge })
+		maps.DeleteFunc(t.pending, func(_ uint32, p *probe) bool { return time.Since(p.sent) > t.maxAge && !p.awaited.Load() })
 		p := &probe{peer: peer, sent: time.Now()}
 		p.answered, p.answer = context.WithCancel(context.Background())
 		t.pending[seq] = p
@@ -143,6 +147,11 @@ func (f *fallback) Read(b []byte) (int, error) {
 func (f *fallback) run(seq uint32) error {
 	s, name := f.s, f.to.Name
 	p, rtt := s.probes.begin(seq, name), s.probes.history(name).rtt
+	p.awaited.Store(true)
+	defer p.awaited.Store(false)
+	if lag := f.lag(); lag > 0 && f.await(p, lag) {
+		return nil // a connection would have slowed this node further
+	}
 	ctx, cancel := context.WithTimeout(s.ctx, max(f.timeout, s.minProbeTimeout(rtt)))
 	defer context.AfterFunc(p.answered, cancel)()
 	var wg sync.WaitGroup
@@ -163,10 +172,50 @@ func (f *fallback) run(seq uint32) error {
 	}
 	alive := p.answered.Err() != nil
 	s.withRouter(func(r *router) { alive = alive || r.isBusyWith(name) })
-	if alive {
+	if alive || isTimeout(err) && f.awaitLate(p) {
 		return nil
 	}
 	return err
+}
+
+// awaitLate reports whether a probe is answered while this node is slow, in which case the answer may
+// have arrived without being read. It returns immediately if the node is not slow.
+func (f *fallback) awaitLate(p *probe) bool {
+	for begin := time.Now(); time.Since(begin) < lagFactor*f.lag() && f.s.ctx.Err() == nil; {
+		_, _ = f.s.WriteToAddress(f.ping, f.to) // a full socket buffer may have dropped the answer
+		if f.await(p, f.s.probeInterval) {
+			return true
+		}
+	}
+	return false
+}
+
+// await reports whether a probe is answered within d.
+func (f *fallback) await(p *probe, d time.Duration) bool {
+	select {
+	case <-p.answered.Done():
+	case <-f.s.ctx.Done():
+	case <-time.After(d):
+	}
+	return p.answered.Err() != nil
+}
+
+// lag returns this node's delay in handling input if it is slow, and otherwise 0.
+func (f *fallback) lag() (d time.Duration) {
+	begin := time.Now()
+	runtime.Gosched() // waits behind the goroutines that have input to read, which timers overtake
+	f.s.withRouter(func(r *router) {
+		if r.paths.lag.observe(time.Since(begin)); r.paths.isSlow() {
+			d = r.paths.lag.current()
+		}
+	})
+	return d
+}
+
+// isTimeout reports whether pingTCP gave up, as opposed to being refused.
+func isTimeout(err error) bool {
+	var timeout net.Error
+	return errors.Is(err, net.ErrClosed) || errors.As(err, &timeout) && timeout.Timeout()
 }
 
 // repeat sends the ping over a detour until ctx is done, starting when the answer is overdue.

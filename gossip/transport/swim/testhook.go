@@ -25,6 +25,7 @@ func (t *Transport) parts() testhook.Parts {
 		Inject:      t.socks.inject,
 		Suspect:     t.delegate.suspect,
 		Unlisted:    t.joiner.unlisted.Load,
+		ObserveLag:  t.router.paths.lag.observe,
 		Buffered: func() int {
 			t.socks.conns.mu.Lock()
 			defer t.socks.conns.mu.Unlock()

@@ -58,4 +58,6 @@ type Parts struct {
 	Unlisted func() bool                     // whether peers may list this node's name at another address
 	Buffered func() int                      // bytes held for incoming membership messages
 	Standing func() (settled, returned bool) // toward a process that starts now
+
+	ObserveLag func(time.Duration) // reports a delay in handling input
 }
