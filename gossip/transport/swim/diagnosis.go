@@ -131,13 +131,7 @@ func (d *diagnosis) loopbackFaults() []fault {
 	if !d.self.Addr().IsLoopback() {
 		return nil
 	}
-	others := d.seeds.search.others()
-	for _, m := range d.currentMembers() {
-		if a, err := netip.ParseAddrPort(m.Addr); err == nil && m.State != transport.Left && !a.Addr().IsLoopback() {
-			others = append(others, a)
-		}
-	}
-	remote, ok := addr.FindRemote(others)
+	remote, ok := addr.FindRemote(append(d.seeds.search.others(), d.roster.NonLoopback()...))
 	if !ok {
 		return nil
 	}

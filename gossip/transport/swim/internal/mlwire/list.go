@@ -41,7 +41,7 @@ func ParseList(msg []byte) (*List, bool) {
 // returns it.
 func (l *List) Select(keep func(News) bool) (attachment []byte) {
 	s, count := newScanner(l.entries), l.count
-	l.count, l.entries = 0, make([]byte, 0, len(l.entries))
+	l.count, l.entries = 0, nil // usually few are kept
 	for range count {
 		before := s.rest()
 		f := s.next()

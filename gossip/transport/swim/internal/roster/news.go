@@ -21,7 +21,7 @@ const RevisionWindow = 64
 // A Verdict says what to do with news.
 type Verdict struct {
 	// Pass reports that memberlist may see the news, because it is about the listed process or about
-	// one that may replace it.
+	// one that may replace it. An announcement that memberlist has already accepted does not pass.
 	Pass bool
 	// Rival reports that the news announces a possible duplicate: a later process at another address,
 	// which has not superseded the live, listed one.
@@ -51,7 +51,7 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 		r.departed.add(n.Meta, n.Revision)
 	case left:
 		n.State, n.Revision = memberlist.StateLeft, last
-		return Verdict{Correction: &n}
+		return Verdict{Correction: new(n)}
 	}
 	switch {
 	case p == nil:
@@ -61,7 +61,7 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 		return Verdict{Pass: n.State == memberlist.StateAlive}
 	case p.is(n.Meta):
 		r.update(p, n)
-		return Verdict{Pass: true}
+		return Verdict{Pass: !p.isRepeatedBy(n)}
 	}
 	return p.judgeOther(n)
 }
@@ -90,6 +90,12 @@ func (r *Roster) update(p *Peer, n mlwire.News) {
 	if !n.Accusation {
 		p.revision = max(p.revision, n.Revision)
 	}
+}
+
+// isRepeatedBy reports whether news about the listed process would change nothing. That is true of most
+// entries in a member list, which memberlist is slow to decode.
+func (p *Peer) isRepeatedBy(n mlwire.News) bool {
+	return n.State == memberlist.StateAlive && p.State == transport.Alive && n.Revision == p.accepted && n.Addr == p.Addr
 }
 
 // judgeOther judges news about a process other than p, the listed one.

@@ -47,6 +47,7 @@ type Roster struct {
 	gone     list.List                // of *Peer: failed or left, oldest first
 	suspects list.List                // of *Peer: suspect, oldest first
 	liveAt   map[netip.AddrPort]int32 // number of alive or suspect peers at each address
+	external int                      // peers that have not left, and whose addresses are not loopback addresses
 	trackers []*tracker               // those that have been read and not stopped
 	shared   tracker                  // used by Changes
 	list     []transport.Member       // sorted cache; nil after a change
@@ -62,6 +63,7 @@ type Peer struct {
 	Details  meta.Details // from Node.Meta
 	State    transport.State
 	revision uint32        // the highest that is known for this process; see mlwire.News
+	accepted uint32        // the revision that memberlist last reported
 	since    time.Time     // when State last changed
 	elem     *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
 }
@@ -144,7 +146,7 @@ func (r *Roster) put(n *memberlist.Node, revision uint32, s transport.State) {
 	if addr := addrOf(n); addr != p.Addr {
 		p.Addr, p.addrText = addr, addr.String()
 	}
-	p.Node, p.Details, p.revision = *n, meta.DetailsOf(n.Meta), revision
+	p.Node, p.Details, p.revision, p.accepted = *n, meta.DetailsOf(n.Meta), revision, revision
 	if len(p.Details.Zone) > transport.MaxZone {
 		p.Details.Zone = ""
 	}
@@ -188,6 +190,9 @@ func (r *Roster) move(p *Peer, s transport.State) {
 func (r *Roster) index(p *Peer, s transport.State) {
 	p.State, p.since = s, time.Now()
 	r.count[s]++
+	if p.isExternal() {
+		r.external++
+	}
 	if s <= transport.Suspect {
 		r.liveAt[p.Addr]++
 	}
@@ -208,6 +213,9 @@ func (r *Roster) queue(s transport.State) *list.List {
 // unindex removes p from the counts and lists of its state.
 func (r *Roster) unindex(p *Peer) {
 	r.count[p.State]--
+	if p.isExternal() {
+		r.external--
+	}
 	if p.State <= transport.Suspect {
 		if r.liveAt[p.Addr]--; r.liveAt[p.Addr] == 0 {
 			delete(r.liveAt, p.Addr)
@@ -305,6 +313,13 @@ func (r *Roster) Find(name string) (Peer, bool) {
 	return *p, true
 }
 
+// Has reports whether the named peer is listed, in any state.
+func (r *Roster) Has(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.peers[name] != nil
+}
+
 // Incarnation returns the incarnation of the named peer, in any state, or nil if it is unknown.
 func (r *Roster) Incarnation(name string) []byte {
 	r.mu.Lock()
@@ -368,6 +383,24 @@ func (r *Roster) LivePeers() (all []Peer) {
 	}
 	return all
 }
+
+// NonLoopback returns the addresses of the peers that have not left, other than loopback addresses. If there
+// are none, it takes constant time.
+func (r *Roster) NonLoopback() (all []netip.AddrPort) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.external == 0 || r.closed {
+		return nil
+	}
+	for _, p := range r.peers {
+		if p.isExternal() {
+			all = append(all, p.Addr)
+		}
+	}
+	return all
+}
+
+func (p *Peer) isExternal() bool { return p.State != transport.Left && !p.Addr.Addr().IsLoopback() }
 
 // Failed returns the peers that have failed.
 func (r *Roster) Failed() (all []meta.Contact) {

@@ -117,3 +117,37 @@ func TestTrackers(t *testing.T) {
 	r.Close()
 	expect(slow, "[] [100 self]")
 }
+
+// An announcement passes until memberlist has accepted it, and again if the member is in doubt.
+func TestRepeatedAnnouncement(t *testing.T) {
+	t.Parallel()
+	r, addr := newRoster(time.Minute), netip.MustParseAddrPort("127.0.0.1:1")
+	check := func(when string, revision uint32, want bool) {
+		t.Helper()
+		if got := r.Judge(mlwire.News{Name: "a", State: memberlist.StateAlive, Revision: revision, Addr: addr}).Pass; got != want {
+			t.Errorf("%s: Pass = %t, want %t", when, got, want)
+		}
+	}
+	check("unknown", 1, true)
+	r.Join(&memberlist.Node{Name: "a", Addr: addr.Addr().AsSlice(), Port: addr.Port()}, 1)
+	check("accepted", 1, false)
+	check("newer", 2, true)
+	check("newer, but not accepted", 2, true)
+	report(r, "a", transport.Suspect)
+	check("suspect", 1, true)
+}
+
+func TestNonLoopback(t *testing.T) {
+	t.Parallel()
+	r := newRoster(time.Minute)
+	r.Join(&memberlist.Node{Name: "a", Addr: net.IP{127, 0, 0, 1}, Port: 1}, 1)
+	r.Join(&memberlist.Node{Name: "b", Addr: net.IP{192, 0, 2, 1}, Port: 1}, 1)
+	report(r, "b", transport.Failed)
+	if got := fmt.Sprint(r.NonLoopback()); got != "[192.0.2.1:1]" {
+		t.Errorf("NonLoopback() = %s, want the address of b", got)
+	}
+	report(r, "b", transport.Left)
+	if got := r.NonLoopback(); got != nil || r.external != 0 {
+		t.Errorf("after b left, NonLoopback() = %v with a count of %d, want none", got, r.external)
+	}
+}
