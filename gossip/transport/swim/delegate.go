@@ -92,6 +92,9 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) {
 		if n.Name == t.cfg.Name {
 			return
 		}
+		if !t.roster.Has(n.Name) {
+			t.joiner.peerAdded(n.Name, t.router.paths.isSlow())
+		}
 		if old, ok := t.roster.Join(n, mlwire.Revision(t.list.Load(), n.Name)); ok {
 			t.release(&old.Node)
 			if old.State != transport.Left {

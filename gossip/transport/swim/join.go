@@ -30,7 +30,10 @@ const (
 	redials       = 2                      // addresses per RedialInterval
 	// maxSeedResyncs is about how many of the nodes that start together contact their seed again.
 	// The seed knows them all, but has to send the whole list to each one.
-	maxSeedResyncs = 100
+	maxSeedResyncs = 500
+	// membersPerBackoff is the number of members that add one JoinInterval to the first delay between
+	// exchanges, so that longer lists are sent less often.
+	membersPerBackoff = 100
 )
 
 // joiner joins the cluster, rejoins it after failures and partitions, and leaves it. It does all of
@@ -38,6 +41,7 @@ const (
 type joiner struct {
 	ctx       context.Context // canceled when the transport stops
 	list      *listRef
+	backlog   mlwire.Backlog // set with list
 	roster    *roster.Roster
 	seeds     *seeds
 	publisher *publisher
@@ -58,6 +62,8 @@ type joiner struct {
 	wg          sync.WaitGroup
 	spawning    sync.Mutex    // keeps spawn from adding to wg during wait
 	alone       chan struct{} // signals that the last live peer is gone
+	burst       chan struct{} // signals that members are joining faster than gossip can announce them
+	joins       burstMeter    // guarded by memberlist's lock
 	unlisted    atomic.Bool   // peers may list this node as failed, or its name at another address
 	introducing atomic.Bool   // introduce has an exchange in flight
 }
@@ -177,9 +183,12 @@ func (j *joiner) explainFailure(ctx context.Context, a netip.AddrPort, err error
 // missing seeds and failed members, so that the sides of a long partition find each other.
 //
 // A node that has just joined also exchanges member lists with a peer a few times, with backoff,
-// because gossip alone misses some nodes when many start at once.
+// because gossip alone misses some nodes when many start at once. So does a node that sees a burst of
+// new members.
 func (j *joiner) run() {
 	backoff, isolated := j.minBackoff, true
+	sawBurst := false    // since the last attempt
+	established := false // the exchanges that follow this node's own join are over
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	<-timer.C
@@ -196,23 +205,36 @@ func (j *joiner) run() {
 		case isolated: // peers probe the old address, and soon declare it failed
 			limit = 2 * j.minBackoff
 		}
-		recent := !isolated && backoff < limit
+		burst := j.burst
+		if isolated || sawBurst {
+			burst = nil // starting over would only postpone the attempt
+		}
+		if live, _ := j.roster.Counts(); !isolated {
+			backoff = max(backoff, min(j.minBackoff*time.Duration(live/membersPerBackoff), limit/4))
+		}
+		recent := !isolated && (backoff < limit || sawBurst)
+		established = !isolated && (established || !recent)
 		timer.Reset(jitter(min(backoff, limit)))
 		backoff = min(2*backoff, limit)
 		select {
 		case <-timer.C:
 		case <-j.alone:
 			continue
+		case <-burst:
+			backoff, sawBurst = j.minBackoff, true
+			continue
 		case <-j.ctx.Done():
 			return
 		}
-		j.redial(recent)
+		j.redial(recent, established)
+		sawBurst = false
 	}
 }
 
-// redial makes one attempt to reach missing seeds and failed members. If this node joined recently,
-// it also contacts a live peer, which may know of more members.
-func (j *joiner) redial(recent bool) {
+// redial makes one attempt to reach missing seeds and failed members. If this node or many others joined
+// recently, it also contacts a live peer, which may know of more members. It prefers a seed unless this
+// node is established.
+func (j *joiner) redial(recent, established bool) {
 	failed := shuffled(j.roster.Failed())
 	live, _ := j.roster.Counts()
 	if live == 0 {
@@ -232,7 +254,7 @@ func (j *joiner) redial(recent bool) {
 	if recent {
 		var informed []meta.Contact
 		for _, a := range j.seeds.search.others() {
-			if j.roster.IsLive(a) && rand.IntN(live) < maxSeedResyncs {
+			if !established && j.roster.IsLive(a) && rand.IntN(live) < maxSeedResyncs {
 				informed = append(informed, meta.Contact{Addr: a})
 			}
 		}
@@ -341,6 +363,21 @@ func (j *joiner) joinAny(ctx context.Context, targets []meta.Contact) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// peerAdded is called when memberlist has queued the announcement of a new member. Gossip delivers each
+// announcement to each node about 20 times, so a burst of them travels in member lists instead.
+func (j *joiner) peerAdded(name string, slow bool) {
+	size := j.joins.add(time.Now(), slow)
+	if size > maxGossipedJoins {
+		j.backlog.Withdraw(name)
+	}
+	if size > minBurst {
+		select {
+		case j.burst <- struct{}{}:
+		default: // a signal is already pending
+		}
 	}
 }
 

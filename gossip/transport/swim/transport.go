@@ -151,6 +151,7 @@ func (t *Transport) start(ctx context.Context) error {
 		return fmt.Errorf("swim: %w", err)
 	}
 	t.list.Store(list)
+	t.joiner.backlog = mlwire.BacklogOf(list)
 	t.publisher.start()
 	t.socks.run(t.links.Serve, t.links.ServeCall)
 	t.wg.Go(func() { t.outbox.run(t.stopped) })
@@ -202,6 +203,7 @@ func (t *Transport) newComponents() {
 		ctx: t.ctx, list: &t.list, roster: t.roster, count: t.count, log: t.log, dial: t.socks.dial, checkLink: t.links.Check,
 		timeout: cfg.JoinTimeout, minBackoff: cfg.JoinInterval, maxBackoff: cfg.JoinMax, redialInterval: cfg.RedialInterval,
 		publisher: t.publisher, send: t.socks.WriteToAddress, reclaimTime: cfg.ProbeInterval, alone: make(chan struct{}, 1),
+		burst: make(chan struct{}, 1), joins: burstMeter{interval: cfg.GossipInterval},
 	}
 	resolveHost := cfg.hooks.ResolveHost
 	if resolveHost == nil {

@@ -22,6 +22,8 @@
 //     transport unchanged.
 //   - state.go: the unexported fields. NotifyAlive must still run under the lock, before the address
 //     and the incarnation number are compared. NotifyLeave must still be the last step of a failure.
+//   - backlog.go: the unexported fields of the broadcast queue. An announcement must still be queued
+//     under the member's name before NotifyJoin runs. TestBurstOfMembers checks both.
 //
 // Then run the tests of swim and all packages below it. TestPhrases compares the log lines with
 // memberlist's source, TestPlainMemberlist checks the wire format against an unmodified node, and

@@ -1,0 +1,34 @@
+package swim
+
+import "time"
+
+const (
+	// joinsPerGossip is about how many announcements gossip can spread per GossipInterval. A node sends three
+	// packets of about 12 announcements in that time, and repeats each announcement 16 to 32 times.
+	joinsPerGossip = 1
+	// maxGossipedJoins is how many new members of a burst a node gossips about.
+	maxGossipedJoins = 32
+	// minBurst is the size beyond which a burst makes a node exchange member lists. That many announcements
+	// fit in one packet, which may be all that a node hears of the gossiped part.
+	minBurst = 8
+	// maxBurst caps the size of a burst, so that gossip resumes soon after a large one.
+	maxBurst = 2 * maxGossipedJoins
+)
+
+// A burstMeter counts the members that have joined faster than gossip can announce them. It is a
+// leaky bucket.
+type burstMeter struct {
+	interval time.Duration // Config.GossipInterval
+	size     float64
+	at       time.Time // when size was updated
+}
+
+// add counts a new member, and returns the size of the burst. A slow node learns of members late, so a
+// pause does not end its burst.
+func (m *burstMeter) add(now time.Time, slow bool) float64 {
+	if !slow {
+		m.size = max(m.size-joinsPerGossip*float64(now.Sub(m.at))/float64(m.interval), 0)
+	}
+	m.size, m.at = min(m.size+1, maxBurst), now
+	return m.size
+}

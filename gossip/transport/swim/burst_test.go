@@ -1,0 +1,53 @@
+package swim_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+)
+
+// When two clusters merge, each node has a burst of new members. All nodes learn of them without a periodic
+// exchange, and gossip about only some of them.
+func TestBurstOfMembers(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		cluster := func(prefix string, size int) (nodes []*testNode) {
+			var seeds []string
+			for i := range size {
+				cfg := swim.Config{Name: fmt.Sprint(prefix, i), Bind: "127.0.0.1:0", Join: seeds, PushPullInterval: 1000 * time.Hour}
+				setProbeInterval(&cfg, time.Hour)
+				nodes = append(nodes, start(t, nw.attach(cfg)))
+				seeds = []string{nodes[0].Addr()}
+			}
+			return nodes
+		}
+		checkComplete := func(nodes []*testNode) {
+			t.Helper()
+			for i, n := range nodes {
+				if got := len(liveNames(n)); got != len(nodes) {
+					t.Fatalf("node %d lists %d members, want %d", i, got, len(nodes))
+				}
+			}
+		}
+		large, small := cluster("a", 90), cluster("b", 20)
+		time.Sleep(30 * time.Second)
+		checkComplete(large)
+		var sent int
+		for _, n := range large {
+			sent += int(n.Counters()["udp_bytes_out"])
+		}
+		// Gossip about all members takes about 120 kB.
+		if got, limit := sent/len(large), 100_000; got > limit {
+			t.Errorf("the average node gossiped %d bytes, want at most %d", got, limit)
+		}
+
+		if _, err := small[1].Join(t.Context(), large[1].Addr()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Second)
+		checkComplete(slices.Concat(large, small))
+	})
+}
