@@ -45,7 +45,7 @@ func TestUsageErrors(t *testing.T) {
 		{"maxrate", "-n", "-1"}, {"maxrate", "-rate", "0.5"}, {"maxrate", "-nodes", "1"}, {"maxrate", "-duration", "1ms"}, {"maxrate", "-p99", "-1s"}, {"latency", "-p99", "1s"},
 		{"idle", "-n", "0"}, {"idle", "-rate", "1"}, {"idle", "-duration", "1ms"},
 		{"scale", "more"}, {"scale", "-nodes", ""}, {"scale", "-nodes", "2"}, {"scale", "-nodes", "10,"}, {"scale", "-nodes", "10,000"}, {"scale", "-nodes", "1e3"},
-		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "501"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
+		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "1001"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
 		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
 		{"holds", "more"}, {"holds", "-size", "99"}, {"holds", "-size", "10000001"}, {"holds", "-run", "("}, {"holds", "-run", "nonsense"},
 		{"versus", "more"}, {"versus", "-n", "99"}, {"versus", "-rounds", "0"}, {"versus", "-run", "("}, {"versus", "-run", "nonsense"}, {"versus", "-release", ""},

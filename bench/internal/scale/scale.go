@@ -69,7 +69,7 @@ type options struct {
 
 const (
 	minSimulated, maxSimulated = 3, 20_000
-	minReal, maxReal           = 2, 500
+	minReal, maxReal           = 2, 1000
 )
 
 func parseFlags(args []string, stdout io.Writer) (options, error) {
