@@ -136,7 +136,7 @@ func (rc *recovery) admitRepair(now time.Time, p *peer, m *Message) bool {
 		return true
 	}
 	x := p.exchange(m.Exchange)
-	if m.Repair.Phase != RepairHashes || x == nil || !x.sameRetirements ||
+	if m.Repair.Phase != RepairHashes || x == nil || !x.retirements.same ||
 		now.Before(p.problems.get().servedRepair.deadline) {
 		return false
 	}

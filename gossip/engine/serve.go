@@ -37,6 +37,13 @@ func countVersions(all []candidate) (n uint64) {
 	return n
 }
 
+// expectCatchUp records whether the sender of an ACK can fetch the missing updates in a catch-up, and
+// whether it is likely to.
+func (e *Engine) expectCatchUp(x *exchange, ack *Message, missing []candidate) {
+	x.takesOffers = ack.TakesOffers() && !x.datagramOnly
+	x.expectsPull = ack.Credit > 0 && !x.datagramOnly && (e.isBulk(countVersions(missing)) || e.packer.exceedsUnpaced(missing))
+}
+
 // offer makes m an offer if the peer can pace a catch-up and lacks too much to send at once, and
 // reports whether it did. The offer names a replica whose floor is above the peer's vector, if any is.
 func (pk *packer) offer(m *Message, x *exchange, missing []candidate) bool {
@@ -117,7 +124,7 @@ func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *O
 	x.lastActive = now
 	switch {
 	case len(m.Digest.Entries) == 0:
-	case x.snapshot != nil:
+	case x.resync.snapshot != nil:
 		x.seekSnapshot(m.Digest.Entries)
 		s.hasMore = x.hasUnsentSnapshot()
 	default:
@@ -192,7 +199,7 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 	push.Digest.Base = x.ourBase
 	push.Credit = math.MaxUint32 // reserves the widest encoding
 	size := 0
-	if x.snapshot != nil {
+	if x.resync.snapshot != nil {
 		size = e.packer.fillFromSnapshot(push, x, min(s.messageSize, chunkSize/divisor))
 		s.sent += uint32(size)
 		x.advanceSnapshot(push.Batches)
@@ -201,7 +208,7 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 		size = e.fillFromLogs(now, push, x, divisor)
 		s.hasMore = len(s.pending) > 0
 	}
-	if !s.hasMore && p.serving == x && x.snapshot == nil { // a snapshot may be followed by a comparison
+	if !s.hasMore && p.serving == x && x.resync.snapshot == nil { // a snapshot may be followed by a comparison
 		p.serving = nil
 	}
 	push.CatchUp, push.Credit = s.hasMore, s.sent

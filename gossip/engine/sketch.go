@@ -49,6 +49,18 @@ func (sk *sketcher) recall(k *message.Sketch) *vector.Vector {
 	return nil
 }
 
+// exchangeSketch describes the sketch in an exchange's SYN. It is zero if the SYN had the full vector.
+type exchangeSketch struct {
+	// On the initiator:
+	cells         int            // the size of the sketch
+	vector        *vector.Vector // the vector that it stood for: exchange.ours, without Held flags
+	sum           Hash           // the hash of vector
+	unknownToPeer []DigestEntry  // the entries of vector whose replicas the peer does not know
+
+	// On the responder:
+	decoded *decodedSketch
+}
+
 // receivedVector is the sender's vector in the SYN or ACK that is being handled.
 type receivedVector struct {
 	vector  *vector.Vector
@@ -135,7 +147,7 @@ func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, st
 	if !e.packer.hasRoomForSketch(short) {
 		return false
 	}
-	*syn, x.cells, x.sketched, x.sum = short, n, e.state.withoutHeld(x.ours), v.Sum()
+	*syn, x.sketch.cells, x.sketch.vector, x.sketch.sum = short, n, e.state.withoutHeld(x.ours), v.Sum()
 	return true
 }
 
@@ -206,7 +218,7 @@ func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Diffe
 // sketchAck gives an ACK a digest with only the differences from the sketch in its SYN, and reports
 // whether it did. It does not if the vectors differ a lot, or the message would need several parts.
 func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool {
-	r := x.decoded
+	r := x.sketch.decoded
 	if r == nil {
 		return false
 	}
@@ -225,11 +237,11 @@ func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool 
 // ok is false if the hashes show that one of the nodes decoded wrongly.
 func (sk *sketcher) decodeAck(x *exchange, d *Digest) (theirs *vector.Vector, ok bool) {
 	v := sk.vector
-	read := x.sum
+	read := x.sketch.sum
 	unknown := make([]DigestEntry, len(d.Sketch.Unknown))
 	for i, id := range d.Sketch.Unknown {
 		r, ok := v.Lookup(id)
-		version := x.sketched.Version(r)
+		version := x.sketch.vector.Version(r)
 		if !ok || version == 0 {
 			return nil, false
 		}
@@ -237,12 +249,23 @@ func (sk *sketcher) decodeAck(x *exchange, d *Digest) (theirs *vector.Vector, ok
 		read = read.Minus(v.Hash(clock.Entry{Replica: r, Version: version}))
 	}
 	slices.SortFunc(unknown, func(a, b DigestEntry) int { return a.Replica.Compare(b.Replica) })
-	theirs = x.sketched.With(unknown)
+	theirs = x.sketch.vector.With(unknown)
 	sum := read
 	for _, c := range d.Entries {
 		sum = sum.Minus(v.Hash(clock.Entry{Replica: c.Replica, Version: theirs.Version(c.Replica)})).Plus(v.Hash(c.Entry))
 	}
 	return theirs.With(d.Entries), sum.Plus(read) == d.Sketch.Sum
+}
+
+// recordSketchResult is called when the peer's vector has arrived in an ACK. It records the replicas that
+// the FIN must name, and the size of the next sketch for an upstream.
+func (x *exchange) recordSketchResult() {
+	if x.peer.isUpstream() { // it never gets this cluster's writes, so the vectors keep differing
+		x.peer.cells = int32(sketch.Cells(float64(len(vector.Diff(x.ours, x.theirs)))))
+	}
+	if x.sketch.cells > 0 {
+		x.sketch.unknownToPeer = unknownTo(x.ours, x.theirs)
+	}
 }
 
 // unknownTo returns the entries of mine whose replicas are not in theirs. A peer with that vector
@@ -275,7 +298,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 		return m
 	}
 	x := p.outgoing
-	if x == nil || x.id != m.Exchange || x.theirs != nil || x.cells == 0 {
+	if x == nil || x.id != m.Exchange || x.theirs != nil || x.sketch.cells == 0 {
 		return stripSketch(m)
 	}
 	if !s.Unread {
@@ -288,10 +311,10 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 			whole.Digest = Digest{Full: true, Base: m.Digest.Base, Entries: vector.Compact(m.Digest.Entries)}
 			return &whole
 		}
-		x.cells = sketch.MaxCells // the retry sends the full vector
+		x.sketch.cells = sketch.MaxCells // the retry sends the full vector
 	}
 	e.recordReply(now, p, m.Exchange)
-	p.cells, p.outgoing = int32(max(4*x.cells, minRetryCells)), nil
+	p.cells, p.outgoing = int32(max(4*x.sketch.cells, minRetryCells)), nil
 	e.startExchange(now, p, out)
 	return nil
 }
@@ -345,5 +368,5 @@ func stripSketch(ack *Message) *Message {
 // not know: those that have changed since the digest was sent, and those that it could not
 // identify.
 func (e *Engine) vectorChanges(now time.Time, x *exchange) []DigestEntry {
-	return vector.Patch(x.unknownToPeer, vector.Changed(x.ours, e.state.snapshot(now)))
+	return vector.Patch(x.sketch.unknownToPeer, vector.Changed(x.ours, e.state.snapshot(now)))
 }

@@ -29,7 +29,9 @@ type snapshotRange struct {
 // thus ends up with exactly this node's current state, without holes that only newer updates
 // explain.
 func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
-	isRecent := func(y *exchange) bool { return y != nil && y.snapshot != nil && now.Sub(y.lastActive) < e.cfg.Timeout }
+	isRecent := func(y *exchange) bool {
+		return y != nil && y.resync.snapshot != nil && now.Sub(y.lastActive) < e.cfg.Timeout
+	}
 	serving := 0
 	for _, p := range e.peers.active {
 		if p != x.peer && (isRecent(p.incoming) || isRecent(p.serving)) {
@@ -39,11 +41,11 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	if serving >= maxSnapshots {
 		return false
 	}
-	x.snapshot, x.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
+	x.resync.snapshot, x.resync.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
 	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
 		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
 		r.updates = c.replica.log.Snapshot(c.from)
-		x.snapshot = append(x.snapshot, r)
+		x.resync.snapshot = append(x.resync.snapshot, r)
 	}
 	return true
 }
@@ -51,8 +53,8 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 // seekSnapshot records which parts of the snapshot the peer still lacks, according to a PULL.
 func (x *exchange) seekSnapshot(known []DigestEntry) {
 	i := 0
-	for j := range x.snapshot {
-		r := &x.snapshot[j]
+	for j := range x.resync.snapshot {
+		r := &x.resync.snapshot[j]
 		for i < len(known) && known[i].Replica.Compare(r.replica) < 0 {
 			i++
 		}
@@ -66,13 +68,13 @@ func (x *exchange) seekSnapshot(known []DigestEntry) {
 // advanceSnapshot moves past the batches that fillFromSnapshot has packed.
 func (x *exchange) advanceSnapshot(sent []Batch) {
 	for _, b := range sent {
-		i, _ := slices.BinarySearchFunc(x.snapshot, b.Replica, func(r snapshotRange, id clock.Replica) int { return r.replica.Compare(id) })
-		x.snapshot[i].from = b.Through
+		i, _ := slices.BinarySearchFunc(x.resync.snapshot, b.Replica, func(r snapshotRange, id clock.Replica) int { return r.replica.Compare(id) })
+		x.resync.snapshot[i].from = b.Through
 	}
 }
 
 func (x *exchange) hasUnsentSnapshot() bool {
-	return slices.ContainsFunc(x.snapshot, snapshotRange.hasUnsent)
+	return slices.ContainsFunc(x.resync.snapshot, snapshotRange.hasUnsent)
 }
 
 func (r snapshotRange) hasUnsent() bool { return r.wanted && r.from < r.through }
@@ -84,8 +86,8 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 	size := pk.cfg.Codec.Size(m)
 	limit := min(size+room, pk.cfg.MaxStream)
 	sent := 0
-	for i := range x.snapshot {
-		r := &x.snapshot[i]
+	for i := range x.resync.snapshot {
+		r := &x.resync.snapshot[i]
 		if !r.hasUnsent() {
 			continue
 		}
@@ -133,7 +135,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 			break
 		}
 	}
-	m.Unsure = m.Unsure || hasSuspectHole(m, x.suspectHoles)
+	m.Unsure = m.Unsure || hasSuspectHole(m, x.resync.suspectHoles)
 	pk.stats.UpdatesSent += uint64(sent)
 	return size
 }

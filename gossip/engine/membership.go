@@ -1,0 +1,45 @@
+package engine
+
+import "time"
+
+// Exchanges also reconcile three kinds of membership records: reports, retirements, and seats. A node
+// sends a hash of its records, and the peer answers with its own records if its hash differs.
+
+// exchangeRetirements is what an exchange has shown about the peer's retirements.
+type exchangeRetirements struct {
+	same        bool // both nodes knew of the same retirements when the peer sent its SYN
+	namedPruned bool // the peer has named a replica that is pruned here
+}
+
+// addMembershipToSyn adds the hashes of this node's reports and retirements to a SYN.
+func (e *Engine) addMembershipToSyn(p *peer, syn *Message) {
+	syn.ReportSum, syn.RetiredSum = e.voters.reports.Sum(), e.recovery.retiredSum(p)
+}
+
+// addMembershipToAck makes an ACK say whether this node admits p, and whether it is starting or leaving.
+// It adds the hashes of this node's records, and the records that p may lack.
+func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
+	ack.Admits = !ack.Joining && p.state == PeerAlive
+	if ack.Format >= FormatJoin {
+		ack.Starting, ack.Leaving = e.initialSync.starting, e.handoff.started
+		ack.Incomplete = ack.Starting && e.initialSync.isIncomplete(now)
+	}
+	ack.ReportSum, ack.RetiredSum, ack.SeatSum = e.voters.reports.Sum(), e.state.retired.Sum(), e.voters.seats.Sum()
+	e.addRetirements(p, ack, syn.RetiredSum)
+	e.addReports(p, ack, syn.ReportSum)
+	if e.state.isRetired(syn.From) {
+		ack.Credit = 0 // accept no updates from a retired incarnation
+	}
+}
+
+// hasSameMembership reports whether the sender of an ACK has the same records as this node.
+func (e *Engine) hasSameMembership(ack *Message) bool {
+	return ack.ReportSum == e.voters.reports.Sum() && ack.RetiredSum == e.state.retired.Sum() && !e.voters.seatsDiffer(ack)
+}
+
+// addMembershipToFin adds the records that p may lack to a FIN.
+func (e *Engine) addMembershipToFin(p *peer, fin, ack *Message) {
+	e.addRetirements(p, fin, ack.RetiredSum)
+	e.addSeats(fin, ack)
+	e.addReports(p, fin, ack.ReportSum)
+}

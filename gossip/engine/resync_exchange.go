@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"sort"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// exchangeResync is an exchange's part in a resync (R5). A dirty node asks for the resync in its SYN,
+// and the peer answers from a snapshot.
+type exchangeResync struct {
+	asked        bool            // this node's SYN asked for a snapshot
+	snapshot     []snapshotRange // the updates left to send for the peer's resync, or nil
+	suspectHoles *vector.Vector  // the vector up to which the snapshot's holes are suspect, or nil
+}
+
+// askForResync makes a SYN ask for a resync, if one is due.
+func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
+	x.resync.asked = e.recovery.wantsResync(now, e.catchup.exchange != nil)
+	syn.Cleaning = x.resync.asked
+	syn.Same = x.resync.asked && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
+}
+
+// addResyncStatus makes an ACK say whether this node is clean, and whether it wants to survey p.
+func (e *Engine) addResyncStatus(now time.Time, p *peer, ack *Message) {
+	if ack.Format >= message.FormatPrunings {
+		ack.Clean, ack.Stale = e.Clean(), e.recovery.wantsToSurvey(now, p)
+	}
+}
+
+// grantResync takes a snapshot and marks the ACK, if the SYN asks for a resync that this node can serve.
+// It reports whether it did.
+func (e *Engine) grantResync(now time.Time, ack, syn *Message, x *exchange) bool {
+	ack.Cleaning = syn.Cleaning && (e.Clean() || syn.TakesDirty()) && e.takeResyncSnapshot(now, x)
+	if !ack.Cleaning {
+		return false
+	}
+	ack.Exceptions = e.state.exceptions()
+	x.sentExceptions = ack.Exceptions
+	if len(ack.Exceptions) == 0 && !e.Clean() {
+		ack.Exceptions = []clock.Entry{{Replica: e.state.self}} // a placeholder that marks this node as dirty
+	}
+	ack.Unsure = e.IsUnsure() && x.peer.format < FormatJoin // an earlier release has no other way to learn that this node needs a resync
+	e.addHashes(ack)
+	return true
+}
+
+// fillResync is like [Engine.fillOrOffer], for an ACK that grants a resync.
+func (pk *packer) fillResync(ack *Message, x *exchange, missing []candidate) int {
+	if pk.offer(ack, x, missing) {
+		return pk.cfg.Codec.Size(ack)
+	}
+	return pk.fillFromSnapshot(ack, x, chunkSize)
+}
+
+// advanceResync starts this node's resync if an ACK grants one, and updates the one in progress.
+func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
+	p := x.peer
+	e.recovery.settle(now, p, x.id, x.theirs)
+	if ack.Cleaning && !e.Clean() {
+		e.stats.Cleanings++
+		e.recovery.startResync(now, p, fetching, x.theirs, ack)
+	}
+	e.recovery.observe(p, ack)
+	e.recovery.extendFetch(p, x.id, now.Add(p.stallTimeout()))
+}
+
+// markEqual makes an ACK say that the vectors are equal, and adds as many state hashes as fit. If
+// this node is dirty, one exception says so.
+func (e *Engine) markEqual(ack *Message) {
+	ack.Same = true
+	ack.Exceptions = e.state.exceptions()
+	ack.Exceptions = ack.Exceptions[:min(1, len(ack.Exceptions))]
+	if len(ack.Exceptions) == 0 && !e.Clean() {
+		ack.Exceptions = []clock.Entry{{Replica: e.state.self}}
+	}
+	hashes := e.state.hashes()
+	fit := sort.Search(len(hashes), func(i int) bool {
+		ack.Hashes = hashes[:i+1]
+		return e.cfg.Codec.Size(ack) > e.packer.maxListSize()
+	})
+	ack.Hashes = hashes[:fit]
+}
+
+// addHashes adds the state hashes to an ACK that starts a resync, if they leave room for updates.
+// They tell the peer for which spaces this node has a model.
+func (e *Engine) addHashes(ack *Message) {
+	size := -e.cfg.Codec.Size(&Message{})
+	ack.Hashes = e.state.hashes()
+	size += e.cfg.Codec.Size(&Message{Hashes: ack.Hashes})
+	if size > e.packer.halfMessage() {
+		ack.Hashes = nil
+	}
+}
