@@ -16,6 +16,9 @@ import (
 // whose earlier dials were slow.
 const dialTimeout = 500 * time.Millisecond
 
+// slowDial is the duration of a dial beyond which a store is slow. A dial around the world takes less.
+const slowDial = 3 * dialTimeout
+
 // errSilent means that a store does not answer dials promptly, as if it is frozen or behind a NAT.
 var errSilent = errors.New("the node does not answer")
 
@@ -140,6 +143,13 @@ func (d *dialer) update(node string, f func(*route)) {
 	r := d.routes[node]
 	f(&r)
 	d.routes[node] = r
+}
+
+// isSlow reports whether the last answered dial to a node took longer than slowDial.
+func (d *dialer) isSlow(node string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.routes[node].took > slowDial
 }
 
 // check returns nil if a node answers promptly.

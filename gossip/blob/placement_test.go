@@ -159,6 +159,22 @@ func TestSlowDials(t *testing.T) {
 	})
 }
 
+// A Put does not wait for a store that is known to be slow, even if that store owns the blob.
+func TestPutAvoidsSlowStore(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = []fixture.Option{fixture.Calls{PerDial: 3 * time.Second}.Use}
+		a, _ := c.start("a"), c.start("slow")
+		a.put("on both", content(1, 100), 2)
+
+		data, began := owned(2, 100, "slow", "a"), time.Now()
+		a.put("on one", data, 1)
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("Put took %v of virtual time, want at most 1s", took)
+		}
+		c.wantHolders(data, "a")
+	})
+}
+
 // Making room fetches an inventory once, not once for each copy or each Put.
 func TestEvictionsShareOnePass(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {

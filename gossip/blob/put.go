@@ -168,6 +168,8 @@ func (s *Store) placeAll(ctx context.Context, holders members, pin namedPin, fla
 		switch {
 		case !s.pins.holds(pin.name, pin.Ref):
 			return errUnpinned
+		case isOtherStore(m) && !holders.has(m) && s.peers.dialer.isSlow(m.name):
+			return errSilent // a Put dials each holder several times, so try the other stores first
 		case !m.self:
 			return s.peers.ask(ctx, m, r)
 		case m.tier != lastResort && s.peers.isHidden(ctx):
