@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -71,7 +70,7 @@ func (n *Node) explainCall(err error, member string) error {
 	for _, m := range n.members() {
 		switch {
 		case m.Name != member:
-		case roster.IsLive(m): // it has just rejoined
+		case m.Live(): // it has just rejoined
 			return err
 		default:
 			return fmt.Errorf("%w: it has %s", ErrUnreachable, m.State)

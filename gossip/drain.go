@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -43,7 +42,7 @@ func (n *Node) awaitDrained(ctx context.Context) error {
 	defer stop()
 	knows := map[transport.Member]*atomic.Bool{} // by name and incarnation
 	isSettled := func(m transport.Member) bool {
-		if m.Name == "" || !roster.IsLive(m) {
+		if m.Name == "" || !m.Live() {
 			return true
 		}
 		process := transport.Member{Name: m.Name, Incarnation: m.Incarnation}

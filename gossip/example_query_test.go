@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -96,7 +95,7 @@ func askAll(ctx context.Context, node *gossip.Node, match func(gossip.Member) bo
 	replies := make(chan reply, len(members))
 	var wg sync.WaitGroup
 	for _, m := range members {
-		if m.State == transport.Failed || m.State == transport.Left || !match(m) {
+		if !m.Live() || !match(m) {
 			continue
 		}
 		wg.Go(func() {

@@ -13,7 +13,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -183,7 +182,7 @@ func (n *Node) askOthers(ctx context.Context, d *diagnosis, members []Member, re
 	states := make([]*keyState, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		if m.Name == d.node || !roster.IsLive(m.Member) {
+		if m.Name == d.node || !m.Live() {
 			continue
 		}
 		wg.Go(func() { states[i], _ = n.keyStateOf(ctx, m.Name, req) }) // an error counts as no answer

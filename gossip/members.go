@@ -40,6 +40,10 @@ type Member struct {
 	Release string
 }
 
+// Live reports whether the member is alive or suspect: it has neither left nor been declared failed.
+// A live member need not be ready for requests; see [Node.ReadyOwners].
+func (m Member) Live() bool { return m.Member.Live() }
+
 // clone returns a copy of m that shares no memory with it.
 func (m Member) clone() Member {
 	m.Metadata, m.Tags = bytes.Clone(m.Metadata), maps.Clone(m.Tags)
@@ -98,7 +102,7 @@ func (n *Node) members() []transport.Member {
 }
 
 func (n *Node) hasPeers() bool {
-	return slices.ContainsFunc(n.members(), func(m transport.Member) bool { return !m.Self && roster.IsLive(m) })
+	return slices.ContainsFunc(n.members(), func(m transport.Member) bool { return !m.Self && m.Live() })
 }
 
 // MemberEvents returns an iterator over membership changes. It first yields each current member,
@@ -153,7 +157,7 @@ type seenMembers struct {
 // metadata or tags may have changed.
 func (s seenMembers) update(c transport.Changes, published ...iter.Seq[string]) (events []MemberEvent) {
 	for _, name := range c.Forgotten {
-		if old, ok := s.byName[name]; ok && old.State <= transport.Suspect {
+		if old, ok := s.byName[name]; ok && old.Live() {
 			before := old.State
 			old.State = transport.Left
 			events = append(events, MemberEvent{Member: Member{Member: old.Member}, Before: before})

@@ -9,6 +9,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
+func TestMemberLive(t *testing.T) {
+	for state, want := range map[transport.State]bool{
+		transport.Alive: true, transport.Suspect: true, transport.Failed: false, transport.Left: false, transport.Left + 1: false,
+	} {
+		m := Member{Member: transport.Member{State: state}, Draining: true}
+		if got := m.Live(); got != want {
+			t.Errorf("Live() of a draining member in state %v = %t, want %t", state, got, want)
+		}
+	}
+}
+
 func TestMemberEventsTimeline(t *testing.T) {
 	member := func(name string, s transport.State) transport.Member { return transport.Member{Name: name, State: s} }
 	a, b := member("a", transport.Alive), member("b", transport.Alive)

@@ -79,7 +79,7 @@ func chooseOwners(members []transport.Member, key string, count int, acrossZones
 	candidates := make([]candidate, 0, len(members))
 	for i, m := range members {
 		// A handoff node is a member for a few seconds, and does not run the program.
-		if roster.IsLive(m) && !strings.HasSuffix(m.Name, verify.ReplacedSuffix) {
+		if m.Live() && !strings.HasSuffix(m.Name, verify.ReplacedSuffix) {
 			candidates = append(candidates, candidate{member: &members[i], score: score(m.Name)})
 		}
 	}

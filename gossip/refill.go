@@ -8,7 +8,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -31,7 +30,7 @@ func (n *Node) seekIntactPeers() {
 		}
 		var wg sync.WaitGroup
 		for _, m := range n.members() {
-			if !m.Self && roster.IsLive(m) {
+			if !m.Self && m.Live() {
 				wg.Go(func() {
 					if peer := n.askIntact(m.Name); peer != nil {
 						n.startup.NoteIntact(*peer)

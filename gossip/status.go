@@ -13,7 +13,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
@@ -186,7 +185,7 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 		switch {
 		case m.Self:
 			s.Addr = m.Addr
-		case roster.IsLive(m):
+		case m.Live():
 			s.Peers++
 		}
 	}

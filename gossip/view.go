@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -137,7 +136,7 @@ func (n *Node) Views(ctx context.Context) []View {
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			if roster.IsLive(m) {
+			if m.Live() {
 				views[i] = n.viewOf(ctx, m.Name)
 			} else {
 				views[i].Retired = retired[m.Name]

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -23,7 +22,7 @@ type peers struct {
 // members returns the live members, including this one.
 func (p *peers) members() (all members) {
 	for _, m := range p.node.Members() {
-		if roster.IsLive(m.Member) {
+		if m.Live() {
 			t := unknownStore
 			if _, ok := p.stores.Get(m.Name); ok || m.Self {
 				t = knownStore

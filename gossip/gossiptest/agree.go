@@ -77,7 +77,7 @@ func (c *Cluster) checkAgreement() error {
 				if err := s.checkPeer(peer); err != nil {
 					return err
 				}
-			} else if m := s.members[other]; m.Incarnation == c.latest[other].incarnation && m.State != transport.Failed && m.State != transport.Left {
+			} else if m := s.members[other]; m.Incarnation == c.latest[other].incarnation && m.Live() {
 				return fmt.Errorf("%s lists %s as %s, although it has stopped or is on another side", name, other, m.State)
 			}
 		}

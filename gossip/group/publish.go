@@ -59,7 +59,7 @@ func (h *Host) watchMembers(started chan<- struct{}) {
 	note := func(m transport.Member) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.live[m.Name] = m; m.State != transport.Alive && m.State != transport.Suspect {
+		if h.live[m.Name] = m; !m.Live() {
 			delete(h.live, m.Name)
 		}
 	}

@@ -89,6 +89,9 @@ type Member struct {
 	Release string `json:"-"`
 }
 
+// Live reports whether the member is [Alive] or [Suspect].
+func (m Member) Live() bool { return m.State == Alive || m.State == Suspect }
+
 // Packet is a received message.
 type Packet struct {
 	// Channel is the channel on which the message arrived.

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -31,7 +30,7 @@ func Start(ctx context.Context, name, game string, onMember func(name, game stri
 	}
 	b.events.Go(func() {
 		for e := range node.MemberEvents(context.Background()) { // ends when the node closes
-			onMember(e.Name, string(e.Metadata), e.State == transport.Alive || e.State == transport.Suspect)
+			onMember(e.Name, string(e.Metadata), e.Live())
 		}
 	})
 	return b, nil

@@ -69,7 +69,7 @@ func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
 // Get returns a copy of a member's metadata. It returns nil if the process that m describes has none,
 // or if m has failed or left.
 func (t *Table) Get(m transport.Member) []byte {
-	if m.State != transport.Alive && m.State != transport.Suspect {
+	if !m.Live() {
 		return nil
 	}
 	t.mu.Lock()

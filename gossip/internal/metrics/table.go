@@ -176,7 +176,7 @@ var nodeMetrics = []metric{
 		[]string{"release"}, func(s *Snapshot, emit emitFunc) {
 			counts := map[string]int{release.Current: 0}
 			for _, m := range s.Members {
-				if m.State == transport.Alive || m.State == transport.Suspect {
+				if m.Live() {
 					counts[s.ReleaseOf(m)]++
 				}
 			}

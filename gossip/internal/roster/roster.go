@@ -14,11 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// IsLive reports whether a member is alive or suspect.
-func IsLive(m transport.Member) bool {
-	return m.State == transport.Alive || m.State == transport.Suspect
-}
-
 // Track returns a tracker of a transport's members. The caller must stop it.
 func Track(t transport.Transport) transport.Tracker {
 	switch t := t.(type) {
