@@ -14,19 +14,21 @@ import (
 var configRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\|")
 
 func TestConfigPageListsEveryField(t *testing.T) {
+	pages := readPages(t)
+	tables := pages[guideDir+"/config.md"].prose + pages[designDir+"/experiments.md"].prose
 	var rows []string
-	for _, m := range configRow.FindAllStringSubmatch(readPages(t)[guideDir+"/config.md"].prose, -1) {
+	for _, m := range configRow.FindAllStringSubmatch(tables, -1) {
 		rows = append(rows, m[1])
 	}
 	fields := configFields(t)
 	for _, name := range fields {
 		if !slices.Contains(rows, name) {
-			t.Errorf("config.md has no row for gossip.Config.%s", name)
+			t.Errorf("neither config.md nor experiments.md has a row for gossip.Config.%s", name)
 		}
 	}
 	for _, name := range rows {
 		if !slices.Contains(fields, name) {
-			t.Errorf("config.md has a row for %s, which is not a field of gossip.Config", name)
+			t.Errorf("config.md or experiments.md has a row for %s, which is not a field of gossip.Config", name)
 		}
 	}
 }

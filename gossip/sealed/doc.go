@@ -13,7 +13,7 @@
 // copied or altered is an error. Map keys, sizes, writers, and times are not secret. Any member that
 // may write to the space can still delete a value, or restore an earlier value of the same map key.
 //
-// See [Sealed values] in the manual for key rotation and the format.
+// See [Sealed values] in the manual for key rotation.
 //
 // [Sealed values]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/sealed.md
 package sealed

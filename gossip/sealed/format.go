@@ -12,7 +12,7 @@ import (
 )
 
 // A sealed value is a header, a nonce, the ciphertext, and a tag. The header is a format byte, a key ID,
-// and a salt. gossip/docs/sealed.md specifies the format.
+// and a salt. gossip/design/sealed-format.md specifies the format.
 const (
 	version = 1 // the high four bits of the format byte; the low four are the encoding
 

@@ -54,9 +54,9 @@ func decrypt(t *testing.T, key []byte, space, mapKey string, box []byte) (string
 }
 
 func TestVectorInManual(t *testing.T) {
-	page, err := os.ReadFile("../docs/sealed.md")
+	page, err := os.ReadFile("../design/sealed-format.md")
 	check(t, err)
-	_, section, _ := strings.Cut(string(page), "### Test vector")
+	_, section, _ := strings.Cut(string(page), "## Test vector")
 	vector := map[string]string{}
 	for line := range strings.Lines(section) {
 		name, value, _ := strings.Cut(line, ":")

@@ -226,7 +226,7 @@ func (c *cluster) running() map[int][]*daemon {
 //
 // Every step that connects daemons ends with it, which checks that they do find each other. It also
 // keeps the run clear of a documented way to lose a write, in which nodes hear that an incarnation
-// has ended, and are cut off before they get its writes (W2 in gossip/docs/guarantees.md).
+// has ended, and are cut off before they get its writes (W2 in gossip/design/exceptions.md).
 func (c *cluster) exchange() {
 	for _, side := range c.running() {
 		targets := map[*daemon]vector{}

@@ -300,7 +300,7 @@ func testEnginesOfTwoReleases(t *testing.T, earlier release) {
 		}
 		c.checkRepair(n, "flip")
 		// Between nodes that give repair verdicts, an update that vanishes without a trace looks
-		// like a delete (W3 in gossip/docs/guarantees.md). Any other cluster restores it.
+		// like a delete (W3 in gossip/design/exceptions.md). Any other cluster restores it.
 		if !earlier.verdicts {
 			c.checkRepair(n, "drop")
 		}

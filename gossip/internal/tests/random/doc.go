@@ -20,7 +20,7 @@
 //     exactly the items that the history predicts, and so do a new node and a space that is attached
 //     late. Lists and texts keep their order.
 //
-// A finding is excused only if it meets the conditions of an exception in gossip/docs/guarantees.md.
+// A finding is excused only if it meets the conditions of an exception in gossip/design/exceptions.md.
 // All of those conditions are in exceptions_test.go. The flag -v counts the excused findings.
 //
 // # Adding a feature

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// An exception names a case in gossip/docs/guarantees.md that excuses a finding.
+// An exception names a case in gossip/design/exceptions.md that excuses a finding.
 type exception string
 
 const (
