@@ -22,7 +22,7 @@ import (
 var implicitImports = []string{
 	"bytes", "cmp", "context", "crypto/ed25519", "crypto/rand", "crypto/tls", "crypto/x509",
 	"encoding/base64", "encoding/binary", "encoding/hex", "encoding/json", "errors", "flag", "fmt", "io",
-	"iter", "log", "log/slog", "maps", "net", "net/http", "net/http/httputil", "os", "os/exec", "os/signal", "slices", "strconv",
+	"iter", "log", "log/slog", "maps", "net", "net/http", "net/http/httptest", "net/http/httputil", "os", "os/exec", "os/signal", "slices", "strconv",
 	"strings", "sync", "sync/atomic", "syscall", "testing", "testing/synctest", "time",
 	"github.com/hashicorp/memberlist",
 	"github.com/prometheus/client_golang/prometheus",
