@@ -88,8 +88,8 @@ type Config struct {
 	// before the timeout, and keeps trying its seeds afterward. The default is 5 seconds.
 	JoinTimeout time.Duration
 
-	// Detector sets how quickly the node declares an unresponsive member failed. Use [DetectorLAN],
-	// [DetectorWAN], [DetectorFast], or your own settings. The default is DetectorLAN.
+	// Detector sets how quickly the node declares an unresponsive member failed. The default is
+	// [DetectorLAN].
 	Detector Detector
 
 	// Key is a secret, shared by all nodes, that encrypts their traffic and prevents non-members
@@ -103,8 +103,7 @@ type Config struct {
 
 	// Keys is an alternative to Key for rotating the key one node at a time. The first key encrypts
 	// outgoing traffic, and every key is accepted for incoming traffic. An empty key stands for
-	// unencrypted traffic. [Node.SetKeys] replaces the keys of a running node and describes the
-	// rotation steps. The default is to use Key.
+	// unencrypted traffic. See [Node.SetKeys] for the steps. The default is to use Key.
 	Keys [][]byte
 
 	// TLS enables mutual TLS between nodes. It holds this node's certificate, which must be issued
@@ -318,7 +317,7 @@ func (f FlowControl) String() string {
 }
 
 // Sync is the durability mode of a node with [Config.Dir]: [SyncAlways], [SyncInterval], or
-// [SyncNever]. It is unrelated to [Node.Sync] and [Node.Synced].
+// [SyncNever].
 type Sync = disk.Sync
 
 const (

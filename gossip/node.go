@@ -44,6 +44,13 @@ import (
 // A Node is a running member of a cluster. It holds a full copy of the replicated state, which
 // programs read and write through the models that they attach to it. Create one with [Start].
 //
+// The everyday methods are:
+//
+//   - Data: [Node.Attach], [Node.Synced], [Node.Confirm]
+//   - Membership: [Node.Members], [Node.MemberEvents], [Node.Owners]
+//   - Health: [Node.Status]
+//   - Shutdown: [Node.Leave], [Node.Close]
+//
 // All methods are safe for concurrent use.
 type Node struct {
 	cfg     Config
@@ -385,9 +392,6 @@ func (n *Node) run(t transport.Transport) (err error) {
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
 // or leaving.
-//
-// This method is unrelated to [Node.Sync], which replicates over a byte stream, and to [Config.Sync],
-// which controls when writes reach the disk.
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],

@@ -19,7 +19,7 @@ import (
 // leaves or fails gives up only its own keys.
 //
 // Ownership is not a lock: while a membership change spreads, and during a partition, nodes can
-// disagree. A member is live if it is alive or suspect, and this node is always live.
+// disagree. This node always counts as live; see [Member.Live].
 //
 // If fewer than count members are live, Owners returns them all. It returns nil if count is not
 // positive or the node is closed. See gossip/docs/membership.md.

@@ -11,9 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// SetKeys replaces [Config.Key] and [Config.Keys] on a running node. The first key encrypts
-// outgoing traffic, and every key is accepted for incoming traffic. An empty key stands for
-// unencrypted traffic.
+// SetKeys replaces [Config.Key] and [Config.Keys] on a running node. The keys have the same meaning as
+// in [Config.Keys].
 //
 // To change a cluster's key without downtime, take three steps, and complete each one on all nodes
 // before starting the next:

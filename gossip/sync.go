@@ -22,10 +22,9 @@ type SyncConfig struct {
 
 	// WriteOnly makes this end send updates but accept none. It cannot be combined with ReadOnly.
 	//
-	// Without Live, Sync writes a dump, which is a consistent snapshot of the state, and reads
-	// nothing, so the stream can be a file. A dump has the same format as [Node.Backup] but does
-	// not require [Config.Dir]. Like Backup, it fails if the stream is much slower than the
-	// cluster's writers.
+	// Without Live, Sync writes a dump, which is a consistent snapshot of the state, and reads nothing, so
+	// the stream can be a file. A dump has the same format as [Node.Backup]. Like Backup, it needs no
+	// [Config.Dir], and fails if the stream is much slower than the cluster's writers.
 	//
 	// A node that writes a dump, or that is the sending end of a one-way stream, first waits for
 	// [Node.Synced], so that it does not present a partial state as complete.
@@ -108,8 +107,7 @@ func (c SyncConfig) options() streamsync.Options {
 // WebSocket. The other node must also call Sync, and must have the same [Config.Cluster]. Sync neither
 // encrypts the stream nor authenticates the other end. See gossip/docs/streams.md.
 //
-// This method is unrelated to [Node.Synced], which waits for a new node to catch up, and to
-// [Config.Sync], which controls when writes reach the disk.
+// To wait for a new node to catch up, use [Node.Synced] instead.
 //
 // Sync returns nil once each node has what the other had to send or, with [SyncConfig.Live], once
 // the other end stops. The stream then remains open and can be reused, because Sync never reads

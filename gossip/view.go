@@ -13,8 +13,8 @@ import (
 // A View is one member's report of its own health, as returned by [Node.Views]. It can be encoded as
 // JSON, with the field names as keys.
 //
-// The fields up to Error come from the node that was passed to Views. The fields after Error come
-// from the member, and are zero if it has failed, has left, or did not answer.
+// The fields up to Error come from the node on which Views was called. The fields after Error come from
+// the member, and are zero if it has failed, has left, or did not answer.
 type View struct {
 	// Name is the member's name.
 	Name string
@@ -65,31 +65,15 @@ type View struct {
 	// Lacks is the member's [Status.Pending].
 	Lacks uint64
 
-	// Lag is the member's [Status.Lag].
-	Lag Lag
-
-	// CatchUp is the member's [Status.CatchUp].
-	CatchUp CatchUp
-
-	// Clean is the member's [Status.Clean].
-	Clean bool
-
-	// Synced is the member's [Status.Synced].
-	Synced bool
-
-	// Spaces is the member's [Status.Spaces].
-	Spaces []engine.SpaceStatus
-
-	// Oldest is the member's [Status.Oldest].
-	Oldest time.Time
-
-	// Waiting is the member's [Status.Waiting].
-	Waiting []string
-
-	// WaitingFor is the member's [Status.WaitingFor].
+	// These fields are copied from the member's [Status].
+	Lag        Lag
+	CatchUp    CatchUp
+	Clean      bool
+	Synced     bool
+	Spaces     []engine.SpaceStatus
+	Oldest     time.Time
+	Waiting    []string
 	WaitingFor []string
-
-	// ClockAhead is the member's [Status.ClockAhead].
 	ClockAhead time.Duration
 
 	// Writers is the number of writes currently blocked by flow control.

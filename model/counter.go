@@ -33,6 +33,11 @@ var ErrOverflow = errors.New("model: counter overflow")
 //	var hits model.Counter
 //	err := node.Attach("hits", &hits)
 //
+// The everyday methods are:
+//
+//   - Write: [Counter.Add], [Counter.AddTTL], [Counter.AddIf], [Counter.Reset], [Counter.Delete]
+//   - Read: [Counter.Value], [Counter.All], [Counter.Watch]
+//
 // The zero value is ready to attach. Once attached, a Counter is safe for concurrent use.
 //
 // A counter takes one update for each node that has added to it, which holds that node's running
@@ -153,10 +158,10 @@ func (m *Counter) All() iter.Seq2[string, int64] {
 	}
 }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *Counter) Type() string { return "counter" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *Counter) Apply(u *Update) Effect {
 	e := m.counters.Get(keyOf(u))
 	if e == nil {
@@ -194,10 +199,10 @@ func (m *Counter) Apply(u *Update) Effect {
 	return Effect{Superseded: m.superseded}
 }
 
-// Prepare implements [Preparer]. It is for the engine; applications must not call it.
+// Prepare is for the engine; see [Preparer].
 func (m *Counter) Prepare(u *Update) { m.counters.Prefetch(keyOf(u)) }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *Counter) Discard(u *Update) {
 	e := m.counters.Get(keyOf(u))
 	if e == nil {
@@ -214,7 +219,7 @@ func (m *Counter) Discard(u *Update) {
 	m.store(e, c)
 }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *Counter) Verify(u *Update) bool {
 	e := m.counters.Get(keyOf(u))
 	c := e.load(new(counterState))
@@ -230,11 +235,10 @@ func (m *Counter) Verify(u *Update) bool {
 	return ok && sameUpdate(c.adds[i].update, u) && c.adds[i].compare(t) == 0
 }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// A replica's later total supersedes its earlier one. A reset supersedes the totals that it had seen,
-// and resets that had seen no more than it.
+// Supersedes is for the engine; see [Model].
 func (m *Counter) Supersedes(a, b *Update) bool {
+	// A replica's later total supersedes its earlier one. A reset supersedes the totals that it had seen,
+	// and resets that had seen no more than it.
 	if !bytes.Equal(a.Key, b.Key) {
 		return false
 	}
@@ -250,7 +254,7 @@ func (m *Counter) Supersedes(a, b *Update) bool {
 	return supersedesReset(reset{a, parseTallies(a)}, reset{b, parseTallies(b)})
 }
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *Counter) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
@@ -374,7 +378,7 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 	})
 }
 
-// Expire implements [Expirer]. It is for the engine; applications must not call it.
+// Expire is for the engine; see [Expirer].
 func (m *Counter) Expire(u *Update) {
 	if e := m.counters.Get(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
 		c := m.load(e)
@@ -402,9 +406,9 @@ type CounterChange struct {
 	Deleted bool
 }
 
-// Watch returns an iterator over changes to the counters' values, whether made locally or remotely.
-// It behaves like [Map.Watch]: a slow loop may skip intermediate values, but always receives the
-// latest. The watch keeps one number per counter in memory.
+// Watch returns an iterator over changes to the counters' values. It behaves like [Map.Watch]: a slow
+// loop may skip intermediate values, but always receives the latest. The watch keeps one number per
+// counter in memory.
 func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
 	return func(yield func(CounterChange) bool) {
 		start := m.newSnapshot()

@@ -14,8 +14,8 @@
 //	}
 //	enabled, ok := flags.Get("new-search") // never waits for the network
 //
-// Start with [Map], and its methods [Map.Set], [Map.Get], [Map.Delete], [Map.All], and [Map.Watch].
-// The interfaces, such as [Model] and [Host], matter only if you write a data type of your own.
+// Start with [Map]. The interfaces, such as [Model] and [Host], matter only if you write a data type of
+// your own.
 //
 // # Choosing a type
 //

@@ -16,14 +16,19 @@ import (
 //	var tasks model.List[Task]
 //	err := node.Attach("tasks", &tasks)
 //
+// The everyday methods are:
+//
+//   - Write: [List.Append], [List.Insert], [List.Move], [List.Remove], [List.Delete]
+//   - Read: [List.Get], [List.All], [List.Len], [List.Names], [List.Watch]
+//   - Keep a position: [List.Cursor], [List.Index]
+//
 // The zero value is ready to attach. Once attached, a List is safe for concurrent use.
 //
 // An insert writes one update per 256 elements or 1 KiB. An update's memory is freed only when all
 // of its elements have been removed. See gossip/docs/data-types.md for the cost of deeply nested
 // inserts.
 type List[T any] struct {
-	// Codec encodes elements. If it is nil, []byte and string elements are stored unchanged and
-	// other types are stored as msgpack. Set it before attaching the list.
+	// Codec encodes elements. The default is [DefaultCodec]. Set it before attaching the list.
 	Codec Codec[T]
 
 	codec Codec[T]
@@ -189,30 +194,32 @@ func (m *List[T]) Cursor(list string, at int) Cursor { return m.runs.cursor(list
 // it.
 func (m *List[T]) Index(list string, c Cursor) int { return m.runs.index(list, c) }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *List[T]) Type() string { return "list" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *List[T]) Apply(u *Update) Effect { return m.runs.apply(u) }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *List[T]) Discard(u *Update) { m.runs.discard(u) }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *List[T]) Verify(u *Update) bool { return m.runs.verify(u) }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a is later than b and includes all of b's effect.
-func (m *List[T]) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
+// Supersedes is for the engine; see [Model].
+func (m *List[T]) Supersedes(a, b *Update) bool {
+	// Report whether a is later than b and includes all of b's effect.
+	return supersedesRun(a, b)
+}
 
-// Tend implements [Tender]. It is for the engine; applications must not call it.
-//
-// It writes tombstones for updates whose elements have all been removed, so that they can be
-// garbage-collected.
-func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
+// Tend is for the engine; see [Tender].
+func (m *List[T]) Tend(ctx context.Context) error {
+	// Write tombstones for updates whose elements have all been removed, so that they can be
+	// garbage-collected.
+	return m.runs.tend(ctx)
+}
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *List[T]) Bind(h Host) error {
 	if m.runs.author.host != nil {
 		return errBound

@@ -18,6 +18,11 @@ import (
 //	var audit model.Log[Event]
 //	err := node.Attach("audit", &audit)
 //
+// The everyday methods are:
+//
+//   - Write: [Log.Append], [Log.Truncate], [Log.TruncateBefore]
+//   - Read: [Log.All], [Log.Since], [Log.Len], [Log.Watch]
+//
 // An event sorts after every event that its writer had seen. A concurrent event from another node
 // may arrive later and sort between events that are already visible. The relative order of two
 // events never changes, with one exception: if a node has to take a new replica ID and reissue an
@@ -25,8 +30,7 @@ import (
 //
 // The zero value is ready to attach. Once attached, a Log is safe for concurrent use.
 type Log[T any] struct {
-	// Codec encodes events. If it is nil, []byte and string events are stored unchanged and other
-	// types are stored as msgpack. Set it before attaching the log.
+	// Codec encodes events. The default is [DefaultCodec]. Set it before attaching the log.
 	Codec Codec[T]
 
 	host       Host
@@ -267,10 +271,10 @@ func (m *Log[T]) snapshot(read func() []logChunk) []logChunk {
 	return read()
 }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *Log[T]) Type() string { return "log" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *Log[T]) Apply(u *Update) Effect {
 	clear(m.superseded)
 	m.superseded = m.superseded[:0]
@@ -328,7 +332,7 @@ func (m *Log[T]) applyTruncation(u *Update) Effect {
 	return Effect{Superseded: m.superseded}
 }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *Log[T]) Discard(u *Update) {
 	name := u.Replica.Node
 	if u.IsTombstone() {
@@ -350,7 +354,7 @@ func (m *Log[T]) Discard(u *Update) {
 	}
 }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *Log[T]) Verify(u *Update) bool {
 	if u.IsTombstone() {
 		want := parseTruncation(u)
@@ -362,11 +366,10 @@ func (m *Log[T]) Verify(u *Update) bool {
 	return sameUpdate(m.node(u.Replica.Node).incarnation(epoch).get(seq), u)
 }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// A truncation supersedes the events that it deletes, and the truncations that delete no others. A
-// reissued event supersedes the original.
+// Supersedes is for the engine; see [Model].
 func (m *Log[T]) Supersedes(a, b *Update) bool {
+	// A truncation supersedes the events that it deletes, and the truncations that delete no others. A
+	// reissued event supersedes the original.
 	switch {
 	case a.IsTombstone() && b.IsTombstone():
 		return string(a.Key) == string(b.Key) && parseTruncation(a).supersedes(parseTruncation(b))
@@ -380,7 +383,7 @@ func (m *Log[T]) Supersedes(a, b *Update) bool {
 	return a.Replica.Node == b.Replica.Node && epochA == epochB && seqA == seqB && compareUpdates(a, b) > 0
 }
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *Log[T]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

@@ -22,6 +22,11 @@ var _ MemberWatcher = (*presenceWatcher)(nil)
 //	var roles model.Presence[Role]
 //	err := node.Attach("roles", &roles)
 //
+// The everyday methods are:
+//
+//   - Write: [Presence.Set], [Presence.Delete]
+//   - Read: [Presence.Get], [Presence.All], [Presence.Len], [Presence.Watch]
+//
 // Each node hides the values of nodes that it considers to have failed or left, and shows them
 // again if those nodes return. A value belongs to one incarnation: a restarted node withdraws its
 // previous value shortly after it has attached the space and can write again.
@@ -31,8 +36,7 @@ var _ MemberWatcher = (*presenceWatcher)(nil)
 //
 // The zero value is ready to attach. Once attached, a Presence is safe for concurrent use.
 type Presence[V any] struct {
-	// Codec encodes values. If it is nil, []byte and string values are stored unchanged and other
-	// types are stored as msgpack. Set it before attaching the handle.
+	// Codec encodes values. The default is [DefaultCodec]. Set it before attaching the handle.
 	Codec Codec[V]
 
 	host       Host
@@ -150,12 +154,11 @@ func (m *Presence[V]) Len() int {
 	return m.present.Len()
 }
 
-// Tend implements [Tender]. It is for the engine; applications must not call it.
-//
-// It withdraws a value left by an earlier incarnation of this node, and restores this node's value if
-// another node withdrew it or a node with the same name replaced it. On one node of the majority, it
-// also withdraws the values of [Removed] nodes; see [MemberHost.First].
+// Tend is for the engine; see [Tender].
 func (m *Presence[V]) Tend(ctx context.Context) error {
+	// Withdraw a value left by an earlier incarnation of this node, and restore this node's value if
+	// another node withdrew it or a node with the same name replaced it. On one node of the majority, also
+	// withdraw the values of Removed nodes; see MemberHost.First.
 	if m.host == nil {
 		return ErrDetached
 	}
@@ -221,10 +224,10 @@ func (m *Presence[V]) classify(node string) {
 	}
 }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *Presence[V]) Type() string { return "presence" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *Presence[V]) Apply(u *Update) Effect {
 	name := nodeOf(u)
 	old := m.nodes.Get(name)
@@ -258,7 +261,7 @@ func (m *Presence[V]) noteOwn(u *Update) {
 	}
 }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		m.nodes.Delete(nodeOf(u))
@@ -266,21 +269,19 @@ func (m *Presence[V]) Discard(u *Update) {
 	}
 }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *Presence[V]) Verify(u *Update) bool {
 	name := nodeOf(u)
 	classified := !isLive(u) || m.present.Get(name) != nil || m.absent.Get(name) != nil
 	return classified && sameUpdate(m.nodes.Get(name), u)
 }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a and b concern the same node and a is the more recent.
+// Supersedes is for the engine; see [Model].
 func (m *Presence[V]) Supersedes(a, b *Update) bool {
 	return nodeOf(a) == nodeOf(b) && compareRanks(a, b) > 0
 }
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *Presence[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

@@ -18,10 +18,15 @@ import (
 //	var drafts model.Register[Document]
 //	err := node.Attach("drafts", &drafts)
 //
+// The everyday methods are:
+//
+//   - Write: [Register.Update], [Register.UpdateTTL], [Register.Set], [Register.Resolve],
+//     [Register.Delete]
+//   - Read: [Register.Values], [Register.Get], [Register.All], [Register.Watch]
+//
 // The zero value is ready to attach. Once attached, a Register is safe for concurrent use.
 type Register[V any] struct {
-	// Codec encodes values. If it is nil, []byte and string values are stored unchanged and other
-	// types are stored as msgpack. Set it before attaching the register.
+	// Codec encodes values. The default is [DefaultCodec]. Set it before attaching the register.
 	Codec Codec[V]
 
 	host  Host
@@ -242,30 +247,31 @@ func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 	}
 }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *Register[V]) Type() string { return "register" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *Register[V]) Apply(u *Update) Effect { return m.state.apply(u) }
 
-// Prepare implements [Preparer]. It is for the engine; applications must not call it.
+// Prepare is for the engine; see [Preparer].
 func (m *Register[V]) Prepare(u *Update) { m.state.prepare(u) }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *Register[V]) Discard(u *Update) { m.state.discard(u) }
 
-// Expire implements [Expirer]. It is for the engine; applications must not call it.
+// Expire is for the engine; see [Expirer].
 func (m *Register[V]) Expire(u *Update) { m.state.expire(u) }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *Register[V]) Verify(u *Update) bool { return m.state.verify(u) }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a and b have the same key and a's writer had seen b.
-func (m *Register[V]) Supersedes(a, b *Update) bool { return supersedesSibling(a, b) }
+// Supersedes is for the engine; see [Model].
+func (m *Register[V]) Supersedes(a, b *Update) bool {
+	// Report whether a and b have the same key and a's writer had seen b.
+	return supersedesSibling(a, b)
+}
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *Register[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
@@ -400,9 +406,8 @@ type RegisterChange[V any] struct {
 	StateEnd bool
 }
 
-// Watch returns an iterator over changes to the registers' values, whether made locally or
-// remotely. It behaves like [Map.Watch]. The watch keeps a reference to the values of each
-// register.
+// Watch returns an iterator over changes to the registers' values. It behaves like [Map.Watch]. The
+// watch keeps a reference to the values of each register.
 func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[RegisterChange[V]] {
 	return func(yield func(RegisterChange[V]) bool) {
 		start := m.state.newSnapshot(m.host)

@@ -21,6 +21,11 @@ import (
 //	var carts model.Set[string]
 //	err := node.Attach("carts", &carts)
 //
+// The everyday methods are:
+//
+//   - Write: [Set.Add], [Set.AddTTL], [Set.Remove], [Set.Delete]
+//   - Read: [Set.Contains], [Set.All], [Set.Len], [Set.Names], [Set.Watch]
+//
 // Two elements are equal if they read back as values with equal encodings, even if they are stored
 // differently. So 5 and int64(5) are one element of a Set[any], and an element that was written with
 // another version of T is the element that it reads as. The zero value is ready to attach. Once
@@ -31,9 +36,9 @@ import (
 // has seen. That takes up to 12 bytes per replica that wrote the element, and less once those
 // writes are known to have reached every member.
 type Set[T any] struct {
-	// Codec encodes elements, and must encode equal elements identically. If it is nil, []byte and
-	// string elements are stored unchanged and other types are stored as msgpack. Set it before
-	// attaching the set. The set also calls it while the node is locked, once for each new element.
+	// Codec encodes elements, and must encode equal elements identically. The default is [DefaultCodec].
+	// Set it before attaching the set. The set also calls it while the node is locked, once for each new
+	// element.
 	Codec Codec[T]
 
 	host    Host
@@ -54,10 +59,9 @@ func (m *Set[T]) Add(ctx context.Context, set string, elems ...T) error {
 	return m.add(ctx, true, set, 0, elems)
 }
 
-// AddTTL is like [Set.Add], but the elements expire ttl after the write. They expire on all nodes
-// at the same time, to the extent that their clocks agree. Adding an element again replaces its
-// expiry time: AddTTL sets a new one, and Add makes the element permanent. AddTTL returns an error
-// if ttl is not positive.
+// AddTTL is like [Set.Add], but the elements expire ttl after the write, as with [Map.SetTTL]. Adding
+// an element again replaces its expiry time: AddTTL sets a new one, and Add makes the element
+// permanent. AddTTL returns an error if ttl is not positive.
 func (m *Set[T]) AddTTL(ctx context.Context, set string, ttl time.Duration, elems ...T) error {
 	if err := checkTTL(ttl); err != nil {
 		return err
@@ -307,25 +311,25 @@ func (m *Set[T]) Names() iter.Seq[string] {
 	}
 }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *Set[T]) Type() string { return "set" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *Set[T]) Apply(u *Update) Effect {
 	defer m.resize(u, m.state.live)
 	return m.state.apply(u)
 }
 
-// Prepare implements [Preparer]. It is for the engine; applications must not call it.
+// Prepare is for the engine; see [Preparer].
 func (m *Set[T]) Prepare(u *Update) { m.state.prepare(u) }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *Set[T]) Discard(u *Update) {
 	defer m.resize(u, m.state.live)
 	m.state.discard(u)
 }
 
-// Expire implements [Expirer]. It is for the engine; applications must not call it.
+// Expire is for the engine; see [Expirer].
 func (m *Set[T]) Expire(u *Update) {
 	defer m.resize(u, m.state.live)
 	m.state.expire(u)
@@ -350,15 +354,16 @@ func (m *Set[T]) resize(u *Update, before int) {
 	}
 }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *Set[T]) Verify(u *Update) bool { return m.state.verify(u) }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a and b concern the same element of the same set and a's writer had seen b.
-func (m *Set[T]) Supersedes(a, b *Update) bool { return supersedesSibling(a, b) }
+// Supersedes is for the engine; see [Model].
+func (m *Set[T]) Supersedes(a, b *Update) bool {
+	// Report whether a and b concern the same element of the same set and a's writer had seen b.
+	return supersedesSibling(a, b)
+}
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *Set[T]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound

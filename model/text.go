@@ -29,6 +29,12 @@ var (
 //	var notes model.Text
 //	err := node.Attach("notes", &notes)
 //
+// The everyday methods are:
+//
+//   - Write: [Text.Insert], [Text.Replace], [Text.Remove], [Text.Delete]
+//   - Read: [Text.Get], [Text.Slice], [Text.Len], [Text.Watch]
+//   - Keep a position: [Text.Cursor], [Text.Index]
+//
 // The zero value is ready to attach. Once attached, a Text is safe for concurrent use.
 //
 // An insert writes one update per 256 runes, so inserting a word at once takes much less memory than
@@ -159,30 +165,32 @@ func (m *Text) Cursor(name string, at int) Cursor { return m.runs.cursor(name, a
 // Index returns the current index of c in the named text, which is the number of runes before it.
 func (m *Text) Index(name string, c Cursor) int { return m.runs.index(name, c) }
 
-// Type implements [Typed].
+// Type is for the engine; see [Typed].
 func (m *Text) Type() string { return "text" }
 
-// Apply implements [Model]. It is for the engine; applications must not call it.
+// Apply is for the engine; see [Model].
 func (m *Text) Apply(u *Update) Effect { return m.runs.apply(u) }
 
-// Discard implements [Model]. It is for the engine; applications must not call it.
+// Discard is for the engine; see [Model].
 func (m *Text) Discard(u *Update) { m.runs.discard(u) }
 
-// Verify implements [Verifier]. It is for the engine; applications must not call it.
+// Verify is for the engine; see [Verifier].
 func (m *Text) Verify(u *Update) bool { return m.runs.verify(u) }
 
-// Supersedes implements [Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a is later than b and includes all of b's effect.
-func (m *Text) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
+// Supersedes is for the engine; see [Model].
+func (m *Text) Supersedes(a, b *Update) bool {
+	// Report whether a is later than b and includes all of b's effect.
+	return supersedesRun(a, b)
+}
 
-// Tend implements [Tender]. It is for the engine; applications must not call it.
-//
-// It writes tombstones for updates whose runes have all been removed, so that they can be
-// garbage-collected.
-func (m *Text) Tend(ctx context.Context) error { return m.runs.tend(ctx) }
+// Tend is for the engine; see [Tender].
+func (m *Text) Tend(ctx context.Context) error {
+	// Write tombstones for updates whose runes have all been removed, so that they can be
+	// garbage-collected.
+	return m.runs.tend(ctx)
+}
 
-// Bind implements [Handle]. It is for the engine; applications must not call it.
+// Bind is for the engine; see [Handle].
 func (m *Text) Bind(h Host) error {
 	if m.runs.author.host != nil {
 		return errBound
@@ -212,9 +220,7 @@ type TextChange struct {
 //		mine[c.Text] = slices.Replace(mine[c.Text], c.At, c.At+c.Removed, []rune(c.Added)...)
 //	}
 //
-// A slow loop receives the net effect of several edits. In other respects Watch behaves like
-// [Map.Watch]. The watch keeps the last version of each text that it reported, sharing memory with
-// the current version wherever the two agree.
+// In other respects, including its use of memory, Watch behaves like [List.Watch].
 func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] {
 	return func(yield func(TextChange) bool) {
 		end := cfg.stateEndFunc(func() bool { return yield(TextChange{StateEnd: true}) })

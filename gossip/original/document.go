@@ -92,8 +92,7 @@ func columnNames(columns json.RawMessage) []string {
 	return slices.Compact(names)
 }
 
-// Apply adds an update to the document. It implements [model.Model], and only the node should call
-// it.
+// Apply is for the engine; see [model.Model].
 func (d *document) Apply(u *model.Update) model.Effect {
 	e, ok := d.read(u)
 	if !ok {
@@ -129,8 +128,7 @@ func (d *document) Apply(u *model.Update) model.Effect {
 	return model.Effect{Superseded: d.superseded}
 }
 
-// Discard removes an update from the document. It implements [model.Model], and only the node
-// should call it.
+// Discard is for the engine; see [model.Model].
 func (d *document) Discard(u *model.Update) {
 	e, ok := d.read(u)
 	if !ok {
@@ -150,8 +148,7 @@ func (d *document) Discard(u *model.Update) {
 	d.names[e.name] = slices.Concat(group[:i], group[i+1:]) // copy, because readers may hold the old slice
 }
 
-// Verify reports whether the document's state is consistent with a retained update. It implements
-// [model.Verifier], and only the node should call it.
+// Verify is for the engine; see [model.Verifier].
 func (d *document) Verify(u *model.Update) bool {
 	e, ok := d.read(u)
 	if !ok {

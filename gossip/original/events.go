@@ -24,6 +24,12 @@ var (
 //	var chat original.Events
 //	err := node.Attach("chat", &chat)
 //
+// The everyday methods are:
+//
+//   - Write: [Events.Emit]
+//   - Read: [Events.All], [Events.Watch]
+//   - Replicate with JavaScript: [Events.Sync]
+//
 // The zero value is ready to attach, and reads as empty until then. After it is attached, all
 // methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
 // Verify, and Bind.
@@ -107,15 +113,13 @@ func eventOf(e *entry) Event {
 // Type returns "original-events". It implements [model.Typed].
 func (m *Events) Type() string { return "original-events" }
 
-// Supersedes implements [model.Model]. It is for the engine; applications must not call it.
-//
-// Events do not replace each other, so it always reports false.
-func (m *Events) Supersedes(a, b *model.Update) bool { return scope(eventScope).supersedes(a, b) }
+// Supersedes is for the engine; see [model.Model].
+func (m *Events) Supersedes(a, b *model.Update) bool {
+	// Events do not replace each other, so this is always false.
+	return scope(eventScope).supersedes(a, b)
+}
 
-// Bind implements [model.Handle]. It is for the engine; applications must not call it.
-//
-// The node calls it during Attach. It returns an error if the model is already attached or h is not a
-// [model.SelfHost].
+// Bind is for the engine; see [model.Handle].
 func (m *Events) Bind(h model.Host) error { return m.bind(h, eventScope) }
 
 // eventScope is the [scope] of [Events]. It gives each event a unique name, so none replaces

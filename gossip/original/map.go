@@ -25,6 +25,12 @@ var (
 //	var board original.Map[string]
 //	err := node.Attach("board", &board)
 //
+// The everyday methods are:
+//
+//   - Write: [Map.Set], [Map.Delete]
+//   - Read: [Map.Get], [Map.All], [Map.Watch]
+//   - Replicate with JavaScript: [Map.Sync]
+//
 // The zero value is ready to attach, and reads as empty until then. After it is attached, all
 // methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
 // Verify, and Bind.
@@ -158,15 +164,10 @@ func (m *Map[V]) Watch(ctx context.Context) iter.Seq[MapChange[V]] {
 // Type returns "original-map". It implements [model.Typed].
 func (m *Map[V]) Type() string { return "original-map" }
 
-// Supersedes implements [model.Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a is a later write than b to the same key.
+// Supersedes is for the engine; see [model.Model].
 func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(mapScope).supersedes(a, b) }
 
-// Bind implements [model.Handle]. It is for the engine; applications must not call it.
-//
-// The node calls it during Attach. It returns an error if the model is already attached or h is not a
-// [model.SelfHost].
+// Bind is for the engine; see [model.Handle].
 func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, mapScope) }
 
 // mapScope is the [scope] of a [Map]. An update replaces the value of one key.

@@ -24,6 +24,12 @@ var (
 //	var tasks original.Doc
 //	err := node.Attach("tasks", &tasks)
 //
+// The everyday methods are:
+//
+//   - Write: [Doc.Set], [Doc.Delete]
+//   - Read: [Doc.Get], [Doc.All], [Doc.Watch]
+//   - Replicate with JavaScript: [Doc.Sync]
+//
 // The zero value is ready to attach, and reads as empty until then. After it is attached, all
 // methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
 // Verify, and Bind.
@@ -121,16 +127,14 @@ func (m *Doc) Watch(ctx context.Context) iter.Seq[string] {
 // Type returns "original-doc". It implements [model.Typed].
 func (m *Doc) Type() string { return "original-doc" }
 
-// Supersedes implements [model.Model]. It is for the engine; applications must not call it.
-//
-// It reports whether a is later than b and either deletes the same row or overwrites every column that
-// b sets.
-func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(rowScope).supersedes(a, b) }
+// Supersedes is for the engine; see [model.Model].
+func (m *Doc) Supersedes(a, b *model.Update) bool {
+	// Report whether a is later than b and either deletes the same row or overwrites every column that b
+	// sets.
+	return scope(rowScope).supersedes(a, b)
+}
 
-// Bind implements [model.Handle]. It is for the engine; applications must not call it.
-//
-// The node calls it during Attach. It returns an error if the model is already attached or h is not a
-// [model.SelfHost].
+// Bind is for the engine; see [model.Handle].
 func (m *Doc) Bind(h model.Host) error { return m.bind(h, rowScope) }
 
 // rowScope is the [scope] of a [Doc]. An update sets some columns of one row, or deletes the row.

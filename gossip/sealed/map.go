@@ -14,6 +14,13 @@ import (
 // [model.Map] do, except that a value that cannot be read is always an error, and is never reported as
 // missing. The error wraps [ErrNoKey], [ErrInvalid], or [model.ErrUndecodable].
 //
+// The everyday methods are:
+//
+//   - Write: [Map.Set], [Map.SetTTL], [Map.Delete]
+//   - Read: [Map.Get], [Map.All], [Map.Prefix], [Map.Len], [Map.Watch]
+//   - Read and write atomically on this node: [Map.Update], [Map.SetIf], [Map.Edit]
+//   - Rotate the encryption key: [Map.Stale], [Map.Reseal]
+//
 // Errors never quote a value. They omit the text of a codec's error, which [errors.As] still finds.
 //
 // Create a Map with [Attach]. It is safe for concurrent use.
