@@ -154,7 +154,7 @@ type CallStatus struct {
 	Dialed, Failed uint64
 }
 
-// StoreStatus describes a node's on-disk store; see [Status.Store].
+// StoreStatus describes a node's on-disk store. It is zero for a node without [Config.Dir].
 type StoreStatus struct {
 	// Dir is the value of Config.Dir.
 	Dir string
