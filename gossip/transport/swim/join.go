@@ -367,10 +367,11 @@ func (j *joiner) joinAny(ctx context.Context, targets []meta.Contact) error {
 }
 
 // peerAdded is called when memberlist has queued the announcement of a new member. Gossip delivers each
-// announcement to each node about 20 times, so a burst of them travels in member lists instead.
+// announcement to each node about 20 times, so a burst of them travels in member lists instead. Releases up
+// to 0.4 do not ask for those lists, and still need the gossip.
 func (j *joiner) peerAdded(name string, slow bool) {
 	size := j.joins.add(time.Now(), slow)
-	if size > maxGossipedJoins {
+	if size > maxGossipedJoins && !j.roster.HasEarlierRelease() {
 		j.backlog.Withdraw(name)
 	}
 	if size > minBurst {

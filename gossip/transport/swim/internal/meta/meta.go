@@ -71,7 +71,7 @@ func Format(meta []byte) uint8 {
 		return 0
 	}
 	format := meta[IncarnationSize+1]
-	if hasSerial(meta) && format > release.SharedFormat {
+	if HasSerial(meta) && format > release.SharedFormat {
 		format-- // see Encode
 	}
 	return format
@@ -82,15 +82,15 @@ func Release(meta []byte) string {
 	switch {
 	case len(meta) == IncarnationSize:
 		return release.BySerial(1)
-	case hasSerial(meta):
+	case HasSerial(meta):
 		return release.BySerial(meta[IncarnationSize])
 	}
 	return release.ByFormat(Format(meta))
 }
 
-// hasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1
+// HasSerial reports whether the metadata has the serial number of a release. Releases 0.2 to 0.4 publish 1
 // in its place.
-func hasSerial(meta []byte) bool {
+func HasSerial(meta []byte) bool {
 	return len(meta) > IncarnationSize && meta[IncarnationSize] >= release.FirstSerial
 }
 
