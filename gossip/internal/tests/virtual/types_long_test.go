@@ -57,7 +57,7 @@ func TestOlderTypesOverwriteNothing(t *testing.T) {
 }
 
 // Nodes with two versions of a Go type read each other's values, for every change that
-// gossip/docs/data-types.md lists.
+// gossip/design/data-types.md lists.
 func TestTypeChangesInMixedCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		type (
