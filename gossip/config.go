@@ -103,7 +103,7 @@ type Config struct {
 
 	// Keys is an alternative to Key for rotating the key one node at a time. The first key encrypts
 	// outgoing traffic, and every key is accepted for incoming traffic. An empty key stands for
-	// unencrypted traffic. See [Node.SetKeys] for the steps. The default is to use Key.
+	// unencrypted traffic. See [Node.SetKeys] for how to rotate keys. The default is to use Key.
 	Keys [][]byte
 
 	// TLS enables mutual TLS between nodes. It holds this node's certificate, which must be issued

@@ -16,7 +16,7 @@ import (
 // whose earlier dials were slow.
 const dialTimeout = 500 * time.Millisecond
 
-// slowDial is the duration of a dial beyond which a store is slow. A dial around the world takes less.
+// slowDial is the dial time above which a store counts as slow. Even an intercontinental dial is faster.
 const slowDial = 3 * dialTimeout
 
 // errSilent means that a store does not answer dials promptly, as if it is frozen or behind a NAT.

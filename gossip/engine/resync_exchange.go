@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// exchangeResync is an exchange's part in a resync (R5). A dirty node asks for the resync in its SYN,
+// exchangeResync is the resync state of an exchange (R5). A dirty node asks for the resync in its SYN,
 // and the peer answers from a snapshot.
 type exchangeResync struct {
 	asked        bool            // this node's SYN asked for a snapshot

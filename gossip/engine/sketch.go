@@ -53,7 +53,7 @@ func (sk *sketcher) recall(k *message.Sketch) *vector.Vector {
 type exchangeSketch struct {
 	// On the initiator:
 	cells         int            // the size of the sketch
-	vector        *vector.Vector // the vector that it stood for: exchange.ours, without Held flags
+	vector        *vector.Vector // the vector that the sketch encodes: exchange.ours, without Held flags
 	sum           Hash           // the hash of vector
 	unknownToPeer []DigestEntry  // the entries of vector whose replicas the peer does not know
 

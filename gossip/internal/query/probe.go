@@ -145,9 +145,9 @@ func (r *Router) chooseProbed(now time.Time) (names []string) {
 	return append(names, unrouted[:min(len(unrouted), maxUnrouted)]...)
 }
 
-// probe pings one peer, if that is due. A ping over the stream channel opens a connection, and usually a
-// datagram was just lost or late. A peer without a route therefore gets one only after it has ignored
-// pings for connectAfter. r.mu is held.
+// probe pings one peer, if that is due. A ping over the stream channel opens a connection, which is
+// wasted if a datagram was merely lost or late. A peer without a route therefore gets such a ping only
+// after it has ignored datagram pings for connectAfter. r.mu is held.
 func (r *Router) probe(now time.Time, c engine.Contact, p *silentPeer, connectAfter time.Duration) {
 	s := &p.probes
 	if now.Before(s.next) {

@@ -6,10 +6,10 @@ const (
 	// joinsPerGossip is about how many announcements gossip can spread per GossipInterval. A node sends three
 	// packets of about 12 announcements in that time, and repeats each announcement 16 to 32 times.
 	joinsPerGossip = 1
-	// maxGossipedJoins is how many new members of a burst a node gossips about.
+	// maxGossipedJoins is the burst size above which a node stops gossiping about new members.
 	maxGossipedJoins = 32
-	// minBurst is the size beyond which a burst makes a node exchange member lists. That many announcements
-	// fit in one packet, which may be all that a node hears of the gossiped part.
+	// minBurst is the burst size above which a node exchanges member lists. That many announcements
+	// fit in one packet, which may be all the gossip that a node receives about a burst.
 	minBurst = 8
 	// maxBurst caps the size of a burst, so that gossip resumes soon after a large one.
 	maxBurst = 2 * maxGossipedJoins

@@ -31,8 +31,8 @@ const (
 	// maxSeedResyncs is about how many of the nodes that start together contact their seed again.
 	// The seed knows them all, but has to send the whole list to each one.
 	maxSeedResyncs = 500
-	// membersPerBackoff is the number of members that add one JoinInterval to the first delay between
-	// exchanges, so that longer lists are sent less often.
+	// membersPerBackoff scales the first delay between exchanges: it is one JoinInterval for every
+	// membersPerBackoff members, so that longer lists are sent less often.
 	membersPerBackoff = 100
 )
 
@@ -232,8 +232,8 @@ func (j *joiner) run() {
 }
 
 // redial makes one attempt to reach missing seeds and failed members. If this node or many others joined
-// recently, it also contacts a live peer, which may know of more members. It prefers a seed unless this
-// node is established.
+// recently, it also contacts a live peer, which may know of more members. It prefers a seed unless
+// established is set, which means that the exchanges after this node's own join are over.
 func (j *joiner) redial(recent, established bool) {
 	failed := shuffled(j.roster.Failed())
 	live, _ := j.roster.Counts()

@@ -203,7 +203,7 @@ func (f *fallback) await(p *probe, d time.Duration) bool {
 // lag returns this node's delay in handling input if it is slow, and otherwise 0.
 func (f *fallback) lag() (d time.Duration) {
 	begin := time.Now()
-	runtime.Gosched() // waits behind the goroutines that have input to read, which timers overtake
+	runtime.Gosched() // measures the wait in the run queue, which a goroutine woken by a timer skips
 	f.s.withRouter(func(r *router) {
 		if r.paths.lag.observe(time.Since(begin)); r.paths.isSlow() {
 			d = r.paths.lag.current()
@@ -212,7 +212,7 @@ func (f *fallback) lag() (d time.Duration) {
 	return d
 }
 
-// isTimeout reports whether pingTCP gave up, as opposed to being refused.
+// isTimeout reports whether an error from pingTCP is a timeout, as opposed to a refused connection.
 func isTimeout(err error) bool {
 	var timeout net.Error
 	return errors.Is(err, net.ErrClosed) || errors.As(err, &timeout) && timeout.Timeout()

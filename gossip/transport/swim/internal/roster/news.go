@@ -21,7 +21,8 @@ const RevisionWindow = 64
 // A Verdict says what to do with news.
 type Verdict struct {
 	// Pass reports that memberlist may see the news, because it is about the listed process or about
-	// one that may replace it. An announcement that memberlist has already accepted does not pass.
+	// one that may replace it. It is false if an announcement only repeats what memberlist last reported
+	// about an alive member.
 	Pass bool
 	// Rival reports that the news announces a possible duplicate: a later process at another address,
 	// which has not superseded the live, listed one.

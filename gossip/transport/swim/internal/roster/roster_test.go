@@ -118,7 +118,7 @@ func TestTrackers(t *testing.T) {
 	expect(slow, "[] [100 self]")
 }
 
-// An announcement passes until memberlist has accepted it, and again if the member is in doubt.
+// An announcement passes until memberlist has accepted it, and again if the member is not listed as alive.
 func TestRepeatedAnnouncement(t *testing.T) {
 	t.Parallel()
 	r, addr := newRoster(time.Minute), netip.MustParseAddrPort("127.0.0.1:1")
