@@ -26,6 +26,9 @@ type Status struct {
 	// Addr is the address at which other nodes reach this node.
 	Addr string
 
+	// Cluster is the name of the node's cluster; see [Config.Cluster].
+	Cluster string
+
 	// Zone is the value of [Config.Zone].
 	Zone string
 
@@ -193,7 +196,7 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 	if t, ok := n.transport.(transport.Diagnoser); ok {
 		s.Problems = t.Problems()
 	}
-	s.Zone, s.Unreachable = n.cfg.Zone, n.router.Unreachable()
+	s.Cluster, s.Zone, s.Unreachable = n.cfg.Cluster, n.cfg.Zone, n.router.Unreachable()
 	s.Store, s.Calls = StoreStatus(n.store.Status()), CallStatus(n.calls.Stats())
 	for source, err := range n.reloads.Results() {
 		if err != nil {

@@ -96,10 +96,12 @@ func (a *nodesHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if views == nil {
 		views = []gossip.View{}
 	}
+	s := a.node.Status()
 	writeJSON(w, http.StatusOK, struct {
-		Self  string        `json:"self"`
-		Nodes []gossip.View `json:"nodes"`
-	}{a.node.Status().Self.Node, views})
+		Cluster string        `json:"cluster"`
+		Self    string        `json:"self"`
+		Nodes   []gossip.View `json:"nodes"`
+	}{s.Cluster, s.Self.Node, views})
 }
 
 // explainTimeout limits how long GET /explain waits for other nodes.

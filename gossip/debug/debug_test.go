@@ -131,6 +131,18 @@ func TestWaitingFor(t *testing.T) {
 	})
 }
 
+func TestClusterName(t *testing.T) {
+	t.Parallel()
+	n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Cluster: "staging", Bind: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	if got := getJSON[struct{ Cluster string }](t, n, "/nodes").Cluster; got != "staging" {
+		t.Errorf("GET /nodes names the cluster %q, want staging", got)
+	}
+}
+
 func TestFailedReloads(t *testing.T) {
 	t.Parallel()
 	reload := map[string]func() error{"rules": func() error { return errors.New("bad line") }}

@@ -13,7 +13,7 @@
 //
 // # JSON API
 //
-//	GET /nodes           {"self", "nodes"}: this node's name, and a gossip.View for each member
+//	GET /nodes           {"cluster", "self", "nodes"}: the cluster's and this node's names, and a gossip.View for each member
 //	GET /explain         an Explanation for ?space=S&key=K&node=N; node defaults to this node
 //	GET /groups          {"groups", "more"}: a Group for each group; 404 if the node has no group.Host
 //	GET /members         a MemberDetails for each known node

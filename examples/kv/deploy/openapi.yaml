@@ -13,7 +13,7 @@ info:
     A daemon without `-access` needs no credentials. With it, `GET` needs the read role, and other methods need the
     write role. A client presents a token, or a TLS client certificate.
 externalDocs:
-  url: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/examples/kv/README.md
+  url: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/examples/kv/API.md
 servers:
   - url: http://127.0.0.1:8080
 security:
@@ -478,6 +478,7 @@ paths:
                 type: object
                 required: [self, nodes]
                 properties:
+                  cluster: {type: string, description: The name of the cluster.}
                   self: {type: string, description: The name of this daemon.}
                   nodes:
                     type: array
@@ -718,7 +719,7 @@ components:
 
         | Status | Cause |
         |---|---|
-        | 400 | `X-Write-Token` is invalid, or a parameter or header is not supported. |
+        | 400 | The query string or `X-Write-Token` is invalid, or a parameter or header is not supported. |
         | 401 | The client is not in the `-access` file. The two probes are exempt. |
         | 403 | The client may only read, the host name is not in `-allow-host`, or a page of another origin tried to write. |
         | 412 | The write in `X-Write-Token` was lost. |

@@ -18,6 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -30,6 +31,13 @@ func serveViews(t *testing.T, polls ...[]gossip.View) http.Handler {
 	n, _, _ := start(t, "amy", nil, 0)
 	mux := http.NewServeMux()
 	mux.Handle("/", debug.Handler(n))
+	mux.HandleFunc("/spaces/settings", func(w http.ResponseWriter, _ *http.Request) {
+		const times = `"writer":"storage-production-1","time":"2020-01-02T15:04:05Z","expires":"2030-12-28T22:44:55Z"`
+		fmt.Fprintf(w, `{"entries":[{"name":"session/7","value":"amy",%s},{"name":%[2]q,"value":%[2]q,%[1]s}]}`, times, strings.Repeat("long", 20))
+	})
+	mux.HandleFunc("/groups", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"groups":[{"name":"partition-17","members":[{"name":"storage-production-1"},{"name":"storage-production-2","live":true}]}]}`)
+	})
 	var served atomic.Int64
 	mux.HandleFunc("/nodes", func(w http.ResponseWriter, _ *http.Request) {
 		views := polls[min(int(served.Add(1)), len(polls))-1]
@@ -37,7 +45,7 @@ func serveViews(t *testing.T, polls ...[]gossip.View) http.Handler {
 			http.Error(w, "no upstream", http.StatusBadGateway)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(map[string]any{"self": views[0].Name, "nodes": views}) // the browser may have exited
+		_ = json.NewEncoder(w).Encode(map[string]any{"cluster": "storage_production_europe_west_primary", "self": views[0].Name, "nodes": views}) // the browser may have exited
 	})
 	return mux
 }
@@ -93,6 +101,7 @@ func cluster(size int) (views []gossip.View) {
 		v := gossip.View{
 			Name: name(i), Addr: fmt.Sprintf("10.0.%d.%d:7946", i%3, i+1), Zone: "eu-west-1" + string(rune('a'+i%3)), State: "alive",
 			News: time.Duration(i%7+1) * time.Millisecond, Links: []string{name(i + 1), name(i + 3)}, Store: gossip.StoreStatus{Dir: "/data"},
+			Release: gossip.Release, Spaces: []engine.SpaceStatus{{Space: "settings", Attached: true}, {Space: group.Space, Attached: true}},
 		}
 		switch {
 		case i == size-1:
@@ -116,10 +125,14 @@ setInterval(() => {
   const box = e => e.getBoundingClientRect(), picture = box(page.getElementById('picture')), labels = all('#picture text:not(.mark)')
   const overlap = (a, b) => a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 3 && b.top < a.bottom - 3
   const outside = a => a.left < picture.left - 2 || a.right > picture.right + 2 || a.top < picture.top - 2 || a.bottom > picture.bottom + 2
+  const text = e => { const r = page.createRange(); r.selectNodeContents(e); return box(r) }
+  const touch = (a, b) => a.width && b.width && overlap({ ...a.toJSON(), right: a.right + 4 }, b)
   layout.textContent = JSON.stringify({
-    Overflows: all('html, .wide').some(e => e.scrollWidth > e.clientWidth),
+    Overflows: all('html, .wide, td, th').some(e => e.scrollWidth > e.clientWidth),
     Clipped: all('#picture circle, #picture text').filter(e => outside(box(e))).length,
     Overlapping: labels.filter(a => labels.some(b => a !== b && overlap(box(a), box(b)))).length,
+    Touching: all('header > *, th, td, td > *').filter(e => e.nextElementSibling && touch(text(e), text(e.nextElementSibling))).length,
+    Entries: all('#keys tbody tr, #groups tbody tr').length,
     Dots: all('#picture circle').length,
     Problems: all('#problems > li').length,
     Groups: all('#nodes .group').map(e => e.textContent),
@@ -132,6 +145,7 @@ setInterval(() => {
 type layout struct {
 	Overflows                            bool
 	Clipped, Overlapping, Dots, Problems int
+	Touching, Entries                    int
 	Groups, Rows                         []string
 }
 
@@ -163,7 +177,8 @@ func TestLayout(t *testing.T) {
 		{Dots: 30, Problems: 3, Groups: zones(3, 10, 9, 8), Rows: slices.Concat([]string{"Down", "Wrong clock", "Behind"}, healthy(27))},
 		{Dots: 200, Problems: 3, Groups: zones(15, 66, 66, 53), Rows: slices.Concat([]string{"Wrong clock"}, down(13), []string{"Behind"})},
 	} {
-		for _, width := range []int{360, 1100} {
+		want.Entries = 3 // the keys and the group of serveViews
+		for _, width := range []int{320, 375, 1100} {
 			name := fmt.Sprintf("%d-nodes-%dpx", want.Dots, width)
 			t.Run(name, func(t *testing.T) {
 				page := listen(t, framed(serveViews(t, cluster(want.Dots)), width)) + "/measure"

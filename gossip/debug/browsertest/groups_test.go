@@ -33,8 +33,8 @@ func TestGroups(t *testing.T) {
 	gossiptest.Eventually(t, "the page shows both groups", func() bool { // the handler caches the views
 		dom := browser(t, "--dump-dom", page)
 		return !strings.Contains(dom, hidden) &&
-			strings.Contains(dom, `&lt;b&gt;eu</td><td class="good">Healthy</td><td class="text">amy</td>`) &&
-			strings.Contains(dom, `us</td><td class="bad">No live holder</td><td class="text">amy (down)</td>`)
+			strings.Contains(dom, `&lt;b&gt;eu</td><td class="good">Healthy</td><td class="text" data-label="Members">amy</td>`) &&
+			strings.Contains(dom, `us</td><td class="bad">No live holder</td><td class="text" data-label="Members">amy (down)</td>`)
 	})
 	screenshot(t, page, "groups.png", "900,1120")
 }

@@ -88,7 +88,7 @@ func TestPage(t *testing.T) {
 	gossiptest.Eventually(t, "bob has both keys", func() bool { return bob.Status().Spaces[0].Keys() == 2 })
 	explainURL := page + "/?" + url.Values{"space": {"settings"}, "key": {"colour"}, "node": {"bob"}}.Encode()
 	checkPage(t, explainURL, "All nodes are responding. No problems found.", "3 nodes, as seen by amy", "bob shows it, as amy wrote it",
-		"<i>base64: </i>AAH/", "release "+gossip.Release)
+		"<i>base64: </i>AAH/", "release "+gossip.Release, "Cluster scuttlebutt</title>", "Cluster scuttlebutt</h1>")
 	screenshot(t, explainURL, "page.png", "900,1120")
 
 	set("<img src=x onerror=alert(1)>", "<b>")

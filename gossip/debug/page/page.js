@@ -249,12 +249,20 @@ function waiting (node) {
   return [toggle(`waiting:${encodeURIComponent(node.Name)}`, [since(node.Oldest) + names], [list], false), list]
 }
 
-// nodeRow returns a node's row. A narrow screen shows each cell with its column's name.
+// labeledRow returns a row for a table. A narrow screen shows each cell after the first two with its
+// column's name.
+function labeledRow (table, ...cells) {
+  const headings = get(table).tHead.rows[0].cells
+  cells.forEach((td, i) => { if (i >= 2 && td.textContent) td.dataset.label = headings[i].textContent })
+  return make('tr', {}, ...cells)
+}
+
+// nodeRow returns a node's row.
 function nodeRow (node, now) {
   const headings = get('nodes').tHead.rows[0].cells
   const cell = (level, ...content) => make('td', { class: level }, ...content)
   const cells = [
-    cell('name', make('strong', {}, node.Name), ' ', make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr || ''),
+    cell('name', make('strong', {}, node.Name), ' ', make('div', { class: 'soft' }, node.Zone ? `${node.Addr} in ${node.Zone}` : node.Addr || ''), ' ',
       node.Release ? make('div', { class: 'soft' }, `release ${node.Release}`) : ''),
     cell(`status ${node.level}`, statusOf(node))
   ]
@@ -267,8 +275,7 @@ function nodeRow (node, now) {
     cell(clock ? 'bad' : '', clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'OK'),
     cell(node.Store.Failure ? 'bad' : '', node.Store.Failure ? 'failing' : node.Store.Dir ? 'OK' : 'memory only'),
     cell('text', ...waiting(node)))
-  cells.forEach((td, i) => { if (i >= 2 && td.textContent) td.dataset.label = headings[i].textContent })
-  return make('tr', {}, ...cells)
+  return labeledRow('nodes', ...cells)
 }
 
 // showNodes lists the unhealthy nodes, then the healthy ones of each zone, and then those that are gone.
@@ -311,7 +318,7 @@ async function showKeys () {
   if (!space) return
   const query = new URLSearchParams({ prefix: get('prefix').value, limit: most, writers: true, cut: 200 })
   const list = await read(`spaces/${encodeURIComponent(space)}?${query}`).catch(err => ({ entries: [], error: err.message }))
-  get('keys').tBodies[0].replaceChildren(...list.entries.map(e => make('tr', {},
+  get('keys').tBodies[0].replaceChildren(...list.entries.map(e => labeledRow('keys',
     make('td', { class: 'text' }, ...(e.name_base64 ? [make('i', {}, 'base64: '), e.name_base64] : [e.name])),
     make('td', { class: 'text' }, e.encoding ? make('i', {}, `${e.encoding}: `) : '', typeof e.value === 'string' ? e.value : JSON.stringify(e.value)),
     make('td', { class: 'text' }, e.writer || ''),
@@ -325,7 +332,7 @@ function groupRow ({ name, members }) {
   const serving = members.filter(m => m.live && m.holder).length
   const [level, status] = !serving ? ['bad', 'No live holder'] : serving < members.length ? ['wait', `${serving} of ${members.length} ready`] : ['good', 'Healthy']
   const names = members.map(m => m.name + (!m.live ? ' (down)' : !m.holder ? ' (syncing)' : ''))
-  return make('tr', {}, make('td', { class: 'text' }, name), make('td', { class: level }, status), make('td', { class: 'text' }, names.join(', ')))
+  return labeledRow('groups', make('td', { class: 'text' }, name), make('td', { class: level }, status), make('td', { class: 'text' }, names.join(', ')))
 }
 
 async function showGroups () {
@@ -338,7 +345,7 @@ async function showGroups () {
 
 async function look () {
   try {
-    const { self, nodes } = await read('nodes')
+    const { cluster, self, nodes } = await read('nodes')
     if (!nodes.length) throw new Error('it has stopped.')
     const focused = document.activeElement?.id
     const problems = findProblems(nodes)
@@ -348,6 +355,7 @@ async function look () {
     showNodes(nodes)
     if (focused) get(focused)?.focus({ preventScroll: true })
     document.body.classList.remove('stale')
+    document.title = get('cluster').textContent = cluster ? `Cluster ${cluster}` : 'Cluster' // a load balancer may pick an older node
     get('when').textContent = `${count(nodes.length, 'node')}, as seen by ${self} at ${new Date().toLocaleTimeString()}`
     choose(get('node'), nodes.map(n => n.Name).sort(compare))
     const own = nodes.find(n => n.Name === self)
