@@ -39,6 +39,9 @@ type command struct {
 	run     func(*caller, context.Context) error
 }
 
+// takesPrefix reports whether the command's argument is a prefix of keys.
+func (cmd command) takesPrefix() bool { return cmd.args == "[PREFIX]" }
+
 // commands lists the commands in the order of the help text. Each prints only its result. With
 // -json, that is one JSON value, or for list, watch, and export one per line.
 var commands = []command{
@@ -172,6 +175,9 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	if cmd.name == "export" || cmd.name == "import" {
 		fs.StringVar(&c.only, "prefix", "", cmd.name+" only the keys that begin with this `text`")
 	}
+	if cmd.takesPrefix() {
+		fs.StringVar(&c.only, "prefix", "", "the `text` of PREFIX, as a flag; KV_PREFIX does not apply")
+	}
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
 	}
@@ -210,8 +216,12 @@ func (c *caller) parse(cmd command, args []string) error {
 	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) && !strings.HasSuffix(cmd.args, "...") {
 		return usageError(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
 	}
+	var skip []string
+	if cmd.takesPrefix() {
+		skip = []string{"prefix"} // a KV_PREFIX that is meant for exports must not hide keys
+	}
 	var err error
-	if c.env, err = flagutil.ReadEnv(fs); err != nil {
+	if c.env, err = flagutil.ReadEnv(fs, skip...); err != nil {
 		return usageError(err.Error())
 	}
 	return c.check()

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -64,11 +65,43 @@ func TestStatusRowsWaitingFor(t *testing.T) {
 			Spaces:     map[string]debug.Space{api.Space: keys},
 			Collection: debug.Collection{Waiting: []string{"no majority"}, WaitingFor: []string{"b", "c"}},
 		})
-		for _, row := range [][]string{{"waiting for", "b, c"}, {"kept for", "no majority"}} {
+		for _, row := range [][]string{{"waiting for", "b, c"}, {"collection", "delayed: no majority"}} {
 			if got := slices.ContainsFunc(rows, func(r []string) bool { return slices.Equal(r, row) }); got != want {
 				t.Errorf("%+v: has row %q = %v, want %v; rows: %q", keys, row, got, want, rows)
 			}
 		}
+	}
+}
+
+// Each fault has its own row, because its text may contain commas.
+func TestStatusTable(t *testing.T) {
+	var got strings.Builder
+	err := writeTable(&got, statusRows(debug.Status{
+		Name: "a", Syncing: true, Lag: &debug.Lag{Versions: 1, Seconds: 2}, Store: &debug.Store{Dir: "/data", Error: "no space left on device"},
+		FailedSeeds: []string{"x:1: refused", "y:1: refused"}, FailedReloads: []string{"access: no such file"},
+		Spaces:     map[string]debug.Space{api.Space: {Tombstones: 1, Hash: "00", Conflict: "counter at b"}},
+		Collection: debug.Collection{WaitingFor: []string{"b", "c"}, Waiting: []string{"b has not reported, and seems to have failed", "c has not reported"}},
+	}))
+	const want = `node          a
+peers         0
+keys          0
+bytes         0
+tombstones    1
+hash          00
+data          /data
+disk error    no space left on device
+syncing       still catching up; reads may miss keys written before this node started
+behind by     1 version, 2.0 s
+not joined    x:1: refused
+not joined    y:1: refused
+reload error  access: no such file
+conflict      counter at b
+waiting for   b, c
+collection    delayed: b has not reported, and seems to have failed
+collection    delayed: c has not reported
+`
+	if err != nil || got.String() != want {
+		t.Errorf("got error %v and\n%s\nwant\n%s", err, &got, want)
 	}
 }
 
@@ -120,6 +153,70 @@ func TestRedirectedWrite(t *testing.T) {
 		_, stderr, code := runCommand(t, "put", "-http", proxy.URL, "k", "new")
 		if _, value, _ := kvtest.Do(t, "GET", base+"/v1/kv/k", nil); code != want || (string(value) == "new") != (want == 0) {
 			t.Errorf("put with redirect %d = %d, %q, and k = %q; want exit %d", status, code, stderr, value, want)
+		}
+	}
+}
+
+func TestRedirectedToken(t *testing.T) {
+	t.Setenv(EnvToken, "s3cret")
+	mux := http.NewServeMux()
+	first, second := httptest.NewServer(mux), httptest.NewServer(mux)
+	defer first.Close()
+	defer second.Close()
+	mux.HandleFunc("/end", func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "" {
+			api.WriteError(w, http.StatusUnauthorized, "no token")
+		}
+	})
+	for key, target := range map[string]string{"same": first.URL + "/end", "other": second.URL + "/end", "back": second.URL + "/v1/kv/same", "twice": second.URL + "/v1/kv/other"} {
+		mux.Handle("/v1/kv/"+key, http.RedirectHandler(target, http.StatusTemporaryRedirect))
+	}
+	for key, sent := range map[string]bool{"same": true, "other": false, "back": false, "twice": false} {
+		for _, name := range []string{"get", "delete"} {
+			_, stderr, code := runCommand(t, name, "-http", first.URL, key)
+			if (code == 0) != sent || !sent && !strings.Contains(stderr, EnvToken+" is sent only") {
+				t.Errorf("kv %s %s = %d, %q; want the token to be sent: %t", name, key, code, stderr, sent)
+			}
+		}
+	}
+}
+
+func TestCheckRedirect(t *testing.T) {
+	for _, tt := range []struct {
+		from, to string
+		keep     bool
+	}{
+		{"https://kv.test:443", "https://KV.test", true},
+		{"http://kv.test:80", "https://kv.test", true},
+		{"https://kv.test", "http://kv.test", false},
+		{"https://kv.test:8080", "http://kv.test:8080", false},
+		{"https://kv.test", "https://sub.kv.test", false},
+		{"http://kv.test", "https://other.test", false},
+	} {
+		from, to := httptest.NewRequest(http.MethodGet, tt.from, nil), httptest.NewRequest(http.MethodGet, tt.to, nil)
+		from.Header.Set("Authorization", "Bearer s3cret")
+		to.Header = from.Header.Clone()
+		if err := checkRedirect(to, []*http.Request{from}); err != nil || (to.Header.Get("Authorization") != "") != tt.keep {
+			t.Errorf("%+v: got the header %v and error %v", tt, to.Header, err)
+		}
+	}
+}
+
+// Only its owner can read a backup or an export, even if others could read the file that it replaces.
+func TestSavedFilesArePrivate(t *testing.T) {
+	base := serve(t)
+	for _, name := range []string{"backup", "export"} {
+		file := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(file, nil, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		_, stderr, code := runCommand(t, name, "-http", base, file)
+		info, err := os.Stat(file)
+		if code != 0 || err != nil {
+			t.Fatalf("kv %s = %d, %q, %v; want a file", name, code, stderr, err)
+		}
+		if runtime.GOOS != "windows" && info.Mode()&0o077 != 0 {
+			t.Errorf("kv %s made a file with mode %v, want no access for others", name, info.Mode())
 		}
 	}
 }

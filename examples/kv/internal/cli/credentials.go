@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"unicode"
 
@@ -50,15 +49,10 @@ func parseToken(value string) (string, error) {
 	}
 }
 
-// newHTTPClient returns an HTTP client with the configured token and certificates, and the default
-// URL scheme.
+// newHTTPClient returns an HTTP client with the configured certificates, and the default URL scheme.
 func newHTTPClient(f flagutil.TLSFiles) (c *http.Client, scheme string, err error) {
-	token, err := parseToken(os.Getenv(EnvToken))
-	if err != nil {
-		return nil, "", err
-	}
 	t := &http.Transport{MaxIdleConnsPerHost: maxConcurrency, DisableCompression: true}
-	c = &http.Client{Transport: bearerTransport{t, token}}
+	c = &http.Client{Transport: t}
 	if f.CA == "" {
 		return c, "http", nil
 	}
@@ -94,19 +88,4 @@ func readKeyPair(certName, keyName string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	return textfile.KeyPair(cert, key)
-}
-
-// bearerTransport adds the bearer token, if any, to each request.
-type bearerTransport struct {
-	*http.Transport
-	token string
-}
-
-// RoundTrip implements http.RoundTripper.
-func (a bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if a.token != "" {
-		r = r.Clone(r.Context())
-		r.Header.Set("Authorization", "Bearer "+a.token)
-	}
-	return a.Transport.RoundTrip(r)
 }

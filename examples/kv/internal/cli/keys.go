@@ -31,10 +31,13 @@ func (c *caller) keyPath() (string, error) {
 	return "/v1/kv/" + url.PathEscape(c.args[0]), nil
 }
 
-// prefix returns the optional first argument, which is a prefix of keys.
+// prefix returns the prefix of keys in the optional argument or in -prefix.
 func (c *caller) prefix() (string, error) {
 	if len(c.args) == 0 {
-		return "", nil
+		return c.only, nil
+	}
+	if c.only != "" {
+		return "", usageError("want either PREFIX or -prefix, got both")
 	}
 	if n := len(c.args[0]); n > api.MaxKey {
 		return "", usageError(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", api.MaxKey, n))

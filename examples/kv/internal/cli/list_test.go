@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -30,10 +31,27 @@ func TestList(t *testing.T) {
 		"a -json":         `{"key":"a\n"}` + "\n" + `{"key":"a b"}` + "\n",
 		"a -json -values": `{"key":"a\n","value":""}` + "\n" + `{"key":"a b","value":"MQo="}` + "\n",
 		"p+& -values":     pages.String(),
+		"-prefix a":       "\"a\\n\"\na b\n",
 		"absent":          "",
 	} {
 		if got, stderr, code := runCommand(t, strings.Fields("list -http "+base+" "+args)...); code != 0 || got != want {
 			t.Errorf("kv list %s = %d, %q, %q; want %q", args, code, got, stderr, want)
+		}
+	}
+}
+
+// List and watch take a prefix as an argument or as a flag, but not from the environment.
+func TestPrefixForms(t *testing.T) {
+	t.Setenv("KV_PREFIX", "env")
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		api.WriteError(w, http.StatusBadRequest, "<"+r.FormValue("prefix")+">")
+	}))
+	defer echo.Close()
+	for _, name := range []string{"list", "watch"} {
+		for args, want := range map[string]string{"": "<>", "a": "<a>", "-prefix a": "<a>", "-prefix a b": "got both"} {
+			if _, stderr, _ := runCommand(t, strings.Fields(name+" -http "+echo.URL+" "+args)...); !strings.Contains(stderr, want) {
+				t.Errorf("kv %s %s printed %q, want %q", name, args, stderr, want)
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -45,12 +46,16 @@ type caller struct {
 
 	client *http.Client // set by execute
 	base   string       // URL of the API; set by execute
+	token  string       // from KV_TOKEN; set by execute
 
 	warnBusy sync.Once
 }
 
 // execute runs a command whose flags and arguments have been checked.
-func (c *caller) execute(ctx context.Context, cmd command) error {
+func (c *caller) execute(ctx context.Context, cmd command) (err error) {
+	if c.token, err = parseToken(os.Getenv(EnvToken)); err != nil {
+		return err
+	}
 	client, scheme, err := newHTTPClient(c.tls)
 	if err != nil {
 		return err
@@ -69,12 +74,29 @@ func (c *caller) execute(ctx context.Context, cmd command) error {
 const maxRedirects = 10
 
 // checkRedirect refuses a redirect that turns a write into a GET, whose success would be mistaken
-// for that of the write.
+// for that of the write. It drops the token once a redirect leaves the server. An http.Client
+// alone would still send it to other ports, to subdomains, and without TLS.
 func checkRedirect(next *http.Request, via []*http.Request) error {
 	if next.Method != via[0].Method || len(via) >= maxRedirects {
 		return http.ErrUseLastResponse
 	}
+	if last := via[len(via)-1]; last.Header.Get("Authorization") == "" || !sameServer(last.URL, next.URL) {
+		next.Header.Del("Authorization")
+	}
 	return nil
+}
+
+// sameServer reports whether a redirect keeps the scheme, host, and port, or only upgrades from
+// HTTP to HTTPS on their default ports.
+func sameServer(from, to *url.URL) bool {
+	endpoint := func(u *url.URL) string {
+		if u.Scheme == "https" {
+			return "https:" + cmp.Or(u.Port(), "443")
+		}
+		return "http:" + cmp.Or(u.Port(), "80")
+	}
+	a, b := endpoint(from), endpoint(to)
+	return strings.EqualFold(from.Hostname(), to.Hostname()) && (a == b || a == "http:80" && b == "https:443")
 }
 
 // busyError is a refusal that the node expects to be temporary.
@@ -158,6 +180,9 @@ func (c *caller) request(ctx context.Context, method, path string, body []byte, 
 	if err != nil {
 		return err
 	}
+	if c.token != "" {
+		r.Header.Set("Authorization", "Bearer "+c.token)
+	}
 	resp, err := c.client.Do(r)
 	if err != nil {
 		return c.transportError(method, cmp.Or(context.Cause(ctx), err))
@@ -205,6 +230,10 @@ const httpsRequiredText = "HTTP request to an HTTPS server"
 
 // responseError returns the error for a response whose status is not 2xx.
 func (c *caller) responseError(resp *http.Response, body io.Reader) error {
+	if r := resp.Request; resp.StatusCode == http.StatusUnauthorized && c.token != "" && r.Header.Get("Authorization") == "" {
+		err := fmt.Errorf("%s redirected to %s://%s, which needs a token; %s is sent only to the address in -http", c.addr, r.URL.Scheme, r.URL.Host, EnvToken)
+		return &statusError{error: err, status: resp.StatusCode, header: resp.Header}
+	}
 	var apiErr api.Error
 	text, err := io.ReadAll(io.LimitReader(body, 64<<10))
 	if bytes.Contains(text, []byte(httpsRequiredText)) {

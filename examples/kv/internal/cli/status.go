@@ -53,10 +53,15 @@ func statusRows(s debug.Status) [][]string {
 			rows = append(rows, []string{name, text})
 		}
 	}
+	addEach := func(name string, sentences []string) {
+		for _, text := range sentences {
+			addIfSet(name, text)
+		}
+	}
 	addIfSet("zone", s.Zone)
 	if s.Store != nil {
 		addIfSet("data", s.Store.Dir)
-		addIfSet("disk fails", s.Store.Error)
+		addIfSet("disk error", s.Store.Error)
 	}
 	if s.Syncing {
 		addIfSet("syncing", "still catching up; reads may miss keys written before this node started")
@@ -68,21 +73,29 @@ func statusRows(s debug.Status) [][]string {
 		addIfSet("lagging peer", name+": "+lagText(s.LaggingPeers[name]))
 	}
 	addIfSet("unreachable", strings.Join(s.Unreachable, ", "))
-	addIfSet("not joined", strings.Join(s.FailedSeeds, ", "))
+	addEach("not joined", s.FailedSeeds)
 	for _, p := range s.Problems {
 		if p.Kind != string(transport.ProblemAlone) { // which repeats a failed seed
 			addIfSet("problem", p.Text)
 		}
 	}
+	addEach("reload error", s.FailedReloads)
 	addIfSet("conflict", keys.Conflict)
 	if keys.Tombstones > 0 || keys.Expired > 0 {
 		addIfSet("waiting for", strings.Join(s.Collection.WaitingFor, ", "))
-		addIfSet("kept for", strings.Join(s.Collection.Waiting, ", "))
+		for _, reason := range s.Collection.Waiting {
+			addIfSet("collection", "delayed: "+reason)
+		}
 	}
 	return rows
 }
 
-func lagText(l debug.Lag) string { return fmt.Sprintf("%d versions, %.1f s", l.Versions, l.Seconds) }
+func lagText(l debug.Lag) string {
+	if l.Versions == 1 {
+		return fmt.Sprintf("1 version, %.1f s", l.Seconds)
+	}
+	return fmt.Sprintf("%d versions, %.1f s", l.Versions, l.Seconds)
+}
 
 // explain prints why a daemon does or does not show a key.
 func (c *caller) explain(ctx context.Context) error {
