@@ -31,7 +31,7 @@ var consulParameters = map[string]string{
 func (rt Route) checkSupported(r *http.Request) error {
 	query, err := parseQuery(r)
 	writes := rt.Method != http.MethodGet
-	if err != nil && writes {
+	if err != nil && rt.Path != healthPath && rt.Path != readyPath { // a failed probe would take the daemon out of service
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {

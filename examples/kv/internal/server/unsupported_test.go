@@ -41,3 +41,21 @@ func TestUnsupportedRequests(t *testing.T) {
 		t.Errorf("k = %q, want old", got)
 	}
 }
+
+// A malformed query string could hide any parameter, so only the probes accept one.
+func TestMalformedQuery(t *testing.T) {
+	t.Parallel()
+	base, _ := serve(t)
+	for _, rt := range Routes() {
+		want := 400
+		if rt.Path == healthPath || rt.Path == readyPath {
+			want = 200
+		}
+		for _, query := range []string{"recurse&%zz", "recurse=%", "recurse;raw"} {
+			request := rt.Method + " " + strings.NewReplacer("{", "", "}", "").Replace(rt.Path) + "?" + query
+			if code, _ := send(t, base, request); code != want {
+				t.Errorf("%s = %d, want %d", request, code, want)
+			}
+		}
+	}
+}
