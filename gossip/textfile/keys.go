@@ -118,7 +118,7 @@ func decodeKey(text string) (key []byte, form string, err error) {
 // The keys are separated by white space or commas, and have the forms that [ParseKey] accepts. It is an
 // error if the file has no key ([ErrNoKeys]), or repeats a key. To create a file, run:
 //
-//	openssl rand -hex 32 >gossip.key
+//	(umask 077; openssl rand -hex 32 >gossip.key)
 func ReadKeys(name string) ([][]byte, error) {
 	file, err := Read(name)
 	if err != nil {
