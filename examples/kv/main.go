@@ -18,10 +18,11 @@
 // flags secure the ports, and -allow-host keeps web pages from reaching the API by DNS rebinding.
 //
 // Flags can also be set in the environment, such as -log-level in KV_LOG_LEVEL. Run kv help for all
-// flags, commands, and routes. The [README] has a walkthrough, the operator's guide, and the limits
-// and exit statuses.
+// flags and commands. The [README] has a walkthrough and the operator's guide, and the
+// [API reference] has the routes and limits.
 //
 // [README]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/examples/kv/README.md
+// [API reference]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/examples/kv/API.md
 package main
 
 import (

@@ -31,7 +31,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("help does not list -%s", flag)
 		}
 	}
-	for text, want := range map[string]bool{"no access control": false, "\n  get KEY ": true, "Use -access to restrict that": true, "subjectAltName must have the host": true} {
+	for text, want := range map[string]bool{"no access control": false, "examples/kv/API.md": true, "\n  get KEY ": true, "Use -access to restrict that": true, "subjectAltName must have the host": true} {
 		if strings.Contains(stdout.String(), text) != want {
 			t.Errorf("help has %q: %t, want %t", text, !want, want)
 		}

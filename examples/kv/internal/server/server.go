@@ -1,4 +1,4 @@
-// Package server implements the HTTP API of the kv daemon. Run kv -help for the list of routes.
+// Package server implements the HTTP API of the kv daemon. See examples/kv/API.md.
 //
 // A request passes through drainBodies, guardBrowsers, limitConns, and the access policy before
 // handler.ServeHTTP routes it. Errors are sent as an api.Error, except that net/http itself rejects
