@@ -145,11 +145,16 @@ func (d *dialer) update(node string, f func(*route)) {
 	d.routes[node] = r
 }
 
-// isSlow reports whether the last answered dial to a node took longer than slowDial.
+// isSlow reports whether the last answered dial to a node took longer than slowDial. If so, it dials again
+// in the background, to notice a recovery. The caller must be an operation of d.life.
 func (d *dialer) isSlow(node string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.routes[node].took > slowDial
+	slow := d.routes[node].took > slowDial
+	if slow {
+		d.startProbe(node, time.Now())
+	}
+	return slow
 }
 
 // check returns nil if a node answers promptly.

@@ -2,17 +2,21 @@ package blob_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // inZones puts each node in the zone that is named like its first letter.
@@ -159,10 +163,26 @@ func TestSlowDials(t *testing.T) {
 	})
 }
 
+// slowCaller takes three seconds to open a call, until recovered is closed.
+type slowCaller struct {
+	*memnet.Endpoint
+	recovered chan struct{}
+}
+
+func (c slowCaller) Call(ctx context.Context, member string) (net.Conn, error) {
+	select {
+	case <-ctx.Done():
+	case <-c.recovered:
+	case <-time.After(3 * time.Second):
+	}
+	return c.Endpoint.Call(ctx, member)
+}
+
 // A Put does not wait for a store that is known to be slow, even if that store owns the blob.
 func TestPutAvoidsSlowStore(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.options = []fixture.Option{fixture.Calls{PerDial: 3 * time.Second}.Use}
+		recovered := make(chan struct{})
+		c.options = []fixture.Option{func(cfg *gossip.Config) { cfg.Transport = slowCaller{cfg.Transport.(*memnet.Endpoint), recovered} }}
 		a, _ := c.start("a"), c.start("slow")
 		a.put("on both", content(1, 100), 2)
 
@@ -172,6 +192,12 @@ func TestPutAvoidsSlowStore(t *testing.T) {
 			t.Errorf("Put took %v of virtual time, want at most 1s", took)
 		}
 		c.wantHolders(data, "a")
+
+		close(recovered)
+		synctest.Wait()
+		data = owned(3, 100, "slow", "a")
+		a.put("after the recovery", data, 1)
+		c.wantHolders(data, "a", "slow")
 	})
 }
 

@@ -19,8 +19,9 @@ const (
 )
 
 // Put stores the content of r, and pins it under a name. It returns once the given number of nodes have the
-// blob and its pin on disk. Those nodes are the blob's owners, in different zones if possible. If this node is
-// not one of them, it keeps its copy only as a cache. The name must have 1 to 1,024 bytes, and no zero byte.
+// blob and its pin on disk. Those nodes are the blob's owners, in different zones if possible, except that slow
+// or silent stores are tried last. If this node is not one of them, it keeps its copy only as a cache.
+// The name must have 1 to 1,024 bytes, and no zero byte.
 //
 // If the name pins another blob, that pin is replaced only once the new blob has all of its copies. Put can
 // still fail after that; [Store.Lookup] tells which blob has the name.
