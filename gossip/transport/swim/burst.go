@@ -13,6 +13,8 @@ const (
 	minBurst = 8
 	// maxBurst caps the size of a burst, so that gossip resumes soon after a large one.
 	maxBurst = 2 * maxGossipedJoins
+	// maxBurstPause is the time without a new member that ends a burst even on a slow node.
+	maxBurstPause = 2 * time.Minute
 )
 
 // A burstMeter counts the members that have joined faster than gossip can announce them. It is a
@@ -24,9 +26,9 @@ type burstMeter struct {
 }
 
 // add counts a new member, and returns the size of the burst. A slow node learns of members late, so a
-// pause does not end its burst.
+// short pause does not end its burst.
 func (m *burstMeter) add(now time.Time, slow bool) float64 {
-	if !slow {
+	if !slow || now.Sub(m.at) > maxBurstPause {
 		m.size = max(m.size-joinsPerGossip*float64(now.Sub(m.at))/float64(m.interval), 0)
 	}
 	m.size, m.at = min(m.size+1, maxBurst), now

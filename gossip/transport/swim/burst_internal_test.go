@@ -18,6 +18,8 @@ func TestBurstMeter(t *testing.T) {
 		{1000, 0, false, maxBurst},
 		{1, maxBurst * time.Second, true, maxBurst},
 		{1, maxBurst * time.Second, false, 1},
+		{1000, 0, false, maxBurst},
+		{1, time.Hour, true, 1},
 	} {
 		var got float64
 		for range tt.joins {
