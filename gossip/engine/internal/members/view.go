@@ -152,7 +152,7 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 		}
 	}
 	if id := v.awaited(); id != (clock.Replica{}) {
-		add(id.Node, "updates of %v, no member's, are known to exist and not here", id)
+		add(id.Node, "updates of %v, which is not a member, have not arrived", id)
 	}
 	c.walk(&c.root, 0, func(s *status) {
 		if why := v.objection(s, h); why != "" {
@@ -176,7 +176,7 @@ func (v View) objection(s *status, h *updates.Hasher) string {
 	case s.report == nil:
 		return "%s has not reported"
 	case s.behind:
-		return "not all of %s is known here"
+		return "some updates of %s have not arrived"
 	case s.report.View != v.Hash:
 		return "%s reported with other members"
 	case s.report.Outside != v.Outside:

@@ -92,9 +92,9 @@ func TestStable(t *testing.T) {
 		{name: "other view", report: func(r *message.Report) { r.View.Lo++ }, why: "b reported with other members"},
 		{name: "other former members", report: func(r *message.Report) { r.Outside.Lo++ }, why: "b reported with other updates of former members"},
 		{name: "unsafe", report: func(r *message.Report) { r.Safe = 0 }, why: "b had not heard from all others"},
-		{name: "behind", report: func(r *message.Report) { r.Head = 5 }, why: "not all of b is known here"},
-		{name: "lost", before: func(k *cluster) { k.replicas[2].Head, k.remote = 5, map[string]uint64{"d": 1} }, why: "updates of c/1, no member's"},
-		{name: "known only by its head", before: func(k *cluster) { k.heads[id("x", 1)], k.remote = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, no member's"},
+		{name: "behind", report: func(r *message.Report) { r.Head = 5 }, why: "some updates of b have not arrived"},
+		{name: "lost", before: func(k *cluster) { k.replicas[2].Head, k.remote = 5, map[string]uint64{"d": 1} }, why: "updates of c/1, which is not a member"},
+		{name: "known only by its head", before: func(k *cluster) { k.heads[id("x", 1)], k.remote = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, which is not a member"},
 		{name: "lost, and no voter is away", before: func(k *cluster) { k.replicas[2].Head = 5 }},
 		{name: "others excluded", before: func(k *cluster) {
 			k.remote = map[string]uint64{"d": 1, "e": 1, "f": 1}
