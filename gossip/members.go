@@ -230,7 +230,7 @@ func (n *Node) initMetadata() error {
 // when too few nodes remain to form a majority, or to let the cluster prune the version vector
 // entry of a name that will not be used again.
 //
-// Retire does not remove writes that some node still holds; see gossip/docs/guarantees.md for the
+// Retire does not remove writes that some node still holds; see gossip/docs/membership.md for the
 // limits. If this node is not part of a majority, all existing replicas stay in the version vector
 // permanently, because unreachable nodes may hold more of their writes. If the retired node turns
 // out to be running, it continues as a new incarnation and keeps its writes.
