@@ -184,6 +184,7 @@ func TestPutAvoidsSlowStore(t *testing.T) {
 		recovered := make(chan struct{})
 		c.options = []fixture.Option{func(cfg *gossip.Config) { cfg.Transport = slowCaller{cfg.Transport.(*memnet.Endpoint), recovered} }}
 		a, _ := c.start("a"), c.start("slow")
+		c.awaitStores()
 		a.put("on both", content(1, 100), 2)
 
 		data, began := owned(2, 100, "slow", "a"), time.Now()
