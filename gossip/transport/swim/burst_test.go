@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 )
@@ -16,6 +17,7 @@ import (
 // When two clusters merge, each node has a burst of new members. All nodes learn of them without a periodic
 // exchange, and gossip about only some of them.
 func TestBurstOfMembers(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
 		cluster := func(prefix string, size int) (nodes []*testNode) {
@@ -59,6 +61,7 @@ func TestBurstOfMembers(t *testing.T) {
 // An earlier release does not ask for member lists after a burst, so a node that knows one gossips about
 // every new member.
 func TestBurstWithEarlierRelease(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
 		startNode := func(name string, seeds ...string) *testNode {
