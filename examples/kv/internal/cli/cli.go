@@ -176,7 +176,7 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 		fs.StringVar(&c.only, "prefix", "", cmd.name+" only the keys that begin with this `text`")
 	}
 	if cmd.takesPrefix() {
-		fs.StringVar(&c.only, "prefix", "", "the `text` of PREFIX, as a flag; KV_PREFIX does not apply")
+		fs.StringVar(&c.only, "prefix", "", "select only the keys that begin with this `text`, like PREFIX (KV_PREFIX is ignored)")
 	}
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")

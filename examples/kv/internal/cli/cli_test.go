@@ -89,7 +89,7 @@ bytes         0
 tombstones    1
 hash          00
 data          /data
-disk error    no space left on device
+disk fails    no space left on device
 syncing       still catching up; reads may miss keys written before this node started
 behind by     1 version, 2.0 s
 not joined    x:1: refused

@@ -61,7 +61,7 @@ func statusRows(s debug.Status) [][]string {
 	addIfSet("zone", s.Zone)
 	if s.Store != nil {
 		addIfSet("data", s.Store.Dir)
-		addIfSet("disk error", s.Store.Error)
+		addIfSet("disk fails", s.Store.Error)
 	}
 	if s.Syncing {
 		addIfSet("syncing", "still catching up; reads may miss keys written before this node started")
