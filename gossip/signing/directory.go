@@ -41,7 +41,7 @@ const (
 // Folder reads the public keys in the directory dir. The file amy.pub holds the keys of the node
 // amy, in the PEM format that openssl writes:
 //
-//	openssl genpkey -algorithm ed25519 -out amy.key
+//	(umask 077; openssl genpkey -algorithm ed25519 -out amy.key)
 //	openssl pkey -in amy.key -pubout -out amy.pub
 //
 // Only amy should have amy.key; see [LoadKey]. A .pub file may contain several keys, and the node

@@ -13,7 +13,7 @@ import (
 // LoadKey reads an Ed25519 private key for [Key] or [Vouched] from an unencrypted PKCS #8 PEM file,
 // such as this command writes:
 //
-//	openssl genpkey -algorithm ed25519 -out amy.key
+//	(umask 077; openssl genpkey -algorithm ed25519 -out amy.key)
 //
 // The file may be in any encoding that package textfile reads. An error names the file, the line,
 // and the problem.

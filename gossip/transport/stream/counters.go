@@ -58,7 +58,7 @@ func (c *counters) add(i counter, n int) { c[i].Add(uint64(n)) }
 func (c *counters) inc(i counter)        { c[i].Add(1) }
 
 // Counters returns the current value of every counter, by name. Counters never decrease. See
-// gossip/docs/networking.md for their meanings.
+// gossip/design/transports.md for their meanings.
 func (l *Links) Counters() map[string]uint64 {
 	m := make(map[string]uint64, numCounters)
 	for i, name := range counterNames {

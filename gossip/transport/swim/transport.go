@@ -324,7 +324,7 @@ func (t *Transport) Err() error {
 }
 
 // Counters returns the current value of every counter, by name. Counters never decrease. See
-// gossip/docs/networking.md for their meanings.
+// gossip/design/transports.md for their meanings.
 func (t *Transport) Counters() map[string]uint64 {
 	m := t.count.Values()
 	for name, v := range t.links.Counters() {

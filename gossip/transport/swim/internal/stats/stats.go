@@ -12,7 +12,7 @@ import (
 // A Counter identifies one of the counters.
 type Counter int
 
-// The counters. See gossip/docs/networking.md for their meanings.
+// The counters. See gossip/design/transports.md for their meanings.
 const (
 	DatagramsIn Counter = iota
 	DatagramBytesIn
