@@ -18,7 +18,7 @@ func TestReleaseOf(t *testing.T) {
 		{transport.Member{Format: uint8(message.FormatProofs)}, "0.2"},
 		{transport.Member{Format: uint8(message.FormatJoin)}, ""}, // not the newest format of any release
 		{transport.Member{Format: uint8(message.FormatPrefixes)}, "0.3"},
-		{transport.Member{Format: uint8(message.FormatPrunings)}, ""}, // 0.4 or 0.5
+		{transport.Member{Format: uint8(message.FormatPrunings)}, ""}, // 0.4 or later
 		{transport.Member{Format: uint8(message.FormatPrunings), Release: "0.4"}, "0.4"},
 		{transport.Member{Format: uint8(message.Formats)}, ">" + Release},
 	} {
