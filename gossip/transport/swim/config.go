@@ -155,7 +155,8 @@ type Config struct {
 	JoinMax time.Duration
 
 	// RedialInterval is how often, on average, a node that has live peers retries some of its
-	// missing seeds and failed members. The default is 15 seconds.
+	// missing seeds and failed members. It also limits how often the node tells a process that another
+	// one has its name. The default is 15 seconds.
 	RedialInterval time.Duration
 
 	// DialTimeout bounds the time to open a TCP connection. The default is 3 seconds.

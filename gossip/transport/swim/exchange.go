@@ -59,7 +59,13 @@ func (x *exchange) Write(b []byte) (int, error) {
 		to = x.tls
 	}
 	msg := b
-	x.s.withScreen(func(s *screen) { msg = s.outgoing(b, x.corrections) })
+	x.s.withScreen(func(s *screen) {
+		corrections := x.corrections
+		if x.dialed { // the dialer writes first, so it has no list to correct
+			corrections = s.introducer.correctionsFor(x.target)
+		}
+		msg = s.outgoing(b, corrections)
+	})
 	msg = mlwire.AddSender(msg, x.s.incarnation)
 	if _, err := to.Write(x.s.envelope.SealStream(msg, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
 		return 0, err
@@ -96,7 +102,7 @@ func (x *exchange) receive() error {
 		return fmt.Errorf("swim: %w", mlwire.ErrSelf)
 	}
 	x.s.onMessage(msg)
-	x.s.withScreen(func(s *screen) { x.msg, x.corrections = s.incoming(msg) })
+	x.s.withScreen(func(s *screen) { x.msg, x.corrections = s.incoming(msg, x.dialed) })
 	return nil
 }
 

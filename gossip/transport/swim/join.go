@@ -59,13 +59,12 @@ type joiner struct {
 	redialInterval time.Duration
 	reclaimTime    time.Duration // memberlist's DeadNodeReclaimTime
 
-	wg          sync.WaitGroup
-	spawning    sync.Mutex    // keeps spawn from adding to wg during wait
-	alone       chan struct{} // signals that the last live peer is gone
-	burst       chan struct{} // signals that members are joining faster than gossip can announce them
-	joins       burstMeter    // guarded by memberlist's lock
-	unlisted    atomic.Bool   // peers may list this node as failed, or its name at another address
-	introducing atomic.Bool   // introduce has an exchange in flight
+	wg       sync.WaitGroup
+	spawning sync.Mutex    // keeps spawn from adding to wg during wait
+	alone    chan struct{} // signals that the last live peer is gone
+	burst    chan struct{} // signals that members are joining faster than gossip can announce them
+	joins    burstMeter    // guarded by memberlist's lock
+	unlisted atomic.Bool   // peers may list this node as failed, or its name at another address
 }
 
 // first makes the first attempt to join. It returns when a seed has answered and either this node
@@ -297,17 +296,6 @@ func (j *joiner) meet(c meta.Contact) error {
 		_ = j.pushPull(mlwire.JoinTarget(c))
 	}
 	return err
-}
-
-// introduce exchanges member lists with a process in the background, unless an earlier call is still
-// doing so.
-func (j *joiner) introduce(c meta.Contact) {
-	if j.introducing.CompareAndSwap(false, true) {
-		j.spawn(func() {
-			defer j.introducing.Store(false)
-			_ = j.pushPull(mlwire.JoinTarget(c))
-		})
-	}
 }
 
 // announceSuccession tells a few peers, in the background, that this process has superseded one that

@@ -21,12 +21,12 @@ type screen struct {
 	name        string
 	incarnation [meta.IncarnationSize]byte
 	roster      *roster.Roster
+	introducer  *introducer
 	count       *stats.Counters
 
 	outbid       func(revision uint32) // see publisher.outbid
 	observeOther func(mlwire.News)     // called if another process has this node's name
 	markListed   func()                // called if a peer lists this process as alive
-	introduce    func(meta.Contact)    // exchanges member lists with a process
 
 	checkFailure func(name string, revision uint32) // see failureChecker.check
 }
@@ -58,8 +58,9 @@ func (s *screen) judge(n mlwire.News) roster.Verdict {
 }
 
 // incoming returns the part of a peer's stream message that memberlist may see. For a member list,
-// it also returns the corrections to include in the reply.
-func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.News) {
+// it also returns the corrections to include in the reply. If isReply is set, the message is itself
+// a reply, and gets none.
+func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, corrections []mlwire.News) {
 	list, ok := mlwire.ParseList(msg)
 	if !ok {
 		return msg, nil
@@ -75,9 +76,8 @@ func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.New
 		if v.Correction != nil {
 			corrections = append(corrections, *v.Correction)
 		}
-		if incarnation := meta.Incarnation(n.Meta); v.Rival && !bytes.Equal(incarnation, list.From) {
-			// The sender has accepted the rival, which may otherwise never learn of the conflict.
-			s.introduce(meta.Contact{Addr: n.Addr, Incarnation: bytes.Clone(incarnation)})
+		if needsIntroduction(n, v, list.From, isReply) {
+			s.introducer.introduce(n, v.Correction)
 		}
 		if v.Pass && n.Name == s.name && n.State == memberlist.StateAlive {
 			s.markListed()
@@ -87,6 +87,20 @@ func (s *screen) incoming(msg []byte) (screened []byte, corrections []mlwire.New
 	list.Add(s.roster.MergeDepartures(departures)...)
 	list.Add(missed...)
 	return list.Encode(), corrections
+}
+
+// needsIntroduction reports whether the process that a list entry announces may never learn why this
+// node rejects it. The list's sender has accepted that process, and does not pass on the reason.
+func needsIntroduction(n mlwire.News, v roster.Verdict, sender []byte, isReply bool) bool {
+	if !v.Rival && !v.Outranked {
+		return false
+	}
+	if !bytes.Equal(meta.Incarnation(n.Meta), sender) {
+		return true
+	}
+	// The sender itself is rejected. Every list from this node names a live process, but one that has
+	// ended may appear only as a correction, and a reply gets none.
+	return v.Outranked && isReply
 }
 
 // outgoing completes a stream message from memberlist. A member list gains the corrections and the

@@ -222,9 +222,13 @@ func (t *Transport) newComponents() {
 		standings: standingTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
 	}
 	failures := &failureChecker{ctx: t.ctx, roster: t.roster, socks: t.socks, hasDetour: t.router.hasDetour, spawn: t.joiner.spawn}
+	introducer := &introducer{
+		interval: cfg.RedialInterval, pushPull: t.joiner.pushPull, spawn: t.joiner.spawn,
+		recent: map[[meta.IncarnationSize]byte]time.Time{},
+	}
 	t.screen = &screen{
 		name: cfg.Name, incarnation: self.Incarnation, roster: t.roster, count: t.count, checkFailure: failures.check,
-		outbid: t.publisher.outbid, observeOther: t.conflicts.observeOther, markListed: t.joiner.markListed, introduce: t.joiner.introduce,
+		outbid: t.publisher.outbid, observeOther: t.conflicts.observeOther, markListed: t.joiner.markListed, introducer: introducer,
 	}
 }
 

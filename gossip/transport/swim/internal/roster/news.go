@@ -27,6 +27,9 @@ type Verdict struct {
 	// Rival reports that the news announces a possible duplicate: a later process at another address,
 	// which has not superseded the live, listed one.
 	Rival bool
+	// Outranked reports that the news announces a process that is rejected in favor of one that has failed
+	// or left, which Correction describes. If the process is running, it must supersede that one.
+	Outranked bool
 	// Missed reports that the news is the departure of a successor that this node never listed.
 	// memberlist must see an announcement first, or it would apply the news to the predecessor.
 	Missed bool
@@ -57,7 +60,7 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	switch {
 	case p == nil:
 		if last := r.former[n.Name]; last != nil && n.State == memberlist.StateAlive && !last.is(n.Meta) && !last.admits(meta.ProcessOf(n.Meta), n.Addr) {
-			return Verdict{Correction: new(last.news())}
+			return Verdict{Outranked: true, Correction: new(last.news())}
 		}
 		return Verdict{Pass: n.State == memberlist.StateAlive}
 	case p.is(n.Meta):
@@ -107,6 +110,7 @@ func (p *Peer) judgeOther(n mlwire.News) (v Verdict) {
 		v.Pass = p.admits(other, n.Addr)
 		v.Rival = !v.Pass && p.isLive() && other.Rank() >= listed.Rank()
 		if other.Tracks && !p.isLive() && !other.Supersedes(listed) {
+			v.Outranked = !v.Pass
 			v.Correction = new(p.news())
 		}
 	case n.State == memberlist.StateLeft:
