@@ -3,7 +3,7 @@
 // Package upgrade runs nodes of an earlier release and of the current code in one cluster, and
 // opens data that the earlier release has stored:
 //
-//	go test -tags system ./examples/kv/e2e/upgrade [-released 81a32fe]
+//	go test -tags system ./examples/kv/e2e/upgrade [-released 81a32fe,627c2be]
 //
 // It builds the releases in .ci/releases from the repository's history, so it needs git and tar.
 package upgrade
@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,7 +26,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
-var released = flag.String("released", "", "test only the release with this `commit` (default: all in .ci/releases)")
+var released = flag.String("released", "", "test only the releases with these comma-separated `commits` (default: all in .ci/releases)")
 
 // The sources of the test programs, relative to the root of the module.
 const (
@@ -93,19 +94,25 @@ func buildAll(dir string) error {
 	if err != nil {
 		return err
 	}
-	for i, commit := range strings.Fields(string(list)) { // in order, from 0.1
-		if !strings.HasPrefix(commit, *released) && !strings.HasPrefix(*released, commit) {
-			continue
+	all := strings.Fields(string(list)) // in order, from 0.1
+	selected := all
+	if *released != "" {
+		selected = strings.Split(*released, ",")
+	}
+	for _, name := range selected {
+		i := slices.IndexFunc(all, func(commit string) bool {
+			return strings.HasPrefix(commit, name) || strings.HasPrefix(name, commit)
+		})
+		if i < 0 {
+			return fmt.Errorf(".ci/releases has no release %q", name)
 		}
-		r, err := buildEarlier(root, dir, commit)
+		r, err := buildEarlier(root, dir, all[i])
 		if err != nil {
 			return err
 		}
-		r.number, r.listsReleases = fmt.Sprint("0.", i+1), i+1 >= 4
+		r.number = fmt.Sprint("0.", i+1)
+		r.listsReleases = i+1 >= 4
 		earlierReleases = append(earlierReleases, r)
-	}
-	if len(earlierReleases) == 0 {
-		return fmt.Errorf(".ci/releases has no release %q", *released)
 	}
 	current, err = build(root, dir, "the current code")
 	return err
