@@ -3,9 +3,7 @@ package blob_test
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"io"
-	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,7 +22,7 @@ func TestBlobsOfReleases(t *testing.T) {
 	if *writeBlobs != "" {
 		bubble.Test(t, recordBlobs)
 	}
-	for _, name := range []string{"blobs-d4e7f7d0"} {
+	for _, name := range []string{"blobs-d4e7f7d0", "blobs-1d742eda"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				time.Sleep(time.Hour) // each bubble starts at the same time, so this follows the recording
@@ -92,14 +90,8 @@ func checkRecordedBlobs(t *testing.T, dir string) {
 			t.Errorf("%s is read as %.20q in %d bytes, %v; want %.20q", text, got, len(got), err, want)
 		}
 	}
-	// A store that did not recognize its directory's marker would pin the unpinned blob.
+	// A store that did not recognize its directory's marker or journal would pin the unpinned blob.
 	time.Sleep(repairTime)
-	got := map[string]string{}
-	for name, pin := range s.Pins() {
-		got[name] = fmt.Sprint(pin.Copies, " of ", pin.Ref)
-	}
 	want := map[string]string{"empty": "1 of " + emptyRef, "small": "1 of " + smallRef, "Second name/é": "2 of " + smallRef, "large": "2 of " + largeRef}
-	if !maps.Equal(got, want) {
-		t.Errorf("the pins are %q, want %q", got, want)
-	}
+	wantPins(t, "pins", s.Pins(), want)
 }
