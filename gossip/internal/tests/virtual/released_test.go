@@ -58,7 +58,7 @@ func recordRegisters(t *testing.T) {
 	var onA, onB model.Register[string]
 	fixture.Must(t, a.Attach("registers", &onA))
 	fixture.Must(t, b.Attach("registers", &onB))
-	fixture.Must(t, onA.Set(ctx, "permanent", "stays"))
+	fixture.Must(t, onB.Set(ctx, "permanent", "stays")) // the first write of b can wait, which would delay an expiry
 	fixture.Must(t, onA.Set(ctx, "expired", "replaced"))
 	fixture.Must(t, onA.SetTTL(ctx, "expired", "gone", time.Minute))
 	fixture.Must(t, onA.Set(ctx, "updated", "old"))
