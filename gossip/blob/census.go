@@ -6,19 +6,25 @@ import (
 	"encoding/binary"
 	"errors"
 	"sync"
+	"time"
 )
 
+// maxSlowFailures is the number of slow failures in a row after which a pass stops asking a store. Otherwise a hung
+// disk on either side would cost a timeout for each blob.
+const maxSlowFailures = 3
+
 // A census serves one pass over many blobs. It records which other stores have complete copies, and which
-// have no room. It asks each store for its inventory at most once, and only when it needs the answer. The
+// have no room or keep failing. It asks each store for its inventory at most once, and only when it needs the answer. The
 // answers are hints: no copy is deleted because of them. It is safe for concurrent use.
 type census struct {
 	peers   *peers
 	members members
 	patient bool // whether to wait for the inventory of a store that is slow to answer
 
-	mu          sync.Mutex
-	inventories map[string]*inventory
-	refused     map[string]int64 // the size of the smallest blob for which each store had no room
+	mu           sync.Mutex
+	inventories  map[string]*inventory
+	refused      map[string]int64   // the size of the smallest blob for which each store had no room
+	slowFailures map[string][]error // of each store since its last success
 }
 
 // An inventory lists the complete copies of a store. It is empty if the store did not answer.
@@ -28,7 +34,10 @@ type inventory struct {
 }
 
 func (p *peers) newCensus() *census {
-	return &census{peers: p, members: p.members(), inventories: map[string]*inventory{}, refused: map[string]int64{}}
+	return &census{
+		peers: p, members: p.members(),
+		inventories: map[string]*inventory{}, refused: map[string]int64{}, slowFailures: map[string][]error{},
+	}
 }
 
 // holders returns up to n of the ranked members that have a complete copy, from as many zones as possible.
@@ -44,7 +53,7 @@ func (c *census) lists(ctx context.Context, m member, ref Ref) bool {
 	c.mu.Lock()
 	inv, ok := c.inventories[m.name]
 	if !ok {
-		inv = &inventory{loaded: make(chan struct{}), refs: map[Ref]bool{}}
+		inv = &inventory{loaded: make(chan struct{})}
 		c.inventories[m.name] = inv
 	}
 	c.mu.Unlock()
@@ -64,36 +73,65 @@ func (c *census) load(ctx context.Context, m member, inv *inventory) {
 	if c.patient {
 		m.tier = lastResort
 	}
-	call, err := c.peers.start(ctx, m, request{header: header{Op: opInventory}})
-	if err != nil {
-		return
+	// The store answers from memory, but a hung disk can hold the lock for that.
+	var refs map[Ref]bool
+	err := c.peers.work(ctx, m, 0, func(call workingCall) (err error) {
+		refs, err = readInventory(call)
+		return err
+	})
+	if err == nil {
+		inv.refs = refs
 	}
-	defer call.close()
+}
+
+func readInventory(call workingCall) (map[Ref]bool, error) {
+	if _, err := call.Write(request{header: header{Op: opInventory}}.encode()); err != nil {
+		return nil, err
+	}
+	if err := readStatus(call); err != nil {
+		return nil, err
+	}
 	var (
 		body = bufio.NewReader(call)
 		n    uint32
 		ref  Ref
 	)
-	for err = binary.Read(body, binary.BigEndian, &n); err == nil && n > 0; n-- {
-		if err = binary.Read(body, binary.BigEndian, &ref); err == nil {
-			inv.refs[ref] = true
-		}
+	if err := binary.Read(body, binary.BigEndian, &n); err != nil {
+		return nil, err
 	}
+	refs := map[Ref]bool{}
+	for range n {
+		if err := binary.Read(body, binary.BigEndian, &ref); err != nil {
+			return nil, err
+		}
+		refs[ref] = true
+	}
+	return refs, nil
 }
 
-// store sends an opStore request, unless the store has already refused a blob of that size.
+// store sends an opStore request, unless the store keeps failing slowly, or has refused a blob of that size.
 func (c *census) store(ctx context.Context, m member, r request) error {
 	c.mu.Lock()
-	size, ok := c.refused[m.name]
+	size, hasRefused := c.refused[m.name]
+	slowFailures := c.slowFailures[m.name]
 	c.mu.Unlock()
-	if ok && r.Ref.Size >= size && !c.lists(ctx, m, r.Ref) {
+	if len(slowFailures) >= maxSlowFailures {
+		return slowFailures[0]
+	}
+	if hasRefused && r.Ref.Size >= size && !c.lists(ctx, m, r.Ref) {
 		return ErrFull
 	}
-	err := c.peers.ask(ctx, m, r)
-	if errors.Is(err, ErrFull) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
+	began := time.Now()
+	err := c.peers.confirm(ctx, m, r)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case err == nil:
+		delete(c.slowFailures, m.name)
+	case errors.Is(err, ErrFull):
 		c.refused[m.name] = r.Ref.Size
+	case time.Since(began) >= stuckTimeout && !m.deservesRetry(err):
+		c.slowFailures[m.name] = append(c.slowFailures[m.name], err)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package blob
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -143,7 +144,13 @@ func (c *collector) removeSurplus(ctx context.Context, census *census, p pinnedC
 		!c.dir.isUnused(p.listing) || !c.pins.holds(p.pin.name, p.ref) {
 		return false
 	}
-	verified, _ := holders.place(ctx, len(holders), func(m member) error { return c.peers.ask(ctx, m, p.pin.request(opVouch)) })
+	verified, _ := holders.place(ctx, len(holders), func(m member) error {
+		err := c.peers.confirm(ctx, m, p.pin.request(opVouch))
+		if errors.Is(err, errStuck) {
+			return errMissing // try the next copy instead of waiting for this holder again
+		}
+		return err
+	})
 	return len(verified) == len(holders) && c.dir.awaitRemoval(ctx, p.listing)
 }
 

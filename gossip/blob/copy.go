@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // A copier fills this node's copies from sources.
@@ -81,12 +83,11 @@ func (c copier) loadChunk(ctx context.Context, f *file, from source, i int, buf 
 
 // fill verifies each chunk of a copy, and fetches the missing ones. If it returns nil, the copy is complete.
 func (c copier) fill(ctx context.Context, f *file, from source) error {
-	select {
-	case f.filling <- struct{}{}: // all holders may ask for the same copy at once
-		defer func() { <-f.filling }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := f.awaitTurn(ctx); err != nil { // all holders may ask for the same copy at once
+		return err
 	}
+	defer func() { <-f.filling }()
+	ctx = progress.Observe(ctx, func() { f.advances.Add(1) })
 	if err := c.dir.checkExists(f.ref); err != nil {
 		return err
 	}
@@ -99,6 +100,7 @@ func (c copier) fill(ctx context.Context, f *file, from source) error {
 		if err := c.loadChunk(ctx, f, from, i, buf[:f.ref.chunkLen(i)]); err != nil {
 			return err
 		}
+		progress.Note(ctx)
 	}
 	if err := f.finish(); err != nil || f.condition.complete.Load() {
 		return err
@@ -117,4 +119,15 @@ func (c copier) withComplete(ctx context.Context, ref Ref, from source, use func
 		return err
 	}
 	return use()
+}
+
+// withIntact is like withComplete. If quick is set, it trusts a copy that has not changed since it was completed.
+func (c copier) withIntact(ctx context.Context, ref Ref, quick bool, from source, use func() error) error {
+	if f, err := c.dir.open(ref); err == nil {
+		defer c.dir.release(f)
+		if quick && f.isUnchanged() {
+			return use()
+		}
+	}
+	return c.withComplete(ctx, ref, from, use)
 }

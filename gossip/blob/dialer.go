@@ -19,6 +19,9 @@ const dialTimeout = 500 * time.Millisecond
 // slowDial is the dial time above which a store counts as slow. Even an intercontinental dial is faster.
 const slowDial = 3 * dialTimeout
 
+// stuckPeriod is how long a store that has stopped making progress is used only as a last resort.
+const stuckPeriod = time.Minute
+
 // errSilent means that a store does not answer dials promptly, as if it is frozen or behind a NAT.
 var errSilent = errors.New("the node does not answer")
 
@@ -39,6 +42,8 @@ type route struct {
 	silent bool          // a probe has gone unanswered, and no later one has been answered
 	probe  chan struct{} // closed when the background dial ends; nil if there is none
 	since  time.Time     // when the wait for that dial began
+
+	stuckUntil time.Time // see stuckPeriod
 }
 
 func (r route) timeout() time.Duration { return min(dialTimeout+3*r.took, stallTimeout) }
@@ -155,6 +160,21 @@ func (d *dialer) isSlow(node string) bool {
 		d.startProbe(node, time.Now())
 	}
 	return slow
+}
+
+// isStuck reports whether a store has recently stopped making progress on a request.
+func (d *dialer) isStuck(node string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Now().Before(d.routes[node].stuckUntil)
+}
+
+func (d *dialer) setStuck(node string, stuck bool) {
+	var until time.Time
+	if stuck {
+		until = time.Now().Add(stuckPeriod)
+	}
+	d.update(node, func(r *route) { r.stuckUntil = until })
 }
 
 // check returns nil if a node answers promptly.

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"syscall"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
@@ -28,7 +29,7 @@ var (
 var (
 	errMissing  = errors.New("no copy")
 	errUnpinned = errors.New("the pin has changed")
-	errLeaving  = errors.New("the store is leaving")
+	errLeaving  = fmt.Errorf("the store is leaving: %w", gossip.ErrClosed)
 )
 
 // failures lists the errors of requests to different nodes.

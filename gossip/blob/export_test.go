@@ -9,7 +9,7 @@ import (
 
 // Vouch asks another store to confirm its copy, as a store does before it deletes a surplus copy.
 func (s *Store) Vouch(ctx context.Context, node, name string, ref Ref) error {
-	return s.peers.ask(ctx, member{name: node}, namedPin{Pin{Ref: ref}, name}.request(opVouch))
+	return s.peers.confirm(ctx, member{name: node}, namedPin{Pin{Ref: ref}, name}.request(opVouch))
 }
 
 // wrapFiles wraps the files that the store opens from now on. The store must be idle.

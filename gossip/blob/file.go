@@ -1,11 +1,15 @@
 package blob
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // A chunkState records whether a chunk has been checked, and with what result.
@@ -42,6 +46,7 @@ type file struct {
 	isNew       bool // the copy did not exist before it was opened
 	writeFailed atomic.Bool
 	filling     chan struct{} // has an element while a goroutine fetches all missing chunks
+	advances    atomic.Uint64 // counts the progress of that goroutine
 
 	mu     sync.Mutex
 	list   []byte // the verified hash list; nil until it is known, and immutable afterward
@@ -60,6 +65,23 @@ func newFile(d *directory, ref Ref, disk diskFile, c *condition, isNew bool) *fi
 		}
 	}
 	return f
+}
+
+// awaitTurn adds an element to f.filling. While it waits, the progress of the other goroutine counts as its own.
+func (f *file) awaitTurn(ctx context.Context) error {
+	for {
+		before := f.advances.Load()
+		select {
+		case f.filling <- struct{}{}:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(heartbeatInterval):
+		}
+		if f.advances.Load() != before {
+			progress.Note(ctx)
+		}
+	}
 }
 
 // hashList returns the hash list, or nil if the copy lacks it.

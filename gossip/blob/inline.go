@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // A store that is asked to take a copy normally dials the caller to fetch it. If it cannot, it fetches the
@@ -15,7 +17,7 @@ import (
 var errSendInline = errors.New("the store asks for the content")
 
 // sendInline answers the requests for parts, and returns the final status. The first status has been read.
-func sendInline(c io.ReadWriter, dir *directory, ref Ref) error {
+func sendInline(c workingCall, dir *directory, ref Ref) error {
 	f, done, _ := dir.openToSend(ref) // without a copy, every answer is 0
 	if f != nil {
 		defer done()
@@ -37,7 +39,7 @@ func sendInline(c io.ReadWriter, dir *directory, ref Ref) error {
 		if _, err := c.Write(answer); err != nil {
 			return err
 		}
-		if err := readStatus(c); !errors.Is(err, errSendInline) {
+		if err := c.awaitStatus(); !errors.Is(err, errSendInline) {
 			return err
 		}
 	}
@@ -82,4 +84,18 @@ func (s inlineSource) readChunk(ctx context.Context, list []byte, i int, buf []b
 		return nil
 	}
 	return s.download.readChunk(ctx, list, i, buf)
+}
+
+// A progressReader notes the progress of each read in a context.
+type progressReader struct {
+	ctx  context.Context
+	from io.Reader
+}
+
+func (r progressReader) Read(b []byte) (int, error) {
+	n, err := r.from.Read(b)
+	if n > 0 {
+		progress.Note(r.ctx)
+	}
+	return n, err
 }

@@ -36,11 +36,11 @@ type part struct{ store *Store }
 func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
 	s := p.store
 	resume = s.suspend()
-	switch isClosed := s.life.ctx.Err() != nil; {
-	case isClosed:
-		if <-s.closed; permanent && s.heldPinned {
-			err = errors.New("the blob store has pinned blobs, but is closed: open it again")
-		}
+	closedByProgram := s.life.ctx.Err() != nil && s.node.Err() == nil
+	switch {
+	case closedByProgram && permanent:
+		err = s.checkDiscardable(ctx)
+	case closedByProgram: // its files are kept
 	case permanent:
 		err = s.handOff(ctx, allCopies)
 	default:
@@ -49,11 +49,25 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	return resume, err
 }
 
+// checkDiscardable returns an error if a closed store has copies that it has not handed off.
+func (s *Store) checkDiscardable(ctx context.Context) error {
+	select {
+	case <-s.closed:
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for the blob store to close: %w", ctx.Err())
+	}
+	if s.heldPinned {
+		return errors.New("the blob store has pinned blobs, but is closed: open it again")
+	}
+	return nil
+}
+
+// Depart leaves the store open, so that it serves its copies until the node stops.
 func (p part) Depart(ctx context.Context, _ bool) error {
-	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
 	_ = p.store.peers.stores.Delete(ctx) // otherwise the node's departure hides the key
-	return p.Close()
+	return nil
 }
 
 func (p part) Close() error { return p.store.Close() }
@@ -94,38 +108,75 @@ func (s *Store) pinnedCopies() (all []pinnedCopy) {
 // maxHandoffs is the number of blobs that a store hands off at a time.
 const maxHandoffs = 8
 
+var errDiskHung = errors.New("this node's disk does not respond")
+
 // handOff hands off the pinned blobs of a suspended store, and returns the errors of those that are left.
 func (s *Store) handOff(ctx context.Context, g goal) error {
 	return s.life.do(ctx, func(ctx context.Context) error {
-		for s.commits.Load() > 0 {
-			if !pause(ctx, time.Millisecond) {
-				return fmt.Errorf("waiting for a Put: %w", context.Cause(ctx))
-			}
-		}
 		var left []error
-		census, done := s.peers.newCensus(), map[namedPin]bool{}
-		slots := make(chan struct{}, maxHandoffs)
+		census := s.peers.newCensus()
+		done := map[namedPin]bool{}
 		for { // until the pins stop changing
-			copies := slices.DeleteFunc(s.pinnedCopies(), func(c pinnedCopy) bool {
-				return done[c.pin] || g == oneCopy && !c.complete && !c.damaged
+			copies, err := s.awaitPinnedCopies(ctx)
+			if err != nil && parts.Join(left...) != nil {
+				return parts.Join(left...)
+			}
+			if err != nil {
+				return fmt.Errorf("listing the pinned blobs: %w", err)
+			}
+			copies = slices.DeleteFunc(copies, func(c pinnedCopy) bool {
+				neverCompleted := !c.complete && !c.damaged
+				return done[c.pin] || (g == oneCopy && neverCompleted)
 			})
 			if len(copies) == 0 {
 				return parts.Join(left...)
 			}
-			errs := make([]error, len(copies))
-			var running sync.WaitGroup
-			for i, c := range copies {
+			for _, c := range copies {
 				done[c.pin] = true
-				slots <- struct{}{}
-				running.Go(func() {
-					errs[i] = s.handOffCopy(ctx, census, c, g)
-					<-slots
-				})
 			}
-			running.Wait()
-			left = append(left, errs...)
+			if g == oneCopy {
+				copies = s.peers.survey(ctx, copies)
+			}
+			left = append(left, s.handOffCopies(ctx, census, copies, g)...)
 		}
 	})
+}
+
+// awaitPinnedCopies is like pinnedCopies, but first waits for the calls that are writing a pin. It gives up if
+// the disk hangs.
+func (s *Store) awaitPinnedCopies(ctx context.Context) ([]pinnedCopy, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, hungTimeout, errDiskHung)
+	defer cancel()
+	for s.commits.Load() > 0 {
+		if !pause(ctx, time.Millisecond) {
+			return nil, fmt.Errorf("waiting for a Put: %w", context.Cause(ctx))
+		}
+	}
+	var copies []pinnedCopy
+	list := func() error {
+		copies = s.pinnedCopies()
+		return nil
+	}
+	if err := s.life.detach(ctx, list); err != nil {
+		return nil, err
+	}
+	return copies, nil
+}
+
+// handOffCopies calls handOffCopy for a few copies at a time.
+func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinnedCopy, g goal) []error {
+	errs := make([]error, len(copies))
+	slots := make(chan struct{}, maxHandoffs)
+	var running sync.WaitGroup
+	for i, c := range copies {
+		slots <- struct{}{}
+		running.Go(func() {
+			errs[i] = s.handOffCopy(ctx, census, c, g)
+			<-slots
+		})
+	}
+	running.Wait()
+	return errs
 }
 
 func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g goal) error {

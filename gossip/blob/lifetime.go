@@ -59,6 +59,19 @@ func (l *lifetime) do(ctx context.Context, f func(context.Context) error) error 
 	return f(ctx)
 }
 
+// detach calls f, but returns the cause as soon as ctx ends. Nothing can interrupt a wait for a disk, so f then
+// continues in the background, and the caller must not use its other results. The caller must be an operation.
+func (l *lifetime) detach(ctx context.Context, f func() error) error {
+	result := make(chan error, 1)
+	l.running.Go(func() { result <- f() })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // doReading is like do for an operation that reads from the program's reader. Nothing can interrupt such a
 // read, so the store can close during one. The read then fails, and f must only clean up.
 func (l *lifetime) doReading(ctx context.Context, r io.Reader, f func(context.Context, io.Reader) error) error {

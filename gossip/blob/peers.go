@@ -14,6 +14,7 @@ import (
 type peers struct {
 	node   *gossip.Node
 	dir    *directory
+	life   *lifetime
 	dialer *dialer
 	stores model.Presence[bool] // the model of StoresSpace
 	called atomic.Bool          // another node has dialed this store
@@ -48,15 +49,8 @@ func (p *peers) start(ctx context.Context, to member, r request) (*call, error) 
 		return nil, err
 	}
 	c := newCall(ctx, conn, stallTimeout)
-	if r.Op == opVouch || r.Op == opStore {
-		c.readTimeout = 0 // the answer takes as long as the whole blob, and the call ends if the node fails
-		r.Chunk |= flagInline
-	}
 	if _, err = c.Write(r.encode()); err == nil {
 		err = readStatus(c)
-	}
-	if errors.Is(err, errSendInline) {
-		err = sendInline(c, p.dir, r.Ref)
 	}
 	if err != nil {
 		c.close()
@@ -70,6 +64,25 @@ func (p *peers) ask(ctx context.Context, to member, r request) error {
 	c, err := p.start(ctx, to, r)
 	if err == nil {
 		c.close()
+	}
+	return err
+}
+
+// confirm sends an opVouch or opStore request.
+func (p *peers) confirm(ctx context.Context, to member, r request) error {
+	r.Chunk |= flagInline | flagHeartbeat
+	err := p.work(ctx, to, r.Ref.Size, func(c workingCall) error {
+		if _, err := c.Write(r.encode()); err != nil {
+			return err
+		}
+		err := c.awaitStatus()
+		if errors.Is(err, errSendInline) {
+			return sendInline(c, p.dir, r.Ref)
+		}
+		return err
+	})
+	if err == nil { // only such a request shows that the store's disk works
+		p.dialer.setStuck(to.name, false)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -245,6 +246,7 @@ func (p *pinSet) await(ctx context.Context, name string, ref Ref) error {
 		if !pause(ctx, delay) {
 			return errors.New("the pin has not arrived, or has changed")
 		}
+		progress.Note(ctx) // this wait has its own limit, and does not mean that the store is stuck
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ type member struct {
 	name, zone string
 	self       bool
 	tier       tier
+	isLast     bool // no other member was left when a selection took this one
 }
 
 // A tier orders members by their chance of answering. Each tier is used only after the earlier ones.
@@ -23,7 +24,8 @@ type tier int
 const (
 	knownStore   tier = iota
 	unknownStore      // it is not known to have a store, but may have just opened one
-	lastResort        // it has been silent, and now gets the full timeout
+	lastResort        // it has been silent or stuck, and now gets the full timeout
+	onlyChoice        // like lastResort, but it may be stuck until the context ends
 )
 
 func isStore(m member) bool      { return m.tier == knownStore }
@@ -73,7 +75,7 @@ func (all members) choose(n int, accept func(member) bool) members {
 }
 
 // place is like choose for requests. It keeps as many of them in flight as it still needs successes, and
-// tries a silent member again after all others. It stops if ctx ends or try returns errUnpinned.
+// tries a silent or stuck member again after all others. It stops if ctx ends or try returns errUnpinned.
 func (all members) place(ctx context.Context, n int, try func(member) error) (placed members, failed failures) {
 	type result struct {
 		member member
@@ -94,7 +96,7 @@ func (all members) place(ctx context.Context, n int, try func(member) error) (pl
 		switch s.drop(r.member); {
 		case errors.Is(r.err, errUnpinned):
 			s.left = nil
-		case errors.Is(r.err, errSilent) && isStore(r.member):
+		case r.member.deservesRetry(r.err):
 			r.member.tier = lastResort
 			s.left = append(s.left, r.member)
 		case ctx.Err() == nil && !errors.Is(r.err, gossip.ErrNoService) && !errors.Is(r.err, errors.ErrUnsupported):
@@ -117,7 +119,9 @@ func (s *selection) take() member {
 	m := slices.MinFunc(s.left, func(a, b member) int {
 		return cmp.Or(cmp.Compare(a.tier, b.tier), cmp.Compare(inZone[a.zone], inZone[b.zone]))
 	})
-	s.left, s.chosen = slices.DeleteFunc(s.left, m.is), append(s.chosen, m)
+	s.left = slices.DeleteFunc(s.left, m.is)
+	m.isLast = len(s.left) == 0
+	s.chosen = append(s.chosen, m)
 	return m
 }
 
@@ -125,3 +129,11 @@ func (s *selection) take() member {
 func (s *selection) drop(m member) { s.chosen = slices.DeleteFunc(s.chosen, m.is) }
 
 func (m member) is(other member) bool { return m.name == other.name }
+
+// deservesRetry reports whether a member that has failed should be tried again, with more time, after all others.
+func (m member) deservesRetry(err error) bool {
+	if errors.Is(err, errStuck) {
+		return m.tier != lastResort
+	}
+	return errors.Is(err, errSilent) && isStore(m)
+}

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // service is the name under which stores call each other. A call carries one request and its response.
@@ -32,14 +34,17 @@ const (
 	opStore                   // like opVouch, but the node first fetches any missing chunks
 	opHas                     // none; the node has a complete copy (since 0.5)
 	opDialBack                // a second status, which says whether the node can dial the caller (since 0.5)
+	opSurvey                  // for each pin that follows the request, 1 if the node knows it and has an intact copy, or 0 (since 0.6)
 )
 
-// In opStore, header.Chunk holds these flags, which release 0.4 ignores.
+// In opVouch and opStore, header.Chunk holds these flags. A release ignores those that it does not know.
 const (
 	// flagQuick lets the node skip the verification of a copy that has not changed since it was completed.
 	flagQuick = 1 << iota
 	// flagInline lets the node fetch the content on the same call; see sendInline.
 	flagInline
+	// flagHeartbeat lets the node send statusWorking before its answer; see heartbeat.
+	flagHeartbeat
 )
 
 // A request is a header in big-endian byte order, followed by the name of a pin.
@@ -77,6 +82,7 @@ const (
 	statusFailed
 	statusFull
 	statusSendInline
+	statusWorking
 
 	maxErrorText = 1 << 10
 )
@@ -104,6 +110,8 @@ func readStatus(from io.Reader) error {
 		return nil
 	case statusSendInline:
 		return errSendInline
+	case statusWorking:
+		return errWorking
 	}
 	text, _ := io.ReadAll(io.LimitReader(from, maxErrorText)) // a truncated message is still useful
 	return remoteError{text: string(text), isFull: status[0] == statusFull}
@@ -119,23 +127,28 @@ func (e remoteError) Error() string { return e.text }
 
 func (e remoteError) Is(target error) bool { return e.isFull && target == ErrFull }
 
-// A call is a connection that ends with a context. Each read and write has its own deadline, so a transfer
-// can take any time as long as it makes progress.
+// A call is a connection that ends with a context, and notes its progress there. Each read and write has its
+// own deadline, so a transfer can take any time as long as it makes progress.
 type call struct {
+	ctx         context.Context
 	conn        net.Conn
 	readTimeout time.Duration // 0 means none
 	stop        func() bool
 }
 
 func newCall(ctx context.Context, conn net.Conn, readTimeout time.Duration) *call {
-	return &call{conn: conn, readTimeout: readTimeout, stop: context.AfterFunc(ctx, func() { _ = conn.Close() })}
+	return &call{ctx: ctx, conn: conn, readTimeout: readTimeout, stop: context.AfterFunc(ctx, func() { _ = conn.Close() })}
 }
 
 func (c *call) Read(b []byte) (int, error) {
 	if c.readTimeout > 0 {
 		_ = c.conn.SetReadDeadline(time.Now().Add(c.readTimeout)) // if it fails, so does Read
 	}
-	return c.conn.Read(b)
+	n, err := c.conn.Read(b)
+	if n > 0 {
+		progress.Note(c.ctx)
+	}
+	return n, err
 }
 
 func (c *call) Write(b []byte) (int, error) {

@@ -19,8 +19,8 @@ const (
 )
 
 // Put stores the content of r, and pins it under a name. It returns once the given number of nodes have the
-// blob and its pin on disk. Those nodes are the blob's owners, in different zones if possible, except that slow
-// or silent stores are tried last. If this node is not one of them, it keeps its copy only as a cache.
+// blob and its pin on disk. Those nodes are the blob's owners, in different zones if possible, except that slow,
+// silent, or stuck stores are tried last. If this node is not one of them, it keeps its copy only as a cache.
 // The name must have 1 to 1,024 bytes, and no zero byte.
 //
 // If the name pins another blob, that pin is replaced only once the new blob has all of its copies. Put can
@@ -118,6 +118,15 @@ func (s *Store) stage(ctx context.Context, pin Pin) (_ namedPin, unstage func(),
 
 // commit writes a pin, and makes it as durable as this node's copy.
 func (s *Store) commit(ctx context.Context, pin namedPin) error {
+	if err := s.writePin(ctx, pin); err != nil {
+		return err
+	}
+	_ = s.recovery.note(pin) // if this node is a holder, placeAll tries again and reports the error
+	return s.node.Flush(ctx)
+}
+
+// writePin writes a pin, unless a handoff has begun. A handoff that begins meanwhile waits for it.
+func (s *Store) writePin(ctx context.Context, pin namedPin) error {
 	s.commits.Add(1)
 	defer s.commits.Add(-1)
 	if s.isLeaving() {
@@ -126,11 +135,7 @@ func (s *Store) commit(ctx context.Context, pin namedPin) error {
 	if err := s.pins.m.Set(ctx, pin.name, pin.Pin); err != nil {
 		return err
 	}
-	if err := s.pins.dropHidden(ctx, pin.name); err != nil {
-		return err
-	}
-	_ = s.recovery.note(pin) // if this node is a holder, placeAll tries again and reports the error
-	return s.node.Flush(ctx)
+	return s.pins.dropHidden(ctx, pin.name)
 }
 
 // keepShort pins a blob that has too few copies, without replacing another one. It returns the error for Put.
@@ -172,7 +177,10 @@ func (s *Store) placeAll(ctx context.Context, holders members, pin namedPin, fla
 		case isOtherStore(m) && !holders.has(m) && s.peers.dialer.isSlow(m.name):
 			return errSilent // a Put dials each holder several times, so try the other stores first
 		case !m.self:
-			return s.peers.ask(ctx, m, r)
+			if m.tier == lastResort && m.isLast { // giving up would gain nothing
+				m.tier = onlyChoice
+			}
+			return s.peers.confirm(ctx, m, r)
 		case m.tier != lastResort && s.peers.isHidden(ctx):
 			return errSilent
 		}

@@ -4,16 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
-
-// repairTimeout returns the time for one attempt to add copies of a blob, so that a node with a hung disk
-// cannot stop all repairs. The next attempt verifies the chunks that have arrived, and then continues.
-func repairTimeout(ref Ref) time.Duration {
-	return time.Minute + time.Duration(ref.chunks())*time.Second
-}
 
 // maintain periodically replaces lost copies, and deletes unpinned ones.
 func (s *Store) maintain() {
@@ -96,8 +90,6 @@ func (s *Store) addCopies(ctx context.Context, census *census, stores members, d
 		}
 		holders = holders.then(stores.filter(func(m member) bool { return m.self }))
 	}
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout(ref))
-	defer cancel()
 	return holders.then(stores.rank(ref)).place(ctx, d.pin.Copies, func(m member) error {
 		switch {
 		case m.self || holders.has(m):
@@ -111,8 +103,9 @@ func (s *Store) addCopies(ctx context.Context, census *census, stores members, d
 
 // completeCopy fetches the chunks that this node's copy lacks.
 func (s *Store) completeCopy(ctx context.Context, ref Ref) error {
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout(ref))
-	defer cancel()
+	// Another call may be filling the copy, and may wait for a holder indefinitely.
+	ctx, watchdog := progress.WithTimeout(ctx, idleTimeout, ErrUnavailable)
+	defer watchdog.Stop()
 	from := s.newDownload(ref)
 	defer from.close()
 	return s.copier.withComplete(ctx, ref, from, func() error { return nil })

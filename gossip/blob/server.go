@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"sync"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // sendBuffer is the size of the pieces in which a complete copy is sent.
@@ -41,6 +43,9 @@ func (s *Store) answer(conn net.Conn) {
 		if writeStatus(c, nil) == nil {
 			_ = writeStatus(c, s.peers.dialer.check(s.life.ctx, caller))
 		}
+		return
+	case opSurvey:
+		s.answerSurvey(c, r.Chunk)
 		return
 	}
 	if err := r.Ref.check(); err != nil {
@@ -87,6 +92,27 @@ func (s *Store) confirm(c *call, caller string, r request) error {
 	defer cancel()
 	input := c.watch(cancel)
 	defer input.Close()
+	work := func(ctx context.Context) error {
+		var from source = noSource{}
+		if r.Op == opStore {
+			d := s.newDownload(r.Ref)
+			defer d.close()
+			d.holder = caller
+			answers := progressReader{ctx: ctx, from: input}
+			from = inlineSource{requests: c, answers: answers, download: d, isNeeded: sync.OnceValue(func() bool {
+				return r.Chunk&flagInline != 0 && s.peers.dialer.check(ctx, caller) != nil
+			})}
+		}
+		return s.takeCopy(ctx, r, from)
+	}
+	if r.Chunk&flagHeartbeat == 0 {
+		return work(ctx)
+	}
+	return withHeartbeats(ctx, c, work)
+}
+
+// takeCopy does the work of confirm.
+func (s *Store) takeCopy(ctx context.Context, r request, from source) error {
 	if s.isLeaving() {
 		return errLeaving
 	}
@@ -96,23 +122,9 @@ func (s *Store) confirm(c *call, caller string, r request) error {
 	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy
 		return err
 	}
+	progress.Note(ctx)
 	keep := func() error { return s.keep(ctx, namedPin{Pin{Ref: r.Ref}, r.name}) }
-	if f, err := s.dir.open(r.Ref); err == nil {
-		defer s.dir.release(f)
-		if r.Chunk&flagQuick != 0 && f.isUnchanged() {
-			return keep()
-		}
-	}
-	var from source = noSource{}
-	if r.Op == opStore {
-		d := s.newDownload(r.Ref)
-		defer d.close()
-		d.holder = caller
-		from = inlineSource{requests: c, answers: input, download: d, isNeeded: sync.OnceValue(func() bool {
-			return r.Chunk&flagInline != 0 && s.peers.dialer.check(ctx, caller) != nil
-		})}
-	}
-	return s.copier.withComplete(ctx, r.Ref, from, keep)
+	return s.copier.withIntact(ctx, r.Ref, r.Chunk&flagQuick != 0, from, keep)
 }
 
 // sendPart answers a request for the hash list or for chunks.

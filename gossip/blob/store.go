@@ -66,7 +66,7 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	}
 	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{})}
 	s.pins = &pinSet{node: node, names: map[Ref][]string{}}
-	s.peers = &peers{node: node, dialer: &dialer{node: node, life: s.life, stores: s.Stores, routes: map[string]route{}}}
+	s.peers = &peers{node: node, life: s.life, dialer: &dialer{node: node, life: s.life, stores: s.Stores, routes: map[string]route{}}}
 	if s.listener, err = parts.Of(node).Listen(service); errors.Is(err, gossip.ErrListening) {
 		return nil, errors.New("the node already has a store")
 	} else if err != nil {
@@ -121,7 +121,8 @@ func (s *Store) start(ctx context.Context) (err error) {
 // Close stops the store without a handoff, and keeps its files. It interrupts all transfers, and waits for
 // the calls in progress, except a [Store.Put] that is blocked in its reader. It always returns nil.
 //
-// Do not call Close before [gossip.Node.Leave], which hands off blobs only while the store is open.
+// [gossip.Node.Leave] hands off blobs only while the store is open. After Close, a blob that no other store
+// has is unavailable until this one opens again.
 func (s *Store) Close() error {
 	s.life.end()
 	<-s.closed

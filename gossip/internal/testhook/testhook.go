@@ -28,6 +28,9 @@ var (
 	// WrapFiles makes a node access Config.Dir through the result of wrap.
 	WrapFiles func(cfg any, wrap func(store.Files) store.Files)
 
+	// BeforeBlobWrites makes an idle *blob.Store call f before each write to a copy. Package blob sets it.
+	BeforeBlobWrites func(store any, f func())
+
 	// SetClock replaces the wall clock from which a node derives cluster time.
 	SetClock func(cfg any, c engine.Clock)
 

@@ -48,13 +48,16 @@ func (b *bystanderRun) openParts(s *service) {
 	fixture.Must(b.t, err)
 	s.blobs, err = blob.Open(ctx, s.node, blob.Config{Dir: filepath.Join(s.partsDir, "blobs")})
 	fixture.Must(b.t, err)
+	s.blobDisk.UseForBlobs(s.blobs)
 	for _, name := range groupNames {
 		fixture.Must(b.t, s.join(ctx, name))
 	}
 }
 
 func (s *service) join(ctx context.Context, name string) error {
-	g, err := s.groups.Join(ctx, name, group.Config{Stored: name == "stored"})
+	cfg := group.Config{Stored: name == "stored"}
+	s.disk.Use(&cfg.Node)
+	g, err := s.groups.Join(ctx, name, cfg)
 	if err != nil {
 		return err
 	}

@@ -59,6 +59,14 @@ type service struct {
 	groups   *group.Host
 	copies   map[string]*groupCopy // by group
 	blobs    *blob.Store
+
+	disk     *fixture.Disk // holds Config.Dir and the stored groups
+	blobDisk fixture.Disk
+}
+
+func (s *service) resumeDisks() {
+	s.disk.Resume()
+	s.blobDisk.Resume()
 }
 
 // A bystanderRun is one run of TestBystanders.
@@ -91,6 +99,12 @@ func (b *bystanderRun) play(rounds int) {
 	for _, s := range b.healthy {
 		fixture.Must(b.t, s.node.Confirm(b.t.Context(), gossip.All))
 	}
+
+	defer func() { // after a fatal error, the nodes could not close otherwise
+		for _, s := range b.sick {
+			s.resumeDisks()
+		}
+	}()
 
 	var observers sync.WaitGroup
 	ctx, stop := context.WithCancel(b.t.Context())
@@ -140,7 +154,8 @@ func (b *bystanderRun) start(l launch) *service {
 	for _, s := range b.healthy {
 		l.seeds = append(l.seeds, s.process)
 	}
-	s, ctx := &service{process: b.cluster.start(l)[0]}, b.t.Context()
+	l.disk = new(fixture.Disk)
+	s, ctx := &service{process: b.cluster.start(l)[0], disk: l.disk}, b.t.Context()
 	if s.node == nil {
 		b.t.Fatalf("%s did not start", s.id)
 	}
@@ -196,7 +211,7 @@ func (b *bystanderRun) injectFaults() {
 	c.beginFault()
 	var cutOff []string
 	for i, s := range b.sick {
-		switch b.rand.IntN(7) {
+		switch b.rand.IntN(9) {
 		case 0:
 			s.suspend()
 		case 1:
@@ -210,6 +225,13 @@ func (b *bystanderRun) injectFaults() {
 		case 3:
 			s.suspend()
 			b.sick[i] = b.start(launch{name: s.name, dir: b.t.TempDir(), clockOffset: pick(b.rand, []time.Duration{0, 0, -time.Hour, time.Hour})})
+		case 4, 5:
+			c.history.notef("the blob disk of %s hangs", s.id)
+			s.blobDisk.Hang()
+			if b.rand.IntN(2) == 0 {
+				c.history.notef("so do its other disks")
+				s.disk.Hang()
+			}
 		default:
 			cutOff = append(cutOff, s.name)
 		}
@@ -221,6 +243,7 @@ func (b *bystanderRun) injectFaults() {
 
 func (b *bystanderRun) heal() {
 	for _, s := range b.sick {
+		s.resumeDisks()
 		b.cluster.net.change(func() { s.host.delay = 0 })
 		fixture.Must(b.t, os.MkdirAll(s.dir, 0o700))
 		if _, err := os.Stat(s.partsDir + ".gone"); err == nil {

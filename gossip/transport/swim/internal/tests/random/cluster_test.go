@@ -12,6 +12,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -80,6 +81,7 @@ type launch struct {
 	addr           netip.AddrPort // a new one if zero
 	seeds          []*process     // only their addresses count, and they may have ended
 	dir            string
+	disk           *fixture.Disk // if not nil, it holds dir
 	clockOffset    time.Duration // of the wall clock
 }
 
@@ -120,7 +122,7 @@ func (c *cluster) newProcess(l launch, running []*process) *process {
 			id: fmt.Sprint(l.name, len(named(c.processes, l.name))+1), name: l.name, addr: l.addr,
 			started: c.history.now(), ready: never, leaving: never, ended: never,
 		},
-		history: c.history, dir: l.dir, clock: offsetClock(l.clockOffset), host: &host{net: c.net, name: l.name},
+		history: c.history, dir: l.dir, disk: l.disk, clock: offsetClock(l.clockOffset), host: &host{net: c.net, name: l.name},
 		cfg: swim.Config{
 			ProbeInterval: d.ProbeInterval, ProbeTimeout: d.ProbeTimeout, SuspicionMult: d.SuspicionMult,
 			GossipInterval: d.GossipInterval, PushPullInterval: d.PushPullInterval, RemoveAfter: c.removeAfter,

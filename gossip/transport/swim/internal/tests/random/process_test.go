@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	nodehook "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
@@ -25,6 +26,7 @@ type process struct {
 	host    *host
 	cfg     swim.Config
 	dir     string
+	disk    *fixture.Disk
 	clock   offsetClock
 
 	node      *gossip.Node // nil if Start failed
@@ -61,6 +63,9 @@ func (p *process) start() error {
 		}
 		cfg := gossip.Config{
 			Name: p.name, Transport: p.transport, RemoveAfter: p.cfg.RemoveAfter, Metadata: []byte(p.metadata), Dir: p.dir,
+		}
+		if p.disk != nil {
+			p.disk.Use(&cfg)
 		}
 		if p.clock != 0 {
 			nodehook.SetClock(&cfg, p.clock)

@@ -1,0 +1,128 @@
+package blob
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+)
+
+// A store can take any time to fetch or verify a copy, and one whose disk hangs still passes the failure
+// detector. So a store sends heartbeats while its work on a request advances, and the caller stops waiting
+// when they stop.
+
+const (
+	// heartbeatInterval is the shortest time between two heartbeats.
+	heartbeatInterval = 500 * time.Millisecond
+
+	// stuckTimeout is how long a store may be silent while others could do the work, and hungTimeout how long
+	// as a last resort. The latter also applies to this node's own disk.
+	stuckTimeout = 3 * time.Second
+	hungTimeout  = 20 * time.Second
+	forever      = 100 * 365 * 24 * time.Hour
+
+	// A store is also silent while it syncs a copy. It gets one more second for each syncRate bytes, up to maxSync.
+	syncRate = 20 << 20
+	maxSync  = time.Minute
+
+	// Stores before release 0.6 send no heartbeats. They get one more second for each oldStoreRate bytes.
+	oldStoreRate = 16 << 10
+)
+
+var (
+	errWorking = errors.New("the store is still working") // the result of readStatus for statusWorking
+	errStuck   = errors.New("the store has stopped making progress")
+)
+
+// withHeartbeats calls work, and sends statusWorking at the start and whenever work has noted progress.
+func withHeartbeats(ctx context.Context, to io.Writer, work func(context.Context) error) error {
+	advanced := make(chan struct{}, 1)
+	sending, stop := context.WithCancel(ctx)
+	var sender sync.WaitGroup
+	defer sender.Wait() // no heartbeat may follow the answer
+	defer stop()
+	sender.Go(func() {
+		for {
+			if _, err := to.Write([]byte{statusWorking}); err != nil || !pause(sending, heartbeatInterval) {
+				return
+			}
+			select {
+			case <-advanced:
+			case <-sending.Done():
+				return
+			}
+		}
+	})
+	return work(progress.Observe(ctx, func() {
+		select {
+		case advanced <- struct{}{}:
+		default:
+		}
+	}))
+}
+
+// A workingCall is a call whose answer may be preceded by heartbeats.
+type workingCall struct {
+	*call
+	watchdog *progress.Watchdog
+	timeout  time.Duration // applies from the first heartbeat
+}
+
+// awaitStatus is like readStatus, but skips heartbeats.
+func (c workingCall) awaitStatus() error {
+	for {
+		if err := readStatus(c); !errors.Is(err, errWorking) {
+			return err
+		}
+		c.watchdog.SetTimeout(c.timeout)
+	}
+}
+
+// Write notes the progress of a long write, during which the caller reads no heartbeats.
+func (c workingCall) Write(b []byte) (n int, err error) {
+	const piece = 16 << 10
+	for n < len(b) && err == nil {
+		var written int
+		written, err = c.call.Write(b[n:min(n+piece, len(b))])
+		n += written
+		progress.Note(c.ctx)
+	}
+	return n, err
+}
+
+// work opens a call for a request about size bytes, and passes it to exchange. It returns errStuck if the store
+// stops making progress. That store is then a last resort for a while.
+func (p *peers) work(ctx context.Context, to member, size int64, exchange func(workingCall) error) error {
+	patient := to.tier >= lastResort
+	if !patient && p.dialer.isStuck(to.name) {
+		return errStuck
+	}
+	began := time.Now()
+	conn, err := p.dialer.dial(ctx, to.name, patient)
+	if err != nil {
+		return err
+	}
+	timeout := stuckTimeout
+	switch to.tier {
+	case lastResort:
+		timeout = hungTimeout
+	case onlyChoice:
+		timeout = forever
+	}
+	timeout += 3 * time.Since(began) // the store needs a few round trips to start
+	timeout += min(time.Duration(size/syncRate)*time.Second, maxSync)
+	ctx, watchdog := progress.WithTimeout(ctx, timeout+time.Duration(size/oldStoreRate)*time.Second, errStuck)
+	defer watchdog.Stop()
+	c := workingCall{call: newCall(ctx, conn, 0), watchdog: watchdog, timeout: timeout}
+	defer c.close()
+
+	err = p.life.detach(ctx, func() error { return exchange(c) }) // it may read from this node's disk
+	if err != nil && errors.Is(context.Cause(ctx), errStuck) {
+		p.dialer.setStuck(to.name, true)
+		return errStuck
+	}
+	return err
+}
