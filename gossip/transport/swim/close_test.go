@@ -248,3 +248,30 @@ func TestLeaveWithSilentPeer(t *testing.T) {
 		})
 	}
 }
+
+// Messages that cannot be delivered to one peer do not use up the time to tell the others.
+func TestFlushLeavesTimeToAnnounce(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		silent := nw.silent()
+		a := start(t, nw.config("a"))
+		b := start(t, nw.config("b", a.Addr()))
+		cfg := nw.config("c", a.Addr())
+		cfg.TCPTimeout = 10 * time.Second
+		c := start(t, cfg)
+		await(t, c, "b", transport.Alive)
+		c.redirect(func(addr string) string {
+			if addr == b.Addr() {
+				return silent
+			}
+			return addr
+		})
+		if err := c.Send("b", transport.Stream, []byte("stuck")); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 4*roundTrips)
+		defer cancel()
+		_ = c.Close(ctx)
+		await(t, a, "c", transport.Left)
+	})
+}

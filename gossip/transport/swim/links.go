@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
@@ -123,7 +124,11 @@ func (t *Transport) SetHeaderFunc(f transport.HeaderFunc) { t.links.SetHeaderFun
 // flush waits until the messages queued for live peers are written. It does not wait for a link to
 // a peer that cannot be dialed.
 func (t *Transport) flush(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, t.cfg.LeaveTimeout)
+	timeout := t.cfg.LeaveTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/4) // the announcement comes next, and matters more
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	unreachable := map[string]bool{}
 	for _, p := range t.roster.LivePeers() {

@@ -419,8 +419,8 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 
 // Close leaves the cluster and stops the transport. It first waits until the stream messages queued
 // for live peers are written, and then until up to three peers have acknowledged the departure.
-// Each step is bounded by ctx and Config.LeaveTimeout. If ctx is already done, Close skips both
-// steps, and peers see a crash.
+// Each step is bounded by ctx and Config.LeaveTimeout, and the first takes at most a quarter of the
+// time until the deadline of ctx. If ctx is already done, Close skips both steps, and peers see a crash.
 //
 // Close then closes all connections and discards queued messages. It waits for the transport's
 // goroutines and for running calls of Config.Cut, and up to one second for Config.Logger to handle
