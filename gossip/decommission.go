@@ -1,12 +1,12 @@
 package gossip
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned of the departure: " +
@@ -20,47 +20,66 @@ var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member
 // Open the node's blob store and group host, and join its stored groups, before you call Decommission.
 //
 // If something cannot be handed off before the context ends, the error wraps [ErrNotHandedOver] and says
-// what is left. Nothing has been erased then, and the node keeps running and accepts writes again. Call
-// Decommission again later, or call Leave and keep the directories. A drained node stays draining. After any
-// other error, the node is closed.
+// what is left. Decommission also gives up once all members that could take the data have been leaving for five
+// seconds, as when both members of a group are decommissioned at once. Nothing has been erased then, and the
+// node keeps running and accepts writes again. Call Decommission again later, or call Leave and keep the
+// directories. A drained node stays draining. After any other error, the node is closed.
 //
 // The context does not limit the announcement that follows a complete handoff; [Node.Close] interrupts it.
+// If Leave is in progress, Decommission waits for it like a second call of Leave.
 func (n *Node) Decommission(ctx context.Context) error {
-	if n.Err() != nil || n.departing.Load() {
-		return cmp.Or(n.Err(), ErrClosed)
+	if n.Err() != nil || n.departure.hasBegun() {
+		return n.awaitDeparture(ctx)
 	}
+	// The node's own spaces come last, so that the node accepts writes while its blobs are being copied.
 	resumeParts, err := n.parts.HandOff(ctx, true)
 	defer resumeParts()
 	if err == nil {
-		defer n.suspend()()
+		resume := n.suspend()
+		defer resume()
 		err = n.transferPermanently(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotHandedOver, err)
 	}
-	if n.departing.Swap(true) {
-		return ErrClosed
+	if !n.departure.begin() {
+		return n.awaitDeparture(ctx)
 	}
-	written := n.Token()
-	err = n.parts.Remove(n.graceful)
-	if hasNews := n.Token() != written; !n.beginHandoff().Depart(n.graceful) && hasNews && (n.hasPeers() || n.missesOthers()) {
-		err = errors.Join(err, errNotAnnounced)
+	n.departure.report(nil)
+
+	err = n.announceRemoval()
+	first, closeErr := n.shutdown(n.graceful)
+	if !first {
+		return errors.Join(err, n.Err())
 	}
-	if closeErr := n.shutdown(n.graceful); !errors.Is(closeErr, ErrNotDurable) { // the disk no longer matters
-		err = errors.Join(err, closeErr)
+	if errors.Is(closeErr, ErrNotDurable) { // the disk no longer matters
+		return err
 	}
-	return err
+	return errors.Join(err, closeErr)
 }
 
 // transferPermanently hands off the node's own spaces. The last node of a cluster succeeds if it has no keys.
 func (n *Node) transferPermanently(ctx context.Context) error {
 	err := n.transfer(ctx, handoff.Terms{Permanent: true, OnDisk: n.store.OnDisk(), AskOld: n.checkOldStore})
-	status, keys := n.Status(), 0
-	for _, s := range status.Spaces {
-		keys += s.Keys()
+	if err == nil {
+		return nil
 	}
-	if err == nil || errors.Is(err, handoff.ErrAlone) && keys == 0 && !n.missesOthers() {
+	keys := n.countKeys()
+	if errors.Is(err, handoff.ErrAlone) && keys == 0 && n.outcome() == lastNode {
 		return nil
 	}
 	return fmt.Errorf("the node's own spaces, with %d keys: %w", keys, err)
+}
+
+// announceRemoval tells the members that the node's groups and its incarnation are gone. Only the first matters
+// to the caller, because the members would keep listing a stored group.
+func (n *Node) announceRemoval() error {
+	before := n.Token()
+	err := n.parts.Remove(n.graceful)
+	hasWritten := n.Token() != before
+	retired := n.beginHandoff().Depart(n.graceful)
+	if err == nil && (retired || !hasWritten || n.outcome() == lastNode) {
+		return nil
+	}
+	return parts.Join(errNotAnnounced, err)
 }

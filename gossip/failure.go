@@ -42,16 +42,26 @@ func transportFailure(in transport.Transport) error {
 func (n *Node) handOffReplaced(cause error) (handed, left int) {
 	updates, left := handoff.Unpublished(n.core)
 	t, ok := n.transport.(transport.Renamer)
-	if !ok || len(updates) == 0 || n.store.OnDisk() || !errors.Is(cause, ErrNameTaken) || n.Err() != nil || n.departing.Swap(true) {
+	if !ok || len(updates) == 0 || n.store.OnDisk() || !errors.Is(cause, ErrNameTaken) || n.Err() != nil {
 		return 0, left
 	}
+	if !n.departure.begin() {
+		return 0, left
+	}
+	defer func() {
+		var loss error
+		if left > 0 {
+			loss = fmt.Errorf("%w: %d keys", ErrNotHandedOver, left)
+		}
+		n.departure.report(loss)
+	}()
 	n.suspend()
 	ctx, cancel := context.WithTimeout(n.graceful, handoff.Timeout)
 	defer cancel()
 	var h *handoff.Handoff
 	proxy, err := startHandoffNode(ctx, n.cfg, t)
 	if err == nil {
-		defer func() { _ = proxy.shutdown(n.graceful) }() // it has no writes of its own to lose
+		defer func() { _, _ = proxy.shutdown(n.graceful) }() // it has no writes of its own to lose
 		h = proxy.beginHandoff()
 		err = proxy.Err()
 	}

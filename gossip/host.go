@@ -38,8 +38,9 @@ type host struct {
 	ready chan struct{} // closed when Attach returns
 	// urgent exempts writes from the throttle and the disk, so that a node can always take itself out of service.
 	urgent bool
-	// writesWhileLeaving lets a part of the node announce its departure.
-	writesWhileLeaving bool
+	// forPart marks a space in which a part of the node describes itself. Other members rely on it, so it accepts
+	// writes while the node is leaving or its disk is failing. While the node is leaving, they do not wait for the disk.
+	forPart bool
 
 	// Guarded by mu.
 	attaching  bool // ready is still open
@@ -120,13 +121,21 @@ func (h *host) write(ctx context.Context, wait bool, r writeRequest) error {
 		at, err = h.writeThrottled(ctx, &r)
 	}
 	switch {
-	case err == nil && !h.urgent:
+	case err == nil && h.waitsForDisk():
 		return n.store.Wait(ctx, at)
 	case errors.Is(err, errBusy):
 		h.await()
 		return h.write(ctx, wait, r)
 	}
 	return err
+}
+
+// waitsForDisk reports whether a write returns only once it is stored. No lock may be held.
+func (h *host) waitsForDisk() bool {
+	if h.forPart {
+		return h.node.core.Available() == nil
+	}
+	return !h.urgent
 }
 
 // writeThrottled waits for the throttle, and then makes the write.
@@ -149,14 +158,14 @@ func (h *host) writeThrottled(ctx context.Context, r *writeRequest) (at disk.Pos
 // in the store, and a local write gives the monitor nothing to report.
 func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	n := h.node
-	if err := n.store.Err(); err != nil && !h.urgent {
+	if err := n.store.Err(); err != nil && !h.urgent && !h.forPart {
 		return disk.Position{}, err
 	}
 	n.core.LockOrder()
 	defer n.core.UnlockOrder()
 	out, changes, err := n.core.Call(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		switch {
-		case n.core.IsLeaving() && !h.writesWhileLeaving:
+		case n.core.IsLeaving() && !h.forPart:
 			return engine.Output{}, ErrClosed
 		case h.detached:
 			return engine.Output{}, model.ErrDetached

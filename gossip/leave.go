@@ -1,16 +1,22 @@
 package gossip
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+const (
+	// announceGrace is how long the announcement of a departure may outlast the context of Leave.
+	announceGrace = time.Second
+
+	// Groups and blobs leave the last tenth of the time of Leave, but at most maxReserve, for the departure.
+	reserveDivisor = 10
+	maxReserve     = 2 * time.Second
 )
 
 // Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
@@ -20,11 +26,12 @@ import (
 // built-in transport, the announcement takes up to ten seconds if no peer answers.
 //
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
-// only the data that no other live member has. Only the context limits the copying of blobs.
-// To discard a node's disks, use [Node.Decommission].
+// only the data that no other live member has. Those handoffs end up to two seconds before the context's
+// deadline. To discard a node's disks, use [Node.Decommission].
 //
-// If the context ends or Close is called, Leave stops waiting. If that cuts the handoff short, the
-// error that it returns wraps the context's error. The node is closed in every case.
+// Leave announces the departure even if the handoff has failed or a disk hangs. If the context ends, Leave stops
+// the handoff, and gives the announcement one more second. [Node.Close] interrupts both. If the handoff
+// was cut short, the error wraps the context's error. The node is closed in every case.
 //
 // Leave returns an error that wraps [ErrNotHandedOver] if writes or deletes that are only in this node's
 // memory may be lost, or if no other live store has one of its pinned blobs. Keys in a working [Config.Dir]
@@ -32,32 +39,104 @@ import (
 // left or are leaving, the cluster ends. Leave then returns the error only if the node should have had
 // other peers: a member is missing, its seeds fail and have never led to another node, or a seed has a
 // different key or cluster name.
+//
+// A second call waits for the first. Its error wraps [ErrClosed], and also ErrNotHandedOver if the first
+// call reports a loss, or is still handing off when the second call's context ends.
 func (n *Node) Leave(ctx context.Context) error {
-	if n.departing.Swap(true) || n.Err() != nil {
-		return cmp.Or(n.Err(), ErrClosed)
+	if n.Err() != nil || !n.departure.begin() {
+		return n.awaitDeparture(ctx)
 	}
 	n.suspend()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(n.graceful, cancel)
 	defer stop()
-	h := n.beginHandoff()
-	hasParts, leftOfParts := n.parts.Leave(ctx, func(ctx context.Context) { h.Complete(ctx) })
-	if hasParts && ctx.Err() == nil {
-		h = n.beginHandoff() // the parts have written, and the receivers may have left meanwhile
+
+	cutShort, loss := n.handOffAll(ctx)
+	n.departure.report(loss)
+
+	announcing, release := n.withGrace(ctx)
+	defer release()
+	first, err := n.shutdown(announcing)
+	if !first {
+		err = errors.Join(n.Err(), err)
 	}
-	handed := h.Depart(ctx) || !n.hasPeers()
-	loss := parts.Join(n.reportLoss(), n.reportLossOfParts(leftOfParts))
-	if err := n.shutdown(ctx); err != nil {
+	switch {
+	case loss != nil && cutShort != nil:
+		loss = fmt.Errorf("%w: %w", loss, cutShort)
+	case cutShort != nil && err == nil:
+		return fmt.Errorf("gossip: leave: %w", cutShort)
+	}
+	if err != nil {
 		return errors.Join(loss, err)
 	}
-	switch err := ctx.Err(); {
-	case err == nil || handed:
-		return loss
-	case loss != nil:
-		return fmt.Errorf("%w: %w", loss, err)
-	default:
-		return fmt.Errorf("gossip: leave: %w", err)
+	return loss
+}
+
+// handOffAll hands off the parts and the spaces of a suspended node, and retires its incarnation. It returns
+// the context's error if that ended the handoff, and an error that describes the data that may be lost.
+func (n *Node) handOffAll(ctx context.Context) (cutShort, loss error) {
+	// The node's own spaces go at the same time as the parts, so that a slow part cannot use up their time.
+	h := n.beginHandoff()
+	spacesDone := false
+	forParts, cancel := withReserve(ctx)
+	defer cancel()
+	hasParts, leftOfParts := n.parts.Leave(forParts, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
+
+	// The incarnation is retired last, because the parts write under it to say that they have left. The handoff
+	// starts over to include those writes, and because its receivers may have left meanwhile.
+	if hasParts && ctx.Err() == nil {
+		h = n.beginHandoff()
+	}
+	retired := h.Depart(ctx)
+	o := n.outcome()
+	if !retired && (n.hasPeers() || o == interrupted) {
+		cutShort = ctx.Err()
+	}
+
+	// If the time ran out only in the second handoff, the first still shows that the program's keys are safe.
+	keysAreSafe := spacesDone && ctx.Err() != nil && o != cutOff
+	if !keysAreSafe {
+		loss = n.reportLoss(o)
+	}
+	return cutShort, parts.Join(loss, n.reportLossOfParts(o, leftOfParts))
+}
+
+// withReserve returns a context whose deadline, if there is one, leaves time for the departure.
+func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	reserve := min(time.Until(deadline)/reserveDivisor, maxReserve)
+	return context.WithDeadline(ctx, deadline.Add(-reserve))
+}
+
+// withGrace returns a context that ends announceGrace after ctx does, or when Close is called. It has a
+// deadline if that time is known, so that the transport can divide it among its steps.
+func (n *Node) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() != nil {
+		return context.WithTimeout(n.graceful, announceGrace)
+	}
+	var (
+		extended context.Context
+		cancel   context.CancelFunc
+	)
+	if deadline, ok := ctx.Deadline(); ok {
+		extended, cancel = context.WithDeadline(n.graceful, deadline.Add(announceGrace))
+	} else {
+		extended, cancel = context.WithCancel(n.graceful)
+	}
+	stop := context.AfterFunc(ctx, func() {
+		select {
+		case <-time.After(announceGrace):
+			cancel()
+		case <-extended.Done():
+		}
+	})
+	return extended, func() {
+		stop()
+		cancel()
 	}
 }
 
@@ -67,17 +146,22 @@ func (n *Node) Leave(ctx context.Context) error {
 // gives up by itself, and the node keeps running. Call Leave afterward.
 //
 // If the context ends first, as it does if no other member remains, the error wraps [ErrNotHandedOver] and the
-// context's error, and HandOff can be called again. It returns [ErrClosed] if the node closes.
+// context's error, and HandOff can be called again. If the node closes first, the error wraps ErrNotHandedOver
+// and [ErrClosed]. On a node that is already closed, HandOff returns the same error as Leave.
 func (n *Node) HandOff(ctx context.Context) error {
+	if n.Err() != nil {
+		return n.awaitDeparture(ctx)
+	}
 	n.suspend()
-	for h := n.beginHandoff(); ; {
+	h := n.beginHandoff()
+	for {
 		_, left := n.parts.HandOff(ctx, false)
 		if h.Complete(ctx) && left == nil {
 			return nil
 		}
 		select {
 		case <-n.Done():
-			return n.Err()
+			return fmt.Errorf("%w: %w", ErrNotHandedOver, parts.Join(left, n.Err()))
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", ErrNotHandedOver, parts.Join(left, ctx.Err()))
 		case <-time.After(n.cfg.Interval):
@@ -105,137 +189,4 @@ func (n *Node) suspend() (resume func()) {
 
 func (n *Node) beginHandoff() *handoff.Handoff {
 	return handoff.Begin(n.core, n.hasPeers, n.cfg.MinInterval)
-}
-
-// reportLoss logs and returns ErrNotHandedOver if closing this node may lose keys that others
-// should have.
-func (n *Node) reportLoss() error {
-	if n.store.OnDisk() && n.store.Err() == nil {
-		return nil
-	}
-	n.core.Mu.Lock()
-	progress, left := n.core.Engine.Handoff(), n.core.Engine.NotHandedOff()
-	n.core.Mu.Unlock()
-	status, keys := n.Status(), 0
-	switch {
-	case progress.Done || !progress.AllLeaving && status.Peers > 0:
-		for _, s := range status.Spaces {
-			keys += left[s.Space]
-		}
-	case n.missesOthers():
-		for _, s := range status.Spaces {
-			keys += s.Keys()
-		}
-	default:
-		return nil
-	}
-	if keys == 0 && progress.Done {
-		return nil
-	}
-	if keys == 0 {
-		n.log.Error("left the cluster without a handoff: keys that this node knew to be deleted may return")
-		return fmt.Errorf("%w: deleted keys may return", ErrNotHandedOver)
-	}
-	n.log.Error("left the cluster without a handoff: keys that only this node had may be lost", "keys", keys)
-	return fmt.Errorf("%w: %d keys", ErrNotHandedOver, keys)
-}
-
-// reportLossOfParts logs and returns ErrNotHandedOver if the node's parts have failed to hand off
-// something, unless the cluster is ending.
-func (n *Node) reportLossOfParts(left error) error {
-	if left == nil {
-		return nil
-	}
-	n.core.Mu.Lock()
-	allLeaving := n.core.Engine.Handoff().AllLeaving
-	n.core.Mu.Unlock()
-	if (allLeaving || !n.hasPeers()) && !n.missesOthers() && n.Err() == nil {
-		return nil
-	}
-	n.log.Error("left the cluster without a handoff of some groups or blobs", "error", left)
-	return fmt.Errorf("%w: %w", ErrNotHandedOver, left)
-}
-
-// missesOthers reports whether a node that is alone should not be: a member has failed, a stored member has
-// not been found, a seed has a different key or cluster name, or no seed has ever led to another node.
-func (n *Node) missesOthers() bool {
-	n.core.Mu.Lock()
-	missing := n.core.Engine.MissesMembers(time.Now())
-	n.core.Mu.Unlock()
-	met := false
-	for _, m := range n.members() {
-		if m.State == transport.Failed {
-			return true
-		}
-		met = met || m.State == transport.Left
-	}
-	return missing || slices.ContainsFunc(n.Status().FailedSeeds, func(f transport.SeedFailure) bool { return f.Foreign || !met })
-}
-
-// Close stops the node immediately, without a handoff, so the other members see it as failed. Use
-// [Node.Leave] for a graceful shutdown. Close also closes the node's groups and its blob store.
-//
-// Close waits for writes in progress, including functions passed to Update, and for all of the
-// node's goroutines. It must therefore not be called from a function that the node or one of its
-// groups calls. The exception is the handler of [Config.Logger], for which Close waits at most one second.
-//
-// Blocked writes return [ErrClosed]. Watches and [Node.MemberEvents] iterations end after the last
-// change, and Close does not wait for them. Attached models can still be read.
-//
-// After Close returns, the node does not log, call any function in its Config, or send on its
-// transport. Its memory can be reclaimed once the node and its models are unreachable.
-//
-// Close returns an error that wraps [ErrNotDurable] if some changes could not be written to
-// [Config.Dir] or to a stored group. If the node was already closed, Close returns the same error as [Node.Err].
-func (n *Node) Close() error {
-	n.abort()
-	return n.shutdown(canceled())
-}
-
-// shutdown stops the node, and waits for all of its goroutines. If the node had already stopped, it
-// still waits, and then returns Err.
-func (n *Node) shutdown(ctx context.Context) error {
-	first, err := n.stop(ctx, ErrClosed)
-	<-n.stopped
-	err = errors.Join(err, n.parts.Close())
-	n.loops.Wait()
-	n.queries.Wait()
-	n.core.Flush() // a writer may still be sending
-	unsaved := n.store.Close()
-	if unsaved == nil {
-		n.core.Mu.Lock()
-		leave := n.lineage.Close(n.core.Engine)
-		n.core.Mu.Unlock()
-		leave()
-	}
-	n.logs.Close()
-	switch {
-	case !first:
-		return n.Err()
-	case err != nil:
-		return fmt.Errorf("gossip: close: %w", err)
-	case unsaved != nil:
-		return fmt.Errorf("gossip: close: %w: %w", ErrNotDurable, unsaved)
-	}
-	return nil
-}
-
-// stop makes all further calls fail with cause, and closes the transport, which announces the
-// departure unless ctx has ended. Only the first call has an effect.
-func (n *Node) stop(ctx context.Context, cause error) (first bool, err error) {
-	if !n.core.Close(cause) {
-		return false, nil
-	}
-	n.calls.Close()
-	err = n.transport.Close(ctx)
-	n.metrics.Unregister()
-	close(n.stopped)
-	return true, err
-}
-
-// canceled returns a context that has already ended.
-func canceled() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
 }

@@ -24,7 +24,7 @@ func (f forParts) Add(k parts.Kind, p parts.Part) error { return f.node.parts.Ad
 
 func (f forParts) Attach(space string, h model.Handle) error {
 	host := f.node.newHost(space, h)
-	host.writesWhileLeaving = true
+	host.forPart = true
 	return f.node.attachHost(host, h, SpaceConfig{})
 }
 

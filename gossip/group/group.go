@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -30,11 +31,12 @@ type Group struct {
 	stopped  chan struct{} // closed when supervise has released the copy
 	eraseErr error         // set before stopped is closed
 
+	handedOff atomic.Bool // a call of Leave has completed its handoff
+
 	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
 
 	mu    sync.Mutex
 	erase bool            // the copy is to be erased once the node has stopped
-	left  bool            // see entry.Left
 	lost  map[string]bool // the nodes that are to be retired
 }
 

@@ -36,22 +36,38 @@ type Host struct {
 	closeErr error          // set before closed is closed
 
 	// mu is taken after the parent's locks, so the parent must not be called while it is held.
-	mu       sync.Mutex
-	copies   map[string]*localCopy       // by group
-	active   int                         // the number of copies that are in use
-	live     map[string]transport.Member // the parent's live members
-	lastRun  uint64
-	handoffs int     // while it is positive, no group can start
-	closing  bool    // Close has been called
-	loss     error   // the data that Close could not hand off
-	unsaved  []error // the errors of the groups whose departure could not flush their stores
+	mu        sync.Mutex
+	copies    map[string]*localCopy       // by group
+	active    int                         // the number of copies that are in use
+	live      map[string]transport.Member // the parent's live members
+	lastRun   uint64
+	handoffs  int     // while it is positive, no group can start
+	removed   bool    // the node is leaving permanently, so its copies no longer count
+	closing   bool    // Close has been called
+	loss      error   // the data that Close could not hand off
+	closeErrs []error // of the groups whose departure could not flush or erase their stores
 }
 
 // A localCopy is the state of a group on this node. A copy in memory exists only while it is in use.
 type localCopy struct {
-	stored, holder, left bool   // as in entry
-	inUse                bool   // by a Group, or by a call of Join or Restore
-	group                *Group // nil unless it is running
+	stored, holder bool   // as in entry
+	left           bool   // the group stops after a handoff; see entry.Left
+	inUse          bool   // by a Group, or by a call of Join or Restore
+	group          *Group // nil unless it is running
+}
+
+// isRunning reports whether the other members can talk to the copy. One that has left is not running, even if
+// it is still closing its files.
+func (c *localCopy) isRunning() bool {
+	if c.group == nil {
+		return false
+	}
+	select {
+	case <-c.group.Done():
+		return !c.left
+	default:
+		return true
+	}
 }
 
 // Open makes node the host of groups, which are stored in subdirectories of dir. If dir is empty, groups

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,9 +17,9 @@ import (
 // If no other member is live, Leave returns [ErrLastMember]. To delete the last copy, call [Group.Drop]. A new
 // member that is not synced and has no data can always leave.
 //
-// If the context ends during the handoff, as it does if all members are leaving, the error wraps
-// [gossip.ErrNotHandedOver]. It also wraps ErrLastMember if the other members disappeared meanwhile. After a
-// failed handoff, the group keeps working, and Leave can be called again.
+// The error wraps [gossip.ErrNotHandedOver] if the context ends or the group closes during the handoff, or if all
+// other members have been leaving for five seconds. It also wraps ErrLastMember if the other members disappeared
+// meanwhile. After a failed handoff, the group keeps working unless it was closed, and Leave can be called again.
 func (g *Group) Leave(ctx context.Context) error {
 	if err := g.leave(ctx); err != nil {
 		return fmt.Errorf("group: leave %q: %w", g.name, err)
@@ -38,11 +37,17 @@ func (g *Group) leave(ctx context.Context) error {
 	if g.refresh(); g.isNeeded() && !g.endpoint.hasLivePeer() {
 		return ErrLastMember
 	}
-	defer parts.Of(g.Node).Suspend()()
-	if err := g.transfer(ctx, handoff.Terms{Permanent: true, OnDisk: g.isStored() && g.hasStoredPeer()}); err != nil {
-		return cmp.Or(g.Err(), fmt.Errorf("%w: %w", gossip.ErrNotHandedOver, err))
+	resume := parts.Of(g.Node).Suspend()
+	defer resume()
+	err := g.transfer(ctx, handoff.Terms{Permanent: true, OnDisk: g.isStored() && g.hasStoredPeer()})
+	if err == nil {
+		g.handedOff.Store(true)
+		return g.stopAndErase(ctx)
 	}
-	return g.stopAndErase(ctx)
+	if g.handedOff.Load() && g.Err() != nil { // another call has succeeded
+		return g.Err()
+	}
+	return fmt.Errorf("%w: %w", gossip.ErrNotHandedOver, err)
 }
 
 // isNeeded reports whether the copy must be handed off. Even an empty one records that the group exists, so
@@ -101,15 +106,22 @@ func (g *Group) Drop(ctx context.Context) error {
 }
 
 func (g *Group) stopAndErase(ctx context.Context) error {
-	g.mu.Lock()
-	err := g.Err()
-	g.erase = g.erase || err == nil
-	g.mu.Unlock()
-	if err != nil {
+	if err := g.markForErasure(); err != nil {
 		return err
 	}
 	_ = g.Node.Leave(ctx) // its error does not matter, because the copy is not needed
 	_ = g.Node.Close()    // in case another call of Leave is in progress
 	<-g.stopped
 	return g.eraseErr
+}
+
+// markForErasure arranges for the copy to be erased once the node has stopped. It fails if the node already has.
+func (g *Group) markForErasure() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	err := g.Err()
+	if err == nil {
+		g.erase = true
+	}
+	return err
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -26,11 +27,17 @@ func (h *Host) publish(ctx context.Context, group string) error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		c := h.copies[group]
-		if c == nil || c.group == nil && !c.stored {
+		if c == nil || h.removed {
 			return e, false
 		}
-		if e = (entry{Holder: c.holder, Stored: c.stored, Left: c.left && c.group == nil}); c.group != nil {
-			e.Run, e.Process = c.group.run, h.self.Incarnation[:]
+		isRunning := c.isRunning()
+		if !isRunning && !c.stored {
+			return e, false
+		}
+		e = entry{Holder: c.holder, Stored: c.stored, Left: c.left && !isRunning}
+		if isRunning {
+			e.Run = c.group.run
+			e.Process = h.self.Incarnation[:]
 		}
 		return e, true
 	})
@@ -46,12 +53,11 @@ func (h *Host) publishAll(ctx context.Context) error {
 			groups = append(groups, group)
 		}
 	}
+	var first error
 	for _, group := range groups {
-		if err := h.publish(ctx, group); err != nil {
-			return err
-		}
+		first = cmp.Or(first, h.publish(ctx, group)) // a failing disk must not stop the other corrections
 	}
-	return nil
+	return first
 }
 
 // watchMembers passes the parent's membership on to the groups. It closes started once h.live is filled.

@@ -44,6 +44,9 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	h := p.host
 	groups, resume := h.suspend()
 	var left []error
+	if err := h.node.Err(); err != nil { // the groups may already have closed with their parent
+		left = append(left, fmt.Errorf("groups: %w", err))
+	}
 	for _, name := range h.Stored() {
 		if permanent && h.Group(name) == nil {
 			left = append(left, fmt.Errorf("group %q is stored, but is not running: join it", name))
@@ -72,19 +75,26 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 
 func (p part) Depart(ctx context.Context, permanent bool) error {
 	h := p.host
-	err := parts.Each(h.running(), func(g *Group) error {
-		if !permanent {
-			g.depart(ctx)
-		} else if err := g.Drop(ctx); !errors.Is(err, gossip.ErrClosed) {
-			return err
-		}
-		return nil
-	})
-	h.stop()
-	<-h.closed
+	groups := h.running()
+	for _, g := range groups {
+		g.startDeparture(ctx, permanent)
+	}
+	// The entries change last, because the other members stop talking to a copy that has left.
+	for _, g := range groups {
+		<-g.Done()
+	}
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	return parts.Join(err, h.loss)
+	h.removed = h.removed || permanent
+	loss := h.loss
+	h.mu.Unlock()
+	publishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
+	defer cancel()
+	err := h.publishAll(publishing)
+	h.stop()
+	if permanent {
+		return err // the members would keep listing the erased copies
+	}
+	return loss // without the entries, the members still notice when the parent stops
 }
 
 func (p part) Close() error {
@@ -124,16 +134,34 @@ func (g *Group) isErased() bool {
 	return g.erase
 }
 
-// depart tells the other members that this one is leaving, and closes the group. It keeps a stored copy.
-func (g *Group) depart(ctx context.Context) {
-	g.mu.Lock()
-	g.left = true
-	g.mu.Unlock()
-	if err := g.Node.Leave(ctx); errors.Is(err, gossip.ErrNotDurable) { // the handoff has reported any other loss
+// startDeparture makes the group tell the other members that it is leaving, and then close. That happens in the
+// background, because closing or erasing its files can take any time.
+func (g *Group) startDeparture(ctx context.Context, permanent bool) {
+	h := g.host
+	erases := permanent && g.markForErasure() == nil
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.copies[g.name]; c != nil && c.group == g { // the group counts in h.loops, so shutdown is still waiting
+		c.left = true
+		h.loops.Go(func() { g.closeAfterHandoff(ctx, erases) })
+	}
+}
+
+// closeAfterHandoff calls Leave on the group's node, and records the errors for the host's Close.
+func (g *Group) closeAfterHandoff(ctx context.Context, erases bool) {
+	err := g.Node.Leave(ctx)
+	_ = g.Node.Close() // in case another call of Leave is in progress
+	<-g.stopped
+	if erases {
+		err = g.eraseErr
+	} else if !errors.Is(err, gossip.ErrNotDurable) { // the handoff has reported any other loss
+		return
+	}
+	if err != nil {
 		h := g.host
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.unsaved = append(h.unsaved, fmt.Errorf("group %q: %w", g.name, err))
+		h.closeErrs = append(h.closeErrs, fmt.Errorf("group %q: %w", g.name, err))
 	}
 }
 
@@ -149,5 +177,5 @@ func (h *Host) shutdown() error {
 	h.release()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return parts.Join(append(h.unsaved, err)...)
+	return parts.Join(append(h.closeErrs, err)...)
 }

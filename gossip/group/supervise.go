@@ -130,13 +130,9 @@ func (g *Group) finish() {
 	defer close(g.stopped)
 	h := g.host
 	_ = g.Node.Close() // waits for the store to close; the call that stopped the node has the error
-	g.mu.Lock()
-	erase, left := g.erase, g.left
-	g.mu.Unlock()
-	if erase && h.copyOf(g.name).stored {
+	if g.isErased() && h.copyOf(g.name).stored {
 		g.eraseErr = h.eraseStored(g.name)
 	}
-	h.editCopy(g.name, func(c *localCopy) { c.left = left })
 	// A node's start time in milliseconds is its epoch, which the next run must not share.
 	time.Sleep(min(time.Until(g.started.Add(time.Millisecond)), time.Millisecond))
 	h.relinquish(g.name)

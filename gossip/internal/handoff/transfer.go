@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,8 +14,9 @@ import (
 
 // Errors of [Handoff.Transfer].
 var (
-	ErrAlone   = errors.New("no other member is live and staying")
-	ErrStalled = fmt.Errorf("no member has made progress for %v", Timeout)
+	ErrAlone      = errors.New("no other member is live and staying")
+	ErrAllLeaving = errors.New("all members that could take the data are leaving too")
+	ErrStalled    = fmt.Errorf("no member has made progress for %v", Timeout)
 )
 
 // The time between two requests for a member's receipt doubles from minRetry to maxRetry.
@@ -26,8 +28,9 @@ const (
 // Terms are the conditions of a [Handoff.Transfer].
 type Terms struct {
 	// Permanent means that the node is about to erase its state. The transfer then needs a receipt, and
-	// continues until its context ends or no member is live. Otherwise, it gives up after Timeout without
-	// progress, or if all members are leaving. It then succeeds if a member has the state in memory.
+	// continues until its context ends, no member is live, or it has waited Timeout for members that are leaving.
+	// Otherwise, it gives up after Timeout without progress, or at once if all members are leaving. It then
+	// succeeds if a member has the state in memory.
 	Permanent bool
 
 	// OnDisk means that only a member with a directory can issue the receipt.
@@ -35,6 +38,12 @@ type Terms struct {
 
 	// AskOld requests the receipt of a member that runs a release before 0.5.
 	AskOld func(ctx context.Context, member string) error
+}
+
+// An answer is the result of one request for a receipt.
+type answer struct {
+	from clock.Replica
+	err  error
 }
 
 // Transfer waits until one member has the node's whole state, and has issued a receipt for it. The function
@@ -45,13 +54,15 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var (
-		answers, asked     = make(chan error), map[clock.Replica]bool{}
+		answers            = make(chan answer)
+		asked              = map[clock.Replica]bool{}
+		deadlock           = deadlockDetector{refused: map[clock.Replica]bool{}}
 		receivers          []clock.Replica
 		issued, allLeaving bool
 		refusal            error
 	)
-	isDone := func(_ time.Time, e *engine.Engine) bool {
-		receivers, allLeaving = e.HandoffReceivers(), !terms.Permanent && e.Handoff().AllLeaving
+	isDone := func(now time.Time, e *engine.Engine) bool {
+		receivers = e.HandoffReceivers()
 		for _, r := range receivers {
 			if !asked[r] {
 				asked[r] = true
@@ -59,14 +70,23 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 			}
 		}
 		select {
-		case refusal = <-answers:
-			issued = refusal == nil
+		case a := <-answers:
+			issued = a.err == nil
+			refusal = a.err
+			deadlock.refused[a.from] = a.err != nil
 		default:
+		}
+		if terms.Permanent {
+			allLeaving = deadlock.check(now, e)
+		} else {
+			allLeaving = e.Handoff().AllLeaving
 		}
 		return issued || allLeaving
 	}
-	for again := true; again; {
-		again = !h.gossipUntil(ctx, isDone) && terms.Permanent && ctx.Err() == nil && h.hasPeers()
+	for !h.gossipUntil(ctx, isDone) {
+		if !terms.Permanent || ctx.Err() != nil || !h.hasPeers() {
+			break
+		}
 	}
 	err := ErrStalled
 	switch {
@@ -74,6 +94,8 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		return nil
 	case h.core.Err() != nil:
 		return h.core.Err()
+	case allLeaving && terms.Permanent:
+		err = ErrAllLeaving
 	case allLeaving || !h.hasPeers():
 		return ErrAlone
 	case !terms.Permanent && len(receivers) > 0:
@@ -87,15 +109,35 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 	return err
 }
 
+// A deadlockDetector notices members that wait for each other. Each of them rejects handoffs until its own ends.
+type deadlockDetector struct {
+	refused map[clock.Replica]bool // the members that have the state, but have issued no receipt when asked
+	since   time.Time              // when the wait for leaving members began, or zero
+}
+
+// check reports whether only leaving members could have issued a receipt for the last Timeout.
+func (d *deadlockDetector) check(now time.Time, e *engine.Engine) bool {
+	staying, someLeaving := e.HandoffPeers()
+	hasCandidate := slices.ContainsFunc(staying, func(r clock.Replica) bool { return !d.refused[r] })
+	if hasCandidate || !someLeaving {
+		d.since = time.Time{}
+		return false
+	}
+	if d.since.IsZero() {
+		d.since = now
+	}
+	return now.Sub(d.since) >= Timeout
+}
+
 // keepAsking sends the results of ask to answers, until one is nil or ctx ends.
-func keepAsking(ctx context.Context, r clock.Replica, ask func(context.Context, clock.Replica) error, answers chan<- error) {
+func keepAsking(ctx context.Context, r clock.Replica, ask func(context.Context, clock.Replica) error, answers chan<- answer) {
 	for delay := minRetry; ; delay = min(2*delay, maxRetry) {
 		err := ask(ctx, r)
 		if ctx.Err() != nil {
 			return
 		}
 		select {
-		case answers <- err:
+		case answers <- answer{r, err}:
 		case <-ctx.Done():
 		}
 		if err == nil {

@@ -16,10 +16,12 @@ import (
 // The methods are also called after the program has closed the part.
 type Part interface {
 	// HandOff passes on the data that the cluster would lack without this node. Whether or not it succeeds,
-	// the part accepts no new data until resume is called.
+	// the part accepts no new data until resume is called. It returns when ctx ends, even if a disk hangs. Unless
+	// permanent is set, it also gives up when it makes no progress.
 	HandOff(ctx context.Context, permanent bool) (resume func(), err error)
 
-	// Depart follows HandOff. It tells the other members, and closes the part. It also
+	// Depart follows HandOff. It writes to the node's spaces that the part has left, even if ctx has ended. The
+	// node announces its own departure next, so Depart must not wait for a disk. Unless permanent is set, it
 	// reports any data that was lost when the program closed the part.
 	Depart(ctx context.Context, permanent bool) error
 
@@ -35,7 +37,8 @@ type Node interface {
 	// Add registers a part, in place of a closed one of the same kind. It fails if the node is stopping.
 	Add(Kind, Part) error
 
-	// Attach is like gossip.Node.Attach, but the space accepts writes while the node is leaving.
+	// Attach is like gossip.Node.Attach, but the space accepts writes while the node is leaving, and they then do
+	// not wait for the disk. If the disk is failing, a write returns an error, but still takes effect.
 	Attach(space string, h model.Handle) error
 
 	// Listen is like gossip.Node.Listen, but the calls do not count toward Config.MaxCalls.

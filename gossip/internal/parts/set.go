@@ -67,12 +67,12 @@ func (s *Set) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	}, err
 }
 
-// Remove closes the parts after a permanent [Set.HandOff].
+// Remove calls [Part.Depart] after a permanent [Set.HandOff].
 func (s *Set) Remove(ctx context.Context) error {
 	return Each(s.freeze(), func(p Part) error { return p.Depart(ctx, true) })
 }
 
-// Leave hands off and closes the parts. It does so concurrently, so that a slow one cannot use up the time
+// Leave calls [Part.HandOff] and [Part.Depart] for all parts. It does so concurrently, so that a slow one cannot use up the time
 // of another. If there are any parts, it also calls meanwhile, with a context that ends when they are done.
 func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist bool, err error) {
 	all := s.freeze()

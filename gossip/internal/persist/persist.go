@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -39,13 +40,14 @@ type Store struct {
 	backups []*backlog // one for each backup in progress
 	scan    uint64     // ID of the latest snapshot on disk; see record.Check
 
-	closeOnce sync.Once
-	closeErr  error
+	closing  atomic.Bool
+	closed   chan struct{} // closed once closeErr is set
+	closeErr error
 }
 
 // New returns a Store without a directory.
 func New(c *core.Core, log *logqueue.Queue) *Store {
-	return &Store{core: c, log: log, refillSeen: make(chan struct{}, 1)}
+	return &Store{core: c, log: log, refillSeen: make(chan struct{}, 1), closed: make(chan struct{})}
 }
 
 // Config describes a store's directory.
@@ -306,13 +308,17 @@ func (s *Store) Close() error {
 	if s.disk == nil {
 		return nil
 	}
-	s.closeOnce.Do(func() {
-		s.core.LockOrder()
-		s.appendChecksum(s.scan)
-		s.core.UnlockOrder()
-		if s.closeErr = s.disk.Close(); s.closeErr != nil {
-			s.log.Log(slog.LevelError, "store closed with changes that were not written to disk", "error", s.closeErr)
-		}
-	})
+	if s.closing.Swap(true) {
+		<-s.closed // unlike a sync.Once, a channel lets virtual time pass while the disk hangs
+		return s.closeErr
+	}
+	defer close(s.closed)
+	s.core.LockOrder()
+	s.appendChecksum(s.scan)
+	s.core.UnlockOrder()
+	s.closeErr = s.disk.Close()
+	if s.closeErr != nil {
+		s.log.Log(slog.LevelError, "store closed with changes that were not written to disk", "error", s.closeErr)
+	}
 	return s.closeErr
 }

@@ -197,10 +197,13 @@ func TestCloseWhileLeaving(t *testing.T) {
 		if err := a.Map.Set(t.Context(), "k", "w"); !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("Set while leaving: %v, want ErrClosed", err)
 		}
-		if err := a.Leave(t.Context()); !errors.Is(err, gossip.ErrClosed) {
+		second := make(chan error)
+		go func() { second <- a.Leave(t.Context()) }()
+		synctest.Wait()
+		closed := a.Close()
+		if err := <-second; !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("second Leave: %v, want ErrClosed", err)
 		}
-		closed := a.Close()
 		errs := []error{closed, <-left}
 		if n := len(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, gossip.ErrClosed) })); n != 1 {
 			t.Errorf("Close = %v, want ErrClosed from exactly one of Close and Leave", closed)

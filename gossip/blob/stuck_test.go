@@ -1,0 +1,192 @@
+package blob_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// hangDisk makes the writes of a store hang until the test ends.
+func (p *process) hangDisk() *fixture.Disk {
+	disk := new(fixture.Disk)
+	disk.UseForBlobs(p.Store)
+	disk.Hang()
+	p.c.t.Cleanup(disk.Resume)
+	return disk
+}
+
+func (p *process) stateOf(name string) transport.State {
+	for _, m := range p.node.Members() {
+		if m.Name == name {
+			return m.State
+		}
+	}
+	return transport.Failed
+}
+
+func wantFaster(t *testing.T, what string, limit time.Duration, f func()) {
+	t.Helper()
+	began := time.Now()
+	f()
+	if took := time.Since(began); took > limit {
+		t.Errorf("%s took %v, want at most %v", what, took, limit)
+	}
+}
+
+// Only the first Put waits for a stuck store, and that store gets copies again once it has recovered.
+func TestPutMovesOnFromStuckStore(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, _, sick := c.start("a"), c.start("b"), c.start("sick")
+		c.awaitStores()
+		disk := sick.hangDisk()
+		wantFaster(t, "putting five blobs", 5*time.Second, func() {
+			for i := range byte(5) {
+				data := owned(i, 100, "sick", "a", "b")
+				a.put(fmt.Sprint(i), data, 2)
+				c.wantHolders(data, "a", "b")
+			}
+		})
+		disk.Resume()
+		time.Sleep(time.Minute)
+		data := owned(9, 100, "sick", "a", "b")
+		a.put("later", data, 2)
+		c.wantHolders(data, "a", "sick")
+	})
+}
+
+// A transfer that keeps advancing is not abandoned, however long it takes, even for a second caller that waits for it.
+func TestSlowStoreIsNotStuck(t *testing.T) {
+	for name, silent := range map[string][]string{"dialed": nil, "inline": {"a"}} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				c.options = []fixture.Option{fixture.Calls{PerByte: 2 * time.Microsecond, Silent: silent}.Use}
+				a, _, _ := c.start("a"), c.start("owner"), c.start("other")
+				c.awaitStores()
+				data := owned(1, 5*mib, "owner", "other", "a")
+				put := func(name string) func() error {
+					return func() error { return errorOf(a.Put(t.Context(), name, bytes.NewReader(data), 1)) }
+				}
+				fixture.Must(t, errors.Join(concurrently(put("x"), put("y"))...))
+				c.wantHolders(data, "a", "owner")
+			})
+		})
+	}
+}
+
+func TestHandoffMovesOnFromStuckStore(t *testing.T) {
+	for name, stop := range map[string]func(*process, context.Context) error{
+		"Node.Leave":   func(p *process, ctx context.Context) error { return p.node.Leave(ctx) },
+		"Decommission": func(p *process, ctx context.Context) error { return p.node.Decommission(ctx) },
+		"Store.Leave":  (*process).Leave,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				a := c.start("a")
+				var refs []blob.Ref
+				for i := range byte(20) {
+					refs = append(refs, a.put(fmt.Sprint(i), owned(i, 100, "sick", "b"), 1))
+				}
+				b, sick := c.start("b"), c.start("sick")
+				c.awaitStores()
+				sick.hangDisk()
+				fixture.Must(t, stop(a, within(t, 5*time.Second)))
+				for _, ref := range refs {
+					if !b.Has(ref) {
+						t.Fatalf("the healthy store lacks %v", ref)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Without a deadline, a hung disk on either side costs a few timeouts, and not one for each blob.
+func TestLeaveEndsDespiteHungDisk(t *testing.T) {
+	for _, sick := range []string{"a", "b"} {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			a := c.start("a")
+			for i := range byte(60) {
+				a.put(fmt.Sprint(i), content(i, 100), 1)
+			}
+			b := c.start("b")
+			c.awaitStores()
+			if sick == "a" {
+				a.DelayReads(time.Hour)
+			} else {
+				b.hangDisk()
+			}
+			left := make(chan error)
+			go func() { left <- a.node.Leave(t.Context()) }()
+			fixture.Eventually(t, time.Minute, "a has left, with the hung disk of "+sick, func() bool { return b.stateOf("a") == transport.Left })
+			wantError(t, "Leave", <-left, gossip.ErrNotHandedOver, blob.ErrLastCopy)
+		})
+	}
+}
+
+// A transfer that outlasts the context does not turn the departure into a crash.
+func TestSlowBlobDelaysNoDeparture(t *testing.T) {
+	for _, hasDeadline := range []bool{true, false} {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			c.options = []fixture.Option{fixture.Calls{PerByte: 20 * time.Microsecond}.Use}
+			a := c.start("a")
+			a.put("x", content(1, mib), 1)
+			b := c.start("b")
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			if hasDeadline {
+				ctx = within(t, 10*time.Second)
+			} else {
+				time.AfterFunc(10*time.Second, cancel)
+			}
+			began := time.Now()
+			wantError(t, "Leave", a.node.Leave(ctx), gossip.ErrNotHandedOver)
+			if got := b.stateOf("a"); got != transport.Left {
+				t.Errorf("deadline: %t: after %v, the node is listed as %v, want left", hasDeadline, time.Since(began), got)
+			}
+		})
+	}
+}
+
+// A restart needs at most two calls to each store, even to one whose node cannot write to its disk.
+func TestRestartNeedsFewCalls(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		var calls atomic.Int64
+		dir := t.TempDir()
+		c.nodeOptions = map[string][]fixture.Option{
+			"a":       {fixture.Calls{OnDial: func(string) { calls.Add(1) }}.Use},
+			"failing": {fixture.Dir(dir)},
+		}
+		a, _, failing := c.start("a"), c.start("b"), c.start("failing")
+		c.awaitStores()
+		for i := range byte(30) {
+			a.put(fmt.Sprint(i), content(i, 100), 2)
+		}
+		c.start("empty")
+		c.awaitStores()
+		fixture.Must(t, os.Rename(dir, t.TempDir()+"/gone"))
+		fixture.Eventually(t, time.Minute, "the disk has failed", func() bool { return failing.node.Status().Store.Failure != "" })
+		calls.Store(0)
+		fixture.Must(t, a.leave())
+		if got := calls.Load(); got > 6 {
+			t.Errorf("Leave opened %d calls to 3 stores, want at most 6", got)
+		}
+	})
+}
+
+func TestPutOnLeavingNode(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, _ := c.start("a"), c.start("b")
+		fixture.Must(t, a.node.HandOff(within(t, time.Minute)))
+		wantError(t, "Put", errorOf(a.Put(t.Context(), "x", bytes.NewReader(nil), 1)), gossip.ErrClosed)
+	})
+}

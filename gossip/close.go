@@ -1,0 +1,82 @@
+package gossip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// Close stops the node immediately, without a handoff, so the other members see it as failed. Use
+// [Node.Leave] for a graceful shutdown. Close also closes the node's groups and its blob store. If it
+// interrupts Leave, HandOff, or Decommission, that call reports any data that was not handed off.
+//
+// Close waits for writes in progress, including functions passed to Update, and for all of the
+// node's goroutines. It must therefore not be called from a function that the node or one of its
+// groups calls. The exception is the handler of [Config.Logger], for which Close waits at most one second.
+//
+// Blocked writes return [ErrClosed]. Watches and [Node.MemberEvents] iterations end after the last
+// change, and Close does not wait for them. Attached models can still be read.
+//
+// After Close returns, the node does not log, call any function in its Config, or send on its
+// transport. Its memory can be reclaimed once the node and its models are unreachable.
+//
+// Close returns an error that wraps [ErrNotDurable] if some changes could not be written to
+// [Config.Dir] or to a stored group. If the node was already closed, Close returns the same error as [Node.Err].
+func (n *Node) Close() error {
+	n.abort()
+	first, err := n.shutdown(canceled())
+	if !first {
+		return n.Err()
+	}
+	return err
+}
+
+// shutdown stops the node, and reports whether it was still running. In either case, it waits for all of the
+// node's goroutines, and returns the errors of closing its files.
+func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
+	// The announcement comes before any wait for a disk, which may hang.
+	first, err = n.stop(ctx, ErrClosed)
+	<-n.stopped
+	err = errors.Join(err, n.parts.Close())
+	n.loops.Wait()
+	n.queries.Wait()
+	n.core.Flush() // a writer may still be sending
+	unsaved := n.store.Close()
+	if unsaved == nil {
+		n.core.Mu.Lock()
+		leave := n.lineage.Close(n.core.Engine)
+		n.core.Mu.Unlock()
+		leave()
+	}
+	if n.departure.hasBegun() {
+		<-n.departure.reported // an interrupted Leave must be able to log its loss
+	}
+	n.logs.Close()
+	switch {
+	case err != nil:
+		return first, fmt.Errorf("gossip: close: %w", err)
+	case unsaved != nil:
+		return first, fmt.Errorf("gossip: close: %w: %w", ErrNotDurable, unsaved)
+	}
+	return first, nil
+}
+
+// stop makes all further calls fail with cause, and closes the transport, which announces the
+// departure unless ctx has ended. Only the first call has an effect.
+func (n *Node) stop(ctx context.Context, cause error) (first bool, err error) {
+	if !n.core.Close(cause) {
+		return false, nil
+	}
+	n.calls.Close()
+	err = n.transport.Close(ctx)
+	n.metrics.Unregister()
+	close(n.stopped)
+	return true, err
+}
+
+// canceled returns a context that has already ended.
+func canceled() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}

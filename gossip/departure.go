@@ -1,0 +1,174 @@
+package gossip
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// An outcome is the state in which a stopping node leaves its cluster. It decides whether data that has not
+// been handed off is an error:
+//
+//	outcome      Leave reports      Decommission fails
+//	peersRemain  what is left       yes
+//	allLeaving   nothing            yes, because the others may stay after all
+//	lastNode     nothing            if the node has keys
+//	cutOff       all keys           yes
+//	interrupted  what is left       yes
+//
+// HandOff fails in all of them.
+type outcome int
+
+const (
+	peersRemain outcome = iota // a live member is staying
+	allLeaving                 // the cluster ends: all live members are leaving too, and none is missing
+	lastNode                   // the cluster ends: no other member is live, and none is missing
+	cutOff                     // no live member is staying, but the node should have other peers
+	interrupted                // the node has stopped, and no longer knows its members
+)
+
+func (o outcome) endsCluster() bool { return o == allLeaving || o == lastNode }
+
+// outcome returns the outcome of the handoff that the node has begun.
+func (n *Node) outcome() outcome {
+	n.core.Mu.Lock()
+	peersAreLeaving := n.core.Engine.Handoff().AllLeaving
+	n.core.Mu.Unlock()
+	hasPeers := n.hasPeers()
+	missesOthers := n.missesOthers()
+	switch {
+	case n.Err() != nil: // read last, because a stopped node lists no members, and so looks like the last one
+		return interrupted
+	case hasPeers && !peersAreLeaving:
+		return peersRemain
+	case missesOthers:
+		return cutOff
+	case hasPeers:
+		return allLeaving
+	default:
+		return lastNode
+	}
+}
+
+// missesOthers reports whether a node that is alone should not be: a member has failed, a stored member has
+// not been found, a seed has a different key or cluster name, or no seed has ever led to another node.
+func (n *Node) missesOthers() bool {
+	n.core.Mu.Lock()
+	missing := n.core.Engine.MissesMembers(time.Now())
+	n.core.Mu.Unlock()
+	met := false
+	for _, m := range n.members() {
+		if m.State == transport.Failed {
+			return true
+		}
+		met = met || m.State == transport.Left
+	}
+	return missing || slices.ContainsFunc(n.Status().FailedSeeds, func(f transport.SeedFailure) bool { return f.Foreign || !met })
+}
+
+// reportLoss logs and returns ErrNotHandedOver if closing this node may lose keys that others
+// should have.
+func (n *Node) reportLoss(o outcome) error {
+	if n.store.OnDisk() && n.store.Err() == nil {
+		return nil
+	}
+	n.core.Mu.Lock()
+	done := n.core.Engine.Handoff().Done
+	left := n.core.Engine.NotHandedOff()
+	n.core.Mu.Unlock()
+	keys := 0
+	switch {
+	case !done && o.endsCluster():
+		return nil
+	case !done && o == cutOff:
+		keys = n.countKeys()
+	default:
+		for _, s := range n.Status().Spaces {
+			keys += left[s.Space]
+		}
+	}
+	if keys == 0 && done {
+		return nil
+	}
+	if keys == 0 {
+		n.log.Error("left the cluster without a handoff: keys that this node knew to be deleted may return")
+		return fmt.Errorf("%w: deleted keys may return", ErrNotHandedOver)
+	}
+	n.log.Error("left the cluster without a handoff: keys that only this node had may be lost", "keys", keys)
+	return fmt.Errorf("%w: %d keys", ErrNotHandedOver, keys)
+}
+
+// reportLossOfParts logs and returns ErrNotHandedOver if the node's parts have failed to hand off
+// something, unless the cluster is ending.
+func (n *Node) reportLossOfParts(o outcome, left error) error {
+	if left == nil || o.endsCluster() {
+		return nil
+	}
+	n.log.Error("left the cluster without a handoff of some groups or blobs", "error", left)
+	return fmt.Errorf("%w: %w", ErrNotHandedOver, left)
+}
+
+func (n *Node) countKeys() (keys int) {
+	for _, s := range n.Status().Spaces {
+		keys += s.Keys()
+	}
+	return keys
+}
+
+// A departure is the handoff that ends by closing the node. One call runs it, and the others share its result.
+type departure struct {
+	begun    atomic.Bool
+	reported chan struct{} // closed once loss is set
+	loss     error         // wraps ErrNotHandedOver, or is nil
+}
+
+// begin reports whether the caller runs the departure. It must then call report before the node shuts down.
+func (d *departure) begin() bool { return !d.begun.Swap(true) }
+
+func (d *departure) hasBegun() bool { return d.begun.Load() }
+
+func (d *departure) report(loss error) {
+	d.loss = loss
+	close(d.reported)
+}
+
+// awaitDeparture waits for a node that has stopped, or that another call is stopping. It returns [Node.Err],
+// together with any loss of that call.
+func (n *Node) awaitDeparture(ctx context.Context) error {
+	d := &n.departure
+	if !d.hasBegun() {
+		return n.Err()
+	}
+	if !isClosedBefore(ctx, d.reported) {
+		return fmt.Errorf("%w: %w: another call is still handing off: %w", ErrClosed, ErrNotHandedOver, ctx.Err())
+	}
+	var unsaved error
+	if isClosedBefore(ctx, n.stopped) {
+		_, unsaved = n.shutdown(canceled())
+	}
+	closed := cmp.Or(n.Err(), ErrClosed)
+	if d.loss == nil && unsaved == nil {
+		return closed
+	}
+	return parts.Join(closed, d.loss, unsaved)
+}
+
+// isClosedBefore waits until c is closed or ctx ends, and reports whether c is closed.
+func isClosedBefore(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
