@@ -6,9 +6,9 @@ info:
     The HTTP API of kv, a replicated key-value daemon. Every daemon holds all keys and accepts writes. If two daemons
     write the same key concurrently, the later write wins everywhere.
 
-    Every `GET` operation also accepts `HEAD`. Any other method gets status 405, and any other path gets 404. A write
-    with an unknown query parameter gets 400. A read ignores one, except that `/v1/kv` refuses those that change the
-    meaning of a request to Consul, such as `recurse`. Later versions may add fields to responses.
+    Every `GET` operation also accepts `HEAD`. Any other method gets status 405, and any other path gets 404. A
+    client's own query parameters, such as `request_id`, are ignored. A parameter that asks for something that the daemon
+    would not do, such as `cas`, `recurse`, or `TTL` in a write, gets 400. Later versions may add fields to responses.
 
     A daemon without `-access` needs no credentials. With it, `GET` needs the read role, and other methods need the
     write role. A client presents a token, or a TLS client certificate.

@@ -79,6 +79,7 @@ func checkKeys(c *contract, d *daemon) {
 		{request: "PUT /v1/kv/gone", want: 204},
 		{request: "PUT /v1/kv/" + strings.Repeat("k", api.MaxKey) + "?ttl=3650d", body: strings.Repeat("v", api.MaxValue), want: 204},
 		{request: "PUT /v1/kv/k?ttl=soon", want: 400},
+		{request: "PUT /v1/kv/k?cas=1", want: 400},
 		{request: "PUT /v1/kv/a/b", header: "If-None-Match: *", want: 412},
 		{request: "PUT /v1/kv/k", body: strings.Repeat("v", api.MaxValue+1), want: 413},
 

@@ -224,7 +224,8 @@ func TestIgnoredInputIsLogged(t *testing.T) {
 		{"GET /v1/kv?prefx=k", "", 200, "input=prefx"},
 		{"GET /v1/status?json", "", 200, "input=json"},
 		{"GET /healthz?a=%zz", "", 200, "malformed"},
-		{"POST /v1/members/b/retire?force", "", 400, ""},
+		{"POST /v1/members/b/retire?force", "", 404, "input=force"},
+		{"PUT /v1/kv/k?request_id=secret", "", 204, "input=request_id"},
 		{"GET /spaces/kv?prefix=a&prefix=b", "", 200, "repeats"},
 		{"PUT /v1/kv/k", "identity, gzip", 204, "ignoring Content-Encoding"},
 	} {

@@ -86,11 +86,16 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			others = append(others, rt.Method)
 			continue
 		}
-		if err := rt.checkSupported(r); err != nil {
+		rawQuery, err := rt.checkSupported(r)
+		if err != nil {
 			api.WriteError(w, http.StatusBadRequest, err.Error())
 			return
 		}
 		h.warner.checkQuery(r, rt.Path, rt.Parameters...)
+		if rawQuery != r.URL.RawQuery { // after the warning, which is about the parts that this removes
+			r = r.Clone(r.Context())
+			r.URL.RawQuery = rawQuery
+		}
 		if name != "" {
 			value, err := url.PathUnescape(escaped)
 			if err != nil {
