@@ -55,7 +55,7 @@ func Open(name string, cas func() (*x509.CertPool, error), log *slog.Logger) (*P
 	p := &Policy{name: name, fixed: !info.Mode().IsRegular(), cas: cas, log: log}
 	file, err := textfile.Read(name)
 	if err == nil {
-		p.rules, err = parseRules(file, cas != nil)
+		p.rules, err = parseRules(file, cas != nil, log)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("-access: %w", err)
@@ -97,7 +97,7 @@ func (p *Policy) update() error {
 	p.readable = time.Now()
 	if !sameFile(file, p.file) {
 		p.file = file
-		p.rules, p.invalid = parseRules(file, p.cas != nil)
+		p.rules, p.invalid = parseRules(file, p.cas != nil, p.log)
 		p.log.Info("reloaded the -access file", "rules", len(p.rules))
 		p.warnIfEmpty()
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,6 +46,23 @@ func TestAuthorizationHeader(t *testing.T) {
 		if got := headerRole(p, header); got != want {
 			t.Errorf("Authorization: %s has role %d, want %d", header, got, want)
 		}
+	}
+}
+
+// A read rule after a write rule demotes the client, with a warning.
+func TestLaterRuleDemotes(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "access")
+	kvtest.WriteFile(t, name, "write token s3cret\nread token s3cret")
+	var log strings.Builder
+	p, err := Open(name, nil, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := headerRole(p, "Bearer s3cret"), p.Reload(); got != roleRead || err != nil {
+		t.Errorf("role %d, error %v; want %d", got, err, roleRead)
+	}
+	if got := log.String(); !strings.Contains(got, "line=2") || strings.Contains(got, "s3cret") {
+		t.Errorf("logged %q, want a warning about line 2 without the token", got)
 	}
 }
 
@@ -139,8 +157,8 @@ func TestParseRules(t *testing.T) {
 		{"write token s3cret\nwrite token s3cret", writes("s3cret"), ""},
 		{"read token s3cret\nwrite token s3cret", writes("s3cret"), ""},
 		{"read cert Web.Example\nwrite cert spiffe://x/A", rules{{name: "web.example"}: roleRead, {name: "spiffe://x/A"}: roleWrite}, ""},
+		{"write token s3cret\nread token s3cret", rules{tokenSubject("s3cret"): roleRead}, ""},
 
-		{"write token s3cret\nread token s3cret", rules{tokenSubject("s3cret"): roleRead}, "f: line 2: this client gets the read role here, but the write role on line 1"},
 		{"\nwrit token x\nwrite token s3cret", writes("s3cret"), "f: line 2: the first word"},
 		{"write s3cret token", nil, "f: line 1: the second word"},
 		{"s3cret\ns3cret", nil, "the first of 2 invalid lines"},
@@ -151,7 +169,7 @@ func TestParseRules(t *testing.T) {
 		{`write token ""`, nil, "is empty"},
 		{"write token s3cret\x00", nil, "f: line 1: found a NUL byte"},
 	} {
-		got, err := parseRules(textfile.File{Name: "f", Data: []byte(tt.text)}, true)
+		got, err := parseRules(textfile.File{Name: "f", Data: []byte(tt.text)}, true, slog.New(slog.DiscardHandler))
 		if !maps.Equal(got, tt.want) || !kvtest.ErrorHas(err, tt.err) || kvtest.ErrorHas(err, "s3cret") {
 			t.Errorf("parseRules(%q) = %v, %v; want %v, %q", tt.text, got, err, tt.want, tt.err)
 		}

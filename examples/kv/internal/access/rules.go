@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
@@ -54,14 +55,14 @@ type rules map[subject]role
 
 // parseRules parses lines of the form "ROLE token TOKEN" or, if the daemon has client CAs, "ROLE
 // cert NAME". It returns the rules of all valid lines, even with an error. The error describes the
-// first invalid line, and never shows a token.
-func parseRules(file textfile.File, hasCAs bool) (rules, error) {
+// first invalid line, and never shows a token. Of two rules for one client, the later applies.
+func parseRules(file textfile.File, hasCAs bool, log *slog.Logger) (rules, error) {
 	lines, err := file.Lines()
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
-	parsed, lineOf := rules{}, map[subject]int{}
+	parsed := rules{}
 	for _, line := range lines {
 		client, granted, err := parseRule(line, hasCAs)
 		if err != nil {
@@ -69,9 +70,9 @@ func parseRules(file textfile.File, hasCAs bool) (rules, error) {
 			continue
 		}
 		if granted < parsed[client] { // either a demotion or a redundant rule
-			errs = append(errs, file.Errorf(line.Number, "this client gets the read role here, but the write role on line %d; remove one of the lines", lineOf[client]))
+			log.Warn("a read rule in the -access file overrides an earlier write rule for the same client", "file", file.Name, "line", line.Number)
 		}
-		parsed[client], lineOf[client] = granted, line.Number
+		parsed[client] = granted
 	}
 	switch len(errs) {
 	case 0:
