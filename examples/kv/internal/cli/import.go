@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
@@ -96,6 +97,9 @@ func (c *caller) importFile(ctx context.Context) error {
 	case source.flagged > 0:
 		report(c.stderr, "kv import: warning: kv does not store Consul's flags; entries in the input that had some: %d", source.flagged)
 	}
+	if source.skipped > 0 && slices.Contains(c.env, "prefix") {
+		report(c.stderr, "kv import: warning: KV_PREFIX is %q; keys left out because of it: %d", c.only, source.skipped)
+	}
 	if out.written == 0 {
 		cause := "the input has no keys"
 		if out.expired > 0 {
@@ -109,7 +113,7 @@ func (c *caller) importFile(ctx context.Context) error {
 		return c.printJSON(transferJSON{c.args[0], out.written, out.expired, source.skipped})
 	}
 	line := fmt.Sprintf("imported keys=%d", out.written)
-	if out.expired > 0 {
+	if out.expired > 0 && !source.isBackup { // scripts that restore a backup expect only the number of keys
 		line += fmt.Sprintf(" expired=%d", out.expired)
 	}
 	if source.skipped > 0 {

@@ -3,10 +3,13 @@ package cli
 import (
 	"bytes"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
@@ -52,5 +55,30 @@ func TestImportFlagWarnsOfIgnoredVariables(t *testing.T) {
 		if code != 0 || !strings.Contains(stderr.String(), "ignores "+name) {
 			t.Errorf("-import with %s = %d, %q; want 0 and a warning", name, code, &stderr)
 		}
+	}
+}
+
+// The summary for a backup has only the number of keys, even if one expires during the import.
+func TestImportSummaryOfBackup(t *testing.T) {
+	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(api.ExpiredHeader, "1")
+	}))
+	defer daemon.Close()
+	_, file := kvtest.NewBackup(t)
+	if stdout, stderr, code := runCommand(t, "import", "-http", daemon.URL, file); code != 0 || stdout != "imported keys=0\n" {
+		t.Errorf("import = %d, %q, %q; want 0 and only the number of keys", code, stdout, stderr)
+	}
+}
+
+// KV_PREFIX may be meant for another program, so an import warns if it leaves keys out.
+func TestImportWarnsOfPrefixVariable(t *testing.T) {
+	base, file := serve(t), filepath.Join(t.TempDir(), "keys")
+	kvtest.WriteFile(t, file, `{"key":"a","text":""}`+"\n"+`{"key":"b","text":""}`)
+	t.Setenv("KV_PREFIX", "a")
+	if _, stderr, code := runCommand(t, "import", "-http", base, file); code != 0 || !strings.Contains(stderr, "KV_PREFIX") {
+		t.Errorf("import = %d, %q; want 0 and a warning", code, stderr)
+	}
+	if _, stderr, code := runCommand(t, "import", "-http", base, "-prefix", "a", file); code != 0 || stderr != "" {
+		t.Errorf("import -prefix = %d, %q; want 0 and no warning", code, stderr)
 	}
 }

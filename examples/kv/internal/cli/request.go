@@ -87,16 +87,18 @@ func checkRedirect(next *http.Request, via []*http.Request) error {
 }
 
 // sameServer reports whether a redirect keeps the scheme, host, and port, or only upgrades from
-// HTTP to HTTPS on their default ports.
+// HTTP to HTTPS. After an upgrade to any port, the certificate proves that the host is the same.
 func sameServer(from, to *url.URL) bool {
-	endpoint := func(u *url.URL) string {
+	port := func(u *url.URL) string {
 		if u.Scheme == "https" {
-			return "https:" + cmp.Or(u.Port(), "443")
+			return cmp.Or(u.Port(), "443")
 		}
-		return "http:" + cmp.Or(u.Port(), "80")
+		return cmp.Or(u.Port(), "80")
 	}
-	a, b := endpoint(from), endpoint(to)
-	return strings.EqualFold(from.Hostname(), to.Hostname()) && (a == b || a == "http:80" && b == "https:443")
+	sameHost := strings.EqualFold(from.Hostname(), to.Hostname())
+	sameEndpoint := from.Scheme == to.Scheme && port(from) == port(to)
+	upgradesToTLS := from.Scheme == "http" && to.Scheme == "https"
+	return sameHost && (sameEndpoint || upgradesToTLS)
 }
 
 // busyError is a refusal that the node expects to be temporary.

@@ -31,8 +31,9 @@ type importSource struct {
 	total atomic.Int64 // keys to write; 0 unless the input is a backup that has been loaded
 
 	// These are valid once send has returned.
-	skipped int64 // entries outside prefix
-	flagged int   // see keyio.Reader.Flagged
+	skipped  int64 // entries outside prefix
+	flagged  int   // see keyio.Reader.Flagged
+	isBackup bool
 }
 
 // Read reads the input, and counts its bytes.
@@ -52,6 +53,7 @@ func (s *importSource) send(ctx context.Context, batches chan<- []keyio.Entry) e
 	case len(head) == 0:
 		return nil
 	case strings.HasPrefix(backupMagic, string(head)):
+		s.isBackup = true
 		return s.sendBackup(ctx, in, batches)
 	}
 	text := keyio.NewReader(in)
