@@ -185,11 +185,17 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}
 		out, err := e.Write(now, h.space, drafts)
+		for err != nil && exceedsLimit(err) && h.tx.Shrink() {
+			out, err = e.Write(now, h.space, h.tx.Drafts())
+		}
 		n.throttle.Charge(now, e, out.Changed)
 		return out, err
 	})
 	return n.publish(&out, changes), err
 }
+
+// exceedsLimit reports whether a smaller write could succeed where one failed with err.
+func exceedsLimit(err error) bool { return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrQuota) }
 
 // Watch implements model.Host.
 func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() bool) {

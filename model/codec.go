@@ -168,7 +168,7 @@ func (stringCodec) Append(b []byte, v string) ([]byte, error) { return append(b,
 func (stringCodec) Decode(b []byte) (string, error) { return unsafeString(b), nil }
 
 // SealedCodec is the codec of package gossip/sealed; applications do not need it. It stores bytes unchanged,
-// but marks them as ciphertext, which is undecodable for every other codec. It reads values of any type.
+// but marks them as ciphertext, which only a [Map] of []byte can decode. It reads values of any type.
 type SealedCodec struct{}
 
 // Append implements [Codec].

@@ -48,6 +48,7 @@ type Host interface {
 // must be within the limit for one update. [Map.Edit] writes one group.
 type Tx struct {
 	drafts []Draft
+	edit   committedEdit // set if the drafts are those of a Map.Edit
 }
 
 // Put adds d to the transaction.
@@ -65,8 +66,24 @@ func (tx *Tx) putGroup(drafts []Draft) {
 	}
 }
 
+// Shrink removes drafts of a [Map.Edit] that would not change what this node shows, and reports whether it
+// removed any. A [Host] calls it if the drafts exceed a limit, and tries again for as long as it returns
+// true. The model must not have changed since the drafts were added.
+func (tx *Tx) Shrink() bool {
+	if tx.edit.m == nil {
+		return false
+	}
+	before := len(tx.drafts)
+	tx.drafts = tx.edit.shrink(tx.drafts)
+	if len(tx.drafts) > 0 {
+		tx.drafts[0].Joined = false
+	}
+	return len(tx.drafts) < before
+}
+
 // Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.
 func (tx *Tx) Reset() {
+	tx.edit = committedEdit{}
 	clear(tx.drafts)
 	if tx.drafts = tx.drafts[:0]; cap(tx.drafts) > maxReusedDrafts {
 		tx.drafts = nil

@@ -24,6 +24,7 @@ type mapCore struct {
 	draftHost DraftHost // host, if it implements DraftHost
 	kind      Kind      // of the codec
 	copies    bool      // an encoding may alias its value, and must be copied if it is kept
+	ofBytes   bool      // the values are of type []byte
 
 	tables         unsafe.Pointer  // see tablesOf
 	live           int             // number of visible entries in the index
@@ -166,10 +167,19 @@ func (m *mapCore) adjustLen(u *Update, sign int) {
 // isVisible reports whether u is live and has not expired.
 func (m *mapCore) isVisible(u *Update) bool { return isLive(u) && !u.expired(m.expiredThrough) }
 
+// checkKind returns an error if m must not decode a value of the given kind. A map of bytes reads sealed
+// values as ciphertext, so that a node without the key can copy them.
+func (m *mapCore) checkKind(value Kind) error {
+	if value == kindSealed && m.ofBytes {
+		return nil
+	}
+	return checkKind(m.kind, value)
+}
+
 // holds reports whether u, which may be nil, has the value with the given encoding. Its own bytes may differ,
 // for example if it was written before a field was added.
 func (m *mapCore) holds(u *Update, encoded []byte) bool {
-	if u == nil || checkKind(m.kind, u.Kind) != nil {
+	if u == nil || m.checkKind(u.Kind) != nil {
 		return false
 	}
 	if same := bytes.Equal(u.Value, encoded); same || m.kind == kindPlain || m.kind == kindSealed {
@@ -244,7 +254,7 @@ func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, 
 			return cmp.Or(from.err, ErrChanged)
 		}
 		if to.err == nil {
-			tx.putGroup(m.resolve([]Draft{m.draft(key, to.bytes, keepExpiry)}))
+			tx.putGroup(committedEdit{m: m}.resolve([]Draft{m.draft(key, to.bytes, keepExpiry)}))
 		}
 		return to.err
 	})

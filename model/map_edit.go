@@ -12,8 +12,9 @@ import (
 // [Map.Update], f runs with the whole node locked, must not call the node or its handles, and may
 // run twice.
 //
-// An edit writes all keys that f sets, even those whose values stay the same. The exception is an edit
-// that only calls [MapEdit.Set] with unchanged values, which writes nothing.
+// An edit that fits writes all keys that f sets, even those whose values stay the same. The exception is an
+// edit that only calls [MapEdit.Set] with unchanged values, which writes nothing. A value that was
+// stored with other fields or in another format counts as changed, even if it decodes the same.
 //
 // The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
 // [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
@@ -24,9 +25,11 @@ import (
 // a key is overwritten after the edit, other nodes may show its value from before the edit until
 // the overwrite arrives. Nodes running release 0.1 may show and forward part of an edit.
 //
-// An edit can write at most 2,048 keys, and its total size must be within the limit for one update.
-// Otherwise Edit writes nothing and returns gossip.ErrTooLarge. In other respects it blocks and
-// fails as [Map.Set] does.
+// An edit can write at most 2,048 keys, and its total size must be within the limit for one update and
+// the space's quota. An edit that does not fit leaves out its unchanged values and then, if necessary, its
+// deletes of keys that have no value on this node. Those keys do not win over concurrent writes. If the
+// rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or gossip.ErrQuota. In other
+// respects it blocks and fails as [Map.Set] does.
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
 	return mapEdit(ctx, m, true, f)
 }
@@ -53,12 +56,13 @@ func (m *mapCore) commit(tx *Tx, e *editState) error {
 	if e.err != nil {
 		return e.err
 	}
-	drafts := e.drafts
+	drafts, edit := e.drafts, committedEdit{m, e.rewritten}
 	*e = editState{} // the caller may have kept e, and must not be able to change the drafts through it
 	if len(drafts) > smallEdit {
 		m.lastEditSize = min(len(drafts), maxEditSize)
 	}
-	tx.putGroup(m.resolve(drafts))
+	tx.putGroup(edit.resolve(drafts))
+	tx.edit = edit
 	return nil
 }
 
@@ -68,9 +72,15 @@ const maxEditSize = 2048
 // keepExpiry is the TTL of a draft in a MapEdit that inherits the expiry time of the key's value.
 const keepExpiry time.Duration = -1
 
+// A committedEdit compares the drafts of an edit with the map's current values. The node must be locked.
+type committedEdit struct {
+	m         *mapCore
+	rewritten map[string]bool // see editState
+}
+
 // resolve fills in the inherited expiry times of an edit's drafts. It returns the drafts, or nil if they
 // only set unchanged values.
-func (m *mapCore) resolve(drafts []Draft) []Draft {
+func (e committedEdit) resolve(drafts []Draft) []Draft {
 	writes := false
 	for i := range drafts {
 		d := &drafts[i]
@@ -78,16 +88,67 @@ func (m *mapCore) resolve(drafts []Draft) []Draft {
 			writes = true
 			continue
 		}
-		old := m.lookupLocked(unsafeString(d.Key))
-		if d.TTL = 0; old != nil {
+		old := e.m.lookupLocked(unsafeString(d.Key))
+		d.TTL = 0
+		if old != nil {
 			d.Expires = old.Expires
 		}
-		writes = writes || !m.holds(old, d.Value)
+		writes = writes || !e.isUnchanged(d, old)
 	}
 	if !writes {
 		return nil
 	}
 	return drafts
+}
+
+// isUnchanged reports whether a resolved draft has the value and expiry time of old, which is the visible
+// update of its key, or nil.
+func (e committedEdit) isUnchanged(d *Draft, old *Update) bool {
+	if old == nil || d.Kind == Tombstone || d.TTL != 0 || d.Expires != old.Expires {
+		return false
+	}
+	if e.rewritten[unsafeString(d.Key)] {
+		return true
+	}
+	if bytes.Equal(d.Value, old.Value) {
+		return e.m.checkKind(old.Kind) == nil
+	}
+	return e.m.kind == kindMsgpack && e.m.holds(old, d.Value) && sameData(old.Value, d.Value)
+}
+
+// sameData reports whether two msgpack values have the same fields with the same contents. Their bytes may
+// still differ, as those of 5 and int64(5) do.
+func sameData(a, b []byte) bool {
+	codec, err := resolveCodec[any](nil)
+	if err != nil {
+		return false
+	}
+	var forms [2][]byte
+	for i, encoded := range [][]byte{a, b} {
+		v, err := codec.Decode(encoded)
+		if err != nil {
+			return false
+		}
+		forms[i], err = codec.Append(nil, v)
+		if err != nil {
+			return false
+		}
+	}
+	return bytes.Equal(forms[0], forms[1])
+}
+
+// shrink removes the drafts that set unchanged values or, if there are none, those that delete absent keys.
+// The deletes go last, because without them an earlier write that has yet to arrive would bring a key back.
+func (e committedEdit) shrink(drafts []Draft) []Draft {
+	changed := slices.DeleteFunc(drafts, func(d Draft) bool {
+		return e.isUnchanged(&d, e.m.lookupLocked(unsafeString(d.Key)))
+	})
+	if len(changed) < len(drafts) {
+		return changed
+	}
+	return slices.DeleteFunc(drafts, func(d Draft) bool {
+		return d.Kind == Tombstone && e.m.lookupLocked(unsafeString(d.Key)) == nil
+	})
 }
 
 // MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
@@ -103,6 +164,8 @@ type editState struct {
 	byKey  map[string]int // index of each key in drafts
 	room   int            // expected number of keys
 	err    error          // first error from Get
+
+	rewritten map[string]bool // the keys that only MapEdit.Rewrite has written
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -136,8 +199,31 @@ func (e *MapEdit[V]) Set(key string, value V) error {
 	return editSet(e, key, value, keepExpiry)
 }
 
+// Rewrite is for package gossip/sealed; applications do not need it. It is like [MapEdit.Set] for a value
+// that is equivalent to the current one, and counts as unchanged even if its encoding differs. It does
+// nothing if the edit has already written key.
+func (e *MapEdit[V]) Rewrite(key string, value V) error {
+	b, err := mapEncode(e.m, key, value)
+	if err == nil {
+		e.edit.rewrite(&e.m.core, key, b)
+	}
+	return err
+}
+
+func (e *editState) rewrite(m *mapCore, key string, value []byte) {
+	if _, ok := e.byKey[key]; ok {
+		return
+	}
+	e.set(m, key, value, keepExpiry)
+	if e.rewritten == nil {
+		e.rewritten = make(map[string]bool)
+	}
+	e.rewritten[key] = true
+}
+
 // SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It is a write
-// even if the value is unchanged. It returns an error if ttl is negative or value cannot be encoded.
+// even if the value is unchanged, unless the edit is then too large; see [Map.Edit]. It returns an error
+// if ttl is negative or value cannot be encoded.
 func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	if ttl < 0 {
 		return negativeTTL(ttl)
@@ -160,7 +246,8 @@ func (e *editState) set(m *mapCore, key string, value []byte, ttl time.Duration)
 	e.put(m.draft(key, value, ttl))
 }
 
-// Delete removes key. As with [Map.Delete], that is a write even if key has no value on this node.
+// Delete removes key. As with [Map.Delete], that is a write even if key has no value on this node, unless
+// the edit is then too large; see [Map.Edit].
 func (e *MapEdit[V]) Delete(key string) { e.edit.put(Draft{Key: unsafeBytes(key), Kind: Tombstone}) }
 
 func (e *editState) put(d Draft) {
@@ -170,6 +257,7 @@ func (e *editState) put(d Draft) {
 			d.TTL = e.drafts[i].TTL
 		}
 		e.drafts[i] = d
+		delete(e.rewritten, key)
 		return
 	}
 	if e.byKey == nil {

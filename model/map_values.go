@@ -34,7 +34,7 @@ func mapDecode[V any](m *Map[V], u *Update) (zero V, ok bool, err error) {
 		return zero, false, nil
 	}
 	if u.Kind != m.core.kind {
-		err = checkKind(m.core.kind, u.Kind)
+		err = m.core.checkKind(u.Kind)
 	}
 	if err == nil {
 		var v V

@@ -1,11 +1,7 @@
 package sealed
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -28,14 +24,9 @@ func (m *Map[V]) TryEdit(ctx context.Context, f func(e *Edit[V]) error) error {
 // could store a value under an old key after Stale had found none, and that key might then be removed.
 func (m *Map[V]) editor(f func(*Edit[V]) error) func(*model.MapEdit[[]byte]) error {
 	return func(boxes *model.MapEdit[[]byte]) error {
-		e := Edit[V]{m: m, boxes: boxes, editState: new(editState)}
+		e := Edit[V]{m: m, boxes: boxes}
 		if err := f(&e); err != nil {
 			return err
-		}
-		if e.writes {
-			for _, key := range slices.Sorted(maps.Keys(e.unchanged)) {
-				e.err = cmp.Or(e.err, e.put(key, e.unchanged[key]))
-			}
 		}
 		return e.err
 	}
@@ -47,14 +38,6 @@ type Edit[V any] struct {
 	m     *Map[V]
 	boxes *model.MapEdit[[]byte]
 	err   error // first error from Get
-
-	*editState // a pointer, so that Edit is comparable
-}
-
-// editState tracks which values an edit must still write.
-type editState struct {
-	writes    bool                 // the edit has changed something
-	unchanged map[string]plaintext // the values that are written only in that case
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -75,20 +58,21 @@ func (e *Edit[V]) Lookup(key string) (found model.Entry[V], ok bool, err error) 
 }
 
 // Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is written only
-// if the edit writes something else, even if an old key sealed it.
+// if the edit writes something else and fits (see [model.Map.Edit]), even if an old key sealed it.
 func (e *Edit[V]) Set(key string, value V) error {
 	p, err := e.m.encode(key, value)
 	if err != nil {
 		return err
 	}
-	if e.writes || !e.holds(key, p) {
+	if !e.isUnchanged(key, p) {
 		return e.put(key, p)
 	}
-	if e.unchanged == nil {
-		e.unchanged = map[string]plaintext{}
+	// Writing the stored ciphertext again could bring back a key that is about to be removed.
+	box, err := e.m.keys.current().seal(e.m.space, key, p)
+	if err != nil {
+		return err
 	}
-	e.unchanged[key] = plaintext{p.encoding, bytes.Clone(p.data)} // a custom codec may alias the value
-	return nil
+	return e.boxes.Rewrite(key, box)
 }
 
 // SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an error
@@ -101,16 +85,8 @@ func (e *Edit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	return e.putTTL(key, p, ttl)
 }
 
-// Delete removes key. It counts as a write even if key has no value on this node.
-func (e *Edit[V]) Delete(key string) {
-	e.boxes.Delete(key)
-	e.noteWrite(key)
-}
-
-func (e *Edit[V]) noteWrite(key string) {
-	e.writes = true
-	delete(e.unchanged, key)
-}
+// Delete removes key, as [model.MapEdit.Delete] does.
+func (e *Edit[V]) Delete(key string) { e.boxes.Delete(key) }
 
 // put seals and writes p, and keeps the key's expiry time.
 func (e *Edit[V]) put(key string, p plaintext) error {
@@ -118,7 +94,6 @@ func (e *Edit[V]) put(key string, p plaintext) error {
 	if err != nil {
 		return err
 	}
-	e.noteWrite(key)
 	return e.boxes.Set(key, box)
 }
 
@@ -128,29 +103,69 @@ func (e *Edit[V]) putTTL(key string, p plaintext, ttl time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if err = e.boxes.SetTTL(key, box, ttl); err == nil {
-		e.noteWrite(key)
+	return e.boxes.SetTTL(key, box, ttl)
+}
+
+// open returns the plain text of key, and reports whether it has one that can be opened.
+func (e *Edit[V]) open(key string) (plaintext, bool) {
+	box, ok := e.boxes.Get(key)
+	if !ok {
+		return plaintext{}, false
 	}
-	return err
+	p, err := e.m.keys.current().open(e.m.space, key, box)
+	return p, err == nil
+}
+
+// isUnchanged reports whether p has the same fields and format as the value of key, and the same contents.
+func (e *Edit[V]) isUnchanged(key string, p plaintext) bool {
+	stored, ok := e.open(key)
+	if !ok {
+		return false
+	}
+	if stored.equal(p) {
+		return true
+	}
+	return p.encoding == encodingMsgpack && e.m.readsAs(key, stored, p) && sameData(stored, p)
+}
+
+// sameData reports whether two msgpack values have the same fields with the same contents. Their bytes may
+// still differ, as those of 5 and int64(5) do.
+func sameData(a, b plaintext) bool {
+	codec, err := model.DefaultCodec[any]()
+	if err != nil {
+		return false
+	}
+	for _, p := range []*plaintext{&a, &b} {
+		v, err := codec.Decode(p.data)
+		if err != nil {
+			return false
+		}
+		p.data, err = codec.Append(nil, v)
+		if err != nil {
+			return false
+		}
+	}
+	return a.equal(b)
 }
 
 // holds reports whether the value of key can be opened and equals want. Its own bytes may differ, for
 // example if it was written before a field was added.
 func (e *Edit[V]) holds(key string, want plaintext) bool {
-	box, ok := e.boxes.Get(key)
-	if !ok {
-		return false
-	}
-	p, err := e.m.keys.current().open(e.m.space, key, box)
-	if err != nil || !p.encoding.matches(want.encoding) {
+	p, ok := e.open(key)
+	return ok && e.m.readsAs(key, p, want)
+}
+
+// readsAs reports whether p decodes to a value whose encoding is want.
+func (m *Map[V]) readsAs(key string, p, want plaintext) bool {
+	if !p.encoding.matches(want.encoding) {
 		return false
 	}
 	if p.equal(want) {
 		return true
 	}
-	v, err := e.m.codec.Decode(p.data)
+	v, err := m.codec.Decode(p.data)
 	if err == nil {
-		p, err = e.m.encode(key, v)
+		p, err = m.encode(key, v)
 	}
 	return err == nil && p.equal(want)
 }

@@ -130,6 +130,83 @@ func TestCompareAndSetAcceptsResultOfGet(t *testing.T) {
 	}
 }
 
+// lowercase is a codec that also reads an earlier format, in upper case.
+type lowercase struct{ writesEarlier bool }
+
+func (c *lowercase) Append(b []byte, v any) ([]byte, error) {
+	if c.writesEarlier {
+		return append(b, strings.ToUpper(v.(string))...), nil
+	}
+	return append(b, v.(string)...), nil
+}
+
+func (*lowercase) Decode(b []byte) (any, error) { return strings.ToLower(string(b)), nil }
+
+// A program migrates its values by setting each to the result of reading it.
+func TestEditRewritesEarlierEncoding(t *testing.T) {
+	codec := new(lowercase)
+	withBothMaps(t, codec, func(t *testing.T, c *gossiptest.Cluster, m, _ anyMap) {
+		codec.writesEarlier = true
+		fixture.Must(t, m.set(t.Context(), "k", "v"))
+		codec.writesEarlier = false
+		for _, want := range []int{1, 0} {
+			before, v := writesOf(c.Node("a")), m.get("k")
+			fixture.Must(t, m.edit(func(e editor) error { return e.Set("k", v) }))
+			if got := writesOf(c.Node("a")) - before; got != want {
+				t.Errorf("the edit wrote %d updates, want %d", got, want)
+			}
+		}
+	})
+}
+
+// Setting a value that was read with a newer type removes the field that this type lacks.
+func TestEditDropsRemovedField(t *testing.T) {
+	type user struct{ Name string }
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "old", "new")
+		keys, err := sealed.NewKeyring(bytes.Repeat([]byte{1}, 32))
+		fixture.Must(t, err)
+		newSealed, err := sealed.Attach[user](c.Node("new"), "s", keys, nil)
+		fixture.Must(t, err)
+		oldSealed := attachAny(t, c.Node("old"), nil)
+		var oldPlain model.Map[any]
+		var newPlain model.Map[user]
+		fixture.Must(t, errors.Join(c.Node("old").Attach("p", &oldPlain), c.Node("new").Attach("p", &newPlain)))
+		stored := map[string]any{"Name": "amy", "Password": "secret"}
+		fixture.Must(t, errors.Join(oldPlain.Set(t.Context(), "k", stored), oldSealed.Set(t.Context(), "k", stored)))
+		c.Agree()
+		fixture.Must(t, newPlain.Edit(t.Context(), func(e *model.MapEdit[user]) error { return e.Set("k", user{"amy"}) }))
+		fixture.Must(t, newSealed.Edit(t.Context(), func(e *sealed.Edit[user]) error { return e.Set("k", user{"amy"}) }))
+		c.Agree()
+		plain, _ := oldPlain.Get("k")
+		opened, _, _ := oldSealed.Get("k")
+		if got, want := fmt.Sprint(plain, opened), "map[Name:amy] map[Name:amy]"; got != want {
+			t.Errorf("the plain and the sealed value are %s, want %s", got, want)
+		}
+	})
+}
+
+// A node without the key can copy sealed values.
+func TestMapOfBytesReadsCiphertext(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var boxes model.Map[[]byte]
+		c := gossiptest.Start(t, "a", "b")
+		m := attachAny(t, c.Node("b"), nil)
+		fixture.Must(t, errors.Join(c.Node("a").Attach("s", &boxes), m.Set(t.Context(), "k", "saved")))
+		c.Agree()
+		saved, _, err := boxes.Lookup("k")
+		fixture.Must(t, err)
+		fixture.Must(t, m.Set(t.Context(), "k", "later"))
+		c.Agree()
+		later, _ := boxes.Get("k")
+		fixture.Must(t, boxes.CompareAndSet(t.Context(), "k", later, saved.Value))
+		c.Agree()
+		if got, _, err := m.Get("k"); got != "saved" {
+			t.Errorf("after restoring the ciphertext, Get = %v, %v, want saved", got, err)
+		}
+	})
+}
+
 // verbatim is a custom codec that accepts any bytes.
 type verbatim struct{}
 
