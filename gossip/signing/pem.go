@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
@@ -15,8 +16,8 @@ import (
 //
 //	(umask 077; openssl genpkey -algorithm ed25519 -out amy.key)
 //
-// The file may be in any encoding that package textfile reads. An error names the file, the line,
-// and the problem.
+// The file may be in any encoding that package textfile reads. If it has several keys, LoadKey returns
+// the first. An error names the file, the line, and the problem.
 func LoadKey(path string) (ed25519.PrivateKey, error) {
 	key, err := privateKey(path)
 	if err != nil {
@@ -36,17 +37,13 @@ const notOpenSSH = "the key is in OpenSSH format, which is not supported; create
 // openSSHKey matches a public key as ssh-keygen writes or exports it.
 var openSSHKey = regexp.MustCompile(`\b(ssh|ecdsa)-\S+\s+AAAA|^---- BEGIN SSH2 `)
 
-// privateKey returns the only private key in a file.
+// privateKey returns the first private key in a file.
 func privateKey(path string) (ed25519.PrivateKey, error) {
 	f, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := f.PEM()
-	if err != nil {
-		return nil, err
-	}
-	var found ed25519.PrivateKey
+	blocks, pemErr := f.PEM() // an encrypted key is an error only if no other precedes it
 	for _, b := range blocks {
 		if b.Type == "OPENSSH "+privateBlock {
 			return nil, f.Errorf(b.Line, notOpenSSH)
@@ -62,14 +59,11 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 		if !ok {
 			return nil, f.Errorf(b.Line, "found a private key of type %T, want ed25519", key)
 		}
-		if found != nil && !found.Equal(private) {
-			return nil, f.Errorf(b.Line, "found a second private key; keep only the one to sign with")
-		}
-		found = private
+		return private, nil
 	}
 	switch {
-	case found != nil:
-		return found, nil
+	case pemErr != nil:
+		return nil, pemErr
 	case len(blocks) > 0:
 		return nil, f.Errorf(blocks[0].Line, "found PEM block %q, want %q", blocks[0].Type, privateBlock)
 	}
@@ -83,13 +77,11 @@ func publicKeys(path string) ([]ed25519.PublicKey, error) {
 		return nil, err
 	}
 	lines, notText := f.Lines() // PEM also reads files that mix encodings, so the error can wait
-	for _, l := range lines {
-		if openSSHKey.MatchString(l.Text) {
-			return nil, f.Errorf(l.Number, notOpenSSH)
-		}
-	}
+	openSSH := slices.IndexFunc(lines, func(l textfile.Line) bool { return openSSHKey.MatchString(l.Text) })
 	blocks, err := f.PEM()
 	switch {
+	case len(blocks) == 0 && openSSH >= 0:
+		return nil, f.Errorf(lines[openSSH].Number, notOpenSSH)
 	case err != nil:
 		return nil, err
 	case len(blocks) == 0 && len(lines) > 0:

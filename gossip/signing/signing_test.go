@@ -102,11 +102,10 @@ func TestBadFiles(t *testing.T) {
 		{readDir, "amy.pub", public + private, `found PEM block "PRIVATE KEY"`},
 		{readDir, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `found PEM block "CERTIFICATE", want "PUBLIC KEY"`},
 		{readDir, "amy.pub", pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, curve.PublicKey()), "*ecdh.PublicKey, want ed25519"},
-		{readDir, "amy.pub", public + "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n", "line 4: the key is in OpenSSH format"},
+		{readDir, "amy.pub", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n", "line 1: the key is in OpenSSH format"},
 		{readDir, "amy.pub", public + public[:50], "line 4: the PEM block is truncated"},
 		{readDir, "amy.pub", "\x00\x00\x00", "binary"},
 		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "OPENSSH PRIVATE KEY"), "line 1: the key is in OpenSSH format"},
-		{load, "amy.key", private + pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("next")), "line 4: found a second private key"},
 		{load, "amy.key", "no key", "no PEM-encoded private key found"},
 		{load, "amy.key", public, `found PEM block "PUBLIC KEY", want "PRIVATE KEY"`},
 		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "ENCRYPTED PRIVATE KEY"), "encrypted with a password"},
@@ -122,6 +121,29 @@ func TestBadFiles(t *testing.T) {
 		if err := read(filepath.Join(t.TempDir(), "none", "amy.key")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("reading a missing file: %v, want ErrNotExist", err)
 		}
+	}
+}
+
+// Keys that follow the first private key, and OpenSSH keys beside PEM ones, are ignored.
+func TestUnusedKeys(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	next := pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("next"))
+	for _, rest := range []string{next, strings.ReplaceAll(next, "PRIVATE KEY", "ENCRYPTED PRIVATE KEY")} {
+		path := filepath.Join(dir, "amy.key")
+		writeFile(t, path, pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy"))+rest)
+		if got, err := signing.LoadKey(path); err != nil || !got.Equal(key("amy")) {
+			t.Errorf("LoadKey with %.30q after the key: got error %v or another key, want the first", rest, err)
+		}
+	}
+	text := pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, public("amy")) + "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n"
+	writeFile(t, filepath.Join(dir, "amy.pub"), text)
+	keys, err := signing.Folder(dir)
+	if err == nil {
+		err = verify(keys, "amy", "amy")
+	}
+	if err != nil {
+		t.Errorf("with an OpenSSH key after the PEM key: %v", err)
 	}
 }
 

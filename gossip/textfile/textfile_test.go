@@ -190,7 +190,9 @@ func TestKeyPairAndPool(t *testing.T) {
 		"DER":                     {string(leafDER), key, "DER"},
 		"damaged key":             {leaf, encode("PRIVATE KEY", []byte("x")), "f: line 1: the private key is damaged"},
 		"damaged certificate":     {encode("CERTIFICATE", caDER[:99]) + leaf, key, "f: line 1: x509"},
-		"unsupported certificate": {encode("TRUSTED CERTIFICATE", caDER) + leaf, key, "f: line 1: found PEM block"},
+		"unsupported certificate": {encode("TRUSTED CERTIFICATE", leafDER), key, "f: line 1: found PEM block"},
+		"unused certificate":      {encode("TRUSTED CERTIFICATE", caDER) + leaf + ca, key, ""},
+		"unused keys":             {leaf + ca, key + locked + encode("OPENSSH PRIVATE KEY", []byte("x")), ""},
 	} {
 		pair, err := textfile.KeyPair(file(tt.cert), file(tt.key))
 		if tt.want != "" {
@@ -205,6 +207,12 @@ func TestKeyPairAndPool(t *testing.T) {
 	if got, err := file("\ufeff" + ca + "\ufeff" + leaf).CertPool(); err != nil || !got.Equal(want) {
 		t.Errorf("bundle with byte order marks: got error %v or another pool, want both certificates", err)
 	}
-	_, err := file("# none\n").CertPool()
+	unusable := encode("TRUSTED CERTIFICATE", caDER) + encode("CERTIFICATE", caDER[:99])
+	if got, err := file(ca + unusable + leaf).CertPool(); err != nil || !got.Equal(want) {
+		t.Errorf("bundle with unusable certificates: got error %v or another pool, want the other two", err)
+	}
+	_, err := file(unusable).CertPool()
+	wantError(t, "only unusable certificates", err, "f: line 1: found PEM block")
+	_, err = file("# none\n").CertPool()
 	wantError(t, "empty pool", err, "no certificate")
 }

@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,40 +9,52 @@ import (
 	"strings"
 )
 
-// Certificates returns the certificates in a PEM file, in order. A file without any is an error. Keys,
-// parameters, and certificate requests may be in the same file.
-func (f File) Certificates() ([]*x509.Certificate, error) {
+// Certificates returns the certificates in a PEM file, in order. A file without any is an error. Other
+// blocks are ignored, including those of type TRUSTED CERTIFICATE. However, a damaged block is an error, and so
+// is a revocation list that has entries.
+func (f File) Certificates() ([]*x509.Certificate, error) { return f.certificates(false) }
+
+// certificates implements Certificates. If skipInvalid is set, it also ignores the certificates that
+// package x509 cannot parse.
+func (f File) certificates(skipInvalid bool) ([]*x509.Certificate, error) {
 	blocks, err := f.blocks()
 	if err != nil {
 		return nil, err
 	}
 	var certs []*x509.Certificate
+	var skipped error // why the first unusable block was ignored
 	for _, b := range blocks {
 		switch {
 		case b.Type == "CERTIFICATE":
 			cert, err := x509.ParseCertificate(b.Bytes)
-			if err != nil {
+			switch {
+			case err == nil:
+				certs = append(certs, cert)
+			case skipInvalid:
+				skipped = cmp.Or(skipped, f.Errorf(b.Line, "%w", err))
+			default:
 				return nil, f.Errorf(b.Line, "%w", err)
 			}
-			certs = append(certs, cert)
 		case b.Type == "X509 CRL":
 			// Ignoring the list would admit the certificates that it revokes.
 			if list, err := x509.ParseRevocationList(b.Bytes); err != nil || len(list.RevokedCertificateEntries) > 0 {
 				return nil, f.Errorf(b.Line, "certificate revocation lists are not supported; remove the list, and replace the CA to revoke a certificate")
 			}
 		case !strings.HasSuffix(b.Type, " KEY") && !strings.HasSuffix(b.Type, " PARAMETERS") && !strings.HasSuffix(b.Type, " REQUEST"):
-			return nil, f.Errorf(b.Line, "found PEM block %q, want \"CERTIFICATE\"; convert it with openssl x509 or openssl pkcs7 -print_certs", b.Type)
+			err := f.Errorf(b.Line, "found PEM block %q, want \"CERTIFICATE\"; convert it with openssl x509 or openssl pkcs7 -print_certs", b.Type)
+			skipped = cmp.Or(skipped, err)
 		}
 	}
 	if len(certs) == 0 {
-		return nil, f.missing("certificate")
+		return nil, cmp.Or(skipped, f.missing("certificate"))
 	}
 	return certs, nil
 }
 
-// CertPool returns a pool of the file's [File.Certificates]. The pool is never empty.
+// CertPool returns a pool of the file's [File.Certificates]. The pool is never empty. As
+// [x509.CertPool.AppendCertsFromPEM] does, it leaves out the certificates that Go cannot parse.
 func (f File) CertPool() (*x509.CertPool, error) {
-	certs, err := f.Certificates()
+	certs, err := f.certificates(true)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +97,8 @@ func KeyPair(cert, key File) (tls.Certificate, error) {
 	return tls.Certificate{}, key.Errorf(0, "the private key does not match the first certificate in %s", cert.Name)
 }
 
-// privateKeys returns the private keys in a PEM file. A file without any is an error.
+// privateKeys returns the private keys in a PEM file. A file without any is an error, and so is one whose
+// first key is unusable.
 func (f File) privateKeys() ([]crypto.Signer, error) {
 	blocks, err := f.blocks()
 	if err != nil {
@@ -92,24 +106,36 @@ func (f File) privateKeys() ([]crypto.Signer, error) {
 	}
 	var keys []crypto.Signer
 	for _, b := range blocks {
-		switch {
-		case !strings.HasSuffix(b.Type, "PRIVATE KEY"):
+		if !strings.HasSuffix(b.Type, "PRIVATE KEY") {
 			continue
-		case b.encrypted:
-			return nil, f.passwordError(b)
-		case b.Type == "OPENSSH PRIVATE KEY":
-			return nil, f.Errorf(b.Line, "the key is in OpenSSH format, want PKCS #8, PKCS #1, or SEC 1")
 		}
-		key, ok := parsePrivateKey(b.Bytes).(crypto.Signer)
-		if !ok {
-			return nil, f.Errorf(b.Line, "the private key is damaged, or is not an RSA, ECDSA, or Ed25519 key")
+		key, err := f.privateKey(b)
+		switch {
+		case err == nil:
+			keys = append(keys, key)
+		case len(keys) == 0:
+			return nil, err
 		}
-		keys = append(keys, key)
 	}
 	if len(keys) == 0 {
 		return nil, f.missing("private key")
 	}
 	return keys, nil
+}
+
+// privateKey returns the private key in a block.
+func (f File) privateKey(b Block) (crypto.Signer, error) {
+	switch {
+	case b.encrypted:
+		return nil, f.passwordError(b)
+	case b.Type == "OPENSSH PRIVATE KEY":
+		return nil, f.Errorf(b.Line, "the key is in OpenSSH format, want PKCS #8, PKCS #1, or SEC 1")
+	}
+	key, ok := parsePrivateKey(b.Bytes).(crypto.Signer)
+	if !ok {
+		return nil, f.Errorf(b.Line, "the private key is damaged, or is not an RSA, ECDSA, or Ed25519 key")
+	}
+	return key, nil
 }
 
 // parsePrivateKey returns a key, or nil. Like crypto/tls, it tries each format whatever the label says.
