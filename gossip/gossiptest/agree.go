@@ -22,6 +22,9 @@ import (
 //   - Their models have reacted to all of this. For example, a Presence hides the values of failed nodes
 //     and of earlier processes, and shows those of nodes that have returned.
 //
+// Only [Cluster.Partition] makes sides. Nodes that the test has separated through [Cluster.Network] must
+// still have received the same writes, but need not list each other.
+//
 // Agree does not wait for watches to deliver their events, for values to expire, or for groups and blobs.
 //
 // Agree marks stopped and unreachable nodes as failed without waiting for the failure detector. It
@@ -88,14 +91,19 @@ func (c *Cluster) checkAgreement() error {
 // checkPeer returns an error if s is not up to date with a node on its side.
 func (s *snapshot) checkPeer(peer *snapshot) error {
 	name, want := s.self.Name, peer.self
-	switch got, ok := s.members[want.Name]; {
-	case !ok || got.State != transport.Alive || got.Incarnation != want.Incarnation:
+	got, ok := s.members[want.Name]
+	switch {
+	case !ok || got.State == transport.Failed: // the network lists a running node as alive unless it is cut off
+		return s.checkVector(peer)
+	case got.State != transport.Alive || got.Incarnation != want.Incarnation:
 		return fmt.Errorf("%s does not list the running %s as alive", name, want.Name)
 	case !bytes.Equal(got.Metadata, want.Metadata) || !maps.Equal(got.Tags, want.Tags) || got.Ready != want.Ready || got.Draining != want.Draining:
 		return fmt.Errorf("%s lists %s with %s, but it has %s", name, want.Name, describe(got), describe(want))
-	case s.status.Vector.Compare(peer.status.Vector) != clock.Equal:
-		return fmt.Errorf("version vectors differ: %s has %v, %s has %v", name, s.status.Vector, want.Name, peer.status.Vector)
-	case !s.status.Clean && peer.status.Clean: // a side with no clean node may stay dirty until the partition heals
+	}
+	if err := s.checkVector(peer); err != nil {
+		return err
+	}
+	if !s.status.Clean && peer.status.Clean { // a side with no clean node may stay dirty until the partition heals
 		return fmt.Errorf("%s is not clean, but %s is", name, want.Name)
 	}
 	for _, ours := range s.status.Spaces {
@@ -105,6 +113,14 @@ func (s *snapshot) checkPeer(peer *snapshot) error {
 				return fmt.Errorf("%s and %s have different data in space %q", name, want.Name, ours.Space)
 			}
 		}
+	}
+	return nil
+}
+
+// checkVector returns an error if s and a peer have not received the same writes.
+func (s *snapshot) checkVector(peer *snapshot) error {
+	if s.status.Vector.Compare(peer.status.Vector) != clock.Equal {
+		return fmt.Errorf("version vectors differ: %s has %v, %s has %v", s.self.Name, s.status.Vector, peer.self.Name, peer.status.Vector)
 	}
 	return nil
 }

@@ -50,6 +50,22 @@ func TestAgreeWaitsForPresence(t *testing.T) {
 	}
 }
 
+// Agree treats the sides of such a partition as one, but cannot expect them to list each other.
+func TestAgreeAcrossPartitionOfNetwork(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "a", "b")
+		a, b := attach(t, c.Node("a")), attach(t, c.Node("b"))
+		c.Network.Partition([]string{"b"})
+		c.Agree()
+		must(t, a.Set(t.Context(), "k", true))
+		time.AfterFunc(time.Second, c.Network.Heal)
+		c.Agree()
+		if _, ok := b.Get("k"); !ok {
+			t.Error("Agree returned before the write arrived")
+		}
+	})
+}
+
 // In a long partition, the majority collects its deletes, and withdraws the values of the other side. Each
 // kind of data has its own cluster, because the wait for one repair would hide an early return for another.
 func TestAgreeWaitsForRepairs(t *testing.T) {
