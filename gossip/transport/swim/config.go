@@ -184,7 +184,7 @@ type Config struct {
 	SuspicionMult int
 
 	// GossipInterval is the time between the packets that spread membership changes. The default is
-	// a fifth of ProbeInterval, but at least 10 milliseconds.
+	// a fifth of ProbeInterval, but between 10 and 200 milliseconds.
 	GossipInterval time.Duration
 
 	// PushPullInterval is the time between exchanges of the full member list with a random peer. It
@@ -306,7 +306,7 @@ func (c Config) withDefaults() Config {
 	c.ProbeInterval = cmp.Or(c.ProbeInterval, time.Second)
 	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, max(c.ProbeInterval/2, 10*time.Millisecond))
 	c.SuspicionMult = cmp.Or(c.SuspicionMult, 4)
-	c.GossipInterval = cmp.Or(c.GossipInterval, max(c.ProbeInterval/5, 10*time.Millisecond))
+	c.GossipInterval = cmp.Or(c.GossipInterval, min(max(c.ProbeInterval/5, 10*time.Millisecond), 200*time.Millisecond))
 	c.PushPullInterval = cmp.Or(c.PushPullInterval, 30*time.Second)
 	c.GossipToTheDead = cmp.Or(c.GossipToTheDead, 30*time.Second)
 	return c

@@ -7,7 +7,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
 )
 
-// The defaults suit a gossip.Node, and follow ProbeInterval as those of gossip.Detector do.
+// Rare probes do not slow down the news of joins and departures.
+func TestDefaultGossipIntervalIsLimited(t *testing.T) {
+	c := Config{ProbeInterval: 10 * time.Second}.withDefaults()
+	if c.GossipInterval != 200*time.Millisecond {
+		t.Errorf("GossipInterval = %v, want 200ms", c.GossipInterval)
+	}
+}
+
+// The defaults suit a gossip.Node, and follow a short ProbeInterval as those of gossip.Detector do.
 func TestDefaults(t *testing.T) {
 	c := Config{ProbeInterval: 300 * time.Millisecond}.withDefaults()
 	if c.MaxStream != pipeline.MaxMessage {
