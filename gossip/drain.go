@@ -19,6 +19,7 @@ import (
 //
 // Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //
+// A member that knows has also received this node's earlier writes, though perhaps only in memory.
 // Drain does not depend on later writes, flow control, or any node's disk.
 // It does not wait for members that have failed, but it waits for a crashed member until that member
 // is declared failed. If the wait ends early, the error is a [*ConfirmError], and the node is still

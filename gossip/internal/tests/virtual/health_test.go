@@ -53,6 +53,26 @@ func TestDrainDespiteFaults(t *testing.T) {
 	}
 }
 
+// A member that knows of the drain has the node's earlier writes, however long they take to arrive.
+func TestDrainFollowsEarlierWrites(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		fixture.Must(t, a.Synced(t.Context()))
+		net.SetBandwidth("b", 1_000_000)
+		net.SetFaults(memnet.Faults{Loss: 0.1})
+		const keys = 100
+		for i := range keys {
+			a.Set(t, fmt.Sprint(i), strings.Repeat("x", 15_000))
+		}
+		fixture.Must(t, a.Drain(t.Context()))
+		if got := b.Map.Len(); got != keys {
+			t.Errorf("after Drain, b has %d keys, want %d", got, keys)
+		}
+	})
+}
+
 // Two emptied nodes and a new one wait until a node with an intact store starts, or the operator gives up.
 func TestEmptyNodesDoNotVouch(t *testing.T) {
 	t.Parallel()
