@@ -36,7 +36,8 @@ type Member struct {
 	Ready, Draining bool
 
 	// Release is the member's [Release], such as "0.3". For a release that is newer than this node's, it is
-	// ">" followed by this node's. It is empty for other members if [Config.Transport] does not tell.
+	// ">" followed by this node's. It is empty for other members if [Config.Transport] does not tell. If that
+	// transport tells only their formats, it is empty for releases 0.4 and 0.5. Later releases replicate it like tags.
 	Release string
 }
 
@@ -87,7 +88,7 @@ func (n *Node) describeAll(members []transport.Member) []Member {
 // describe adds a member's metadata, tags, and readiness to the transport's entry.
 func (n *Node) describe(m transport.Member) Member {
 	p := metadata.DecodeProfile(n.profiles.Get(m))
-	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: releaseOf(m)}
+	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: n.memberRelease(m)}
 }
 
 // members returns the transport's list of members.
