@@ -40,6 +40,9 @@ func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
 	err = errors.Join(err, n.parts.Close())
 	n.loops.Wait()
 	n.queries.Wait()
+	if n.departure.hasBegun() {
+		<-n.departure.reported // an interrupted Leave needs the store and the log to report its loss
+	}
 	n.core.Flush() // a writer may still be sending
 	unsaved := n.store.Close()
 	if unsaved == nil {
@@ -47,9 +50,6 @@ func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
 		leave := n.lineage.Close(n.core.Engine)
 		n.core.Mu.Unlock()
 		leave()
-	}
-	if n.departure.hasBegun() {
-		<-n.departure.reported // an interrupted Leave must be able to log its loss
 	}
 	n.logs.Close()
 	switch {

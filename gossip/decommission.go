@@ -49,6 +49,7 @@ func (n *Node) Decommission(ctx context.Context) error {
 
 	err = n.announceRemoval()
 	first, closeErr := n.shutdown(n.graceful)
+	n.departure.end(nil)
 	if !first {
 		return errors.Join(err, n.Err())
 	}

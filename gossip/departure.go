@@ -121,14 +121,21 @@ func (n *Node) countKeys() (keys int) {
 	return keys
 }
 
-// A departure is the handoff that ends by closing the node. One call runs it, and the others share its result.
+// A departure is the handoff that ends by stopping the node. One call runs it, and the others share its result.
 type departure struct {
 	begun    atomic.Bool
 	reported chan struct{} // closed once loss is set
 	loss     error         // wraps ErrNotHandedOver, or is nil
+	ended    chan struct{} // closed once the node has stopped, and closeErr is set
+	closeErr error
 }
 
-// begin reports whether the caller runs the departure. It must then call report before the node shuts down.
+func newDeparture() *departure {
+	return &departure{reported: make(chan struct{}), ended: make(chan struct{})}
+}
+
+// begin reports whether the caller runs the departure. It must then call report before the node shuts down,
+// and end afterward.
 func (d *departure) begin() bool { return !d.begun.Swap(true) }
 
 func (d *departure) hasBegun() bool { return d.begun.Load() }
@@ -138,25 +145,30 @@ func (d *departure) report(loss error) {
 	close(d.reported)
 }
 
+func (d *departure) end(closeErr error) {
+	d.closeErr = closeErr
+	close(d.ended)
+}
+
 // awaitDeparture waits for a node that has stopped, or that another call is stopping. It returns [Node.Err],
 // together with any loss of that call.
 func (n *Node) awaitDeparture(ctx context.Context) error {
-	d := &n.departure
+	d := n.departure
 	if !d.hasBegun() {
 		return n.Err()
 	}
 	if !isClosedBefore(ctx, d.reported) {
 		return fmt.Errorf("%w: %w: another call is still handing off: %w", ErrClosed, ErrNotHandedOver, ctx.Err())
 	}
-	var unsaved error
-	if isClosedBefore(ctx, n.stopped) {
-		_, unsaved = n.shutdown(canceled())
+	var closeErr error
+	if isClosedBefore(ctx, d.ended) {
+		closeErr = d.closeErr
 	}
 	closed := cmp.Or(n.Err(), ErrClosed)
-	if d.loss == nil && unsaved == nil {
+	if d.loss == nil && closeErr == nil {
 		return closed
 	}
-	return parts.Join(closed, d.loss, unsaved)
+	return parts.Join(closed, d.loss, closeErr)
 }
 
 // isClosedBefore waits until c is closed or ctx ends, and reports whether c is closed.

@@ -16,7 +16,18 @@ import (
 // stopAfterFailure stops a node whose transport has stopped by itself.
 func (n *Node) stopAfterFailure() {
 	cause := transportFailure(n.transport)
-	handed, left := n.handOffReplaced(cause)
+	var handed, left int
+	if n.departure.begin() {
+		defer n.departure.end(nil)
+		handed, left = n.handOffReplaced(cause)
+		var loss error
+		if left > 0 && !n.store.OnDisk() {
+			loss = fmt.Errorf("%w: %d keys", ErrNotHandedOver, left)
+		}
+		n.departure.report(loss)
+	} else {
+		_, left = handoff.Unpublished(n.core)
+	}
 	if first, _ := n.stop(canceled(), cause); first {
 		n.log.Error("node stopped; keys_at_risk counts the keys that only it may have", "error", n.Err(), "keys_handed_off", handed, "keys_at_risk", left)
 	}
@@ -45,16 +56,6 @@ func (n *Node) handOffReplaced(cause error) (handed, left int) {
 	if !ok || len(updates) == 0 || n.store.OnDisk() || !errors.Is(cause, ErrNameTaken) || n.Err() != nil {
 		return 0, left
 	}
-	if !n.departure.begin() {
-		return 0, left
-	}
-	defer func() {
-		var loss error
-		if left > 0 {
-			loss = fmt.Errorf("%w: %d keys", ErrNotHandedOver, left)
-		}
-		n.departure.report(loss)
-	}()
 	n.suspend()
 	ctx, cancel := context.WithTimeout(n.graceful, handoff.Timeout)
 	defer cancel()

@@ -27,7 +27,7 @@ const (
 //
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
 // only the data that no other live member has. Those handoffs end up to two seconds before the context's
-// deadline. To discard a node's disks, use [Node.Decommission].
+// deadline, or when they stop making progress. To discard a node's disks, use [Node.Decommission].
 //
 // Leave announces the departure even if the handoff has failed or a disk hangs. If the context ends, Leave stops
 // the handoff, and gives the announcement one more second. [Node.Close] interrupts both. If the handoff
@@ -58,6 +58,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	announcing, release := n.withGrace(ctx)
 	defer release()
 	first, err := n.shutdown(announcing)
+	n.departure.end(err)
 	if !first {
 		err = errors.Join(n.Err(), err)
 	}

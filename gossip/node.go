@@ -95,7 +95,7 @@ type Node struct {
 	lineage     lineage.Lineage
 	suspensions int // see suspend
 
-	departure departure
+	departure *departure
 
 	underreplicated atomic.Int64  // set by the blob store
 	undecodable     atomic.Uint64 // reads of values that a model could not decode
@@ -191,8 +191,8 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n := &Node{
 		cfg: cfg, started: time.Now(), logs: logs, log: cfg.Logger, codec: wire.New(cfg.Cluster), author: author,
 		spaces: map[string]*host{}, jobs: new(jobs.Set), flushes: make(chan chan struct{}), stopped: make(chan struct{}),
+		departure: newDeparture(),
 	}
-	n.departure.reported = make(chan struct{})
 	if author != nil {
 		n.codec = n.codec.With(author)
 	}

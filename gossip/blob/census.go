@@ -19,6 +19,7 @@ const maxSlowFailures = 3
 type census struct {
 	peers   *peers
 	members members
+	began   time.Time
 	patient bool // whether to wait for the inventory of a store that is slow to answer
 
 	mu           sync.Mutex
@@ -35,10 +36,14 @@ type inventory struct {
 
 func (p *peers) newCensus() *census {
 	return &census{
-		peers: p, members: p.members(),
+		peers: p, members: p.members(), began: time.Now(),
 		inventories: map[string]*inventory{}, refused: map[string]int64{}, slowFailures: map[string][]error{},
 	}
 }
+
+// hasBeenStuck reports whether a store has been stuck during this pass. Requests that no other store can answer
+// ignore earlier trouble, from which the store may have recovered.
+func (c *census) hasBeenStuck(m member) bool { return c.peers.dialer.wasStuckSince(m.name, c.began) }
 
 // holders returns up to n of the ranked members that have a complete copy, from as many zones as possible.
 func (c *census) holders(ctx context.Context, ranked members, ref Ref, n int) members {
@@ -72,6 +77,8 @@ func (c *census) load(ctx context.Context, m member, inv *inventory) {
 	defer close(inv.loaded)
 	if c.patient {
 		m.tier = lastResort
+	} else if c.hasBeenStuck(m) {
+		return
 	}
 	// The store answers from memory, but a hung disk can hold the lock for that.
 	var refs map[Ref]bool
@@ -118,6 +125,9 @@ func (c *census) store(ctx context.Context, m member, r request) error {
 	if len(slowFailures) >= maxSlowFailures {
 		return slowFailures[0]
 	}
+	if c.peers.isPostponed(m) {
+		return errStuck
+	}
 	if hasRefused && r.Ref.Size >= size && !c.lists(ctx, m, r.Ref) {
 		return ErrFull
 	}
@@ -125,12 +135,13 @@ func (c *census) store(ctx context.Context, m member, r request) error {
 	err := c.peers.confirm(ctx, m, r)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	_, willRetry := m.retry(err)
 	switch {
 	case err == nil:
 		delete(c.slowFailures, m.name)
 	case errors.Is(err, ErrFull):
 		c.refused[m.name] = r.Ref.Size
-	case time.Since(began) >= stuckTimeout && !m.deservesRetry(err):
+	case time.Since(began) >= stuckTimeout && !willRetry:
 		c.slowFailures[m.name] = append(c.slowFailures[m.name], err)
 	}
 	return err

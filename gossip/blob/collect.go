@@ -3,7 +3,6 @@ package blob
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -145,11 +144,10 @@ func (c *collector) removeSurplus(ctx context.Context, census *census, p pinnedC
 		return false
 	}
 	verified, _ := holders.place(ctx, len(holders), func(m member) error {
-		err := c.peers.confirm(ctx, m, p.pin.request(opVouch))
-		if errors.Is(err, errStuck) {
-			return errMissing // try the next copy instead of waiting for this holder again
+		if census.hasBeenStuck(m) {
+			return errMissing
 		}
-		return err
+		return withoutRetry(c.peers.confirm(ctx, m, p.pin.request(opVouch)))
 	})
 	return len(verified) == len(holders) && c.dir.awaitRemoval(ctx, p.listing)
 }

@@ -43,7 +43,7 @@ type route struct {
 	probe  chan struct{} // closed when the background dial ends; nil if there is none
 	since  time.Time     // when the wait for that dial began
 
-	stuckUntil time.Time // see stuckPeriod
+	stuckAt time.Time // when the store was last stuck, or zero if it has taken a copy since
 }
 
 func (r route) timeout() time.Duration { return min(dialTimeout+3*r.took, stallTimeout) }
@@ -164,17 +164,21 @@ func (d *dialer) isSlow(node string) bool {
 
 // isStuck reports whether a store has recently stopped making progress on a request.
 func (d *dialer) isStuck(node string) bool {
+	return d.wasStuckSince(node, time.Now().Add(-stuckPeriod))
+}
+
+func (d *dialer) wasStuckSince(node string, t time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return time.Now().Before(d.routes[node].stuckUntil)
+	return d.routes[node].stuckAt.After(t)
 }
 
 func (d *dialer) setStuck(node string, stuck bool) {
-	var until time.Time
+	var at time.Time
 	if stuck {
-		until = time.Now().Add(stuckPeriod)
+		at = time.Now()
 	}
-	d.update(node, func(r *route) { r.stuckUntil = until })
+	d.update(node, func(r *route) { r.stuckAt = at })
 }
 
 // check returns nil if a node answers promptly.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -80,10 +81,11 @@ func (d *download) readChunk(ctx context.Context, list []byte, i int, buf []byte
 		d.close()
 	}
 	if d.stream != nil {
-		if d.receive(ctx, d.holder, list, i, buf) == nil {
+		err := d.receive(ctx, d.holder, list, i, buf)
+		if err == nil {
 			return nil
 		}
-		d.noteFailure(d.holder)
+		d.noteFailure(d.holder, err)
 	}
 	return d.fromAnyHolder(ctx, func(node member) (err error) {
 		if d.stream, err = d.peers.start(ctx, node, request{header: header{Op: opRead, Ref: d.ref, Chunk: uint32(i)}}); err != nil {
@@ -125,7 +127,7 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node member) erro
 		found, failed := d.candidates().place(ctx, 1, func(node member) error {
 			err := try(node)
 			if err != nil && ctx.Err() == nil {
-				d.noteFailure(node.name)
+				d.noteFailure(node.name, err)
 			}
 			return err
 		})
@@ -152,10 +154,11 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node member) erro
 }
 
 // candidates returns the stores in the order in which to ask them. The current holder comes first, and
-// the stores that failed most recently come last.
+// the stores that are stuck or have failed most recently come last.
 func (d *download) candidates() members {
 	// A local Put may have stored the blob while the download waited.
 	stores := d.located.then(d.peers.members().filter(func(m member) bool { return isOtherStore(m) || m.self && d.dir.has(d.ref) }).rank(d.ref))
+	stores = stores.filter(func(m member) bool { return !d.peers.dialer.isStuck(m.name) }).then(stores)
 	slices.SortStableFunc(stores, func(a, b member) int { return cmp.Compare(d.failedAt[a.name], d.failedAt[b.name]) })
 	if d.holder == "" {
 		return stores
@@ -163,7 +166,10 @@ func (d *download) candidates() members {
 	return members{{name: d.holder}}.then(stores)
 }
 
-func (d *download) noteFailure(node string) {
+func (d *download) noteFailure(node string, err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		d.peers.dialer.setStuck(node, true)
+	}
 	d.failures++
 	d.holder, d.failedAt[node] = "", d.failures
 }

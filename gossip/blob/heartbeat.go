@@ -28,8 +28,10 @@ const (
 	syncRate = 20 << 20
 	maxSync  = time.Minute
 
-	// Stores before release 0.6 send no heartbeats. They get one more second for each oldStoreRate bytes.
-	oldStoreRate = 16 << 10
+	// Stores before release 0.6 send no heartbeats. They get one more second for each oldStoreRate bytes, or
+	// for each minOldStoreRate bytes as a last resort.
+	oldStoreRate    = 1 << 20
+	minOldStoreRate = 16 << 10
 )
 
 var (
@@ -93,28 +95,29 @@ func (c workingCall) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-// work opens a call for a request about size bytes, and passes it to exchange. It returns errStuck if the store
-// stops making progress. That store is then a last resort for a while.
+// isPostponed reports whether a store has recently been stuck, and other stores have not been tried yet.
+func (p *peers) isPostponed(m member) bool { return m.tier < lastResort && p.dialer.isStuck(m.name) }
+
+// work opens a call for a request about size bytes, and passes it to exchange. If the store stops making
+// progress, work records that, and returns errStuck.
 func (p *peers) work(ctx context.Context, to member, size int64, exchange func(workingCall) error) error {
 	patient := to.tier >= lastResort
-	if !patient && p.dialer.isStuck(to.name) {
-		return errStuck
-	}
 	began := time.Now()
 	conn, err := p.dialer.dial(ctx, to.name, patient)
 	if err != nil {
 		return err
 	}
-	timeout := stuckTimeout
-	switch to.tier {
-	case lastResort:
-		timeout = hungTimeout
-	case onlyChoice:
+	timeout, oldRate := stuckTimeout, int64(oldStoreRate)
+	if patient {
+		timeout, oldRate = hungTimeout, minOldStoreRate
+	}
+	if to.tier == onlyChoice {
 		timeout = forever
 	}
 	timeout += 3 * time.Since(began) // the store needs a few round trips to start
 	timeout += min(time.Duration(size/syncRate)*time.Second, maxSync)
-	ctx, watchdog := progress.WithTimeout(ctx, timeout+time.Duration(size/oldStoreRate)*time.Second, errStuck)
+	withoutHeartbeats := timeout + time.Duration(size/oldRate)*time.Second
+	ctx, watchdog := progress.WithTimeout(ctx, withoutHeartbeats, errStuck)
 	defer watchdog.Stop()
 	c := workingCall{call: newCall(ctx, conn, 0), watchdog: watchdog, timeout: timeout}
 	defer c.close()

@@ -43,6 +43,7 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	case closedByProgram: // its files are kept
 	case permanent:
 		err = s.handOff(ctx, allCopies)
+	case !s.hasUnseenPins(nil) && s.pins.isAttached(): // nothing is at risk, even if ctx has ended
 	default:
 		err = s.handOff(ctx, oneCopy)
 	}
@@ -115,36 +116,40 @@ func (s *Store) handOff(ctx context.Context, g goal) error {
 	return s.life.do(ctx, func(ctx context.Context) error {
 		var left []error
 		census := s.peers.newCensus()
-		done := map[namedPin]bool{}
-		for { // until the pins stop changing
-			copies, err := s.awaitPinnedCopies(ctx)
-			if err != nil && parts.Join(left...) != nil {
-				return parts.Join(left...)
-			}
+		seen := map[namedPin]bool{}
+		for s.hasUnseenPins(seen) { // the pins can change meanwhile
+			copies, err := s.listUnseen(ctx, seen)
 			if err != nil {
-				return fmt.Errorf("listing the pinned blobs: %w", err)
-			}
-			copies = slices.DeleteFunc(copies, func(c pinnedCopy) bool {
-				neverCompleted := !c.complete && !c.damaged
-				return done[c.pin] || (g == oneCopy && neverCompleted)
-			})
-			if len(copies) == 0 {
-				return parts.Join(left...)
-			}
-			for _, c := range copies {
-				done[c.pin] = true
+				left = append(left, fmt.Errorf("listing the pinned blobs: %w", err))
+				break
 			}
 			if g == oneCopy {
-				copies = s.peers.survey(ctx, copies)
+				copies = slices.DeleteFunc(copies, func(c pinnedCopy) bool { return !c.complete && !c.damaged })
+				copies = census.survey(ctx, copies)
 			}
 			left = append(left, s.handOffCopies(ctx, census, copies, g)...)
 		}
+		return parts.Join(left...)
 	})
 }
 
-// awaitPinnedCopies is like pinnedCopies, but first waits for the calls that are writing a pin. It gives up if
-// the disk hangs.
-func (s *Store) awaitPinnedCopies(ctx context.Context) ([]pinnedCopy, error) {
+// hasUnseenPins reports whether a pin is not in seen, or may be about to be written. It does not need the disk.
+func (s *Store) hasUnseenPins(seen map[namedPin]bool) bool {
+	if s.commits.Load() > 0 { // read first, so that the pins include those of the calls that have ended
+		return true
+	}
+	pins, _ := s.pins.byRef()
+	for _, pin := range pins {
+		if !seen[pin] {
+			return true
+		}
+	}
+	return false
+}
+
+// listUnseen returns the copies whose pins are not in seen, and adds all pins to it. It first waits for the calls
+// that are writing a pin. It gives up if the disk hangs.
+func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) ([]pinnedCopy, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, hungTimeout, errDiskHung)
 	defer cancel()
 	for s.commits.Load() > 0 {
@@ -152,13 +157,23 @@ func (s *Store) awaitPinnedCopies(ctx context.Context) ([]pinnedCopy, error) {
 			return nil, fmt.Errorf("waiting for a Put: %w", context.Cause(ctx))
 		}
 	}
-	var copies []pinnedCopy
-	list := func() error {
-		copies = s.pinnedCopies()
+	pins, _ := s.pins.byRef()
+	var all []listing
+	err := s.life.detach(ctx, func() error {
+		all = s.dir.list()
 		return nil
-	}
-	if err := s.life.detach(ctx, list); err != nil {
+	})
+	if err != nil {
 		return nil, err
+	}
+	var copies []pinnedCopy
+	for _, l := range all {
+		if pin, ok := pins[l.ref]; ok && !seen[pin] {
+			copies = append(copies, pinnedCopy{l, pin})
+		}
+	}
+	for _, pin := range pins {
+		seen[pin] = true
 	}
 	return copies, nil
 }

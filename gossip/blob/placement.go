@@ -24,7 +24,8 @@ type tier int
 const (
 	knownStore   tier = iota
 	unknownStore      // it is not known to have a store, but may have just opened one
-	lastResort        // it has been silent or stuck, and now gets the full timeout
+	lastResort        // it has been silent, and now gets the full timeout
+	stuckStore        // likewise, but it has been stuck
 	onlyChoice        // like lastResort, but it may be stuck until the context ends
 )
 
@@ -93,12 +94,13 @@ func (all members) place(ctx context.Context, n int, try func(member) error) (pl
 		if r.err == nil {
 			continue
 		}
-		switch s.drop(r.member); {
+		s.drop(r.member)
+		retry, deservesRetry := r.member.retry(r.err)
+		switch {
 		case errors.Is(r.err, errUnpinned):
 			s.left = nil
-		case r.member.deservesRetry(r.err):
-			r.member.tier = lastResort
-			s.left = append(s.left, r.member)
+		case deservesRetry:
+			s.left = append(s.left, retry)
 		case ctx.Err() == nil && !errors.Is(r.err, gossip.ErrNoService) && !errors.Is(r.err, errors.ErrUnsupported):
 			failed.add(r.member.name, r.err)
 		}
@@ -130,10 +132,24 @@ func (s *selection) drop(m member) { s.chosen = slices.DeleteFunc(s.chosen, m.is
 
 func (m member) is(other member) bool { return m.name == other.name }
 
-// deservesRetry reports whether a member that has failed should be tried again, with more time, after all others.
-func (m member) deservesRetry(err error) bool {
-	if errors.Is(err, errStuck) {
-		return m.tier != lastResort
+// retry reports whether a member that has failed should be tried again after all others, and returns it with the
+// tier for that attempt.
+func (m member) retry(err error) (_ member, ok bool) {
+	switch {
+	case errors.Is(err, errStuck) && m.tier < lastResort:
+		m.tier = stuckStore
+	case errors.Is(err, errSilent) && isStore(m):
+		m.tier = lastResort
+	default:
+		return m, false
 	}
-	return errors.Is(err, errSilent) && isStore(m)
+	return m, true
+}
+
+// withoutRetry hides errStuck from place, for a caller that has other work to do instead of waiting.
+func withoutRetry(err error) error {
+	if errors.Is(err, errStuck) {
+		return errors.New(err.Error())
+	}
+	return err
 }

@@ -176,8 +176,10 @@ func (s *Store) placeAll(ctx context.Context, holders members, pin namedPin, fla
 			return errUnpinned
 		case isOtherStore(m) && !holders.has(m) && s.peers.dialer.isSlow(m.name):
 			return errSilent // a Put dials each holder several times, so try the other stores first
+		case !m.self && s.peers.isPostponed(m):
+			return errStuck
 		case !m.self:
-			if m.tier == lastResort && m.isLast { // giving up would gain nothing
+			if m.tier >= lastResort && m.isLast { // giving up would gain nothing
 				m.tier = onlyChoice
 			}
 			return s.peers.confirm(ctx, m, r)

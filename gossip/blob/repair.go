@@ -97,7 +97,7 @@ func (s *Store) addCopies(ctx context.Context, census *census, stores members, d
 		case !s.pins.holds(d.pin.name, ref):
 			return errUnpinned
 		}
-		return census.store(ctx, m, d.pin.request(opStore))
+		return withoutRetry(census.store(ctx, m, d.pin.request(opStore))) // a later repair continues the copy
 	})
 }
 

@@ -64,6 +64,65 @@ func TestPutMovesOnFromStuckStore(t *testing.T) {
 	})
 }
 
+// Only the first read waits for a holder whose reads hang.
+func TestReadsAvoidStuckStore(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		b, sick := c.start("b"), c.start("sick")
+		c.awaitStores()
+		blobs := map[blob.Ref][]byte{}
+		for i := range byte(4) {
+			data := owned(i, 100, "sick", "b", "reader")
+			blobs[b.put(fmt.Sprint(i), data, 2)] = data
+		}
+		reader := c.start("reader")
+		c.awaitStores()
+		sick.DelayReads(time.Minute)
+		wantFaster(t, "reading four blobs", 15*time.Second, func() {
+			for ref, data := range blobs {
+				reader.mustRead(ref, data)
+			}
+		})
+	})
+}
+
+// An uploader behind a NAT is a last resort too, but a better one than a stuck store.
+func TestStuckStoreIsTheVeryLastResort(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = []fixture.Option{fixture.Calls{Silent: []string{"a"}}.Use}
+		a, _, sick := c.start("a"), c.start("b"), c.start("sick")
+		c.awaitStores()
+		sick.hangDisk()
+		wantFaster(t, "Put", 10*time.Second, func() { a.put("x", owned(1, 100, "sick", "b", "a"), 2) })
+	})
+}
+
+// A store can delete its surplus copy as soon as the holder has recovered.
+func TestEvictionAfterHolderWasStuck(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, data := c.start("a"), c.start("b"), owned(1, 100, "b", "a")
+		c.awaitStores()
+		a.put("surplus", data, 1)
+		disk := b.hangDisk()
+		a.put("finds b stuck", owned(2, 100, "b", "a"), 1)
+		disk.Resume()
+		time.Sleep(time.Second)
+		fixture.Must(t, a.MakeRoom(t.Context()))
+		c.wantHolders(data, "b")
+	})
+}
+
+func TestLeaveWithoutBlobsReportsNoLoss(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = []fixture.Option{fixture.Dir(t.TempDir())}
+		a := c.start("a")
+		c.options = nil
+		c.start("b")
+		if err := a.node.Leave(within(t, 0)); errors.Is(err, gossip.ErrNotHandedOver) {
+			t.Errorf("Leave with an ended context returns %v, but nothing is at risk", err)
+		}
+	})
+}
+
 // A transfer that keeps advancing is not abandoned, however long it takes, even for a second caller that waits for it.
 func TestSlowStoreIsNotStuck(t *testing.T) {
 	for name, silent := range map[string][]string{"dialed": nil, "inline": {"a"}} {

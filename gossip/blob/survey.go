@@ -15,25 +15,26 @@ import (
 // keeps its files, so the other copies and their pins need not be durable.
 
 // survey returns the copies that no other store is known to have intact.
-func (p *peers) survey(ctx context.Context, copies []pinnedCopy) []pinnedCopy {
-	stores := p.members().filter(isOtherStore)
-	if len(stores) == 0 {
-		return copies
+func (c *census) survey(ctx context.Context, copies []pinnedCopy) []pinnedCopy {
+	stores := c.members.filter(isOtherStore)
+	if len(stores) > 1 {
+		// Most blobs are at their first owner. Asking only that one keeps the first lists short.
+		lists := map[member][]pinnedCopy{}
+		for _, pinned := range copies {
+			owner := stores.rank(pinned.ref)[0]
+			lists[owner] = append(lists[owner], pinned)
+		}
+		first, cancel := context.WithTimeout(ctx, 2*stuckTimeout) // a slow owner is asked again with all others
+		defer cancel()
+		copies = c.peers.surveyAll(first, copies, lists)
 	}
-	// Most blobs are at their first owner. Asking only that one keeps the first lists short.
 	lists := map[member][]pinnedCopy{}
-	for _, c := range copies {
-		owner := stores.rank(c.ref)[0]
-		lists[owner] = append(lists[owner], c)
-	}
-	copies = p.surveyAll(ctx, copies, lists)
-	if len(copies) == 0 || len(stores) == 1 {
-		return copies
-	}
 	for _, m := range stores {
-		lists[m] = copies
+		if len(copies) > 0 && !c.hasBeenStuck(m) {
+			lists[m] = copies
+		}
 	}
-	return p.surveyAll(ctx, copies, lists)
+	return c.peers.surveyAll(ctx, copies, lists)
 }
 
 // surveyAll asks each store about its list, and returns the copies that none has. It stops once all are found.

@@ -23,6 +23,18 @@ func (h *Host) publish(ctx context.Context, group string) error {
 	if err := h.demoteIfForgotten(group); err != nil {
 		return err
 	}
+	return h.correctEntry(ctx, group)
+}
+
+// publishWithoutDisk is like publish, but keeps the entry of a forgotten copy, whose demotion needs the disk.
+func (h *Host) publishWithoutDisk(ctx context.Context, group string) error {
+	if e, _ := h.directory.Get(keyOf(group, h.self.Name)); e.Lost {
+		return nil
+	}
+	return h.correctEntry(ctx, group)
+}
+
+func (h *Host) correctEntry(ctx context.Context, group string) error {
 	return h.directory.correct(ctx, keyOf(group, h.self.Name), func() (e entry, ok bool) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -44,7 +56,10 @@ func (h *Host) publish(ctx context.Context, group string) error {
 }
 
 // publishAll corrects all entries of this node, including those of earlier processes.
-func (h *Host) publishAll(ctx context.Context) error {
+func (h *Host) publishAll(ctx context.Context) error { return h.publishEach(ctx, h.publish) }
+
+// publishEach calls publish for each group that has a copy or an entry of this node, and returns the first error.
+func (h *Host) publishEach(ctx context.Context, publish func(ctx context.Context, group string) error) error {
 	h.mu.Lock()
 	groups := slices.Sorted(maps.Keys(h.copies))
 	h.mu.Unlock()
@@ -55,7 +70,7 @@ func (h *Host) publishAll(ctx context.Context) error {
 	}
 	var first error
 	for _, group := range groups {
-		first = cmp.Or(first, h.publish(ctx, group)) // a failing disk must not stop the other corrections
+		first = cmp.Or(first, publish(ctx, group)) // a failing disk must not stop the other corrections
 	}
 	return first
 }

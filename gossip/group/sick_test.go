@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
@@ -53,11 +55,42 @@ func TestHungDiskDelaysNoDeparture(t *testing.T) {
 				fixture.Eventually(t, 2*time.Second, "a has left", func() bool { return b.seesLeft("a") })
 				other.mustHave(want)
 				b.awaitMembers("g", tt.members)
+				wantError(t, "a second call", a.node.Leave(within(t, time.Second)), gossip.ErrClosed) // it does not wait for the disk
 				disk.Resume()
 				fixture.Must(t, <-stopped)
 			})
 		})
 	}
+}
+
+// Demoting a copy that was declared lost needs its disk, so the departure leaves that out.
+func TestForgottenCopyDelaysNoDeparture(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b := c.start("a"), c.start("b")
+		r := a.sync("g", stored)
+		b.sync("g", stored)
+		fixture.Must(t, r.Close())
+		b.awaitMembers("g", "a* b+*")
+		resumed, original := make(chan struct{}), dirs.SyncOpen
+		dirs.SyncOpen = func(f *os.File) error {
+			<-resumed
+			return original(f)
+		}
+		defer func() { dirs.SyncOpen = original }()
+		fixture.Must(t, b.Forget(t.Context(), "g", "a"))
+		time.Sleep(time.Second)
+		// The host's own demotion has removed the marker, and hangs in its sync. Any other must hang too.
+		fixture.Must(t, os.WriteFile(filepath.Join(c.dirs["a"], "g-g", "holder"), nil, 0o600))
+
+		stopped := make(chan error)
+		go func() { stopped <- leave(a) }()
+		time.Sleep(2 * time.Second)
+		if !b.seesLeft("a") {
+			t.Error("a has not announced its departure")
+		}
+		close(resumed)
+		fixture.Must(t, <-stopped)
+	})
 }
 
 // A copy that is gone is not listed, even if the parent cannot write to its disk.

@@ -89,7 +89,7 @@ func (p part) Depart(ctx context.Context, permanent bool) error {
 	h.mu.Unlock()
 	publishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
 	defer cancel()
-	err := h.publishAll(publishing)
+	err := h.publishEach(publishing, h.publishWithoutDisk)
 	h.stop()
 	if permanent {
 		return err // the members would keep listing the erased copies
