@@ -72,8 +72,8 @@ func (n *Node) transferPermanently(ctx context.Context) error {
 	return fmt.Errorf("the node's own spaces, with %d keys: %w", keys, err)
 }
 
-// announceRemoval tells the members that the node's groups and its incarnation are gone. Only the first matters
-// to the caller, because the members would keep listing a stored group.
+// announceRemoval tells the members that the node's groups and its incarnation are gone. Only a failure to
+// announce the groups is an error, because the members would keep listing a stored group.
 func (n *Node) announceRemoval() error {
 	before := n.Token()
 	err := n.parts.Remove(n.graceful)

@@ -22,7 +22,7 @@ import (
 //	cutOff       all keys           yes
 //	interrupted  what is left       yes
 //
-// HandOff fails in all of them.
+// HandOff fails in every outcome if data is left.
 type outcome int
 
 const (
@@ -134,8 +134,8 @@ func newDeparture() *departure {
 	return &departure{reported: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// begin reports whether the caller runs the departure. It must then call report before the node shuts down,
-// and end afterward.
+// begin reports whether the caller is the first, and so must run the departure. That caller must call report
+// before the node shuts down, and call end afterward.
 func (d *departure) begin() bool { return !d.begun.Swap(true) }
 
 func (d *departure) hasBegun() bool { return d.begun.Load() }
@@ -151,7 +151,7 @@ func (d *departure) end(closeErr error) {
 }
 
 // awaitDeparture waits for a node that has stopped, or that another call is stopping. It returns [Node.Err],
-// together with any loss of that call.
+// together with any loss that the other call reports.
 func (n *Node) awaitDeparture(ctx context.Context) error {
 	d := n.departure
 	if !d.hasBegun() {

@@ -19,8 +19,8 @@ import (
 //
 // Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //
-// A member that knows has also received this node's earlier writes, though perhaps only in memory.
-// Drain does not depend on later writes, flow control, or any node's disk.
+// A member that knows of the drain has also received this node's earlier writes, though it may have them
+// only in memory. Drain does not depend on later writes, flow control, or any node's disk.
 // It does not wait for members that have failed, but it waits for a crashed member until that member
 // is declared failed. If the wait ends early, the error is a [*ConfirmError], and the node is still
 // draining. Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again.

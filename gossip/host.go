@@ -38,8 +38,9 @@ type host struct {
 	ready chan struct{} // closed when Attach returns
 	// urgent exempts writes from the throttle and the disk, so that a node can always take itself out of service.
 	urgent bool
-	// forPart marks a space in which a part of the node describes itself. Other members rely on it, so it accepts
-	// writes while the node is leaving or its disk is failing. While the node is leaving, they do not wait for the disk.
+	// forPart marks a space in which a part of the node describes itself. Other members rely on the space,
+	// so it accepts writes while the node is leaving or its disk is failing. While the node is leaving, those
+	// writes do not wait for the disk.
 	forPart bool
 
 	// Guarded by mu.

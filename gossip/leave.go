@@ -14,7 +14,8 @@ const (
 	// announceGrace is how long the announcement of a departure may outlast the context of Leave.
 	announceGrace = time.Second
 
-	// Groups and blobs leave the last tenth of the time of Leave, but at most maxReserve, for the departure.
+	// Leave reserves the last tenth of its time for the departure, but at most maxReserve. The handoff of groups
+	// and blobs must end before that.
 	reserveDivisor = 10
 	maxReserve     = 2 * time.Second
 )
@@ -77,14 +78,14 @@ func (n *Node) Leave(ctx context.Context) error {
 // handOffAll hands off the parts and the spaces of a suspended node, and retires its incarnation. It returns
 // the context's error if that ended the handoff, and an error that describes the data that may be lost.
 func (n *Node) handOffAll(ctx context.Context) (cutShort, loss error) {
-	// The node's own spaces go at the same time as the parts, so that a slow part cannot use up their time.
+	// The node's own spaces are handed off concurrently with the parts, so that a slow part cannot use up their time.
 	h := n.beginHandoff()
 	spacesDone := false
 	forParts, cancel := withReserve(ctx)
 	defer cancel()
 	hasParts, leftOfParts := n.parts.Leave(forParts, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
 
-	// The incarnation is retired last, because the parts write under it to say that they have left. The handoff
+	// The incarnation is retired last, because the parts use it to record their departure. The handoff
 	// starts over to include those writes, and because its receivers may have left meanwhile.
 	if hasParts && ctx.Err() == nil {
 		h = n.beginHandoff()

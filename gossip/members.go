@@ -36,8 +36,9 @@ type Member struct {
 	Ready, Draining bool
 
 	// Release is the member's [Release], such as "0.3". For a release that is newer than this node's, it is
-	// ">" followed by this node's. It is empty for other members if [Config.Transport] does not tell. If that
-	// transport tells only their formats, it is empty for releases 0.4 and 0.5. Later releases replicate it like tags.
+	// ">" followed by this node's. It is empty for other members if [Config.Transport] reports neither
+	// their releases nor their formats. If the transport reports only formats, Release is empty for members that
+	// run 0.4 or 0.5. Members that run a later release replicate it with their tags.
 	Release string
 }
 

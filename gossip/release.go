@@ -13,7 +13,7 @@ import (
 // See gossip/docs/upgrading.md.
 const Release = release.Current
 
-// memberRelease returns the release of a member, or "" if neither the transport nor the member tells it.
+// memberRelease returns the release of a member, or "" if neither the transport nor the member reports it.
 func (n *Node) memberRelease(m transport.Member) string {
 	if hasSharedFormat(m) {
 		return release.BySerial(metadata.DecodeProfile(n.profiles.Get(m)).Release)
@@ -21,13 +21,14 @@ func (n *Node) memberRelease(m transport.Member) string {
 	return releaseOf(m)
 }
 
-// hasSharedFormat reports whether the transport gives only a format for a peer, and several releases have it.
+// hasSharedFormat reports whether the transport reports only a peer's format, and several releases share
+// that format.
 func hasSharedFormat(m transport.Member) bool {
 	return m.Format >= release.SharedFormat && releaseOf(m) == ""
 }
 
-// publishRelease adds this node's release to its profile. Only a node whose transport gives shared formats
-// calls it, so that other clusters replicate nothing for it.
+// publishRelease adds this node's release to its profile. It is called only once hasSharedFormat is true for
+// a peer, so clusters whose transport reports releases replicate no extra data.
 func (n *Node) publishRelease() {
 	err := n.editProfile(context.Background(), func(p *metadata.Profile) { p.Release = release.Serial })
 	if err != nil {
@@ -35,7 +36,7 @@ func (n *Node) publishRelease() {
 	}
 }
 
-// releaseOf returns the release of a member as the transport tells it, or "" if it is unknown. If the
+// releaseOf returns the release of a member as the transport reports it, or "" if it is unknown. If the
 // transport reports only the member's format, that identifies some releases.
 func releaseOf(m transport.Member) string {
 	switch {

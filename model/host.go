@@ -66,7 +66,7 @@ func (tx *Tx) putGroup(drafts []Draft) {
 	}
 }
 
-// Shrink removes drafts of a [Map.Edit] that would not change what this node shows, and reports whether it
+// Shrink removes drafts of a [Map.Edit] that would not change the map on this node, and reports whether it
 // removed any. A [Host] calls it if the drafts exceed a limit, and tries again for as long as it returns
 // true. The model must not have changed since the drafts were added.
 func (tx *Tx) Shrink() bool {

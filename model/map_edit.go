@@ -12,9 +12,9 @@ import (
 // [Map.Update], f runs with the whole node locked, must not call the node or its handles, and may
 // run twice.
 //
-// An edit that fits writes all keys that f sets, even those whose values stay the same. The exception is an
-// edit that only calls [MapEdit.Set] with unchanged values, which writes nothing. A value that was
-// stored with other fields or in another format counts as changed, even if it decodes the same.
+// An edit within the limits below writes all keys that f sets, even those whose values stay the same. The
+// exception is an edit that only calls [MapEdit.Set] with unchanged values, which writes nothing. A value
+// that was stored with other fields or in another format counts as changed, even if it decodes the same.
 //
 // The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
 // [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
@@ -27,9 +27,9 @@ import (
 //
 // An edit can write at most 2,048 keys, and its total size must be within the limit for one update and
 // the space's quota. An edit that does not fit leaves out its unchanged values and then, if necessary, its
-// deletes of keys that have no value on this node. Those keys do not win over concurrent writes. If the
-// rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or gossip.ErrQuota. In other
-// respects it blocks and fails as [Map.Set] does.
+// deletes of keys that have no value on this node. Concurrent writes to the omitted keys then win.
+// If the rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or gossip.ErrQuota. In
+// other respects it blocks and fails as [Map.Set] does.
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
 	return mapEdit(ctx, m, true, f)
 }
@@ -138,7 +138,7 @@ func sameData(a, b []byte) bool {
 }
 
 // shrink removes the drafts that set unchanged values or, if there are none, those that delete absent keys.
-// The deletes go last, because without them an earlier write that has yet to arrive would bring a key back.
+// The deletes are removed last, because without them an earlier write that has yet to arrive would bring a key back.
 func (e committedEdit) shrink(drafts []Draft) []Draft {
 	changed := slices.DeleteFunc(drafts, func(d Draft) bool {
 		return e.isUnchanged(&d, e.m.lookupLocked(unsafeString(d.Key)))

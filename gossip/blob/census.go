@@ -9,13 +9,14 @@ import (
 	"time"
 )
 
-// maxSlowFailures is the number of slow failures in a row after which a pass stops asking a store. Otherwise a hung
-// disk on either side would cost a timeout for each blob.
+// maxSlowFailures is the number of slow failures in a row after which a pass stops asking a store. A failure is
+// slow if it takes at least stuckTimeout. Without this limit, a hung disk on either side would cost a timeout for
+// each blob.
 const maxSlowFailures = 3
 
 // A census serves one pass over many blobs. It records which other stores have complete copies, and which
-// have no room or keep failing. It asks each store for its inventory at most once, and only when it needs the answer. The
-// answers are hints: no copy is deleted because of them. It is safe for concurrent use.
+// have no room or keep failing. It asks each store for its inventory at most once, and only when it needs the
+// answer. The answers are hints: no copy is deleted because of them. It is safe for concurrent use.
 type census struct {
 	peers   *peers
 	members members
@@ -41,8 +42,8 @@ func (p *peers) newCensus() *census {
 	}
 }
 
-// hasBeenStuck reports whether a store has been stuck during this pass. Requests that no other store can answer
-// ignore earlier trouble, from which the store may have recovered.
+// hasBeenStuck reports whether a store has been stuck during this pass. It is for requests that no other store
+// can answer, so it ignores earlier passes: the store may have recovered since.
 func (c *census) hasBeenStuck(m member) bool { return c.peers.dialer.wasStuckSince(m.name, c.began) }
 
 // holders returns up to n of the ranked members that have a complete copy, from as many zones as possible.
@@ -80,7 +81,7 @@ func (c *census) load(ctx context.Context, m member, inv *inventory) {
 	} else if c.hasBeenStuck(m) {
 		return
 	}
-	// The store answers from memory, but a hung disk can hold the lock for that.
+	// The store answers from memory, but it needs a lock that may be held during a call to a hung disk.
 	var refs map[Ref]bool
 	err := c.peers.work(ctx, m, 0, func(call workingCall) (err error) {
 		refs, err = readInventory(call)

@@ -67,7 +67,8 @@ func newFile(d *directory, ref Ref, disk diskFile, c *condition, isNew bool) *fi
 	return f
 }
 
-// awaitTurn adds an element to f.filling. While it waits, the progress of the other goroutine counts as its own.
+// awaitTurn waits until no other goroutine is filling the copy, and adds an element to f.filling. While it
+// waits, it reports the other goroutine's progress to ctx.
 func (f *file) awaitTurn(ctx context.Context) error {
 	for {
 		before := f.advances.Load()

@@ -18,8 +18,8 @@ const (
 	// heartbeatInterval is the shortest time between two heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
 
-	// stuckTimeout is how long a store may be silent while others could do the work, and hungTimeout how long
-	// as a last resort. The latter also applies to this node's own disk.
+	// stuckTimeout is how long a store may be silent while other stores could do the work. hungTimeout is the
+	// limit for a store that is a last resort, and for this node's own disk.
 	stuckTimeout = 3 * time.Second
 	hungTimeout  = 20 * time.Second
 	forever      = 100 * 365 * 24 * time.Hour
@@ -83,7 +83,7 @@ func (c workingCall) awaitStatus() error {
 	}
 }
 
-// Write notes the progress of a long write, during which the caller reads no heartbeats.
+// Write writes b in pieces, and notes progress after each, because the caller reads no heartbeats while it writes.
 func (c workingCall) Write(b []byte) (n int, err error) {
 	const piece = 16 << 10
 	for n < len(b) && err == nil {
@@ -122,7 +122,7 @@ func (p *peers) work(ctx context.Context, to member, size int64, exchange func(w
 	c := workingCall{call: newCall(ctx, conn, 0), watchdog: watchdog, timeout: timeout}
 	defer c.close()
 
-	err = p.life.detach(ctx, func() error { return exchange(c) }) // it may read from this node's disk
+	err = p.life.detach(ctx, func() error { return exchange(c) }) // exchange may read from this node's disk
 	if err != nil && errors.Is(context.Cause(ctx), errStuck) {
 		p.dialer.setStuck(to.name, true)
 		return errStuck

@@ -86,7 +86,7 @@ func (s inlineSource) readChunk(ctx context.Context, list []byte, i int, buf []b
 	return s.download.readChunk(ctx, list, i, buf)
 }
 
-// A progressReader notes the progress of each read in a context.
+// A progressReader calls [progress.Note] after each read that returns data.
 type progressReader struct {
 	ctx  context.Context
 	from io.Reader

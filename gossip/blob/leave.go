@@ -63,7 +63,7 @@ func (s *Store) checkDiscardable(ctx context.Context) error {
 	return nil
 }
 
-// Depart leaves the store open, so that it serves its copies until the node stops.
+// Depart withdraws the store's presence key. The store stays open, so that it serves its copies until the node stops.
 func (p part) Depart(ctx context.Context, _ bool) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
@@ -133,7 +133,7 @@ func (s *Store) handOff(ctx context.Context, g goal) error {
 	})
 }
 
-// hasUnseenPins reports whether a pin is not in seen, or may be about to be written. It does not need the disk.
+// hasUnseenPins reports whether any pin is missing from seen, or a call is writing a pin. It does not use the disk.
 func (s *Store) hasUnseenPins(seen map[namedPin]bool) bool {
 	if s.commits.Load() > 0 { // read first, so that the pins include those of the calls that have ended
 		return true

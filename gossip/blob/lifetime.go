@@ -59,8 +59,9 @@ func (l *lifetime) do(ctx context.Context, f func(context.Context) error) error 
 	return f(ctx)
 }
 
-// detach calls f, but returns the cause as soon as ctx ends. Nothing can interrupt a wait for a disk, so f then
-// continues in the background, and the caller must not use its other results. The caller must be an operation.
+// detach calls f and returns its error, or returns the context's cause as soon as ctx ends. Nothing can interrupt
+// a wait for a disk, so f then continues in the background, and the caller must not read any variable that f sets.
+// detach must be called during an operation; see enter.
 func (l *lifetime) detach(ctx context.Context, f func() error) error {
 	result := make(chan error, 1)
 	l.running.Go(func() { result <- f() })

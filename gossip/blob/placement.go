@@ -25,8 +25,8 @@ const (
 	knownStore   tier = iota
 	unknownStore      // it is not known to have a store, but may have just opened one
 	lastResort        // it has been silent, and now gets the full timeout
-	stuckStore        // likewise, but it has been stuck
-	onlyChoice        // like lastResort, but it may be stuck until the context ends
+	stuckStore        // it has been stuck, and now gets the full timeout
+	onlyChoice        // no other member is left, so the caller waits until its context ends
 )
 
 func isStore(m member) bool      { return m.tier == knownStore }

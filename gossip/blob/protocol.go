@@ -43,7 +43,7 @@ const (
 	flagQuick = 1 << iota
 	// flagInline lets the node fetch the content on the same call; see sendInline.
 	flagInline
-	// flagHeartbeat lets the node send statusWorking before its answer; see heartbeat.
+	// flagHeartbeat lets the node send statusWorking before its answer; see withHeartbeats.
 	flagHeartbeat
 )
 
@@ -127,8 +127,8 @@ func (e remoteError) Error() string { return e.text }
 
 func (e remoteError) Is(target error) bool { return e.isFull && target == ErrFull }
 
-// A call is a connection that ends with a context, and notes its progress there. Each read and write has its
-// own deadline, so a transfer can take any time as long as it makes progress.
+// A call is a connection that ends with a context, and reports its reads to [progress.Note]. Each read and write
+// has its own deadline, so a transfer can take any time as long as it makes progress.
 type call struct {
 	ctx         context.Context
 	conn        net.Conn

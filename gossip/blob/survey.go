@@ -37,7 +37,7 @@ func (c *census) survey(ctx context.Context, copies []pinnedCopy) []pinnedCopy {
 	return c.peers.surveyAll(ctx, copies, lists)
 }
 
-// surveyAll asks each store about its list, and returns the copies that none has. It stops once all are found.
+// surveyAll asks each store about its list, and returns the copies that no store has. It stops once all are found.
 func (p *peers) surveyAll(ctx context.Context, copies []pinnedCopy, lists map[member][]pinnedCopy) []pinnedCopy {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -92,7 +92,7 @@ func (p *peers) surveyOne(ctx context.Context, to member, list []pinnedCopy) (in
 	return intact
 }
 
-// answerSurvey serves an opSurvey request, which n pins follow.
+// answerSurvey serves an opSurvey request that is followed by n pins.
 func (s *Store) answerSurvey(c *call, n uint32) {
 	var answers []byte
 	err := withHeartbeats(s.life.ctx, c, func(ctx context.Context) error {

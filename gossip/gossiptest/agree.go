@@ -22,8 +22,8 @@ import (
 //   - Their models have reacted to all of this. For example, a Presence hides the values of failed nodes
 //     and of earlier processes, and shows those of nodes that have returned.
 //
-// Only [Cluster.Partition] makes sides. Nodes that the test has separated through [Cluster.Network] must
-// still have received the same writes, but need not list each other.
+// Only [Cluster.Partition] divides the nodes into sides. Nodes that the test has separated through
+// [Cluster.Network] count as one side: they must have received the same writes, but need not list each other.
 //
 // Agree does not wait for watches to deliver their events, for values to expire, or for groups and blobs.
 //

@@ -50,7 +50,7 @@ func TestAgreeWaitsForPresence(t *testing.T) {
 	}
 }
 
-// Agree treats the sides of such a partition as one, but cannot expect them to list each other.
+// Agree treats the sides of a partition made through Network as one, but cannot expect them to list each other.
 func TestAgreeAcrossPartitionOfNetwork(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := gossiptest.Start(t, "a", "b")

@@ -51,7 +51,7 @@ type Host struct {
 // A localCopy is the state of a group on this node. A copy in memory exists only while it is in use.
 type localCopy struct {
 	stored, holder bool   // as in entry
-	left           bool   // the group stops after a handoff; see entry.Left
+	left           bool   // the group is stopping or has stopped after a handoff; see entry.Left
 	inUse          bool   // by a Group, or by a call of Join or Restore
 	group          *Group // nil unless it is running
 }

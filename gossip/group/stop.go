@@ -94,7 +94,7 @@ func (p part) Depart(ctx context.Context, permanent bool) error {
 	if permanent {
 		return err // the members would keep listing the erased copies
 	}
-	return loss // without the entries, the members still notice when the parent stops
+	return loss // if the entries were not written, the members still notice when the parent stops
 }
 
 func (p part) Close() error {

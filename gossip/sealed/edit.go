@@ -57,8 +57,9 @@ func (e *Edit[V]) Lookup(key string) (found model.Entry[V], ok bool, err error) 
 	return e.m.lookup(e.boxes.Lookup, key)
 }
 
-// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is written only
-// if the edit writes something else and fits (see [model.Map.Edit]), even if an old key sealed it.
+// Set sets the value of key and keeps the key's expiry time, if any. A value counts as unchanged even if
+// an old encryption key sealed it. An unchanged value is written only if the edit writes something else and is
+// within its limits; see [model.Map.Edit].
 func (e *Edit[V]) Set(key string, value V) error {
 	p, err := e.m.encode(key, value)
 	if err != nil {
@@ -67,7 +68,7 @@ func (e *Edit[V]) Set(key string, value V) error {
 	if !e.isUnchanged(key, p) {
 		return e.put(key, p)
 	}
-	// Writing the stored ciphertext again could bring back a key that is about to be removed.
+	// Seal the value again, because the stored ciphertext may use an encryption key that is about to be removed.
 	box, err := e.m.keys.current().seal(e.m.space, key, p)
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ func deleteAbsentKeys(e editor, n int) {
 // writesOf returns the number of updates that n has written.
 func writesOf(n *gossip.Node) int { return int(n.Status().Stats.UpdatesWritten) }
 
-// An edit that exceeds a limit leaves out only as many kinds of writes as it must, and never a change.
+// An edit that exceeds a limit leaves out unchanged values first, then deletes of absent keys, and never a change.
 func TestLargeEditWritesChanges(t *testing.T) {
 	for name, test := range map[string]struct {
 		keys, size, absent int

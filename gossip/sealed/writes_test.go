@@ -159,7 +159,7 @@ func TestEditRewritesEarlierEncoding(t *testing.T) {
 	})
 }
 
-// Setting a value that was read with a newer type removes the field that this type lacks.
+// Setting a value that was read with a newer type removes the stored field that the newer type lacks.
 func TestEditDropsRemovedField(t *testing.T) {
 	type user struct{ Name string }
 	bubble.Test(t, func(t *testing.T) {

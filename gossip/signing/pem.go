@@ -43,7 +43,7 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	blocks, pemErr := f.PEM() // an encrypted key is an error only if no other precedes it
+	blocks, pemErr := f.PEM() // an encrypted key is an error only if no other private key precedes it
 	for _, b := range blocks {
 		if b.Type == "OPENSSH "+privateBlock {
 			return nil, f.Errorf(b.Line, notOpenSSH)

@@ -22,7 +22,7 @@ type Block struct {
 // PEM returns the PEM blocks of the file, if any. It ignores text between blocks, and accepts blocks
 // that are indented or have no line break between them. Unlike package encoding/pem, it never skips a
 // block: one that is damaged, truncated, or protected by a password is an error. So is a DER file.
-// With the error for a password, it returns the blocks that precede the protected one.
+// If a block is protected by a password, PEM returns the blocks that precede it along with the error.
 func (f File) PEM() ([]Block, error) {
 	blocks, err := f.blocks()
 	if err != nil {

@@ -115,7 +115,7 @@ type deadlockDetector struct {
 	since   time.Time              // when the wait for leaving members began, or zero
 }
 
-// check reports whether only leaving members could have issued a receipt for the last Timeout.
+// check reports whether, for at least Timeout, all members that could issue a receipt have been leaving.
 func (d *deadlockDetector) check(now time.Time, e *engine.Engine) bool {
 	staying, someLeaving := e.HandoffPeers()
 	hasCandidate := slices.ContainsFunc(staying, func(r clock.Replica) bool { return !d.refused[r] })

@@ -18,7 +18,7 @@ const ProfileSpace = core.ReservedPrefix + "tags"
 type Profile struct {
 	Tags            map[string]string
 	Ready, Draining bool
-	Release         uint8 // the serial number of the member's release, or 0 if it is left to the transport
+	Release         uint8 // the serial number of the member's release, or 0 if the member has not published it
 }
 
 // The flags in the first byte of an encoded Profile.

@@ -20,7 +20,7 @@ type Part interface {
 	// permanent is set, it also gives up when it makes no progress.
 	HandOff(ctx context.Context, permanent bool) (resume func(), err error)
 
-	// Depart follows HandOff. It writes to the node's spaces that the part has left, even if ctx has ended. The
+	// Depart follows HandOff. It records the part's departure in the node's spaces, even if ctx has ended. The
 	// node announces its own departure next, so Depart must not wait for a disk. Unless permanent is set, it
 	// reports any data that was lost when the program closed the part.
 	Depart(ctx context.Context, permanent bool) error
@@ -37,7 +37,7 @@ type Node interface {
 	// Add registers a part, in place of a closed one of the same kind. It fails if the node is stopping.
 	Add(Kind, Part) error
 
-	// Attach is like gossip.Node.Attach, but the space accepts writes while the node is leaving, and they then do
+	// Attach is like gossip.Node.Attach, but the space accepts writes while the node is leaving. Those writes do
 	// not wait for the disk. If the disk is failing, a write returns an error, but still takes effect.
 	Attach(space string, h model.Handle) error
 

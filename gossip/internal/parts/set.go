@@ -72,8 +72,9 @@ func (s *Set) Remove(ctx context.Context) error {
 	return Each(s.freeze(), func(p Part) error { return p.Depart(ctx, true) })
 }
 
-// Leave calls [Part.HandOff] and [Part.Depart] for all parts. It does so concurrently, so that a slow one cannot use up the time
-// of another. If there are any parts, it also calls meanwhile, with a context that ends when they are done.
+// Leave calls [Part.HandOff] and [Part.Depart] for all parts. It does so concurrently, so that a slow one
+// cannot use up the time of another. If there are any parts, it also calls the function meanwhile, with a context
+// that ends when they are done.
 func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist bool, err error) {
 	all := s.freeze()
 	if len(all) == 0 {

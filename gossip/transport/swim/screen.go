@@ -59,7 +59,7 @@ func (s *screen) judge(n mlwire.News) roster.Verdict {
 
 // incoming returns the part of a peer's stream message that memberlist may see. For a member list,
 // it also returns the corrections to include in the reply. If isReply is set, the message is itself
-// a reply, and gets none.
+// a reply, so no corrections can be sent back.
 func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, corrections []mlwire.News) {
 	list, ok := mlwire.ParseList(msg)
 	if !ok {
@@ -98,8 +98,8 @@ func needsIntroduction(n mlwire.News, v roster.Verdict, sender []byte, isReply b
 	if !bytes.Equal(meta.Incarnation(n.Meta), sender) {
 		return true
 	}
-	// The sender itself is rejected. Every list from this node names a live process, but one that has
-	// ended may appear only as a correction, and a reply gets none.
+	// The sender itself is rejected. A live rival appears in every list that this node sends. A process
+	// that has ended may appear only as a correction, which cannot be sent in answer to a reply.
 	return v.Outranked && isReply
 }
 

@@ -14,8 +14,8 @@ import (
 // guardBrowsers keeps web pages of other sites from using a visitor's browser to reach the daemon,
 // and keeps responses out of caches unless next sets its own Cache-Control.
 //
-// It refuses cross-origin requests that change state, unless isInvited. A page can evade that check
-// with DNS rebinding: it points its own host name at the daemon, which makes its requests
+// It refuses cross-origin requests that change state, unless isInvited allows them. A page can evade
+// that check with DNS rebinding: it points its own host name at the daemon, which makes its requests
 // same-origin. So if hosts is not empty, requests for other host names are refused too.
 func guardBrowsers(hosts []string, policy *access.Policy, next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
@@ -34,9 +34,10 @@ func guardBrowsers(hosts []string, policy *access.Policy, next http.Handler) htt
 	})
 }
 
-// isInvited reports whether the operator lets the page that caused r write. A browser sends a PUT or
-// DELETE to another origin only if a proxy allows that with CORS, and never adds a bearer token by
-// itself. Any page can cause a POST, and a proxy may add a token to it.
+// isInvited reports whether r is a cross-origin write that the operator has allowed: a PUT or DELETE
+// with a bearer token that has the write role. A browser sends those methods to another origin only
+// if a proxy allows that with CORS, and never adds a bearer token by itself. A POST does not qualify,
+// because any page can cause one, and a proxy may add a token to it.
 func isInvited(r *http.Request, policy *access.Policy) bool {
 	needsPreflight := r.Method == http.MethodPut || r.Method == http.MethodDelete
 	return needsPreflight && policy.HasWriteToken(r)

@@ -92,7 +92,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		h.warner.checkQuery(r, rt.Path, rt.Parameters...)
-		if rawQuery != r.URL.RawQuery { // after the warning, which is about the parts that this removes
+		if rawQuery != r.URL.RawQuery { // remove the malformed parts only now, so that the warning covers them
 			r = r.Clone(r.Context())
 			r.URL.RawQuery = rawQuery
 		}

@@ -81,7 +81,7 @@ var writeOptions = []string{
 }
 
 // checkSupported returns an error if r asks for something that the route would not do. Otherwise it
-// returns the query string without the malformed parts that are the client's own.
+// returns the query string without the parts that isOwnMalformedPart matches.
 func (rt Route) checkSupported(r *http.Request) (rawQuery string, err error) {
 	if rt.Path == healthPath || rt.Path == readyPath { // a failed probe would take the daemon out of service
 		return r.URL.RawQuery, nil
@@ -124,7 +124,7 @@ func (rt Route) checkParameter(name string, query url.Values) error {
 	if slices.Contains(rt.Parameters, name) {
 		return nil
 	}
-	// Reads have always ignored other spellings, and they change nothing.
+	// A read changes nothing, so it is refused only for the exact spelling of a name.
 	writes := rt.Method != http.MethodGet
 	spelling := name
 	if writes {
@@ -177,8 +177,8 @@ func (rt Route) resemblesParameter(name string) bool {
 	return slices.ContainsFunc(rt.Parameters, func(p string) bool { return plainName(p) == name })
 }
 
-// resemblesWriteOption reports whether name looks like one of writeOptions. Only confirm is long
-// enough that a name within one typo of it cannot be another common word.
+// resemblesWriteOption reports whether name looks like one of writeOptions. It allows a typo only
+// in "confirm", because a typo in a shorter name could be another common word.
 func resemblesWriteOption(name string) bool {
 	name = plainName(name)
 	ttlWithUnit := strings.HasPrefix(name, "ttl") // such as ttl_seconds
