@@ -2,7 +2,6 @@ package gossip
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -123,7 +122,6 @@ func (n *Node) trackMembers() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var flushed chan struct{} // the request that this batch serves, if any
-	publishesRelease := false
 	for {
 		changes, changed := tracker.Changes()
 		now, members := time.Now(), roster.ChangedPeers(changes)
@@ -131,10 +129,6 @@ func (n *Node) trackMembers() {
 		states := peers.Update(now, members)
 		n.setPeers(states, peers.NewDetails(members), peers.Alive())
 		n.membersChanged.Store(&changed)
-		if !publishesRelease && slices.ContainsFunc(members, hasSharedFormat) {
-			publishesRelease = true
-			n.loops.Go(n.publishRelease) // the write may wait for this loop to admit the node
-		}
 		if flushed != nil {
 			close(flushed)
 			flushed = nil

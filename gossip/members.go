@@ -36,9 +36,7 @@ type Member struct {
 	Ready, Draining bool
 
 	// Release is the member's [Release], such as "0.3". For a release that is newer than this node's, it is
-	// ">" followed by this node's. It is empty for other members if [Config.Transport] reports neither
-	// their releases nor their formats. If the transport reports only formats, Release is empty for members that
-	// run 0.4 or 0.5. Members that run a later release replicate it with their tags.
+	// ">" followed by this node's. It is empty for other members if [Config.Transport] does not tell.
 	Release string
 }
 
@@ -89,7 +87,7 @@ func (n *Node) describeAll(members []transport.Member) []Member {
 // describe adds a member's metadata, tags, and readiness to the transport's entry.
 func (n *Node) describe(m transport.Member) Member {
 	p := metadata.DecodeProfile(n.profiles.Get(m))
-	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: n.memberRelease(m)}
+	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: releaseOf(m)}
 }
 
 // members returns the transport's list of members.

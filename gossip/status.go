@@ -258,7 +258,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Calls: calls.Stats(s.Calls), Underreplicated: n.underreplicated.Load(),
 
 		Members:     n.members(),
-		ReleaseOf:   n.memberRelease,
+		ReleaseOf:   releaseOf,
 		Replicas:    replicas,
 		Traffic:     n.counters.Counts(),
 		Transport:   n.transportCounters(),

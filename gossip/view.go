@@ -126,7 +126,7 @@ func (n *Node) Views(ctx context.Context) []View {
 				views[i].Retired = retired[m.Name]
 			}
 			views[i].Name, views[i].Addr, views[i].Zone, views[i].State = m.Name, m.Addr, m.Zone, m.State.String()
-			views[i].Release = n.memberRelease(m)
+			views[i].Release = releaseOf(m)
 		})
 	}
 	wg.Wait()

@@ -18,14 +18,12 @@ const ProfileSpace = core.ReservedPrefix + "tags"
 type Profile struct {
 	Tags            map[string]string
 	Ready, Draining bool
-	Release         uint8 // the serial number of the member's release, or 0 if the member has not published it
 }
 
 // The flags in the first byte of an encoded Profile.
 const (
 	flagReady = 1 << iota
 	flagDraining
-	flagRelease // a byte with the release follows the tags
 )
 
 // CheckTags returns an error if a tag has no name, or is not valid UTF-8.
@@ -42,8 +40,7 @@ func CheckTags(tags map[string]string) error {
 }
 
 // Encode returns a byte of flags, the number of tags, and the name and value of each tag in order of
-// name. Each string follows its length, and numbers are uvarints. A last byte holds Release, unless
-// that is 0.
+// name. Each string follows its length, and numbers are uvarints.
 func (p Profile) Encode() []byte {
 	b := []byte{0}
 	if p.Ready {
@@ -58,10 +55,6 @@ func (p Profile) Encode() []byte {
 			b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 		}
 	}
-	if p.Release != 0 {
-		b[0] |= flagRelease
-		b = append(b, p.Release)
-	}
 	return b
 }
 
@@ -72,7 +65,6 @@ func DecodeProfile(b []byte) Profile {
 		return Profile{}
 	}
 	p := Profile{Ready: b[0]&flagReady != 0, Draining: b[0]&flagDraining != 0}
-	hasRelease := b[0]&flagRelease != 0
 	count, n := binary.Uvarint(b[1:])
 	if n <= 0 {
 		return Profile{}
@@ -90,9 +82,6 @@ func DecodeProfile(b []byte) Profile {
 			p.Tags = map[string]string{}
 		}
 		p.Tags[pair[0]] = pair[1]
-	}
-	if hasRelease && len(b) > 0 {
-		p.Release = b[0]
 	}
 	return p
 }
