@@ -7,8 +7,8 @@ import (
 
 // A browser cannot send a bearer token by itself, so a token is also accepted as the password of
 // HTTP Basic authentication. The browser then remembers it, and adds it even to requests that pages
-// of other sites cause. This file keeps such pages from using the token to read, and the server
-// keeps them from using it to write.
+// of other sites cause. The server refuses all writes from such pages, and this file keeps them
+// from reading.
 
 const basicChallenge = `Basic realm="kv", charset="UTF-8"`
 

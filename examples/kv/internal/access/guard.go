@@ -64,16 +64,6 @@ func (p *Policy) Guard(next http.Handler) http.Handler {
 	})
 }
 
-// HasWriteToken reports whether r has a bearer token with the write role. It ignores certificates
-// and passwords, which a browser adds by itself. A nil *Policy has no tokens.
-func (p *Policy) HasWriteToken(r *http.Request) bool {
-	if p == nil {
-		return false
-	}
-	have, _ := p.roleOf(credentials{token: credentialsOf(r).token}, 0) // only a certificate causes an error
-	return have >= roleWrite
-}
-
 // serveWhile serves a request, and calls allowed every recheckInterval until the handler returns.
 // If allowed returns false, serveWhile cancels the request's context, interrupts its reads and
 // writes, and aborts the response, so that the client cannot mistake a part for the whole.

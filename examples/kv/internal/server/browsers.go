@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/access"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 )
@@ -14,10 +13,10 @@ import (
 // guardBrowsers keeps web pages of other sites from using a visitor's browser to reach the daemon,
 // and keeps responses out of caches unless next sets its own Cache-Control.
 //
-// It refuses cross-origin requests that change state, unless isInvited allows them. A page can evade
-// that check with DNS rebinding: it points its own host name at the daemon, which makes its requests
-// same-origin. So if hosts is not empty, requests for other host names are refused too.
-func guardBrowsers(hosts []string, policy *access.Policy, next http.Handler) http.Handler {
+// It always refuses cross-origin requests that change state. A page can evade that check with DNS
+// rebinding: it points its own host name at the daemon, which makes its requests same-origin. So if
+// hosts is not empty, requests for other host names are refused too.
+func guardBrowsers(hosts []string, next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
@@ -26,21 +25,12 @@ func guardBrowsers(hosts []string, policy *access.Policy, next http.Handler) htt
 			api.WriteError(w, http.StatusForbidden, fmt.Sprintf("the host name %.255q is not listed in the daemon's -allow-host", host))
 			return
 		}
-		if err := origins.Check(r); err != nil && !isInvited(r, policy) {
+		if err := origins.Check(r); err != nil {
 			api.WriteError(w, http.StatusForbidden, "web pages of other origins may not write: "+err.Error())
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-// isInvited reports whether r is a cross-origin write that the operator has allowed: a PUT or DELETE
-// with a bearer token that has the write role. A browser sends those methods to another origin only
-// if a proxy allows that with CORS, and never adds a bearer token by itself. A POST does not qualify,
-// because any page can cause one, and a proxy may add a token to it.
-func isInvited(r *http.Request, policy *access.Policy) bool {
-	needsPreflight := r.Method == http.MethodPut || r.Method == http.MethodDelete
-	return needsPreflight && policy.HasWriteToken(r)
 }
 
 // hostAllowed reports whether a request may name host. No other site controls an IP address or

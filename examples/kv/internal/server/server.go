@@ -68,7 +68,7 @@ func New(cfg Config) *Server {
 		cfg.Log.Info("the limit on open files restricts client connections", "files", files, "connections", s.limits.served)
 	}
 	s.http = &http.Server{
-		Handler:           drainBodies(guardBrowsers(cfg.Hosts, cfg.Access, limitConns(cfg.Access.Guard(s.handler)))),
+		Handler:           drainBodies(guardBrowsers(cfg.Hosts, limitConns(cfg.Access.Guard(s.handler)))),
 		TLSConfig:         cfg.TLS,
 		ConnContext:       connContext,
 		ReadHeaderTimeout: headerTimeout,

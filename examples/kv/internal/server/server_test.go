@@ -81,7 +81,7 @@ func TestRefusalsReachSendingClients(t *testing.T) {
 		{"PUT /v1/kv/k?ttl=soon", "w", "", true, 400},
 		{"PUT /v1/kv/k", "none", "", false, 401},
 		{"PUT /v1/kv/k", "r", "", false, 403},
-		{"POST /v1/import", "w", "Sec-Fetch-Site: cross-site\r\n", false, 403},
+		{"PUT /v1/kv/k", "w", "Sec-Fetch-Site: cross-site\r\n", false, 403},
 		{"PUT /absent", "w", "", false, 404},
 		{"POST /v1/kv/k", "w", "", false, 405},
 	} {
@@ -198,27 +198,6 @@ func TestCrossOriginWrites(t *testing.T) {
 	for _, header := range [][]string{nil, {"Sec-Fetch-Site", "same-origin"}, {"Origin", base}} {
 		if got, _ := send(t, base, "PUT /v1/kv/new", header...); got != 204 {
 			t.Errorf("PUT with %q = %d, want 204", header, got)
-		}
-	}
-}
-
-// Behind a proxy that allows CORS, a page of another origin can write with its own token.
-func TestCrossOriginWritesWithToken(t *testing.T) {
-	t.Parallel()
-	base, _ := serveConfig(t, withAccess(t, newConfig(t, gossip.Config{})))
-	for _, tt := range []struct {
-		request, authorization string
-		want                   int
-	}{
-		{"PUT /v1/kv/k", "Bearer w", 204},
-		{"DELETE /v1/kv/k", "Bearer w", 204},
-		{"POST /v1/import", "Bearer w", 403},
-		{"PUT /v1/kv/k", "Bearer r", 403},
-		{"PUT /v1/kv/k", "Bearer none", 403},
-		{"PUT /v1/kv/k", "Basic Onc=", 403}, // the password is w
-	} {
-		if got, _ := send(t, base, tt.request, "Authorization", tt.authorization, "Origin", "http://other.invalid"); got != tt.want {
-			t.Errorf("%s with %s = %d, want %d", tt.request, tt.authorization, got, tt.want)
 		}
 	}
 }
