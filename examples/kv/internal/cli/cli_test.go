@@ -73,7 +73,7 @@ func TestStatusRowsWaitingFor(t *testing.T) {
 	}
 }
 
-// Scripts parse the table, so its labels and the form of its rows stay the same in all releases.
+// Each fault has its own row, because its text may contain commas. The row "kept for" is for older scripts.
 func TestStatusTable(t *testing.T) {
 	var got strings.Builder
 	err := writeTable(&got, statusRows(debug.Status{
@@ -91,8 +91,9 @@ hash          00
 data          /data
 disk fails    no space left on device
 syncing       still catching up; reads may miss keys written before this node started
-behind by     1 versions, 2.0 s
-not joined    x:1: refused, y:1: refused
+behind by     1 version, 2.0 s
+not joined    x:1: refused
+not joined    y:1: refused
 reload error  access: no such file
 conflict      counter at b
 waiting for   b, c

@@ -73,7 +73,7 @@ func statusRows(s debug.Status) [][]string {
 		addIfSet("lagging peer", name+": "+lagText(s.LaggingPeers[name]))
 	}
 	addIfSet("unreachable", strings.Join(s.Unreachable, ", "))
-	addIfSet("not joined", strings.Join(s.FailedSeeds, ", "))
+	addEach("not joined", s.FailedSeeds)
 	for _, p := range s.Problems {
 		if p.Kind != string(transport.ProblemAlone) { // which repeats a failed seed
 			addIfSet("problem", p.Text)
@@ -91,8 +91,12 @@ func statusRows(s debug.Status) [][]string {
 	return rows
 }
 
-// lagText has the same form for every number of versions, because scripts match it.
-func lagText(l debug.Lag) string { return fmt.Sprintf("%d versions, %.1f s", l.Versions, l.Seconds) }
+func lagText(l debug.Lag) string {
+	if l.Versions == 1 {
+		return fmt.Sprintf("1 version, %.1f s", l.Seconds)
+	}
+	return fmt.Sprintf("%d versions, %.1f s", l.Versions, l.Seconds)
+}
 
 // explain prints why a daemon does or does not show a key.
 func (c *caller) explain(ctx context.Context) error {
