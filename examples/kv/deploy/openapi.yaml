@@ -325,7 +325,7 @@ paths:
       operationId: importKeys
       tags: [keys]
       summary: Write a batch of keys, either all or none
-      description: Unchanged values are written too. The command `kv import` divides a file of any size into batches.
+      description: Unchanged values are written too, unless they would exceed a limit. The command `kv import` divides a file of any size into batches.
       parameters:
         - $ref: "#/components/parameters/Confirm"
         - $ref: "#/components/parameters/WriteToken"

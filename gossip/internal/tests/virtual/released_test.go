@@ -52,7 +52,7 @@ func TestRegistersOfReleases(t *testing.T) {
 // recordRegisters records a node's directory and its backup. The TTLs end at whole hours of virtual time.
 func recordRegisters(t *testing.T) {
 	start := time.Now()
-	untilHour := func(n time.Duration) time.Duration { return time.Until(start.Add(n * time.Hour)) }
+	untilHour := func(n int) time.Duration { return time.Until(start.Add(time.Duration(n) * time.Hour)) }
 	net, dir, ctx := memnet.New(memnet.Config{}), t.TempDir(), t.Context()
 	a, b := fixture.Start(t, net, "a", fixture.Dir(filepath.Join(dir, "node"))), fixture.Start(t, net, "b")
 	var onA, onB model.Register[string]
