@@ -178,6 +178,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}
 		defer h.tx.Reset()
+		h.tx.Repairing = e.MayLackUpdates()
 		drafts, err := r.drafts(&h.tx)
 		if err != nil || len(drafts) == 0 {
 			return engine.Output{}, err

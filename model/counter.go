@@ -113,9 +113,9 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, e
 	awayFromZero := n > 0 == (sum.high >= 0)
 	var t tally
 	if ttl == 0 {
-		t = m.writer().lastingTally(c)
+		t = m.writer(tx).lastingTally(c)
 	} else {
-		t = m.writer().expiringTally(c, m.expiredThrough)
+		t = m.writer(tx).expiringTally(c, m.expiredThrough)
 	}
 	if !sum.fitsInt64() && awayFromZero || !t.add(n) {
 		return 0, fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
@@ -363,7 +363,7 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 		if !needed(c) {
 			return nil
 		}
-		if deleted && m.writer().canErase(c) && isUpgraded(m.host) {
+		if deleted && m.writer(tx).canErase(c) && isUpgraded(m.host) {
 			for i, t := range c.adds {
 				tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Value: t.append(nil), Joined: i > 0})
 			}

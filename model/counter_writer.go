@@ -19,20 +19,22 @@ import (
 //     expire or be erased by a tombstone, after which its totals are forgotten. So it is continued
 //     only while its add is visible, and its epoch is never used again.
 type counterWriter struct {
-	self    clock.Dot // the dot of the next update; its version is 0 without a VersionHost
-	lineage clock.Dot // see LineageHost
+	self      clock.Dot // the dot of the next update; its version is 0 without a VersionHost
+	lineage   clock.Dot // see LineageHost
+	repairing bool      // see Tx.Repairing
 }
 
 // writer returns the writer of the next update. Call it only in a function passed to Write.
-func (m *Counter) writer() counterWriter {
-	self := clock.Dot{Replica: m.self.Self()}
+func (m *Counter) writer(tx *Tx) counterWriter {
+	w := counterWriter{self: clock.Dot{Replica: m.self.Self()}, repairing: tx.Repairing}
 	if h, ok := m.host.(VersionHost); ok {
-		self.Version = h.Next()
+		w.self.Version = h.Next()
 	}
+	w.lineage = w.self
 	if h, ok := m.host.(LineageHost); ok {
-		return counterWriter{self, h.Lineage()}
+		w.lineage = h.Lineage()
 	}
-	return counterWriter{self, self}
+	return w
 }
 
 // epochBits is the number of bits in the epoch of a replica, which is a time in milliseconds. A
@@ -67,14 +69,19 @@ func (w counterWriter) nodeAdds(c *counterState) []tally {
 }
 
 // lastingTally returns the tally for an amount that does not expire.
+//
+// During a repair, the latest totals of a tally may be missing. Suppose that they are 20, and the node shows
+// an older add or reset with 10. Adding 1 would write 11, which every node discards in favor of 20. So only
+// an add of the current incarnation is continued then, because a later one would have replaced it here.
 func (w counterWriter) lastingTally(c *counterState) tally {
 	for _, t := range w.nodeAdds(c) {
-		if w.owns(t) && !t.update.Collectable() {
+		isLatest := !w.repairing || t.update.Replica == w.self.Replica
+		if w.owns(t) && !t.update.Collectable() && isLatest {
 			return t
 		}
 	}
 	// Resets record every tally forever, so a counter that has one reuses the same tally.
-	if len(c.resets) > 0 {
+	if len(c.resets) > 0 && !w.repairing {
 		return c.latestTally(tally{replica: w.lineage.Replica})
 	}
 	return numberedTally(w.lineage)

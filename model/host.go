@@ -47,6 +47,11 @@ type Host interface {
 // group is the later one for every key. A group may hold at most 2,048 drafts, and its total size
 // must be within the limit for one update. [Map.Edit] writes one group.
 type Tx struct {
+	// Repairing is set by a [Host] whose model may lack an update that it once had, because the update that
+	// superseded it has not arrived yet. A draft must then not rely on an update of an earlier incarnation
+	// being the latest, or on the absence of an update.
+	Repairing bool
+
 	drafts []Draft
 	edit   committedEdit // set if the drafts are those of a Map.Edit
 }
@@ -192,7 +197,7 @@ type VersionHost interface {
 // uses it to keep one running total across restarts.
 //
 // A lineage is a series of incarnations of one node, of which only the last is running. That one has
-// all updates that the others wrote, and no incarnation outside the series continues any of them.
+// all updates that the others wrote, unless [Tx.Repairing] is set, and no incarnation outside the series continues any of them.
 type LineageHost interface {
 	// Lineage returns the dot that the next update would have if the lineage were a single
 	// incarnation: the ID of its first replica, and a version that counts the updates of all. If

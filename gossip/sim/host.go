@@ -32,7 +32,7 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	var tx model.Tx
+	tx := model.Tx{Repairing: h.node.Engine().MayLackUpdates()}
 	if err := f(&tx); err != nil || len(tx.Drafts()) == 0 {
 		return err
 	}
