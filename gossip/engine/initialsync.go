@@ -25,7 +25,7 @@ type initialSync struct {
 	refilling      bool             // see Engine.SetRefilling
 	active         bool             // Await has been called, and the sync is not complete
 	since          time.Time        // when Await was called
-	reachedAt      time.Time        // when this node had received everything and began waiting to become clean, or zero
+	cleanWait      cleanWait        // begins when this node has received everything
 	answers        int              // the number of peers that have sent their vectors
 	asked          bool             // queryMembers has started exchanges
 	retryAt        time.Time        // when to query the members that have not answered, or zero
@@ -151,25 +151,25 @@ func (is *initialSync) end() {
 //   - for updates that this node cannot accept, because their timestamps are too far ahead or a
 //     limit has been reached;
 //   - for rejected updates (see [Engine.Refused]), once JoinTimeout has passed since Await;
-//   - to become clean, once JoinTimeout has passed since it received everything, because its peers
-//     may not be clean either.
+//   - to become clean, once it has received everything and no resync has advanced for JoinTimeout,
+//     because its peers may not be clean either. Only the first four resyncs count.
 //
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
-func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) { return e.initialSync.isDone(now) }
+func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) {
+	return e.initialSync.isDone(now, &e.recovery)
+}
 
-func (is *initialSync) isDone(now time.Time) (ok bool, due time.Time) {
+func (is *initialSync) isDone(now time.Time, rc *recovery) (ok bool, due time.Time) {
 	if !is.active {
 		return true, time.Time{}
 	}
 	if ok, due = is.hasAll(now); !ok {
-		is.reachedAt = time.Time{}
+		is.cleanWait = cleanWait{}
 		return false, due
 	}
-	if is.reachedAt.IsZero() {
-		is.reachedAt = now
-	}
-	if due = is.reachedAt.Add(is.cfg.JoinTimeout); !is.state.isClean() && now.Before(due) {
+	due = is.cleanWait.deadline(now, rc)
+	if !is.state.isClean() && now.Before(due) {
 		return false, due
 	}
 	if !is.starting {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 )
@@ -190,7 +189,8 @@ func (pt *peerTable) isRemote(p *peer) bool {
 // setGoal makes this node wait for the state that the peer reports next.
 func (pt *peerTable) setGoal(p *peer) {
 	s := p.stream.edit()
-	s.goal, s.reachedAt = &goal{}, time.Time{}
+	s.goal = &goal{}
+	s.cleanWait = cleanWait{}
 	pt.withGoal.add(p)
 }
 

@@ -28,7 +28,7 @@ const (
 // streamState is the state of a peer at the other end of a stream. The peer can have any role.
 type streamState struct {
 	goal      *goal               // what the peer had when the stream began, or nil if no caller waits for that
-	reachedAt time.Time           // since when this node has reached the goal without being clean, or zero
+	cleanWait cleanWait           // begins when this node has reached the goal without being clean
 	collected upstreamCollection  // what an upstream's cluster has collected
 	retired   members.Retirements // the retirements that an upstream has sent
 }
@@ -117,7 +117,7 @@ func (e *Engine) Wait(now time.Time, name string) {
 
 // HasMet reports whether this node is clean and has everything that the peer had when it first sent
 // its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
-// cannot accept, and waits at most Config.JoinTimeout to become clean. It always returns true for a
+// cannot accept, and waits to become clean only while a resync advances. It always returns true for a
 // follower.
 func (e *Engine) HasMet(now time.Time, name string) bool {
 	if e.peers.followers[name] {
@@ -134,11 +134,7 @@ func (e *Engine) HasMet(now time.Time, name string) bool {
 	if e.Clean() {
 		return true
 	}
-	if s.reachedAt.IsZero() {
-		s.reachedAt = now
-		p.stream.edit().reachedAt = now
-	}
-	return now.Sub(s.reachedAt) >= e.cfg.JoinTimeout
+	return !now.Before(p.stream.edit().cleanWait.deadline(now, &e.recovery))
 }
 
 // Lives returns the latest known incarnation of each node. The first result holds this node and its

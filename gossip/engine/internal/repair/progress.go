@@ -55,10 +55,19 @@ func (u *Progress) Retry() (hashes [][]message.ReplicaHash) {
 	return hashes
 }
 
-// Add queues ranges to be listed, and reports whether Next now returns the first of them.
+// Add queues ranges to be listed, and reports whether Next now returns the first of them. It merges adjacent
+// ranges, because each takes at least one round trip.
 func (u *Progress) Add(ranges []message.Range) bool {
-	u.todo = append(u.todo, ranges...)
-	return len(ranges) > 0 && len(u.todo) == len(ranges)
+	wasEmpty := len(u.todo) == 0
+	for _, r := range ranges {
+		last := len(u.todo) - 1
+		if last >= 0 && u.todo[last].Replica == r.Replica && u.todo[last].Through == r.From {
+			u.todo[last].Through = r.Through
+		} else {
+			u.todo = append(u.todo, r)
+		}
+	}
+	return wasEmpty && len(ranges) > 0
 }
 
 // Next returns the rest of the first queued range. ok is false if there is none.

@@ -180,3 +180,20 @@ func TestAnswersCountOnce(t *testing.T) {
 		t.Error("IsDone() = false after all answers")
 	}
 }
+
+// Each range costs a round trip, so adjacent ranges of one replica become one.
+func TestProgressMergesAdjacentRanges(t *testing.T) {
+	a, b := clock.Replica{Node: "a", Epoch: 1}, clock.Replica{Node: "b", Epoch: 1}
+	var p Progress
+	p.Add([]message.Range{{Replica: a, Through: 10}, {Replica: a, From: 10, Through: 20}})
+	p.Add([]message.Range{{Replica: a, From: 20, Through: 30}, {Replica: a, From: 40, Through: 50}, {Replica: b, From: 50, Through: 60}})
+	var got []message.Range
+	for next, ok := p.Next(); ok; next, ok = p.Next() {
+		got = append(got, next)
+		p.Compared(next.Through, nil)
+	}
+	want := []message.Range{{Replica: a, Through: 30}, {Replica: a, From: 40, Through: 50}, {Replica: b, From: 50, Through: 60}}
+	if !slices.Equal(got, want) {
+		t.Errorf("the ranges are %v, want %v", got, want)
+	}
+}
