@@ -294,8 +294,7 @@ func (n *Node) connect(t transport.Transport) {
 	if c, ok := t.(transport.HeaderCompressor); ok {
 		c.SetHeaderFunc(wire.Header)
 	}
-	hasSeeds := len(cfg.Join) > 0 || cfg.Discover != nil
-	onSynced := func(now time.Time) {
+	onSynced := func(now time.Time, hasSeeds bool) {
 		n.lineage.Synced(now, n.core.Engine, hasSeeds)
 		if !n.core.Engine.MissesMembers(now) {
 			n.standings.MarkSynced()
@@ -304,7 +303,7 @@ func (n *Node) connect(t transport.Transport) {
 		n.waiters.Check(now, nil)
 	}
 	n.startup = startup.Begin(n.core, startup.Config{
-		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: hasSeeds,
+		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil,
 		Refilling: n.store.NeedsRefill(), Stored: n.store.HasLoaded(),
 		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval,
 	})

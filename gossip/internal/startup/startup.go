@@ -27,9 +27,9 @@ type Config struct {
 	// HasPeers reports whether the transport knows another live member.
 	HasPeers func() bool
 	// OnSynced is called once, with core.Mu held, when the initial sync completes.
-	OnSynced func(now time.Time)
+	OnSynced func(now time.Time, hasSeeds bool)
 
-	HasSeeds  bool
+	HasSeeds  bool // Begin also sets it if the transport is a transport.SeedWaiter that has seeds
 	Refilling bool // the node's files were damaged, so only other nodes have its state
 	Stored    bool // the node has loaded the state of an earlier run
 
@@ -42,6 +42,9 @@ type Tracker struct {
 	cfg     Config
 	synced  chan struct{} // closed when the initial sync is complete
 	aloneAt time.Time     // when the node stops waiting for peers and stored members
+
+	seedsOver   <-chan struct{}    // the result of the transport's AwaitSeeds, or nil
+	stopSeeking context.CancelFunc // ends that call's context
 
 	// Guarded by core.Mu.
 	admitted   chan struct{} // closed on admission, and nil from then on
@@ -56,6 +59,7 @@ type Tracker struct {
 func Begin(c *core.Core, cfg Config) *Tracker {
 	now, joining := time.Now(), cfg.HasPeers()
 	t := &Tracker{core: c, cfg: cfg, synced: make(chan struct{}), aloneAt: now, refilling: cfg.Refilling}
+	t.seekSeeds(now, joining)
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	if joining {
@@ -64,25 +68,41 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 	}
 	c.Engine.SetStarting(true)
 	c.Engine.SetRefilling(cfg.Refilling)
-	if joining || cfg.HasSeeds || c.Engine.MissesMembers(now) {
+	if joining || t.cfg.HasSeeds || c.Engine.MissesMembers(now) {
 		t.aloneAt = now.Add(cfg.JoinTimeout)
-		_, t.seeking = cfg.Transport.(transport.SeedWaiter)
+		t.seeking = t.seedsOver != nil
 	}
 	c.Poll(now, t.poll)
 	return t
+}
+
+// seekSeeds starts the transport's wait for its seeds. A transport that the program has started is configured
+// separately, so only that wait shows whether there are any: without seeds, it is over at once.
+func (t *Tracker) seekSeeds(now time.Time, hasPeers bool) {
+	w, ok := t.cfg.Transport.(transport.SeedWaiter)
+	if !ok {
+		return
+	}
+	var ctx context.Context
+	ctx, t.stopSeeking = context.WithDeadline(context.Background(), now.Add(t.cfg.JoinTimeout))
+	t.seedsOver = w.AwaitSeeds(ctx)
+	select {
+	case <-t.seedsOver:
+		t.cfg.HasSeeds = t.cfg.HasSeeds || hasPeers // the seeds may all have answered already
+	default:
+		t.cfg.HasSeeds = true
+	}
 }
 
 // AwaitSeeds runs the transport's wait for its seeds, and returns when the node is synced or closed.
 // It must be called once. The flush function must return once the engine knows the transport's current
 // members. Otherwise the node could finish its sync without the seed that has just answered.
 func (t *Tracker) AwaitSeeds(flush func()) {
-	w, ok := t.cfg.Transport.(transport.SeedWaiter)
-	if !ok || !t.seeking { // only this method changes seeking
+	if t.seedsOver == nil {
 		return
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), t.aloneAt)
-	defer cancel()
-	for over := w.AwaitSeeds(ctx); ; over = nil {
+	defer t.stopSeeking()
+	for over := t.seedsOver; ; over = nil {
 		select {
 		case <-over:
 		case <-t.synced:
@@ -111,7 +131,7 @@ func (t *Tracker) poll(now time.Time) (due time.Time, done bool) {
 			return due, false
 		}
 		e.SetStarting(false)
-		t.cfg.OnSynced(now)
+		t.cfg.OnSynced(now, t.cfg.HasSeeds)
 		if m, ok := t.cfg.Transport.(transport.ReadyMarker); ok {
 			m.MarkReady()
 		}

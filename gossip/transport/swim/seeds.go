@@ -66,10 +66,6 @@ func (s *seeds) await(ctx context.Context, over func()) {
 		s.awaited.Store(false)
 		over()
 	})
-	if !s.exist {
-		end()
-		return
-	}
 	s.awaited.Store(true)
 	var lastCall <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) > lastCallLead {
@@ -147,10 +143,14 @@ var _ transport.SeedWaiter = (*Transport)(nil)
 
 // AwaitSeeds retries the missing seeds about once a second until ctx is done, and dials them afresh
 // 1.5 seconds before its deadline. It returns a channel that is closed when the node has a peer and
-// [Transport.MissesSeeds] is false, or when ctx is done, unless the transport stops first. It implements
-// [transport.SeedWaiter].
+// [Transport.MissesSeeds] is false, or when ctx is done, unless the transport stops first. Without seeds, the
+// channel is already closed. It implements [transport.SeedWaiter].
 func (t *Transport) AwaitSeeds(ctx context.Context) <-chan struct{} {
 	over := make(chan struct{})
+	if !t.joiner.seeds.exist {
+		close(over)
+		return over
+	}
 	t.joiner.spawn(func() {
 		t.joiner.seeds.await(ctx, func() {
 			t.diagnosis.review() // a node that serves alone can say why from the start
