@@ -48,7 +48,7 @@ func transportFailure(in transport.Transport) error {
 
 // handOffReplaced hands off the writes that only this node has, if it failed because a newer
 // process took its name. The node can no longer gossip under that name, so a handoff node joins
-// under another one for a few seconds. The results are the numbers of keys that were handed off,
+// under another one until they have arrived. The results are the numbers of keys that were handed off,
 // and that only this node may have.
 func (n *Node) handOffReplaced(cause error) (handed, left int) {
 	updates, left := handoff.Unpublished(n.core)
@@ -73,7 +73,8 @@ func (n *Node) handOffReplaced(cause error) (handed, left int) {
 	if err := proxy.startup.WaitAdmitted(ctx); err != nil || !proxy.hasPeers() {
 		return 0, left
 	}
-	if left, ok = h.Forward(ctx, n.core); ok {
+	left, ok = h.Forward(n.graceful, n.core) // it continues for as long as it makes progress
+	if ok {
 		return left, 0
 	}
 	return 0, left

@@ -36,8 +36,6 @@ func (f forParts) Listen(service string) (net.Listener, error) {
 func (f forParts) Available() error { return f.node.core.Available() }
 
 func (f forParts) CatchUp(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handoff.Timeout)
-	defer cancel()
 	f.node.flushMembers()
 	_ = f.node.startup.CatchUp(ctx) // the caller continues with the writes that have arrived
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -26,7 +27,7 @@ type Pin struct {
 const (
 	maxName = 1024 // bytes
 
-	// pinTimeout is how long a store waits for a pin to arrive by gossip, before it refuses a request.
+	// pinTimeout is how long a store waits for a pin to arrive by gossip, unless its node is behind.
 	pinTimeout = 5 * time.Second
 )
 
@@ -239,16 +240,41 @@ func (p *pinSet) holds(name string, ref Ref) bool {
 
 // await waits until name pins ref. A store must know the pin before it confirms a copy. Otherwise, it
 // might delete the copy as unpinned, or leave without handing it off.
-func (p *pinSet) await(ctx context.Context, name string, ref Ref) error {
-	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
+//
+// It gives up after pinTimeout. If patient is set, it first lets the node catch up, because the pin may follow
+// much other data. It notes no progress meanwhile, so that the caller tries other stores first.
+func (p *pinSet) await(ctx context.Context, name string, ref Ref, patient bool) error {
+	// This wait has its own limit, and does not mean that the store is stuck.
+	limited, cancel := context.WithTimeout(ctx, pinTimeout)
 	defer cancel()
+	if p.poll(limited, name, ref, func() { progress.Note(ctx) }) {
+		return nil
+	}
+	if patient {
+		var catchUp sync.WaitGroup
+		defer catchUp.Wait()
+		behind, caughtUp := context.WithCancel(ctx)
+		defer caughtUp()
+		catchUp.Go(func() {
+			defer caughtUp()
+			parts.Of(p.node).CatchUp(behind)
+		})
+		if p.poll(behind, name, ref, func() {}) {
+			return nil
+		}
+	}
+	return errors.New("the pin has not arrived, or has changed")
+}
+
+// poll reports whether name pins ref by the time ctx ends. It calls onWait after each pause.
+func (p *pinSet) poll(ctx context.Context, name string, ref Ref, onWait func()) bool {
 	for delay := time.Millisecond; !p.holds(name, ref); delay = min(2*delay, 100*time.Millisecond) {
 		if !pause(ctx, delay) {
-			return errors.New("the pin has not arrived, or has changed")
+			return p.holds(name, ref)
 		}
-		progress.Note(ctx) // this wait has its own limit, and does not mean that the store is stuck
+		onWait()
 	}
-	return nil
+	return true
 }
 
 // Lookup returns the pin with the given name. Like any replicated value, a pin takes a moment to reach

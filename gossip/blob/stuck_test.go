@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // hangDisk makes the writes of a store hang until the test ends.
@@ -247,5 +248,22 @@ func TestPutOnLeavingNode(t *testing.T) {
 		a, _ := c.start("a"), c.start("b")
 		fixture.Must(t, a.node.HandOff(within(t, time.Minute)))
 		wantError(t, "Put", errorOf(a.Put(t.Context(), "x", bytes.NewReader(nil), 1)), gossip.ErrClosed)
+	})
+}
+
+// The pin reaches a store only after the data that was written before it.
+func TestPutWaitsForStoreThatIsBehind(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, _ := c.start("a"), c.start("behind")
+		c.awaitStores()
+		var bulk model.Map[[]byte]
+		fixture.Must(t, a.node.Attach("bulk", &bulk))
+		c.net.SetBandwidth("behind", 200_000)
+		for i := range byte(250) {
+			fixture.Must(t, bulk.Set(t.Context(), fmt.Sprint(i), content(i, 2000)))
+		}
+		data := content(1, 100)
+		a.put("x", data, 2)
+		c.wantHolders(data, "a", "behind")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -18,7 +19,20 @@ type inherited struct {
 	pending   []*model.Update // the updates that are not published yet
 	deadline  time.Time       // when they stop waiting for their dependencies
 	last      clock.Dot       // the last published update, or zero
+	received  clock.Version   // the highest version of them that a peer has reported
 	delivered bool            // some peer has all of them
+}
+
+// observe records how many of the published updates a peer's vector covers.
+func (inh *inherited) observe(theirs *vector.Vector) {
+	if inh.last.Version == 0 {
+		return
+	}
+	version := theirs.Version(inh.last.Replica)
+	inh.received = max(inh.received, version)
+	if len(inh.pending) == 0 && version >= inh.last.Version {
+		inh.delivered = true
+	}
 }
 
 // Bequest prepares a handoff for a process that another process has replaced under the same node

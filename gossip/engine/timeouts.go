@@ -49,7 +49,9 @@ func (p *peer) stallTimeout() time.Duration { return max(minStallTimeout, 2*p.rt
 // behind.
 func (e *Engine) isBusy(now time.Time, p *peer) bool {
 	if c := &e.catchup; c.exchange != nil && c.peer == p && !c.isStalled(now) {
-		return true
+		// A handoff needs a new ACK, and matters more than the rest of the catch-up.
+		awaitsAck := p.outgoing != nil && p.outgoing.theirs == nil
+		return !e.handoff.started || awaitsAck
 	}
 	x := p.outgoing
 	if x != nil && x == p.serving && x.serving.hasMore && now.Sub(x.lastActive) < p.stallTimeout() {

@@ -52,25 +52,61 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 			left = append(left, fmt.Errorf("group %q is stored, but is not running: join it", name))
 		}
 	}
-	terms := func(g *Group) handoff.Terms {
-		return handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
-	}
-	caughtUp, catchingUp := make(chan struct{}), new(atomic.Bool)
-	return resume, parts.Join(append(left, parts.Each(groups, func(g *Group) error {
-		err := g.transfer(ctx, terms(g))
-		if errors.Is(err, ErrLastMember) { // the entry of a member that has just joined may not have arrived
-			if !catchingUp.Swap(true) {
-				h.parent.CatchUp(ctx)
-				close(caughtUp)
-			}
-			<-caughtUp
-			err = g.transfer(ctx, terms(g))
+	return resume, parts.Join(append(left, h.transferAll(ctx, groups, permanent))...)
+}
+
+// transferAll hands off suspended groups concurrently, and returns the errors of those whose data is at risk.
+func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool) error {
+	// The groups share their connections, so one that waits behind the data of another has not stalled.
+	withTimeout := func() (context.Context, func()) {
+		if permanent {
+			return ctx, func() {}
 		}
-		if err == nil || g.isErased() || !g.hasData() && g.Err() == nil || !permanent && g.isStored() && g.Status().Store.Failure == "" {
+		shared, watchdog := handoff.WithTimeout(ctx)
+		return shared, watchdog.Stop
+	}
+	first, stop := withTimeout()
+	defer stop()
+
+	// The entry of a member that has just joined may not have arrived, so groups without one get a second attempt.
+	var (
+		catchingUp atomic.Bool
+		caughtUp   = make(chan struct{}) // closed once second is set
+		second     context.Context
+		stopSecond = func() {}
+	)
+	defer func() { stopSecond() }()
+	awaitDirectory := func() {
+		if catchingUp.Swap(true) {
+			<-caughtUp
+			return
+		}
+		defer close(caughtUp)
+		limited, cancel := context.WithTimeout(ctx, handoff.Timeout) // the parent may be far behind
+		defer cancel()
+		h.parent.CatchUp(limited)
+		second, stopSecond = withTimeout()
+	}
+
+	return parts.Each(groups, func(g *Group) error {
+		terms := handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
+		err := g.transfer(first, terms)
+		if errors.Is(err, ErrLastMember) {
+			awaitDirectory()
+			err = g.transfer(second, terms)
+		}
+		if err == nil || !g.isAtRisk(permanent) {
 			return nil
 		}
 		return fmt.Errorf("group %q: %w", g.name, err)
-	}))...)
+	})
+}
+
+// isAtRisk reports whether stopping without a handoff may lose data.
+func (g *Group) isAtRisk(permanent bool) bool {
+	isEmpty := !g.hasData() && g.Err() == nil
+	staysOnDisk := !permanent && g.isStored() && g.Status().Store.Failure == ""
+	return !g.isErased() && !isEmpty && !staysOnDisk
 }
 
 func (p part) Depart(ctx context.Context, permanent bool) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -230,5 +231,24 @@ func TestDecommissionReportsStaleEntries(t *testing.T) {
 		if err := decommission(a); err == nil || !strings.Contains(err.Error(), "Forget") || errors.Is(err, gossip.ErrNotHandedOver) {
 			t.Errorf("Decommission returns %v, want the advice to call Forget", err)
 		}
+	})
+}
+
+// Groups share their connections, so the progress of one keeps the handoffs of the others alive.
+func TestLeaveWaitsWhileAnyGroupAdvances(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = []fixture.Option{fixture.Calls{PerByte: 100 * time.Microsecond}.Use}
+		a, b := c.start("a"), c.start("b")
+		small := group.Config{Node: gossip.Config{Window: 8 << 10, Budget: 8 << 10, Flow: gossip.FlowOff}}
+		waiting, receiver := a.sync("waiting", inMemory), b.sync("waiting", inMemory)
+		large := a.sync("large", small)
+		for i := range 200 {
+			fixture.Must(t, large.m.Set(t.Context(), strconv.Itoa(i), strings.Repeat("v", 1000)))
+		}
+		b.join("large", small)
+		time.AfterFunc(8*time.Second, receiver.DropMessages())
+		want := waiting.fill("k", 1)
+		fixture.Must(t, a.node.Leave(t.Context()))
+		receiver.mustHave(want)
 	})
 }

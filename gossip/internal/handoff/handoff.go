@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -37,7 +38,7 @@ func Begin(c *core.Core, hasPeers func() bool, minInterval time.Duration) *Hando
 // Depart hands off the node's state, and reports whether a peer has learned that the node is
 // retired. See [engine.Engine.TryDepart].
 func (h *Handoff) Depart(ctx context.Context) bool {
-	return h.gossipUntil(ctx, func(now time.Time, e *engine.Engine) bool { return e.TryDepart(now) })
+	return h.gossipWhileAdvancing(ctx, func(now time.Time, e *engine.Engine) bool { return e.TryDepart(now) })
 }
 
 // Complete waits until members that are not leaving have the node's state, and reports whether they
@@ -54,7 +55,7 @@ func (h *Handoff) Complete(ctx context.Context) (done bool) {
 		return engine.Output{}, nil
 	})
 	if !done {
-		h.gossipUntil(ctx, check)
+		h.gossipWhileAdvancing(ctx, check)
 	}
 	return done
 }
@@ -76,7 +77,7 @@ func (h *Handoff) Forward(ctx context.Context, replaced *core.Core) (keys int, o
 	}
 	// The only error is ErrClosed, and a closed node has no peers.
 	_ = h.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) { return e.Inherit(now, updates), nil })
-	return keys, h.gossipUntil(ctx, func(_ time.Time, e *engine.Engine) bool { return e.HasPassedOn() })
+	return keys, h.gossipWhileAdvancing(ctx, func(_ time.Time, e *engine.Engine) bool { return e.HasPassedOn() })
 }
 
 // missing is like Unpublished, but also leaves out the updates that the handoff node has heard of.
@@ -87,12 +88,23 @@ func (h *Handoff) missing(replaced *core.Core) (updates []*model.Update, keys in
 	return e.Bequest(time.Now(), max(e.Published(), h.core.Engine.Head(e.Self())))
 }
 
+// WithTimeout returns a context that ends with the cause ErrStalled once none of the handoffs that use it has
+// advanced for Timeout. The caller must stop the watchdog.
+func WithTimeout(ctx context.Context) (context.Context, *progress.Watchdog) {
+	return progress.WithTimeout(ctx, Timeout, ErrStalled)
+}
+
+// gossipWhileAdvancing is like gossipUntil, but also gives up after Timeout without progress.
+func (h *Handoff) gossipWhileAdvancing(ctx context.Context, isDone func(time.Time, *engine.Engine) bool) bool {
+	ctx, watchdog := WithTimeout(ctx)
+	defer watchdog.Stop()
+	return h.gossipUntil(ctx, isDone)
+}
+
 // gossipUntil gossips at the maximum rate until isDone returns true, and reports whether it did. It
-// gives up after Timeout without progress, when ctx ends, or when there is no peer.
+// notes its progress in ctx, and gives up when ctx ends or when there is no peer.
 func (h *Handoff) gossipUntil(ctx context.Context, isDone func(time.Time, *engine.Engine) bool) bool {
-	stalled := time.NewTimer(Timeout)
-	defer stalled.Stop()
-	var progress uint64
+	var steps uint64
 	ticker := time.NewTicker(h.interval)
 	defer ticker.Stop()
 	for h.hasPeers() {
@@ -100,9 +112,9 @@ func (h *Handoff) gossipUntil(ctx context.Context, isDone func(time.Time, *engin
 		// The only error is ErrClosed, and a closed node has no peers.
 		_ = h.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 			done = isDone(now, e)
-			if p := e.Handoff().Progress; p != progress {
-				progress = p
-				stalled.Reset(Timeout)
+			if p := e.Handoff().Progress; p != steps {
+				steps = p
+				progress.Note(ctx)
 			}
 			e.Hurry(now)
 			return engine.Output{}, nil
@@ -112,8 +124,6 @@ func (h *Handoff) gossipUntil(ctx context.Context, isDone func(time.Time, *engin
 		}
 		select {
 		case <-ticker.C:
-		case <-stalled.C:
-			return false
 		case <-ctx.Done():
 			return false
 		}

@@ -29,8 +29,8 @@ const (
 type Terms struct {
 	// Permanent means that the node is about to erase its state. The transfer then needs a receipt, and
 	// continues until its context ends, no member is live, or it has waited Timeout for members that are leaving.
-	// Otherwise, it gives up after Timeout without progress, or at once if all members are leaving. It then
-	// succeeds if a member has the state in memory.
+	// Otherwise, it gives up at once if all members are leaving, and the caller should use [WithTimeout]. When
+	// the context ends, such a transfer succeeds if a member has the state in memory.
 	Permanent bool
 
 	// OnDisk means that only a member with a directory can issue the receipt.
@@ -83,12 +83,8 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		}
 		return issued || allLeaving
 	}
-	for !h.gossipUntil(ctx, isDone) {
-		if !terms.Permanent || ctx.Err() != nil || !h.hasPeers() {
-			break
-		}
-	}
-	err := ErrStalled
+	h.gossipUntil(ctx, isDone)
+	err := context.Cause(ctx)
 	switch {
 	case issued:
 		return nil
@@ -96,11 +92,11 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		return h.core.Err()
 	case allLeaving && terms.Permanent:
 		err = ErrAllLeaving
-	case allLeaving || !h.hasPeers():
+	case allLeaving || !h.hasPeers() || err == nil: // without an error, the last peer was gone a moment ago
 		return ErrAlone
 	case !terms.Permanent && len(receivers) > 0:
 		return nil
-	case ctx.Err() != nil:
+	case !errors.Is(err, ErrStalled):
 		err = ctx.Err()
 	}
 	if refusal != nil {

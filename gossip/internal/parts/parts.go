@@ -47,7 +47,7 @@ type Node interface {
 	// Available returns an error if the node is closed or leaving.
 	Available() error
 
-	// CatchUp waits for a few seconds at most, until the node has the writes of its live peers.
+	// CatchUp waits until the node has the writes that its live peers have now, or until ctx ends.
 	CatchUp(ctx context.Context)
 
 	// LastWrite returns the latest write to a key of an attached map.

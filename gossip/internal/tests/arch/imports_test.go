@@ -58,7 +58,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/core":                    {"gossip/engine", "gossip/store/record", "model"},
 	"gossip/internal/core/coretest":           {"clock", "gossip/engine", "gossip/internal/core", "gossip/message", "gossip/store/record", "gossip/transport", "gossip/transport/memnet", "gossip/wire", "model"},
 	"gossip/internal/dirs":                    {},
-	"gossip/internal/handoff":                 {"clock", "gossip/engine", "gossip/internal/core", "model"},
+	"gossip/internal/handoff":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/progress", "model"},
 	"gossip/internal/jobs":                    {},
 	"gossip/internal/lineage":                 {"clock", "gossip/engine", "gossip/internal/dirs"},
 	"gossip/internal/logqueue":                {},

@@ -1,0 +1,193 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+)
+
+// In these tests, transfers and repairs outlast every timeout.
+
+const sparseKeys = 8000
+
+func setSparseKeys(t *testing.T, p *fixture.Node) {
+	t.Helper()
+	for i := range sparseKeys {
+		p.Set(t, fmt.Sprint(i), "v")
+	}
+}
+
+// deleteSparsely deletes keys that are far apart, so that a resync needs a round trip for each. It returns
+// once the tombstones are collected.
+func deleteSparsely(t *testing.T, p *fixture.Node) {
+	t.Helper()
+	for i := 0; i < sparseKeys; i += 600 {
+		p.Delete(t, fmt.Sprint(i))
+	}
+	fixture.Eventually(t, time.Hour, "the tombstones are collected", func() bool { return tombstones(p) == 0 })
+}
+
+func TestSyncedWaitsForSlowResync(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, dir := memnet.New(memnet.Config{}), fixture.Dir(t.TempDir())
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b", dir)
+		setSparseKeys(t, a)
+		fixture.Eventually(t, time.Minute, "b has the keys", fixture.Agree(a, b))
+		fixture.Must(t, b.Leave(t.Context()))
+		deleteSparsely(t, a)
+
+		net.SetFaults(memnet.Faults{MinDelay: 300 * time.Millisecond})
+		began := time.Now()
+		b = fixture.Start(t, net, "b", dir)
+		fixture.Must(t, b.Synced(within(t, time.Hour)))
+		if got, want := b.Map.Len(), a.Map.Len(); got != want {
+			t.Errorf("Synced returned after %v with %d keys, want %d", time.Since(began), got, want)
+		}
+	})
+}
+
+func TestSyncWaitsForSlowResync(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, _ := fixture.Start(t, net, "a", collectSoon), fixture.Start(t, net, "b", collectSoon)
+		edge := fixture.StartAlone(t, "edge", collectSoon)
+		setSparseKeys(t, a)
+		errs, _ := syncBoth(t.Context(), a, edge, gossip.SyncConfig{})
+		awaitSync(t, errs)
+		deleteSparsely(t, a)
+
+		errs, _ = connect(t.Context(), a, gossip.SyncConfig{}, edge, gossip.SyncConfig{}, 2000)
+		fixture.Must(t, errors.Join(<-errs, <-errs))
+		if got, want := edge.Map.Len(), a.Map.Len(); got != want {
+			t.Errorf("Sync returned nil with %d keys, want %d", got, want)
+		}
+	})
+}
+
+// A node that leaves while it fetches the data has nothing that its source lacks.
+func TestLeaveDuringCatchUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := slowNetwork(100 * time.Millisecond)
+		startWithBulk(t, net, "a")
+		b := fixture.Start(t, net, "b", smallWindow)
+		fixture.Eventually(t, time.Minute, "b has some keys", func() bool { return b.Map.Len() > 10 })
+		if err := b.Leave(t.Context()); err != nil {
+			t.Errorf("Leave = %v, want nil", err)
+		}
+	})
+}
+
+// A replaceable is a transport that can lose its name to a newer process.
+type replaceable struct {
+	*memnet.Endpoint
+	net *memnet.Network
+}
+
+func (replaceable) Err() error { return swim.ErrNameTaken }
+
+func (r replaceable) Rename(_ context.Context, name string) (transport.Transport, error) {
+	r.net.Heal()
+	r.net.SetBandwidth(name, 200_000)
+	return r.net.Join(name)
+}
+
+func TestReplacedNodeHandsOffSlowly(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := slowNetwork(10 * time.Millisecond)
+		peer := fixture.Start(t, net, "peer")
+		old := fixture.Start(t, net, "old", smallWindow, func(c *gossip.Config) {
+			c.Transport = replaceable{c.Transport.(*memnet.Endpoint), net}
+		})
+		fixture.Must(t, old.Synced(t.Context()))
+		net.Partition([]string{"old"})
+		for i := range bulkKeys {
+			old.Set(t, fmt.Sprint(i), strings.Repeat("v", 2000))
+		}
+		began := time.Now()
+		net.Crash("old")
+		<-old.Done()
+		if took := time.Since(began); peer.Map.Len() != bulkKeys || took < 2*handoffTimeout {
+			t.Errorf("the peer has %d of %d keys after %v, want all after more than %v", peer.Map.Len(), bulkKeys, took, 2*handoffTimeout)
+		}
+	})
+}
+
+// The seeds of a transport that the program has started count like those in Config.Join.
+func TestSyncedWaitsForSeedsOfTransport(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		began := time.Now()
+		a := fixture.Start(t, memnet.New(memnet.Config{}), "a", func(c *gossip.Config) {
+			c.Transport = missingSeed{c.Transport.(*memnet.Endpoint)}
+			c.JoinTimeout = time.Minute
+		})
+		fixture.Must(t, a.Synced(t.Context()))
+		if took := time.Since(began); took != time.Minute {
+			t.Errorf("Synced returned after %v, want JoinTimeout (1m)", took)
+		}
+	})
+}
+
+// After a long partition, a repair drops the updates of pruned incarnations before their successors arrive. A
+// restarted node must not continue its totals from the older ones that it shows meanwhile.
+func TestCounterAddsDuringSlowRepair(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const counters = 300
+		net, ctx := slowNetwork(20*time.Millisecond), t.Context()
+		start := func(name string, opts ...fixture.Option) *countingNode {
+			p := &countingNode{Node: fixture.StartBare(t, net, name, append(opts, smallWindow, collectSoon)...)}
+			fixture.Must(t, errors.Join(p.Attach("c", &p.hits), p.Synced(ctx)))
+			return p
+		}
+		each := func(f func(name string) error) {
+			for i := range counters {
+				fixture.Must(t, f(fmt.Sprint(i)))
+			}
+			time.Sleep(5 * time.Second)
+		}
+		dir, noSync := fixture.Dir(t.TempDir()), func(c *gossip.Config) { c.Sync = gossip.SyncNever }
+		a, c := start("a"), start("c", dir, noSync)
+		majority := []string{"a", "a2", "a3"}
+		for _, name := range []string{"a2", "a3", "c2"} {
+			start(name)
+		}
+		add := func(name string) error { return c.hits.Add(ctx, name, 10) }
+		reset := func(name string) error { return a.hits.Reset(ctx, name) }
+		each(add)
+		each(reset)
+		each(add)
+		fixture.Must(t, c.Leave(ctx))
+		c = start("c", dir, noSync)
+		time.Sleep(5 * time.Second)
+
+		net.Partition(majority)
+		each(reset)
+		time.Sleep(20 * removeSoon)
+		for _, name := range majority { // so c learns of the pruning, and resyncs with c2, before the resets arrive
+			net.SetBandwidth(name, 20_000)
+		}
+		net.Heal()
+		each(func(name string) error {
+			time.Sleep(20 * time.Millisecond)
+			return c.hits.Add(ctx, name, 1)
+		})
+		fixture.Eventually(t, 10*time.Minute, "the nodes agree", func() bool {
+			s := c.Status()
+			return s.Clean && s.Spaces[0].Hash == a.Status().Spaces[0].Hash
+		})
+		for name, got := range a.hits.All() {
+			if got != 1 {
+				t.Fatalf("the counter %s is %d, want 1", name, got)
+			}
+		}
+	})
+}
