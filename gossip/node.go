@@ -337,6 +337,11 @@ func (n *Node) connect(t transport.Transport) {
 // owns the transport.
 func (n *Node) run(t transport.Transport) (err error) {
 	n.connect(t)
+	defer func() {
+		if err != nil {
+			n.startup.Abandon()
+		}
+	}()
 	if err := n.initMetadata(); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func chooseOwners(members []transport.Member, key string, count int, acrossZones
 	score := roster.Scorer(key)
 	candidates := make([]candidate, 0, len(members))
 	for i, m := range members {
-		// A handoff node is a member for a few seconds, and does not run the program.
+		// A handoff node is a temporary member, and does not run the program.
 		if m.Live() && !strings.HasSuffix(m.Name, verify.ReplacedSuffix) {
 			candidates = append(candidates, candidate{member: &members[i], score: score(m.Name)})
 		}

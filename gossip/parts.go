@@ -37,7 +37,7 @@ func (f forParts) Available() error { return f.node.core.Available() }
 
 func (f forParts) CatchUp(ctx context.Context) {
 	f.node.flushMembers()
-	_ = f.node.startup.CatchUp(ctx) // the caller continues with the writes that have arrived
+	_ = f.node.startup.CatchUpInTurn(ctx) // the caller continues with the writes that have arrived
 }
 
 func (f forParts) LastWrite(space, key string) (clock.Dot, bool) {

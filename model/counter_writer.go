@@ -21,14 +21,15 @@ import (
 type counterWriter struct {
 	self      clock.Dot // the dot of the next update; its version is 0 without a VersionHost
 	lineage   clock.Dot // see LineageHost
-	repairing bool      // see Tx.Repairing
+	repairing bool      // see Tx.Repairing; false without a VersionHost, which a new tally needs
 }
 
 // writer returns the writer of the next update. Call it only in a function passed to Write.
 func (m *Counter) writer(tx *Tx) counterWriter {
-	w := counterWriter{self: clock.Dot{Replica: m.self.Self()}, repairing: tx.Repairing}
+	w := counterWriter{self: clock.Dot{Replica: m.self.Self()}}
 	if h, ok := m.host.(VersionHost); ok {
 		w.self.Version = h.Next()
+		w.repairing = tx.Repairing
 	}
 	w.lineage = w.self
 	if h, ok := m.host.(LineageHost); ok {
@@ -101,7 +102,7 @@ func (w counterWriter) expiringTally(c *counterState, expiredThrough clock.Times
 // collected. No other writer may be able to continue any of its tallies. A counter that still has a
 // tombstone is not erased again, so that tombstones do not pile up under one name.
 func (w counterWriter) canErase(c *counterState) bool {
-	return len(c.resets) == 0 && !slices.ContainsFunc(c.adds, func(t tally) bool {
+	return !w.repairing && len(c.resets) == 0 && !slices.ContainsFunc(c.adds, func(t tally) bool {
 		return !w.owns(t) || t.replica == w.self.Replica || t.replica == w.lineage.Replica || t.update.IsTombstone()
 	})
 }

@@ -197,7 +197,8 @@ type VersionHost interface {
 // uses it to keep one running total across restarts.
 //
 // A lineage is a series of incarnations of one node, of which only the last is running. That one has
-// all updates that the others wrote, unless [Tx.Repairing] is set, and no incarnation outside the series continues any of them.
+// all updates that the others wrote, and no incarnation outside the series continues any of them.
+// While [Tx.Repairing] is set, some of those updates may be missing.
 type LineageHost interface {
 	// Lineage returns the dot that the next update would have if the lineage were a single
 	// incarnation: the ID of its first replica, and a version that counts the updates of all. If

@@ -27,7 +27,7 @@ type Pin struct {
 const (
 	maxName = 1024 // bytes
 
-	// pinTimeout is how long a store waits for a pin to arrive by gossip, unless its node is behind.
+	// pinTimeout is how long a store waits for a pin before it checks whether its node is behind.
 	pinTimeout = 5 * time.Second
 )
 

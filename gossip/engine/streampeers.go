@@ -117,8 +117,8 @@ func (e *Engine) Wait(now time.Time, name string) {
 
 // HasMet reports whether this node is clean and has everything that the peer had when it first sent
 // its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
-// cannot accept, and waits to become clean only while a resync advances. It always returns true for a
-// follower.
+// cannot accept, and stops waiting to become clean once no resync has advanced for Config.JoinTimeout.
+// It always returns true for a follower.
 func (e *Engine) HasMet(now time.Time, name string) bool {
 	if e.peers.followers[name] {
 		return true

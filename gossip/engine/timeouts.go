@@ -50,7 +50,8 @@ func (p *peer) stallTimeout() time.Duration { return max(minStallTimeout, 2*p.rt
 func (e *Engine) isBusy(now time.Time, p *peer) bool {
 	if c := &e.catchup; c.exchange != nil && c.peer == p && !c.isStalled(now) {
 		// A handoff needs a new ACK, and matters more than the rest of the catch-up.
-		awaitsAck := p.outgoing != nil && p.outgoing.theirs == nil
+		x := p.outgoing
+		awaitsAck := x != nil && x.theirs == nil && now.Sub(x.lastActive) < max(e.replyTimeout(p), p.stallTimeout())
 		return !e.handoff.started || awaitsAck
 	}
 	x := p.outgoing

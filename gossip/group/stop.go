@@ -7,17 +7,19 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // Close stops all groups and the host, while the parent keeps running. A program that stops the parent need
 // not call it.
 //
-// Close first hands off each group as [gossip.Node.Leave] does, and gives up on one after five seconds
-// without progress. If that loses data, Close logs an error, and the parent's Leave returns it. Close itself
+// Close first hands off each group as [gossip.Node.Leave] does, and gives up once no group has made progress
+// for five seconds. If that loses data, Close logs an error, and the parent's Leave returns it. Close itself
 // returns only the errors of closing the groups, and the same result if it is called again.
 func (h *Host) Close() error {
 	h.mu.Lock()
@@ -58,42 +60,39 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 // transferAll hands off suspended groups concurrently, and returns the errors of those whose data is at risk.
 func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool) error {
 	// The groups share their connections, so one that waits behind the data of another has not stalled.
-	withTimeout := func() (context.Context, func()) {
-		if permanent {
-			return ctx, func() {}
+	restartTimeout := func(time.Duration) {}
+	if !permanent {
+		var watchdog *progress.Watchdog
+		ctx, watchdog = handoff.WithTimeout(ctx)
+		defer watchdog.Stop()
+		restartTimeout = func(timeout time.Duration) {
+			progress.Note(ctx)
+			watchdog.SetTimeout(timeout)
 		}
-		shared, watchdog := handoff.WithTimeout(ctx)
-		return shared, watchdog.Stop
 	}
-	first, stop := withTimeout()
-	defer stop()
 
 	// The entry of a member that has just joined may not have arrived, so groups without one get a second attempt.
-	var (
-		catchingUp atomic.Bool
-		caughtUp   = make(chan struct{}) // closed once second is set
-		second     context.Context
-		stopSecond = func() {}
-	)
-	defer func() { stopSecond() }()
+	var catchingUp atomic.Bool
+	caughtUp := make(chan struct{})
 	awaitDirectory := func() {
 		if catchingUp.Swap(true) {
 			<-caughtUp
 			return
 		}
 		defer close(caughtUp)
+		restartTimeout(2 * handoff.Timeout) // this wait must not use up the time of the second attempt
+		defer restartTimeout(handoff.Timeout)
 		limited, cancel := context.WithTimeout(ctx, handoff.Timeout) // the parent may be far behind
 		defer cancel()
 		h.parent.CatchUp(limited)
-		second, stopSecond = withTimeout()
 	}
 
 	return parts.Each(groups, func(g *Group) error {
 		terms := handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
-		err := g.transfer(first, terms)
+		err := g.transfer(ctx, terms)
 		if errors.Is(err, ErrLastMember) {
 			awaitDirectory()
-			err = g.transfer(second, terms)
+			err = g.transfer(ctx, terms)
 		}
 		if err == nil || !g.isAtRisk(permanent) {
 			return nil

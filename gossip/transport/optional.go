@@ -138,7 +138,6 @@ type SeedWaiter interface {
 	// AwaitSeeds makes the transport retry its missing seeds without backoff until ctx is done. It
 	// returns a channel that is closed when the wait is over: the node has a peer and every seed has
 	// answered, there are no seeds, or ctx is done. By then, Members includes the nodes that answered.
-	// If there are no seeds, the channel must already be closed, or the node waits as if they were down.
 	//
 	// A node calls AwaitSeeds at most once, with a deadline of gossip.Config.JoinTimeout, and cancels
 	// ctx when it is synced. AwaitSeeds must not wait for the network.

@@ -20,10 +20,30 @@ type catchUp struct {
 // CatchUp waits until a synced node has the data of its current peers, by the rules of the initial
 // sync. It fails if ctx ends, if the node closes, or if no live peer is left. If the node is not
 // synced yet, CatchUp returns nil immediately, because the initial sync covers new peers.
-func (t *Tracker) CatchUp(ctx context.Context) error {
+func (t *Tracker) CatchUp(ctx context.Context) error { return t.catchUpWith(ctx, true) }
+
+// CatchUpInTurn is like CatchUp, but does not restart a catch-up that is running, so frequent calls cannot keep it
+// from ending. It waits for that one, and then starts or shares the next.
+func (t *Tracker) CatchUpInTurn(ctx context.Context) error {
+	reader := t.core.Mu.RLock()
+	running := t.catchUp
+	t.core.Mu.RUnlock(reader)
+	if running != nil {
+		if err := t.await(ctx, running); err != nil {
+			return err
+		}
+	}
+	return t.catchUpWith(ctx, false)
+}
+
+func (t *Tracker) catchUpWith(ctx context.Context, restart bool) error {
 	var c *catchUp
 	err := t.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		if !t.IsSynced() {
+			return engine.Output{}, nil
+		}
+		if t.catchUp != nil && !restart {
+			c = t.catchUp
 			return engine.Output{}, nil
 		}
 		if t.catchUp == nil { // concurrent callers all wait for the latest sync
@@ -38,6 +58,10 @@ func (t *Tracker) CatchUp(ctx context.Context) error {
 	if c == nil {
 		return err
 	}
+	return t.await(ctx, c)
+}
+
+func (t *Tracker) await(ctx context.Context, c *catchUp) error {
 	select {
 	case <-c.done:
 		return c.err

@@ -47,12 +47,13 @@ type Tracker struct {
 	stopSeeking context.CancelFunc // ends that call's context
 
 	// Guarded by core.Mu.
-	admitted   chan struct{} // closed on admission, and nil from then on
-	foundPeers bool          // the engine is waiting for the state of its peers
-	seeking    bool          // the transport is waiting for its seeds
-	refilling  bool
-	alive      int      // the number of live peers
-	catchUp    *catchUp // nil unless CatchUp has started one
+	admitted     chan struct{} // closed on admission, and nil from then on
+	foundPeers   bool          // the engine is waiting for the state of its peers
+	seeking      bool          // the transport is waiting for its seeds
+	assumesSeeds bool          // only the transport's wait suggests that there are seeds
+	refilling    bool
+	alive        int      // the number of live peers
+	catchUp      *catchUp // nil unless CatchUp has started one
 }
 
 // Begin makes the engine join any peers that the transport has found, and starts tracking it.
@@ -77,7 +78,7 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 }
 
 // seekSeeds starts the transport's wait for its seeds. A transport that the program has started is configured
-// separately, so only that wait shows whether there are any: without seeds, it is over at once.
+// separately, so only that wait shows whether there are any: without seeds, it ends at once.
 func (t *Tracker) seekSeeds(now time.Time, hasPeers bool) {
 	w, ok := t.cfg.Transport.(transport.SeedWaiter)
 	if !ok {
@@ -90,6 +91,7 @@ func (t *Tracker) seekSeeds(now time.Time, hasPeers bool) {
 	case <-t.seedsOver:
 		t.cfg.HasSeeds = t.cfg.HasSeeds || hasPeers // the seeds may all have answered already
 	default:
+		t.assumesSeeds = !t.cfg.HasSeeds && !hasPeers
 		t.cfg.HasSeeds = true
 	}
 }
@@ -112,10 +114,29 @@ func (t *Tracker) AwaitSeeds(flush func()) {
 		}
 		flush()
 		// The only error is that the core is closed.
-		_ = t.core.Do(func(time.Time, *engine.Engine) (engine.Output, error) {
-			t.seeking = false
+		_ = t.core.Do(func(now time.Time, _ *engine.Engine) (engine.Output, error) {
+			t.endSeeking(now)
 			return engine.Output{}, nil
 		})
+	}
+}
+
+// endSeeking records that the transport's wait is over. If it ends early and without a peer, there are no seeds.
+func (t *Tracker) endSeeking(now time.Time) {
+	t.seeking = false
+	if !t.assumesSeeds || t.foundPeers || !now.Before(t.aloneAt) {
+		return
+	}
+	t.cfg.HasSeeds = false
+	if !t.core.Engine.MissesMembers(now) {
+		t.aloneAt = now
+	}
+}
+
+// Abandon ends the transport's wait for its seeds. Call it instead of AwaitSeeds if the node fails to start.
+func (t *Tracker) Abandon() {
+	if t.stopSeeking != nil {
+		t.stopSeeking()
 	}
 }
 

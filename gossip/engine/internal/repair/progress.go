@@ -15,6 +15,7 @@ type Progress struct {
 	requests  map[clock.Version][]message.ReplicaHash // unanswered requests with hashes, by number
 	number    clock.Version                           // of the latest such request
 	todo      []message.Range                         // ranges that are still to be listed
+	merged    int                                     // the number of ranges that Add has merged into its last one
 	wanted    map[clock.Dot]message.Range             // requested updates that have not arrived, and their ranges
 	submitted map[clock.Dot]message.Range             // updates that await the peer's verdict, and their ranges
 }
@@ -55,16 +56,23 @@ func (u *Progress) Retry() (hashes [][]message.ReplicaHash) {
 	return hashes
 }
 
+// maxMerged is the number of ranges that can become one. The peer shortens a range only if it has many updates
+// there, so this limits the work of one step if only this node has, as after a mass delete.
+const maxMerged = 16
+
 // Add queues ranges to be listed, and reports whether Next now returns the first of them. It merges adjacent
 // ranges, because each takes at least one round trip.
 func (u *Progress) Add(ranges []message.Range) bool {
 	wasEmpty := len(u.todo) == 0
 	for _, r := range ranges {
 		last := len(u.todo) - 1
-		if last >= 0 && u.todo[last].Replica == r.Replica && u.todo[last].Through == r.From {
+		isAdjacent := last >= 0 && u.todo[last].Replica == r.Replica && u.todo[last].Through == r.From
+		if isAdjacent && u.merged < maxMerged {
 			u.todo[last].Through = r.Through
+			u.merged++
 		} else {
 			u.todo = append(u.todo, r)
+			u.merged = 1
 		}
 	}
 	return wasEmpty && len(ranges) > 0

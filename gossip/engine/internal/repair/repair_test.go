@@ -196,4 +196,11 @@ func TestProgressMergesAdjacentRanges(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("the ranges are %v, want %v", got, want)
 	}
+
+	for from := range clock.Version(100) {
+		p.Add([]message.Range{{Replica: a, From: from, Through: from + 1}})
+	}
+	if first, _ := p.Next(); first.Through != maxMerged {
+		t.Errorf("the first of 100 adjacent ranges ends at %d, want %d", first.Through, maxMerged)
+	}
 }

@@ -122,19 +122,33 @@ func TestReplacedNodeHandsOffSlowly(t *testing.T) {
 	})
 }
 
+// A seedless transport ends its wait for seeds in the background.
+type seedless struct{ *memnet.Endpoint }
+
+func (seedless) AwaitSeeds(context.Context) <-chan struct{} {
+	over := make(chan struct{})
+	time.AfterFunc(time.Millisecond, func() { close(over) })
+	return over
+}
+
 // The seeds of a transport that the program has started count like those in Config.Join.
 func TestSyncedWaitsForSeedsOfTransport(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		began := time.Now()
-		a := fixture.Start(t, memnet.New(memnet.Config{}), "a", func(c *gossip.Config) {
-			c.Transport = missingSeed{c.Transport.(*memnet.Endpoint)}
-			c.JoinTimeout = time.Minute
+	for want, wrap := range map[time.Duration]func(*memnet.Endpoint) transport.Transport{
+		time.Minute:      func(e *memnet.Endpoint) transport.Transport { return missingSeed{e} },
+		time.Millisecond: func(e *memnet.Endpoint) transport.Transport { return seedless{e} },
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			began := time.Now()
+			a := fixture.Start(t, memnet.New(memnet.Config{}), "a", func(c *gossip.Config) {
+				c.Transport = wrap(c.Transport.(*memnet.Endpoint))
+				c.JoinTimeout = time.Minute
+			})
+			fixture.Must(t, a.Synced(t.Context()))
+			if took := time.Since(began); took != want {
+				t.Errorf("Synced returned after %v, want %v", took, want)
+			}
 		})
-		fixture.Must(t, a.Synced(t.Context()))
-		if took := time.Since(began); took != time.Minute {
-			t.Errorf("Synced returned after %v, want JoinTimeout (1m)", took)
-		}
-	})
+	}
 }
 
 // After a long partition, a repair drops the updates of pruned incarnations before their successors arrive. A
