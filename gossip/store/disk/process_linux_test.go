@@ -83,6 +83,9 @@ func fillDisk(dir string) error {
 			return err
 		}
 	}
+	if err := os.Remove(ballast); err != nil { // it may have filled the disk, and Close may need a new log
+		return err
+	}
 	return n.Close()
 }
 
