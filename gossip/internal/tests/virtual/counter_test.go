@@ -4,6 +4,7 @@ package virtual
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -190,6 +191,61 @@ func TestDeletedCounterIsCollected(t *testing.T) {
 		fixture.Must(t, a.hits.Delete(t.Context(), "k"))
 		if n := tombstones(a.Node); n != 0 {
 			t.Errorf("with an earlier release in the cluster, Delete wrote %d tombstones, want a reset", n)
+		}
+	})
+}
+
+// After a long partition, a repair drops the updates of pruned incarnations before their successors arrive. A
+// restarted node must not continue its totals from the older ones that it shows meanwhile.
+func TestCounterAddsDuringSlowRepair(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const counters = 300
+		net, ctx := slowNetwork(20*time.Millisecond), t.Context()
+		start := func(name string, opts ...fixture.Option) *countingNode {
+			p := &countingNode{Node: fixture.StartBare(t, net, name, append(opts, smallWindow, collectSoon)...)}
+			fixture.Must(t, errors.Join(p.Attach("c", &p.hits), p.Synced(ctx)))
+			return p
+		}
+		each := func(f func(name string) error) {
+			for i := range counters {
+				fixture.Must(t, f(fmt.Sprint(i)))
+			}
+			time.Sleep(5 * time.Second)
+		}
+		dir, noSync := fixture.Dir(t.TempDir()), func(c *gossip.Config) { c.Sync = gossip.SyncNever }
+		a, c := start("a"), start("c", dir, noSync)
+		majority := []string{"a", "a2", "a3"}
+		for _, name := range []string{"a2", "a3", "c2"} {
+			start(name)
+		}
+		add := func(name string) error { return c.hits.Add(ctx, name, 10) }
+		reset := func(name string) error { return a.hits.Reset(ctx, name) }
+		each(add)
+		each(reset)
+		each(add)
+		fixture.Must(t, c.Leave(ctx))
+		c = start("c", dir, noSync)
+		time.Sleep(5 * time.Second)
+
+		net.Partition(majority)
+		each(reset)
+		time.Sleep(20 * removeSoon)
+		for _, name := range majority { // so c learns of the pruning, and resyncs with c2, before the resets arrive
+			net.SetBandwidth(name, 20_000)
+		}
+		net.Heal()
+		each(func(name string) error {
+			time.Sleep(20 * time.Millisecond)
+			return c.hits.Add(ctx, name, 1)
+		})
+		fixture.Eventually(t, 10*time.Minute, "the nodes agree", func() bool {
+			s := c.Status()
+			return s.Clean && s.Spaces[0].Hash == a.Status().Spaces[0].Hash
+		})
+		for name, got := range a.hits.All() {
+			if got != 1 {
+				t.Fatalf("the counter %s is %d, want 1", name, got)
+			}
 		}
 	})
 }
