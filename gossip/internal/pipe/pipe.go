@@ -23,7 +23,8 @@ type Conn struct {
 	peer *Conn
 
 	unread      bytes.Buffer // written by peer
-	err         error        // set once this end is closed or the pipe is broken
+	transit     transit
+	err         error // set once this end is closed or the pipe is broken
 	writeClosed bool
 	writing     bool // a Write is in progress, and others wait so that their bytes are not mixed
 	read, write deadline
@@ -56,10 +57,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 			return 0, c.err
 		case c.read.hasPassed():
 			return 0, os.ErrDeadlineExceeded
-		case c.unread.Len() > 0 || len(b) == 0:
+		case c.readable() > 0 || len(b) == 0:
 			c.cond.Broadcast()
-			return c.unread.Read(b)
-		case c.peer.writeClosed:
+			return c.unread.Read(b[:min(len(b), c.readable())])
+		case c.peer.writeClosed && c.unread.Len() == 0:
 			return 0, io.EOF
 		}
 	}
@@ -77,13 +78,15 @@ func (c *Conn) Write(b []byte) (n int, err error) {
 	}
 	c.writing = true
 	for err == nil {
-		part := min(len(b)-n, bufferSize-c.peer.unread.Len())
-		c.peer.unread.Write(b[n : n+part])
-		if n += part; n == len(b) {
+		part := min(len(b)-n, c.peer.room())
+		c.peer.accept(b[n : n+part])
+		n += part
+		if n == len(b) {
 			break
 		}
 		if part > 0 {
 			c.cond.Broadcast()
+			continue // a path may have taken the bytes, and made room
 		}
 		c.cond.Wait()
 		err = c.writeError()
@@ -134,6 +137,8 @@ func (c *Conn) Break(err error) {
 func (c *Conn) fail(err error) {
 	if c.err == nil {
 		c.err, c.unread = err, bytes.Buffer{}
+		c.transit.stopTimer()
+		c.transit = transit{}
 		c.set(&c.read, time.Time{})
 		c.set(&c.write, time.Time{})
 	}

@@ -64,6 +64,8 @@ func (e *Endpoint) Call(ctx context.Context, member string) (net.Conn, error) {
 		return nil, fmt.Errorf("memnet: call to %s: %w", member, err)
 	}
 	a, b := pipe.New()
+	a.SetPath(n.paths.forCall(e.name, member))
+	b.SetPath(n.paths.forCall(member, e.name))
 	near := &callEnd{Conn: a, owner: e}
 	far := &callEnd{Conn: b, owner: other, peer: near}
 	near.peer = far

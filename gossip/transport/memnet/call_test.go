@@ -1,11 +1,13 @@
 package memnet_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,4 +101,61 @@ func TestLeavingClosesCalls(t *testing.T) {
 			t.Errorf("the call took %v, want no time", took)
 		}
 	})
+}
+
+func TestSlowCalls(t *testing.T) {
+	const delay, rate = 50 * time.Millisecond, 8_000_000
+	content := bytes.Repeat([]byte("0123456789"), 100_000) // takes one second at that rate
+	slow := memnet.Faults{MinDelay: delay, Calls: true}
+	for name, tt := range map[string]struct {
+		faults   memnet.Faults
+		rate     int64
+		calls    int
+		messages int // queued before the calls write
+		want     time.Duration
+	}{
+		"not enabled":     {faults: memnet.Faults{MinDelay: delay}, rate: rate, calls: 1},
+		"delay":           {faults: slow, calls: 1, want: delay},
+		"bandwidth":       {faults: slow, rate: rate, calls: 1, want: time.Second + delay},
+		"three calls":     {faults: slow, rate: rate, calls: 3, want: 3*time.Second + delay},
+		"beside messages": {faults: slow, rate: rate, calls: 1, messages: 10, want: 2*time.Second + delay},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				n := memnet.New(memnet.Config{})
+				nodes := join(t, n, "a", "b")
+				ends := map[net.Conn]net.Conn{}
+				for range tt.calls {
+					near, far := call(t, nodes[0], nodes[1])
+					ends[near] = far
+				}
+				n.SetFaults(tt.faults) // it applies to open calls too
+				n.SetBandwidth("b", tt.rate)
+				for range tt.messages {
+					if err := nodes[0].Send("b", transport.Stream, content); err != nil {
+						t.Fatal(err)
+					}
+				}
+
+				began := time.Now()
+				var transfers sync.WaitGroup
+				for near, far := range ends {
+					transfers.Go(func() {
+						defer near.Close() // before the last bytes have arrived
+						if _, err := near.Write(content); err != nil {
+							t.Error(err)
+						}
+					})
+					transfers.Go(func() {
+						got, err := io.ReadAll(far)
+						took := time.Since(began)
+						if err != nil || !bytes.Equal(got, content) || (took-tt.want).Abs() > tt.want/50 {
+							t.Errorf("ReadAll = %d bytes, %v after %v, want the content after %v", len(got), err, took, tt.want)
+						}
+					})
+				}
+				transfers.Wait()
+			})
+		})
+	}
 }

@@ -45,10 +45,10 @@
 // # Calls
 //
 // An endpoint is a [transport.Caller], so gossip.Node.Dial and gossip.Node.Listen work. A call is a
-// buffered in-memory connection. Delay, loss, duplication, and bandwidth limits do not apply to calls,
-// and neither [Network.Tap] nor [Network.Counters] sees them.
+// buffered in-memory connection. Delays and bandwidth limits apply to calls only if Faults.Calls is set.
+// Loss and duplication never do, and neither [Network.Tap] nor [Network.Counters] sees calls.
 //
-// Partitions and crashes do apply. They break the open calls that they affect immediately, like a TCP
+// Partitions and crashes always apply. They break the open calls that they affect immediately, like a TCP
 // reset, and discard the unread bytes. New calls fail without waiting. If one end has closed the call or
 // left the network, the other end still reads all of its bytes, followed by io.EOF.
 //

@@ -26,7 +26,12 @@ type Faults struct {
 	// Streams applies Loss and Duplicate to stream messages as well as datagrams. Losing a stream
 	// message on a link breaks the link, which is replaced immediately.
 	Streams bool
+	// Calls applies the delay and the limits of [Network.SetBandwidth] to calls, which carry the data of
+	// groups and blobs. Their delay is halfway between MinDelay and MaxDelay, and they lose no bytes.
+	Calls bool
 }
+
+func (f Faults) meanDelay() time.Duration { return f.MinDelay + max(0, f.MaxDelay-f.MinDelay)/2 }
 
 // Validate returns an error that describes the first invalid field, or nil.
 func (f Faults) Validate() error {

@@ -16,16 +16,14 @@ var ErrNameTaken = errors.New("memnet: name is taken")
 // Network is an in-memory network whose endpoints address each other by name. Create one with
 // [New]. All methods are safe for concurrent use.
 type Network struct {
-	cfg Config
+	cfg   Config
+	paths *paths
 
 	mu         sync.Mutex
 	idle       *sync.Cond                 // signaled when firing decreases
 	nodes      map[string]*Endpoint       // the open endpoints
 	joins      uint64                     // the number of endpoints ever created
 	group      map[string]int             // each node's side of the partition; the default is 0
-	faults     Faults                     // the default faults
-	overrides  map[direction]Faults       // set by SetLink
-	lines      map[string]*line           // set by SetBandwidth
 	rngs       map[lane]*rand.Rand        // created on first use, and kept across restarts
 	linkIDs    map[pair]uint64            // the ID of each open link
 	lastLinkID uint64                     // the latest link ID
@@ -61,16 +59,14 @@ func New(cfg Config) *Network {
 		panic(err)
 	}
 	n := &Network{
-		cfg:       cfg.withDefaults(),
-		nodes:     map[string]*Endpoint{},
-		group:     map[string]int{},
-		faults:    cfg.Faults,
-		overrides: map[direction]Faults{},
-		lines:     map[string]*line{},
-		rngs:      map[lane]*rand.Rand{},
-		linkIDs:   map[pair]uint64{},
-		inFlight:  map[lane][]linkMessage{},
-		timers:    map[*pendingTimer]struct{}{},
+		cfg:      cfg.withDefaults(),
+		nodes:    map[string]*Endpoint{},
+		group:    map[string]int{},
+		paths:    newPaths(cfg.Faults),
+		rngs:     map[lane]*rand.Rand{},
+		linkIDs:  map[pair]uint64{},
+		inFlight: map[lane][]linkMessage{},
+		timers:   map[*pendingTimer]struct{}{},
 	}
 	n.idle = sync.NewCond(&n.mu)
 	return n
@@ -96,35 +92,6 @@ func (n *Network) Join(name string) (*Endpoint, error) {
 	n.refreshAll([]string{name})
 	n.updateLinks(name)
 	return e, nil
-}
-
-// SetFaults replaces the default faults, which apply wherever [Network.SetLink] has not overridden
-// them. It panics if f is invalid.
-func (n *Network) SetFaults(f Faults) {
-	if err := f.Validate(); err != nil {
-		panic(err)
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.faults = f
-}
-
-// SetLink overrides the faults for messages from one node to another. The opposite direction is not
-// affected. It panics if f is invalid.
-func (n *Network) SetLink(from, to string, f Faults) {
-	if err := f.Validate(); err != nil {
-		panic(err)
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.overrides[direction{from, to}] = f
-}
-
-// ResetLink removes the override that [Network.SetLink] set for one direction.
-func (n *Network) ResetLink(from, to string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.overrides, direction{from, to})
 }
 
 // Partition splits the network into groups of named nodes that cannot reach each other. Nodes that
@@ -194,10 +161,7 @@ func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 	if n.tap != nil {
 		n.tap(from, to, ch, msg)
 	}
-	f, ok := n.overrides[direction{from, to}]
-	if !ok {
-		f = n.faults
-	}
+	f := n.paths.faultsOf(from, to)
 	l := lane{from, to, ch}
 	r := n.rngs[l]
 	if r == nil {
@@ -216,7 +180,7 @@ func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 		}
 		return
 	}
-	wait := n.transmit(from, to, ch, len(msg))
+	wait := n.paths.transmit(from, to, ch, len(msg))
 	if ch == transport.Stream && n.linkIDs[pairOf(from, to)] > 0 {
 		n.sendOnLink(wait+d.delay, l, msg)
 		return

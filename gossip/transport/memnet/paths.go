@@ -1,0 +1,108 @@
+package memnet
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipe"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// paths holds the faults and the bandwidth of the paths between nodes.
+type paths struct {
+	mu        sync.Mutex           // taken after Network.mu, and after the lock of a call's pipe
+	faults    Faults               // the default faults
+	overrides map[direction]Faults // set by SetLink
+	up, down  map[string]*line     // by node; set by SetBandwidth
+}
+
+func newPaths(f Faults) *paths {
+	return &paths{faults: f, overrides: map[direction]Faults{}, up: map[string]*line{}, down: map[string]*line{}}
+}
+
+// SetFaults replaces the default faults, which apply wherever [Network.SetLink] has not overridden
+// them. It panics if f is invalid.
+func (n *Network) SetFaults(f Faults) {
+	if err := f.Validate(); err != nil {
+		panic(err)
+	}
+	n.paths.mu.Lock()
+	defer n.paths.mu.Unlock()
+	n.paths.faults = f
+}
+
+// SetLink overrides the faults for messages from one node to another. The opposite direction is not
+// affected. It panics if f is invalid.
+func (n *Network) SetLink(from, to string, f Faults) {
+	if err := f.Validate(); err != nil {
+		panic(err)
+	}
+	n.paths.mu.Lock()
+	defer n.paths.mu.Unlock()
+	n.paths.overrides[direction{from, to}] = f
+}
+
+// ResetLink removes the override that [Network.SetLink] set for one direction.
+func (n *Network) ResetLink(from, to string) {
+	n.paths.mu.Lock()
+	defer n.paths.mu.Unlock()
+	delete(n.paths.overrides, direction{from, to})
+}
+
+// SetBandwidth limits the rate at which the named node sends, and the rate at which it receives, in
+// bits per second. All of its peers share that rate. Zero removes the limit. The limit also applies
+// if the node joins later. SetBandwidth panics if the rate is negative.
+//
+// Stream messages queue for the line without limit, in the order in which they were sent. A datagram
+// uses its share of the line but overtakes that queue, as UDP overtakes the data in a TCP send buffer.
+// The limit applies to calls only if [Faults.Calls] is set. They then share the line equally, and
+// together get half of it while stream messages are queued.
+func (n *Network) SetBandwidth(name string, bitsPerSecond int64) {
+	if bitsPerSecond < 0 {
+		panic(fmt.Errorf("memnet: bandwidth is negative: %d", bitsPerSecond))
+	}
+	p := n.paths
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if bitsPerSecond == 0 {
+		delete(p.up, name)
+		delete(p.down, name)
+		return
+	}
+	p.up[name] = &line{bitsPerSecond: bitsPerSecond}
+	p.down[name] = &line{bitsPerSecond: bitsPerSecond}
+}
+
+func (p *paths) faultsOf(from, to string) Faults {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if f, ok := p.overrides[direction{from, to}]; ok {
+		return f
+	}
+	return p.faults
+}
+
+// transmit puts a message on the lines of its sender and receiver, and returns how long it takes
+// until its last byte has passed both.
+func (p *paths) transmit(from, to string, ch transport.Channel, size int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(p.up[from].carry(ch, size), p.down[to].carry(ch, size))
+}
+
+// forCall returns the path of one direction of a call. It follows later changes of the faults and bandwidth.
+func (p *paths) forCall(from, to string) pipe.Path {
+	return func(waiting int) (n int, busy, delay time.Duration) {
+		f := p.faultsOf(from, to)
+		if !f.Calls {
+			return waiting, 0, 0
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		up, down := p.up[from], p.down[to]
+		n = min(up.segmentSize(waiting), down.segmentSize(waiting))
+		busy = max(up.carrySegment(n), down.carrySegment(n))
+		return n, busy, f.meanDelay()
+	}
+}
