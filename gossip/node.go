@@ -232,6 +232,7 @@ const maxSpaces = 1001
 
 func (n *Node) engineConfig() engine.Config {
 	cfg := &n.cfg
+	isGroup := cfg.isHolder != nil
 	c := engine.Config{
 		Self:    clock.Replica{Node: cfg.Name, Epoch: uint64(max(n.started.UnixMilli(), 1))},
 		Cluster: cfg.Cluster, Zone: cfg.Zone, Codec: n.codec, Rand: rand.New(rand.NewSource(cmp.Or(cfg.Seed, rand.Int63()))),
@@ -239,7 +240,7 @@ func (n *Node) engineConfig() engine.Config {
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: startup.AdmissionTimeout,
 		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true, MaxSpaces: maxSpaces,
-		Clock: cfg.clock, TrustClock: cfg.isHolder != nil,
+		Clock: cfg.clock, TrustClock: isGroup, SharedLinks: isGroup,
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: verify.Rules(cfg.MayWrite).ForEngine(cfg.Name, n.logs),
 	}
 	if cfg.WholeVectors {
@@ -396,7 +397,7 @@ func (n *Node) run(t transport.Transport) (err error) {
 // wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
-// or leaving.
+// or leaving. After [ErrStalled], the node keeps trying, and Synced can be called again.
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],

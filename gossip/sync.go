@@ -119,7 +119,7 @@ func (c SyncConfig) options() streamsync.Options {
 // can test for these errors:
 //
 //   - the error from the context, the stream, or [SyncConfig.Header]
-//   - [ErrClosed], [ErrStream], [ErrSilent], or [ErrReplaced]
+//   - [ErrClosed], [ErrStream], [ErrSilent], [ErrStalled], or [ErrReplaced]
 //   - [io.ErrUnexpectedEOF], if the stream ended early
 //   - [ErrNameTaken], if different nodes on the two sides have the same name
 //   - [ErrDamaged], if a dump is damaged or incomplete

@@ -145,7 +145,7 @@ func TestRecoveryStages(t *testing.T) {
 	c.startResync(fetching)
 	rc.endFetch(c.now, true, new(Output))
 	c.wantStage("the fetch", comparing)
-	if hashes := rc.startSpace(c.now); len(hashes) != 1 {
+	if _, hashes := rc.startSpace(); len(hashes) != 1 {
 		t.Fatalf("the comparison starts with %v, want the hash of one replica", hashes)
 	}
 	rc.onDead(dead.Dot)
@@ -170,12 +170,13 @@ func TestRecoveryGivesUpOnSilentPeer(t *testing.T) {
 	c := newComponents(t)
 	c.state.requireResync()
 	c.startResync(comparing)
-	c.recovery.onAnswer(c.now, new(Message))
-	if c.recovery.retry(c.now) {
+	c.recovery.onAdvance(c.now)
+	isLinked := func(string) bool { return true }
+	if c.recovery.retry(c.now, isLinked) {
 		t.Fatal("the resync retried before its deadline")
 	}
 	retries := 0
-	for c.recovery.retry(c.recovery.resync.deadline) {
+	for c.recovery.retry(c.recovery.resync.deadline, isLinked) {
 		retries++
 	}
 	c.wantStage("the last retry", idle)

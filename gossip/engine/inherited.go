@@ -64,8 +64,8 @@ func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Updat
 // replaced process. [Engine.HasPassedOn] reports when a peer has received them. Call Inherit once,
 // on a node whose name differs from that of the replaced process.
 //
-// An update with missing dependencies waits for up to twice Config.Interval. Dependencies that have
-// not arrived by then are dropped, because only the replaced process may have known them.
+// An update with missing dependencies waits for twice Config.Interval after any catch-up has ended. Dependencies
+// that have not arrived by then are dropped, because only the replaced process may have known them.
 func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
 	var out Output
 	e.inherited = inherited{pending: all, deadline: now.Add(2 * e.cfg.Interval)}
@@ -80,6 +80,10 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 	for ; len(inh.pending) > 0; inh.pending = inh.pending[1:] {
 		u := inh.pending[0]
 		if !e.state.depsKnown(u) {
+			if e.IsTransferring(now) { // that may bring the dependencies
+				inh.deadline = now.Add(2 * e.cfg.Interval)
+				e.handoff.progress++
+			}
 			if now.Before(inh.deadline) {
 				return
 			}

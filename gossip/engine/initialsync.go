@@ -24,7 +24,7 @@ type initialSync struct {
 	starting       bool             // the caller does not consider this node synced yet
 	refilling      bool             // see Engine.SetRefilling
 	active         bool             // Await has been called, and the sync is not complete
-	since          time.Time        // when Await was called
+	since          time.Time        // when Await was called, or a transfer was last bringing a goal closer
 	cleanWait      cleanWait        // begins when this node has received everything
 	answers        int              // the number of peers that have sent their vectors
 	asked          bool             // queryMembers has started exchanges
@@ -141,7 +141,7 @@ func (is *initialSync) end() {
 //
 //   - This node has everything that some synced peer had, and everything that each live peer of
 //     [Engine.Await] had when it first sent its vector. It waits for unresponsive peers only until 16
-//     have answered, or until Config.JoinTimeout after Await.
+//     have answered, or until Config.JoinTimeout after Await and any transfer of their state.
 //   - No peer is synced, as when a whole cluster starts. Then every member must have answered, none
 //     may report missing state, and this node must have everything that any of them reported,
 //     including those that have since failed. [Engine.Retire] ends the wait for a failed node.
@@ -150,26 +150,27 @@ func (is *initialSync) end() {
 //
 //   - for updates that this node cannot accept, because their timestamps are too far ahead or a
 //     limit has been reached;
-//   - for rejected updates (see [Engine.Refused]), once JoinTimeout has passed since Await;
-//   - to become clean, once it has received everything and no resync has advanced for JoinTimeout,
-//     because its peers may not be clean either. Only the first four resyncs count.
+//   - for rejected updates (see [Engine.Refused]), after that same time;
+//   - to become clean, if no peer can make it so and it has made no progress for JoinTimeout. While a resync
+//     with a clean peer keeps failing, it does wait; see [Engine.IsSyncStalled].
 //
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
 func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) {
-	return e.initialSync.isDone(now, &e.recovery)
-}
-
-func (is *initialSync) isDone(now time.Time, rc *recovery) (ok bool, due time.Time) {
+	is := &e.initialSync
 	if !is.active {
 		return true, time.Time{}
 	}
-	if ok, due = is.hasAll(now); !ok {
+	if is.lacksUpdates() && e.IsTransferring(now) {
+		is.since = now // the other members are asked only after the transfer
+	}
+	ok, due = is.hasAll(now)
+	if !ok {
 		is.cleanWait = cleanWait{}
 		return false, due
 	}
-	due = is.cleanWait.deadline(now, rc)
-	if !is.state.isClean() && now.Before(due) {
+	ok, due = e.awaitClean(now, &is.cleanWait, e.peers.alive)
+	if !ok {
 		return false, due
 	}
 	if !is.starting {
@@ -202,6 +203,14 @@ func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	}
 	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
 	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, unheard), limit
+}
+
+// lacksUpdates reports whether some goal is waiting for updates that this node has not rejected.
+func (is *initialSync) lacksUpdates() bool {
+	return slices.ContainsFunc(is.ahead, func(p *peer) bool {
+		missing := p.goal.missing
+		return p.state == PeerAlive && len(missing) > 0 && !is.state.hasRefused(missing[0].Replica)
+	})
 }
 
 // hasAskedEnough reports whether a node that has the state of a synced peer stops waiting for silent ones.
@@ -310,7 +319,7 @@ func (is *initialSync) reaches(now time.Time, g *goal) bool {
 		switch {
 		case is.state.isKnown(clock.Dot(d.Entry)):
 		case r == nil && len(is.state.order) >= is.cfg.MaxReplicas:
-		case r != nil && r.hold.get().dependency == clock.Dot{} && is.state.isHeld(now, r):
+		case r != nil && is.state.isBarred(now, r):
 		case is.state.hasRefused(d.Replica) && !now.Before(is.since.Add(is.cfg.JoinTimeout)):
 		default:
 			return false

@@ -57,31 +57,42 @@ func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, 
 		e.stats.Mismatches++
 	}
 	if e.recovery.startAtEqualVectors(now, p, x.ours, m, differ, out) {
-		e.compareSpace(now, out)
+		e.continueRepair(now, out)
 	}
 }
 
 // trim starts to trim the relayed spaces if that is due. p has sent this ACK, and has the vector theirs.
 func (e *Engine) trim(now time.Time, p *peer, theirs *vector.Vector, ack *Message, out *Output) {
 	if e.catchup.peer == nil && e.recovery.startTrim(now, p, theirs, ack) {
-		e.compareSpace(now, out)
+		e.continueRepair(now, out)
 	}
 }
 
-// compareSpace sends the hashes of the next space or, after the last one, starts the exchange that will show Q.
-func (e *Engine) compareSpace(now time.Time, out *Output) {
-	if hashes := e.recovery.startSpace(now); len(hashes) > 0 {
-		e.sendHashes(now, hashes, out)
+// continueRepair sends as many requests as the window allows. Once all spaces are compared, it starts the
+// exchange that will show Q.
+func (e *Engine) continueRepair(now time.Time, out *Output) {
+	rs := &e.recovery.resync
+	if rs.stage != comparing {
 		return
 	}
-	p := e.recovery.resync.peer
-	e.startExchange(now, p, out)
-	e.recovery.endComparison(now, p.outgoing)
+	e.recovery.finishSpaces()
+	for _, c := range rs.open {
+		e.requestDots(now, c, out)
+	}
+	for len(rs.spaces) > 0 && rs.hasRoom() {
+		c, hashes := e.recovery.startSpace()
+		e.sendHashes(now, c, hashes, out)
+	}
+	if len(rs.open) == 0 {
+		p := rs.peer
+		e.startExchange(now, p, out)
+		e.recovery.endComparison(now, p.outgoing)
+	}
 }
 
 // retryResync repeats the requests that the resync's peer has not answered in time.
 func (e *Engine) retryResync(now time.Time, out *Output) {
-	if !e.recovery.retry(now) {
+	if !e.recovery.retry(now, e.broadcast.hasLink) {
 		return
 	}
 	rs := &e.recovery.resync
@@ -89,38 +100,48 @@ func (e *Engine) retryResync(now time.Time, out *Output) {
 		e.startExchange(now, rs.peer, out)
 		return
 	}
-	for _, hashes := range rs.progress.Retry() {
-		e.sendHashes(now, hashes, out)
+	for _, c := range rs.open {
+		for _, hashes := range c.progress.Retry() {
+			e.sendHashes(now, c, hashes, out)
+		}
 	}
-	e.requestDots(now, out)
+	e.continueRepair(now, out)
 }
 
 // sendHashes asks the resync's peer which of these hashes differ from its own.
-func (e *Engine) sendHashes(now time.Time, all []ReplicaHash, out *Output) {
+func (e *Engine) sendHashes(now time.Time, c *comparison, all []ReplicaHash, out *Output) {
 	for part := range slices.Chunk(all, e.packer.maxRepairHashes()) {
-		e.sendStep(now, &RepairStep{Phase: RepairHashes, Range: Range{Through: e.recovery.resync.progress.Request(part)}, Hashes: part}, out)
+		number := c.progress.Request(part)
+		e.sendStep(now, c, &RepairStep{Phase: RepairHashes, Range: Range{Through: number}, Hashes: part}, out)
 	}
 }
 
-// sendStep sends a step about the space that the resync is comparing.
-func (e *Engine) sendStep(now time.Time, step *RepairStep, out *Output) {
+// sendStep sends a step of a comparison.
+func (e *Engine) sendStep(now time.Time, c *comparison, step *RepairStep, out *Output) {
 	rs := &e.recovery.resync
-	step.Space = rs.spaces[0].name
+	step.Space = c.space.name
 	e.sendRepair(now, rs.peer, rs.exchange, step, out)
 }
 
+// sendRepair sends a step of a repair that either node drives. The steps after the hashes come in bursts, so they
+// use the link if there is one. A repeated list then cannot overtake the updates that the first one led to.
 func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep, out *Output) {
+	if rs := &e.recovery.resync; rs.peer == p && rs.exchange == id {
+		e.recovery.onStepSent(e.lastExchange)
+	}
 	m := e.newMessage(now, p, Repair, id)
 	m.Repair, m.Same, m.Unsure = step, e.Clean(), e.IsUnsure()
-	out.send(p.name, e.cfg.Codec.Size(m) > e.cfg.MaxDatagram, m)
+	hasHashes := step.Phase == RepairHashes || step.Phase == RepairDiffer
+	prefersLink := !hasHashes && e.broadcast.hasLink(p.name)
+	out.send(p.name, prefersLink || e.cfg.Codec.Size(m) > e.cfg.MaxDatagram, m)
 }
 
 // onRepair handles one step of a repair. Late and duplicate steps change nothing.
 func (e *Engine) onRepair(now time.Time, p *peer, m *Message, out *Output) {
 	if rs := &e.recovery.resync; rs.stage == comparing && rs.peer == p && rs.exchange == m.Exchange {
-		if rs.spaces[0].name == m.Repair.Space {
-			e.recovery.onAnswer(now, m)
-			e.driveRepair(now, m, out)
+		if c := rs.comparisonOf(m.Repair.Space); c != nil {
+			e.recovery.observe(p, m)
+			e.driveRepair(now, c, m, out)
 		}
 		return
 	}
@@ -179,57 +200,68 @@ func (e *Engine) serveRepair(now time.Time, p *peer, m *Message, out *Output) {
 	}
 }
 
-// driveRepair handles an answer from the resync's peer, and sends the next step.
-func (e *Engine) driveRepair(now time.Time, m *Message, out *Output) {
+// driveRepair handles an answer from the resync's peer, and sends the next steps.
+func (e *Engine) driveRepair(now time.Time, c *comparison, m *Message, out *Output) {
 	rs, step := &e.recovery.resync, m.Repair
 	switch step.Phase {
 	case RepairDiffer:
-		if !rs.progress.Answered(step.Range.Through) {
-			return // duplicate
-		}
-		e.recovery.recordFloors(step.Hashes)
-		// A peer of an earlier release can compare only whole replicas.
-		parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, rs.peer.format < FormatRanges)
-		e.sendHashes(now, parts, out)
-		if rs.progress.Add(short) {
-			e.requestDots(now, out)
-		}
+		e.onDiffer(now, c, step, out)
 	case RepairDots:
-		e.onDots(now, m, out)
+		e.onDots(now, c, m, out)
 	case RepairVerdict:
-		e.onVerdict(now, step, out)
+		e.onVerdict(now, c, step, out)
 	case RepairUpdates:
-		rs.progress.Received(step.Updates)
-		if e.mergeRepaired(now, rs.peer, rs.spaces[0], m, rs.floorRaises, out) && rs.grade == merges && e.recovery.mayBeDead(m) {
+		if c.progress.Received(step.Updates) {
+			e.recovery.onAdvance(now)
+		}
+		retained := e.mergeRepaired(now, rs.peer, c.space, m, rs.floorRaises, out)
+		if retained && rs.grade == merges && e.recovery.mayBeDead(m) {
 			e.recovery.restartSurvey()
 		}
 	}
-	if e.recovery.finishSpace() {
-		e.compareSpace(now, out)
-	}
+	e.continueRepair(now, out)
 }
 
-// requestDots asks for the dots of the next differing range, if there is one.
-func (e *Engine) requestDots(now time.Time, out *Output) {
-	if rng, ok := e.recovery.resync.progress.Next(); ok {
-		e.sendStep(now, &RepairStep{Phase: RepairAsk, Range: rng}, out)
+// onDiffer splits the long ranges whose hashes differ at the peer, and queues the short ones.
+func (e *Engine) onDiffer(now time.Time, c *comparison, step *RepairStep, out *Output) {
+	if !c.progress.Answered(step.Range.Through) {
+		return // duplicate
+	}
+	rs := &e.recovery.resync
+	rs.window.Answered(now, rs.peer.rtt)
+	e.recovery.onAdvance(now)
+	e.recovery.recordFloors(step.Hashes)
+	// A peer of an earlier release can compare only whole replicas.
+	parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, rs.peer.format < FormatRanges)
+	e.sendHashes(now, c, parts, out)
+	c.progress.Add(short)
+}
+
+// requestDots asks for the dots of as many differing ranges as the window allows.
+func (e *Engine) requestDots(now time.Time, c *comparison, out *Output) {
+	for e.recovery.resync.hasRoom() {
+		rng, ok := c.progress.Next()
+		if !ok {
+			return
+		}
+		e.sendStep(now, c, &RepairStep{Phase: RepairAsk, Range: rng}, out)
 	}
 }
 
 // onDots compares a range of the peer's dots with this node's. It asks for the updates that this
 // node lacks, and for a verdict on those that the peer lacks. In a fork, the larger content hash
 // wins.
-func (e *Engine) onDots(now time.Time, m *Message, out *Output) {
+func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 	rs, step, rng := &e.recovery.resync, m.Repair, m.Repair.Range
-	next, ok := rs.progress.Next()
 	r := e.state.lookup(rng.Replica)
-	if !ok || r == nil || r.version < rng.Through || rng.Through <= rng.From || next.Replica != rng.Replica || next.From != rng.From {
+	if r == nil || r.version < rng.Through || rng.Through <= rng.From || !c.progress.Awaits(rng) {
 		return
 	}
+	rs.window.Answered(now, rs.peer.rtt)
 	e.recovery.recordFloors(step.Hashes)
-	c, own := e.recovery.comparer(step.Space), r.toCompare()
-	e.state.discardDamaged(c.Damaged(&own, rng), out)
-	send, only, want := c.Difference(&own, step)
+	comparer, own := e.recovery.comparer(step.Space), r.toCompare()
+	e.state.discardDamaged(comparer.Damaged(&own, rng), out)
+	send, only, want := comparer.Difference(&own, step)
 	if len(e.state.accounting.exempt) == 0 && !e.recovery.trusts(rs.peer, m) { // without exemptions, isDead needs no key
 		want = slices.DeleteFunc(want, func(d RepairDot) bool { return e.state.isDead(r, d.Version, 0) })
 	}
@@ -240,7 +272,7 @@ func (e *Engine) onDots(now time.Time, m *Message, out *Output) {
 		}
 		send, want = nil, nil
 	case rs.peer.format >= FormatJoin:
-		e.requestVerdict(now, rng, only, out)
+		e.requestVerdict(now, c, rng, only, out)
 	case rs.recovering && rs.grade >= adopts && e.cfg.Collect: // an earlier release that is clean has A = V
 		for _, u := range only {
 			e.recovery.onDead(u.Dot)
@@ -250,33 +282,41 @@ func (e *Engine) onDots(now time.Time, m *Message, out *Output) {
 		slices.SortFunc(send, func(a, b *model.Update) int { return cmp.Compare(a.Version, b.Version) }) // messages need them in order
 	}
 	e.sendUpdates(now, rs.peer, rs.exchange, step.Space, rng, want, send, out)
-	rs.progress.Compared(rng.Through, want)
-	e.requestDots(now, out)
+	if c.progress.Compared(rng, want) {
+		e.recovery.onAdvance(now)
+	}
 }
 
-// requestVerdict asks the resync's peer which of these updates, all in the range g, are dead.
-func (e *Engine) requestVerdict(now time.Time, rng Range, all []*model.Update, out *Output) {
+// requestVerdict asks the resync's peer which of these updates, all in the range rng, are dead.
+func (e *Engine) requestVerdict(now time.Time, c *comparison, rng Range, all []*model.Update, out *Output) {
 	for part := range slices.Chunk(all, e.packer.maxRepairDots()) {
 		step := &RepairStep{Phase: RepairJudge, Range: rng}
 		for _, u := range part {
-			e.recovery.resync.progress.Submit(u.Dot, rng)
+			c.progress.Submit(u.Dot, rng)
 			step.Dots = append(step.Dots, RepairDot{Version: u.Version, Content: e.hasher.Key(u.Space, u.Key)})
 		}
-		e.sendStep(now, step, out)
+		e.sendStep(now, c, step, out)
 	}
 }
 
 // onVerdict records the updates that the peer has declared dead, and sends it the others.
-func (e *Engine) onVerdict(now time.Time, step *RepairStep, out *Output) {
+func (e *Engine) onVerdict(now time.Time, c *comparison, step *RepairStep, out *Output) {
 	rs, live := &e.recovery.resync, RepairStep{Range: step.Range}
+	advanced := false
 	for _, d := range step.Dots {
-		switch dot := (clock.Dot{Replica: step.Range.Replica, Version: d.Version}); {
-		case !rs.progress.Judged(dot):
-		case d.Content != 0:
+		dot := clock.Dot{Replica: step.Range.Replica, Version: d.Version}
+		if !c.progress.Judged(dot) {
+			continue
+		}
+		advanced = true
+		if d.Content != 0 {
 			e.recovery.onDead(dot)
-		default:
+		} else {
 			live.Dots = append(live.Dots, d)
 		}
+	}
+	if advanced {
+		e.recovery.onAdvance(now)
 	}
 	send := e.recovery.comparer(step.Space).Wanted(&live, len(live.Dots))
 	e.sendUpdates(now, rs.peer, rs.exchange, step.Space, step.Range, nil, send, out)

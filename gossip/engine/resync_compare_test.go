@@ -264,10 +264,10 @@ func TestRelayCannotVouch(t *testing.T) {
 	t.Parallel()
 	for desc, tt := range map[string]struct {
 		hashes []engine.SpaceHash
-		want   int // repair messages
+		want   int // repair messages: one for each space
 	}{
 		"a relay":                    {[]engine.SpaceHash{{Space: "s", Relayed: true}}, 0},
-		"a peer with an extra space": {[]engine.SpaceHash{{Space: "s"}, {Space: "unknown here"}}, 1},
+		"a peer with an extra space": {[]engine.SpaceHash{{Space: "s"}, {Space: "unknown here"}}, 2},
 		"a peer without the space":   {nil, 0},
 		"a peer with the same space": {[]engine.SpaceHash{{Space: "s"}}, 1},
 	} {

@@ -29,6 +29,9 @@ func (e *Engine) addResyncStatus(now time.Time, p *peer, ack *Message) {
 	if ack.Format >= message.FormatPrunings {
 		ack.Clean, ack.Stale = e.Clean(), e.recovery.wantsToSurvey(now, p)
 	}
+	if e.recovery.isComparingElsewhere(now, p) {
+		ack.Credit = 0 // as during a catch-up, which tells a leaving peer to keep waiting
+	}
 }
 
 // grantResync takes a snapshot and marks the ACK, if the SYN asks for a resync that this node can serve.

@@ -27,6 +27,11 @@ const (
 	// or the lock, and the catch-up takes longer (BenchmarkBesideCatchUp).
 	busyPause   = time.Millisecond
 	busyDivisor = 2
+	// minPushSize is the size in bytes below which a shrinking window does not shorten the messages of a catch-up.
+	minPushSize = 8 << 10
+	// slowestLine is the rate, in bytes per second, that a message is assumed to travel at least. The default
+	// transport closes a connection that is much slower.
+	slowestLine = 8 << 10
 )
 
 // countVersions returns the number of versions that a peer lacks of the candidates.
@@ -82,8 +87,9 @@ type catchUpSource struct {
 
 // serveQueue holds the exchanges in which peers are catching up from this node, in the order of their turns.
 type serveQueue struct {
-	turns  []*exchange
-	nextAt time.Time // when the next turn is due
+	turns     []*exchange
+	nextAt    time.Time // when the next turn is due
+	arrivedBy time.Time // when the messages that were sent should have arrived
 }
 
 // add gives x a turn, if it has something to send and is not in the queue yet.
@@ -109,6 +115,17 @@ func (q *serveQueue) onServed(x *exchange, nextAt time.Time) {
 	q.nextAt = nextAt
 }
 
+// onSent records a message of the given size.
+func (q *serveQueue) onSent(now time.Time, size int) {
+	by := now.Add(time.Duration(size) * time.Second / slowestLine)
+	if by.After(q.arrivedBy) {
+		q.arrivedBy = by
+	}
+}
+
+// mayBeInFlight reports whether a slow line could still be carrying a message of a catch-up.
+func (q *serveQueue) mayBeInFlight(now time.Time) bool { return now.Before(q.arrivedBy) }
+
 // next returns when the next turn is due, if there is one.
 func (q *serveQueue) next() (at time.Time, ok bool) { return q.nextAt, len(q.turns) > 0 }
 
@@ -118,7 +135,7 @@ func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *O
 	s := x.serving
 	x.expectsPull = false
 	if s == nil {
-		s = &catchUpSource{messageSize: max(1, min(chunkSize, int(m.Credit/messagesPerWindow)))}
+		s = &catchUpSource{messageSize: 1}
 		x.serving = s
 	}
 	x.lastActive = now
@@ -135,10 +152,26 @@ func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *O
 		p.serving = x
 	}
 	if more := (credit{m.Credit, s.granted}); more.remaining() > 0 {
+		s.resize(more.remaining())
 		s.granted = m.Credit
 	}
 	e.serving.add(x)
 	e.serveNext(now, out)
+}
+
+// resize adapts the size of messages to a grant of the given bytes. The first grant is a whole window, and each
+// later one at least a quarter of the current window. Small grants thus show a slow line, which a message of the
+// usual size would block for seconds.
+func (s *catchUpSource) resize(grant int) {
+	const usual = initialReceiveWindow / messagesPerWindow
+	switch {
+	case s.granted == 0:
+		s.messageSize = max(1, min(chunkSize, grant/messagesPerWindow))
+	case grant >= usual:
+		s.messageSize = max(s.messageSize, usual)
+	default:
+		s.messageSize = min(s.messageSize, max(grant/2, minPushSize))
+	}
 }
 
 // isReady reports whether there is something to send, and credit for it.
@@ -211,6 +244,7 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 	if !s.hasMore && p.serving == x && x.resync.snapshot == nil { // a snapshot may be followed by a comparison
 		p.serving = nil
 	}
+	e.serving.onSent(now, size)
 	push.CatchUp, push.Credit = s.hasMore, s.sent
 	out.Send = append(out.Send, Envelope{To: p.name, Stream: true, Size: size, Message: push})
 }

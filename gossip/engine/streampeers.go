@@ -117,7 +117,7 @@ func (e *Engine) Wait(now time.Time, name string) {
 
 // HasMet reports whether this node is clean and has everything that the peer had when it first sent
 // its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
-// cannot accept, and stops waiting to become clean once no resync has advanced for Config.JoinTimeout.
+// cannot accept, or to become clean if the peer cannot make it so. See also [Engine.IsStreamStalled].
 // It always returns true for a follower.
 func (e *Engine) HasMet(now time.Time, name string) bool {
 	if e.peers.followers[name] {
@@ -131,10 +131,8 @@ func (e *Engine) HasMet(now time.Time, name string) bool {
 	if s.goal == nil || s.goal.epoch == 0 || !e.initialSync.reaches(now, s.goal) {
 		return false
 	}
-	if e.Clean() {
-		return true
-	}
-	return !now.Before(p.stream.edit().cleanWait.deadline(now, &e.recovery))
+	over, _ := e.awaitClean(now, &p.stream.edit().cleanWait, []*peer{p})
+	return over
 }
 
 // Lives returns the latest known incarnation of each node. The first result holds this node and its

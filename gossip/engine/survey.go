@@ -84,7 +84,11 @@ func (rc *recovery) isSurveyed(now time.Time) bool {
 // concludeSurvey makes this node clean if its survey is complete (R12). It stops waiting for the
 // updates that no member had.
 func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
-	if rc.state.isClean() || !rc.needsSurvey(now) || !rc.isSurveyed(now) {
+	if rc.state.isClean() {
+		rc.forgetAttempts()
+		return
+	}
+	if !rc.needsSurvey(now) || !rc.isSurveyed(now) {
 		return
 	}
 	rc.beginSurvey() // a node without members has no resyncs

@@ -54,7 +54,7 @@ func (e *Engine) Follow(now time.Time, name string) {
 	}
 }
 
-// maxUpstreamDelay limits how long upstreams wait for the initial sync.
+// maxUpstreamDelay limits how long upstreams wait for an initial sync that makes no progress.
 const maxUpstreamDelay = time.Minute
 
 // acceptsUpstreams reports whether the initial sync with this node's own cluster is complete. Until
@@ -63,7 +63,9 @@ const maxUpstreamDelay = time.Minute
 func (e *Engine) acceptsUpstreams(now time.Time) bool {
 	if !e.upstreams.accepting {
 		synced, _ := e.Synced(now)
-		e.upstreams.accepting = synced && !e.IsJoining(now) || now.Sub(e.initialSync.since) >= maxUpstreamDelay
+		isReady := synced && !e.IsJoining(now)
+		isStuck := now.Sub(e.initialSync.since) >= maxUpstreamDelay && !e.IsTransferring(now)
+		e.upstreams.accepting = isReady || isStuck
 	}
 	return e.upstreams.accepting
 }

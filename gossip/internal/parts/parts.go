@@ -47,7 +47,8 @@ type Node interface {
 	// Available returns an error if the node is closed or leaving.
 	Available() error
 
-	// CatchUp waits until the node has the writes that its live peers have now, or until ctx ends.
+	// CatchUp waits until the node has the writes that its live peers have now, or until ctx ends. It notes
+	// its progress in ctx.
 	CatchUp(ctx context.Context)
 
 	// LastWrite returns the latest write to a key of an attached map.

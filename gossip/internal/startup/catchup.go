@@ -18,7 +18,7 @@ type catchUp struct {
 }
 
 // CatchUp waits until a synced node has the data of its current peers, by the rules of the initial
-// sync. It fails if ctx ends, if the node closes, or if no live peer is left. If the node is not
+// sync. It fails if ctx ends, if the sync stalls, if the node closes, or if no live peer is left. If the node is not
 // synced yet, CatchUp returns nil immediately, because the initial sync covers new peers.
 func (t *Tracker) CatchUp(ctx context.Context) error { return t.catchUpWith(ctx, true) }
 
@@ -62,14 +62,10 @@ func (t *Tracker) catchUpWith(ctx context.Context, restart bool) error {
 }
 
 func (t *Tracker) await(ctx context.Context, c *catchUp) error {
-	select {
-	case <-c.done:
-		return c.err
-	case <-t.core.Done():
-		return t.core.Err()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := t.waitFor(ctx, c.done); err != nil {
+		return err
 	}
+	return c.err
 }
 
 // pollCatchUp ends the catch-up, if there is one, once it has succeeded or failed. Otherwise it

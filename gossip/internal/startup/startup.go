@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -18,6 +19,8 @@ const (
 	AdmissionTimeout = 5 * time.Second
 	// peerPoll is how often a node checks whether the engine knows the peers that the transport has found.
 	peerPoll = 100 * time.Millisecond
+	// progressPoll is how often a waiting call checks whether the sync is advancing.
+	progressPoll = 500 * time.Millisecond
 )
 
 // Config describes a starting node. The durations are those of gossip.Config.
@@ -221,19 +224,46 @@ func (t *Tracker) IsSynced() bool {
 	}
 }
 
-// WaitSynced waits for the initial sync. It fails if ctx ends, or if the node is closed or leaving.
+// WaitSynced waits for the initial sync. It fails if ctx ends, if the sync stalls, or if the node is closed or leaving.
 func (t *Tracker) WaitSynced(ctx context.Context) error {
 	if err := t.core.Available(); err != nil || t.IsSynced() {
 		return err
 	}
-	select {
-	case <-t.synced:
-		return t.core.Available()
-	case <-t.core.Done():
-		return t.core.Err()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := t.waitFor(ctx, t.synced); err != nil {
+		return err
 	}
+	return t.core.Available()
+}
+
+// waitFor waits until the sync that closes done is complete. It notes the progress of the sync in ctx.
+func (t *Tracker) waitFor(ctx context.Context, done <-chan struct{}) error {
+	ticker := time.NewTicker(progressPoll)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-t.core.Done():
+			return t.core.Err()
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-ticker.C:
+		}
+		transferring, stalled := t.checkProgress()
+		if stalled {
+			return core.ErrStalled
+		}
+		if transferring {
+			progress.Note(ctx)
+		}
+	}
+}
+
+func (t *Tracker) checkProgress() (transferring, stalled bool) {
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	now := time.Now()
+	return t.core.Engine.IsTransferring(now), t.core.Engine.IsSyncStalled(now)
 }
 
 // IsJoining reports whether the node is waiting for its first admission.

@@ -164,7 +164,12 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 	var ended, theyEnded bool            // this end has sent its last frame; the other one has
 	for {
 		if !received {
-			if received = s.hasPeerState(); received {
+			var err error
+			received, err = s.hasPeerState()
+			if err != nil {
+				return err
+			}
+			if received {
 				ticker.Stop()
 				_ = s.queue.push(frame{kind: syncedFrame})
 				s.endOneWayPhase()
@@ -206,14 +211,24 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 	}
 }
 
-// hasPeerState reports whether this node has the updates that the other end had at the start.
-func (s *session) hasPeerState() (ok bool) {
+// hasPeerState reports whether this node has the updates that the other end had at the start. It fails if
+// a resync that this needs has stalled.
+func (s *session) hasPeerState() (bool, error) {
 	s.cfg.Core.Mu.Lock()
 	defer s.cfg.Core.Mu.Unlock()
 	if s.oneWayPhase && s.dir == sendOnly {
-		return false // the other end has not sent any updates yet
+		return false, nil // the other end has not sent any updates yet
 	}
-	return !s.cfg.Core.IsClosed() && s.cfg.Core.Engine.HasMet(time.Now(), s.peer)
+	now := time.Now()
+	switch e := s.cfg.Core.Engine; {
+	case s.cfg.Core.IsClosed():
+		return false, nil
+	case e.HasMet(now, s.peer):
+		return true, nil
+	case e.IsStreamStalled(now, s.peer):
+		return false, core.ErrStalled
+	}
+	return false, nil
 }
 
 // extendTimeouts tells the engine that messages are still being transferred, so that nothing times out.

@@ -16,6 +16,7 @@
 // accounted vector. If one version has two contents, the one with the larger hash wins.
 //
 // A [Comparer] performs the steps on one node's logs. A [Progress] tracks the driver's work in one
-// space, including the unanswered requests that a retry must repeat. The engine sends the messages,
+// space, including the unanswered requests that a retry must repeat. Requests for different ranges and spaces
+// overlap, up to the size of a [Window]. The engine sends the messages,
 // applies the updates, and decides when to resync. See gossip/design/tombstone-gc.md.
 package repair

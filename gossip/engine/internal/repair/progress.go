@@ -14,10 +14,16 @@ import (
 type Progress struct {
 	requests  map[clock.Version][]message.ReplicaHash // unanswered requests with hashes, by number
 	number    clock.Version                           // of the latest such request
-	todo      []message.Range                         // ranges that are still to be listed
-	merged    int                                     // the number of ranges that Add has merged into its last one
+	todo      []listing                               // ranges that are still to be requested
+	asked     []listing                               // ranges whose lists have been requested
 	wanted    map[clock.Dot]message.Range             // requested updates that have not arrived, and their ranges
 	submitted map[clock.Dot]message.Range             // updates that await the peer's verdict, and their ranges
+}
+
+// A listing is a range whose updates the peer is to list.
+type listing struct {
+	message.Range
+	again bool // it has been compared before, but an update or a verdict did not arrive
 }
 
 // Request records a request with hashes, and returns its number, which the answer repeats.
@@ -38,16 +44,20 @@ func (u *Progress) Answered(number clock.Version) bool {
 	return first
 }
 
-// Retry gives up on all outstanding answers. It queues the ranges with a missing update or verdict
+// Retry gives up on all outstanding answers. It queues the ranges with a missing list, update, or verdict
 // again, and returns the hashes that must be sent again.
 func (u *Progress) Retry() (hashes [][]message.ReplicaHash) {
 	for _, number := range slices.Sorted(maps.Keys(u.requests)) {
 		hashes = append(hashes, u.requests[number])
 	}
+	u.todo = append(u.asked, u.todo...)
+	u.asked = nil
+	queued := map[message.Range]bool{}
 	for _, open := range []map[clock.Dot]message.Range{u.wanted, u.submitted} {
 		for _, dot := range slices.SortedFunc(maps.Keys(open), clock.Dot.Compare) {
-			if !slices.Contains(u.todo, open[dot]) {
-				u.todo = append(u.todo, open[dot])
+			if rng := open[dot]; !queued[rng] {
+				queued[rng] = true
+				u.todo = append(u.todo, listing{Range: rng, again: true})
 			}
 		}
 		clear(open)
@@ -56,53 +66,57 @@ func (u *Progress) Retry() (hashes [][]message.ReplicaHash) {
 	return hashes
 }
 
-// maxMerged is the number of ranges that can become one. The peer shortens a range only if it has many updates
-// there, so this limits the work of one step if only this node has, as after a mass delete.
-const maxMerged = 16
-
-// Add queues ranges to be listed, and reports whether Next now returns the first of them. It merges adjacent
-// ranges, because each takes at least one round trip.
-func (u *Progress) Add(ranges []message.Range) bool {
-	wasEmpty := len(u.todo) == 0
+// Add queues ranges to be listed.
+func (u *Progress) Add(ranges []message.Range) {
 	for _, r := range ranges {
-		last := len(u.todo) - 1
-		isAdjacent := last >= 0 && u.todo[last].Replica == r.Replica && u.todo[last].Through == r.From
-		if isAdjacent && u.merged < maxMerged {
-			u.todo[last].Through = r.Through
-			u.merged++
-		} else {
-			u.todo = append(u.todo, r)
-			u.merged = 1
-		}
+		u.todo = append(u.todo, listing{Range: r})
 	}
-	return wasEmpty && len(ranges) > 0
 }
 
-// Next returns the rest of the first queued range. ok is false if there is none.
+// Next returns the first queued range, and records that its list is requested. ok is false if there is none.
 func (u *Progress) Next() (rng message.Range, ok bool) {
 	if len(u.todo) == 0 {
 		return message.Range{}, false
 	}
-	return u.todo[0], true
+	first := u.todo[0]
+	u.todo = u.todo[1:]
+	u.asked = append(u.asked, first)
+	return first.Range, true
 }
 
-// Compared records that the range from Next was compared up to a version, and that the updates in
-// want were requested.
-func (u *Progress) Compared(through clock.Version, want []message.RepairDot) {
-	rng := &u.todo[0]
+// Unanswered returns the number of outstanding requests for hashes and lists.
+func (u *Progress) Unanswered() int { return len(u.requests) + len(u.asked) }
+
+// Awaits reports whether the list of a range answers an outstanding request. The peer may shorten a range.
+func (u *Progress) Awaits(listed message.Range) bool { return u.find(listed) >= 0 }
+
+func (u *Progress) find(listed message.Range) int {
+	return slices.IndexFunc(u.asked, func(l listing) bool { return l.Replica == listed.Replica && l.From == listed.From })
+}
+
+// Compared records that an awaited range was compared, and that the updates in want were requested. It queues
+// the rest of a shortened range, and reports whether this was the first comparison of the range.
+func (u *Progress) Compared(listed message.Range, want []message.RepairDot) (first bool) {
 	for _, d := range want {
-		u.wanted[clock.Dot{Replica: rng.Replica, Version: d.Version}] = message.Range{Replica: rng.Replica, From: rng.From, Through: through}
+		u.wanted[clock.Dot{Replica: listed.Replica, Version: d.Version}] = listed
 	}
-	if rng.From = through; rng.From >= rng.Through {
-		u.todo = u.todo[1:]
+	i := u.find(listed)
+	rest := u.asked[i]
+	u.asked = slices.Delete(u.asked, i, i+1)
+	rest.From = listed.Through
+	if rest.From < rest.Through {
+		u.todo = append(u.todo, rest)
 	}
+	return !rest.again
 }
 
-// Received records the arrival of updates.
-func (u *Progress) Received(all []*model.Update) {
+// Received records the arrival of updates, and reports whether any was outstanding.
+func (u *Progress) Received(all []*model.Update) bool {
+	before := len(u.wanted)
 	for _, update := range all {
 		delete(u.wanted, update.Dot)
 	}
+	return len(u.wanted) < before
 }
 
 // Submit records that the peer was asked whether an update in a range is dead.
@@ -117,5 +131,5 @@ func (u *Progress) Judged(d clock.Dot) bool {
 
 // IsDone reports whether nothing is left to do.
 func (u *Progress) IsDone() bool {
-	return len(u.todo)+len(u.requests)+len(u.wanted)+len(u.submitted) == 0
+	return len(u.todo)+u.Unanswered()+len(u.wanted)+len(u.submitted) == 0
 }

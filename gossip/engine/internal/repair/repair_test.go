@@ -91,7 +91,7 @@ func runRepair(a, b *side, whole bool) (c cost) {
 		c.dots += len(dots.Dots)
 		own := a.replicas[rng.Replica]
 		send, only, want := a.Difference(own, dots)
-		u.Compared(dots.Range.Through, want)
+		u.Compared(dots.Range, want)
 		answer := b.Wanted(&message.RepairStep{Range: dots.Range, Dots: want}, 1000)
 		b.add(append(send, only...)...)
 		a.add(answer...)
@@ -181,26 +181,43 @@ func TestAnswersCountOnce(t *testing.T) {
 	}
 }
 
-// Each range costs a round trip, so adjacent ranges of one replica become one.
-func TestProgressMergesAdjacentRanges(t *testing.T) {
-	a, b := clock.Replica{Node: "a", Epoch: 1}, clock.Replica{Node: "b", Epoch: 1}
+// Lists can arrive in any order, be shortened, or get lost.
+func TestProgressTracksOverlappingRequests(t *testing.T) {
+	span := func(from, through clock.Version) message.Range {
+		return message.Range{Replica: clock.Replica{Node: "a", Epoch: 1}, From: from, Through: through}
+	}
 	var p Progress
-	p.Add([]message.Range{{Replica: a, Through: 10}, {Replica: a, From: 10, Through: 20}})
-	p.Add([]message.Range{{Replica: a, From: 20, Through: 30}, {Replica: a, From: 40, Through: 50}, {Replica: b, From: 50, Through: 60}})
-	var got []message.Range
-	for next, ok := p.Next(); ok; next, ok = p.Next() {
-		got = append(got, next)
-		p.Compared(next.Through, nil)
+	wantRequests := func(want ...message.Range) {
+		t.Helper()
+		var got []message.Range
+		for next, ok := p.Next(); ok; next, ok = p.Next() {
+			got = append(got, next)
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("the requests are %v, want %v", got, want)
+		}
 	}
-	want := []message.Range{{Replica: a, Through: 30}, {Replica: a, From: 40, Through: 50}, {Replica: b, From: 50, Through: 60}}
-	if !slices.Equal(got, want) {
-		t.Errorf("the ranges are %v, want %v", got, want)
-	}
+	p.Answered(p.Request(nil))
+	p.Add([]message.Range{span(0, 10), span(10, 20), span(20, 30)})
+	wantRequests(span(0, 10), span(10, 20), span(20, 30))
 
-	for from := range clock.Version(100) {
-		p.Add([]message.Range{{Replica: a, From: from, Through: from + 1}})
+	p.Compared(span(20, 25), nil)
+	p.Compared(span(10, 20), []message.RepairDot{{Version: 11}, {Version: 12}})
+	if p.Awaits(span(20, 25)) {
+		t.Error("a duplicate list is awaited")
 	}
-	if first, _ := p.Next(); first.Through != maxMerged {
-		t.Errorf("the first of 100 adjacent ranges ends at %d, want %d", first.Through, maxMerged)
+	wantRequests(span(25, 30))
+	p.Compared(span(25, 30), nil)
+
+	p.Retry()
+	wantRequests(span(0, 10), span(10, 20))
+	if !p.Compared(span(0, 10), nil) {
+		t.Error("a list that was lost does not count as new")
+	}
+	if p.Compared(span(10, 20), nil) {
+		t.Error("a list that was compared before counts as new")
+	}
+	if !p.IsDone() {
+		t.Error("IsDone() = false after all answers")
 	}
 }

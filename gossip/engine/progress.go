@@ -1,0 +1,122 @@
+package engine
+
+import (
+	"slices"
+	"time"
+)
+
+// This file decides whether a node is making progress toward its peers' state, and when the waits that depend
+// on that give up. See gossip/design/timeouts.md.
+
+// IsTransferring reports whether a catch-up or a resync is bringing this node closer to its peers' state. Both end
+// by themselves if their peer falls silent, and a resync that keeps starting over does not count. So a caller can
+// wait for as long as IsTransferring keeps returning true.
+func (e *Engine) IsTransferring(now time.Time) bool {
+	return e.catchup.isAdvancing(now) || e.recovery.isAdvancing(now)
+}
+
+// isAdvancing reports whether a paced catch-up has delivered updates since it last named the missing ranges.
+func (c *catchup) isAdvancing(now time.Time) bool {
+	return c.exchange != nil && !c.restarted && !c.isLost(now)
+}
+
+// maxFreeAttempts is the number of resyncs that count as progress from their start.
+const maxFreeAttempts = 4
+
+// resyncAttempts describes the resyncs that have not made this node clean.
+type resyncAttempts struct {
+	started   int
+	mostSteps int // of those that have ended
+}
+
+// isAdvancing reports whether a resync is running that counts as progress. After a few attempts, it must first
+// get further than all earlier ones. A survey needs one more attempt for each member.
+func (rc *recovery) isAdvancing(now time.Time) bool {
+	if !rc.isResyncing(now) || !rc.resync.recovering {
+		return false
+	}
+	isEarly := rc.attempts.started <= maxFreeAttempts+len(rc.survey.peers)
+	return isEarly || rc.resync.steps > rc.attempts.mostSteps
+}
+
+// isComparingElsewhere reports whether a peer other than p is answering the steps of a resync that counts as progress.
+func (rc *recovery) isComparingElsewhere(now time.Time, p *peer) bool {
+	rs := &rc.resync
+	return rs.stage == comparing && rs.peer != p && rs.steps > 0 && rc.isAdvancing(now)
+}
+
+// forgetAttempts makes the next resyncs count as progress again.
+func (rc *recovery) forgetAttempts() { rc.attempts = resyncAttempts{} }
+
+// expectsRepair reports whether a resync with one of these peers should make this node clean: some are clean,
+// no resync with those has finished, and this node accepts all updates.
+func (rc *recovery) expectsRepair(now time.Time, peers []*peer) bool {
+	isClean := func(p *peer) bool { return p.clean }
+	wasTried := func(p *peer) bool { return p.clean && rc.hasSurveyed(p) }
+	return slices.ContainsFunc(peers, isClean) && !slices.ContainsFunc(peers, wasTried) && !rc.state.refusesUpdates(now)
+}
+
+// refusesUpdates reports whether this node lacks updates that it cannot accept.
+func (st *state) refusesUpdates(now time.Time) bool {
+	for id := range st.refused { // order: any match gives the same result
+		if st.hasRefused(id) {
+			return true
+		}
+	}
+	isBarred := func(r *replica) bool { return st.isBarred(now, r) }
+	return len(st.order) >= st.cfg.MaxReplicas || slices.ContainsFunc(st.order, isBarred)
+}
+
+// isBarred reports whether the updates of r are held for another reason than a missing dependency.
+func (st *state) isBarred(now time.Time, r *replica) bool {
+	return r.hold.get().dependency.Version == 0 && st.isHeld(now, r)
+}
+
+// repairStall is how long a cleanWait that expects a repair goes without progress before it counts as stalled.
+const repairStall = 30 * time.Second
+
+// A cleanWait is the wait of a node that has received all updates of a sync, but is not clean. Until it is, the
+// node may show deleted keys. The zero value has not begun.
+type cleanWait struct{ lastProgress time.Time }
+
+func (w *cleanWait) isStalled(now time.Time) bool {
+	return !w.lastProgress.IsZero() && now.Sub(w.lastProgress) >= repairStall
+}
+
+// awaitClean reports whether w is over, and otherwise when time alone may end it. It is over once this node is
+// clean, or has made no progress for Config.JoinTimeout and expects no repair from these peers.
+func (e *Engine) awaitClean(now time.Time, w *cleanWait, peers []*peer) (over bool, due time.Time) {
+	if e.Clean() {
+		*w = cleanWait{}
+		return true, time.Time{}
+	}
+	if w.lastProgress.IsZero() {
+		e.recovery.forgetAttempts()
+		w.lastProgress = now
+	}
+	if e.IsTransferring(now) {
+		w.lastProgress = now
+	}
+	due = w.lastProgress.Add(e.cfg.JoinTimeout)
+	if now.Before(due) {
+		return false, due
+	}
+	return !e.recovery.expectsRepair(now, peers), time.Time{}
+}
+
+// IsSyncStalled reports whether [Engine.Synced] is waiting for a resync with a clean peer, and has seen no progress
+// for 30 seconds. The engine keeps trying. It must not run concurrently with readers.
+func (e *Engine) IsSyncStalled(now time.Time) bool {
+	is := &e.initialSync
+	return is.active && is.cleanWait.isStalled(now) && e.recovery.expectsRepair(now, e.peers.alive)
+}
+
+// IsStreamStalled is like [Engine.IsSyncStalled], for a call of [Engine.HasMet] that has just returned false.
+func (e *Engine) IsStreamStalled(now time.Time, name string) bool {
+	p := e.peers.byName[name]
+	if p == nil {
+		return false
+	}
+	s := p.stream.get()
+	return s.cleanWait.isStalled(now)
+}

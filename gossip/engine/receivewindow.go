@@ -1,0 +1,83 @@
+package engine
+
+import "time"
+
+const (
+	// initialReceiveWindow is the first window of a catch-up, in bytes. The window falls below that only on a line
+	// that needs more than maxQueueTime to carry it, and never below minReceiveWindow.
+	initialReceiveWindow = 256 << 10
+	minReceiveWindow     = 16 << 10
+	maxQueueTime         = time.Second
+	// windowGain is the window as a multiple of the bytes that arrive in one round trip. It keeps the
+	// window ahead of TCP's slow start, and limits the queue at the sender to three round trips.
+	windowGain = 4
+	// minWindowPeriod is the shortest time over which the delivery rate is measured.
+	minWindowPeriod = 5 * time.Millisecond
+	// messagesPerWindow is the number of grants for each window, and of messages in the first one.
+	messagesPerWindow = 4
+
+	// With Config.SharedLinks, a catch-up starts with initialSharedWindow, and assumes a round trip of at most
+	// maxSharedRTT. The delivery rates of all catch-ups on a link add up to the link's rate. So their windows
+	// together take windowGain times maxSharedRTT to arrive, even if each measured the queue of the others.
+	initialSharedWindow = 64 << 10
+	maxSharedRTT        = 300 * time.Millisecond
+)
+
+// A receiveWindow limits the bytes in flight in a catch-up. It follows the bandwidth-delay product of
+// the path. A smaller window would leave the path idle, and a larger one would delay the other messages
+// on the link.
+type receiveWindow struct {
+	size, limit int
+	shared      bool          // see Config.SharedLinks
+	rtt         time.Duration // measured before the transfer has built a queue; 0 until the first message
+	since       time.Time     // the start of the current measurement
+	received    int           // the bytes since then
+}
+
+func newReceiveWindow(now time.Time, cfg *Config) receiveWindow {
+	size := initialReceiveWindow
+	if cfg.SharedLinks {
+		size = initialSharedWindow
+	}
+	return receiveWindow{size: min(size, cfg.Window), limit: cfg.Window, shared: cfg.SharedLinks, since: now}
+}
+
+// observe adjusts the window to a message of the given size. peerRTT is the round-trip time of earlier
+// exchanges, or 0 if there were none.
+func (w *receiveWindow) observe(now time.Time, bytes int, peerRTT time.Duration) {
+	elapsed := now.Sub(w.since)
+	if w.rtt == 0 {
+		if peerRTT > 0 {
+			elapsed = min(elapsed, peerRTT) // the first message may have taken long to transmit
+		}
+		w.rtt = max(elapsed, minWindowPeriod)
+		w.since = now
+		return
+	}
+	w.received += bytes
+
+	// Until a round trip has passed, the rate is only a lower bound, so the window can only grow.
+	rate := float64(w.received) / max(elapsed, w.rtt).Seconds()
+	least := w.size
+	if elapsed >= w.rtt {
+		least = max(w.size/2, minReceiveWindow)
+		w.since = now
+		w.received = 0
+	}
+	w.size = int(min(max(w.sizeFor(rate), float64(least)), float64(w.limit)))
+}
+
+// sizeFor returns the window for a delivery rate in bytes per second.
+func (w *receiveWindow) sizeFor(rate float64) float64 {
+	rtt := w.rtt
+	if w.shared {
+		rtt = min(rtt, maxSharedRTT)
+	}
+	floor := min(initialReceiveWindow, rate*maxQueueTime.Seconds())
+	return max(floor, windowGain*rate*rtt.Seconds())
+}
+
+// isDue reports whether to grant more, given the credit that remains.
+func (w *receiveWindow) isDue(remaining int) bool {
+	return remaining <= w.size-w.size/messagesPerWindow
+}
