@@ -39,14 +39,13 @@ type carrier struct {
 
 	endpoints sync.Map // of *endpoint, by group
 
-	mu   sync.Mutex             // taken before the locks of links
-	kept map[string]int         // how many endpoints want a link to each peer
-	busy map[*endpoint]struct{} // the endpoints that have been told of a busy link
+	mu   sync.Mutex     // taken before the locks of links
+	kept map[string]int // how many endpoints want a link to each peer
 }
 
 // newCarrier starts a carrier on the node with the given name.
 func newCarrier(node *gossip.Node, name string) (*carrier, error) {
-	c := &carrier{kept: map[string]int{}, busy: map[*endpoint]struct{}{}}
+	c := &carrier{kept: map[string]int{}}
 	var err error
 	c.links, err = stream.New(stream.Config{
 		Name: name, MaxMessage: maxMessage, SendQueue: sendQueue, SendBytes: sendBytes,
@@ -142,25 +141,7 @@ func (c *carrier) keep(before, after []string) {
 	}
 }
 
-// appendLinks appends the open links for which include returns true. Include may modify the link. If an
-// appended link is busy, e is woken at the next change of the links.
-func (c *carrier) appendLinks(buf []transport.Link, e *endpoint, include func(*transport.Link) bool) []transport.Link {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := c.links.Links(buf)
-	buf = all[:len(buf)]
-	for _, l := range all[len(buf):] {
-		if !include(&l) {
-			continue
-		}
-		if buf = append(buf, l); l.Busy {
-			c.busy[e] = struct{}{}
-		}
-	}
-	return buf
-}
-
-// watchLinks wakes the endpoints that are affected by each change of the links.
+// watchLinks wakes the endpoints whenever a link has opened or closed.
 func (c *carrier) watchLinks(ctx context.Context) {
 	var before, after []transport.Link
 	for {
@@ -169,13 +150,7 @@ func (c *carrier) watchLinks(ctx context.Context) {
 			return
 		case <-c.links.Changed():
 		}
-		c.mu.Lock()
 		before, after = after, c.links.Links(before[:0])
-		for e := range c.busy {
-			e.wakeLinks()
-		}
-		clear(c.busy)
-		c.mu.Unlock()
 		if !slices.EqualFunc(before, after, func(a, b transport.Link) bool { return a.Peer == b.Peer && a.Life == b.Life }) {
 			for _, e := range c.endpoints.Range {
 				e.(*endpoint).wakeLinks()

@@ -155,14 +155,20 @@ func (e *endpoint) Link(peers []string) {
 
 // Links returns the carrier's links to the live members. A link also gets a new Life if messages may
 // have been lost on an open connection: when the peer restarts the group, or the queue overflows.
+//
+// No link is reported as busy, because another group's transfer can keep it so for any time. The engine limits
+// each group's live messages in flight.
 func (e *endpoint) Links(buf []transport.Link) []transport.Link {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.carrier.appendLinks(buf, e, func(l *transport.Link) bool {
-		run, live := e.runs[l.Peer]
-		l.Life += run + e.losses[l.Peer]
-		return live
-	})
+	all := e.carrier.links.Links(buf)
+	buf = all[:len(buf)]
+	for _, l := range all[len(buf):] {
+		if run, live := e.runs[l.Peer]; live {
+			buf = append(buf, transport.Link{Peer: l.Peer, Life: l.Life + run + e.losses[l.Peer]})
+		}
+	}
+	return buf
 }
 
 func (e *endpoint) Changed() <-chan struct{} { return e.linksChanged }

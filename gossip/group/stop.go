@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -60,38 +59,16 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 // transferAll hands off suspended groups concurrently, and returns the errors of those whose data is at risk.
 func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool) error {
 	// The groups share their connections, so one that waits behind the data of another has not stalled.
-	restartTimeout := func(time.Duration) {}
 	if !permanent {
 		var watchdog *progress.Watchdog
 		ctx, watchdog = handoff.WithTimeout(ctx)
 		defer watchdog.Stop()
-		restartTimeout = func(timeout time.Duration) {
-			progress.Note(ctx)
-			watchdog.SetTimeout(timeout)
-		}
 	}
-
-	// The entry of a member that has just joined may not have arrived, so groups without one get a second attempt.
-	var catchingUp atomic.Bool
-	caughtUp := make(chan struct{})
-	awaitDirectory := func() {
-		if catchingUp.Swap(true) {
-			<-caughtUp
-			return
-		}
-		defer close(caughtUp)
-		restartTimeout(2 * handoff.Timeout) // this wait must not use up the time of the second attempt
-		defer restartTimeout(handoff.Timeout)
-		limited, cancel := context.WithTimeout(ctx, handoff.Timeout) // the parent may be far behind
-		defer cancel()
-		h.parent.CatchUp(limited)
-	}
-
 	return parts.Each(groups, func(g *Group) error {
 		terms := handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
 		err := g.transfer(ctx, terms)
-		if errors.Is(err, ErrLastMember) {
-			awaitDirectory()
+		if errors.Is(err, ErrLastMember) { // the entry of a member that has just joined may not have arrived
+			h.awaitDirectory(ctx, g.isAtRisk(permanent))
 			err = g.transfer(ctx, terms)
 		}
 		if err == nil || !g.isAtRisk(permanent) {
@@ -99,6 +76,23 @@ func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool)
 		}
 		return fmt.Errorf("group %q: %w", g.name, err)
 	})
+}
+
+// directoryTimeout is shorter than the timeout of a handoff, so that a second attempt can follow it.
+const directoryTimeout = handoff.Timeout * 9 / 10
+
+// awaitDirectory waits until the parent has its peers' entries. They may follow much other data, which is worth
+// waiting for only if a copy is at risk.
+func (h *Host) awaitDirectory(ctx context.Context, atRisk bool) {
+	progress.Note(ctx)
+	defer progress.Note(ctx)
+	limited, watchdog := progress.WithTimeout(ctx, directoryTimeout, handoff.ErrStalled)
+	defer watchdog.Stop()
+	if !atRisk {
+		timer := time.AfterFunc(directoryTimeout, watchdog.Stop)
+		defer timer.Stop()
+	}
+	h.parent.CatchUp(limited)
 }
 
 // isAtRisk reports whether stopping without a handoff may lose data.

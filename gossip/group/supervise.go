@@ -18,6 +18,8 @@ const (
 	// A group that receives fewer than minFetched bytes in fetchPeriod is waiting rather than fetching.
 	fetchPeriod = 500 * time.Millisecond
 	minFetched  = 4 << 10
+	// maxQueueTime is how long the first answer to a group may wait behind the data of the others.
+	maxQueueTime = 5 * time.Second
 	// retryPeriod is the time between attempts to mark a copy as a holder or to retire a lost one.
 	retryPeriod = time.Second
 )
@@ -67,9 +69,13 @@ func (g *Group) awaitSynced(ctx context.Context) bool {
 	return true
 }
 
-// awaitFetch returns when the group is synced or closed, or is not receiving data.
+// awaitFetch returns when the group is synced or closed, or is not fetching. Its messages can wait behind those
+// of other groups, so silence counts only outside a catch-up, and only while its first answer cannot be queued.
 func (g *Group) awaitFetch(synced <-chan struct{}) {
-	for before := uint64(0); g.endpoint.hasLivePeer(); {
+	own, shared := &g.endpoint.received, &g.endpoint.carrier.received
+	began := time.Now()
+	for g.endpoint.hasLivePeer() {
+		ownBefore, sharedBefore := own.Load(), shared.Load()
 		select {
 		case <-synced:
 			return
@@ -77,11 +83,11 @@ func (g *Group) awaitFetch(synced <-chan struct{}) {
 			return
 		case <-time.After(fetchPeriod):
 		}
-		after := g.endpoint.received.Load()
-		if after-before < minFetched {
+		isReceiving := own.Load()-ownBefore >= minFetched
+		mayBeQueued := shared.Load()-sharedBefore >= minFetched && time.Since(began) < maxQueueTime
+		if !isReceiving && !mayBeQueued && g.Status().CatchUp.From == "" {
 			return
 		}
-		before = after
 	}
 }
 
