@@ -12,6 +12,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
+// drainGrace is how long Drain waits for its earlier writes to reach a member that already knows of the drain.
+const drainGrace = 2 * time.Second
+
 // Drain marks this node as draining, and waits until every live member knows. From then on, their
 // [Node.ReadyOwners] skips this node. The node keeps replicating, accepting writes, and serving calls,
 // so that it can finish the requests that are in flight. For a shutdown without failed requests,
@@ -19,8 +22,9 @@ import (
 //
 // Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //
-// A member that knows of the drain has also received this node's earlier writes, though it may have them
-// only in memory. Drain does not depend on later writes, flow control, or any node's disk.
+// Drain gives the members two seconds to receive this node's earlier writes, and does not wait longer for one that
+// is behind. Call [Node.Confirm] or Leave to be sure of them. Drain does not depend on later writes, flow control,
+// or any node's disk.
 // It does not wait for members that have failed, but it waits for a crashed member until that member
 // is declared failed. If the wait ends early, the error is a [*ConfirmError], and the node is still
 // draining. Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again.
@@ -34,8 +38,8 @@ func (n *Node) Drain(ctx context.Context) error {
 // awaitDrained waits until all live members know that this node is draining.
 //
 // A confirmation proves that, usually within a round trip, and works with every release. But it also waits
-// for failed members, for disks, and for later writes. So awaitDrained interrupts it from time to time, and
-// asks the live members that have not confirmed.
+// for failed members, for disks, and for other writes. So awaitDrained interrupts it from time to time, and
+// notifies the live members that have not confirmed.
 func (n *Node) awaitDrained(ctx context.Context) error {
 	var askers sync.WaitGroup
 	defer askers.Wait()
@@ -79,12 +83,19 @@ func (n *Node) awaitDrained(ctx context.Context) error {
 	}
 }
 
-// awaitDrainedAt asks a peer until it shows this node as draining. It returns false if ctx ends first, or
+// awaitDrainedAt notifies a peer until it shows this node as draining. It returns false if ctx ends first, or
 // if the peer's release does not support the request.
 func (n *Node) awaitDrainedAt(ctx context.Context, peer string) bool {
+	began := time.Now()
+	process := n.ownMember().Incarnation
 	for wait := n.cfg.MinInterval; ; wait = min(2*wait, n.cfg.Interval) {
-		if r, err := n.ask(ctx, peer, request{Draining: new(n.self())}); err != nil || r.Draining {
-			return err == nil
+		r, err := n.ask(ctx, peer, request{Draining: new(n.self()), Process: &process})
+		if err != nil {
+			return false
+		}
+		isBehind := time.Since(began) >= drainGrace
+		if r.Draining || (r.Noted && isBehind) {
+			return true
 		}
 		select {
 		case <-time.After(wait):

@@ -190,6 +190,9 @@ func (n *Node) setPeers(changes []roster.Change, details []transport.Member, ali
 			e.SetPeer(now, c.Name, c.State)
 			n.streams.SetMember(now, c.Name, c.State)
 			n.standings.Set(c)
+			if c.State == engine.PeerRemoved {
+				n.profiles.ForgetDrain(c.Name)
+			}
 		}
 		for _, m := range details {
 			e.SetFormat(m.Name, engine.Format(m.Format))

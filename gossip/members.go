@@ -32,7 +32,7 @@ type Member struct {
 	Tags map[string]string
 
 	// Ready and Draining report the state that the member set with [Node.SetReady] and [Node.Drain]. Both
-	// are false until that update arrives, and if the member has failed or left.
+	// are false until this node has heard of it, and if the member has failed or left.
 	Ready, Draining bool
 
 	// Release is the member's [Release], such as "0.3". For a release that is newer than this node's, it is
@@ -86,7 +86,7 @@ func (n *Node) describeAll(members []transport.Member) []Member {
 
 // describe adds a member's metadata, tags, and readiness to the transport's entry.
 func (n *Node) describe(m transport.Member) Member {
-	p := metadata.DecodeProfile(n.profiles.Get(m))
+	p := n.profiles.Profile(m)
 	return Member{Member: m, Metadata: n.metadata.Get(m), Tags: p.Tags, Ready: p.Ready, Draining: p.Draining, Release: releaseOf(m)}
 }
 
@@ -99,6 +99,16 @@ func (n *Node) members() []transport.Member {
 		all, _ := n.transport.Members()
 		return all
 	}
+}
+
+// ownMember returns the transport's entry for this node.
+func (n *Node) ownMember() transport.Member {
+	for _, m := range n.members() {
+		if m.Self {
+			return m
+		}
+	}
+	return transport.Member{}
 }
 
 func (n *Node) hasPeers() bool {
@@ -200,12 +210,7 @@ func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 // initMetadata attaches the spaces for metadata and tags, and writes Config.Metadata and Config.Tags.
 // If the node is still joining or its store is failing, a later maintenance pass does the writes.
 func (n *Node) initMetadata() error {
-	var self transport.Member
-	for _, m := range n.members() {
-		if m.Self {
-			self = m
-		}
-	}
+	self := n.ownMember()
 	start := func(t *metadata.Table, space, field string, initial []byte) error {
 		if err := n.attach(space, t.Handle(self, initial), SpaceConfig{}); err != nil || n.startup.IsJoining() {
 			return err

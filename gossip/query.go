@@ -34,7 +34,8 @@ type request struct {
 	Key  *keyRequest `json:",omitempty"`
 	View bool        `json:",omitempty"`
 
-	Draining *clock.Replica `json:",omitempty"` // whether the node shows this incarnation as draining
+	Draining *clock.Replica `json:",omitempty"` // whether the node has this incarnation's draining profile
+	Process  *[16]byte      `json:",omitempty"` // with Draining, makes the request a metadata.DrainNotice (since 0.6)
 	Intact   bool           `json:",omitempty"` // see startup.Tracker.IsIntact
 	Receipt  bool           `json:",omitempty"`
 }
@@ -45,6 +46,7 @@ type response struct {
 	View  *View     `json:",omitempty"`
 
 	Draining bool           `json:",omitempty"`
+	Noted    bool           `json:",omitempty"` // the node has recorded the notice of the drain
 	Intact   *clock.Replica `json:",omitempty"` // the incarnation that answers, or nil if it is not intact
 	Receipt  *receipt       `json:",omitempty"`
 }
@@ -111,6 +113,9 @@ func (n *Node) answer(encoded []byte) []byte {
 		r.View = &v
 	case req.Draining != nil:
 		r.Draining = metadata.DecodeProfile(n.profiles.WrittenBy(*req.Draining)).Draining
+		if req.Process != nil {
+			r.Noted = n.profiles.NoteDrain(metadata.DrainNotice{Replica: *req.Draining, Process: *req.Process})
+		}
 	case req.Receipt:
 		r.Receipt = n.issueReceipt()
 	case req.Intact:

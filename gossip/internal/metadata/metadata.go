@@ -44,6 +44,7 @@ type Table struct {
 
 	mu     sync.Mutex               // taken after the node's locks
 	values map[string]*model.Update // by node: the update that the Presence retains, unless it is a withdrawal
+	drains map[string]DrainNotice   // by node; only the table of profiles has any
 	// own is this process's metadata. It is not read from values, which can hold the metadata of
 	// an earlier process, or lack a value that another node has withdrawn.
 	own       []byte
@@ -60,6 +61,7 @@ type Table struct {
 func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
 	t.key = keyOf(&self)
 	t.values = map[string]*model.Update{}
+	t.drains = map[string]DrainNotice{}
 	t.own, t.unwritten = bytes.Clone(initial), initial != nil
 	presence := new(model.Presence[[]byte])
 	t.withdraw = presence.Delete
@@ -225,6 +227,7 @@ func (h handle) Apply(u *model.Update) model.Effect {
 	if effect.Redundant {
 		return effect
 	}
+	t.dropStaleDrain(u.Replica)
 	if u.IsTombstone() {
 		delete(t.values, node)
 	} else {

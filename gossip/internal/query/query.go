@@ -1,4 +1,4 @@
-// Package query is the RPC mechanism with which nodes ask each other for diagnostics. Requests and
+// Package query is the RPC mechanism with which nodes send each other small requests. Requests and
 // responses are opaque bytes. They travel in ASK and ANSWER messages, which bypass the engine.
 //
 // A [Router] relays those messages, and the engine's ack requests, between members that cannot reach
@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +28,10 @@ const (
 	reminderInterval = 100 * time.Millisecond
 	// maxHandlers is the number of requests that a node answers concurrently.
 	maxHandlers = 4
+	// maxShort is the most bytes of a body and a sender's name that fit in any datagram.
+	maxShort = engine.MinMessage - 112
+	// maxRecent is the number of requests that a node remembers, to recognize a repeated one.
+	maxRecent = 32
 )
 
 // ErrNoAnswer means that a peer did not answer before the context ended.
@@ -45,18 +50,24 @@ type Service struct {
 	sender Sender
 	answer func(request []byte) []byte
 
-	slots    chan struct{} // semaphore for handlers
 	handlers sync.WaitGroup
 
 	mu      sync.Mutex
 	lastID  uint64
 	pending map[uint64]chan<- []byte // by request ID; each has capacity 1
+	running map[requestID]bool       // the requests that are being answered
+	recent  []requestID              // the latest requests of peers, oldest first
+}
+
+type requestID struct {
+	from clock.Replica
+	id   uint64
 }
 
 // New returns a Service that sends messages with sender. It calls answer for each incoming request,
 // on a new goroutine and with no locks held.
 func New(c *core.Core, sender Sender, answer func(request []byte) []byte) *Service {
-	return &Service{core: c, sender: sender, answer: answer, slots: make(chan struct{}, maxHandlers), pending: map[uint64]chan<- []byte{}}
+	return &Service{core: c, sender: sender, answer: answer, running: map[requestID]bool{}, pending: map[uint64]chan<- []byte{}}
 }
 
 // Ask sends a request to a peer until it responds. If ctx ends first, the error wraps ErrNoAnswer
@@ -71,8 +82,8 @@ func (s *Service) Ask(ctx context.Context, peer string, request []byte) ([]byte,
 		if time.Since(sent) < retryInterval {
 			s.sender.KeepWaiting(peer)
 		} else if to, ok := s.replicaOf(peer); ok {
+			s.sendTo(to, message.Ask, id, request, !sent.IsZero())
 			sent = time.Now()
-			s.sendTo(to, message.Ask, id, request)
 		}
 		select {
 		case b := <-response:
@@ -112,13 +123,42 @@ func (s *Service) replicaOf(peer string) (clock.Replica, bool) {
 	return c.Life, ok && c.Format >= message.FormatNotes
 }
 
-func (s *Service) sendTo(to clock.Replica, kind message.Kind, id uint64, body []byte) {
+// sendTo sends a message on the stream channel. If isLate is set, bulk data may be holding up that channel, so a
+// short message goes as a datagram too.
+func (s *Service) sendTo(to clock.Replica, kind message.Kind, id uint64, body []byte, isLate bool) {
 	reader := s.core.Mu.RLock()
 	self := s.core.Engine.Self()
 	s.core.Mu.RUnlock(reader)
-	s.sender.Send(engine.Envelope{To: to.Node, Stream: true, Message: &engine.Message{
-		Format: message.FormatNotes, Kind: kind, From: self, To: to.Epoch, Exchange: id, Note: body,
-	}})
+	m := &engine.Message{Format: message.FormatNotes, Kind: kind, From: self, To: to.Epoch, Exchange: id, Note: body}
+	s.sender.Send(engine.Envelope{To: to.Node, Stream: true, Message: m})
+	if isLate && len(self.Node)+len(body) <= maxShort {
+		s.sender.Send(engine.Envelope{To: to.Node, Message: m})
+	}
+}
+
+// admit reports whether to answer a request now, and whether it has arrived before. If ok is true, the caller
+// must call release.
+func (s *Service) admit(r requestID) (ok, isRepeated bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running[r] || len(s.running) == maxHandlers {
+		return false, false
+	}
+	s.running[r] = true
+	if slices.Contains(s.recent, r) {
+		return true, true
+	}
+	s.recent = append(s.recent, r)
+	if len(s.recent) > maxRecent {
+		s.recent = s.recent[1:]
+	}
+	return true, false
+}
+
+func (s *Service) release(r requestID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, r)
 }
 
 // Handle processes an ASK or ANSWER message. It does not wait for the answer, and does not retain m.
@@ -130,19 +170,18 @@ func (s *Service) Handle(m *engine.Message) {
 		}
 		return
 	}
-	select {
-	case s.slots <- struct{}{}:
-	default:
-		return // the peer retries
-	}
 	defer s.core.Mu.RUnlock(s.core.Mu.RLock()) // no handler starts after the core is closed
 	if s.core.IsClosed() || m.To != s.core.Engine.Self().Epoch {
-		<-s.slots
 		return
 	}
+	request := requestID{from, id}
+	ok, isRepeated := s.admit(request)
+	if !ok {
+		return // the peer retries
+	}
 	s.handlers.Go(func() {
-		defer func() { <-s.slots }()
-		s.sendTo(from, message.Answer, id, s.answer(body))
+		defer s.release(request)
+		s.sendTo(from, message.Answer, id, s.answer(body), isRepeated)
 	})
 }
 
