@@ -29,9 +29,9 @@ const (
 	maxSync  = time.Minute
 
 	// Stores before release 0.6 send no heartbeats. They get one more second for each oldStoreRate bytes, or
-	// for each minOldStoreRate bytes as a last resort.
+	// for each minOldStoreRate bytes as a last resort. That rate lets maxTransfers share a line of 128 kbit/s.
 	oldStoreRate    = 1 << 20
-	minOldStoreRate = 16 << 10
+	minOldStoreRate = 2 << 10
 )
 
 var (
@@ -83,16 +83,22 @@ func (c workingCall) awaitStatus() error {
 	}
 }
 
-// Write writes b in pieces, and notes progress after each, because the caller reads no heartbeats while it writes.
-func (c workingCall) Write(b []byte) (n int, err error) {
-	const piece = 16 << 10
-	for n < len(b) && err == nil {
-		var written int
-		written, err = c.call.Write(b[n:min(n+piece, len(b))])
-		n += written
-		progress.Note(c.ctx)
+// roundTrip sends b, and returns the next status. It reads heartbeats while it sends, because a full send buffer
+// can block a write for a long time while the store is receiving.
+func (c workingCall) roundTrip(b []byte) error {
+	sent := make(chan error, 1)
+	go func() {
+		_, err := c.Write(b)
+		if err != nil {
+			c.close() // ends the wait for the status
+		}
+		sent <- err
+	}()
+	status := c.awaitStatus()
+	if err := <-sent; err != nil {
+		return err
 	}
-	return n, err
+	return status
 }
 
 // isPostponed reports whether a store has recently been stuck, and other stores have not been tried yet.

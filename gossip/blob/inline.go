@@ -36,10 +36,7 @@ func sendInline(c workingCall, dir *directory, ref Ref) error {
 		case f.readChunk(i, buf[1:1+ref.chunkLen(i)]):
 			buf[0], answer = 1, buf[:1+ref.chunkLen(i)]
 		}
-		if _, err := c.Write(answer); err != nil {
-			return err
-		}
-		if err := c.awaitStatus(); !errors.Is(err, errSendInline) {
+		if err := c.roundTrip(answer); !errors.Is(err, errSendInline) {
 			return err
 		}
 	}

@@ -106,8 +106,8 @@ func (s *Store) pinnedCopies() (all []pinnedCopy) {
 	return all
 }
 
-// maxHandoffs is the number of blobs that a store hands off at a time.
-const maxHandoffs = 8
+// maxTransfers is the number of blobs that a store hands off at a time.
+const maxTransfers = 8
 
 var errDiskHung = errors.New("this node's disk does not respond")
 
@@ -181,7 +181,7 @@ func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) ([]pinne
 // handOffCopies calls handOffCopy for a few copies at a time.
 func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinnedCopy, g goal) []error {
 	errs := make([]error, len(copies))
-	slots := make(chan struct{}, maxHandoffs)
+	slots := make(chan struct{}, maxTransfers)
 	var running sync.WaitGroup
 	for i, c := range copies {
 		slots <- struct{}{}

@@ -72,10 +72,7 @@ func (p *peers) ask(ctx context.Context, to member, r request) error {
 func (p *peers) confirm(ctx context.Context, to member, r request) error {
 	r.Chunk |= flagInline | flagHeartbeat
 	err := p.work(ctx, to, r.Ref.Size, func(c workingCall) error {
-		if _, err := c.Write(r.encode()); err != nil {
-			return err
-		}
-		err := c.awaitStatus()
+		err := c.roundTrip(r.encode())
 		if errors.Is(err, errSendInline) {
 			return sendInline(c, p.dir, r.Ref)
 		}

@@ -20,6 +20,8 @@ const (
 	stallTimeout = 10 * time.Second
 	// idleTimeout is how long a holder waits for a reader that has paused. The reader calls again later.
 	idleTimeout = time.Minute
+	// maxWrite is the number of bytes that a connection must accept within idleTimeout.
+	maxWrite = 16 << 10
 )
 
 // An op is the kind of a request. The comments give the body of a successful response.
@@ -151,9 +153,19 @@ func (c *call) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (c *call) Write(b []byte) (int, error) {
-	_ = c.conn.SetWriteDeadline(time.Now().Add(idleTimeout)) // if it fails, so does Write
-	return c.conn.Write(b)
+// Write writes b in pieces, each with its own deadline. It notes progress between them, which is the only sign of
+// life from a store that sends no heartbeats. If the store has stopped, those notes end once the send buffer is full.
+func (c *call) Write(b []byte) (n int, err error) {
+	for {
+		_ = c.conn.SetWriteDeadline(time.Now().Add(idleTimeout)) // if it fails, so does Write
+		end := min(n+maxWrite, len(b))
+		written, err := c.conn.Write(b[n:end])
+		n += written
+		if err != nil || n == len(b) {
+			return n, err
+		}
+		progress.Note(c.ctx)
+	}
 }
 
 // watch returns the rest of the input, and calls hungUp when the call ends, even if nothing is reading. The

@@ -72,10 +72,7 @@ func (p *peers) surveyOne(ctx context.Context, to member, list []pinnedCopy) (in
 	}
 	answers := make([]byte, len(list))
 	exchange := func(c workingCall) error {
-		if _, err := c.Write(body); err != nil {
-			return err
-		}
-		if err := c.awaitStatus(); err != nil {
+		if err := c.roundTrip(body); err != nil {
 			return err
 		}
 		_, err := io.ReadFull(c, answers)
@@ -96,7 +93,6 @@ func (p *peers) surveyOne(ctx context.Context, to member, list []pinnedCopy) (in
 func (s *Store) answerSurvey(c *call, n uint32) {
 	var answers []byte
 	err := withHeartbeats(s.life.ctx, c, func(ctx context.Context) error {
-		// The caller reads heartbeats only once it has sent everything, so the slow part must come afterward.
 		pins, err := readRequests(progressReader{ctx: ctx, from: c}, n)
 		if err != nil {
 			return err
