@@ -77,7 +77,7 @@ func (c *census) lists(ctx context.Context, m member, ref Ref) bool {
 func (c *census) load(ctx context.Context, m member, inv *inventory) {
 	defer close(inv.loaded)
 	if c.patient {
-		m.tier = lastResort
+		m.tier = stuckStore
 	} else if c.hasBeenStuck(m) {
 		return
 	}

@@ -102,19 +102,18 @@ func (c workingCall) roundTrip(b []byte) error {
 }
 
 // isPostponed reports whether a store has recently been stuck, and other stores have not been tried yet.
-func (p *peers) isPostponed(m member) bool { return m.tier < lastResort && p.dialer.isStuck(m.name) }
+func (p *peers) isPostponed(m member) bool { return m.tier < stuckStore && p.dialer.isStuck(m.name) }
 
 // work opens a call for a request about size bytes, and passes it to exchange. If the store stops making
 // progress, work records that, and returns errStuck.
 func (p *peers) work(ctx context.Context, to member, size int64, exchange func(workingCall) error) error {
-	patient := to.tier >= lastResort
 	began := time.Now()
-	conn, err := p.dialer.dial(ctx, to.name, patient)
+	conn, err := p.dialer.dial(ctx, to.name, to.tier >= lastResort)
 	if err != nil {
 		return err
 	}
 	timeout, oldRate := stuckTimeout, int64(oldStoreRate)
-	if patient {
+	if to.tier >= stuckStore {
 		timeout, oldRate = hungTimeout, minOldStoreRate
 	}
 	if to.tier == onlyChoice {

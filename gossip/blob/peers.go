@@ -71,6 +71,9 @@ func (p *peers) ask(ctx context.Context, to member, r request) error {
 // confirm sends an opVouch or opStore request.
 func (p *peers) confirm(ctx context.Context, to member, r request) error {
 	r.Chunk |= flagInline | flagHeartbeat
+	if to.tier >= stuckStore {
+		r.Chunk |= flagPatient
+	}
 	err := p.work(ctx, to, r.Ref.Size, func(c workingCall) error {
 		err := c.roundTrip(r.encode())
 		if errors.Is(err, errSendInline) {

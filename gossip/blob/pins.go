@@ -27,7 +27,9 @@ type Pin struct {
 const (
 	maxName = 1024 // bytes
 
-	// pinTimeout is how long a store waits for a pin before it checks whether its node is behind.
+	// catchUpDelay is how long a store waits for a pin before it checks whether its node is behind.
+	catchUpDelay = time.Second
+	// pinTimeout is how long a store whose node has caught up still waits for a pin.
 	pinTimeout = 5 * time.Second
 )
 
@@ -238,32 +240,41 @@ func (p *pinSet) holds(name string, ref Ref) bool {
 	return ok && pin.Ref == ref
 }
 
-// await waits until name pins ref. A store must know the pin before it confirms a copy. Otherwise, it
-// might delete the copy as unpinned, or leave without handing it off.
-//
-// It gives up after pinTimeout. If patient is set, it first lets the node catch up, because the pin may follow
-// much other data. It notes no progress meanwhile, so that the caller tries other stores first.
-func (p *pinSet) await(ctx context.Context, name string, ref Ref, patient bool) error {
-	// This wait has its own limit, and does not mean that the store is stuck.
+// await waits until the store has the pin of a request. A store must know the pin before it confirms a copy.
+// Otherwise, it might delete the copy as unpinned, or leave without handing it off.
+func (p *pinSet) await(ctx context.Context, r request) error {
+	callerCanMoveOn := r.Chunk&flagHeartbeat != 0
+	if callerCanMoveOn {
+		p.catchUp(ctx, r)
+	}
+	// The catch-up may have missed the pin's writer. This wait has its own limit, so it may send heartbeats.
 	limited, cancel := context.WithTimeout(ctx, pinTimeout)
 	defer cancel()
-	if p.poll(limited, name, ref, func() { progress.Note(ctx) }) {
-		return nil
+	if !p.poll(limited, r.name, r.Ref, func() { progress.Note(ctx) }) {
+		return errors.New("the pin has not arrived, or has changed")
 	}
-	if patient {
-		var catchUp sync.WaitGroup
-		defer catchUp.Wait()
-		behind, caughtUp := context.WithCancel(ctx)
-		defer caughtUp()
-		catchUp.Go(func() {
-			defer caughtUp()
+	return nil
+}
+
+// catchUp waits until the pin of a request has arrived, or the node is no longer behind. It notes the node's
+// progress only if the request has flagPatient, so that any other caller moves on to the next store.
+func (p *pinSet) catchUp(ctx context.Context, r request) {
+	var fetcher sync.WaitGroup
+	defer fetcher.Wait()
+	behind, stop := context.WithCancel(context.Background()) // its notes do not reach ctx
+	defer stop()
+	release := context.AfterFunc(ctx, stop)
+	defer release()
+	if r.Chunk&flagPatient != 0 {
+		behind = progress.Observe(behind, func() { progress.Note(ctx) })
+	}
+	fetcher.Go(func() {
+		defer stop()
+		if pause(behind, catchUpDelay) {
 			parts.Of(p.node).CatchUp(behind)
-		})
-		if p.poll(behind, name, ref, func() {}) {
-			return nil
 		}
-	}
-	return errors.New("the pin has not arrived, or has changed")
+	})
+	p.poll(behind, r.name, r.Ref, func() {})
 }
 
 // poll reports whether name pins ref by the time ctx ends. It calls onWait after each pause.

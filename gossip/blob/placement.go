@@ -24,8 +24,8 @@ type tier int
 const (
 	knownStore   tier = iota
 	unknownStore      // it is not known to have a store, but may have just opened one
-	lastResort        // it has been silent, and now gets the full timeout
-	stuckStore        // it has been stuck, and now gets the full timeout
+	lastResort        // it has been silent, and now gets the full timeout for the dial
+	stuckStore        // it has been stuck, and now gets the full timeout for the work too
 	onlyChoice        // no other member is left, so the caller waits until its context ends
 )
 
@@ -136,7 +136,7 @@ func (m member) is(other member) bool { return m.name == other.name }
 // tier for that attempt.
 func (m member) retry(err error) (_ member, ok bool) {
 	switch {
-	case errors.Is(err, errStuck) && m.tier < lastResort:
+	case errors.Is(err, errStuck) && m.tier < stuckStore:
 		m.tier = stuckStore
 	case errors.Is(err, errSilent) && isStore(m):
 		m.tier = lastResort

@@ -47,6 +47,9 @@ const (
 	flagInline
 	// flagHeartbeat lets the node send statusWorking before its answer; see withHeartbeats.
 	flagHeartbeat
+	// flagPatient says that the caller has tried all other stores. The node then also sends heartbeats while it
+	// catches up to the pin.
+	flagPatient
 )
 
 // A request is a header in big-endian byte order, followed by the name of a pin.

@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// stageTTL is how long the copies of a Put stay pinned after its node is lost.
-	stageTTL = 2 * time.Minute
+	// stageTTL is how long the copies of a Put stay pinned after its node is lost. It doubles with each renewal, up
+	// to maxStageTTL. Otherwise, a store that is minutes behind would find every write expired or replaced.
+	stageTTL    = 2 * time.Minute
+	maxStageTTL = time.Hour
 	// settleTimeout limits the writes that end a Put, whose context may have ended.
 	settleTimeout = 5 * time.Second
 )
@@ -103,8 +105,10 @@ func (s *Store) stage(ctx context.Context, pin Pin) (_ namedPin, unstage func(),
 	var renewer sync.WaitGroup
 	ctx, stop := context.WithCancel(ctx)
 	renewer.Go(func() {
-		for pause(ctx, stageTTL/4) {
-			_ = s.pins.m.SetTTL(ctx, name, pin, stageTTL) // if the pin expires, the Put fails
+		ttl := stageTTL
+		for pause(ctx, ttl/4) {
+			ttl = min(2*ttl, maxStageTTL)
+			_ = s.pins.m.SetTTL(ctx, name, pin, ttl) // if the pin expires, the Put fails
 		}
 	})
 	return namedPin{pin, name}, func() {

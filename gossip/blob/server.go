@@ -116,8 +116,7 @@ func (s *Store) takeCopy(ctx context.Context, r request, from source) error {
 	if s.isLeaving() {
 		return errLeaving
 	}
-	callerCanMoveOn := r.Chunk&flagHeartbeat != 0
-	if err := s.pins.await(ctx, r.name, r.Ref, callerCanMoveOn); err != nil {
+	if err := s.pins.await(ctx, r); err != nil {
 		return err
 	}
 	if err := s.node.Flush(ctx); err != nil { // the pin must be as durable as the copy

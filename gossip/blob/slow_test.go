@@ -1,12 +1,14 @@
 package blob_test
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // slowDown gives all paths a round-trip time, and limits one node to 200 kbit/s.
@@ -36,4 +38,77 @@ func TestTransfersShareNarrowLine(t *testing.T) {
 			})
 		})
 	}
+}
+
+// importer returns a function that writes enough new keys to occupy the line of slowDown for about d.
+func (p *process) importer() func(d time.Duration) {
+	var bulk model.Map[[]byte]
+	fixture.Must(p.c.t, p.node.Attach("bulk", &bulk))
+	keys := 0
+	return func(d time.Duration) {
+		for range d / (200 * time.Millisecond) {
+			keys++
+			fixture.Must(p.c.t, bulk.Set(p.c.t.Context(), fmt.Sprint(keys), content(byte(keys), 5000)))
+		}
+	}
+}
+
+func TestHandoffWaitsForStoreThatIsBehind(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		c.start("behind")
+		c.slowDown("behind", 300*time.Millisecond)
+		write := a.importer()
+		write(2 * time.Minute)
+		data := owned(1, 100, "a", "behind")
+		a.put("x", data, 1)
+		fixture.Must(t, a.Leave(within(t, 5*time.Minute)))
+		c.wantHolders(data, "a", "behind")
+	})
+}
+
+func TestPutMovesOnFromStoreThatIsBehind(t *testing.T) {
+	for roundTrip, limit := range map[time.Duration]time.Duration{
+		80 * time.Millisecond:  6 * time.Second,
+		600 * time.Millisecond: 20 * time.Second, // the first dial to each store times out
+	} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				a := c.start("a")
+				c.start("behind")
+				c.start("spare")
+				c.slowDown("behind", roundTrip)
+				write := a.importer()
+				write(time.Minute)
+				data := owned(1, 100, "a", "behind", "spare")
+				wantFaster(t, "Put", limit, func() { a.put("x", data, 2) })
+				c.wantHolders(data, "a", "spare")
+			})
+		})
+	}
+}
+
+// The import continues, so every write of the temporary pin needs longer than its first TTL to arrive.
+func TestPutReachesStoreThatStaysBehind(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		c.start("behind")
+		c.slowDown("behind", 300*time.Millisecond)
+		write := a.importer()
+		write(150 * time.Second)
+		data := content(1, 100)
+		ctx := within(t, 20*time.Minute)
+		done := make(chan error, 1)
+		go func() { done <- errorOf(a.Put(ctx, "x", bytes.NewReader(data), 2)) }()
+		for {
+			select {
+			case <-time.After(time.Second):
+				write(time.Second)
+			case err := <-done:
+				fixture.Must(t, err)
+				c.wantHolders(data, "a", "behind")
+				return
+			}
+		}
+	})
 }
