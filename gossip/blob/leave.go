@@ -106,7 +106,7 @@ func (s *Store) pinnedCopies() (all []pinnedCopy) {
 	return all
 }
 
-// maxTransfers is the number of blobs that a store hands off at a time.
+// maxTransfers is the number of blobs that a store hands off at a time, and of small blobs that it repairs.
 const maxTransfers = 8
 
 var errDiskHung = errors.New("this node's disk does not respond")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
@@ -54,9 +55,13 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 	}
 	s.setUnderreplicated(short) // before the transfers, which may take long
 	slices.SortFunc(due, func(a, b shortage) int { return cmp.Compare(len(a.holders), len(b.holders)) })
-	for _, d := range due {
+	var mu sync.Mutex // guards short and lacking
+	forEachShortage(due, func(d shortage) {
 		ref, name := d.pin.Ref, d.pin.label()
-		switch placed, failed := s.addCopies(ctx, census, stores, d); {
+		placed, failed := s.addCopies(ctx, census, stores, d)
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
 		case len(d.holders) == d.pin.Copies || ctx.Err() != nil: // only a zone was missing
 		case len(placed) == d.pin.Copies:
 			short--
@@ -66,13 +71,35 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 		case before[ref] == 1 && (failed != nil || s.Has(ref)):
 			s.cfg.Logger.Warn("blob: too few copies", "pin", name, "blob", ref.String(), "missing", d.pin.Copies-len(placed), "error", failed)
 		}
-	}
+	})
 	for _, l := range s.dir.list() {
 		if _, ok := pins[l.ref]; ok && (l.damaged || l.unreadable) {
 			_ = s.completeCopy(ctx, l.ref) // the next count reports a shortage, if there is one
 		}
 	}
 	return lacking
+}
+
+// maxSmallBlob is the size up to which the round trips of a transfer usually take longer than its bytes.
+const maxSmallBlob = 64 << 10
+
+// forEachShortage calls f for each shortage, and waits for the calls. Those for small blobs overlap. Large blobs go
+// one at a time, because all holders may be sending to the same store.
+func forEachShortage(due []shortage, f func(shortage)) {
+	slots := make(chan struct{}, maxTransfers)
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, d := range due {
+		if d.pin.Ref.Size > maxSmallBlob {
+			f(d)
+			continue
+		}
+		slots <- struct{}{}
+		running.Go(func() {
+			f(d)
+			<-slots
+		})
+	}
 }
 
 // addCopies tries to end a shortage, starting with this node's copy if that is partial. It returns the holders.

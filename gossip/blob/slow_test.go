@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -110,5 +111,20 @@ func TestPutReachesStoreThatStaysBehind(t *testing.T) {
 				return
 			}
 		}
+	})
+}
+
+func TestRepairsOfSmallBlobsOverlap(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		const blobs = 24
+		a := c.start("a")
+		for i := range byte(blobs) {
+			_, err := a.Put(t.Context(), fmt.Sprint(i), bytes.NewReader(content(i, 100)), 2)
+			wantError(t, "Put", err, blob.ErrTooFewCopies)
+		}
+		b := c.start("b")
+		c.slowDown("b", 300*time.Millisecond)
+		fixture.Eventually(t, repairTime, "the repair has begun", func() bool { return b.Status().Blobs > 0 })
+		fixture.Eventually(t, 10*time.Second, "the repair has ended", func() bool { return b.Status().Blobs == blobs })
 	})
 }
