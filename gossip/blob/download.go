@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // A source supplies the verified parts of one blob that a copy lacks.
@@ -126,6 +128,10 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node member) erro
 	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
 		found, failed := d.candidates().place(ctx, 1, func(node member) error {
 			err := try(node)
+			refused := errors.As(err, new(remoteError))
+			if refused && !d.patient { // there is only one round, and it has advanced
+				progress.Note(ctx)
+			}
 			if err != nil && ctx.Err() == nil {
 				d.noteFailure(node.name, err)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -50,7 +51,9 @@ func (p *peers) start(ctx context.Context, to member, r request) (*call, error) 
 	}
 	c := newCall(ctx, conn, stallTimeout)
 	if _, err = c.Write(r.encode()); err == nil {
-		err = readStatus(c)
+		// A refusal is no progress, because a download may ask the same stores indefinitely.
+		_ = conn.SetReadDeadline(time.Now().Add(stallTimeout)) // if it fails, so does the read
+		err = readStatus(conn)
 	}
 	if err != nil {
 		c.close()

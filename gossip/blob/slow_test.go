@@ -128,3 +128,21 @@ func TestRepairsOfSmallBlobsOverlap(t *testing.T) {
 		fixture.Eventually(t, 10*time.Second, "the repair has ended", func() bool { return b.Status().Blobs == blobs })
 	})
 }
+
+// A Pin that keeps asking for a lost chunk makes no progress, so a repair stops waiting for it.
+func TestRefusalsAreNoProgress(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		lost := a.put("lost", content(1, 100), 1)
+		c.flip("a", lost, 0)
+		c.start("b")
+		c.awaitStores()
+		pinned := make(chan error, 1)
+		ctx := within(t, 15*time.Minute)
+		go func() { pinned <- a.Pin(ctx, "again", lost, 1) }()
+		fixture.Eventually(t, repairTime, "a repair has found the loss", func() bool { return a.Status().Underreplicated == 1 })
+		fixture.Must(t, a.Unpin(t.Context(), "lost"))
+		fixture.Eventually(t, repairTime, "the next repair has run", func() bool { return a.Status().Underreplicated == 0 })
+		wantError(t, "Pin", <-pinned, blob.ErrUnavailable)
+	})
+}
