@@ -125,7 +125,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
 	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
 	fs.StringVar(&o.importFile, "import", "", "like the import command without its flags: write every key in this export or backup `file` to the running daemon at -http or "+cli.EnvHTTP+", then exit")
-	flagutil.DurationVar(fs, &o.timeout, "timeout", cli.DefaultTimeout, "with -import, the maximum `time` to wait for a response")
+	flagutil.DurationVar(fs, &o.timeout, "timeout", cli.DefaultTimeout, "with -import, the maximum `time` to wait for the node to send or accept more data")
 	fs.BoolVar(&o.json, "json", false, "with -import, print JSON")
 	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a subdirectory and fetch the keys from the other daemons (default: exit with an error)")
 	fs.StringVar(&raw.sync, "sync", "always", "`when` to sync -data to disk: always (before responding to a write), interval (every second), or never (left to the operating system)")

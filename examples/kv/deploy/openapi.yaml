@@ -105,7 +105,7 @@ paths:
             X-Write-Token: {$ref: "#/components/headers/WriteToken"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "408":
-          description: The request took more than 30 seconds to arrive.
+          description: Less than 32 KiB of the body arrived in 30 seconds.
           content: *error
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413":
@@ -346,7 +346,7 @@ paths:
             X-Write-Token: {$ref: "#/components/headers/WriteToken"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "408":
-          description: The request took more than 30 seconds to arrive.
+          description: Less than 32 KiB of the body arrived in 30 seconds.
           content: *error
         "413":
           description: The batch is too large.

@@ -118,7 +118,7 @@ func TestExplain(t *testing.T) {
 func TestSlowHeader(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
-	deadline := time.Now().Add(30 * time.Second) // after this, the limit on whole requests would close it
+	deadline := time.Now().Add(30 * time.Second) // after this, the timeout for request bodies would close it
 	conn := kvtest.Dial(t, a.http)
 	fmt.Fprintf(conn, "GET /healthz HTTP/1.1\r\nHost: k")
 	_ = conn.SetReadDeadline(deadline)

@@ -165,7 +165,7 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs.SetOutput(io.Discard) // command.execute prints errors itself
 	fs.StringVar(&c.addr, "http", api.DefaultAddr, "`host:port` or URL of the node's HTTP API")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
-	flagutil.DurationVar(fs, &c.timeout, "timeout", DefaultTimeout, "maximum `time` to wait for data from the node; does not apply once a watch has started")
+	flagutil.DurationVar(fs, &c.timeout, "timeout", DefaultTimeout, "maximum `time` to wait for the node to send or accept more data; does not apply once a watch has started")
 	fs.StringVar(&c.tls.CA, "tls-ca", "", "use HTTPS and trust the CAs in this `file`")
 	fs.StringVar(&c.tls.Cert, "tls-cert", "", "`file` with a client certificate to present, in addition to any token in "+EnvToken)
 	fs.StringVar(&c.tls.Key, "tls-key", "", "`file` with the private key for -tls-cert")

@@ -31,7 +31,7 @@ const maxResponseBytes = 64 << 20
 type caller struct {
 	addr     string // of the daemon's HTTP API, as given
 	tls      flagutil.TLSFiles
-	timeout  time.Duration // limits each wait for data from the daemon
+	timeout  time.Duration // limits each wait for the daemon to send or accept data
 	json     bool
 	values   bool
 	ttl      string // as given; empty if the value does not expire
@@ -171,6 +171,20 @@ func (r *response) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// upload is a request body that restarts the request's timeout whenever the connection takes more
+// of it.
+type upload struct {
+	body    io.Reader
+	timeout time.Duration
+	timer   *time.Timer
+}
+
+// Read reads from the body.
+func (u *upload) Read(p []byte) (int, error) {
+	u.timer.Reset(u.timeout)
+	return u.body.Read(p)
+}
+
 // request sends a request and passes a successful response to handle, which may be nil. The path
 // must be percent-encoded.
 func (c *caller) request(ctx context.Context, method, path string, body []byte, handle func(*response) error) error {
@@ -178,9 +192,15 @@ func (c *caller) request(ctx context.Context, method, path string, body []byte, 
 	defer cancel(nil)
 	timer := time.AfterFunc(c.timeout, func() { cancel(errTimeout) })
 	defer timer.Stop()
-	r, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, c.base+path, nil)
 	if err != nil {
 		return err
+	}
+	if len(body) > 0 {
+		open := func() io.ReadCloser { return io.NopCloser(&upload{bytes.NewReader(body), c.timeout, timer}) }
+		r.ContentLength = int64(len(body))
+		r.Body = open()
+		r.GetBody = func() (io.ReadCloser, error) { return open(), nil } // for redirects
 	}
 	if c.token != "" {
 		r.Header.Set("Authorization", "Bearer "+c.token)

@@ -84,3 +84,14 @@ func ErrorHas(err error, want string) bool {
 	}
 	return strings.Contains(err.Error(), want)
 }
+
+// StartMemoryNode is StartNode on an in-memory network, for tests in a synctest bubble.
+func StartMemoryNode(t testing.TB, space gossip.SpaceConfig) (*gossip.Node, *model.Map[[]byte]) {
+	t.Helper()
+	node := gossiptest.Start(t, "alone").Node("alone")
+	keys := new(model.Map[[]byte])
+	if err := node.AttachWith(api.Space, keys, space); err != nil {
+		t.Fatal(err)
+	}
+	return node, keys
+}

@@ -1,9 +1,6 @@
 package server
 
-import (
-	"net/http"
-	"slices"
-)
+import "net/http"
 
 // maxBackups limits concurrent backups, because the node queues changes in memory for each one.
 const maxBackups = 1
@@ -27,20 +24,8 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	out := newStreamWriter(ctx, w)
 	defer out.close()
-	if err := h.node.Backup(ctx, chunkWriter{out}); err != nil {
+	if err := h.node.Backup(ctx, out); err != nil {
 		h.log.Warn("backup was interrupted", "error", err)
 		panic(http.ErrAbortHandler)
 	}
-}
-
-// chunkWriter splits large writes, so that a slow client gets a new write deadline for each chunk.
-type chunkWriter struct{ out *streamWriter }
-
-func (w chunkWriter) Write(b []byte) (int, error) {
-	for chunk := range slices.Chunk(b, 64<<10) {
-		if err := w.out.write(string(chunk)); err != nil {
-			return 0, err
-		}
-	}
-	return len(b), nil
 }

@@ -100,12 +100,12 @@ func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 		return
 	}
 	defer h.valueBytes.release(size)
-	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxValue))
+	value, err := io.ReadAll(limitBody(w, r, api.MaxValue))
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
 		writeTooLarge(w)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		api.WriteError(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestTimeout.String())
+		writeTooSlow(w)
 	case err != nil:
 		api.WriteError(w, http.StatusBadRequest, "the body could not be read: "+err.Error())
 	default:

@@ -1,8 +1,8 @@
 // Package server implements the HTTP API of the kv daemon. See examples/kv/API.md.
 //
-// A request passes through drainBodies, guardBrowsers, limitConns, and the access policy before
-// handler.ServeHTTP routes it. Errors are sent as an api.Error, except that net/http itself rejects
-// requests that it cannot parse.
+// A request passes through drainBodies, renewDeadlines, guardBrowsers, limitConns, and the access
+// policy before handler.ServeHTTP routes it. Errors are sent as an api.Error, except that net/http
+// itself rejects requests that it cannot parse.
 package server
 
 import (
@@ -22,6 +22,8 @@ import (
 )
 
 // shutdownTimeout is the time that requests in flight get to finish when the daemon shuts down.
+// Progress does not extend it. The handoff comes next, and a slow client must not use up the time
+// that a supervisor allows for that.
 const shutdownTimeout = 2 * time.Second
 
 // Limits on the resources that clients can hold.
@@ -31,8 +33,8 @@ const (
 
 	maxHeaderBytes  = 64 << 10 // of a request without its body
 	headerTimeout   = 5 * time.Second
-	requestTimeout  = 30 * time.Second
-	responseTimeout = time.Minute // counted from the end of the request header; not for watches or backups
+	requestTimeout  = 30 * time.Second // for each progressBytes of a request
+	responseTimeout = time.Minute      // for each progressBytes of a response; not for watches or backups
 	idleTimeout     = 2 * time.Minute
 
 	maxDrainBytes = 64 << 20         // of a refused request's body that are read and discarded
@@ -68,7 +70,7 @@ func New(cfg Config) *Server {
 		cfg.Log.Info("the limit on open files restricts client connections", "files", files, "connections", s.limits.served)
 	}
 	s.http = &http.Server{
-		Handler:           drainBodies(guardBrowsers(cfg.Hosts, limitConns(cfg.Access.Guard(s.handler)))),
+		Handler:           drainBodies(renewDeadlines(guardBrowsers(cfg.Hosts, limitConns(cfg.Access.Guard(s.handler))))),
 		TLSConfig:         cfg.TLS,
 		ConnContext:       connContext,
 		ReadHeaderTimeout: headerTimeout,

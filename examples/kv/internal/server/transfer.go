@@ -71,13 +71,13 @@ func (h *handler) importBatch(w http.ResponseWriter, r *http.Request) {
 	}
 	defer h.valueBytes.release(size)
 	var batch []keyio.Entry
-	for e, err := range keyio.NewReader(http.MaxBytesReader(w, r.Body, api.MaxBatchBytes)).All() {
+	for e, err := range keyio.NewReader(limitBody(w, r, api.MaxBatchBytes)).All() {
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)), err == nil && len(batch) == api.MaxBatch:
 			api.WriteError(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a batch may have at most %d keys and %d bytes; kv import splits larger input", api.MaxBatch, api.MaxBatchBytes))
 			return
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			api.WriteError(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestTimeout.String())
+			writeTooSlow(w)
 			return
 		case err != nil:
 			api.WriteError(w, http.StatusBadRequest, err.Error())

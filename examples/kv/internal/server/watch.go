@@ -3,10 +3,9 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// streamWriteTimeout is how long a write to a watch or backup may block before the connection is
-// closed.
+// streamWriteTimeout is how long a write to a watch or backup may take to send progressBytes before
+// the connection is closed.
 const streamWriteTimeout = 30 * time.Second
 
 // reconnectDelay is how long a browser waits before it reconnects a watch.
@@ -108,39 +107,57 @@ func writeStreamHeader(w http.ResponseWriter) {
 }
 
 // streamWriter writes a long-running response. It replaces the server's timeouts with a deadline
-// for each write, and interrupts a blocked write soon after ctx is done.
+// that each write and its progress renew, and interrupts a blocked write soon after ctx is done.
 type streamWriter struct {
 	ctx         context.Context
 	w           http.ResponseWriter
 	rc          *http.ResponseController
+	deadline    *deadline
 	stop        func() bool
 	interrupted chan struct{} // closed once the deadline was shortened because ctx is done
+	buffer      [16 << 10]byte
 }
 
 func newStreamWriter(ctx context.Context, w http.ResponseWriter) *streamWriter {
 	s := &streamWriter{ctx: ctx, w: w, rc: http.NewResponseController(w), interrupted: make(chan struct{})}
+	s.deadline = &deadline{timeout: streamWriteTimeout, set: s.rc.SetWriteDeadline}
 	_ = s.rc.SetReadDeadline(time.Time{}) // fails only if w has no deadlines
 	s.stop = context.AfterFunc(ctx, func() {
 		defer close(s.interrupted)
-		_ = s.rc.SetWriteDeadline(time.Now().Add(shutdownTimeout / 4))
+		_ = s.deadline.override(time.Now().Add(shutdownTimeout / 4))
 	})
 	return s
 }
 
 // write writes and flushes text. After an error, the response cannot continue.
 func (s *streamWriter) write(text ...string) error {
-	if err := s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	if err := s.ctx.Err(); err != nil {
 		return err
 	}
-	if err := s.ctx.Err(); err != nil { // the new deadline may have replaced the shortened one
-		return err
-	}
+	s.deadline.renew()
+	out := progressWriter{w: s.w, deadline: s.deadline}
 	for _, piece := range text {
-		if _, err := io.WriteString(s.w, piece); err != nil {
-			return err
+		for piece != "" { // watches share the text of an event, so each copies only a little at a time
+			n := copy(s.buffer[:], piece)
+			if _, err := out.Write(s.buffer[:n]); err != nil {
+				return err
+			}
+			piece = piece[n:]
 		}
 	}
 	return s.rc.Flush()
+}
+
+// Write implements io.Writer. It flushes, as write does.
+func (s *streamWriter) Write(p []byte) (int, error) {
+	written := 0
+	for chunk := range slices.Chunk(p, 64<<10) { // the conversion copies
+		if err := s.write(string(chunk)); err != nil {
+			return written, err
+		}
+		written += len(chunk)
+	}
+	return written, nil
 }
 
 // close waits until no goroutine uses the ResponseWriter.
