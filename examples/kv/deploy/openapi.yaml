@@ -157,6 +157,7 @@ paths:
           allowEmptyValue: true
           schema: {$ref: "#/components/schemas/Flag"}
         - $ref: "#/components/parameters/WriteToken"
+        - $ref: "#/components/parameters/PageBytes"
       responses:
         "200":
           description: The values in base64, by key. Bytes of a key that are not valid UTF-8 become U+FFFD.
@@ -293,7 +294,7 @@ paths:
       operationId: exportKeys
       tags: [keys]
       summary: Read one page of keys, with exact bytes and expiry times
-      description: The daemon chooses the size of a page. The command `kv export` reads all pages.
+      description: By default, a page has about 128 KiB. The command `kv export` reads all pages.
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - name: after
@@ -301,6 +302,7 @@ paths:
           description: Return only the keys that sort after this one.
           schema: {type: string, maxLength: 1024}
         - $ref: "#/components/parameters/WriteToken"
+        - $ref: "#/components/parameters/PageBytes"
       responses:
         "200":
           description: |
@@ -329,6 +331,13 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Confirm"
         - $ref: "#/components/parameters/WriteToken"
+        - name: X-Partial-After
+          in: header
+          description: |
+            A duration such as `2s`. The body may then have 25,000 entries, which need not fit in one update. The daemon
+            writes them in order and in batches, until one is refused or this time has passed (at most 5 seconds). The
+            client must send the entries beyond `X-Count` again.
+          schema: {type: string}
       requestBody:
         description: |
           Up to 1,000 entries and 4 MiB in the format of `/v1/export`. An entry may span lines, and have a duration in `ttl`
@@ -340,6 +349,9 @@ paths:
         "204":
           description: The keys were written.
           headers:
+            X-Count:
+              description: With `X-Partial-After`, the number of leading entries that were written or had expired.
+              schema: {type: integer}
             X-Expired:
               description: The number of lines that were skipped because they had expired, unless it is 0.
               schema: {type: integer}
@@ -657,6 +669,13 @@ components:
       in: query
       description: Include only the keys that begin with this text.
       schema: {type: string, maxLength: 1024}
+    PageBytes:
+      name: X-Page-Bytes
+      in: header
+      description: |
+        Ask for a page of about this many bytes, up to 4 MiB, in place of a listing's `limit` or an export's default size.
+        It is ignored in a listing without `limit`, and while the daemon is sending 16 such pages.
+      schema: {type: integer, minimum: 1}
     Confirm:
       name: confirm
       in: query

@@ -152,6 +152,7 @@ func TestTransferFailures(t *testing.T) {
 	// The first batch is throttled once, and the response to the third is lost.
 	var requests atomic.Int32
 	flaky := intercept(t, a, func(w http.ResponseWriter, r *http.Request) bool {
+		r.Header.Del(api.PartialHeader) // so that each request has one batch
 		if r.Method != http.MethodPost {
 			return false
 		}
@@ -174,6 +175,7 @@ func TestTransferFailures(t *testing.T) {
 
 	for _, abort := range []bool{true, false} { // behind an HTTP/1.0 proxy, a response just ends
 		cut := intercept(t, a, func(w http.ResponseWriter, r *http.Request) bool {
+			r.Header.Del(api.PageBytesHeader) // so that there is a second page
 			if r.URL.Query().Get("after") == "" {
 				return false
 			}

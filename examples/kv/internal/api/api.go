@@ -16,8 +16,10 @@ const (
 	MaxValue      = 512 << 10        // bytes
 	WriteTimeout  = 10 * time.Second // for a write to pass flow control and be confirmed
 	MaxPage       = 10_000           // keys per page of a listing
+	MaxPageBytes  = 4 << 20          // of a page with PageBytesHeader; the last entry may exceed it
 	MaxBatch      = 1000             // keys in a request to import
 	MaxBatchBytes = 4 << 20          // of the body of that request
+	MaxPartial    = 25_000           // keys in that request, with PartialHeader
 	MaxJoin       = 64               // addresses in a request to join
 	MinTTL        = time.Millisecond
 	MaxTTL        = 10 * 365 * 24 * time.Hour
@@ -35,8 +37,20 @@ const TokenHeader = "X-Write-Token"
 
 // Headers in the responses to an export and an import.
 const (
-	CountHeader   = "X-Count"   // number of keys in a page of an export
+	CountHeader   = "X-Count"   // number of keys in a page of an export, or of entries that a partial import processed
 	ExpiredHeader = "X-Expired" // number of entries that an import skipped because they had expired
+)
+
+// Request headers that save round trips. They are not query parameters, because a daemon that lacks
+// them must ignore them without a warning.
+const (
+	// PageBytesHeader asks for a page of about this many bytes, in place of a listing's limit or the
+	// default size of an export's page.
+	PageBytesHeader = "X-Page-Bytes"
+
+	// PartialHeader lets an import have several batches, of which the daemon may write only the first
+	// few. Its value is the duration after which the daemon stops writing and responds.
+	PartialHeader = "X-Partial-After"
 )
 
 // Written begins the error message for a write that was applied, but is not confirmed or not durable.

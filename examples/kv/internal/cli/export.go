@@ -93,7 +93,7 @@ func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 // exportPage fetches one page. It counts the lines, because behind an HTTP/1.0 proxy a truncated
 // response looks complete.
 func (c *caller) exportPage(ctx context.Context, query url.Values) ([]byte, http.Header, error) {
-	page, header, err := c.fetch(ctx, "/v1/export?"+query.Encode())
+	page, header, err := c.fetchPage(ctx, "/v1/export?"+query.Encode())
 	if err == nil && header.Get(api.CountHeader) != strconv.Itoa(bytes.Count(page, []byte("\n"))) {
 		err = fmt.Errorf("%s sent an incomplete or unexpected response; is that the -http address of a kv daemon?", c.addr)
 	}
@@ -108,7 +108,11 @@ func (c *caller) exportLegacyPage(ctx context.Context, query url.Values) ([]byte
 	if err != nil {
 		return nil, nil, err
 	}
-	listed, err := decodeListing(body)
+	var listed []entryJSON
+	err = decodeListing(body, func(e entryJSON) error {
+		listed = append(listed, e)
+		return nil
+	})
 	if err != nil {
 		return nil, nil, c.decodeError(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
 )
@@ -86,7 +87,7 @@ func (c *caller) importFile(ctx context.Context) error {
 		return fmt.Sprintf("import: wrote %d keys, read %s%s", n, megabytes(source.bytes.Load()), size)
 	})
 	defer progress.stop()
-	out := &batchWriter{caller: c, progress: progress}
+	out := &batchWriter{caller: c, progress: progress, maxBody: api.MaxBatchBytes}
 	err := c.importAll(ctx, source, out)
 	progress.stop()
 	switch {
@@ -123,7 +124,7 @@ func (c *caller) importFile(ctx context.Context) error {
 	return err
 }
 
-// importAll writes each batch while the next one is being read. A read from a pipe or a terminal
+// importAll writes entries while the next ones are being read. A read from a pipe or a terminal
 // cannot be canceled, so it is abandoned if the import fails.
 func (c *caller) importAll(ctx context.Context, source *importSource, out *batchWriter) error {
 	// Only a node that has caught up lists keys. Any other node could give the imported values
@@ -133,20 +134,21 @@ func (c *caller) importAll(ctx context.Context, source *importSource, out *batch
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	batches, done := make(chan []keyio.Entry), make(chan error, 1)
-	go func() { done <- source.send(ctx, batches) }()
-	for ctx.Err() == nil {
-		select {
-		case batch := <-batches:
-			if err := out.write(ctx, batch); err != nil {
-				return err
-			}
-		case err := <-done:
-			if ctx.Err() == nil {
-				return err
-			}
-		case <-ctx.Done():
+	batches := make(chan []keyio.Entry)
+	done := make(chan error, 1)
+	go func() {
+		defer close(batches)
+		done <- source.send(ctx, batches)
+	}()
+	joined := make(chan []keyio.Entry)
+	go readAhead(ctx, batches, joined)
+	for entries := range joined {
+		if err := out.write(ctx, entries); err != nil {
+			return err
 		}
 	}
-	return errInterrupted
+	if ctx.Err() != nil {
+		return errInterrupted
+	}
+	return <-done
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 )
 
-// list prints the keys that begin with a prefix, in order. It fetches them in pages, because a
-// daemon limits the time for each response.
+// list prints the keys that begin with a prefix, in order. It fetches them in pages, to bound its
+// memory. The limit parameter applies only if the daemon does not size the page by bytes.
 func (c *caller) list(ctx context.Context) error {
 	prefix, err := c.prefix()
 	if err != nil {
@@ -29,7 +29,7 @@ func (c *caller) list(ctx context.Context) error {
 	}
 	for {
 		// A page is read completely before it is printed, so that a pager cannot stall the response.
-		body, header, err := c.fetch(ctx, "/v1/kv?"+query.Encode())
+		body, header, err := c.fetchPage(ctx, "/v1/kv?"+query.Encode())
 		if err != nil {
 			return err
 		}
@@ -55,25 +55,11 @@ func (c *caller) nextAfter(header http.Header, previous string) (string, error) 
 
 // printPage prints the entries of a listing in the daemon's order.
 func (c *caller) printPage(body []byte) error {
-	entries, err := decodeListing(body)
+	var text strings.Builder
+	text.Grow(len(body))
+	err := decodeListing(body, func(e entryJSON) error { return c.formatEntry(&text, e) })
 	if err != nil {
 		return c.decodeError(err)
-	}
-	var text strings.Builder
-	for _, e := range entries {
-		switch {
-		case c.json:
-			if !c.values {
-				e.Value = nil
-			}
-			if err := encodeJSON(&text, e); err != nil {
-				return err
-			}
-		case c.values:
-			fmt.Fprintln(&text, quoteField(e.Key), quoteIfNeeded(string(e.Value)))
-		default:
-			fmt.Fprintln(&text, quoteIfNeeded(e.Key))
-		}
 	}
 	if c.json {
 		return c.writeJSON(text.String())
@@ -82,25 +68,43 @@ func (c *caller) printPage(body []byte) error {
 	return err
 }
 
-// decodeListing decodes the object that GET /v1/kv returns. A map would lose the order, and merge
-// keys that differ only in bytes that are not valid UTF-8.
-func decodeListing(body []byte) (entries []entryJSON, err error) {
+// formatEntry appends the line for one entry of a listing to text.
+func (c *caller) formatEntry(text *strings.Builder, e entryJSON) error {
+	switch {
+	case c.json:
+		if !c.values {
+			e.Value = nil
+		}
+		return encodeJSON(text, e)
+	case c.values:
+		fmt.Fprintln(text, quoteField(e.Key), quoteIfNeeded(string(e.Value)))
+	default:
+		fmt.Fprintln(text, quoteIfNeeded(e.Key))
+	}
+	return nil
+}
+
+// decodeListing calls visit for each entry of the object that GET /v1/kv returns. A map would lose
+// the order, and merge keys that differ only in bytes that are not valid UTF-8.
+func decodeListing(body []byte, visit func(entryJSON) error) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	if token, _ := d.Token(); token != json.Delim('{') {
-		return nil, errors.New("it is not a JSON object")
+		return errors.New("it is not a JSON object")
 	}
 	for d.More() {
 		token, err := d.Token()
 		if err != nil {
-			return nil, err
+			return err
 		}
 		key, _ := token.(string) // the decoder allows no other type here
 		e := entryJSON{Key: key}
 		if err := d.Decode(&e.Value); err != nil {
-			return nil, err
+			return err
 		}
-		entries = append(entries, e)
+		if err := visit(e); err != nil {
+			return err
+		}
 	}
-	_, err = d.Token() // the closing brace
-	return entries, err
+	_, err := d.Token() // the closing brace
+	return err
 }

@@ -22,8 +22,9 @@ func TestList(t *testing.T) {
 	var pages strings.Builder
 	for i := range 150 { // more than two pages of values
 		key := fmt.Sprintf("p+&%%/%03d", i)
-		put(key, "v")
-		pages.WriteString(key + " v\n")
+		value := strings.Repeat("v", api.MaxPageBytes/90)
+		put(key, value)
+		pages.WriteString(key + " " + value + "\n")
 	}
 	for args, want := range map[string]string{
 		"a":               "\"a\\n\"\na b\n",
@@ -35,7 +36,7 @@ func TestList(t *testing.T) {
 		"absent":          "",
 	} {
 		if got, stderr, code := runCommand(t, strings.Fields("list -http "+base+" "+args)...); code != 0 || got != want {
-			t.Errorf("kv list %s = %d, %q, %q; want %q", args, code, got, stderr, want)
+			t.Errorf("kv list %s = %d, %.200q, %q; want %.200q", args, code, got, stderr, want)
 		}
 	}
 }

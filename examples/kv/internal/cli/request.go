@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -188,6 +189,11 @@ func (u *upload) Read(p []byte) (int, error) {
 // request sends a request and passes a successful response to handle, which may be nil. The path
 // must be percent-encoded.
 func (c *caller) request(ctx context.Context, method, path string, body []byte, handle func(*response) error) error {
+	return c.requestWith(ctx, method, path, nil, body, handle)
+}
+
+// requestWith is request with additional headers.
+func (c *caller) requestWith(ctx context.Context, method, path string, extra http.Header, body []byte, handle func(*response) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(c.timeout, func() { cancel(errTimeout) })
@@ -202,6 +208,7 @@ func (c *caller) request(ctx context.Context, method, path string, body []byte, 
 		r.Body = open()
 		r.GetBody = func() (io.ReadCloser, error) { return open(), nil } // for redirects
 	}
+	maps.Copy(r.Header, extra)
 	if c.token != "" {
 		r.Header.Set("Authorization", "Bearer "+c.token)
 	}
@@ -277,9 +284,25 @@ func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 
 // fetch sends a GET request and returns the whole response.
 func (c *caller) fetch(ctx context.Context, path string) (body []byte, header http.Header, err error) {
-	err = c.request(ctx, http.MethodGet, path, nil, func(r *response) (err error) {
+	return c.fetchWith(ctx, path, nil)
+}
+
+// fetchPage is fetch for a page of a listing or an export. It asks for the largest page, because
+// each one costs a round trip.
+func (c *caller) fetchPage(ctx context.Context, path string) (body []byte, header http.Header, err error) {
+	return c.fetchWith(ctx, path, http.Header{api.PageBytesHeader: {strconv.Itoa(api.MaxPageBytes)}})
+}
+
+// fetchWith is fetch with additional headers.
+func (c *caller) fetchWith(ctx context.Context, path string, extra http.Header) (body []byte, header http.Header, err error) {
+	err = c.requestWith(ctx, http.MethodGet, path, extra, nil, func(r *response) (err error) {
 		header = r.header
-		body, err = io.ReadAll(io.LimitReader(r, maxResponseBytes+1))
+		var all bytes.Buffer
+		if size, _ := strconv.Atoi(header.Get("Content-Length")); size > 0 {
+			all.Grow(min(size, maxResponseBytes) + bytes.MinRead) // growing in steps would double the memory for a page
+		}
+		_, err = all.ReadFrom(io.LimitReader(r, maxResponseBytes+1))
+		body = all.Bytes()
 		if len(body) > maxResponseBytes {
 			err = fmt.Errorf("the response from %s exceeds %d bytes", c.addr, maxResponseBytes)
 		}

@@ -15,12 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-const (
-	// batchBytes limits the keys and values in a batch, unless a single entry is larger.
-	batchBytes = 256 << 10
-	// backupMagic begins every backup, and every other file of a store.
-	backupMagic = "scuttle"
-)
+// backupMagic begins every backup, and every other file of a store.
+const backupMagic = "scuttle"
 
 // importSource recognizes the format of an import's input, and divides it into batches.
 type importSource struct {
@@ -109,8 +105,8 @@ func (s *importSource) sendEntries(ctx context.Context, entries iter.Seq2[keyio.
 			s.skipped++
 			continue
 		}
-		n := len(e.Key) + len(e.Value)
-		if len(batch) == api.MaxBatch || size+n > batchBytes {
+		n := e.Size()
+		if len(batch) == api.MaxBatch || size+n > keyio.BatchBytes {
 			if err := flush(); err != nil {
 				return err
 			}
@@ -118,4 +114,40 @@ func (s *importSource) sendEntries(ctx context.Context, entries iter.Seq2[keyio.
 		batch, size = append(batch, e), size+n
 	}
 	return flush()
+}
+
+// readAheadBytes is the size of keys and values at which an import stops reading ahead. With one
+// more batch, and in base64, they still fit in one request.
+const readAheadBytes = api.MaxBatchBytes*3/4 - api.MaxValue - keyio.BatchBytes
+
+// readAhead forwards batches, and joins those that arrive while the receiver is busy. It closes out
+// once in is closed and all entries are delivered, or ctx is done.
+func readAhead(ctx context.Context, in <-chan []keyio.Entry, out chan<- []keyio.Entry) {
+	defer close(out)
+	var pending []keyio.Entry
+	size := 0
+	for in != nil || len(pending) > 0 {
+		receive, send := in, out
+		if size >= readAheadBytes || len(pending)+api.MaxBatch > api.MaxPartial {
+			receive = nil
+		}
+		if len(pending) == 0 {
+			send = nil
+		}
+		select {
+		case batch, ok := <-receive:
+			if !ok {
+				in = nil
+			}
+			pending = append(pending, batch...)
+			for _, e := range batch {
+				size += e.Size()
+			}
+		case send <- pending:
+			pending = nil
+			size = 0
+		case <-ctx.Done():
+			return
+		}
+	}
 }

@@ -40,6 +40,7 @@ type handler struct {
 	syncTimeout   time.Duration // limits the wait for the daemon to start, and to catch up
 	valueBytes    semaphore     // bytes of values in requests and responses
 	lists         semaphore
+	sizedPages    semaphore
 	backups       semaphore
 	joins         semaphore
 	clockLog      rate.Sometimes     // for writes that are rejected because of the clock
@@ -54,6 +55,7 @@ func newHandler(cfg Config) *handler {
 		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout, attached: make(chan struct{}),
 	}
 	h.valueBytes.limit, h.lists.limit, h.backups.limit, h.joins.limit = maxBytesInFlight, maxLists, maxBackups, maxJoins
+	h.sizedPages.limit = maxSizedPages
 	h.warner.log, h.clockLog.Interval = cfg.Log, time.Second
 	h.shutdown, h.beginShutdown = context.WithCancel(context.Background())
 	if cfg.Node != nil {

@@ -13,7 +13,6 @@ import (
 	"net/url"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
@@ -205,12 +204,16 @@ func writeTooLarge(w http.ResponseWriter) {
 // list responds with the keys that begin with the prefix parameter and sort after the after
 // parameter. With limit, it returns one page. If more keys follow, the X-Next-After header has the
 // percent-encoded value of after for the next page, and the Link header has that page's path.
-// With keys-only, all values are empty.
+// With keys-only, all values are empty. See also api.PageBytesHeader.
 func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	query, err := parseQuery(r, "prefix", "after", "limit")
 	limit := 0
 	if err == nil {
 		limit, err = parseLimit(query)
+	}
+	pageBytes := 0
+	if err == nil {
+		pageBytes, err = parsePageBytes(r)
 	}
 	switch {
 	case err != nil:
@@ -225,6 +228,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	defer h.lists.release(1)
 	prefix, after := query.Get("prefix"), query.Get("after")
 	withValues := !query.Has("keys-only")
+	w.Header().Set("Content-Type", "application/json")
 	if limit == 0 {
 		writeList(w, withValues, func(yield func(string, []byte) bool) {
 			for key, value := range h.keys.Prefix(prefix) {
@@ -235,16 +239,18 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 		})
 		return
 	}
+	if pageBytes > 0 && h.sizedPages.tryAcquire(1) {
+		defer h.sizedPages.release(1)
+		h.listSizedPage(w, query, pageBytes)
+		return
+	}
 	var page []string // only keys, because values may be large
 	for key := range h.keys.From(prefix, after) {
 		if key <= after {
 			continue
 		}
 		if len(page) == limit {
-			last := page[limit-1]
-			query.Set("after", last)
-			w.Header().Set("X-Next-After", strings.ReplaceAll(url.QueryEscape(last), "+", "%20")) // + means a space only in form encoding
-			w.Header().Set("Link", "</v1/kv?"+query.Encode()+`>; rel="next"`)
+			setNextListing(w.Header(), query, page[limit-1])
 			break
 		}
 		page = append(page, key)
@@ -258,10 +264,32 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+// listSizedPage responds with a page of a listing that ends once it has size bytes.
+func (h *handler) listSizedPage(w http.ResponseWriter, query url.Values, size int) {
+	var page bytes.Buffer
+	writeList(&page, !query.Has("keys-only"), func(yield func(string, []byte) bool) {
+		last := query.Get("after")
+		for key, value := range h.keys.From(query.Get("prefix"), last) {
+			if key <= last {
+				continue
+			}
+			if page.Len() >= size {
+				setNextListing(w.Header(), query, last)
+				return
+			}
+			if !yield(key, value) {
+				return
+			}
+			last = key
+		}
+	})
+	w.Header().Set("Content-Length", strconv.Itoa(page.Len()))
+	w.Write(page.Bytes())
+}
+
 // writeList streams entries as a JSON object, so that a long listing is never in memory as a whole.
 // Bytes of a key that are not valid UTF-8 become U+FFFD.
-func writeList(w http.ResponseWriter, withValues bool, entries iter.Seq2[string, []byte]) {
-	w.Header().Set("Content-Type", "application/json")
+func writeList(w io.Writer, withValues bool, entries iter.Seq2[string, []byte]) {
 	var text bytes.Buffer
 	keys := json.NewEncoder(&text)
 	keys.SetEscapeHTML(false)

@@ -5,24 +5,27 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// exportPageBytes is the target size of a page of an export. The last entry may exceed it.
+// exportPageBytes is the default size of a page of an export. The last entry may exceed it.
 const exportPageBytes = 128 << 10
 
 // export responds with one page of the keys that begin with the prefix parameter and sort after the
 // after parameter. The daemon keeps no state between pages, so a client may be arbitrarily slow.
 func (h *handler) export(w http.ResponseWriter, r *http.Request) {
 	query, err := parseQuery(r, "prefix", "after")
+	pageBytes := 0
+	if err == nil {
+		pageBytes, err = parsePageBytes(r)
+	}
 	switch {
 	case err != nil:
 		api.WriteError(w, http.StatusBadRequest, err.Error())
@@ -34,14 +37,19 @@ func (h *handler) export(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer h.lists.release(1)
+	if pageBytes > 0 && h.sizedPages.tryAcquire(1) {
+		defer h.sizedPages.release(1)
+	} else {
+		pageBytes = exportPageBytes
+	}
 	var page []byte
 	last, count := query.Get("after"), 0
 	for key := range h.keys.From(query.Get("prefix"), last) {
 		if key <= last {
 			continue
 		}
-		if len(page) >= exportPageBytes {
-			w.Header().Set("X-Next-After", strings.ReplaceAll(url.QueryEscape(last), "+", "%20"))
+		if len(page) >= pageBytes {
+			setNextAfter(w.Header(), last)
 			break
 		}
 		if value, expires, ok := h.keys.GetWithExpiry(key); ok {
@@ -56,8 +64,13 @@ func (h *handler) export(w http.ResponseWriter, r *http.Request) {
 	w.Write(page)
 }
 
-// importBatch writes the entries in the body, either all or none.
+// importBatch writes the entries in the body. Without api.PartialHeader, it writes either all or none.
 func (h *handler) importBatch(w http.ResponseWriter, r *http.Request) {
+	partialAfter, err := parsePartialAfter(r)
+	if err != nil {
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+		return
+	}
 	if !h.awaitCatchUp(w, r) { // otherwise the writes could be older than those that they should override
 		return
 	}
@@ -65,16 +78,21 @@ func (h *handler) importBatch(w http.ResponseWriter, r *http.Request) {
 	if size < 0 || size > api.MaxBatchBytes {
 		size = api.MaxBatchBytes
 	}
+	maxKeys := api.MaxBatch
+	if partialAfter > 0 {
+		maxKeys = api.MaxPartial
+		size *= 2 // many small entries take more memory than their text
+	}
 	if !h.valueBytes.tryAcquire(size) {
 		writeUnavailable(w, busyRetry, tooManyBytes)
 		return
 	}
 	defer h.valueBytes.release(size)
-	var batch []keyio.Entry
+	var entries []keyio.Entry
 	for e, err := range keyio.NewReader(limitBody(w, r, api.MaxBatchBytes)).All() {
 		switch {
-		case errors.As(err, new(*http.MaxBytesError)), err == nil && len(batch) == api.MaxBatch:
-			api.WriteError(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a batch may have at most %d keys and %d bytes; kv import splits larger input", api.MaxBatch, api.MaxBatchBytes))
+		case errors.As(err, new(*http.MaxBytesError)), err == nil && len(entries) == maxKeys:
+			api.WriteError(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a batch may have at most %d keys and %d bytes; kv import splits larger input", maxKeys, api.MaxBatchBytes))
 			return
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			writeTooSlow(w)
@@ -83,25 +101,83 @@ func (h *handler) importBatch(w http.ResponseWriter, r *http.Request) {
 			api.WriteError(w, http.StatusBadRequest, err.Error())
 			return
 		}
-		batch = append(batch, e)
+		entries = append(entries, e)
 	}
-	h.write(w, r, "", func(ctx context.Context) error {
-		expired := 0
-		err := h.keys.Edit(ctx, func(edit *model.MapEdit[[]byte]) error {
-			expired = 0 // a throttled edit runs twice
-			now := time.Now()
-			for _, e := range batch {
-				if ttl, ok := e.Remaining(now); !ok {
-					expired++
-				} else if err := edit.SetTTL(e.Key, e.Value, ttl); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
+	h.write(w, r, "", func(ctx context.Context) (err error) {
+		var count, expired int
+		if partialAfter > 0 {
+			limit := min(partialAfter, h.writeTimeout/2) // leave time for confirmation
+			count, expired, err = h.writeBatches(ctx, entries, limit)
+			w.Header().Set(api.CountHeader, strconv.Itoa(count))
+		} else {
+			expired, err = h.writeBatch(ctx, entries)
+		}
 		if expired > 0 {
 			w.Header().Set(api.ExpiredHeader, strconv.Itoa(expired))
 		}
 		return err
 	})
+}
+
+// parsePartialAfter returns the duration in api.PartialHeader, or 0 if the request has none.
+func parsePartialAfter(r *http.Request) (time.Duration, error) {
+	text := r.Header.Get(api.PartialHeader)
+	if text == "" {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return 0, fmt.Errorf("%s: want a positive duration, such as 2s, got %.64q", api.PartialHeader, text)
+	}
+	return d, nil
+}
+
+// writeBatches writes entries in order, one batch at a time. After the first batch, it stops once
+// limit has passed. It returns the number of entries that it processed, and how many of those had expired.
+//
+// Only the refusal of the first batch is an error. The client learns the cause of a later refusal
+// when it sends the remaining entries, so a refused request has never written anything.
+func (h *handler) writeBatches(ctx context.Context, entries []keyio.Entry, limit time.Duration) (count, expired int, err error) {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		batch := keyio.FirstBatch(entries[count:])
+		first := count == 0
+		batchCtx := limited
+		if first {
+			batchCtx = ctx
+		}
+		skipped, err := h.writeBatch(batchCtx, batch)
+		refused := err != nil && !errors.Is(err, gossip.ErrNotDurable)
+		outOfTime := err != nil && limited.Err() != nil
+		if first && refused {
+			return 0, 0, err
+		}
+		if !first && (refused || outOfTime) {
+			return count, expired, nil
+		}
+		count += len(batch)
+		expired += skipped
+		if err != nil || count == len(entries) || limited.Err() != nil {
+			return count, expired, err
+		}
+	}
+}
+
+// writeBatch writes a batch in one edit, and returns the number of entries that it skipped because
+// they had expired.
+func (h *handler) writeBatch(ctx context.Context, batch []keyio.Entry) (expired int, err error) {
+	err = h.keys.Edit(ctx, func(edit *model.MapEdit[[]byte]) error {
+		expired = 0 // a throttled edit runs twice
+		now := time.Now()
+		for _, e := range batch {
+			if ttl, ok := e.Remaining(now); !ok {
+				expired++
+			} else if err := edit.SetTTL(e.Key, e.Value, ttl); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return expired, err
 }
