@@ -62,7 +62,13 @@ func (bc *broadcaster) preferLinks(out *Output) {
 	}
 	for i := range out.Send {
 		env := &out.Send[i]
-		if p := bc.peers.byName[env.To]; p != nil && p.path.viaLink && bc.links.To(env.To) != nil {
+		p := bc.peers.byName[env.To]
+		if p == nil || bc.links.To(env.To) == nil {
+			continue
+		}
+		// Behind a full backlog, a SYN makes the rounds follow the pace of the line.
+		isPaced := env.Message.Kind == Syn && p.backlog.get().isFull
+		if p.path.viaLink || isPaced {
 			env.Stream = true
 		}
 	}

@@ -125,6 +125,9 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 		}
 	}
 	x.sent += done.Used
+	if x.takesOffers && len(m.Batches) > 0 {
+		x.peer.backlog.edit().add(m, done.Used)
+	}
 	return done.Size
 }
 
@@ -180,7 +183,7 @@ func (pk *packer) packNext(m *Message, x *exchange, divisor int) pack.Packed {
 	room, maxUpdates := min(s.messageSize, chunkSize/divisor), maxUpdatesPerMessage/divisor
 	done := 0
 	for i := range s.pending {
-		if p.Updates() == maxUpdates {
+		if p.Updates() >= maxUpdates { // an atomic write is never cut, so it can exceed the limit
 			break
 		}
 		c := &s.pending[i]

@@ -46,7 +46,7 @@ func countVersions(all []candidate) (n uint64) {
 // whether it is likely to.
 func (e *Engine) expectCatchUp(x *exchange, ack *Message, missing []candidate) {
 	x.takesOffers = ack.TakesOffers() && !x.datagramOnly
-	x.expectsPull = ack.Credit > 0 && !x.datagramOnly && (e.isBulk(countVersions(missing)) || e.packer.exceedsUnpaced(missing))
+	x.expectsPull = ack.Credit > 0 && !x.datagramOnly && (e.isBulk(countVersions(missing)) || e.packer.exceedsUnpaced(x.peer, missing))
 }
 
 // offer makes m an offer if the peer can pace a catch-up and lacks too much to send at once, and
@@ -55,17 +55,22 @@ func (pk *packer) offer(m *Message, x *exchange, missing []candidate) bool {
 	if !x.takesOffers {
 		return false
 	}
-	if missing = pk.sendableTo(x.peer, missing); !pk.exceedsUnpaced(missing) {
+	if missing = pk.sendableTo(x.peer, missing); !pk.exceedsUnpaced(x.peer, missing) {
 		return false
+	}
+	if b := x.peer.backlog.ptr; b != nil {
+		b.isFull = true
 	}
 	c := missing[max(0, slices.IndexFunc(missing, func(c candidate) bool { return c.replica.floor > c.from }))]
 	m.Batches = []Batch{{Replica: c.replica.id, From: c.from, Through: c.from, Floor: c.replica.floor}}
 	return true
 }
 
-// exceedsUnpaced reports whether the updates are larger than maxUnpaced, or than a smaller Config.Window.
-func (pk *packer) exceedsUnpaced(missing []candidate) bool {
-	size, limit := 0, min(maxUnpaced, cmp.Or(pk.cfg.Window, maxUnpaced))
+// exceedsUnpaced reports whether the updates and the peer's backlog are larger than maxUnpaced, or than a
+// smaller Config.Window.
+func (pk *packer) exceedsUnpaced(p *peer, missing []candidate) bool {
+	size := p.backlog.get().bytes
+	limit := min(maxUnpaced, cmp.Or(pk.cfg.Window, maxUnpaced))
 	for _, c := range missing {
 		for en := range c.replica.log.After(c.from) {
 			if size += updateOverhead + len(en.Update.Key) + len(en.Update.Value); size > limit {
@@ -134,6 +139,7 @@ func (q *serveQueue) next() (at time.Time, ok bool) { return q.nextAt, len(q.tur
 func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *Output) {
 	s := x.serving
 	x.expectsPull = false
+	p.backlog.reset() // the offer has arrived, and so has everything before it
 	if s == nil {
 		s = &catchUpSource{messageSize: 1}
 		x.serving = s
