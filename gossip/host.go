@@ -179,6 +179,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		}
 		defer h.tx.Reset()
 		h.tx.Repairing = e.MayLackUpdates()
+		h.tx.MissingThrough = e.MissingThrough()
 		drafts, err := r.drafts(&h.tx)
 		if err != nil || len(drafts) == 0 {
 			return engine.Output{}, err

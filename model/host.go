@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
@@ -51,6 +52,10 @@ type Tx struct {
 	// superseded it has not arrived yet. A draft must then not rely on an update of an earlier incarnation
 	// being the latest, or on the absence of an update.
 	Repairing bool
+	// MissingThrough is set by a [Host] that is catching up or repairing, and is otherwise 0. The model may lack
+	// updates with timestamps up to this one. A write must not be skipped because an update that old makes it
+	// look unnecessary.
+	MissingThrough clock.Timestamp
 
 	drafts []Draft
 	edit   committedEdit // set if the drafts are those of a Map.Edit
@@ -74,16 +79,24 @@ func (tx *Tx) putGroup(drafts []Draft) {
 // Shrink removes drafts of a [Map.Edit] that would not change the map on this node, and reports whether it
 // removed any. A [Host] calls it if the drafts exceed a limit, and tries again for as long as it returns
 // true. The model must not have changed since the drafts were added.
+//
+// A draft that may have to replace a missing update is only removed from the group, and is written after it.
 func (tx *Tx) Shrink() bool {
 	if tx.edit.m == nil {
 		return false
 	}
+	size := min(1, len(tx.drafts))
+	for size < len(tx.drafts) && tx.drafts[size].Joined {
+		size++
+	}
+	group, separate := tx.edit.shrink(tx.drafts[:size])
 	before := len(tx.drafts)
-	tx.drafts = tx.edit.shrink(tx.drafts)
+	tx.drafts = slices.Concat(group, separate, tx.drafts[size:])
 	if len(tx.drafts) > 0 {
 		tx.drafts[0].Joined = false
 	}
-	return len(tx.drafts) < before
+	split := size > 1 && len(separate) > 0
+	return split || len(tx.drafts) < before
 }
 
 // Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.

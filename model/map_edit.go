@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
 // Edit calls f to read and write several keys atomically. Keys that f does not set or delete are
@@ -15,6 +17,8 @@ import (
 // An edit within the limits below writes all keys that f sets, even those whose values stay the same. The
 // exception is an edit that only calls [MapEdit.Set] with unchanged values, which writes nothing. A value
 // that was stored with other fields or in another format counts as changed, even if it decodes the same.
+// While the node is catching up or repairing, its values may be outdated, so the exception applies only to
+// keys that f has read.
 //
 // The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
 // [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
@@ -28,6 +32,7 @@ import (
 // An edit can write at most 2,048 keys, and its total size must be within the limit for one update and
 // the space's quota. An edit that does not fit leaves out its unchanged values and then, if necessary, its
 // deletes of keys that have no value on this node. Concurrent writes to the omitted keys then win.
+// A node that is catching up or repairing writes them separately instead, except for values that f has read.
 // If the rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or gossip.ErrQuota. In
 // other respects it blocks and fails as [Map.Set] does.
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
@@ -44,6 +49,9 @@ func (m *Map[V]) TryEdit(ctx context.Context, f func(e *MapEdit[V]) error) error
 func mapEdit[V any](ctx context.Context, m *Map[V], wait bool, f func(e *MapEdit[V]) error) error {
 	return m.core.write(ctx, wait, func(tx *Tx) error {
 		e := MapEdit[V]{m: m, edit: editState{room: m.core.lastEditSize}}
+		if tx.MissingThrough != 0 {
+			e.edit.reads = make(map[string]int)
+		}
 		if err := f(&e); err != nil {
 			return err
 		}
@@ -56,7 +64,8 @@ func (m *mapCore) commit(tx *Tx, e *editState) error {
 	if e.err != nil {
 		return e.err
 	}
-	drafts, edit := e.drafts, committedEdit{m, e.rewritten}
+	drafts := e.drafts
+	edit := committedEdit{m: m, rewritten: e.rewritten, reads: e.reads, missingThrough: tx.MissingThrough}
 	*e = editState{} // the caller may have kept e, and must not be able to change the drafts through it
 	if len(drafts) > smallEdit {
 		m.lastEditSize = min(len(drafts), maxEditSize)
@@ -74,8 +83,10 @@ const keepExpiry time.Duration = -1
 
 // A committedEdit compares the drafts of an edit with the map's current values. The node must be locked.
 type committedEdit struct {
-	m         *mapCore
-	rewritten map[string]bool // see editState
+	m              *mapCore
+	rewritten      map[string]bool // see editState
+	reads          map[string]int  // see editState
+	missingThrough clock.Timestamp // see Tx
 }
 
 // resolve fills in the inherited expiry times of an edit's drafts. It returns the drafts, or nil if they
@@ -93,7 +104,7 @@ func (e committedEdit) resolve(drafts []Draft) []Draft {
 		if old != nil {
 			d.Expires = old.Expires
 		}
-		writes = writes || !e.isUnchanged(d, old)
+		writes = writes || !e.isUnchanged(d, old) || e.mayReplaceMissing(d)
 	}
 	if !writes {
 		return nil
@@ -139,16 +150,41 @@ func sameData(a, b []byte) bool {
 
 // shrink removes the drafts that set unchanged values or, if there are none, those that delete absent keys.
 // The deletes are removed last, because without them an earlier write that has yet to arrive would bring a key back.
-func (e committedEdit) shrink(drafts []Draft) []Draft {
-	changed := slices.DeleteFunc(drafts, func(d Draft) bool {
-		return e.isUnchanged(&d, e.m.lookupLocked(unsafeString(d.Key)))
-	})
-	if len(changed) < len(drafts) {
-		return changed
+// It returns the rest of the group, and the removed drafts that must still be written.
+func (e committedEdit) shrink(drafts []Draft) (group, separate []Draft) {
+	for _, isNoOp := range []func(*Draft, *Update) bool{e.isUnchanged, deletesNothing} {
+		group = slices.DeleteFunc(drafts, func(d Draft) bool {
+			if !isNoOp(&d, e.m.lookupLocked(unsafeString(d.Key))) {
+				return false
+			}
+			if e.mayReplaceMissing(&d) {
+				d.Joined = false
+				separate = append(separate, d)
+			}
+			return true
+		})
+		if len(group) < len(drafts) {
+			break
+		}
 	}
-	return slices.DeleteFunc(drafts, func(d Draft) bool {
-		return d.Kind == Tombstone && e.m.lookupLocked(unsafeString(d.Key)) == nil
-	})
+	return group, separate
+}
+
+func deletesNothing(d *Draft, old *Update) bool { return d.Kind == Tombstone && old == nil }
+
+// mayReplaceMissing reports whether a draft that changes nothing on this node must be written anyway, because
+// the node is behind, and an update that it lacks may have changed the key.
+//
+// That does not apply to a value that the edit has read and put back. Writing it would undo the missing update,
+// although the caller asked for no change.
+func (e committedEdit) mayReplaceMissing(d *Draft) bool {
+	key := unsafeString(d.Key)
+	putsBack := d.Kind != Tombstone && e.reads[key] > 0
+	if e.missingThrough == 0 || putsBack {
+		return false
+	}
+	old := tablesOf(e.m).index.Get(key)
+	return old == nil || old.Time <= e.missingThrough
 }
 
 // MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
@@ -166,6 +202,7 @@ type editState struct {
 	err    error          // first error from Get
 
 	rewritten map[string]bool // the keys that only MapEdit.Rewrite has written
+	reads     map[string]int  // how often the stored value of each key was read; nil unless the node is behind
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -184,6 +221,7 @@ func (e *MapEdit[V]) Get(key string) (V, bool) {
 func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	i, ok := e.edit.byKey[key]
 	if !ok {
+		e.edit.countReads(key, +1)
 		return mapEntry(e.m, e.m.core.lookupLocked(key))
 	}
 	if e.edit.drafts[i].Kind == Tombstone {
@@ -193,15 +231,15 @@ func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	return found, true, err
 }
 
-// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is written
-// only if the edit writes something else. Set returns an error if value cannot be encoded.
+// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not always
+// written; see [Map.Edit]. Set returns an error if value cannot be encoded.
 func (e *MapEdit[V]) Set(key string, value V) error {
 	return editSet(e, key, value, keepExpiry)
 }
 
 // Rewrite is for package gossip/sealed; applications do not need it. It is like [MapEdit.Set] for a value
 // that is equivalent to the current one, and counts as unchanged even if its encoding differs. It does
-// nothing if the edit has already written key.
+// nothing if the edit has already written key. The call of Get that compared the values does not count as a read.
 func (e *MapEdit[V]) Rewrite(key string, value V) error {
 	b, err := mapEncode(e.m, key, value)
 	if err == nil {
@@ -219,6 +257,13 @@ func (e *editState) rewrite(m *mapCore, key string, value []byte) {
 		e.rewritten = make(map[string]bool)
 	}
 	e.rewritten[key] = true
+	e.countReads(key, -1)
+}
+
+func (e *editState) countReads(key string, n int) {
+	if e.reads != nil {
+		e.reads[key] += n
+	}
 }
 
 // SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It is a write

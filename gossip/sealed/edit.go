@@ -58,8 +58,7 @@ func (e *Edit[V]) Lookup(key string) (found model.Entry[V], ok bool, err error) 
 }
 
 // Set sets the value of key and keeps the key's expiry time, if any. A value counts as unchanged even if
-// an old encryption key sealed it. An unchanged value is written only if the edit writes something else and is
-// within its limits; see [model.Map.Edit].
+// an old encryption key sealed it. An unchanged value is not always written; see [model.Map.Edit].
 func (e *Edit[V]) Set(key string, value V) error {
 	p, err := e.m.encode(key, value)
 	if err != nil {

@@ -32,7 +32,8 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	tx := model.Tx{Repairing: h.node.Engine().MayLackUpdates()}
+	e := h.node.Engine()
+	tx := model.Tx{Repairing: e.MayLackUpdates(), MissingThrough: e.MissingThrough()}
 	if err := f(&tx); err != nil || len(tx.Drafts()) == 0 {
 		return err
 	}
