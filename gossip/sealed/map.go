@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -25,6 +26,7 @@ import (
 //
 // Create a Map with [Attach]. It is safe for concurrent use.
 type Map[V any] struct {
+	node     parts.Node
 	space    string
 	keys     *Keyring // may be nil
 	codec    model.Codec[V]
@@ -42,7 +44,7 @@ func Attach[V any](node *gossip.Node, space string, keys *Keyring, codec model.C
 // AttachWith is like [Attach], but applies the limits in cfg to local writes. Each value counts with
 // its [Overhead].
 func AttachWith[V any](node *gossip.Node, space string, keys *Keyring, codec model.Codec[V], cfg gossip.SpaceConfig) (*Map[V], error) {
-	m := &Map[V]{space: space, keys: keys, codec: codec, encoding: encodingCustom}
+	m := &Map[V]{node: parts.Of(node), space: space, keys: keys, codec: codec, encoding: encodingCustom}
 	if codec == nil {
 		var err error
 		if m.codec, err = model.DefaultCodec[V](); err != nil {

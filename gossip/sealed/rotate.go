@@ -2,7 +2,9 @@ package sealed
 
 import (
 	"context"
+	"fmt"
 	"iter"
+	"time"
 )
 
 // Stale returns an iterator over the keys whose values do not name the keyring's first key, in sorted
@@ -25,7 +27,12 @@ func (m *Map[V]) Stale() iter.Seq[string] {
 // Reseal never undoes a write that this node has applied. But it is a new write, so it wins over an
 // earlier change or delete that has not arrived yet. Call it on one node, while all members are
 // reachable and writers on other nodes are paused. Nothing calls it automatically.
+//
+// While the node is catching up or repairing its state, its values may be outdated, so Reseal waits.
 func (m *Map[V]) Reseal(ctx context.Context, key string) error {
+	if err := m.awaitCaughtUp(ctx); err != nil {
+		return fmt.Errorf("sealed: reseal %q: wait for the node to catch up: %w", key, err)
+	}
 	return m.Edit(ctx, func(e *Edit[V]) error {
 		box, ok := e.boxes.Get(key)
 		if !ok {
@@ -38,4 +45,20 @@ func (m *Map[V]) Reseal(ctx context.Context, key string) error {
 		}
 		return e.put(key, p)
 	})
+}
+
+// awaitCaughtUp waits until the node is not behind. It fails if ctx ends or the node stops first.
+func (m *Map[V]) awaitCaughtUp(ctx context.Context) error {
+	const pollInterval = 50 * time.Millisecond // no event signals the end of a repair
+	for m.node.IsBehind() {
+		if err := m.node.Available(); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pollInterval):
+		}
+	}
+	return nil
 }

@@ -94,7 +94,7 @@ var allowedImports = map[string][]string{
 	"gossip/message":                          {"clock", "model"},
 	"gossip/original":                         {"clock", "gossip/internal/streamio", "model"},
 	"gossip/proof":                            {"clock", "gossip/message", "model"},
-	"gossip/sealed":                           {"gossip", "gossip/textfile", "model"},
+	"gossip/sealed":                           {"gossip", "gossip/internal/parts", "gossip/textfile", "model"},
 	"gossip/signing":                          {"gossip/textfile"},
 	"gossip/sim":                              {"clock", "flowcontrol", "gossip/engine", "gossip/message", "gossip/store", "gossip/store/record", "gossip/store/storetest", "gossip/wire", "model"},
 	"gossip/store":                            {},
