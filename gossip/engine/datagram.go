@@ -14,9 +14,9 @@ const (
 
 // pathState tracks whether messages on the stream channel reach a peer and come back.
 type pathState struct {
-	unanswered   int32 // consecutive unanswered ordinary exchanges
-	datagramOnly int8  // datagram-only exchanges since the last ordinary one
-	viaLink      bool  // all messages use the link, if there is one; see preferLinks
+	unanswered   int8 // consecutive unanswered ordinary exchanges, up to maxStreamFailures
+	datagramOnly int8 // datagram-only exchanges since the last ordinary one
+	viaLink      bool // all messages use the link, if there is one; see preferLinks
 }
 
 // isDatagramOnly decides whether the next exchange with a peer is datagram-only, and counts it.
@@ -37,7 +37,7 @@ func (ps *pathState) record(x *exchange, answered bool) {
 	case answered:
 		ps.unanswered = 0
 	default:
-		ps.unanswered++
+		ps.unanswered = min(ps.unanswered+1, maxStreamFailures)
 		ps.viaLink = !ps.viaLink
 	}
 }

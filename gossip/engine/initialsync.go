@@ -25,6 +25,7 @@ type initialSync struct {
 	refilling      bool             // see Engine.SetRefilling
 	active         bool             // Await has been called, and the sync is not complete
 	since          time.Time        // when Await was called, or a transfer was last bringing a goal closer
+	after          uint64           // the ID of the last exchange before Await
 	cleanWait      cleanWait        // begins when this node has received everything
 	answers        int              // the number of peers that have sent their vectors
 	asked          bool             // queryMembers has started exchanges
@@ -86,11 +87,12 @@ func (e *Engine) HasStateOf(now time.Time, r clock.Replica) bool {
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
 // by the peers that are alive now, excluding stream peers. [Engine.Synced] reports when the sync is
 // complete.
-func (e *Engine) Await(now time.Time) { e.initialSync.begin(now) }
+func (e *Engine) Await(now time.Time) { e.initialSync.begin(now, e.lastExchange) }
 
-func (is *initialSync) begin(now time.Time) {
+func (is *initialSync) begin(now time.Time, lastExchange uint64) {
 	is.end()
 	*is = initialSync{cfg: is.cfg, state: is.state, peers: is.peers, starting: is.starting, refilling: is.refilling, active: true, since: now}
+	is.after = lastExchange
 	for _, p := range is.peers.alive {
 		if !p.isStreamPeer() {
 			p.goal = &goal{}
@@ -288,6 +290,10 @@ func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector)
 	g, level := p.goal, completenessOf(p, m)
 	if g == nil || g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
 		return
+	}
+	mayPredate := p.format >= FormatJoin && (m.Kind != Ack || m.Exchange <= is.after)
+	if mayPredate && !is.starting {
+		return // this node was already gossiping, so the vector may have been in flight during Await
 	}
 	if g.epoch == 0 {
 		is.answers++

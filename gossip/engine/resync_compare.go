@@ -133,7 +133,9 @@ func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep,
 	m.Repair, m.Same, m.Unsure = step, e.Clean(), e.IsUnsure()
 	hasHashes := step.Phase == RepairHashes || step.Phase == RepairDiffer
 	prefersLink := !hasHashes && e.broadcast.hasLink(p.name)
-	out.send(p.name, prefersLink || e.cfg.Codec.Size(m) > e.cfg.MaxDatagram, m)
+	size := e.cfg.Codec.Size(m)
+	e.traffic.add(now, size)
+	out.send(p.name, prefersLink || size > e.cfg.MaxDatagram, m)
 }
 
 // onRepair handles one step of a repair. Late and duplicate steps change nothing.

@@ -29,9 +29,6 @@ const (
 	busyDivisor = 2
 	// minPushSize is the size in bytes below which a shrinking window does not shorten the messages of a catch-up.
 	minPushSize = 8 << 10
-	// slowestLine is the rate, in bytes per second, that a message is assumed to travel at least. The default
-	// transport closes a connection that is much slower.
-	slowestLine = 8 << 10
 )
 
 // countVersions returns the number of versions that a peer lacks of the candidates.
@@ -92,9 +89,8 @@ type catchUpSource struct {
 
 // serveQueue holds the exchanges in which peers are catching up from this node, in the order of their turns.
 type serveQueue struct {
-	turns     []*exchange
-	nextAt    time.Time // when the next turn is due
-	arrivedBy time.Time // when the messages that were sent should have arrived
+	turns  []*exchange
+	nextAt time.Time // when the next turn is due
 }
 
 // add gives x a turn, if it has something to send and is not in the queue yet.
@@ -119,17 +115,6 @@ func (q *serveQueue) onServed(x *exchange, nextAt time.Time) {
 	q.add(x)
 	q.nextAt = nextAt
 }
-
-// onSent records a message of the given size.
-func (q *serveQueue) onSent(now time.Time, size int) {
-	by := now.Add(time.Duration(size) * time.Second / slowestLine)
-	if by.After(q.arrivedBy) {
-		q.arrivedBy = by
-	}
-}
-
-// mayBeInFlight reports whether a slow line could still be carrying a message of a catch-up.
-func (q *serveQueue) mayBeInFlight(now time.Time) bool { return now.Before(q.arrivedBy) }
 
 // next returns when the next turn is due, if there is one.
 func (q *serveQueue) next() (at time.Time, ok bool) { return q.nextAt, len(q.turns) > 0 }
@@ -250,7 +235,7 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 	if !s.hasMore && p.serving == x && x.resync.snapshot == nil { // a snapshot may be followed by a comparison
 		p.serving = nil
 	}
-	e.serving.onSent(now, size)
+	e.traffic.add(now, size)
 	push.CatchUp, push.Credit = s.hasMore, s.sent
 	out.Send = append(out.Send, Envelope{To: p.name, Stream: true, Size: size, Message: push})
 }

@@ -78,6 +78,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
 	e.findHandoffPeers(now, &out)
+	e.allowForQueues(now)
 	e.broadcast.preferLinks(&out)
 	return out
 }
