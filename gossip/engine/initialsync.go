@@ -24,8 +24,9 @@ type initialSync struct {
 	starting       bool             // the caller does not consider this node synced yet
 	refilling      bool             // see Engine.SetRefilling
 	active         bool             // Await has been called, and the sync is not complete
-	since          time.Time        // when Await was called, or a transfer was last bringing a goal closer
+	since          time.Time        // when Await was called, or a goal last came closer
 	after          uint64           // the ID of the last exchange before Await
+	distance       clock.Version    // the versions missing from the first entries of the goals
 	cleanWait      cleanWait        // begins when this node has received everything
 	answers        int              // the number of peers that have sent their vectors
 	asked          bool             // queryMembers has started exchanges
@@ -154,7 +155,7 @@ func (is *initialSync) end() {
 //     limit has been reached;
 //   - for rejected updates (see [Engine.Refused]), after that same time;
 //   - to become clean, if no peer can make it so and it has made no progress for JoinTimeout. While a resync
-//     with a clean peer keeps failing, it does wait; see [Engine.IsSyncStalled].
+//     keeps failing, it does wait; see [Engine.IsSyncStalled].
 //
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
@@ -163,9 +164,7 @@ func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) {
 	if !is.active {
 		return true, time.Time{}
 	}
-	if is.lacksUpdates() && e.IsTransferring(now) {
-		is.since = now // the other members are asked only after the transfer
-	}
+	is.observeProgress(now, e.inTransfer(now))
 	ok, due = is.hasAll(now)
 	if !ok {
 		is.cleanWait = cleanWait{}
@@ -207,12 +206,27 @@ func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, unheard), limit
 }
 
-// lacksUpdates reports whether some goal is waiting for updates that this node has not rejected.
-func (is *initialSync) lacksUpdates() bool {
-	return slices.ContainsFunc(is.ahead, func(p *peer) bool {
-		missing := p.goal.missing
-		return p.state == PeerAlive && len(missing) > 0 && !is.state.hasRefused(missing[0].Replica)
-	})
+// observeProgress restarts the timeouts of the sync while its goals are getting closer, because the other members
+// are asked only afterward. Live messages can bring the updates too, so it does not rely on inTransfer alone.
+func (is *initialSync) observeProgress(now time.Time, inTransfer bool) {
+	var distance clock.Version
+	for _, p := range is.ahead {
+		if p.state != PeerAlive || len(p.goal.missing) == 0 {
+			continue
+		}
+		if next := p.goal.missing[0]; !is.state.hasRefused(next.Replica) {
+			distance += next.Version - min(next.Version, is.state.versionOf(next.Replica))
+		}
+	}
+	if distance > 0 && (inTransfer || distance != is.distance) {
+		is.since = now
+	}
+	is.distance = distance
+}
+
+// isAdvancing reports whether the goals of the sync have recently come closer.
+func (is *initialSync) isAdvancing(now time.Time) bool {
+	return is.active && is.distance > 0 && now.Sub(is.since) < maxLinkStall
 }
 
 // hasAskedEnough reports whether a node that has the state of a synced peer stops waiting for silent ones.

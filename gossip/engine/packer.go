@@ -126,9 +126,7 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 	}
 	x.sent += done.Used
 	e.traffic.add(e.time.lastRead, done.Used)
-	if x.takesOffers && len(m.Batches) > 0 {
-		x.peer.backlog.edit().add(m, done.Used)
-	}
+	x.addToBacklog(m, done.Used)
 	return done.Size
 }
 

@@ -3,15 +3,21 @@ package engine
 import (
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // This file decides whether a node is making progress toward its peers' state, and when the waits that depend
 // on that give up. See gossip/design/timeouts.md.
 
-// IsTransferring reports whether a catch-up or a resync is bringing this node closer to its peers' state. Both end
-// by themselves if their peer falls silent, and a resync that keeps starting over does not count. So a caller can
-// wait for as long as IsTransferring keeps returning true.
+// IsTransferring reports whether a catch-up, a resync, or the sync of [Engine.Await] is bringing this node closer
+// to its peers' state. It turns false if the peer falls silent, or if a resync keeps starting over. So a caller can
+// wait for as long as it keeps returning true.
 func (e *Engine) IsTransferring(now time.Time) bool {
+	return e.inTransfer(now) || e.initialSync.isAdvancing(now)
+}
+
+func (e *Engine) inTransfer(now time.Time) bool {
 	return e.catchup.isAdvancing(now) || e.recovery.isAdvancing(now)
 }
 
@@ -46,14 +52,21 @@ func (rc *recovery) isComparingElsewhere(now time.Time, p *peer) bool {
 }
 
 // forgetAttempts makes the next resyncs count as progress again.
-func (rc *recovery) forgetAttempts() { rc.attempts = resyncAttempts{} }
+func (rc *recovery) forgetAttempts() {
+	rc.attempts = resyncAttempts{}
+	if rc.resync.stage != idle {
+		rc.attempts.started = 1
+	}
+}
 
-// expectsRepair reports whether a resync with one of these peers should make this node clean: some are clean,
-// no resync with those has finished, and this node accepts all updates.
+// expectsRepair reports whether a resync with one of these peers could still remove deleted keys. It cannot once one
+// with a clean peer has finished, or if this node refuses updates. Releases before 0.4 don't say whether they are clean.
 func (rc *recovery) expectsRepair(now time.Time, peers []*peer) bool {
-	isClean := func(p *peer) bool { return p.clean }
-	wasTried := func(p *peer) bool { return p.clean && rc.hasSurveyed(p) }
-	return slices.ContainsFunc(peers, isClean) && !slices.ContainsFunc(peers, wasTried) && !rc.state.refusesUpdates(now)
+	canHelp := func(p *peer) bool {
+		hasAnswered := p.lastReplied > 0 && p.format >= message.FormatPrunings
+		return hasAnswered && (p.clean || rc.wantsToSurvey(now, p))
+	}
+	return !rc.currentSurvey().hadCleanPeer && slices.ContainsFunc(peers, canHelp) && !rc.state.refusesUpdates(now)
 }
 
 // refusesUpdates reports whether this node lacks updates that it cannot accept.
@@ -94,7 +107,7 @@ func (e *Engine) awaitClean(now time.Time, w *cleanWait, peers []*peer) (over bo
 		e.recovery.forgetAttempts()
 		w.lastProgress = now
 	}
-	if e.IsTransferring(now) {
+	if e.inTransfer(now) {
 		w.lastProgress = now
 	}
 	due = w.lastProgress.Add(e.cfg.JoinTimeout)
@@ -104,7 +117,7 @@ func (e *Engine) awaitClean(now time.Time, w *cleanWait, peers []*peer) (over bo
 	return !e.recovery.expectsRepair(now, peers), time.Time{}
 }
 
-// IsSyncStalled reports whether [Engine.Synced] is waiting for a resync with a clean peer, and has seen no progress
+// IsSyncStalled reports whether [Engine.Synced] is waiting for a resync, and has seen no progress
 // for 30 seconds. The engine keeps trying. It must not run concurrently with readers.
 func (e *Engine) IsSyncStalled(now time.Time) bool {
 	is := &e.initialSync

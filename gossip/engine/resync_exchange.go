@@ -17,8 +17,12 @@ type exchangeResync struct {
 	suspectHoles *vector.Vector  // the vector up to which the snapshot's holes are suspect, or nil
 }
 
-// askForResync makes a SYN ask for a resync, if one is due.
+// askForResync makes a SYN ask for a resync, if one is due. A snapshot rarely fits in a datagram, and an exchange
+// that is datagram-only cannot pace it, so a node with links leaves the resync to another exchange.
 func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
+	if x.datagramOnly && e.Links() > 0 {
+		return
+	}
 	x.resync.asked = e.recovery.wantsResync(now, e.catchup.exchange != nil)
 	syn.Cleaning = x.resync.asked
 	syn.Same = x.resync.asked && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
@@ -56,7 +60,9 @@ func (pk *packer) fillResync(ack *Message, x *exchange, missing []candidate) int
 	if pk.offer(ack, x, missing) {
 		return pk.cfg.Codec.Size(ack)
 	}
-	return pk.fillFromSnapshot(ack, x, chunkSize)
+	size := pk.fillFromSnapshot(ack, x, max(0, pk.roomIn(ack, x, chunkSize)))
+	x.addToBacklog(ack, size)
+	return size
 }
 
 // advanceResync starts this node's resync if an ACK grants one, and updates the one in progress.

@@ -16,8 +16,12 @@ type sendBacklog struct {
 	isFull bool      // it has caused an offer
 }
 
-// add records a message with the given bytes of batches.
-func (b *sendBacklog) add(m *Message, bytes int) {
+// addToBacklog records a message with the given bytes of batches, if the peer can take offers instead.
+func (x *exchange) addToBacklog(m *Message, bytes int) {
+	if !x.takesOffers || len(m.Batches) == 0 {
+		return
+	}
+	b := x.peer.backlog.edit()
 	batch := &m.Batches[len(m.Batches)-1]
 	b.bytes += bytes
 	b.last = clock.Dot{Replica: batch.Replica, Version: batch.Through}

@@ -15,6 +15,8 @@ type survey struct {
 	spell   uint64                     // state.dirtySpell when it began
 	peers   map[string]bool            // the peers with which a resync has finished; nil if none has started
 	horizon map[*replica]clock.Version // the horizons of the replicas that were behind when the first resync started
+
+	hadCleanPeer bool // one of the peers was clean
 }
 
 // currentSurvey returns the survey in progress, or an empty one. A survey is void once the node has

@@ -53,14 +53,14 @@ func TestDrainDespiteFaults(t *testing.T) {
 	}
 }
 
-// Drain waits a moment for the node's earlier writes, although the notice of the drain overtakes them.
+// A member that knows of the drain has the node's earlier writes, however long they take to arrive.
 func TestDrainFollowsEarlierWrites(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		fixture.Must(t, a.Synced(t.Context()))
-		net.SetBandwidth("b", 10_000_000)
+		net.SetBandwidth("b", 1_000_000)
 		net.SetFaults(memnet.Faults{Loss: 0.1})
 		const keys = 100
 		for i := range keys {

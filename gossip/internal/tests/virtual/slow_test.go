@@ -27,7 +27,7 @@ func setSparseKeys(t *testing.T, p *fixture.Node) {
 	}
 }
 
-// deleteSparsely deletes keys that are far apart, so that a resync needs a round trip for each. It returns
+// deleteSparsely deletes keys that are far apart, so that a resync must list a range for each. It returns
 // once the tombstones are collected.
 func deleteSparsely(t *testing.T, p *fixture.Node) {
 	t.Helper()
@@ -47,6 +47,7 @@ func TestSyncedWaitsForSlowResync(t *testing.T) {
 		deleteSparsely(t, a)
 
 		net.SetFaults(memnet.Faults{MinDelay: 300 * time.Millisecond})
+		net.SetBandwidth("b", 64_000)
 		began := time.Now()
 		b = fixture.Start(t, net, "b", dir)
 		fixture.Must(t, b.Synced(within(t, time.Hour)))
