@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,12 +21,14 @@ const drainGrace = 2 * time.Second
 //
 // Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //
-// Drain gives the members two seconds to receive this node's earlier writes, and does not wait longer for one that
-// is behind. Call [Node.Confirm] or Leave to be sure of them. Drain does not depend on later writes, flow control,
-// or any node's disk.
+// The members learn of the drain ahead of any data that they are still receiving. Drain then gives them two seconds
+// to receive this node's earlier writes. It waits longer only while no other member has those, and returns nil if
+// the context ends meanwhile. To be sure of the writes, call [Node.Confirm] or Leave.
+//
+// Drain does not depend on later writes, flow control, or any node's disk.
 // It does not wait for members that have failed, but it waits for a crashed member until that member
-// is declared failed. If the wait ends early, the error is a [*ConfirmError], and the node is still
-// draining. Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again.
+// is declared failed. If the wait ends before all members know, the error is a [*ConfirmError], and the node is
+// still draining. Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again.
 func (n *Node) Drain(ctx context.Context) error {
 	if err := n.editProfile(ctx, func(p *metadata.Profile) { p.Draining = true }); err != nil {
 		return err
@@ -45,18 +46,16 @@ func (n *Node) awaitDrained(ctx context.Context) error {
 	defer askers.Wait()
 	asking, stop := context.WithCancel(ctx)
 	defer stop()
-	knows := map[transport.Member]*atomic.Bool{} // by name and incarnation
-	isSettled := func(m transport.Member) bool {
-		if m.Name == "" || !m.Live() {
-			return true
-		}
+	began := time.Now()
+	answers := map[transport.Member]*drainAnswer{} // by name and incarnation
+	answerOf := func(m transport.Member) *drainAnswer {
 		process := transport.Member{Name: m.Name, Incarnation: m.Incarnation}
-		if knows[process] == nil {
-			result := new(atomic.Bool)
-			knows[process] = result
-			askers.Go(func() { result.Store(n.awaitDrainedAt(asking, m.Name)) })
+		if answers[process] == nil {
+			a := new(drainAnswer)
+			answers[process] = a
+			askers.Go(func() { n.notifyOfDrain(asking, m.Name, a) })
 		}
-		return knows[process].Load()
+		return answers[process]
 	}
 	for wait := n.cfg.MinInterval; ; wait = min(2*wait, n.cfg.Interval) {
 		n.flushMembers()
@@ -67,40 +66,74 @@ func (n *Node) awaitDrained(ctx context.Context) error {
 		if !ok || n.Err() != nil {
 			return err
 		}
-		members := map[string]transport.Member{}
-		for _, m := range n.members() { // empty if the node has just been closed
-			members[m.Name] = m
-		}
-		lacking := len(short.Lacking) // if it is 0, Confirm waits for another reason, such as the seeds
-		short.Lacking = slices.DeleteFunc(short.Lacking, func(name string) bool { return isSettled(members[name]) })
+		members := n.members() // empty if the node has just been closed
+		t := tallyDrain(members, short.Lacking, answerOf)
+		waitsForMembers := len(short.Lacking) > 0 // otherwise Confirm waits for another reason, such as the seeds
+		isComplete := waitsForMembers && len(members) > 0 && !n.hasPendingMembers()
+		hasEnded := ctx.Err() != nil
+		hasWaitedEnough := hasEnded || (t.current > 0 && time.Since(began) >= drainGrace)
 		switch {
-		case lacking > 0 && len(short.Lacking) == 0 && len(members) > 0 && !n.hasPendingMembers():
+		case isComplete && len(t.unaware) == 0 && (t.behind == 0 || hasWaitedEnough):
 			return nil
-		case ctx.Err() != nil:
-			short.Err, short.Failed = ctx.Err(), nil // Drain does not wait for failed members
+		case hasEnded:
+			short.Err = ctx.Err()
+			short.Lacking = t.unaware
+			short.Failed = nil // Drain does not wait for failed members
 			return short
 		}
 	}
 }
 
-// awaitDrainedAt notifies a peer until it shows this node as draining. It returns false if ctx ends first, or
-// if the peer's release does not support the request.
-func (n *Node) awaitDrainedAt(ctx context.Context, peer string) bool {
-	began := time.Now()
+// A drainAnswer is what a member has said about this node's drain.
+type drainAnswer struct {
+	knows     atomic.Bool
+	hasWrites atomic.Bool // up to the draining profile
+}
+
+// A drainTally sorts the other live members by what they have.
+type drainTally struct {
+	unaware []string // may not know of the drain
+	behind  int      // know of it, but lack earlier writes
+	current int      // have those too
+}
+
+func tallyDrain(members []transport.Member, unconfirmed []string, answerOf func(transport.Member) *drainAnswer) (t drainTally) {
+	isUnconfirmed := map[string]bool{}
+	for _, name := range unconfirmed {
+		isUnconfirmed[name] = true
+	}
+	for _, m := range members {
+		switch {
+		case m.Self || !m.Live():
+		case !isUnconfirmed[m.Name] || answerOf(m).hasWrites.Load():
+			t.current++
+		case answerOf(m).knows.Load():
+			t.behind++
+		default:
+			t.unaware = append(t.unaware, m.Name)
+		}
+	}
+	return t
+}
+
+// notifyOfDrain sends a peer the notice of the drain, and records its answers in a. It returns once the peer has the
+// draining profile, when ctx ends, or if the peer's release does not support the request.
+func (n *Node) notifyOfDrain(ctx context.Context, peer string, a *drainAnswer) {
 	process := n.ownMember().Incarnation
 	for wait := n.cfg.MinInterval; ; wait = min(2*wait, n.cfg.Interval) {
 		r, err := n.ask(ctx, peer, request{Draining: new(n.self()), Process: &process})
 		if err != nil {
-			return false
+			return
 		}
-		isBehind := time.Since(began) >= drainGrace
-		if r.Draining || (r.Noted && isBehind) {
-			return true
+		if r.Draining {
+			a.hasWrites.Store(true)
+			return
 		}
+		a.knows.Store(r.Noted)
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
-			return false
+			return
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestDrainDespiteFaults(t *testing.T) {
 	}
 }
 
-// A member that knows of the drain has the node's earlier writes, however long they take to arrive.
+// Drain waits until another member has the node's earlier writes, however long they take to arrive.
 func TestDrainFollowsEarlierWrites(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

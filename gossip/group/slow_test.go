@@ -1,0 +1,97 @@
+package group_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// slowDown gives all paths a round trip of 80 ms, and limits the line of one node.
+func (c *cluster) slowDown(name string, bitsPerSecond int64) {
+	c.net.SetFaults(memnet.Faults{MinDelay: 40 * time.Millisecond, Calls: true})
+	c.net.SetBandwidth(name, bitsPerSecond)
+}
+
+// fillLarge writes n values of 10 kB.
+func fillLarge(t *testing.T, m *model.Map[string], n int) {
+	t.Helper()
+	for i := range n {
+		fixture.Must(t, m.Set(t.Context(), fmt.Sprint(i), strings.Repeat("v", 10_000)))
+	}
+}
+
+// While a member fetches many groups, a write in another one is confirmed promptly, and their holder can leave.
+func TestFetchesShareSlowLink(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		const shards, keys = 12, 150
+		a, b := c.start("a"), c.start("b")
+		settings := a.sync("settings", inMemory)
+		b.sync("settings", inMemory)
+		for i := range shards {
+			fillLarge(t, &a.sync(fmt.Sprint(i), inMemory).m, keys)
+		}
+		c.slowDown("b", 2_000_000)
+
+		began := time.Now()
+		var copies []*replica
+		for i := range shards {
+			copies = append(copies, b.join(fmt.Sprint(i), inMemory))
+			settings.fill("k", 1)
+			fixture.Must(t, settings.Confirm(within(t, 4*time.Second), gossip.All))
+		}
+		fixture.Must(t, a.node.Leave(t.Context()))
+		for _, r := range copies {
+			if got := r.m.Len(); got != keys {
+				t.Errorf("group %s has %d keys, want %d", r.Name(), got, keys)
+			}
+		}
+		if took, limit := time.Since(began), 85*time.Second; took > limit { // the values alone take 72 seconds
+			t.Errorf("the transfers took %v, want at most %v", took, limit)
+		}
+	})
+}
+
+// The latest writes of all groups are queued ahead of the handoff's first message.
+func TestLeaveBehindLiveUpdates(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		const groups, keys = 10, 6
+		a, b := c.start("a"), c.start("b")
+		receivers := map[*replica]*replica{}
+		for i := range groups {
+			writer := a.sync(fmt.Sprint(i), inMemory)
+			receivers[writer] = b.sync(fmt.Sprint(i), inMemory)
+		}
+		c.slowDown("a", 128_000)
+		for writer := range receivers {
+			fillLarge(t, &writer.m, keys)
+		}
+		fixture.Must(t, a.node.Leave(t.Context()))
+		for _, r := range receivers {
+			if got := r.m.Len(); got != keys {
+				t.Errorf("group %s has %d keys, want %d", r.Name(), got, keys)
+			}
+		}
+	})
+}
+
+// The entry of the successor follows an import into the parents.
+func TestLeaveWaitsForEntryBehindImport(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b := c.start("a"), c.start("b")
+		want := a.sync("g", inMemory).fill("k", 10)
+		b.awaitMembers("g", "a+*")
+		c.slowDown("a", 1_000_000)
+		var imported model.Map[string]
+		fixture.Must(t, b.node.Attach("imported", &imported))
+		fillLarge(t, &imported, 300)
+		successor := b.joinNow("g", inMemory)
+		fixture.Must(t, a.node.Leave(t.Context()))
+		successor.mustHave(want)
+	})
+}
