@@ -309,6 +309,10 @@ func (s *Store) Unpin(ctx context.Context, name string) error {
 			if err := s.pins.dropHidden(ctx, name); err != nil {
 				return err
 			}
+			// Lookup would show the pin of a failed first Put, which may not have arrived.
+			if err := s.pins.m.Delete(ctx, name+firstSuffix); err != nil {
+				return err
+			}
 			return s.pins.m.Delete(ctx, name)
 		})
 	}

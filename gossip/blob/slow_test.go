@@ -146,3 +146,21 @@ func TestRefusalsAreNoProgress(t *testing.T) {
 		wantError(t, "Pin", <-pinned, blob.ErrUnavailable)
 	})
 }
+
+// A failed Put leaves a hidden pin, which Unpin must remove even if it has not arrived.
+func TestUnpinOnStoreThatIsBehind(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, behind := c.start("a"), c.start("behind")
+		c.slowDown("behind", 80*time.Millisecond)
+		write := a.importer()
+		write(time.Minute)
+		_, err := a.Put(within(t, 20*time.Second), "x", bytes.NewReader(content(1, 100)), 3)
+		wantError(t, "Put", err, blob.ErrTooFewCopies)
+		time.Sleep(time.Second) // for a later timestamp
+		fixture.Must(t, behind.Unpin(t.Context(), "x"))
+		fixture.Must(t, a.node.Await(within(t, 10*time.Minute), behind.node.Token()))
+		if pin, ok := a.Lookup("x"); ok {
+			t.Errorf("Lookup = %v after Unpin, want no pin", pin)
+		}
+	})
+}
