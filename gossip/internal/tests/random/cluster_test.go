@@ -61,6 +61,12 @@ type cluster struct {
 	oneWay    [][2]string // links that drop everything, from one name to another
 	abandoned *space      // no node attaches it
 	tokens    []token
+
+	// These are for the slow profile.
+	path       slowPath // zero until slowDown
+	blocks     int      // written to bulkKeys
+	partitions int      // how often the network has been split or healed
+	edge       *node    // see syncEdge; nil until then
 }
 
 func newCluster(t *testing.T, p profile, seed int64, root string, h hooks, found *report) *cluster {
@@ -78,6 +84,10 @@ func newCluster(t *testing.T, p profile, seed int64, root string, h hooks, found
 		metadata:    d.percent(metadataPercent),
 		slowWatches: d.percent(slowWatchPercent),
 		pace:        oneOf(d, time.Second/10, time.Second/4, time.Second),
+	}
+	if p.slow {
+		c.spaces = append(c.spaces, bulkKeys)
+		c.pace = max(c.pace, time.Second/4)
 	}
 	if p.long {
 		c.config.RemoveAfter = shortRemoveAfter
@@ -118,6 +128,9 @@ func (c *cluster) close() {
 	for _, n := range c.nodes {
 		n.Close()
 	}
+	if c.edge != nil {
+		c.edge.Close()
+	}
 }
 
 func (c *cluster) anyNode() *node { return oneOf(c.dice, c.running...) }
@@ -142,6 +155,7 @@ func (c *cluster) newMachine(name string, side int) *machine {
 		m.relays = filter(c.spaces, func(*space) bool { return c.dice.percent(relayedSpacePercent) })
 	}
 	c.machines = append(c.machines, m)
+	c.net.SetBandwidth(name, c.path.bitsPerSecond)
 	c.applyPartition()
 	return m
 }
@@ -171,6 +185,9 @@ func (c *cluster) start(m *machine) *node {
 		c.driver.block(callTimeout, n.Synced) // the program attaches its spaces after a timeout, too
 	}
 	c.attachSpaces(n)
+	if c.profile.slow {
+		c.startSynced(n)
+	}
 	return n
 }
 

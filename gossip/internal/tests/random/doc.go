@@ -16,6 +16,8 @@
 //   - A watch reproduces what reads show, and a log's watch yields each event once.
 //   - When Confirm, Await, Leave, or Join returns nil, reads reflect the writes that the call covers.
 //     These calls may return an error during a fault, but not in a healthy cluster.
+//   - In the slow profile, the same holds for Synced and Sync, and all members know of a Drain that has
+//     returned. Leave must not report a loss while it can reach another node.
 //   - After the faults, all nodes become clean and equal, and collect their tombstones. They show
 //     exactly the items that the history predicts, and so do a new node and a space that is attached
 //     late. Lists and texts keep their order.

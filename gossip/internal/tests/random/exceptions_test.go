@@ -36,6 +36,14 @@ func lostItem(it *item) exception {
 	return noException
 }
 
+// lostWrite returns W1 if every node that had w has lost its state.
+func lostWrite(w *write) exception {
+	if w.holdersLost {
+		return exceptionW1
+	}
+	return noException
+}
+
 // lostRemovals returns D2 if every node that had any of the writes has lost its state.
 func lostRemovals(writes []*write) exception {
 	if slices.ContainsFunc(writes, func(w *write) bool { return !w.holdersLost }) {

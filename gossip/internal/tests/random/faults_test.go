@@ -29,6 +29,12 @@ func (c *cluster) allFaults() []fault {
 		{4, p.retire, c.retireAbsent},
 		{3, p.detach, c.toggleSpace},
 		{2, p.abandon, c.abandonSpace},
+		{2, p.slow, c.partition},
+		{4, p.slow, c.heal},
+		{2, p.slow, c.importBulk},
+		{2, p.slow, c.thinBulk},
+		{4, p.slow, c.missDeletes},
+		{4, p.slow, c.syncEdge},
 		{1, true, func() {}},
 	}
 }
@@ -44,6 +50,7 @@ func (c *cluster) injectFault() {
 }
 
 func (c *cluster) partition() {
+	c.partitions++
 	sides := oneOf(c.dice, 2, 2, 2, maxSides)
 	names := make([][]string, sides)
 	for _, m := range slices.Concat(machinesOf(c.running), c.down) {
@@ -55,6 +62,9 @@ func (c *cluster) partition() {
 }
 
 func (c *cluster) heal() {
+	if !c.isConnected() {
+		c.partitions++
+	}
 	for _, m := range c.machines {
 		m.side = 0
 	}
@@ -88,6 +98,8 @@ func (c *cluster) chooseExit(n *node, returns bool) (exit, bool) {
 	case len(c.running) == 1:
 		return how, false
 	case returns && n.machine.dir != "", c.profile.lossy && how != byLeave:
+		return how, true
+	case c.profile.slow && how == byLeave && len(near) > 0:
 		return how, true
 	case len(near) == 0 || slices.ContainsFunc(near, func(other *node) bool { return !other.Status().Synced }):
 		return how, false

@@ -14,7 +14,7 @@ import (
 // maxBlobs limits the blobs of a run, because each copy waits for the disk.
 const maxBlobs = 4
 
-// A pinnedBlob is a blob that Put has stored. Its content is its name.
+// A pinnedBlob is a blob that Put has stored. Its content is made of its name.
 type pinnedBlob struct {
 	name string
 	pin  blob.Pin
@@ -23,14 +23,18 @@ type pinnedBlob struct {
 func (r *groupRun) put(h *groupHost) {
 	r.keys++
 	b := &pinnedBlob{name: fmt.Sprint("blob-", r.keys), pin: blob.Pin{Copies: r.dice.between(1, 2)}}
-	err := r.driver.block(5*time.Second, func(ctx context.Context) (err error) {
-		b.pin.Ref, err = h.store.Put(ctx, b.name, strings.NewReader(b.name), b.pin.Copies)
+	mustSucceed := r.isSlow() && r.isCalm()
+	err := r.driver.block(r.limit(5*time.Second), func(ctx context.Context) (err error) {
+		b.pin.Ref, err = h.store.Put(ctx, b.name, strings.NewReader(r.pad(b.name, slowBlob)), b.pin.Copies)
 		return err
 	})
 	r.report.tracef("%s puts %s with %d copies: %v", h.name, b.name, b.pin.Copies, err)
 	if err == nil {
 		r.blobs = append(r.blobs, b)
-	} else if !errors.Is(err, blob.ErrTooFewCopies) {
+		if got := len(r.holders(b)); got < b.pin.Copies {
+			r.report.fail(lost, "Put returned nil with %d copies of %s, want %d", got, b.name, b.pin.Copies)
+		}
+	} else if mustSucceed || !errors.Is(err, blob.ErrTooFewCopies) {
 		r.report.fail(callFailed, "%s cannot put %s: %v", h.name, b.name, err)
 	}
 }
@@ -71,7 +75,7 @@ func (r *groupRun) readBlobs() {
 	for _, b := range r.blobs {
 		var got []byte
 		h := oneOf(r.dice, r.hosts...)
-		err := r.driver.block(time.Minute, func(ctx context.Context) error {
+		err := r.driver.block(r.limit(time.Minute), func(ctx context.Context) error {
 			content, err := h.store.Get(ctx, b.pin.Ref)
 			if err != nil {
 				return err
@@ -80,8 +84,8 @@ func (r *groupRun) readBlobs() {
 			got, err = io.ReadAll(content)
 			return err
 		})
-		if err != nil || string(got) != b.name {
-			r.report.fail(lost, "%s reads %s as %q, %v", h.name, b.name, got, err)
+		if err != nil || string(got) != r.pad(b.name, slowBlob) {
+			r.report.fail(lost, "%s reads %s as %.40q, %v", h.name, b.name, got, err)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 func (r *groupRun) start(h *groupHost) {
 	r.report.tracef("start %s", h.name)
 	r.driver.sleep(time.Millisecond)
+	r.net.SetBandwidth(h.name, r.path.bitsPerSecond)
 	endpoint, err := r.net.Join(h.name)
 	fixture.Must(r.t, err)
 	dir := filepath.Join(r.dir, h.name)
@@ -87,6 +88,7 @@ func (r *groupRun) afterLeave(h *groupHost, err error) {
 		for g, c := range h.copies {
 			if !g.stored {
 				g.excuse(c, r.stayingCopies(g))
+				g.lostCopies = append(g.lostCopies, h.name)
 			}
 		}
 	case err == nil:

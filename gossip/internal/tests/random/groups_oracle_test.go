@@ -15,6 +15,7 @@ type groupOracle struct {
 	// These fields cover the time since then.
 	deleters      map[string]*groupCopy // by key
 	excused       map[string]bool       // the keys whose write or delete may be lost
+	lostCopies    []string              // the nodes that have stopped without a complete handoff
 	mayLackHolder bool                  // the last synced copy may be lost, so that the group starts anew
 }
 
@@ -53,5 +54,6 @@ func (g *groupOracle) settle(copies []*groupCopy) {
 	clear(g.excused)
 	clear(g.deleters)
 	g.mayLackHolder = false
+	g.lostCopies = nil
 	g.settled = filter(slices.Sorted(maps.Keys(g.exists)), g.requires)
 }

@@ -22,18 +22,24 @@ import (
 // groups, all during partitions. No copy is destroyed except by a call that hands it off. Every write must
 // survive and every delete must last, unless that call reports a loss or the whole cluster leaves.
 func TestRandomGroups(t *testing.T) {
+	selected := []string{"instant", "slow"}
+	if *profileFlag != "" {
+		selected = filter(selected, func(name string) bool { return name == *profileFlag })
+	}
 	begin := time.Now()
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag && (*limitFlag == 0 || time.Since(begin) < *limitFlag); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			found, dir := newReport(*traceFlag), t.TempDir()
-			bubble.Test(t, func(t *testing.T) { playGroups(t, seed, dir, found) })
-			for _, k := range slices.Sorted(maps.Keys(found.failures)) {
-				t.Errorf("%s: %s", k, found.failures[k])
-			}
-			if t.Failed() {
-				t.Logf("replay: go test ./gossip/internal/tests/random -run TestRandomGroups/^%d$ -rounds %d -first %[1]d -args -trace", seed, *roundsFlag)
-			}
-		})
+		for _, name := range selected {
+			t.Run(fmt.Sprint(name, "-", seed), func(t *testing.T) {
+				found, dir := newReport(*traceFlag), t.TempDir()
+				bubble.Test(t, func(t *testing.T) { playGroups(t, seed, name == "slow", dir, found) })
+				for _, k := range slices.Sorted(maps.Keys(found.failures)) {
+					t.Errorf("%s: %s", k, found.failures[k])
+				}
+				if t.Failed() {
+					t.Logf("replay: go test ./gossip/internal/tests/random -run TestRandomGroups -profile %s -rounds %d -first %d -args -trace", name, *roundsFlag, seed)
+				}
+			})
+		}
 	}
 }
 
@@ -42,6 +48,7 @@ type groupRun struct {
 	t      *testing.T
 	dir    string
 	net    *memnet.Network
+	path   slowPath // zero unless the run is slow
 	driver *driver
 	dice   dice
 	report *report
@@ -76,7 +83,7 @@ type groupCopy struct {
 	leaving bool // a call of Leave is in progress
 }
 
-func playGroups(t *testing.T, seed int64, dir string, found *report) {
+func playGroups(t *testing.T, seed int64, slow bool, dir string, found *report) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	found.begin = time.Now()
@@ -86,6 +93,13 @@ func playGroups(t *testing.T, seed int64, dir string, found *report) {
 	}
 	for _, name := range []string{"stored", "memory"} {
 		r.groups = append(r.groups, newGroupOracle(name, name == "stored"))
+	}
+	if slow {
+		r.groups = append(r.groups, newGroupOracle("second", false), newGroupOracle("third", false))
+		r.path = chooseSlowPath(r.dice)
+		r.path.bitsPerSecond *= 2 // for the gossip of five nodes on each machine
+		r.net.SetFaults(r.path.faults)
+		found.tracef("slow path: %+v", r.path)
 	}
 	r.parent = newGroupOracle("parent", true)
 	for i := range r.dice.between(3, 5) {
@@ -149,6 +163,8 @@ func (r *groupRun) step() {
 		}
 	case move == 11 && len(r.blobs) < maxBlobs:
 		r.put(h)
+	case move == 13 && r.isSlow() && r.isCalm():
+		r.replace(h)
 	case move == 12:
 		r.write(h, r.parent, h.own)
 	case c == nil:
@@ -174,7 +190,7 @@ func (r *groupRun) join(h *groupHost, g *groupOracle) {
 	}
 	knowsHolder := slices.ContainsFunc(h.host.Members(g.name), func(m group.Member) bool { return m.Holder })
 	c, settled := new(groupCopy), g.settled
-	fixture.Must(r.t, r.driver.block(time.Minute, func(ctx context.Context) (err error) {
+	fixture.Must(r.t, r.driver.block(r.limit(time.Minute), func(ctx context.Context) (err error) {
 		if c.Group, err = h.host.Join(ctx, g.name, cfg); err != nil {
 			return err
 		}
@@ -211,7 +227,7 @@ func (r *groupRun) leave(h *groupHost, g *groupOracle, c *groupCopy) {
 func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 	for _, key := range filter(slices.Sorted(maps.Keys(maps.Collect(c.data.All()))), func(string) bool { return r.dice.percent(15) }) {
 		g.exists[key] = false // before other copies can show the delete
-		if err := r.driver.block(time.Minute, func(ctx context.Context) error { return c.data.Delete(ctx, key) }); err != nil {
+		if err := r.driver.block(r.limit(time.Minute), func(ctx context.Context) error { return c.data.Delete(ctx, key) }); err != nil {
 			r.report.fail(callFailed, "%s cannot delete %s: %v", h.name, key, err)
 			return
 		}
@@ -221,7 +237,7 @@ func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 	for range r.dice.between(1, 4) {
 		r.keys++
 		key := fmt.Sprint(g.name, "-", r.keys)
-		if err := r.driver.block(time.Minute, func(ctx context.Context) error { return c.data.Set(ctx, key, key) }); err != nil {
+		if err := r.driver.block(r.limit(time.Minute), func(ctx context.Context) error { return c.data.Set(ctx, key, r.pad(key, slowValue)) }); err != nil {
 			r.report.fail(callFailed, "%s cannot write %s: %v", h.name, key, err)
 			return
 		}
@@ -234,7 +250,7 @@ func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 func (r *groupRun) converge() {
 	r.heal()
 	r.driver.sleep(20 * time.Second) // longer than any Group.Leave
-	for deadline := time.Now().Add(time.Minute); len(r.staying()) < len(r.up()); r.driver.sleep(time.Second) {
+	for deadline := time.Now().Add(r.limit(time.Minute)); len(r.staying()) < len(r.up()); r.driver.sleep(time.Second) {
 		if time.Now().After(deadline) {
 			r.t.Fatal("a node is still stopping long after its deadline")
 		}
@@ -253,6 +269,10 @@ func (r *groupRun) converge() {
 		}
 	}
 	r.forgetUnannounced()
+	if r.isSlow() {
+		r.acceptLosses()
+		r.awaitTransfers()
+	}
 	r.driver.sleep(90 * time.Second)
 	r.checkBlobs()
 	r.parent.settle(nil)

@@ -47,8 +47,8 @@ func (n *node) holds(w *write) bool { return n.machine.holds(w) }
 
 // differsIn returns a space that both nodes have attached and in which their reads differ, or nil.
 func (n *node) differsIn(other *node) *space {
-	for _, s := range allSpaces {
-		if a, b := n.attached[s], other.attached[s]; a != nil && b != nil && !slices.Equal(a.workload.read(), b.workload.read()) {
+	for s, a := range n.attached {
+		if b := other.attached[s]; b != nil && !slices.Equal(a.workload.read(), b.workload.read()) {
 			return s
 		}
 	}

@@ -2,6 +2,7 @@ package random
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -14,6 +15,8 @@ type hooks struct {
 	confirm    func(*gossip.Node, context.Context, gossip.Copies) error
 	await      func(*gossip.Node, context.Context, ...string) error
 	leave      func(*gossip.Node, context.Context) error
+	synced     func(*gossip.Node, context.Context) error
+	drain      func(*gossip.Node, context.Context) error
 	join       func(*gossip.Node, context.Context, ...string) (int, error)
 	transport  func(joiner) transport.Transport
 	afterWrite func(context.Context, *write) // may change the model behind the oracle's back
@@ -29,6 +32,12 @@ func (h hooks) withDefaults() hooks {
 	}
 	if h.leave == nil {
 		h.leave = (*gossip.Node).Leave
+	}
+	if h.synced == nil {
+		h.synced = (*gossip.Node).Synced
+	}
+	if h.drain == nil {
+		h.drain = (*gossip.Node).Drain
 	}
 	if h.join == nil {
 		h.join = (*gossip.Node).Join
@@ -59,6 +68,8 @@ func TestPlantedBugs(t *testing.T) {
 	}
 	restarts, merge := calm("set"), calm("set")
 	restarts.restarts, restarts.rounds, merge.merge = true, 6, true
+	slow := restarts
+	slow.slow = true
 
 	for _, bug := range []struct {
 		name    string
@@ -119,6 +130,17 @@ func TestPlantedBugs(t *testing.T) {
 		}},
 		{"Leave hands off nothing", restarts, falseLeave, hooks{
 			leave: func(n *gossip.Node, _ context.Context) error { return n.Close() },
+		}},
+		{"Leave reports a false loss", slow, falseLoss, hooks{
+			leave: func(n *gossip.Node, ctx context.Context) error {
+				return errors.Join(n.Leave(ctx), gossip.ErrNotHandedOver)
+			},
+		}},
+		{"Synced returns early", slow, falseSynced, hooks{
+			synced: func(*gossip.Node, context.Context) error { return nil },
+		}},
+		{"Drain returns early", slow, falseDrain, hooks{
+			drain: func(*gossip.Node, context.Context) error { return nil },
 		}},
 		{"Join returns early", merge, falseJoin, hooks{
 			join: func(*gossip.Node, context.Context, ...string) (int, error) { return 1, nil },

@@ -16,6 +16,7 @@ type profile struct {
 	relays   bool // some nodes never attach some spaces
 	abandon  bool // all nodes stop attaching a space
 	merge    bool // the cluster begins as two, whose past nodes had the same names
+	slow     bool // transfers and repairs outlast the library's timeouts
 
 	rounds int    // number of faults, from the flag -rounds
 	space  *space // the only one; by default, the seed chooses some
@@ -39,6 +40,7 @@ var profiles = []profile{
 	{name: "relays", long: true, dirs: someDirs, cuts: true, restarts: true, scale: true, relays: true},
 	{name: "abandon", long: true, dirs: someDirs, cuts: true, restarts: true, abandon: true},
 	{name: "merge", long: true, dirs: someDirs, cuts: true, restarts: true, merge: true},
+	{name: "slow", long: true, dirs: someDirs, restarts: true, scale: true, slow: true},
 }
 
 func profileNamed(t *testing.T, name string) profile {

@@ -109,6 +109,9 @@ func (c *cluster) holders(writes []*write, since time.Time) (names []string) {
 
 // leave calls Leave on n, often after Drain, and reports whether the result promises a complete handoff.
 func (c *cluster) leave(n *node) (handedOff bool) {
+	if c.profile.slow {
+		return c.leaveSlowly(n)
+	}
 	healthy := c.isConnected() && c.notReady() == ""
 	if c.dice.percent(50) { // otherwise, the latest writes have no time to spread before Leave
 		if err := c.driver.block(callTimeout, n.Drain); err != nil && healthy {
@@ -126,19 +129,30 @@ func (c *cluster) leave(n *node) (handedOff bool) {
 	if n.machine.dir != "" {
 		return false
 	}
+	c.checkHandoff(n, c.writesOf(n))
+	return true
+}
+
+// writesOf returns the writes that n has now.
+func (c *cluster) writesOf(n *node) []*write {
+	own := n.snapshot()
+	return filter(c.history.writes, func(w *write) bool {
+		return (n.holds(w) || own.status.Vector.Covers(w.dot)) && own.contradiction(w) == nil
+	})
+}
+
+// checkHandoff checks that the neighbors of a node that has left have its writes.
+func (c *cluster) checkHandoff(n *node, had []*write) {
 	var others []snapshot
 	for _, other := range c.neighbors(n.machine) {
 		others = append(others, other.snapshot())
 	}
-	own := n.snapshot()
-	for _, w := range c.history.writes {
-		had := (n.holds(w) || own.status.Vector.Covers(w.dot)) && own.contradiction(w) == nil
-		if had && !slices.ContainsFunc(others, func(s snapshot) bool { return s.has(w) }) {
+	for _, w := range had {
+		if !slices.ContainsFunc(others, func(s snapshot) bool { return s.has(w) }) {
 			c.report.fail(falseLeave, "%v had %v in %s, and no node that it could reach has", n, w, w.space.name)
-			break
+			return
 		}
 	}
-	return true
 }
 
 // join calls Join on n, which must then have all that a node of the other cluster had.

@@ -30,6 +30,9 @@ func (c *cluster) play() {
 		}
 		c.driver.sleep(startupTime)
 	}
+	if c.profile.slow {
+		c.slowDown()
+	}
 	for range c.profile.rounds {
 		c.writeFor(c.dice.upTo(oneOf(c.dice, time.Second/2, 3*time.Second, 8*time.Second, 25*time.Second)))
 		c.injectFault()
@@ -133,7 +136,12 @@ func (c *cluster) revealHiddenState() {
 	}
 }
 
-func (c *cluster) convergenceTimeout() time.Duration { return c.config.RemoveAfter + recoveryTime }
+func (c *cluster) convergenceTimeout() time.Duration {
+	if c.profile.slow {
+		return slowTimeout
+	}
+	return c.config.RemoveAfter + recoveryTime
+}
 
 // await waits until obstacle returns "", and reports whether that happened in time.
 func (c *cluster) await(timeout time.Duration, obstacle func() string) bool {
