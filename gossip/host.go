@@ -173,7 +173,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		case h.isBusy():
 			return engine.Output{}, errBusy
 		}
-		open := waited || h.urgent || n.throttle.IsOpen(now)
+		open := waited || h.urgent || h.forPart || n.throttle.IsOpen(now)
 		if !open && !n.throttle.HasUnsent(e) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}

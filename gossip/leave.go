@@ -23,8 +23,8 @@ const (
 // Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
 // waits until members that are not leaving have every update that this node has, from any writer.
 // It then announces the departure and closes the node like [Node.Close]. The handoff continues for
-// as long as it makes progress, and is abandoned after five seconds without progress. With the
-// built-in transport, the announcement takes up to ten seconds if no peer answers.
+// as long as it makes progress, and is abandoned after five seconds without progress, or later if data may
+// be queued on a slow line. With the built-in transport, the announcement takes up to ten seconds if no peer answers.
 //
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
 // only the data that no other live member has. Those handoffs end up to two seconds before the context's

@@ -124,6 +124,10 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 			done.Used = 0
 		}
 	}
+	if x.datagramOnly && done.Size > e.cfg.MaxDatagram { // one large write, which an ordinary exchange must carry
+		m.Batches = nil
+		return e.cfg.Codec.Size(m)
+	}
 	x.sent += done.Used
 	e.traffic.add(e.time.lastRead, done.Used)
 	x.addToBacklog(m, done.Used)

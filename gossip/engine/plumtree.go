@@ -30,7 +30,10 @@ func (bc *broadcaster) decideRelaying(m *Message) {
 		n += len(m.Batches[i].Updates)
 	}
 	bc.sender = m.From.Node
-	bc.relaying = (bc.isSparse() || bc.hasStreams || bc.peers.zones.isZoned()) && (m.Kind == Live || n <= maxRelayedUpdates)
+	needsRelays := bc.isSparse() || bc.hasStreams || bc.peers.zones.isZoned()
+	inCatchUp := m.Kind == Push && m.CatchUp // with large values or on a slow line, it has few updates
+	isBulk := m.Kind != Live && (inCatchUp || n > maxRelayedUpdates)
+	bc.relaying = needsRelays && !isBulk
 }
 
 // versionsBefore returns this node's entries for the replicas of a message's batches. It returns

@@ -89,7 +89,7 @@ func (e *Engine) expireExchanges(now time.Time, out *Output) {
 		if p.incoming != nil && now.Sub(p.incoming.lastActive) >= e.cfg.Timeout {
 			p.incoming = nil
 		}
-		if p.serving != nil && now.Sub(p.serving.lastActive) >= e.servingTimeout(p) {
+		if p.serving != nil && now.Sub(p.serving.lastActive) >= max(e.cfg.Timeout, maxLinkStall) {
 			p.serving = nil
 		}
 		for i, a := range p.assemblies.get() {
@@ -111,12 +111,4 @@ func (e *Engine) expireExchanges(now time.Time, out *Output) {
 	}
 	e.probeCatchUp(now, out)
 	e.retryRemoteOffer(now, out)
-}
-
-// servingTimeout returns how long to wait for more credit from a peer that is catching up.
-func (e *Engine) servingTimeout(p *peer) time.Duration {
-	if e.broadcast.links.To(p.name) != nil {
-		return max(e.cfg.Timeout, maxLinkStall)
-	}
-	return e.cfg.Timeout
 }

@@ -3,6 +3,7 @@ package group_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -93,5 +94,33 @@ func TestLeaveWaitsForEntryBehindImport(t *testing.T) {
 		successor := b.joinNow("g", inMemory)
 		fixture.Must(t, a.node.Leave(t.Context()))
 		successor.mustHave(want)
+	})
+}
+
+// Flow control holds up the parent's writes for longer than Join waits for its entry.
+func TestJoinWhileParentIsThrottled(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		c.start("b")
+		c.slowDown("a", 256_000)
+		var imported model.Map[string]
+		fixture.Must(t, a.node.Attach("imported", &imported))
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		ctx := within(t, time.Minute)
+		for writer := range 100 {
+			writers.Go(func() {
+				for i := 0; ctx.Err() == nil; i++ {
+					_ = imported.Set(ctx, fmt.Sprint(writer, "/", i), strings.Repeat("v", 10_000)) // it fails only at the end
+					time.Sleep(100 * time.Millisecond)
+				}
+			})
+		}
+		time.Sleep(20 * time.Second)
+		began := time.Now()
+		a.joinNow("g", inMemory)
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("Join took %v, want at most a second", took)
+		}
 	})
 }

@@ -38,7 +38,7 @@ type Node interface {
 	Add(Kind, Part) error
 
 	// Attach is like gossip.Node.Attach, but the space accepts writes while the node is leaving. Those writes do
-	// not wait for the disk. If the disk is failing, a write returns an error, but still takes effect.
+	// not wait for flow control or the disk. If the disk is failing, a write returns an error, but still takes effect.
 	Attach(space string, h model.Handle) error
 
 	// Listen is like gossip.Node.Listen, but the calls do not count toward Config.MaxCalls.

@@ -130,13 +130,19 @@ func (c *call) finish() {
 // closed socket answers input with a TCP reset, which fails the peer's writes but destroys undelivered output.
 func (c *call) drain() {
 	in := io.LimitReader(c.conn.Conn, maxDiscard)
-	for start := time.Now(); time.Since(start) < c.conn.timeout; {
+	var left int32 // the unacknowledged bytes
+	for advanced := time.Now(); time.Since(advanced) < c.conn.timeout; {
 		_ = c.conn.SetReadDeadline(time.Now().Add(drainInterval))
 		if _, err := io.Copy(io.Discard, in); !errors.Is(err, os.ErrDeadlineExceeded) {
 			return
 		}
-		if n, known := unacknowledged(c.conn.Conn); known && n == 0 || !known && time.Since(start) >= drainGrace {
+		n, known := unacknowledged(c.conn.Conn)
+		switch {
+		case known && n == 0, !known && time.Since(advanced) >= drainGrace:
 			return
+		case known && n != left:
+			left = n
+			advanced = time.Now()
 		}
 	}
 }

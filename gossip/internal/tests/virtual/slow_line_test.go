@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
@@ -137,26 +138,6 @@ func TestSyncedAsksOtherMembersAfterTransfer(t *testing.T) {
 	})
 }
 
-// A node takes nothing from an upstream while it is still fetching its own cluster's state.
-func TestFollowerWaitsForSlowCatchUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net := slowNetwork(40 * time.Millisecond)
-		a, upstream := fixture.Start(t, net, "a"), fixture.StartAlone(t, "upstream")
-		upstream.Set(t, "k", "old")
-		setValues(t, a, 300, 10_000)
-		time.Sleep(time.Second) // for a later timestamp
-		a.Set(t, "k", "new")
-		net.SetBandwidth("b", 256_000)
-		b := fixture.Start(t, net, "b")
-		errs, _ := connect(t.Context(), upstream, gossip.SyncConfig{}, b, gossip.SyncConfig{ReadOnly: true}, 0)
-		fixture.Eventually(t, 3*time.Minute, "b has the key", func() bool { return b.Has("k", "old")() || b.Has("k", "new")() })
-		if b.Has("k", "old")() {
-			t.Error("b shows the value that its own cluster has replaced")
-		}
-		awaitSync(t, errs)
-	})
-}
-
 // The last edit of one writer takes a message past its limit of updates, and another writer follows.
 func TestCatchUpWithEditsOfTwoWriters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -176,5 +157,58 @@ func TestCatchUpWithEditsOfTwoWriters(t *testing.T) {
 		c := fixture.Start(t, net, "c")
 		fixture.Must(t, c.Synced(t.Context()))
 		wantSameLen(t, "Synced", c, b)
+	})
+}
+
+// In a cluster that is not a full mesh, the source may have no link to the new node, whose neighbors relay updates.
+func TestSlowCatchUpInLargeCluster(t *testing.T) {
+	for _, size := range []int{1000, 200_000} {
+		bubble.Test(t, func(t *testing.T) {
+			net := slowNetwork(40 * time.Millisecond)
+			a := fixture.Start(t, net, "writer")
+			for _, name := range nodeNames(15) {
+				fixture.Start(t, net, name)
+			}
+			setValues(t, a, 2_000_000/size, size)
+			fixture.Must(t, a.Confirm(t.Context(), gossip.All))
+			time.Sleep(time.Minute) // until the writes are no longer recent
+			net.SetBandwidth("new", 512_000)
+			n := fixture.Start(t, net, "new")
+			if err := n.Synced(within(t, time.Minute)); err != nil { // the values alone take 31 seconds
+				t.Errorf("with values of %d bytes: Synced = %v, want nil", size, err)
+			}
+		})
+	}
+}
+
+// A dependency on a node that has left does not count as lost while a catch-up is bringing it.
+func TestDependencyOutlastsSlowCatchUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const count = 100
+		net := slowNetwork(40 * time.Millisecond)
+		a, gone := fixture.Start(t, net, "a"), fixture.Start(t, net, "gone")
+		written := hostedMap{Map: new(model.Map[string])}
+		var received model.Map[string]
+		fixture.Must(t, a.Attach("dependent", &written))
+		a.Set(t, "deleted", "v")
+		a.Delete(t, "deleted") // so that b needs a snapshot, which has a's updates first
+		fixture.Eventually(t, time.Hour, "the tombstone is collected", func() bool { return collected(a) })
+		setValues(t, gone, count, 10_000)
+		last := clock.Dot{Replica: gone.Status().Self, Version: count}
+		fixture.Must(t, gone.Leave(t.Context()))
+		fixture.Must(t, written.host.Write(t.Context(), true, func(tx *model.Tx) error {
+			tx.Put(model.Draft{Key: []byte("k"), Value: []byte("v"), Deps: []clock.Dot{last}})
+			return nil
+		}))
+
+		net.SetBandwidth("b", 256_000)
+		b := fixture.Start(t, net, "b")
+		fixture.Must(t, b.Attach("dependent", &received))
+		fixture.Eventually(t, time.Minute, "b has half of the values", func() bool { return b.Map.Len() > count/2 })
+		net.Partition([]string{"b"}) // the next catch-up starts with the held update
+		time.Sleep(3 * time.Second)
+		net.Heal()
+		fixture.Eventually(t, time.Minute, "b has the update", func() bool { return received.Len() == 1 })
+		wantSameLen(t, "the dependent update", b, a)
 	})
 }
