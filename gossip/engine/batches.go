@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
@@ -79,9 +78,6 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 // applyBatch applies an applicable batch of r, unless it has holes that must be refused.
 func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch, out *Output) {
 	e.findForks(now, r, b, out)
-	if hold := r.hold.ptr; hold != nil && e.isFetching(hold.dependency) {
-		e.state.hold(r, now.Add(e.cfg.Timeout), hold.dependency) // the dependency is not lost, so keep waiting
-	}
 	if b.Through <= r.version || e.state.isHeld(now, r) {
 		delete(a.from.pulls, r.id)
 		e.stats.UpdatesRedundant += uint64(len(b.Updates))
@@ -120,13 +116,6 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 	if e.broadcast.relaying {
 		e.onMissedLive(now, r, b, out)
 	}
-}
-
-// isFetching reports whether the current catch-up has yet to deliver an update.
-func (e *Engine) isFetching(d clock.Dot) bool {
-	x := e.catchup.exchange
-	isOffered := x != nil && d.Version > 0 && x.theirs.Version(d.Replica) >= d.Version
-	return isOffered && !e.state.isKnown(d) && !e.state.hasRefused(d.Replica)
 }
 
 // growChanges reserves space in out for the changes that the batches will make.

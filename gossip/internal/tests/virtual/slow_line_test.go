@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
@@ -179,36 +178,4 @@ func TestSlowCatchUpInLargeCluster(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A dependency on a node that has left does not count as lost while a catch-up is bringing it.
-func TestDependencyOutlastsSlowCatchUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		const count = 100
-		net := slowNetwork(40 * time.Millisecond)
-		a, gone := fixture.Start(t, net, "a"), fixture.Start(t, net, "gone")
-		written := hostedMap{Map: new(model.Map[string])}
-		var received model.Map[string]
-		fixture.Must(t, a.Attach("dependent", &written))
-		a.Set(t, "deleted", "v")
-		a.Delete(t, "deleted") // so that b needs a snapshot, which has a's updates first
-		fixture.Eventually(t, time.Hour, "the tombstone is collected", func() bool { return collected(a) })
-		setValues(t, gone, count, 10_000)
-		last := clock.Dot{Replica: gone.Status().Self, Version: count}
-		fixture.Must(t, gone.Leave(t.Context()))
-		fixture.Must(t, written.host.Write(t.Context(), true, func(tx *model.Tx) error {
-			tx.Put(model.Draft{Key: []byte("k"), Value: []byte("v"), Deps: []clock.Dot{last}})
-			return nil
-		}))
-
-		net.SetBandwidth("b", 256_000)
-		b := fixture.Start(t, net, "b")
-		fixture.Must(t, b.Attach("dependent", &received))
-		fixture.Eventually(t, time.Minute, "b has half of the values", func() bool { return b.Map.Len() > count/2 })
-		net.Partition([]string{"b"}) // the next catch-up starts with the held update
-		time.Sleep(3 * time.Second)
-		net.Heal()
-		fixture.Eventually(t, time.Minute, "b has the update", func() bool { return received.Len() == 1 })
-		wantSameLen(t, "the dependent update", b, a)
-	})
 }
