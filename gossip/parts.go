@@ -40,11 +40,7 @@ func (f forParts) CatchUp(ctx context.Context) {
 	_ = f.node.startup.CatchUpInTurn(ctx) // the caller continues with the writes that have arrived
 }
 
-func (f forParts) IsBehind() bool {
-	c := f.node.core
-	defer c.Mu.RUnlock(c.Mu.RLock())
-	return c.Engine.IsBehind()
-}
+func (f forParts) AwaitCurrent(ctx context.Context) error { return f.node.startup.AwaitCurrent(ctx) }
 
 func (f forParts) LastWrite(space, key string) (clock.Dot, bool) {
 	if u, _ := f.node.find(space, []byte(key)); u != nil {

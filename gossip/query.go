@@ -113,7 +113,7 @@ func (n *Node) answer(encoded []byte) []byte {
 		r.View = &v
 	case req.Draining != nil:
 		r.Draining = metadata.DecodeProfile(n.profiles.WrittenBy(*req.Draining)).Draining
-		if req.Process != nil {
+		if req.Process != nil && n.contact(req.Draining.Node).Member {
 			r.Noted = n.profiles.NoteDrain(metadata.DrainNotice{Replica: *req.Draining, Process: *req.Process})
 		}
 	case req.Receipt:

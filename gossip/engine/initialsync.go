@@ -165,6 +165,9 @@ func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) {
 		return true, time.Time{}
 	}
 	is.observeProgress(now, e.inTransfer(now))
+	if source := e.catchup.peer; source != nil && source.goal != nil && source.goal.epoch == 0 {
+		is.since = now // it is not silent, but cannot be asked until the catch-up ends
+	}
 	ok, due = is.hasAll(now)
 	if !ok {
 		is.cleanWait = cleanWait{}

@@ -34,7 +34,9 @@ func (e *Engine) addResyncStatus(now time.Time, p *peer, ack *Message) {
 		ack.Clean, ack.Stale = e.Clean(), e.recovery.wantsToSurvey(now, p)
 	}
 	if e.recovery.isComparingElsewhere(now, p) {
-		ack.Credit = 0 // as during a catch-up, which tells a leaving peer to keep waiting
+		if _, lacking := e.missingHere(now, p.incoming.theirs, 0); lacking == 0 {
+			ack.Credit = 0 // as during a catch-up, which tells a leaving peer to keep waiting
+		}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"time"
 )
 
 // Stale returns an iterator over the keys whose values do not name the keyring's first key, in sorted
@@ -28,9 +27,10 @@ func (m *Map[V]) Stale() iter.Seq[string] {
 // earlier change or delete that has not arrived yet. Call it on one node, while all members are
 // reachable and writers on other nodes are paused. Nothing calls it automatically.
 //
-// While the node is catching up or repairing its state, its values may be outdated, so Reseal waits.
+// While the node is catching up or repairing its state, its values may be outdated, so Reseal waits. It returns
+// gossip.ErrStalled if the node makes no progress for 30 seconds.
 func (m *Map[V]) Reseal(ctx context.Context, key string) error {
-	if err := m.awaitCaughtUp(ctx); err != nil {
+	if err := m.node.AwaitCurrent(ctx); err != nil {
 		return fmt.Errorf("sealed: reseal %q: wait for the node to catch up: %w", key, err)
 	}
 	return m.Edit(ctx, func(e *Edit[V]) error {
@@ -45,20 +45,4 @@ func (m *Map[V]) Reseal(ctx context.Context, key string) error {
 		}
 		return e.put(key, p)
 	})
-}
-
-// awaitCaughtUp waits until the node is not behind. It fails if ctx ends or the node stops first.
-func (m *Map[V]) awaitCaughtUp(ctx context.Context) error {
-	const pollInterval = 50 * time.Millisecond // no event signals the end of a repair
-	for m.node.IsBehind() {
-		if err := m.node.Available(); err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pollInterval):
-		}
-	}
-	return nil
 }

@@ -51,8 +51,8 @@ type Node interface {
 	// its progress in ctx.
 	CatchUp(ctx context.Context)
 
-	// IsBehind reports whether the node is starting, catching up, or repairing its state.
-	IsBehind() bool
+	// AwaitCurrent waits while the node is starting, catching up, or repairing its state. It fails if that stalls.
+	AwaitCurrent(ctx context.Context) error
 
 	// LastWrite returns the latest write to a key of an attached map.
 	LastWrite(space, key string) (d clock.Dot, ok bool)

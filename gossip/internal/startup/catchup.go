@@ -1,11 +1,14 @@
 package startup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 var errAlone = errors.New("all other members have failed or left")
@@ -87,4 +90,34 @@ func (t *Tracker) pollCatchUp(now time.Time) (due time.Time) {
 	close(t.catchUp.done)
 	t.catchUp = nil
 	return time.Time{}
+}
+
+// AwaitCurrent waits until the node is not behind; see [engine.Engine.IsBehind]. It fails if ctx ends, if the node
+// stops, or if it makes no progress for 30 seconds.
+func (t *Tracker) AwaitCurrent(ctx context.Context) error {
+	const (
+		stallTimeout = 30 * time.Second
+		pollInterval = 50 * time.Millisecond // no event signals the end of a repair
+	)
+	limited, watchdog := progress.WithTimeout(ctx, stallTimeout, core.ErrStalled)
+	defer watchdog.Stop()
+	for t.isBehind() {
+		if err := t.core.Available(); err != nil {
+			return err
+		}
+		if transferring, _ := t.checkProgress(); transferring {
+			progress.Note(limited)
+		}
+		select {
+		case <-limited.Done():
+			return cmp.Or(ctx.Err(), core.ErrStalled)
+		case <-time.After(pollInterval):
+		}
+	}
+	return nil
+}
+
+func (t *Tracker) isBehind() bool {
+	defer t.core.Mu.RUnlock(t.core.Mu.RLock())
+	return t.core.Engine.IsBehind()
 }

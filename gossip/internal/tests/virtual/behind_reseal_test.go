@@ -2,13 +2,13 @@ package virtual
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sealed"
@@ -41,8 +41,8 @@ func TestResealDuringCatchUp(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "b is catching up", func() bool { return b.Status().CatchUp.Have > 0 })
 
 		net.SetLink("a", "b", memnet.Faults{Loss: 1, Streams: true})
-		if err := onB.Reseal(within(t, time.Minute), "k"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Reseal during the interruption = %v, want a timeout", err)
+		if err := onB.Reseal(within(t, time.Hour), "k"); !errors.Is(err, gossip.ErrStalled) {
+			t.Errorf("Reseal during the interruption = %v, want ErrStalled", err)
 		}
 		net.ResetLink("a", "b")
 		fixture.Must(t, onB.Reseal(within(t, time.Hour), "k"))

@@ -76,3 +76,27 @@ func TestJoinUnsupported(t *testing.T) {
 		}
 	})
 }
+
+// The catch-up from the new member begins before Join can ask for its vector, and an old member answers at once.
+func TestJoinWaitsForRunningCatchUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := slowNetwork(40 * time.Millisecond)
+		net.Partition([]string{"other"})
+		other := fixture.Start(t, net, "other")
+		setValues(t, other, 1000, 1000)
+		fixture.Start(t, net, "old")
+		var a *fixture.Node
+		a = fixture.Start(t, net, "a", func(c *gossip.Config) {
+			c.Transport = joiner{c.Transport, func() {
+				net.SetBandwidth("other", 1_000_000)
+				net.Heal()
+				fixture.Eventually(t, time.Minute, "a is catching up", func() bool { return a.Status().CatchUp.From == "other" })
+			}}
+		})
+		fixture.Must(t, a.Synced(t.Context()))
+		net.SetLink("other", "old", memnet.Faults{Loss: 1, Streams: true})
+		_, err := a.Join(t.Context(), "other")
+		fixture.Must(t, err)
+		wantSameLen(t, "Join", a, other)
+	})
+}
