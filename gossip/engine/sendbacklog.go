@@ -33,7 +33,10 @@ func (p *peer) observeVector(m *Message, theirs *vector.Vector) {
 	if b == nil {
 		return
 	}
-	if m.SaysEqual() || theirs.Version(b.last.Replica) >= b.last.Version {
+	if x := p.outgoing; m.SaysEqual() && x != nil && x.id == m.Exchange {
+		theirs = x.ours
+	}
+	if theirs.Version(b.last.Replica) >= b.last.Version {
 		p.backlog.reset()
 	}
 }
