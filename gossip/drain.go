@@ -11,7 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// drainGrace is how long Drain waits for its earlier writes to reach a member that already knows of the drain.
+// drainGrace is how long Drain waits for this node's earlier writes to reach a member that already knows of
+// the drain.
 const drainGrace = 2 * time.Second
 
 // Drain marks this node as draining, and waits until every live member knows. From then on, their
@@ -21,14 +22,15 @@ const drainGrace = 2 * time.Second
 //
 // Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //
-// The members learn of the drain ahead of any data that they are still receiving. Drain then gives them two seconds
-// to receive this node's earlier writes. It waits longer only while no other member has those, and returns nil if
-// the context ends meanwhile. To be sure of the writes, call [Node.Confirm] or Leave.
+// The members learn of the drain ahead of any data that they are still receiving. Drain also waits up to two
+// seconds for them to receive this node's earlier writes, and longer if none of them has those writes yet. If
+// the context ends during that wait, Drain still returns nil. To be sure that the writes have arrived, call
+// [Node.Confirm] or [Node.Leave].
 //
-// Drain does not depend on later writes, flow control, or any node's disk.
-// It does not wait for members that have failed, but it waits for a crashed member until that member
-// is declared failed. If the wait ends before all members know, the error is a [*ConfirmError], and the node is
-// still draining. Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again.
+// Drain does not depend on later writes, flow control, or any node's disk. It does not wait for members that
+// have failed, but it waits for a crashed member until that member is declared failed. If the wait ends
+// before all members know, the error is a [*ConfirmError], and the node is still draining. Drain also returns
+// the errors of [Node.SetTags]. It is safe to call Drain again.
 func (n *Node) Drain(ctx context.Context) error {
 	if err := n.editProfile(ctx, func(p *metadata.Profile) { p.Draining = true }); err != nil {
 		return err
@@ -90,7 +92,7 @@ type drainAnswer struct {
 	hasWrites atomic.Bool // up to the draining profile
 }
 
-// A drainTally sorts the other live members by what they have.
+// A drainTally classifies the other live members by their answers about the drain.
 type drainTally struct {
 	unaware []string // may not know of the drain
 	behind  int      // know of it, but lack earlier writes

@@ -397,7 +397,8 @@ func (n *Node) run(t transport.Transport) (err error) {
 // wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
-// or leaving. After [ErrStalled], the node keeps trying, and Synced can be called again.
+// or leaving. It returns [ErrStalled] if the repair that removes deleted keys keeps failing. The node then
+// keeps trying, and Synced can be called again.
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],

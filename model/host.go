@@ -53,8 +53,8 @@ type Tx struct {
 	// being the latest, or on the absence of an update.
 	Repairing bool
 	// MissingThrough is set by a [Host] that is catching up or repairing, and is otherwise 0. The model may lack
-	// updates with timestamps up to this one. A write must not be skipped because an update that old makes it
-	// look unnecessary.
+	// updates with timestamps up to this one. A stored update that is no newer may thus be outdated, so the
+	// model must not skip a write because of it.
 	MissingThrough clock.Timestamp
 
 	drafts []Draft
@@ -80,7 +80,8 @@ func (tx *Tx) putGroup(drafts []Draft) {
 // removed any. A [Host] calls it if the drafts exceed a limit, and tries again for as long as it returns
 // true. The model must not have changed since the drafts were added.
 //
-// A draft that may have to replace a missing update is only removed from the group, and is written after it.
+// A draft that may have to replace a missing update is not dropped. It is moved out of the atomic group, and
+// written after the group.
 func (tx *Tx) Shrink() bool {
 	if tx.edit.m == nil {
 		return false

@@ -32,9 +32,9 @@ import (
 // An edit can write at most 2,048 keys, and its total size must be within the limit for one update and
 // the space's quota. An edit that does not fit leaves out its unchanged values and then, if necessary, its
 // deletes of keys that have no value on this node. Concurrent writes to the omitted keys then win.
-// A node that is catching up or repairing writes them separately instead, except for values that f has read.
-// If the rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or gossip.ErrQuota. In
-// other respects it blocks and fails as [Map.Set] does.
+// A node that is catching up or repairing writes those keys separately instead, except for values that f has
+// read. If the rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or
+// gossip.ErrQuota. In other respects it blocks and fails as [Map.Set] does.
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
 	return mapEdit(ctx, m, true, f)
 }

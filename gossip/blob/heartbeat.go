@@ -29,7 +29,8 @@ const (
 	maxSync  = time.Minute
 
 	// Stores before release 0.6 send no heartbeats. They get one more second for each oldStoreRate bytes, or
-	// for each minOldStoreRate bytes as a last resort. That rate lets maxTransfers share a line of 128 kbit/s.
+	// for each minOldStoreRate bytes as a last resort. That rate lets maxTransfers transfers share a connection
+	// of 128 kbit/s.
 	oldStoreRate    = 1 << 20
 	minOldStoreRate = 2 << 10
 )

@@ -51,7 +51,7 @@ func (p *peers) start(ctx context.Context, to member, r request) (*call, error) 
 	}
 	c := newCall(ctx, conn, stallTimeout)
 	if _, err = c.Write(r.encode()); err == nil {
-		// A refusal is no progress, because a download may ask the same stores indefinitely.
+		// A refusal does not count as progress, because a download may ask the same stores indefinitely.
 		_ = conn.SetReadDeadline(time.Now().Add(stallTimeout)) // if it fails, so does the read
 		err = readStatus(conn)
 	}

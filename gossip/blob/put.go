@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// stageTTL is how long the copies of a Put stay pinned after its node is lost. It doubles with each renewal, up
-	// to maxStageTTL. Otherwise, a store that is minutes behind would find every write expired or replaced.
+	// stageTTL is how long the copies of a Put stay pinned after its node is lost. The TTL doubles with each
+	// renewal, up to maxStageTTL. Otherwise, a store that is minutes behind would find every write expired or
+	// replaced.
 	stageTTL    = 2 * time.Minute
 	maxStageTTL = time.Hour
 	// settleTimeout limits the writes that end a Put, whose context may have ended.

@@ -80,11 +80,11 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 	return lacking
 }
 
-// maxSmallBlob is the size up to which the round trips of a transfer usually take longer than its bytes.
+// maxSmallBlob is the size up to which the round trips of a transfer usually take longer than sending the data.
 const maxSmallBlob = 64 << 10
 
-// forEachShortage calls f for each shortage, and waits for the calls. Those for small blobs overlap. Large blobs go
-// one at a time, because all holders may be sending to the same store.
+// forEachShortage calls f for each shortage, and waits for the calls. The calls for small blobs run
+// concurrently. Large blobs are handled one at a time, because all holders may be sending to the same store.
 func forEachShortage(due []shortage, f func(shortage)) {
 	slots := make(chan struct{}, maxTransfers)
 	var running sync.WaitGroup

@@ -130,8 +130,8 @@ type Config struct {
 	// time of a larger cluster.
 	TrustClock bool
 
-	// SharedLinks says that other engines send over the same connections, as the groups of a node do. Round-trip
-	// times then include the wait behind their data, so catch-ups keep less in flight.
+	// SharedLinks indicates that other engines send over the same connections, as the groups of a node do.
+	// Round-trip times then include the wait behind their data, so catch-ups keep less in flight.
 	SharedLinks bool
 
 	// Formats is the number of message formats that this node supports, starting with [FormatBase].

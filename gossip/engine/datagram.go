@@ -66,7 +66,7 @@ func (bc *broadcaster) preferLinks(out *Output) {
 		if p == nil || bc.links.To(env.To) == nil {
 			continue
 		}
-		// Behind a full backlog, a SYN makes the rounds follow the pace of the line.
+		// If the backlog is full, the SYN queues behind it, which slows the rounds to the speed of the link.
 		isPaced := env.Message.Kind == Syn && p.backlog.get().isFull
 		if p.path.viaLink || isPaced {
 			env.Stream = true

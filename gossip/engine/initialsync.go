@@ -153,9 +153,9 @@ func (is *initialSync) end() {
 //
 //   - for updates that this node cannot accept, because their timestamps are too far ahead or a
 //     limit has been reached;
-//   - for rejected updates (see [Engine.Refused]), after that same time;
-//   - to become clean, if no peer can make it so and it has made no progress for JoinTimeout. While a resync
-//     keeps failing, it does wait; see [Engine.IsSyncStalled].
+//   - for rejected updates (see [Engine.Refused]), once that timeout has passed;
+//   - to become clean, if no peer can repair this node and it has made no progress for JoinTimeout. While a resync
+//     keeps failing, Synced keeps waiting; see [Engine.IsSyncStalled].
 //
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
@@ -209,8 +209,9 @@ func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, unheard), limit
 }
 
-// observeProgress restarts the timeouts of the sync while its goals are getting closer, because the other members
-// are asked only afterward. Live messages can bring the updates too, so it does not rely on inTransfer alone.
+// observeProgress restarts the timeouts of the sync while this node is receiving the updates in its goals,
+// because the other members are asked only afterward. Live messages can bring the updates too, so it does not
+// rely on inTransfer alone.
 func (is *initialSync) observeProgress(now time.Time, inTransfer bool) {
 	var distance clock.Version
 	for _, p := range is.ahead {
@@ -227,7 +228,7 @@ func (is *initialSync) observeProgress(now time.Time, inTransfer bool) {
 	is.distance = distance
 }
 
-// isAdvancing reports whether the goals of the sync have recently come closer.
+// isAdvancing reports whether the sync has recently made progress toward its goals.
 func (is *initialSync) isAdvancing(now time.Time) bool {
 	return is.active && is.distance > 0 && now.Sub(is.since) < maxLinkStall
 }

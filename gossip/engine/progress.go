@@ -59,8 +59,9 @@ func (rc *recovery) forgetAttempts() {
 	}
 }
 
-// expectsRepair reports whether a resync with one of these peers could still remove deleted keys. It cannot once one
-// with a clean peer has finished, or if this node refuses updates. Releases before 0.4 don't say whether they are clean.
+// expectsRepair reports whether a resync with one of these peers could still remove deleted keys. It returns
+// false once a resync with a clean peer has finished, or if this node refuses updates. It ignores peers
+// before release 0.4, which do not report whether they are clean.
 func (rc *recovery) expectsRepair(now time.Time, peers []*peer) bool {
 	canHelp := func(p *peer) bool {
 		hasAnswered := p.lastReplied > 0 && p.format >= message.FormatPrunings
@@ -80,7 +81,7 @@ func (st *state) refusesUpdates(now time.Time) bool {
 	return len(st.order) >= st.cfg.MaxReplicas || slices.ContainsFunc(st.order, isBarred)
 }
 
-// isBarred reports whether the updates of r are held for another reason than a missing dependency.
+// isBarred reports whether the updates of r are held for a reason other than a missing dependency.
 func (st *state) isBarred(now time.Time, r *replica) bool {
 	return r.hold.get().dependency.Version == 0 && st.isHeld(now, r)
 }

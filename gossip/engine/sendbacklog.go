@@ -5,7 +5,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// A sendBacklog counts the updates that exchanges have sent to a peer, and that are not known to have arrived.
+// A sendBacklog counts the bytes of the updates that exchanges have sent to a peer, and that are not known to
+// have arrived.
 //
 // Digests travel as datagrams, which overtake the updates that are queued on a slow line. Each exchange would thus
 // send those updates again, and the queue would never drain. So the backlog counts toward maxUnpaced. Beyond that,

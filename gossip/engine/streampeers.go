@@ -117,7 +117,7 @@ func (e *Engine) Wait(now time.Time, name string) {
 
 // HasMet reports whether this node is clean and has everything that the peer had when it first sent
 // its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
-// cannot accept, or to become clean if the peer cannot make it so. See also [Engine.IsStreamStalled].
+// cannot accept, or to become clean if the peer cannot repair this node. See also [Engine.IsStreamStalled].
 // It always returns true for a follower.
 func (e *Engine) HasMet(now time.Time, name string) bool {
 	if e.peers.followers[name] {

@@ -2,7 +2,7 @@ package engine
 
 import "time"
 
-// slowestLine is the rate, in bytes per second, that messages are assumed to travel at least. The default
+// slowestLine is the lowest bandwidth that the engine allows for, in bytes per second. The default
 // transport closes a connection that is much slower.
 const slowestLine = 8 << 10
 

@@ -156,8 +156,8 @@ func (e *endpoint) Link(peers []string) {
 // Links returns the carrier's links to the live members. A link also gets a new Life if messages may
 // have been lost on an open connection: when the peer restarts the group, or the queue overflows.
 //
-// No link is reported as busy, because another group's transfer can keep it so for any time. The engine limits
-// each group's live messages in flight.
+// No link is reported as busy, because another group's transfer can keep a link busy indefinitely. The engine
+// limits each group's live messages in flight.
 func (e *endpoint) Links(buf []transport.Link) []transport.Link {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -18,8 +18,9 @@ import (
 // not call it.
 //
 // Close first hands off each group as [gossip.Node.Leave] does, and gives up once no group has made progress
-// for five seconds. If that loses data, Close logs an error, and the parent's Leave returns it. Close itself
-// returns only the errors of closing the groups, and the same result if it is called again.
+// for five seconds, or longer if data may be queued on a slow connection. If that loses data, Close logs an
+// error, and the parent's Leave returns it. Close itself returns only the errors of closing the groups, and
+// the same result if it is called again.
 func (h *Host) Close() error {
 	h.mu.Lock()
 	first := !h.closing
@@ -81,8 +82,8 @@ func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool)
 // directoryTimeout is shorter than the timeout of a handoff, so that a second attempt can follow it.
 const directoryTimeout = handoff.Timeout * 9 / 10
 
-// awaitDirectory waits until the parent has its peers' entries. They may follow much other data, which is worth
-// waiting for only if a copy is at risk.
+// awaitDirectory waits until the parent has its peers' directory entries. They may be queued behind a lot of
+// other data, which is worth waiting for only if a copy is at risk.
 func (h *Host) awaitDirectory(ctx context.Context, atRisk bool) {
 	progress.Note(ctx)
 	defer progress.Note(ctx)

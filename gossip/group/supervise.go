@@ -70,7 +70,8 @@ func (g *Group) awaitSynced(ctx context.Context) bool {
 }
 
 // awaitFetch returns when the group is synced or closed, or is not fetching. Its messages can wait behind those
-// of other groups, so silence counts only outside a catch-up, and only while its first answer cannot be queued.
+// of other groups, so a group that receives nothing still counts as fetching during a catch-up, or while its
+// first answer may be queued.
 func (g *Group) awaitFetch(synced <-chan struct{}) {
 	own, shared := &g.endpoint.received, &g.endpoint.carrier.received
 	began := time.Now()

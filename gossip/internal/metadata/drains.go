@@ -6,8 +6,8 @@ import (
 )
 
 // A member's profile follows all of its earlier writes, so a node that is behind may not receive it for minutes.
-// A draining member therefore also sends a notice. A process never stops draining, so the notice holds whichever
-// of that process's profiles has arrived.
+// A draining member therefore also sends a notice. A process never stops draining, so the notice stays valid
+// no matter which of that process's profiles has arrived.
 
 // A DrainNotice says that a process is draining.
 type DrainNotice struct {
@@ -16,7 +16,7 @@ type DrainNotice struct {
 }
 
 // NoteDrain records a notice, unless a later incarnation of the node has sent one or written a value.
-// It reports whether it did.
+// It reports whether it recorded the notice.
 func (t *Table) NoteDrain(n DrainNotice) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,7 +39,8 @@ func (t *Table) ForgetDrain(node string) {
 	delete(t.drains, node)
 }
 
-// Profile returns the decoded value of a member. It is draining if the member has sent a notice.
+// Profile returns the decoded value of a member. Its Draining field is also set if the member has sent a
+// notice.
 func (t *Table) Profile(m transport.Member) Profile {
 	p := DecodeProfile(t.Get(m))
 	p.Draining = p.Draining || t.hasDrainNotice(m)

@@ -5,9 +5,9 @@ import "time"
 // maxInFlight limits the bytes that a Path delays at a time, as a TCP window does.
 const maxInFlight = 4 << 20
 
-// A Path slows down one direction of a pipe. It is given the number of bytes that wait to be sent, and takes
-// n of them, at least one. It is busy with those for the first duration, and they arrive the second duration
-// after that. It is called with the pipe locked.
+// A Path slows down one direction of a pipe. Given the number of bytes waiting to be sent, it accepts n of
+// them, at least one. busy is the time to send those bytes, and delay is the further time until they arrive.
+// A Path is called with the pipe locked.
 type Path func(waiting int) (n int, busy, delay time.Duration)
 
 // SetPath makes the bytes that c writes travel along p. Call it before the first write.

@@ -28,7 +28,7 @@ const (
 	reminderInterval = 100 * time.Millisecond
 	// maxHandlers is the number of requests that a node answers concurrently.
 	maxHandlers = 4
-	// maxShort is the most bytes of a body and a sender's name that fit in any datagram.
+	// maxShort is the largest combined size of a body and a sender's name that fits in any datagram.
 	maxShort = engine.MinMessage - 112
 	// maxRecent is the number of requests that a node remembers, to recognize a repeated one.
 	maxRecent = 32

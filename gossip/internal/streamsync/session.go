@@ -212,7 +212,7 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 }
 
 // hasPeerState reports whether this node has the updates that the other end had at the start. It fails if
-// a resync that this needs has stalled.
+// a required resync has stalled.
 func (s *session) hasPeerState() (bool, error) {
 	s.cfg.Core.Mu.Lock()
 	defer s.cfg.Core.Mu.Unlock()

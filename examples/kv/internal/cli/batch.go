@@ -104,8 +104,8 @@ func encodeBatches(entries []keyio.Entry, limit int) (encoded []keyio.Entry, bod
 	return entries[:count], body
 }
 
-// post sends an import until the daemon is not busy. It returns the header of the last response, even
-// with an error, and the duration of the last attempt.
+// post sends an import request, and retries while the daemon is busy. It returns the header of the last
+// response, even with an error, and the duration of the last attempt.
 func (b *batchWriter) post(ctx context.Context, body []byte) (header http.Header, took time.Duration, err error) {
 	path := "/v1/import?" + b.query().Encode()
 	partial := http.Header{api.PartialHeader: {(2 * b.targetTime()).String()}}

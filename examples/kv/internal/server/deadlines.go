@@ -15,7 +15,7 @@ import (
 const progressBytes = 32 << 10
 
 // renewDeadlines restarts the server's read and write timeouts after every progressBytes of a request
-// or response body, so that a transfer may take any time while it advances.
+// or response body, so that a transfer does not time out while it makes progress.
 func renewDeadlines(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		server := r.Context().Value(http.ServerContextKey).(*http.Server)

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// This file has the faults and checks of the slow profile. Its lines are so narrow that less than a megabyte
-// outlasts the library's timeouts.
+// This file has the faults and checks of the slow profile. Its connections are so slow that transferring less
+// than a megabyte outlasts the library's timeouts.
 
 const (
 	// slowTimeout is the deadline of calls that may wait for a transfer. It only ends a call that hangs.

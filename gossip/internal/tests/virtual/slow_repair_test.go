@@ -47,7 +47,7 @@ func wantSameLen(t *testing.T, after string, got, want *fixture.Node) {
 	}
 }
 
-// A repair takes no round trip for each range of keys, or for each space.
+// A repair does not need a separate round trip for each range of keys, or for each space.
 func TestRepairOverlapsRequests(t *testing.T) {
 	const roundTrip, maxRoundTrips = 200 * time.Millisecond, 20
 	for name, tt := range map[string]struct{ keys, spaces int }{"ranges": {30_000, 0}, "spaces": {10, 100}} {
