@@ -69,7 +69,8 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	if clean && !e.Clean() {
 		e.state.markDirty(now)
 	}
-	if m.Kind != Live && !e.catchup.isPaced(p, m.Exchange) {
+	inCatchUp := e.catchup.isPaced(p, m.Exchange) || (m.Kind == Push && m.CatchUp) // even one that was abandoned
+	if m.Kind != Live && !inCatchUp {
 		e.pullGaps(now, p, m.Exchange, a.gaps, out)
 	}
 	return applyResult{progressed: e.state.changes != before, gap: len(a.gaps) > 0, refused: e.stats.BatchesRefused != refused}

@@ -12,7 +12,6 @@ import (
 // exchangeResync is the resync state of an exchange (R5). A dirty node asks for the resync in its SYN,
 // and the peer answers from a snapshot.
 type exchangeResync struct {
-	asked        bool            // this node's SYN asked for a snapshot
 	snapshot     []snapshotRange // the updates left to send for the peer's resync, or nil
 	suspectHoles *vector.Vector  // the vector up to which the snapshot's holes are suspect, or nil
 }
@@ -23,9 +22,8 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 	if x.datagramOnly && e.Links() > 0 {
 		return
 	}
-	x.resync.asked = e.recovery.wantsResync(now, e.catchup.exchange != nil)
-	syn.Cleaning = x.resync.asked
-	syn.Same = x.resync.asked && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
+	syn.Cleaning = e.recovery.wantsResync(now, e.catchup.exchange != nil)
+	syn.Same = syn.Cleaning && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
 }
 
 // addResyncStatus makes an ACK say whether this node is clean, and whether it wants to survey p.

@@ -23,7 +23,7 @@ import (
 var (
 	ErrClosed    = errors.New("gossip: node is closed")
 	ErrNameTaken = errors.New("gossip: another live node has this name")
-	ErrStalled   = errors.New("gossip: the repair of this node's state has stalled, so the node may show deleted keys")
+	ErrStalled   = errors.New("gossip: this node's catch-up or repair has stalled, so the node may show deleted keys")
 )
 
 // ReservedPrefix begins the names of the spaces and temporary nodes that the library itself uses.

@@ -179,3 +179,27 @@ func TestSlowCatchUpInLargeCluster(t *testing.T) {
 		})
 	}
 }
+
+// The source serves two snapshots at a time. The other nodes must not fetch updates that they would refuse.
+func TestNewNodesFetchSnapshotOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const count, size, nodes = 400, 1000, 4
+		net := slowNetwork(40 * time.Millisecond)
+		source := fixture.Start(t, net, "source")
+		setValues(t, source, count, size)
+		source.Delete(t, "0")
+		fixture.Eventually(t, time.Hour, "the tombstone is collected", func() bool { return collected(source) })
+
+		var all []*fixture.Node
+		for _, name := range nodeNames(nodes) {
+			net.SetBandwidth(name, 1_000_000)
+			all = append(all, fixture.Start(t, net, name))
+		}
+		for _, n := range all {
+			fixture.Must(t, n.Synced(within(t, time.Minute)))
+		}
+		if got, want := net.Counters().SentBytes, uint64(nodes*count*size); got > want*13/10 {
+			t.Errorf("the nodes sent %d bytes, want about %d", got, want)
+		}
+	})
+}
