@@ -3,9 +3,11 @@ package engine
 import "time"
 
 const (
-	// initialReceiveWindow is the first window of a catch-up, in bytes. The window falls below that only on a line
-	// that needs more than maxQueueTime to carry it, and never below minReceiveWindow.
-	initialReceiveWindow = 256 << 10
+	// initialReceiveWindow is the first window of a catch-up, in bytes. The line may be narrow, so it is small. Later
+	// windows are at least usualReceiveWindow, unless the line needs more than maxQueueTime to carry that. They are
+	// never below minReceiveWindow.
+	initialReceiveWindow = 64 << 10
+	usualReceiveWindow   = 256 << 10
 	minReceiveWindow     = 16 << 10
 	maxQueueTime         = time.Second
 	// windowGain is the window as a multiple of the bytes that arrive in one round trip. It keeps the
@@ -16,11 +18,10 @@ const (
 	// messagesPerWindow is the number of grants for each window, and of messages in the first one.
 	messagesPerWindow = 4
 
-	// With Config.SharedLinks, a catch-up starts with initialSharedWindow, and assumes a round trip of at most
-	// maxSharedRTT. The delivery rates of all catch-ups on a link add up to the link's rate. So their windows
-	// together take windowGain times maxSharedRTT to arrive, even if each measured the queue of the others.
-	initialSharedWindow = 64 << 10
-	maxSharedRTT        = 300 * time.Millisecond
+	// maxSharedRTT is the longest round trip that a catch-up assumes with Config.SharedLinks. The delivery rates of
+	// all catch-ups on a link add up to the link's rate. So their windows together take windowGain times maxSharedRTT
+	// to arrive, even if each measured the queue of the others.
+	maxSharedRTT = 300 * time.Millisecond
 )
 
 // A receiveWindow limits the bytes in flight in a catch-up. It follows the bandwidth-delay product of
@@ -35,11 +36,7 @@ type receiveWindow struct {
 }
 
 func newReceiveWindow(now time.Time, cfg *Config) receiveWindow {
-	size := initialReceiveWindow
-	if cfg.SharedLinks {
-		size = initialSharedWindow
-	}
-	return receiveWindow{size: min(size, cfg.Window), limit: cfg.Window, shared: cfg.SharedLinks, since: now}
+	return receiveWindow{size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window, shared: cfg.SharedLinks, since: now}
 }
 
 // observe adjusts the window to a message of the given size. peerRTT is the round-trip time of earlier
@@ -73,7 +70,7 @@ func (w *receiveWindow) sizeFor(rate float64) float64 {
 	if w.shared {
 		rtt = min(rtt, maxSharedRTT)
 	}
-	floor := min(initialReceiveWindow, rate*maxQueueTime.Seconds())
+	floor := min(usualReceiveWindow, rate*maxQueueTime.Seconds())
 	return max(floor, windowGain*rate*rtt.Seconds())
 }
 

@@ -154,7 +154,7 @@ func (e *Engine) onGrant(now time.Time, p *peer, x *exchange, m *Message, out *O
 // later one at least a quarter of the current window. Small grants thus show a slow line, which a message of the
 // usual size would block for seconds.
 func (s *catchUpSource) resize(grant int) {
-	const usual = initialReceiveWindow / messagesPerWindow
+	const usual = usualReceiveWindow / messagesPerWindow
 	switch {
 	case s.granted == 0:
 		s.messageSize = max(1, min(chunkSize, grant/messagesPerWindow))

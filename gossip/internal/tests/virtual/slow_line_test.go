@@ -10,6 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -200,6 +201,27 @@ func TestNewNodesFetchSnapshotOnce(t *testing.T) {
 		}
 		if got, want := net.Counters().SentBytes, uint64(nodes*count*size); got > want*13/10 {
 			t.Errorf("the nodes sent %d bytes, want about %d", got, want)
+		}
+	})
+}
+
+// The answers to a leaving node are queued behind traffic that the node knows nothing of.
+func TestLeaveBehindUnrelatedTraffic(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := slowNetwork(40 * time.Millisecond)
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		fixture.Must(t, b.Synced(t.Context()))
+		net.SetBandwidth("b", 128_000)
+		other, err := net.Join("other")
+		fixture.Must(t, err)
+		fixture.Must(t, other.Send("b", transport.Stream, make([]byte, 300_000)))
+		fixture.Must(t, other.Close(t.Context()))
+		setValues(t, a, 10, 1000) // so that a's answers need the stream
+		time.Sleep(time.Second)
+		b.Set(t, "own", "v")
+		fixture.Must(t, b.Leave(t.Context()))
+		if !a.Has("own", "v")() {
+			t.Error("a lacks the key of the node that has left")
 		}
 	})
 }
