@@ -178,7 +178,7 @@ func (gc *collector) reportDue(now time.Time, v members.View) bool {
 // hasWork reports whether this node needs reports: to collect tombstones, to prune replicas, to
 // announce a collection, or to change a seat.
 func (gc *collector) hasWork(v members.View) bool {
-	return v.Has(members.PrunableFormer) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsSeatChange()
+	return v.Has(members.PrunableFormer) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsSeatChange() || v.WantsToReturn()
 }
 
 // mustAnnounce reports whether this node has collected beyond the safe time in its own report. The

@@ -149,11 +149,18 @@ func (v View) AgreesOnSeats() bool { return v.tally.seats.allEqual(v.census.Seat
 
 // WantsSeatChange reports whether the members should write reports so that a seat can change.
 func (v View) WantsSeatChange() bool {
-	return v.Has(failed|returned|changing) && v.HasMajority() && !v.Has(legacy)
+	return v.Has(failed|changing) && v.canChangeSeats()
 }
 
+// WantsToReturn reports whether this node is excluded, and needs reports to show that it has caught up.
+func (v View) WantsToReturn() bool {
+	return v.census.Seats.IsExcluded(v.census.Self) && v.canChangeSeats()
+}
+
+func (v View) canChangeSeats() bool { return v.HasMajority() && !v.Has(legacy) }
+
 // BeginSeatChanges returns the seats that begin to change: failed voters start to leave, and
-// excluded members start to return. Only a majority begins a change, and only after the previous
+// excluded members that have caught up start to return. Only a majority begins a change, and only after the previous
 // one has ended. A voter that membership has never reported may just be starting, so it leaves only
 // if all members miss it.
 func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
@@ -170,9 +177,19 @@ func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
 		changed = append(changed, seat)
 	}
 	for _, node := range v.With(returned) {
-		changed = append(changed, v.census.Seats.advanced(node, 1))
+		if v.hasCaughtUp(node) {
+			changed = append(changed, v.census.Seats.advanced(node, 1))
+		}
 	}
 	return changed
+}
+
+// hasCaughtUp reports whether a member has reported a safe time since it learned of the current seats. It was then
+// clean, and had the other members' updates. Until that, it must not vote: a majority of nodes that are still
+// repairing would include none that knows of the collected deletes.
+func (v View) hasCaughtUp(node string) bool {
+	r := v.census.Reports.Of(node)
+	return r != nil && r.Safe > 0 && r.Seats == v.census.Seats.Stamp()
 }
 
 // EndSeatChanges returns the seats whose change ends. It ends when a majority of both electorates

@@ -209,5 +209,12 @@ func TestSeatChanges(t *testing.T) {
 	k.report(func(r *message.Report) { r.HLC++ })
 	move("a majority knows, and e is back", k.view().EndSeatChanges(), message.Seat{Node: "d", Turn: 2}, message.Seat{Node: "e", Turn: 4})
 	k.members = append(k.members, id("d", 1))
-	move("d is back", k.view().BeginSeatChanges(0), message.Seat{Node: "d", Turn: 3})
+	move("d is back", k.view().BeginSeatChanges(0))
+	k.report(func(r *message.Report) {
+		r.HLC += 2
+		r.Safe = 0
+	})
+	move("d is still repairing", k.view().BeginSeatChanges(0))
+	k.report(func(r *message.Report) { r.HLC += 3 })
+	move("d has caught up", k.view().BeginSeatChanges(0), message.Seat{Node: "d", Turn: 3})
 }

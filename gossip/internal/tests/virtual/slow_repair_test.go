@@ -183,3 +183,30 @@ func TestTwoLeaveDuringSlowRepair(t *testing.T) {
 		wantSameLen(t, "Leave", b, a)
 	})
 }
+
+// Two nodes return after they have missed a delete, and the only node that knows of it fails during their repair.
+// They must not count as a majority, which would become clean without the delete.
+func TestRepairingNodesDoNotVote(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a", collectSoon, new(listDropper).use)
+		b, c := fixture.Start(t, net, "b", collectSoon), fixture.Start(t, net, "c", collectSoon)
+		x, y := fixture.Start(t, net, "x", collectSoon), fixture.Start(t, net, "y", collectSoon)
+		setValues(t, a, 2, 1)
+		fixture.Eventually(t, time.Minute, "all have the keys", fixture.HaveLen(2, b, c, x, y))
+		net.Partition([]string{"x", "y"})
+		a.Delete(t, "0")
+		token := a.Token()
+		fixture.Eventually(t, time.Hour, "the tombstone is collected", func() bool { return collected(a) })
+		fixture.Must(t, errors.Join(b.Leave(t.Context()), c.Leave(t.Context())))
+		net.Heal()
+		time.Sleep(20 * time.Second) // many report intervals
+		fixture.Must(t, a.Close())
+
+		if err := x.Await(within(t, 2*time.Minute), token); err == nil {
+			t.Fatalf("Await = nil with %d keys, want an error", x.Map.Len())
+		}
+		fixture.Must(t, x.Retire(t.Context(), "a"))
+		fixture.Eventually(t, time.Minute, "Retire ends the wait", func() bool { return x.Status().Clean && y.Status().Clean })
+	})
+}
