@@ -86,10 +86,21 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 	}
 	for _, t := range c.history.writesTo(e) {
 		if (l.applied[t] || l.cleanVector.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(n, p.Model, t, e) {
+			if c.lostRelayedDelete(n, t) {
+				c.sim.counts.add(countExcusedMixed, 1)
+				continue
+			}
 			_ = c.sim.violate("I7", n, "accepted %s after it had known of its deletion by %s", describe(&e.Update), describe(&t.Update))
 			return
 		}
 	}
+}
+
+// lostRelayedDelete reports whether a dirty node has only relayed the delete t, and has had to drop it because of
+// a pruning in a cluster with an earlier release. A relay cannot object to such a pruning.
+func (c *checker) lostRelayedDelete(n *Node, t *record) bool {
+	wasRelayed := !n.observed.ledger.applied[t]
+	return c.sim.sealsPrunings && wasRelayed && !n.clean && n.engine.IsVanished(t.Replica)
 }
 
 // isExcused reports whether a documented limit allows e to outlive its deletion by t on a node.
