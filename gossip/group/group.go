@@ -34,6 +34,7 @@ type Group struct {
 	handedOff atomic.Bool // a call of Leave has completed its handoff
 
 	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
+	sources    sources    // guarded by refreshing; empty once the copy is a holder
 
 	mu    sync.Mutex
 	erase bool            // the copy is to be erased once the node has stopped
@@ -66,10 +67,12 @@ func (g *Group) refresh() {
 	h := g.host
 	members, runs, otherHolder := []transport.Member{inRun(h.self, g.run)}, map[string]uint64{}, false
 	var lost []string
+	listed := map[string]entry{}
 	for node, e := range h.directory.entries(g.name) {
 		if node == h.self.Name || !g.admit(node) {
 			continue
 		}
+		listed[node] = e
 		if e.Lost {
 			lost = append(lost, node)
 			continue
@@ -84,7 +87,13 @@ func (g *Group) refresh() {
 		}
 	}
 	slices.SortFunc(members, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
-	g.endpoint.setMembers(members, runs, otherHolder && !h.copyOf(g.name).holder)
+	isHolder := h.copyOf(g.name).holder
+	g.endpoint.setMembers(members, runs, otherHolder && !isHolder)
+	if isHolder {
+		g.sources = sources{}
+	} else {
+		lost = append(lost, g.sources.update(h, listed)...)
+	}
 
 	g.mu.Lock()
 	defer g.mu.Unlock()

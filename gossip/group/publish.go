@@ -105,6 +105,9 @@ func (h *Host) watchDirectory() {
 		group, node := splitKey(c.Key)
 		g := h.Group(group)
 		if g != nil {
+			if c.Value.Lost && node != h.self.Name {
+				g.noteForget()
+			}
 			g.refresh()
 			g.wakeSupervisor()
 		}

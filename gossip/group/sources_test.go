@@ -1,0 +1,70 @@
+package group_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+)
+
+const fetchedKeys = 300
+
+// interruptFetch returns a new copy that has a part of the data of a, and receives no more until resume is
+// called. By then, b is a holder too.
+func interruptFetch(c *cluster, cfg group.Config, a, b, newcomer *host) (r *replica, resume func()) {
+	fillLarge(c.t, &a.sync("g", cfg).m, fetchedKeys)
+	c.slowDown(newcomer.name, 1_000_000)
+	r = newcomer.join("g", cfg)
+	fixture.Eventually(c.t, time.Minute, "the fetch begins", func() bool { return r.m.Len() > 0 })
+	resume = r.DropMessages()
+	b.sync("g", cfg)
+	newcomer.awaitMembers("g", "a+* b+* x+")
+	return r, resume
+}
+
+// The source of a fetch hands off to a successor, which is then lost.
+func TestForgetSuccessorOfSource(t *testing.T) {
+	for name, leave := range map[string]func(context.Context, *host) error{
+		"Group.Leave":  func(ctx context.Context, h *host) error { return h.Group("g").Leave(ctx) },
+		"Decommission": func(ctx context.Context, h *host) error { return h.node.Decommission(ctx) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+				a, b, x := c.start("a"), c.start("b"), c.start("x")
+				r, resume := interruptFetch(c, cfg, a, b, x)
+				fixture.Must(t, x.Forget(t.Context(), "g", "earlier")) // it does not accept a later loss
+				fixture.Must(t, leave(within(t, time.Minute), a))
+				x.awaitMembers("g", "b+* x+")
+				b.crash()
+				time.Sleep(time.Minute)
+				resume()
+				wantError(t, "Synced before Forget", r.Synced(within(t, 30*time.Minute)), context.DeadlineExceeded)
+				fixture.Must(t, x.Forget(t.Context(), "g", "b"))
+				fixture.Must(t, r.Synced(within(t, time.Minute)))
+			})
+		})
+	}
+}
+
+// Forgetting one holder does not give up another that is only unreachable, even once its entry has expired.
+func TestForgetKeepsUnreachableSource(t *testing.T) {
+	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+		a, b, x := c.start("a"), c.start("b"), c.start("x")
+		r, resume := interruptFetch(c, cfg, a, b, x)
+		c.net.Partition([]string{"a"})
+		b.crash()
+		x.awaitMembers("g", "a* b* x+")
+		resume()
+		for range 2 {
+			fixture.Must(t, x.Forget(t.Context(), "g", "b"))
+			wantError(t, "Synced", r.Synced(within(t, 15*time.Minute)), context.DeadlineExceeded)
+		}
+		c.net.Partition()
+		fixture.Must(t, r.Synced(within(t, 5*time.Minute)))
+		if got := r.m.Len(); got != fetchedKeys {
+			t.Errorf("the copy is synced with %d keys, want %d", got, fetchedKeys)
+		}
+	})
+}
