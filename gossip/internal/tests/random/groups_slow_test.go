@@ -1,6 +1,8 @@
 package random
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -94,10 +96,14 @@ func (r *groupRun) replace(h *groupHost) {
 // acceptLosses applies the documented remedy for copies whose only source was lost during the transfer.
 func (r *groupRun) acceptLosses() {
 	for _, g := range filter(r.groups, func(g *groupOracle) bool { return g.mayLackHolder }) {
-		for _, c := range filter(r.stayingCopies(g), func(c *groupCopy) bool { return !c.Status().Synced }) {
-			for _, name := range g.lostCopies {
-				err := c.Retire(r.driver.ctx, name) // it fails if the node has joined again
-				r.report.tracef("%s retires %s in %s: %v", c.Status().Self.Node, name, g.name, err)
+		if !slices.ContainsFunc(r.stayingCopies(g), func(c *groupCopy) bool { return !c.Status().Synced }) {
+			continue
+		}
+		for _, name := range g.lostCopies {
+			err := r.driver.block(slowTimeout, func(ctx context.Context) error { return r.hosts[0].host.Forget(ctx, g.name, name) })
+			r.report.tracef("%s forgets %s in %s: %v", r.hosts[0].name, name, g.name, err)
+			if err != nil && !errors.Is(err, gossip.ErrAlive) { // the node may have joined again
+				r.report.fail(callFailed, "Forget of %s in %s: %v", name, g.name, err)
 			}
 		}
 	}
