@@ -138,17 +138,22 @@ func (h *Host) maintain() {
 }
 
 // retireDeparted retires, in every synced group, the members that have gone without telling the group, which
-// would wait for them to collect deleted keys. Their parents have left, or are running without a copy.
+// would wait for them to collect deleted keys or to become clean. Their parents have left, or are running
+// without a copy.
 func (h *Host) retireDeparted() {
 	members := h.node.Members()
 	for _, g := range h.running() {
 		if !h.copyOf(g.name).holder {
 			continue
 		}
-		awaited := g.Status().WaitingFor
+		s := g.Status()
+		// A dirty copy with nothing to fetch may lack a majority. WaitingFor names the missing nodes only if
+		// there is something to collect.
+		mayLackMajority := s.Synced && !s.Clean && s.Pending == 0
 		for _, m := range members {
 			isGone := m.State == transport.Left
-			if m.State == transport.Alive && slices.Contains(awaited, m.Name) {
+			mayBeAwaited := mayLackMajority || slices.Contains(s.WaitingFor, m.Name)
+			if m.State == transport.Alive && mayBeAwaited {
 				_, hasCopy := h.directory.Get(keyOf(g.name, m.Name))
 				isGone = !hasCopy
 			}

@@ -68,3 +68,25 @@ func TestForgetKeepsUnreachableSource(t *testing.T) {
 		}
 	})
 }
+
+// The only holder is lost during a fetch, after it has told the new copy of an earlier writer. That writer's node
+// runs without a copy, so it must not count toward the majority that the new copy needs to become clean.
+func TestCleanWithoutFormerWriter(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, x := c.start("a"), c.start("b"), c.start("x")
+		writer := a.sync("g", inMemory)
+		fillLarge(t, &writer.m, fetchedKeys)
+		holder := b.sync("g", inMemory)
+		fillLarge(t, &holder.m, fetchedKeys/2) // the overwritten values make a partial copy dirty
+		fixture.Must(t, writer.Close())
+		x.awaitMembers("g", "b+*")
+		c.slowDown("x", 1_000_000)
+		r := x.join("g", inMemory)
+		fixture.Eventually(t, time.Minute, "the copy is dirty", func() bool { return !r.Status().Clean })
+		b.crash()
+		x.awaitMembers("g", "b* x+")
+		fixture.Must(t, x.Forget(t.Context(), "g", "b"))
+		fixture.Must(t, r.Synced(within(t, time.Minute)))
+		fixture.Eventually(t, 5*time.Minute, "the copy is clean", func() bool { return r.Status().Clean })
+	})
+}
