@@ -83,7 +83,8 @@ func (e *Engine) runCollection(now time.Time) {
 	if e.state.skipSuperseded() {
 		e.collector.collectSoon(now)
 	}
-	if e.peers.counts.legacy == 0 {
+	isBlank := e.initialSync.starting && !e.state.restored // it cannot tell yet what a failed voter alone knows
+	if e.peers.counts.legacy == 0 && !isBlank {
 		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
 	}
 	v := e.voters.view(now)

@@ -32,7 +32,16 @@ const maxFreeAttempts = 4
 // resyncAttempts describes the resyncs that have not made this node clean.
 type resyncAttempts struct {
 	started   int
-	mostSteps int // of those that have ended
+	mostSteps int      // of those that have ended
+	finished  []string // the peers with which one has finished
+}
+
+// finish records a finished resync. The first one with each peer is progress even if the survey starts over, so
+// the earlier attempts no longer count.
+func (a *resyncAttempts) finish(peer string) {
+	if !slices.Contains(a.finished, peer) {
+		*a = resyncAttempts{finished: append(a.finished, peer)}
+	}
 }
 
 // isAdvancing reports whether a resync is running that counts as progress. After a few attempts, it must first

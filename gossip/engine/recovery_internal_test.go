@@ -206,3 +206,22 @@ func TestRefusedHoleKeepsResync(t *testing.T) {
 		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.recovery.hasSurveyed(n.peer), n.recovery.wantsResync(n.now, false))
 	}
 }
+
+// The first finished resync with a peer lets later attempts count as progress again, and a repeated one does not.
+func TestFinishedResyncRenewsAttempts(t *testing.T) {
+	n := newResyncFixture(t, Config{})
+	n.state.requireResync()
+	dirtyPeer := func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other}} }
+	for i, want := range []bool{true, false} {
+		for range 2 * maxFreeAttempts {
+			n.recovery.endResync()
+			n.start(dirtyPeer)
+		}
+		n.settle(5)
+		n.recovery.finishResync(new(Output))
+		n.start(dirtyPeer)
+		if got := n.IsTransferring(n.now); got != want {
+			t.Errorf("after %d finished resyncs, IsTransferring = %t, want %t", i+1, got, want)
+		}
+	}
+}

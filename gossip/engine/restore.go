@@ -175,6 +175,7 @@ func (st *state) finishRestore(now time.Time) {
 	st.collecting = st.collecting || life.Collected > 0 || life.Safe > 0 || st.retired.AnyPruned()
 	if life.Unsure {
 		st.suspectAllHoles()
+		st.need.missedDrops = st.retired.AnyPruned()
 	}
 	if st.behind > 0 {
 		st.markDirty(now)

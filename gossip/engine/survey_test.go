@@ -180,3 +180,86 @@ func TestSurveyWithoutMembersDropsPrunedUpdates(t *testing.T) {
 	w.until(time.Minute, "the node is clean", n.e.Clean)
 	w.wantEverywhere("k", "")
 }
+
+// Nodes with new names can outnumber the only node that knows of a collected delete. They must not become clean
+// with the deleted value, or exclude that node, until it returns or is retired.
+func TestNewVotersWaitForInformedVoter(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name           string
+		pruned, retire bool
+	}{
+		{name: "collected"},
+		{name: "collected, and retired", retire: true},
+		{name: "pruned", pruned: true},
+		{name: "pruned, and retired", pruned: true, retire: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newWorld(t, 1, 3, collecting)
+			w.skipChecks = tt.retire || tt.pruned // the oracle knows neither forgotten deletes nor prunings
+			witness, deleter, stale := w.nodes[0], w.nodes[1], w.nodes[2]
+			w.mustWrite(witness, "s", "k", "value")
+			w.converge(time.Minute)
+			w.isolate(stale)
+			w.markFailed(stale)
+			w.mustWrite(deleter, "s", "k", "")
+			if !tt.pruned {
+				w.mustWrite(deleter, "s", "kept", "value")
+			}
+			w.until(2*time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+			deleter.e.Depart(w.now)
+			w.until(time.Minute, "the deleter has departed", deleter.e.HasDeparted)
+			w.crash(deleter)
+			w.remove(deleter.name)
+			w.run(time.Minute)
+			if got := witness.e.IsVanished(deleter.e.Self()); got != tt.pruned {
+				t.Fatalf("IsVanished = %t, want %t", got, tt.pruned)
+			}
+
+			// The stale node's resync breaks off before the comparison.
+			w.cut = nil
+			w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+			w.announce()
+			w.run(10 * time.Second)
+			w.intercept = nil
+			w.queue = nil
+			rest := []*node{stale, w.add("new1"), w.add("new2")}
+			w.announce()
+			w.isolate(witness)
+			w.markFailed(witness)
+			for _, starting := range []bool{true, false} {
+				for _, n := range rest[1:] {
+					n.e.SetStarting(starting)
+				}
+				w.run(2 * time.Minute)
+			}
+			for _, n := range rest {
+				wantDirtyOrDeleted(t, n, "k")
+			}
+
+			if tt.retire {
+				w.crash(witness)
+				if err := stale.e.Retire(w.now, witness.name); err != nil {
+					t.Fatal(err)
+				}
+				w.converge(time.Minute)
+				return
+			}
+			w.cut = nil
+			w.announce()
+			w.converge(time.Minute)
+			w.wantEverywhere("k", "")
+		})
+	}
+}
+
+// A dirty majority needs no other voter if one of its members took part in the collection.
+func TestInformedMemberConcludesSurvey(t *testing.T) {
+	t.Parallel()
+	w, witness, _, lost := newMissedDeleteWorld(t)
+	witness.e.RequireResync()
+	w.crash(lost)
+	w.announce()
+	w.converge(2 * time.Minute)
+	w.wantEverywhere("k", "")
+}

@@ -47,8 +47,9 @@ func (vs *voters) initCensus() {
 	vs.census = members.Census{
 		Self: vs.state.self.Node, RemoveAfter: vs.cfg.RemoveAfter, Minority: vs.cfg.Unsafe.Minority,
 		Heads: vs.state.heads, Reports: &vs.reports, Retirements: &vs.state.retired, Seats: &vs.seats, Hasher: vs.hasher,
-		Describe: vs.describe,
-		Counted:  vs.state.watchReplicas,
+		Describe:   vs.describe,
+		Counted:    vs.state.watchReplicas,
+		Uninformed: vs.state.isUninformed,
 	}
 	vs.census.Touch(vs.state.self.Node)
 }

@@ -30,6 +30,9 @@ type Census struct {
 	// changes to the incarnation steady, which may be zero. That one needs a Touch only if its
 	// version falls.
 	Counted func(node string, steady clock.Replica)
+	// Uninformed reports whether this node may have missed a delete that a majority has collected. It
+	// must have no side effects, and may be nil.
+	Uninformed func() bool
 
 	root   branch
 	at     Moment    // of the latest view

@@ -151,6 +151,9 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 			break
 		}
 	}
+	if len(all) == 0 && !v.HasMajority() {
+		add("", "this node may have missed deletes that only unreachable nodes know of: no majority")
+	}
 	if id := v.awaited(); id != (clock.Replica{}) {
 		add(id.Node, "updates of %v, which is not a member, have not arrived", id)
 	}
