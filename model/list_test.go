@@ -137,6 +137,29 @@ func TestListMovesArriveOutOfOrder(t *testing.T) {
 	}
 }
 
+// A node that removes an element after receiving only its second move does not show it at its origin again.
+func TestListRemoveBeforeFirstMoveArrives(t *testing.T) {
+	t.Parallel()
+	for _, removed := range []int{1, 2, 4} {
+		g := newEditorGroup(t, "list", 4)
+		a, b, c, late := g.editors[0], g.editors[1], g.editors[2], g.editors[3]
+		g.commit(a, a.replace(0, 0, g.fresh(4)...))
+		b.pull(a, 1)
+		g.commit(b, b.move(3, 1))
+		c.pull(a, 1)
+		c.pull(b, len(b.written))
+		g.commit(c, c.move(1, 0))
+		late.pull(a, 1)
+		late.pull(c, len(c.written))
+
+		want := late.read()[removed:]
+		g.commit(late, late.replace(0, removed))
+		if got := late.read(); !slices.Equal(got, want) {
+			t.Errorf("after removing %d elements: got %x, want %x", removed, got, want)
+		}
+	}
+}
+
 // Elements of any size read back unchanged, and undecodable ones keep their indexes.
 func TestListElements(t *testing.T) {
 	t.Parallel()

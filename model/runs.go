@@ -282,6 +282,15 @@ func moveOrigin(u *Update) string {
 	return unsafeString(r.readBytes())
 }
 
+// parseOrigin splits a result of moveOrigin. The set is empty if the origin is not valid.
+func parseOrigin(origin string) (path string, element bitset) {
+	offset, size := utf8.DecodeLastRuneInString(origin)
+	if offset < sequence.MaxRunLen {
+		element.addRange(int(offset), int(offset)+1)
+	}
+	return origin[:len(origin)-size], element
+}
+
 // encodedElements iterates over the encodings of the elements [from, to) of the list insert u. It
 // stops at the first malformed element.
 func encodedElements(u *Update, from, to int) iter.Seq[[]byte] {
@@ -434,13 +443,10 @@ func (s *sequenceState) resolveMoves(rn *run, was *Update) {
 // The first move also removes the element there, but another node's later move can arrive sooner,
 // and the list would show the element twice in the meantime.
 func (s *sequenceState) setMovedAway(origin string, away bool) {
-	element, size := utf8.DecodeLastRuneInString(origin)
-	if element >= sequence.MaxRunLen { // not a valid origin
+	path, one := parseOrigin(origin)
+	if one == (bitset{}) {
 		return
 	}
-	path := origin[:len(origin)-size]
-	var one bitset
-	one.addRange(int(element), int(element)+1)
 	all := s.movedAway.Get(path).without(one)
 	if away {
 		all = all.union(one)

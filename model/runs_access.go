@@ -350,6 +350,7 @@ func (e edit) removeSome(list sequence.List[runData], at, n, limit int) (done in
 func (e edit) removeFromRun(rn *run, which bitset) {
 	u := rn.insert
 	if isMoved(u) { // remove every known move of the element
+		e.removeAtOrigin(moveOrigin(u)) // first, because only the moves hide it there
 		for _, other := range e.seq.moves.Get(moveOrigin(u)) {
 			e.tx.Put(Draft{Key: other.insert.Key, Kind: Tombstone})
 		}
@@ -360,6 +361,16 @@ func (e edit) removeFromRun(rn *run, which bitset) {
 		return
 	}
 	e.tx.Put(Draft{Key: u.Key, Kind: kindRemove, Value: encodeRemove(rn.removed().union(which), u.Dot)})
+}
+
+// removeAtOrigin removes a moved element from the run in which it was inserted. Its first move does that too, but
+// may not have arrived.
+func (e edit) removeAtOrigin(origin string) {
+	path, element := parseOrigin(origin)
+	rn := e.seq.runs.Get(path)
+	if rn != nil && !isMoved(rn.insert) && rn.remaining().intersect(element) != (bitset{}) {
+		e.removeFromRun(rn, element)
+	}
 }
 
 // move moves the element at index from to index to. The drafts are joined, so that every node sees
