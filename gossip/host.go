@@ -178,8 +178,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}
 		defer h.tx.Reset()
-		h.tx.Repairing = e.MayLackUpdates()
-		h.tx.MissingThrough = e.MissingThrough()
+		e.HostRules().Begin(&h.tx)
 		drafts, err := r.drafts(&h.tx)
 		if err != nil || len(drafts) == 0 {
 			return engine.Output{}, err
@@ -243,27 +242,25 @@ func (h *host) Upgraded() bool { return h.node.core.Engine.Upgraded() }
 func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime() }
 
 // IsPruned implements model.HistoryHost.
-func (h *host) IsPruned(d clock.Dot) bool { return h.node.core.Engine.IsVanished(d.Replica) }
+func (h *host) IsPruned(d clock.Dot) bool { return h.rules().IsPruned(d) }
 
-// HasSeen implements model.HistoryHost. With Config.MayWrite, or with a peer of release 0.1 or
-// 0.2, even a clean node can lack a live update.
-func (h *host) HasSeen(d clock.Dot) bool {
-	e := h.node.core.Engine
-	seen, void := e.HasSeen(d)
-	return seen && !void && e.Clean() && h.node.cfg.MayWrite == nil && e.Upgraded()
-}
+// HasSeen implements model.HistoryHost.
+func (h *host) HasSeen(d clock.Dot) bool { return h.rules().HasSeen(d) }
+
+func (h *host) rules() engine.HostRules { return h.node.core.Engine.HostRules() }
 
 // Seed implements model.SeedHost.
 func (h *host) Seed() uint64 { return rand.Uint64() }
 
-// Standing implements model.MemberHost. The member list alone does not make a node Removed, because a node
-// that returns from a partition has a majority before it has found all the members that it had removed.
+// Standing implements model.MemberHost.
 func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
-	n := h.node
-	standing := n.standings.Of(node, heard)
-	if standing == model.Removed && !n.core.Engine.IsGone(node) {
-		n.maintenance.Retry() // no event signals an exclusion
-		return model.Absent
+	listed := h.node.standings.Of(node, heard)
+	if listed == model.Present {
+		return listed // spares most reads a look at the clock
+	}
+	standing := h.rules().Standing(time.Now(), node, listed)
+	if standing != listed {
+		h.node.maintenance.Retry() // no event signals that the engine agrees
 	}
 	return standing
 }
@@ -274,7 +271,7 @@ func (h *host) First() bool {
 	if !n.standings.IsFirst() {
 		return false
 	}
-	if !n.core.Engine.HasMajority(time.Now()) {
+	if !h.rules().MayCleanUp(time.Now()) {
 		n.maintenance.Retry() // no event signals a new majority
 		return false
 	}

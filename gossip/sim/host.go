@@ -32,8 +32,8 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	e := h.node.Engine()
-	tx := model.Tx{Repairing: e.MayLackUpdates(), MissingThrough: e.MissingThrough()}
+	var tx model.Tx
+	h.rules().Begin(&tx)
 	if err := f(&tx); err != nil || len(tx.Drafts()) == 0 {
 		return err
 	}
@@ -100,7 +100,16 @@ var (
 	_ model.StableHost  = (*host)(nil)
 	_ model.VersionHost = (*host)(nil)
 	_ model.MemberHost  = (*host)(nil)
+	_ model.HistoryHost = (*host)(nil)
 )
+
+func (h *host) rules() engine.HostRules { return h.node.engine.HostRules() }
+
+// HasSeen implements model.HistoryHost.
+func (h *host) HasSeen(d clock.Dot) bool { return h.node != nil && h.rules().HasSeen(d) }
+
+// IsPruned implements model.HistoryHost.
+func (h *host) IsPruned(d clock.Dot) bool { return h.node != nil && h.rules().IsPruned(d) }
 
 // Self implements model.SelfHost. An oracle has the zero replica ID.
 func (h *host) Self() clock.Replica {
@@ -131,6 +140,11 @@ func (h *host) Standing(node string, _ clock.Timestamp) model.Standing {
 	if h.node == nil || node == h.node.name {
 		return model.Present
 	}
+	return h.rules().Standing(h.node.Clock(), node, h.listed(node))
+}
+
+// listed returns the standing of another node in the member list.
+func (h *host) listed(node string) model.Standing {
 	b, known := h.node.peers[h.sim.byName[node]]
 	switch {
 	case known && b.state == engine.PeerAlive:
@@ -151,7 +165,7 @@ func (h *host) First() bool {
 			return false
 		}
 	}
-	return true
+	return h.rules().MayCleanUp(h.node.Clock())
 }
 
 // notifyMemberWatchers tells the node's watchers that the state of a peer has changed.

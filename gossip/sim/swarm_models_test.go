@@ -117,6 +117,20 @@ var workloads = map[string]workload{
 		},
 		func(h model.Model) any { return maps.Collect(h.(*model.Register[int]).All()) },
 	},
+	"register that expires": {
+		func() model.Handle { return new(model.Register[int]) },
+		func(s *swarm, h model.Model) error {
+			m, name := h.(*model.Register[int]), randomName(s)
+			switch s.rng.Intn(6) {
+			case 0:
+				return m.Delete(ctx, name)
+			case 1:
+				return m.Set(ctx, name, s.rng.Intn(1000))
+			}
+			return m.SetTTL(ctx, name, s.rng.Intn(1000), randomTTL(s))
+		},
+		func(h model.Model) any { return maps.Collect(h.(*model.Register[int]).All()) },
+	},
 	"log": {
 		func() model.Handle { return new(model.Log[int]) },
 		func(s *swarm, h model.Model) error {

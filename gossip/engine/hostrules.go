@@ -1,0 +1,47 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// HostRules holds the rules of a [model.Host] that depend on the engine's state. The node and the simulator
+// both use it, so that simulations test the rules that real nodes follow.
+type HostRules struct{ engine *Engine }
+
+// HostRules returns the rules for the hosts of this engine's models.
+func (e *Engine) HostRules() HostRules { return HostRules{e} }
+
+// Begin prepares a transaction for a write.
+func (h HostRules) Begin(tx *model.Tx) {
+	tx.Repairing = h.engine.MayLackUpdates()
+	tx.MissingThrough = h.engine.MissingThrough()
+}
+
+// HasSeen implements [model.HistoryHost]. With Config.Rights, or with a peer of release 0.1 or 0.2,
+// even a clean node can lack a live update.
+func (h HostRules) HasSeen(d clock.Dot) bool {
+	e := h.engine
+	seen, void := e.HasSeen(d)
+	return seen && !void && e.Clean() && e.cfg.Rights == nil && e.Upgraded()
+}
+
+// IsPruned implements [model.HistoryHost].
+func (h HostRules) IsPruned(d clock.Dot) bool { return h.engine.IsVanished(d.Replica) }
+
+// MayCleanUp reports whether this node may be [model.MemberHost.First].
+func (h HostRules) MayCleanUp(now time.Time) bool { return h.engine.HasMajority(now) }
+
+// Standing returns the standing of a node, given its standing in the local member list. It is safe for
+// concurrent readers.
+//
+// The list alone does not make a node Removed. A node that returns from a long partition has removed all
+// other members, and has a majority before it has found them all again.
+func (h HostRules) Standing(now time.Time, node string, listed model.Standing) model.Standing {
+	if listed == model.Removed && !h.engine.IsGone(node) {
+		return model.Absent
+	}
+	return listed
+}
