@@ -19,15 +19,16 @@ type collector struct {
 	collectAt  time.Time       // when the next collection is due
 	unfinished bool            // the last collection stopped at its limit, with more to do
 	stableAt   clock.Timestamp // the latest stable time (R7), or 0 if there is none
-	blocked    bool            // something was still waiting after the last collection
+	blocked    bool            // something was still waiting after the last collection, or a repair lacked a majority
 }
 
 // StableTime returns the most recently computed stable time, up to which all members know every
 // update (R7). It returns 0 if that time is unknown or nothing is waiting to be collected.
 func (e *Engine) StableTime() clock.Timestamp { return e.collector.stableAt }
 
-// Stable returns the same time as [Engine.StableTime]. If something is waiting to be collected, it
-// also returns the reasons for the delay, which takes time proportional to the number of nodes.
+// Stable returns the same time as [Engine.StableTime]. If something is waiting to be collected, or if
+// this node is dirty and has no majority, it also returns the reasons for the delay. That takes time
+// proportional to the number of nodes.
 func (e *Engine) Stable() (through clock.Timestamp, why []string) {
 	for _, o := range e.collector.obstacles() {
 		why = append(why, o.Reason)
@@ -83,6 +84,7 @@ func (e *Engine) runCollection(now time.Time) {
 	}
 	v := e.report(now)
 	waits := e.state.countDead() > 0 || v.Has(members.PrunableFormer)
+	cannotRepair := !e.Clean() && !v.HasMajority() // the operator needs to know which voters are missing
 	e.collector.stableAt = 0
 	if waits && e.Clean() && !e.state.tooManyHeads {
 		e.collector.stableAt = v.Stable(e.time.hlc.Last())
@@ -93,7 +95,8 @@ func (e *Engine) runCollection(now time.Time) {
 		e.collector.collectSome(now, e.collector.stableAt)
 		e.proposePruning(now, e.collector.stableAt)
 	}
-	e.collector.blocked = waits && (e.collector.stableAt == 0 || e.state.countDead() > 0)
+	stillWaits := waits && (e.collector.stableAt == 0 || e.state.countDead() > 0)
+	e.collector.blocked = stillWaits || cannotRepair
 }
 
 // OldestDead returns the approximate time at which the oldest uncollected tombstone was written or

@@ -179,3 +179,19 @@ func TestOverwrittenTombstonesAreSkippedInChunks(t *testing.T) {
 		}
 	}
 }
+
+// A dirty node without a majority names the voters that it misses, even if it has no tombstones.
+func TestDirtyMinorityNamesMissingVoters(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, collecting)
+	w.fill(10, "value")
+	w.converge(time.Minute)
+	n, lost := w.nodes[0], w.nodes[1].e.Self().Node
+	w.crash(w.nodes[1])
+	w.announce()
+	n.e.RequireResync()
+	w.run(time.Minute)
+	if got := n.e.Awaited(); !slices.Contains(got, lost) {
+		t.Errorf("Awaited = %q, want it to include %q", got, lost)
+	}
+}
