@@ -40,8 +40,23 @@ func (h HostRules) MayCleanUp(now time.Time) bool { return h.engine.HasMajority(
 // The list alone does not make a node Removed. A node that returns from a long partition has removed all
 // other members, and has a majority before it has found them all again.
 func (h HostRules) Standing(now time.Time, node string, listed model.Standing) model.Standing {
-	if listed == model.Removed && !h.engine.IsGone(node) {
+	if listed == model.Removed && !h.engine.isRemoved(now, node) {
 		return model.Absent
 	}
 	return listed
+}
+
+// isRemoved reports whether a node has left, was retired, or was lost by the majority at least RemoveAfter
+// ago. An exclusion is not enough, because it closely follows a failure.
+func (e *Engine) isRemoved(now time.Time, node string) bool {
+	if !e.IsGone(node) {
+		return false
+	}
+	latest := clock.Replica{Node: node, Epoch: e.state.lastEpoch(node)}
+	if !e.voters.seats.IsExcluded(node) || e.state.retired.HasLeft(latest) {
+		return true
+	}
+	// A time in the far future comes from a wrong clock, and must not postpone the cleanup until then.
+	sinceFailure := e.Time(now).Sub(e.voters.seats.Of(node).Failed.Time())
+	return sinceFailure.Abs() >= e.cfg.RemoveAfter
 }

@@ -47,13 +47,19 @@ func TestMinorityNeverCleansUp(t *testing.T) {
 			}
 
 			fixture.Must(t, logs[size].TruncateBefore(ctx, time.Now()))
+			versionOfE := func() clock.Version { s := c.Node("e").Status(); return s.Vector.Version(s.Self) }
+			beforeOfE := versionOfE()
 			c.Partition([]string{"e"})
-			for range 5 {
+			for range 40 { // long enough to exclude e, but shorter than removeAfter
 				time.Sleep(time.Second)
 				fixture.Must(t, logs[0].TruncateBefore(ctx, time.Now()))
 			}
 			c.Heal()
 			c.Agree()
+			time.Sleep(time.Second)
+			if got := versionOfE() - beforeOfE; got != 0 {
+				t.Errorf("with a minority of %d, e wrote %d updates to restore its presence or readiness, want none", size, got)
+			}
 			var got []string
 			for e := range logs[0].All() {
 				got = append(got, e.Value)
