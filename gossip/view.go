@@ -116,14 +116,14 @@ func (n *Node) Views(ctx context.Context) []View {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	members := n.members()
-	views, retired := make([]View, len(members)), n.retiredNodes()
+	views := make([]View, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
 			if m.Live() {
 				views[i] = n.viewOf(ctx, m.Name)
 			} else {
-				views[i].Retired = retired[m.Name]
+				views[i].Retired = n.isRetired(m.Name)
 			}
 			views[i].Name, views[i].Addr, views[i].Zone, views[i].State = m.Name, m.Addr, m.Zone, m.State.String()
 			views[i].Release = releaseOf(m)
@@ -138,21 +138,10 @@ func (n *Node) Views(ctx context.Context) []View {
 // Deprecated: Use [Node.Views] instead.
 func Views(ctx context.Context, n *Node) []View { return n.Views(ctx) }
 
-// retiredNodes returns the set of nodes whose latest known incarnation is retired. A node that has
-// restarted has a retirement record too, but for an earlier incarnation.
-func (n *Node) retiredNodes() map[string]bool {
+// isRetired reports whether the latest known incarnation of a node is retired.
+func (n *Node) isRetired(name string) bool {
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
-	e := n.core.Engine
-	latest := map[string]uint64{}
-	for r := range e.Vector().All() {
-		latest[r.Node] = max(latest[r.Node], r.Epoch)
-	}
-	retired := map[string]bool{}
-	for _, r := range e.Retired() {
-		contact, _ := e.Contact(r.Node)
-		retired[r.Node] = r.Gone >= max(latest[r.Node], contact.Life.Epoch, 1)
-	}
-	return retired
+	return n.core.Engine.HasLeft(name)
 }
 
 // viewOf returns the view of this node or a peer.

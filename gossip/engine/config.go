@@ -183,7 +183,8 @@ type Config struct {
 // of replicas. If the receiver cannot decode a sketch, the sender follows it with a longer one.
 type Sketches struct {
 	// From is the minimum number of replicas in the vector for a sketch to be used. The default is
-	// 16. A value of -1 disables sketches, as in the paper.
+	// 16, which also sketches a shorter vector that has more replicas than there are nodes.
+	// A value of -1 disables sketches, as in the paper.
 	From int
 	// Cells is the initial number of cells in a sketch, at most 2,048. By default, the number is
 	// estimated from recent exchanges. If Cells is set, a sketch may be longer than the vector.
@@ -263,7 +264,7 @@ func (c Config) WithDefaults() Config {
 	c.MaxSpaces = cmp.Or(c.MaxSpaces, 1_000)
 	c.Mesh = cmp.Or(c.Mesh, 16)
 	c.Formats = cmp.Or(c.Formats, int(message.Formats))
-	c.Sketches.From = cmp.Or(c.Sketches.From, 16)
+	c.Sketches.From = cmp.Or(c.Sketches.From, defaultSketchesFrom)
 	return c
 }
 

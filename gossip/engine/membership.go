@@ -3,7 +3,8 @@ package engine
 import "time"
 
 // Exchanges also reconcile three kinds of membership records: reports, retirements, and seats. A node
-// sends a hash of its records, and the peer answers with its own records if its hash differs.
+// sends a hash of its records, and the peer answers with its own records if its hash differs. For
+// retirements and seats, it answers only with the latest changes; paging.go fetches the rest.
 
 // exchangeRetirements is what an exchange has shown about the peer's retirements.
 type exchangeRetirements struct {
@@ -40,6 +41,6 @@ func (e *Engine) hasSameMembership(ack *Message) bool {
 // addMembershipToFin adds the records that p may lack to a FIN.
 func (e *Engine) addMembershipToFin(p *peer, fin, ack *Message) {
 	e.addRetirements(p, fin, ack.RetiredSum)
-	e.addSeats(fin, ack)
+	e.addSeats(p, fin, ack)
 	e.addReports(p, fin, ack.ReportSum)
 }

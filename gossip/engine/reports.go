@@ -72,15 +72,10 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 
 // report advances the seats, and writes a report if one is due. It returns the resulting view.
 func (e *Engine) report(now time.Time) members.View {
-	isBlank := e.initialSync.starting && !e.state.restored // it cannot tell yet what a failed voter alone knows
-	if e.peers.counts.legacy == 0 && !isBlank {
-		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
-	}
-	v := e.voters.view(now)
-	if e.collector.reportDue(now, v) {
+	e.beginSeatChanges(now)
+	if v := e.voters.view(now); e.collector.reportDue(now, v) {
 		e.changeSeats(now, v.EndSeatChanges())
 		e.writeReport(now, e.voters.view(now))
-		v = e.voters.view(now)
 	}
-	return v
+	return e.voters.view(now)
 }

@@ -22,6 +22,9 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 	if x.datagramOnly && e.Links() > 0 {
 		return
 	}
+	if e.pagers[message.RetirementTable].isWaiting(now) {
+		return // a resync needs equal retirements
+	}
 	syn.Cleaning = e.recovery.wantsResync(now, e.catchup.exchange != nil)
 	syn.Same = syn.Cleaning && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
 }

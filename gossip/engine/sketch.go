@@ -17,6 +17,9 @@ import (
 // retry would cost more than a few extra cells.
 const minRetryCells = 32
 
+// defaultSketchesFrom is the default of Sketches.From.
+const defaultSketchesFrom = 16
+
 // sketcher encodes this node's vector as a sketch, a rateless IBLT, and decodes the sketches of
 // peers.
 type sketcher struct {
@@ -106,8 +109,11 @@ func (sk *sketcher) recordDifferences(n int) { sk.differing += (float64(n) - sk.
 // canSend reports whether a SYN to p may carry a sketch in place of the vector. The peer must be
 // known to read sketches. After two unanswered ones, it may have restarted with an earlier release.
 // A resync, and the first exchange with a stream peer, need the full vector.
-func (sk *sketcher) canSend(p *peer, syn *Message, replicas int) bool {
+func (sk *sketcher) canSend(p *peer, syn *Message, replicas, nodes int) bool {
 	from := sk.cfg.Sketches.From
+	if from == defaultSketchesFrom {
+		from = min(from, nodes+1) // so that past incarnations add nothing to an idle exchange
+	}
 	return from >= 0 && replicas >= from && max(p.format, p.announcedFormat) >= FormatSketch &&
 		p.unansweredSketches < 2 && !syn.Cleaning && !p.isNewStreamPeer()
 }
@@ -129,7 +135,7 @@ func (sk *sketcher) cellsFor(p *peer, replicas int) int {
 // and reports whether it did. The held and streamed entries, which the peer is to leave out, are
 // listed beside the sketch.
 func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, streamed []DigestEntry) bool {
-	if !e.sketcher.canSend(p, syn, x.ours.Len()) {
+	if !e.sketcher.canSend(p, syn, x.ours.Len(), len(e.peers.all)+1) {
 		return false
 	}
 	v := e.sketcher.encoderFor(x.ours)

@@ -124,6 +124,14 @@ func (e *Engine) IsForgotten(id clock.Replica) bool {
 // returns false if this node has not heard of such a node. It takes time proportional to the number
 // of nodes and replicas.
 func (e *Engine) FindLife(epoch uint64, isNode func(name string) bool) (clock.Replica, bool) {
+	for _, p := range e.peers.all {
+		if p.epoch == epoch && isNode(p.name) { // the usual case, which visits no past names
+			return clock.Replica{Node: p.name, Epoch: epoch}, true
+		}
+	}
+	if self := e.state.self; self.Epoch == epoch && isNode(self.Node) {
+		return self, true
+	}
 	for _, r := range e.state.order {
 		if r.id.Epoch == epoch && isNode(r.id.Node) {
 			return r.id, true
@@ -134,10 +142,8 @@ func (e *Engine) FindLife(epoch uint64, isNode func(name string) bool) (clock.Re
 			return clock.Replica{Node: p.name, Epoch: epoch}, true
 		}
 	}
-	for _, t := range e.state.retired.All() {
-		if isNode(t.Node) {
-			return clock.Replica{Node: t.Node, Epoch: epoch}, true
-		}
+	if node, ok := e.state.retired.FindNode(epoch, isNode); ok {
+		return clock.Replica{Node: node, Epoch: epoch}, true
 	}
 	return clock.Replica{}, false
 }

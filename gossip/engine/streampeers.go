@@ -167,6 +167,9 @@ func (e *Engine) Hear(lives []clock.Replica) {
 			id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
 			continue
 		}
+		if e.state.retired.HasLeft(id) {
+			continue
+		}
 		if e.voters.remote == nil {
 			e.voters.remote = map[string]uint64{}
 		}

@@ -61,6 +61,8 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.publishInherited(now, &out)
 	e.resolveQuarantine(now, &out)
 	e.voters.view(now) // even if unused, so that the census drops departed nodes and no work piles up
+	e.voters.dropObsoleteReports(now)
+	e.hurrySeats(now)
 	e.runCollection(now)
 	e.answerAckRequests(now, &out)
 	e.updateBridge(now, &out)

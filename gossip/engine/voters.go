@@ -30,6 +30,8 @@ type voters struct {
 	remote         map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
 	former         map[string]uint64 // the epochs of former members, which may still run behind a partition
 	absent         absentMembers
+	sweptAt        time.Time // when dropObsoleteReports last ran
+	seatsCheckedAt time.Time // when Engine.hurrySeats last ran
 }
 
 // isMember reports whether a peer counts as a member: it is alive, or failed less than RemoveAfter
@@ -110,7 +112,7 @@ func (vs *voters) isCurrent(now time.Time, r *replica) bool {
 }
 
 func (vs *voters) mergeReport(now time.Time, r *Report) {
-	if vs.state.isRetired(r.Member) {
+	if vs.isObsolete(now, r) {
 		return
 	}
 	if vs.reports.Len() >= vs.cfg.MaxPeers && vs.reports.Of(r.Member.Node) == nil {
@@ -131,12 +133,44 @@ func (vs *voters) mergeReport(now time.Time, r *Report) {
 	}
 }
 
-// changeSeats applies this node's changes to the seats, and spreads them soon (R16).
-func (e *Engine) changeSeats(now time.Time, moved []message.Seat) {
-	if len(moved) > 0 && !e.cfg.Silent {
-		e.voters.mergeSeats(moved)
-		e.Hurry(now)
+// isObsolete reports whether a report can no longer affect a view. All nodes drop and refuse such reports, so that
+// their hashes agree with those of nodes that start later.
+func (vs *voters) isObsolete(now time.Time, r *Report) bool {
+	if vs.state.isRetired(r.Member) {
+		return true
 	}
+	return vs.seats.IsExcluded(r.Member.Node) && vs.time.clusterTime(now).Sub(r.HLC.Time()) > vs.cfg.RemoveAfter
+}
+
+// dropObsoleteReports drops the obsolete reports, at most once per report interval.
+func (vs *voters) dropObsoleteReports(now time.Time) {
+	if now.Sub(vs.sweptAt).Abs() < vs.reportInterval {
+		return
+	}
+	vs.sweptAt = now
+	for _, node := range vs.reports.Matching(func(r *Report) bool { return vs.isObsolete(now, r) }) {
+		vs.reports.Remove(vs.hasher, node)
+		vs.census.Touch(node)
+	}
+}
+
+// forgetRetired drops the state that the retirement of a node has made obsolete.
+func (vs *voters) forgetRetired(node string) {
+	if r := vs.reports.Of(node); r != nil && vs.state.isRetired(r.Member) {
+		vs.reports.Remove(vs.hasher, node)
+	}
+	if epoch, ok := vs.former[node]; ok && vs.hasLeft(node, epoch) {
+		delete(vs.former, node)
+		vs.state.journal.member(node)
+	}
+	if vs.hasLeft(node, vs.remote[node]) {
+		delete(vs.remote, node)
+	}
+	vs.census.Touch(node)
+}
+
+func (vs *voters) hasLeft(node string, epoch uint64) bool {
+	return vs.state.retired.HasLeft(clock.Replica{Node: node, Epoch: epoch})
 }
 
 // pin keeps all known incarnations from being pruned, because a node is being retired without a
@@ -195,11 +229,16 @@ func (vs *voters) seatsDiffer(ack *Message) bool {
 }
 
 // addSeats puts as many seats as fit into the FIN that answers an ACK.
-func (e *Engine) addSeats(fin, ack *Message) {
+func (e *Engine) addSeats(p *peer, fin, ack *Message) {
 	if !e.voters.seatsDiffer(ack) {
+		p.seatTries = 0
 		return
 	}
-	all := e.voters.seats.Choose(ack.SeatSum == 0, e.cfg.Rand)
+	all := e.voters.seats.Recent(ack.SeatSum)
+	if fin.Format < message.FormatPages {
+		all = e.voters.seats.Sample(ack.SeatSum, int(p.seatTries), e.cfg.Rand)
+		p.seatTries++
+	}
 	fin.Seats = all[:sort.Search(len(all), func(i int) bool {
 		fin.Seats = all[:i+1]
 		return !e.packer.hasRoom(fin)
@@ -227,7 +266,7 @@ func (vs *voters) recordMember(name string) {
 // a partition, so it counts toward the majority until it leaves or is excluded, even if it never
 // wrote (R7).
 func (vs *voters) recordFormer(name string, epoch uint64) {
-	if vs.seats.IsExcluded(name) || len(vs.former) >= vs.cfg.MaxPeers {
+	if vs.seats.IsExcluded(name) || vs.hasLeft(name, epoch) || len(vs.former) >= vs.cfg.MaxPeers {
 		return
 	}
 	vs.former[name] = max(vs.former[name], epoch)

@@ -100,3 +100,31 @@ type Seat struct {
 	// unreachable nodes may hold more of its updates.
 	Pinned uint64
 }
+
+// Table identifies a set of records with one record for each node name.
+type Table uint8
+
+// Values of [Table].
+const (
+	// RetirementTable holds the [Retirement] records.
+	RetirementTable Table = iota
+	// SeatTable holds the [Seat] records.
+	SeatTable
+
+	// Tables is the number of tables.
+	Tables
+)
+
+// Page describes a request for part of a table, or the answer. The request's Credit is the size of the answer in
+// bytes. The answer has the records in Retired or Seats, sorted by node.
+type Page struct {
+	// Table is the table that the records belong to.
+	Table Table
+	// After is the node name after which the page starts. It is empty for the first page.
+	After string
+	// Buckets holds, in a request, the hashes of the sender's own records after that name, grouped by the hash of
+	// the name. The answer leaves out the groups that are equal.
+	Buckets []uint64
+	// More indicates, in an answer, that further records follow.
+	More bool
+}

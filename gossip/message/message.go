@@ -154,12 +154,15 @@ type Message struct {
 	Reports []Report
 	// RetiredSum is a hash of all the sender's retirement records, in a SYN or ACK.
 	RetiredSum uint64
-	// Retired holds retirement records that the receiver may lack, in an ACK or FIN.
+	// Retired holds retirement records that the receiver may lack, in an ACK, a FIN, or a page.
 	Retired []Retirement
 	// SeatSum is a hash of the sender's seats, in an ACK. It is 0 before [FormatJoin].
 	SeatSum uint64
-	// Seats holds seats that the receiver may lack, in a FIN. It is empty before [FormatJoin].
+	// Seats holds seats that the receiver may lack, in a FIN or a page. It is empty before [FormatJoin].
 	Seats []Seat
+	// Page makes a PULL a request for retirements or seats, and a PUSH its answer. It is nil in all other
+	// messages, and before [FormatPages].
+	Page *Page
 	// Repair is the payload of a REPAIR. It is nil in all other kinds.
 	Repair *RepairStep
 	// Note is the opaque payload of an [Ask] or [Answer]. Exchange matches an answer to its
@@ -456,6 +459,8 @@ const (
 	FormatPrefixes
 	// FormatPrunings adds Retirement.Prunings, Message.Clean, and Message.Stale.
 	FormatPrunings
+	// FormatPages adds Message.Page.
+	FormatPages
 
 	// Formats is the number of formats.
 	Formats

@@ -71,9 +71,15 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if m.Format >= message.FormatJoin {
 		m.SeatSum, m.Seats = r.seats()
 	}
-	if isRPC(m.Kind) {
+	switch {
+	case isRPC(m.Kind):
 		m.Note = r.bin("note")
-	} else if m.Repair = r.repair(); r.err == nil && (m.Repair != nil) != (m.Kind == message.Repair) {
+	case mayHavePage(m):
+		m.Page = r.page()
+	default:
+		m.Repair = r.repair()
+	}
+	if r.err == nil && (m.Repair != nil) != (m.Kind == message.Repair) {
 		r.fail("repair field for this message kind")
 	}
 	m.Batches = r.batches()
@@ -293,6 +299,23 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 	}
 	r.close(l, "retired nodes")
 	return sum, all
+}
+
+func (r *reader) page() *message.Page {
+	if r.null() {
+		return nil
+	}
+	l := r.open("page")
+	p := &message.Page{
+		Table: message.Table(r.upTo(uint64(message.Tables-1), "table of a page")),
+		After: string(r.name("start of a page")),
+		More:  r.bool("more pages"),
+	}
+	for r.more(l) {
+		p.Buckets = append(p.Buckets, r.uint("hash of a bucket"))
+	}
+	r.close(l, "page")
+	return p
 }
 
 // epochs reads a strictly ascending list of epochs.

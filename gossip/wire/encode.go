@@ -57,9 +57,12 @@ func (w *writer) message(cluster string, m *message.Message) {
 	if m.Format >= message.FormatJoin {
 		w.seats(m.SeatSum, m.Seats)
 	}
-	if isRPC(m.Kind) {
+	switch {
+	case isRPC(m.Kind):
 		w.bin(m.Note)
-	} else {
+	case mayHavePage(m):
+		w.page(m.Page)
+	default:
 		w.repair(m.Repair)
 	}
 	bl := w.begin(len(m.Batches))
@@ -72,6 +75,11 @@ func (w *writer) message(cluster string, m *message.Message) {
 
 // isRPC reports whether a kind of message carries an opaque payload in place of the repair field.
 func isRPC(k message.Kind) bool { return k == message.Ask || k == message.Answer }
+
+// mayHavePage reports whether a message has a page field in place of the repair field.
+func mayHavePage(m *message.Message) bool {
+	return m.Format >= message.FormatPages && (m.Kind == message.Pull || m.Kind == message.Push)
+}
 
 // times writes the sender's HLC and, from FormatClocks on, its wall clock and cluster time relative
 // to that.
@@ -338,6 +346,21 @@ func (w *writer) prunings(all []message.Pruning) {
 		w.uint(uint64(p.Version))
 		w.uint(p.Turn)
 		last = p.Epoch
+	}
+	w.end(l)
+}
+
+func (w *writer) page(p *message.Page) {
+	if p == nil {
+		w.null()
+		return
+	}
+	l := w.begin(3 + len(p.Buckets))
+	w.uint(uint64(p.Table))
+	w.str(p.After)
+	w.bool(p.More)
+	for _, sum := range p.Buckets {
+		w.uint(sum)
 	}
 	w.end(l)
 }

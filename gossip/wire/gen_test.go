@@ -269,6 +269,11 @@ func (g gen) message(kind message.Kind) *message.Message {
 		m.Repair = g.repair(m.Format)
 	case message.Ask, message.Answer:
 		m.Note = g.bytes()
+	case message.Pull, message.Push:
+		if m.Format >= message.FormatPages && g.bool() {
+			table := message.Table(g.number() % uint64(message.Tables))
+			m.Page = &message.Page{Table: table, After: g.space(), Buckets: g.epochs(), More: g.bool()}
+		}
 	}
 	for range g.count(20) {
 		m.Batches = append(m.Batches, g.batch(4))

@@ -66,6 +66,8 @@ func TestGolden(t *testing.T) {
 			"0a76616c756570726f6f66",
 		message.FormatPrunings: "dc00150da47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
 			"ce00100000ce00010000c0c090cd0600c290c09a00a16400009104009000c296040302050701c0c090",
+		message.FormatPages: "dc00150ea47465737404a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
+			"ce00100000ce00010000c0c09000c290c0c0c09501a164c3070090",
 	}
 	c := New("test")
 	for _, m := range samples() {
@@ -168,6 +170,10 @@ func samples() []*message.Message {
 			m.Retired = []message.Retirement{{
 				Node: "d", Vanished: []uint64{4}, Prunings: []message.Pruning{{Epoch: 4, Version: 3, Turn: 2}, {Epoch: 9, Version: 7, Turn: 1}},
 			}}
+		}),
+		sample(message.Pull, func(m *message.Message) {
+			m.Format = message.FormatPages
+			m.Page = &message.Page{Table: message.SeatTable, After: "d", Buckets: []uint64{7, 0}, More: true}
 		}),
 	}
 }

@@ -134,10 +134,26 @@ func (c *Census) recount(b *branch) {
 	})
 }
 
-// walk visits, in order of name, the nodes of each branch in which some node has the trait. A trait
-// of 0 visits all nodes.
+// total returns the tally of a branch, without storing it.
+func (c *Census) total(b *branch, h *updates.Hasher) (sum tally) {
+	if !b.stale {
+		return b.tally
+	}
+	for _, name := range b.names {
+		s := c.statusOf(name)
+		t := c.tallyOf(&s, h)
+		sum.add(&t)
+	}
+	for _, o := range b.branches {
+		t := c.total(o, h)
+		sum.add(&t)
+	}
+	return sum
+}
+
+// walk visits, in order of name, the nodes of each branch in which some node may have the trait.
 func (c *Census) walk(b *branch, trait Trait, visit func(*status)) {
-	if b.tally.traits&trait != trait {
+	if !b.stale && b.tally.traits&trait != trait {
 		return
 	}
 	for _, name := range b.names {

@@ -82,10 +82,27 @@ func (rs *Reports) Evict(h *updates.Hasher, before clock.Timestamp) (node string
 	if oldest.HLC >= before {
 		return "", false
 	}
-	rs.slots = slices.DeleteFunc(rs.slots, func(s *reportSlot) bool { return s == oldest })
-	rs.recent.order.Remove(oldest.element)
-	rs.sum -= h.Report(&oldest.Report)
+	rs.Remove(h, oldest.Member.Node)
 	return oldest.Member.Node, true
+}
+
+// Remove removes the report of a node, if there is one.
+func (rs *Reports) Remove(h *updates.Hasher, node string) {
+	if i, ok := rs.find(node); ok {
+		rs.recent.order.Remove(rs.slots[i].element)
+		rs.sum -= h.Report(&rs.slots[i].Report)
+		rs.slots = slices.Delete(rs.slots, i, i+1)
+	}
+}
+
+// Matching returns the nodes whose reports satisfy match.
+func (rs *Reports) Matching(match func(*message.Report) bool) (nodes []string) {
+	for _, s := range rs.slots {
+		if match(&s.Report) {
+			nodes = append(nodes, s.Member.Node)
+		}
+	}
+	return nodes
 }
 
 // MarkGone records the time at which membership reported that a node failed or left.

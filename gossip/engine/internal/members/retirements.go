@@ -2,11 +2,8 @@ package members
 
 import (
 	"cmp"
-	"container/list"
 	"errors"
-	"math/rand"
 	"slices"
-	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
@@ -14,9 +11,8 @@ import (
 )
 
 const (
-	// retirementsPerMessage is the initial number of retirements that a message carries. It doubles
-	// with each exchange after which the peer's retirements still differ.
-	retirementsPerMessage = 32
+	// epochsPerRecord is the number of listed epochs that take about as many bytes as the rest of a record.
+	epochsPerRecord = 4
 	// maxListedEpochs limits the pruned epochs that a retirement lists; see [Retirements.Compact].
 	maxListedEpochs = 8192
 	// listedEpochSize is the encoded size of a listed epoch in bytes, with a margin.
@@ -27,51 +23,35 @@ const (
 
 // Retirements holds the retirement records of all nodes. The zero value is empty.
 type Retirements struct {
-	slots      []*retirementSlot // sorted by node
-	sum        uint64
-	finals     message.Hash
-	recent     recencyList[retirementSlot]
-	agreements []agreement // from this node's latest reports, oldest first
-}
+	Table[message.Retirement]
 
-type retirementSlot struct {
-	message.Retirement
-	element *list.Element // in Retirements.recent
+	finals     message.Hash
+	agreements []agreement       // from this node's latest reports, oldest first
+	byEpoch    map[uint64]string // for each value of Gone, one node that has it
 }
 
 // An agreement is a proof, and the engine's change counter when this node last agreed to it.
 type agreement struct{ proof, at uint64 }
 
-// Len returns the number of nodes with a retirement.
-func (rt *Retirements) Len() int { return len(rt.slots) }
-
-// Sum returns a hash of all retirements.
-func (rt *Retirements) Sum() uint64 { return rt.sum }
-
 // FinalsHash returns a hash of the retired incarnations and their final versions, on which all
 // members must agree (R7).
 func (rt *Retirements) FinalsHash() message.Hash { return rt.finals }
 
-// All returns all retirements, sorted by node. The caller may modify the slice.
-func (rt *Retirements) All() []message.Retirement {
-	all := make([]message.Retirement, len(rt.slots))
-	for i, s := range rt.slots {
-		all[i] = s.Retirement
-	}
-	return all
-}
-
 // Of returns the retirement of a node, or nil. The caller must not modify it.
-func (rt *Retirements) Of(node string) *message.Retirement {
-	i, ok := rt.find(node)
-	if !ok {
-		return nil
-	}
-	return &rt.slots[i].Retirement
-}
+func (rt *Retirements) Of(node string) *message.Retirement { return rt.get(node) }
 
-func (rt *Retirements) find(node string) (int, bool) {
-	return slices.BinarySearchFunc(rt.slots, node, func(s *retirementSlot, n string) int { return strings.Compare(s.Node, n) })
+// FindNode returns a node with a retirement whose name satisfies isNode. If the node left with the given epoch,
+// it usually needs no search.
+func (rt *Retirements) FindNode(epoch uint64, isNode func(name string) bool) (node string, ok bool) {
+	if node, ok := rt.byEpoch[epoch]; ok && isNode(node) {
+		return node, true
+	}
+	for _, s := range rt.slots {
+		if isNode(s.name) {
+			return s.name, true
+		}
+	}
+	return "", false
 }
 
 // Merge merges t into the retirement of its node. It returns the old and the new record, and
@@ -93,34 +73,35 @@ func (rt *Retirements) Merge(h *updates.Hasher, t message.Retirement) (before, a
 
 // Set replaces the retirement of a node.
 func (rt *Retirements) Set(h *updates.Hasher, t message.Retirement) {
-	i, ok := rt.find(t.Node)
-	if ok {
-		rt.sum -= h.Retirement(&rt.slots[i].Retirement)
-		rt.finals = rt.finals.Minus(h.Final(&rt.slots[i].Retirement))
-	} else {
-		rt.slots = slices.Insert(rt.slots, i, &retirementSlot{})
+	if old := rt.Of(t.Node); old != nil {
+		rt.finals = rt.finals.Minus(h.Final(old))
+		delete(rt.byEpoch, old.Gone)
 	}
-	s := rt.slots[i]
-	s.Retirement, s.element = t, rt.recent.touch(s, s.element)
-	rt.sum += h.Retirement(&t)
+	rt.set(h, t.Node, t, h.Retirement(&t))
 	rt.finals = rt.finals.Plus(h.Final(&t))
+	if rt.byEpoch == nil {
+		rt.byEpoch = map[uint64]string{}
+	}
+	rt.byEpoch[t.Gone] = t.Node
 }
 
-// Choose returns retirements for a peer whose retirements differ, starting with the most recently
-// changed. tries is the number of consecutive exchanges in which they have differed. With
-// everything set, it returns all retirements.
-func (rt *Retirements) Choose(tries int, everything bool, rng *rand.Rand) []message.Retirement {
-	n := retirementsPerMessage << min(tries, 16)
-	if everything {
-		n = len(rt.slots)
+// Recent returns the latest changes for a peer whose retirements have another sum. If that is an earlier sum of
+// this table, they are exactly what the peer lacks. Otherwise they are a guess, which grows a little with tries,
+// the number of consecutive exchanges in which the sums have differed.
+func (rt *Retirements) Recent(theirSum uint64, tries int) []message.Retirement {
+	if changed, ok := rt.since(theirSum); ok {
+		return changed
 	}
-	chosen := rt.recent.latest(n)
-	if tries%2 == 1 { // vary which ones are cut off if they don't all fit
-		rng.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
+	if theirSum == 0 {
+		return nil // the peer requests all of them
 	}
-	all := make([]message.Retirement, len(chosen))
-	for i, s := range chosen {
-		all[i] = s.Retirement
+	room := recordsPerMessage << min(tries, 2)
+	all := rt.latest(room)
+	for i := range all {
+		room -= 1 + len(all[i].Vanished)/epochsPerRecord
+		if room < 0 {
+			return all[:max(i, min(tries, 2, len(all)))]
+		}
 	}
 	return all
 }
@@ -197,7 +178,7 @@ func (rt *Retirements) Stage(id clock.Replica) Stage {
 
 // AnyPruned reports whether any incarnation has been pruned.
 func (rt *Retirements) AnyPruned() bool {
-	return slices.ContainsFunc(rt.slots, func(s *retirementSlot) bool { return s.Before > 0 || len(s.Vanished) > 0 })
+	return slices.ContainsFunc(rt.slots, func(s *tableSlot[message.Retirement]) bool { return s.record.Before > 0 || len(s.record.Vanished) > 0 })
 }
 
 // HasLeft reports whether a replica's node has left or was declared lost, in that incarnation or a
@@ -220,11 +201,11 @@ func (rt *Retirements) Check(h *updates.Hasher) error {
 	var sum uint64
 	var gone message.Hash
 	for i, s := range rt.slots {
-		if i > 0 && rt.slots[i-1].Node >= s.Node {
+		if i > 0 && rt.slots[i-1].name >= s.name {
 			return errors.New("members: retirements are out of order")
 		}
-		sum += h.Retirement(&s.Retirement)
-		gone = gone.Plus(h.Final(&s.Retirement))
+		sum += h.Retirement(&s.record)
+		gone = gone.Plus(h.Final(&s.record))
 	}
 	if sum != rt.sum || gone != rt.finals {
 		return errors.New("members: retirements have the wrong checksum")

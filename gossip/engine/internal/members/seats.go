@@ -1,11 +1,6 @@
 package members
 
 import (
-	"container/list"
-	"math/rand"
-	"slices"
-	"strings"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -28,27 +23,12 @@ func (p phase) electorates() [2]int {
 	return [2]int{oneIf(p == voter || p == leaving), oneIf(p == voter || p == returning)}
 }
 
-// seatsPerMessage is the number of recently changed seats that a message usually carries.
-const seatsPerMessage = 32
-
 // Seats holds the seats of all nodes that have one. The zero value is empty.
 type Seats struct {
-	slots  map[string]*seatSlot
-	sum    uint64
+	Table[message.Seat]
+
 	pinned uint64
-	recent recencyList[seatSlot]
 }
-
-type seatSlot struct {
-	message.Seat
-	element *list.Element // in Seats.recent
-}
-
-// Len returns the number of seats.
-func (s *Seats) Len() int { return len(s.slots) }
-
-// Sum returns a hash of all seats, which is 0 if there are none.
-func (s *Seats) Sum() uint64 { return s.sum }
 
 // Stamp returns the hash of all seats for a report. It is never 0, which stands for an earlier release.
 func (s *Seats) Stamp() uint64 { return s.sum | 1 }
@@ -58,8 +38,8 @@ func (s *Seats) Pinned() uint64 { return s.pinned }
 
 // Of returns the seat of a node. A node without one is a voter.
 func (s *Seats) Of(node string) message.Seat {
-	if slot := s.slots[node]; slot != nil {
-		return slot.Seat
+	if seat := s.get(node); seat != nil {
+		return *seat
 	}
 	return message.Seat{Node: node}
 }
@@ -76,39 +56,17 @@ func (s *Seats) phaseOf(node string) phase { return phase(s.Of(node).Turn % uint
 // IsExcluded reports whether a node does not count toward the majority.
 func (s *Seats) IsExcluded(node string) bool { return s.phaseOf(node) == excluded }
 
-// All returns all seats, sorted by node.
-func (s *Seats) All() []message.Seat {
-	all := s.latest(s.Len())
-	slices.SortFunc(all, func(a, b message.Seat) int { return strings.Compare(a.Node, b.Node) })
-	return all
-}
-
-func (s *Seats) latest(n int) (all []message.Seat) {
-	for _, slot := range s.recent.latest(n) {
-		all = append(all, slot.Seat)
-	}
-	return all
-}
-
 // Merge merges a seat, and reports whether anything changed. It ignores a new node if there are
 // already limit seats.
 func (s *Seats) Merge(h *updates.Hasher, t message.Seat, limit int) bool {
-	before, slot := s.Of(t.Node), s.slots[t.Node]
-	t.Turn, t.Failed, t.Pinned = max(t.Turn, before.Turn), max(t.Failed, before.Failed), max(t.Pinned, before.Pinned)
-	switch {
-	case t == before, slot == nil && s.Len() >= limit:
+	before := s.Of(t.Node)
+	t.Turn = max(t.Turn, before.Turn)
+	t.Failed = max(t.Failed, before.Failed)
+	t.Pinned = max(t.Pinned, before.Pinned)
+	if t == before || s.Len() >= limit && s.get(t.Node) == nil {
 		return false
-	case slot != nil:
-		s.sum -= hashOfSeat(h, before)
-	case s.slots == nil:
-		s.slots = map[string]*seatSlot{}
-		fallthrough
-	default:
-		slot = new(seatSlot)
-		s.slots[t.Node] = slot
 	}
-	slot.Seat, slot.element = t, s.recent.touch(slot, slot.element)
-	s.sum += hashOfSeat(h, t)
+	s.set(h, t.Node, t, hashOfSeat(h, t))
 	s.pinned = max(s.pinned, t.Pinned)
 	return true
 }
@@ -117,15 +75,12 @@ func hashOfSeat(h *updates.Hasher, t message.Seat) uint64 {
 	return h.Member(clock.Dot{Replica: clock.Replica{Node: t.Node, Epoch: t.Pinned}, Version: clock.Version(t.Failed)}, t.Turn).Lo
 }
 
-// Choose returns seats for a peer whose seats differ. Usually these are the most recently changed
-// ones. Sometimes, and whenever the peer has none, they are all seats in random order.
-func (s *Seats) Choose(peerHasNone bool, rng *rand.Rand) []message.Seat {
-	if !peerHasNone && rng.Intn(4) > 0 {
-		return s.latest(seatsPerMessage)
+// Recent returns the latest changes for a peer whose seats have another sum, like [Retirements.Recent].
+func (s *Seats) Recent(theirSum uint64) []message.Seat {
+	if changed, ok := s.since(theirSum); ok || theirSum == 0 {
+		return changed
 	}
-	all := s.latest(s.Len())
-	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return all
+	return s.latest(recordsPerMessage)
 }
 
 // HasMajority reports whether the members are a majority of both electorates (R16). An electorate is
@@ -138,11 +93,11 @@ func (v View) HasMajority() bool {
 	if v.census.Minority {
 		return true
 	}
-	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.awaitsInformed()
+	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.AwaitsInformed()
 }
 
-// awaitsInformed reports whether a voter that is away may know of a delete that this node has missed.
-func (v View) awaitsInformed() bool {
+// AwaitsInformed reports whether a voter that is away may know of a delete that this node has missed.
+func (v View) AwaitsInformed() bool {
 	return v.tally.votes != v.tally.voters && v.census.Uninformed != nil && v.census.Uninformed()
 }
 
@@ -164,6 +119,22 @@ func (v View) AgreesOnSeats() bool { return v.tally.seats.allEqual(v.census.Seat
 // WantsSeatChange reports whether the members should write reports so that a seat can change.
 func (v View) WantsSeatChange() bool {
 	return v.Has(failed|changing) && v.canChangeSeats()
+}
+
+// HasSeatWork reports whether a seat is changing, or may be about to.
+func (v View) HasSeatWork() bool { return v.Has(failed|changing|returned) && v.canChangeSeats() }
+
+// AwaitsReportOf reports whether a seat change is waiting for a report of this node, whose incarnation is self.
+// safe is the safe time that the report would have.
+func (v View) AwaitsReportOf(self clock.Replica, safe clock.Timestamp) bool {
+	if !v.Has(changing|returned) || !v.canChangeSeats() {
+		return false
+	}
+	own := v.census.Reports.Of(self.Node)
+	if own == nil || own.Member != self || own.Seats != v.census.Seats.Stamp() {
+		return true
+	}
+	return v.WantsToReturn() && own.Safe == 0 && safe > 0
 }
 
 // WantsToReturn reports whether this node is excluded, and needs reports to show that it has caught up.
@@ -215,7 +186,7 @@ func (v View) EndSeatChanges() (changed []message.Seat) {
 		return nil
 	}
 	c, informed := v.census, tally{voters: v.tally.voters}
-	c.walk(&c.root, 0, func(s *status) {
+	c.walk(&c.root, active, func(s *status) {
 		p := c.Seats.phaseOf(s.id.Node)
 		if s.self || s.report != nil && s.report.Seats == c.Seats.Stamp() {
 			for i, n := range p.electorates() {

@@ -50,6 +50,7 @@ const (
 	returned                         // it is excluded, and a member
 	changing                         // it is leaving or returning
 	legacy                           // it is a member whose report says nothing about seats
+	active                           // it is a member, absent, a voter, or changing; most past names are not
 )
 
 // common tracks whether a set of values are all equal.
@@ -158,6 +159,7 @@ func (c *Census) tallyOf(s *status, h *updates.Hasher) tally {
 		t.local.add(ageOf(c.elapsed(s.Failed), c.cutoff))
 	}
 	c.countSeat(&t, s)
+	t.addTrait(active, s.member || t.voters != [2]int{} || t.traits&(Absent|changing) != 0)
 	return t
 }
 

@@ -133,14 +133,10 @@ type Obstacle struct {
 	Reason string // a description for operators, which includes the node's name
 }
 
-// Obstacles returns everything that holds back the stable time, as of the latest view. It takes
-// O(nodes).
+// Obstacles returns everything that holds back the stable time, as of the latest view. Its cost
+// depends on the number of members and voters.
 func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
-	var sum tally
-	c.walk(&c.root, 0, func(s *status) {
-		t := c.tallyOf(s, h)
-		sum.add(&t)
-	})
+	sum := c.total(&c.root, h)
 	v := c.viewOf(&sum)
 	add := func(node, format string, args ...any) {
 		all = append(all, Obstacle{node, fmt.Sprintf(format, args...)})
@@ -157,7 +153,7 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 	if id := v.awaited(); id != (clock.Replica{}) {
 		add(id.Node, "updates of %v, which is not a member, have not arrived", id)
 	}
-	c.walk(&c.root, 0, func(s *status) {
+	c.walk(&c.root, active, func(s *status) {
 		if why := v.objection(s, h); why != "" {
 			add(s.id.Node, why, s.id.Node)
 		}

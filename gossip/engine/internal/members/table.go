@@ -1,0 +1,166 @@
+package members
+
+import (
+	"container/list"
+	"iter"
+	"math/rand"
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+)
+
+const (
+	// recordsPerMessage is the number of recently changed records that an exchange carries at first.
+	recordsPerMessage = 32
+	// rememberedSums is the number of its earlier states that a table recognizes.
+	rememberedSums = 64
+	// recordsPerBucket is the average size of a bucket, if the number of buckets is not limited.
+	recordsPerBucket = 8
+)
+
+// A Table holds one record for each node name, and finds the records that another table lacks. It grows with
+// every name that a cluster has used, so the methods for ordinary exchanges visit only recent changes. The zero
+// value is empty.
+type Table[T any] struct {
+	slots   []*tableSlot[T] // sorted by name
+	sum     uint64
+	recent  recencyList[tableSlot[T]]
+	changes uint64
+	past    []uint64 // the sum before each of the latest changes, oldest first
+}
+
+type tableSlot[T any] struct {
+	record   T
+	name     string
+	nameHash uint64
+	hash     uint64
+	change   uint64        // Table.changes after its last change
+	element  *list.Element // in Table.recent
+}
+
+// Len returns the number of records.
+func (t *Table[T]) Len() int { return len(t.slots) }
+
+// Sum returns a hash of all records, which is 0 if there are none.
+func (t *Table[T]) Sum() uint64 { return t.sum }
+
+// All returns all records, sorted by name. The caller may modify the slice.
+func (t *Table[T]) All() []T { return recordsOf(t.slots) }
+
+func recordsOf[T any](slots []*tableSlot[T]) []T {
+	all := make([]T, len(slots))
+	for i, s := range slots {
+		all[i] = s.record
+	}
+	return all
+}
+
+func (t *Table[T]) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(t.slots, name, func(s *tableSlot[T], name string) int { return strings.Compare(s.name, name) })
+}
+
+// get returns the record of a name, or nil.
+func (t *Table[T]) get(name string) *T {
+	if i, ok := t.find(name); ok {
+		return &t.slots[i].record
+	}
+	return nil
+}
+
+// set adds or replaces a record, which has the given hash.
+func (t *Table[T]) set(h *updates.Hasher, name string, record T, hash uint64) {
+	i, ok := t.find(name)
+	if !ok {
+		t.slots = slices.Insert(t.slots, i, &tableSlot[T]{nameHash: h.Names(name, "")})
+	}
+	if len(t.past) == rememberedSums {
+		t.past = t.past[1:]
+	}
+	t.past = append(t.past, t.sum)
+	t.changes++
+
+	s := t.slots[i]
+	t.sum += hash - s.hash
+	s.record = record
+	s.name = name
+	s.hash = hash
+	s.change = t.changes
+	s.element = t.recent.touch(s, s.element)
+}
+
+// Includes reports whether the table has this sum, or has recently had it. It then lacks nothing of a table with
+// that sum.
+func (t *Table[T]) Includes(sum uint64) bool {
+	return sum == t.sum || sum == 0 || slices.Contains(t.past, sum)
+}
+
+// since returns the records that have changed since the table had this sum, latest first. If the table has not
+// recently had the sum, ok is false.
+func (t *Table[T]) since(sum uint64) (changed []T, ok bool) {
+	i := slices.Index(t.past, sum)
+	if i < 0 {
+		return nil, false
+	}
+	n := len(t.past) - i
+	isOlder := func(s *tableSlot[T]) bool { return s.change <= t.changes-uint64(n) }
+	return recordsOf(slices.DeleteFunc(t.recent.latest(n), isOlder)), true
+}
+
+// latest returns up to n records, starting with the most recently changed.
+func (t *Table[T]) latest(n int) []T { return recordsOf(t.recent.latest(n)) }
+
+// Sample returns records for a peer that cannot request pages. tries is the number of consecutive exchanges in
+// which the tables have differed. Each one doubles the sample, and every other one shuffles it, to vary which
+// records are cut off if they don't all fit.
+func (t *Table[T]) Sample(theirSum uint64, tries int, rng *rand.Rand) []T {
+	n := recordsPerMessage << min(tries, 16)
+	if theirSum == 0 {
+		n = t.Len()
+	}
+	all := t.latest(n)
+	if tries%2 == 1 {
+		rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	}
+	return all
+}
+
+// after returns the slots whose names sort after the given one.
+func (t *Table[T]) after(name string) []*tableSlot[T] {
+	i, ok := t.find(name)
+	return t.slots[i+oneIf(ok):]
+}
+
+// Buckets divides the records after a name into at most limit buckets, and returns the hash of each.
+func (t *Table[T]) Buckets(after string, limit int) []uint64 {
+	slots := t.after(after)
+	return bucketsOf(slots, min(limit, (len(slots)+recordsPerBucket-1)/recordsPerBucket))
+}
+
+func bucketsOf[T any](slots []*tableSlot[T], n int) []uint64 {
+	if n == 0 {
+		return nil
+	}
+	sums := make([]uint64, n)
+	for _, s := range slots {
+		sums[s.nameHash%uint64(n)] += s.hash
+	}
+	return sums
+}
+
+// Differing iterates in order over the records after a name, and skips those whose bucket has the same hash in
+// theirs, a result of [Table.Buckets].
+func (t *Table[T]) Differing(after string, theirs []uint64) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		slots := t.after(after)
+		ours := bucketsOf(slots, len(theirs))
+		for _, s := range slots {
+			if n := uint64(len(ours)); n > 0 && ours[s.nameHash%n] == theirs[s.nameHash%n] {
+				continue
+			}
+			if !yield(s.record) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,253 @@
+package engine
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// Exchanges carry only the latest changes to the seats and retirements. A node that lacks older records, such as
+// a new one, fetches them in pages: from one peer at a time, in order of name, and leaving out most of those that
+// it has. The peer keeps no state, so any other peer can continue. See gossip/design/membership.md.
+
+const (
+	// The size of a page in bytes starts at firstPageSize, and doubles while answers take less than half of the timeout.
+	// maxPageSize bounds how long one page holds the caller's lock.
+	firstPageSize = 32 << 10
+	maxPageSize   = 256 << 10
+	// maxBuckets limits the hashes in a request.
+	maxBuckets = 2048
+	// bucketRoom is the page size, in bytes, that allows one hash in a request. It is about twice the encoded size.
+	bucketRoom = 20
+)
+
+// A recordTable is the part of a members.Table that a request needs.
+type recordTable interface {
+	Sum() uint64
+	Includes(sum uint64) bool
+	Buckets(after string, limit int) []uint64
+}
+
+// A pager fetches the records of one table. The zero value is idle.
+type pager struct {
+	peer     *peer  // the peer that was asked last, or nil if the pager is idle
+	after    string // the records up to this name have arrived
+	size     int    // of the next page
+	timeout  time.Duration
+	askedAt  time.Time
+	hasGains bool // a page has changed the table
+
+	// The table has had the sum stuckSum, and has differed from some peer's, since stuckSince.
+	stuckSum   uint64
+	stuckSince time.Time
+}
+
+// isWaiting reports whether a request is in flight, and not overdue.
+func (pg *pager) isWaiting(now time.Time) bool {
+	return pg.peer != nil && pg.peer.state != PeerFailed && now.Sub(pg.askedAt).Abs() < pg.timeout
+}
+
+// observeDifference records that a peer has other records, and returns for how long exchanges have brought none.
+func (pg *pager) observeDifference(now time.Time, sum uint64) time.Duration {
+	if pg.stuckSince.IsZero() || pg.stuckSum != sum {
+		pg.stuckSum = sum
+		pg.stuckSince = now
+	}
+	return now.Sub(pg.stuckSince).Abs()
+}
+
+// start begins a fetch from p, or continues an overdue one with smaller pages and a longer timeout.
+func (pg *pager) start(p *peer) {
+	if pg.peer == nil {
+		pg.size = firstPageSize
+		pg.timeout = p.stallTimeout()
+	} else {
+		pg.size = max(pg.size/4, message.MinMessage)
+		pg.timeout = min(2*pg.timeout, maxLinkStall)
+	}
+	pg.peer = p
+}
+
+// advance moves past a page that ends with the given name.
+func (pg *pager) advance(now time.Time, p *peer, last string) {
+	if now.Sub(pg.askedAt) < (pg.timeout+p.rtt)/2 {
+		pg.size = min(2*pg.size, maxPageSize)
+	}
+	pg.peer = p
+	pg.after = last
+}
+
+// pagers holds a pager for each table.
+type pagers [message.Tables]pager
+
+// isUnfinished reports whether a fetch from a live peer has not ended, even if its answer is overdue.
+func (all *pagers) isUnfinished() bool {
+	return slices.ContainsFunc(all[:], func(pg pager) bool { return pg.peer != nil && pg.peer.state == PeerAlive })
+}
+
+// isAdvancing reports whether a fetch that has brought new records is continuing.
+func (all *pagers) isAdvancing(now time.Time) bool {
+	for i := range all {
+		if all[i].hasGains && all[i].isWaiting(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// forgetPeer lets another peer continue the fetches from one that is gone or has restarted.
+func (all *pagers) forgetPeer(p *peer) {
+	for i := range all {
+		if all[i].peer == p {
+			all[i].askedAt = time.Time{}
+		}
+	}
+}
+
+// tableFor returns the table to compare with a peer's. For an upstream, it has only what the upstream has sent.
+func (e *Engine) tableFor(p *peer, table message.Table) recordTable {
+	switch {
+	case table == message.SeatTable:
+		return &e.voters.seats.Table
+	case p.isUpstream():
+		return &p.stream.edit().retired.Table
+	}
+	return &e.state.retired.Table
+}
+
+// compareTables starts to fetch the records that this node may still lack after it has merged an ACK.
+func (e *Engine) compareTables(now time.Time, p *peer, ack *Message, out *Output) {
+	if ack.Format < message.FormatPages {
+		return
+	}
+	isNew := e.initialSync.active || p.isStreamPeer()
+	if !p.isUpstream() {
+		e.compareTable(now, p, message.SeatTable, ack.SeatSum, isNew, out)
+	}
+	e.compareTable(now, p, message.RetirementTable, ack.RetiredSum, isNew || !e.Clean(), out)
+}
+
+// compareTable is compareTables for one table. Most differences are recent changes that are still spreading, so
+// unless the records are urgent, it first leaves them to the exchanges.
+func (e *Engine) compareTable(now time.Time, p *peer, table message.Table, theirs uint64, urgent bool, out *Output) {
+	pg := &e.pagers[table]
+	ours := e.tableFor(p, table)
+	if pg.isWaiting(now) {
+		return
+	}
+	if ours.Includes(theirs) {
+		if pg.peer != nil && (p == pg.peer || theirs == ours.Sum()) {
+			*pg = pager{} // exchanges have brought the rest
+		}
+		return
+	}
+	if now.Sub(p.problems.get().pagedInVainAt[table]).Abs() < e.cfg.Timeout {
+		return // the peer is behind, or has only records that this node cannot accept
+	}
+	stuckFor := pg.observeDifference(now, ours.Sum())
+	if urgent || stuckFor >= 2*e.cfg.Interval {
+		pg.start(p)
+		e.requestPage(now, table, out)
+	}
+}
+
+// requestPage asks for the next page of a table.
+func (e *Engine) requestPage(now time.Time, table message.Table, out *Output) {
+	pg := &e.pagers[table]
+	pg.askedAt = now
+	pull := e.newMessage(now, pg.peer, Pull, 0)
+	pull.Credit = uint32(pg.size)
+	pull.Page = &message.Page{Table: table, After: pg.after}
+	room := max(0, min(pg.size, e.packer.maxListSize())-e.cfg.Codec.Size(pull))
+	pull.Page.Buckets = e.tableFor(pg.peer, table).Buckets(pg.after, min(maxBuckets, room/bucketRoom))
+	out.send(pg.peer.name, e.cfg.Codec.Size(pull) > e.cfg.MaxDatagram, pull)
+}
+
+// onPageRequest answers a PULL with a page.
+func (e *Engine) onPageRequest(now time.Time, p *peer, pull *Message, out *Output) {
+	want := pull.Page
+	push := e.newMessage(now, p, Push, 0)
+	push.Page = &message.Page{Table: want.Table, After: want.After}
+	limit := min(int(min(pull.Credit, maxPageSize)), e.packer.maxListSize())
+	size := func() int { return e.cfg.Codec.Size(push) }
+	switch pg := &e.pagers[want.Table]; {
+	case pg.hasGains && pg.isWaiting(now):
+		// This node is still fetching, so most buckets differ, and the peer would get back what it already has.
+	case want.Table == message.SeatTable:
+		push.Page.More = fillPage(&push.Seats, e.voters.seats.Differing(want.After, want.Buckets), size, limit)
+	default:
+		push.Page.More = fillPage(&push.Retired, e.state.retired.Differing(want.After, want.Buckets), size, limit)
+	}
+	if n := size(); n <= e.cfg.MaxStream {
+		out.send(p.name, n > e.cfg.MaxDatagram, push)
+	}
+}
+
+// fillPage appends records to a list in a message, as long as size stays within limit. It appends at least one, and
+// reports whether any are left.
+func fillPage[T any](list *[]T, records iter.Seq[T], size func() int, limit int) (more bool) {
+	measureAt := 1
+	for r := range records {
+		if len(*list) == measureAt {
+			more = size() > limit
+			measureAt *= 2
+		}
+		if more {
+			break
+		}
+		*list = append(*list, r)
+	}
+	for n := size(); n > limit && len(*list) > 1; n = size() {
+		fitting := int64(len(*list)) * int64(limit) / int64(n)
+		*list = (*list)[:max(1, fitting)]
+		more = true
+	}
+	return more
+}
+
+// onPage merges a page, and asks for the next one.
+func (e *Engine) onPage(now time.Time, p *peer, push *Message, out *Output) {
+	table := push.Page.Table
+	ours := e.tableFor(p, table)
+	before := ours.Sum()
+	e.mergeRetirements(now, push.Retired, out)
+	if p.isUpstream() {
+		e.upstreams.observeRetirements(p, push.Retired)
+	} else {
+		e.voters.mergeSeats(push.Seats)
+	}
+
+	pg := &e.pagers[table]
+	if pg.peer == nil || pg.after != push.Page.After {
+		return // it answers a request that was repeated
+	}
+	pg.hasGains = pg.hasGains || ours.Sum() != before
+	if last := lastName(push); push.Page.More && last > pg.after {
+		pg.advance(now, p, last)
+		e.requestPage(now, table, out)
+		return
+	}
+	hasGains := pg.hasGains
+	*pg = pager{}
+	switch {
+	case !hasGains:
+		p.problems.edit().pagedInVainAt[table] = now
+	case table == message.RetirementTable && !e.Clean() && !e.isBusy(now, p):
+		e.startExchange(now, p, out) // a resync has been waiting for these records
+	default:
+		e.Hurry(now)
+	}
+}
+
+// lastName returns the name of the last record in a page, or "" if it is empty.
+func lastName(page *Message) string {
+	if n := len(page.Retired); n > 0 {
+		return page.Retired[n-1].Node
+	}
+	if n := len(page.Seats); n > 0 {
+		return page.Seats[n-1].Node
+	}
+	return ""
+}

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// This file decides when this node excludes and readmits voters (R16). Package members has the rules.
+
+// seatCheckPerNode, multiplied by the number of members, is the minimum time between two checks of a seat change.
+// A check visits every member.
+const seatCheckPerNode = 5 * time.Millisecond
+
+// hurrySeats advances a seat change without waiting for the report interval. Until the change ends, further
+// failures can cost the majority.
+func (e *Engine) hurrySeats(now time.Time) {
+	if !e.cfg.Collect || e.cfg.Silent {
+		return
+	}
+	v := e.voters.view(now)
+	others := time.Duration(v.Others)
+	if !v.HasSeatWork() || now.Sub(e.voters.seatsCheckedAt).Abs() < others*seatCheckPerNode {
+		return
+	}
+	e.voters.seatsCheckedAt = now
+	e.changeSeats(now, v.EndSeatChanges())
+	e.beginSeatChanges(now)
+
+	v = e.voters.view(now)
+	var safe clock.Timestamp
+	if e.Clean() {
+		safe = v.Safe(e.time.now(now))
+	}
+	mayReport := now.Sub(e.collector.reportedAt) >= others*reportIntervalPerNode
+	if mayReport && v.AwaitsReportOf(e.state.self, safe) {
+		e.writeReport(now, v)
+	}
+}
+
+// beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.
+func (e *Engine) beginSeatChanges(now time.Time) {
+	isBlank := e.initialSync.starting && !e.state.restored // it cannot tell yet what only a failed voter knows
+	if e.peers.counts.legacy == 0 && !isBlank {
+		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
+	}
+}
+
+// changeSeats applies this node's changes to the seats, and spreads them soon.
+func (e *Engine) changeSeats(now time.Time, moved []message.Seat) {
+	if !e.cfg.Silent {
+		e.acceptSeats(now, moved)
+	}
+}
+
+// acceptSeats merges seats, and acts soon on any that have changed.
+func (e *Engine) acceptSeats(now time.Time, all []message.Seat) {
+	before := e.voters.seats.Sum()
+	e.voters.mergeSeats(all)
+	if e.voters.seats.Sum() != before {
+		e.expectSeatChange(now)
+	}
+}
+
+// expectSeatChange brings the next rounds forward, because they advance the seats.
+func (e *Engine) expectSeatChange(now time.Time) {
+	if e.cfg.Collect {
+		e.Hurry(now)
+	}
+}
