@@ -74,6 +74,21 @@ func (r *recovery) note(pin namedPin) error {
 	return r.journal.update([]record{r.recordOf(pin, r.journal.get(pin.Ref))}, nil)
 }
 
+// awaitEvidence lets a dirty node repair its state if the pin of a copy is gone. Such a node cannot tell which
+// writes it has seen, so it would take a removed pin for a lost one. Attaching the pins often makes a node dirty.
+func (r *recovery) awaitEvidence(ctx context.Context) {
+	if r.pins.node.Status().Clean {
+		return
+	}
+	pins, _ := r.pins.byRef()
+	for ref := range r.journal.all() {
+		if pin, ok := pins[ref]; !ok || pin.isClaim() {
+			parts.Of(r.pins.node).CatchUp(ctx)
+			return
+		}
+	}
+}
+
 // review brings the journal up to date, and recovers lost pins. It returns an error if it cannot write one.
 func (r *recovery) review(ctx context.Context) (err error) {
 	before, missing := r.journal.all(), map[Ref]bool{}

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -153,5 +154,26 @@ func TestNewMarkerVoidsNoClaim(t *testing.T) {
 		fixture.Must(t, a.node.Model(blob.PinsSpace).(*model.Map[blob.Pin]).Set(t.Context(), "\x00"+id, blob.Pin{}))
 		time.Sleep(repairTime)
 		a.mustReadName("recovered/"+ref.String(), data)
+	})
+}
+
+// A node is briefly dirty if it attaches the pins after a collection. That is no sign of a lost pin.
+func TestRestartAfterUnpinRecoversNothing(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.net.SetFaults(memnet.Faults{MinDelay: time.Millisecond, MaxDelay: time.Millisecond})
+		all := c.startMany("n", 3)
+		all[0].put("kept", content(1, 100), 3)
+		all[0].put("removed", content(2, 100), 3)
+		fixture.Must(t, all[2].Close())
+		fixture.Must(t, all[0].Unpin(t.Context(), "removed"))
+		time.Sleep(repairTime)
+
+		var log fixture.Log
+		s, err := blob.Open(t.Context(), all[2].node, blob.Config{Dir: c.dirs[all[2].name], Logger: log.Logger()})
+		fixture.Must(t, err)
+		defer s.Close()
+		if got := maps.Collect(s.Pins()); len(got) != 1 || log.String() != "" {
+			t.Errorf("got the pins %v and the log %q, want one pin and no log", got, log.String())
+		}
 	})
 }

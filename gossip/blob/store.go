@@ -112,6 +112,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 		return err
 	}
 	s.recovery = &recovery{dir: s.dir, journal: journal, pins: s.pins, log: s.cfg.Logger}
+	s.recovery.awaitEvidence(ctx)
 	if err := s.recovery.review(ctx); err != nil {
 		return err
 	}
