@@ -42,3 +42,10 @@ func (c *Config) DisableTLS() { c.noTLS = true }
 
 // ClaimName makes a node claim another name in handshakes.
 func (c *Config) ClaimName(name string) { c.claimedName = name }
+
+// Peers returns the number of peers for which there is any state.
+func (l *Links) Peers() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.links)
+}

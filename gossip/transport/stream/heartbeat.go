@@ -94,6 +94,7 @@ func (l *Links) tick() {
 	for _, k := range l.links {
 		c := k.conn
 		if c == nil {
+			l.expireBackoff(k)
 			continue
 		}
 		k.idleFor++

@@ -229,3 +229,17 @@ func TestStrayConnections(t *testing.T) {
 		}
 	})
 }
+
+func TestDepartedPeerIsForgotten(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *testNet) {
+		a := w.start("a", nil)
+		a.Keep([]string{"departed", "wanted"})
+		time.Sleep(time.Second) // the dials fail
+		a.Keep([]string{"wanted"})
+		time.Sleep(2 * time.Minute)
+		if got := a.Peers(); got != 1 {
+			t.Errorf("there is state for %d peers, want 1", got)
+		}
+	})
+}

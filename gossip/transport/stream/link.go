@@ -315,6 +315,15 @@ func (l *Links) forget(k *link) {
 	}
 }
 
+// expireBackoff forgets an unreachable peer that has not been dialed for some time. Its name may never be used
+// again. The caller holds l.mu.
+func (l *Links) expireBackoff(k *link) {
+	if k.isUnused() && time.Since(k.retry) > l.cfg.Timeout {
+		k.backoff = 0
+		l.forget(k)
+	}
+}
+
 // wakeWriter wakes the link's writer. The caller holds Links.mu.
 func (k *link) wakeWriter() {
 	select {
