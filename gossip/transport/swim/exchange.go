@@ -34,7 +34,7 @@ type exchange struct {
 	received bool
 	msg      []byte // the unread part of the peer's message
 
-	corrections []mlwire.News // for the reply to the peer's member list
+	reply additions // for the reply to the peer's member list
 }
 
 // Read implements net.Conn.
@@ -60,11 +60,11 @@ func (x *exchange) Write(b []byte) (int, error) {
 	}
 	msg := b
 	x.s.withScreen(func(s *screen) {
-		corrections := x.corrections
+		add := x.reply
 		if x.dialed { // the dialer writes first, so it has no list to correct
-			corrections = s.introducer.correctionsFor(x.target)
+			add = s.request(x.target)
 		}
-		msg = s.outgoing(b, corrections)
+		msg = s.outgoing(b, add)
 	})
 	msg = mlwire.AddSender(msg, x.s.incarnation)
 	if _, err := to.Write(x.s.envelope.SealStream(msg, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
@@ -102,7 +102,7 @@ func (x *exchange) receive() error {
 		return fmt.Errorf("swim: %w", mlwire.ErrSelf)
 	}
 	x.s.onMessage(msg)
-	x.s.withScreen(func(s *screen) { x.msg, x.corrections = s.incoming(msg, x.dialed) })
+	x.s.withScreen(func(s *screen) { x.msg, x.reply = s.incoming(msg, x.dialed) })
 	return nil
 }
 

@@ -57,13 +57,19 @@ func (s *screen) judge(n mlwire.News) roster.Verdict {
 	return roster.Verdict{Pass: true}
 }
 
+// additions says what to add to an outgoing member list.
+type additions struct {
+	corrections   []mlwire.News
+	allDepartures bool // in a join; otherwise the list carries only the latest ones
+}
+
 // incoming returns the part of a peer's stream message that memberlist may see. For a member list,
-// it also returns the corrections to include in the reply. If isReply is set, the message is itself
+// it also returns the additions to the reply. If isReply is set, the message is itself
 // a reply, so no corrections can be sent back.
-func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, corrections []mlwire.News) {
+func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, reply additions) {
 	list, ok := mlwire.ParseList(msg)
 	if !ok {
-		return msg, nil
+		return msg, additions{}
 	}
 	var missed []mlwire.News
 	departures := list.Select(func(n mlwire.News) bool {
@@ -74,7 +80,7 @@ func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, correction
 			missed = append(missed, announcement, n)
 		}
 		if v.Correction != nil {
-			corrections = append(corrections, *v.Correction)
+			reply.corrections = append(reply.corrections, *v.Correction)
 		}
 		if needsIntroduction(n, v, list.From, isReply) {
 			s.introducer.introduce(n, v.Correction)
@@ -86,7 +92,14 @@ func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, correction
 	})
 	list.Add(s.roster.MergeDepartures(departures)...)
 	list.Add(missed...)
-	return list.Encode(), corrections
+	reply.allDepartures = list.Join && !bytes.HasSuffix(departures, s.roster.DepartureSummary())
+	return list.Encode(), reply
+}
+
+// request returns the additions to the list that opens an exchange. A live member has received the older
+// departures in its own join.
+func (s *screen) request(to meta.Contact) additions {
+	return additions{corrections: s.introducer.correctionsFor(to), allDepartures: !s.roster.IsLive(to.Addr)}
 }
 
 // needsIntroduction reports whether the process that a list entry announces may never learn why this
@@ -104,17 +117,20 @@ func needsIntroduction(n mlwire.News, v roster.Verdict, sender []byte, isReply b
 }
 
 // outgoing completes a stream message from memberlist. A member list gains the corrections and the
-// known departures: all of them in a join, and the latest ones in a periodic exchange.
-func (s *screen) outgoing(msg []byte, corrections []mlwire.News) []byte {
+// departures. In a join, their summary tells the peer whether this node lacks any.
+func (s *screen) outgoing(msg []byte, add additions) []byte {
 	list, ok := mlwire.ParseList(msg)
 	if !ok {
 		return msg
 	}
 	limit := mlwire.AttachmentChunk
-	if list.Join {
+	if list.Join && add.allDepartures {
 		limit = math.MaxInt
 	}
-	list.Add(corrections...)
+	list.Add(add.corrections...)
 	list.Attach(s.roster.Departures(limit))
+	if list.Join {
+		list.Attach(s.roster.DepartureSummary())
+	}
 	return list.Encode()
 }

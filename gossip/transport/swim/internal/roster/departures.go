@@ -2,6 +2,7 @@ package roster
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -23,6 +24,7 @@ const (
 type departures struct {
 	byID    map[uint64]departure
 	encoded []byte // a cache; nil after a change
+	summary []byte // likewise
 }
 
 type departure struct {
@@ -69,7 +71,9 @@ func (d *departures) record(id uint64, e departure) (changed bool) {
 	if len(d.byID) >= 2*MaxDepartures {
 		d.trim()
 	}
-	d.byID[id], d.encoded = e, nil
+	d.byID[id] = e
+	d.encoded = nil
+	d.summary = nil
 	return true
 }
 
@@ -95,4 +99,18 @@ func (d *departures) encode() []byte {
 		}
 	}
 	return d.encoded
+}
+
+// summarize returns a hash of the departures, in the form of a departure with the ID 0, which merge ignores. The
+// hash leaves out the times and the order, which differ between nodes.
+func (d *departures) summarize() []byte {
+	if d.summary == nil {
+		var sum uint64
+		for e := range slices.Chunk(d.encode(), departureSize) {
+			hash := sha256.Sum256(e[:12])
+			sum += binary.BigEndian.Uint64(hash[:])
+		}
+		d.summary = binary.BigEndian.AppendUint64(make([]byte, 8, departureSize), sum)
+	}
+	return d.summary
 }

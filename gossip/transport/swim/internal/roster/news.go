@@ -170,6 +170,14 @@ func (r *Roster) Departures(limit int) []byte {
 	return b[:min(len(b), limit-limit%departureSize)]
 }
 
+// DepartureSummary returns a value that is equal on nodes that know the same departures. It may be appended to
+// the result of [Roster.Departures]. The caller must not modify it.
+func (r *Roster) DepartureSummary() []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.departed.summarize()
+}
+
 // MergeDepartures records the result of another node's [Roster.Departures]. It returns news for
 // memberlist about the listed processes that turn out to have left.
 func (r *Roster) MergeDepartures(b []byte) (left []mlwire.News) {
