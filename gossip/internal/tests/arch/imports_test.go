@@ -80,6 +80,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/streamio":                {},
 	"gossip/internal/streamsync":              {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/pipeline", "gossip/internal/streamio", "gossip/store", "gossip/transport", "gossip/wire"},
 	"gossip/internal/testhook":                {"gossip/engine", "gossip/store"},
+	"gossip/internal/tests/aging":             {},
 	"gossip/internal/tests/arch":              {},
 	"gossip/internal/tests/fixture":           {"gossip", "gossip/engine", "gossip/internal/testhook", "gossip/internal/testutil", "gossip/signing", "gossip/store", "gossip/transport", "gossip/transport/memnet", "model"},
 	"gossip/internal/tests/network":           {},

@@ -1,0 +1,13 @@
+// Package aging tests that a cluster's costs follow its live data and live members, not its history.
+//
+// The test runs real nodes on an in-memory network in virtual time. It keeps the amount of live data
+// constant, and replaces the processes in rolling deploys, during which some of them crash. Each workload
+// has an oracle made of plain Go values, and is checked after every start and every deploy. The test
+// measures the cluster when it is new and when it is old, and compares counts of bytes and objects. It never
+// compares times.
+//
+//	go test ./gossip/internal/tests/aging -v -starts 3650
+//
+// To cover another data type, add it to process and allWorkloads. To cover another cost, add it to
+// cluster.measure.
+package aging

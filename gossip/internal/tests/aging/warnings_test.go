@@ -1,0 +1,45 @@
+package aging
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// warnings is a log handler that counts the warnings and errors of all processes, by message.
+type warnings struct {
+	mu    sync.Mutex
+	count map[string]int
+	first map[string][]slog.Attr
+}
+
+func newWarnings() *warnings {
+	return &warnings{count: map[string]int{}, first: map[string][]slog.Attr{}}
+}
+
+func (w *warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (w *warnings) WithAttrs([]slog.Attr) slog.Handler           { return w }
+func (w *warnings) WithGroup(string) slog.Handler                { return w }
+
+func (w *warnings) Handle(_ context.Context, r slog.Record) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.count[r.Message] == 0 {
+		w.first[r.Message] = slices.Collect(r.Attrs)
+	}
+	w.count[r.Message]++
+	return nil
+}
+
+// unexpected describes each logged message. Neither a deploy nor an ordinary crash should cause one.
+func (w *warnings) unexpected() (lines []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, message := range slices.Sorted(maps.Keys(w.count)) {
+		lines = append(lines, fmt.Sprintf("logged %d times: %s %v", w.count[message], message, w.first[message]))
+	}
+	return lines
+}
