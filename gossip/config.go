@@ -286,6 +286,8 @@ type Config struct {
 	clock     engine.Clock                  // replaces the wall clock; a group has its parent's sharedClock
 	isHolder  func() bool                   // set only for a group; see parts.Node.Adopt
 	temporary bool                          // the node exists only to serve a dump
+
+	maxReplicas int // lets tests lower engine.Config.MaxReplicas
 }
 
 // FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See

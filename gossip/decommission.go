@@ -78,6 +78,7 @@ func (n *Node) announceRemoval() error {
 	before := n.Token()
 	err := n.parts.Remove(n.graceful)
 	hasWritten := n.Token() != before
+	n.monitor.CheckDeparture()
 	retired := n.beginHandoff().Depart(n.graceful)
 	if err == nil && (retired || !hasWritten || n.outcome() == lastNode) {
 		return nil

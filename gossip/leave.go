@@ -90,6 +90,7 @@ func (n *Node) handOffAll(ctx context.Context) (cutShort, loss error) {
 	if hasParts && ctx.Err() == nil {
 		h = n.beginHandoff()
 	}
+	n.monitor.CheckDeparture()
 	retired := h.Depart(ctx)
 	o := n.outcome()
 	if !retired && (n.hasPeers() || o == interrupted) {

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -233,7 +234,7 @@ func (n *Node) initMetadata() error {
 //
 // Retire is rarely needed, because a majority stops counting a failed node automatically. Call it
 // when too few nodes remain to form a majority, or to let the cluster prune the version vector
-// entry of a name that will not be used again.
+// entry of a name that will not be used again. [Node.RetireUnreachable] retires all such nodes at once.
 //
 // Retire does not remove writes that some node still holds; see gossip/docs/membership.md for the
 // limits. If this node is not part of a majority, all existing replicas stay in the version vector
@@ -241,7 +242,7 @@ func (n *Node) initMetadata() error {
 // out to be running, it continues as a new incarnation and keeps its writes.
 //
 // Retire returns [ErrAlive] if the named node is alive, [ErrUnknownNode] if the name is unknown,
-// [ErrClosed], or the context's error.
+// [ErrClosed], or the context's error. It also fails at the limit on node names.
 func (n *Node) Retire(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -250,6 +251,34 @@ func (n *Node) Retire(ctx context.Context, name string) error {
 		if name == n.cfg.Name {
 			return engine.Output{}, fmt.Errorf("%w: %q is this node; call Leave to remove it from the cluster", ErrAlive, name)
 		}
-		return engine.Output{}, e.Retire(now, name)
+		if err := e.Retire(now, name); err != nil {
+			return engine.Output{}, err
+		}
+		return engine.Output{}, e.CheckRoomToRetire(name)
 	})
+}
+
+// RetireUnreachable retires every node that is not live, and that still counts toward the majority or the limit
+// on replicas. That includes nodes that [Node.Members] no longer lists. It restores a lost majority, and returns
+// the sorted names of the nodes that it has retired.
+//
+// A node behind a partition looks the same as a dead one, so call RetireUnreachable only if Members lists every
+// running node as live. See [Node.Retire] for the effects.
+//
+// It returns [ErrClosed] or the context's error. At the limit on node names, it retires the nodes that fit,
+// and also returns an error.
+func (n *Node) RetireUnreachable(ctx context.Context) (retired []string, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	n.flushMembers() // the engine must know of a member that has just returned
+	var full error
+	err = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		retired, full = e.RetireUnreachable(now)
+		return engine.Output{}, nil
+	})
+	if len(retired) > 0 {
+		n.log.Info("retired unreachable nodes", "count", len(retired))
+	}
+	return retired, cmp.Or(err, full)
 }

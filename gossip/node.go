@@ -215,6 +215,9 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 		Delay: cfg.MinInterval, Retry: cfg.Interval, Period: cfg.RemoveAfter, Log: n.log,
 	})
 	n.monitor = monitor.New(n.core, n.jobs, logs, cfg.Name, cfg.ReportInterval)
+	if cfg.isHolder == nil { // the host of a group retires its members
+		n.monitor.LogMajority()
+	}
 	n.counters = pipeline.NewCounters(logs)
 	n.standings = roster.NewStandings(n.started, cfg.Name, cfg.RemoveAfter)
 	for name, f := range cfg.Reload {
@@ -239,7 +242,7 @@ func (n *Node) engineConfig() engine.Config {
 		Interval: cfg.Interval, MinInterval: cfg.MinInterval, MaxInterval: cfg.MaxInterval,
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: startup.AdmissionTimeout,
-		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true, MaxSpaces: maxSpaces,
+		Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true, MaxSpaces: maxSpaces, MaxReplicas: cfg.maxReplicas,
 		Clock: cfg.clock, TrustClock: isGroup, SharedLinks: isGroup,
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: verify.Rules(cfg.MayWrite).ForEngine(cfg.Name, n.logs),
 	}
@@ -397,8 +400,8 @@ func (n *Node) run(t transport.Transport) (err error) {
 // wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
-// or leaving. It returns [ErrStalled] if the repair that removes deleted keys keeps failing. The node then
-// keeps trying, and Synced can be called again.
+// or leaving. It returns [ErrStalled] if the repair that removes deleted keys keeps failing, or if the
+// limit on replicas stops the transfer. The node then keeps trying, and Synced can be called again.
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],

@@ -12,6 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/monitor"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -108,6 +109,10 @@ type Status struct {
 	// restarted, or was retired with [Node.Retire].
 	Retired int
 
+	// Limits gives the use of each limit that a cluster can reach as it ages. From 80%, a limit also appears in
+	// Problems. See gossip/docs/limits.md.
+	Limits []Limit
+
 	// ClockAhead is how far this node's clock is ahead of the cluster's time. It is negative if the
 	// clock is behind, and zero if the difference is at most one second. If the members' clocks are
 	// evenly split, it is the offset from the clocks that disagree with this one.
@@ -135,6 +140,10 @@ type CatchUp = engine.CatchUp
 // overwritten ones. Time estimates how long other nodes have had the oldest of them. The zero value
 // means that the node is not known to lack anything.
 type Lag = engine.Lag
+
+// A Limit describes the use of a limit. Name is "replicas", "names", "incarnations", or "spaces". Used is the
+// current count, and Max is the limit.
+type Limit = engine.Limit
 
 // A PeerLag describes how far another member is behind this node.
 type PeerLag struct {
@@ -219,7 +228,11 @@ func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
 	s.Rates = n.throttle.Stats(now).Rates
 	s.Spaces = slices.DeleteFunc(e.Spaces(), func(s engine.SpaceStatus) bool { return strings.HasPrefix(s.Space, core.ReservedPrefix) })
 	s.Stats = e.Stats()
-	s.Retired = len(e.Retired())
+	s.Retired = e.RetiredNames()
+	s.Limits = e.AppendLimits(nil)
+	for _, text := range monitor.LimitProblems(s.Limits) {
+		s.Problems = append(slices.Clip(s.Problems), transport.Problem{Kind: transport.ProblemLimit, Text: text})
+	}
 	stable, waiting := e.Stable()
 	if s.Waiting = waiting; stable > 0 {
 		s.Stable = stable.Time()
@@ -255,7 +268,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
 		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
 		Zone: s.Zone, Unreachable: s.Unreachable, Problems: s.Problems, Lag: s.Lag, LaggingPeers: map[string]Lag{},
-		Calls: calls.Stats(s.Calls), Underreplicated: n.underreplicated.Load(),
+		Calls: calls.Stats(s.Calls), Underreplicated: n.underreplicated.Load(), Limits: s.Limits,
 
 		Members:     n.members(),
 		ReleaseOf:   releaseOf,

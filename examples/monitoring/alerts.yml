@@ -3,7 +3,11 @@ groups:
   - name: scuttlebutt
     rules:
       - alert: NodeFailed
-        expr: max by (job) (scuttlebutt_members{state="failed"}) > 0
+        # A member that was replaced under a new name stays listed as failed, but needs no attention.
+        expr: >-
+          max by (job) (scuttlebutt_members{state="failed"}) > 0
+          unless min by (job) (scuttlebutt_members{state="alive"})
+          >= max_over_time(min_over_time(max by (job) (scuttlebutt_members{state="alive"})[15m:1m])[1d:5m])
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -38,7 +42,7 @@ groups:
           summary: "{{ $labels.node }} cannot reach any of its seeds"
           description: The node is isolated and serves only its own state. Its log says why each address in Config.Join failed.
       - alert: NodeHasProblem
-        expr: scuttlebutt_problems{kind!="alone"} > 0
+        expr: scuttlebutt_problems{kind!~"alone|limit"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -102,6 +106,13 @@ groups:
           description: >-
             A tombstone uses memory until all members are known to have it. The peer label of
             scuttlebutt_collection_waiting_for names the nodes that collection waits for, and Status.Waiting gives the reasons.
+      - alert: LimitNear
+        expr: max by (job, limit) (scuttlebutt_limit_used_ratio) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the limit on {{ $labels.limit }} is used"
+          description: See "Near a limit" in gossip/docs/limits.md.
       - alert: DiskFails
         expr: scuttlebutt_store_failing == 1
         labels: {severity: critical}

@@ -171,3 +171,39 @@ tests:
             exp_annotations:
               summary: 2 blobs have too few readable copies, or none
               description: The logs of the blob stores name them. Add stores or room, or unpin a blob that is lost.
+  # A limit raises one alert for the cluster, before it is reached.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_limit_used_ratio{job="kv",node="a",limit="names"}', values: "0.79x9 0.8x20"}
+      - {series: 'scuttlebutt_limit_used_ratio{job="kv",node="b",limit="names"}', values: "0.79x9 0.8x20"}
+      - {series: 'scuttlebutt_limit_used_ratio{job="kv",node="a",limit="replicas"}', values: "0.1x30"}
+      - {series: 'scuttlebutt_problems{job="kv",node="a",kind="limit"}', values: "0x9 1x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: LimitNear, exp_alerts: []}
+      - {eval_time: 16m, alertname: NodeHasProblem, exp_alerts: []}
+      - eval_time: 16m
+        alertname: LimitNear
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv, limit: names}
+            exp_annotations:
+              summary: 80% of the limit on names is used
+              description: See "Near a limit" in gossip/docs/limits.md.
+  # A crash raises an alert only if the member is not replaced.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_members{job="replaced",node="a",state="alive"}', values: "3x29 2 3x30"}
+      - {series: 'scuttlebutt_members{job="replaced",node="a",state="failed"}', values: "0x29 1x10 0x20"}
+      - {series: 'scuttlebutt_stable_lag_seconds{job="replaced",node="a"}', values: "0x29 0+60x10 0x20"}
+      - {series: 'scuttlebutt_members{job="lost",node="a",state="alive"}', values: "3x29 2x30"}
+      - {series: 'scuttlebutt_members{job="lost",node="a",state="failed"}', values: "0x29 1x10 0x20"}
+    alert_rule_test:
+      - {eval_time: 40m, alertname: DeletesWait, exp_alerts: []}
+      - eval_time: 38m
+        alertname: NodeFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lost}
+            exp_annotations:
+              summary: 1 members are down or unreachable
+              description: >-
+                Restart them. A failed member is removed after Config.RemoveAfter (kv -remove-after), which clears
+                this alert. NodeGone also reports nodes that are down.

@@ -42,6 +42,10 @@ type goal struct {
 	missing      []DigestEntry // the vector entries that were ahead of this node, starting at the first that still is
 	completeness completeness
 	late         bool // the peer became a member after Await
+
+	// Only Engine.isStuckAtLimit uses these.
+	position clock.Dot // this node's version of the first missing entry
+	movedAt  time.Time // when position last changed
 }
 
 // completeness describes how complete a peer's state was when it sent its vector.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -127,10 +128,13 @@ func (e *Engine) awaitClean(now time.Time, w *cleanWait, peers []*peer) (over bo
 	return !e.recovery.expectsRepair(now, peers), time.Time{}
 }
 
-// IsSyncStalled reports whether [Engine.Synced] is waiting for a resync, and has seen no progress
-// for 30 seconds. The engine keeps trying. It must not run concurrently with readers.
+// IsSyncStalled reports whether [Engine.Synced] is waiting for a resync or for room for replicas, and has seen
+// no progress for 30 seconds. The engine keeps trying. It must not run concurrently with readers.
 func (e *Engine) IsSyncStalled(now time.Time) bool {
 	is := &e.initialSync
+	if slices.ContainsFunc(is.ahead, func(p *peer) bool { return e.isStuckAtLimit(now, p.goal) }) {
+		return true
+	}
 	return is.active && is.cleanWait.isStalled(now) && e.recovery.expectsRepair(now, e.peers.alive)
 }
 
@@ -141,5 +145,21 @@ func (e *Engine) IsStreamStalled(now time.Time, name string) bool {
 		return false
 	}
 	s := p.stream.get()
-	return s.cleanWait.isStalled(now)
+	return s.cleanWait.isStalled(now) || e.isStuckAtLimit(now, s.goal)
+}
+
+// isStuckAtLimit reports whether this node knows of more replicas than it has room for, and has come no closer to g
+// in the calls of the last repairStall. Such a node rejects batches with holes even for the replicas that do
+// fit. It may lack most of the data, so the wait must fail rather than succeed.
+func (e *Engine) isStuckAtLimit(now time.Time, g *goal) bool {
+	if g == nil || len(g.missing) == 0 || !e.HasTooManyReplicas() {
+		return false
+	}
+	next := g.missing[0].Replica
+	position := clock.Dot{Replica: next, Version: e.state.versionOf(next)}
+	if position != g.position {
+		g.position = position
+		g.movedAt = now
+	}
+	return now.Sub(g.movedAt) >= repairStall
 }

@@ -61,7 +61,7 @@ const isLagging = node => milliseconds(node.Lag?.Time) >= 5000
 
 // problemNames holds the short names of the kinds in View.Problems.
 const problemNames = new Map(Object.entries({
-  alone: 'Failed to join', isolated: 'Isolated', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', refill: 'Missing data', seed: 'Seed missing'
+  alone: 'Failed to join', isolated: 'Isolated', limit: 'Near a limit', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', refill: 'Missing data', seed: 'Seed missing'
 }))
 
 // findProblems returns the current faults, most urgent first. Each has a level, a short name for its
@@ -92,7 +92,7 @@ function findProblems (nodes) {
       if (s.Full) say('bad', 'Space full', `${name} has no room for new data: the space ${s.Space} is full there, with ${count(s.Updates - s.Tombstones - s.Expired, 'key')} and ${count(s.Bytes, 'byte')}.`)
       if (s.Conflict && here.some(n => s.Conflict.endsWith(` at ${n.Name}`))) say('bad', 'Type conflict', `The space ${s.Space} has conflicting model types: ${s.Type} at ${name} and ${s.Conflict}.`)
     }
-    for (const p of node.Problems || []) say(p.Kind === 'seed' ? 'wait' : 'bad', problemNames.get(p.Kind) || 'Network problem', `${name} reports: ${p.Text}`)
+    for (const p of node.Problems || []) say(p.Kind === 'seed' || p.Kind === 'limit' ? 'wait' : 'bad', problemNames.get(p.Kind) || 'Network problem', `${name} reports: ${p.Text}`)
     // A node that reports problems includes its failed seeds, unless they may just be starting.
     for (const s of (!node.Problems && node.FailedSeeds) || []) say('bad', 'Failed to join', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
     for (const f of node.FailedReloads || []) say('bad', 'Reload failing', `${name} cannot reload ${f.Source}: ${f.Cause}`)

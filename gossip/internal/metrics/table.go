@@ -35,6 +35,7 @@ type Snapshot struct {
 	Lag                         engine.Lag
 	LaggingPeers                map[string]engine.Lag
 	Calls                       calls.Stats
+	Limits                      []engine.Limit
 	Underreplicated             int64
 
 	Members               []transport.Member
@@ -190,10 +191,10 @@ var nodeMetrics = []metric{
 		[]string{"zone"}, func(s *Snapshot, emit emitFunc) { emit(1, s.Zone) }),
 	gauge("failed_seeds", "Seed addresses through which this node failed to join; 0 when it has other members.",
 		func(s *Snapshot) float64 { return float64(s.FailedSeeds) }),
-	family("problems", "Current problems with seeds, links, and addresses, by kind, up to 10 of each. The log and the status name the causes.",
+	family("problems", "Current problems with seeds, links, addresses, and limits, by kind, up to 10 of each. The log and the status name the causes.",
 		[]string{"kind"}, func(s *Snapshot, emit emitFunc) {
 			counts := map[transport.ProblemKind]int{
-				transport.ProblemAlone: 0, transport.ProblemIsolated: 0, transport.ProblemLink: 0,
+				transport.ProblemAlone: 0, transport.ProblemIsolated: 0, transport.ProblemLimit: 0, transport.ProblemLink: 0,
 				transport.ProblemLoopback: 0, transport.ProblemName: 0, transport.ProblemRefill: 0, transport.ProblemSeed: 0,
 			}
 			for _, p := range s.Problems {
@@ -207,6 +208,12 @@ var nodeMetrics = []metric{
 		func(s *Snapshot) float64 { return float64(s.Replicas) }),
 	gauge("retired_nodes", "Node names with a retired incarnation: the node left, was retired, or restarted.",
 		func(s *Snapshot) float64 { return float64(s.Retired) }),
+	family("limit_used_ratio", "The used fraction of each limit that a cluster can reach as it ages: replicas, names, incarnations, or spaces.",
+		[]string{"limit"}, func(s *Snapshot, emit emitFunc) {
+			for _, l := range s.Limits {
+				emit(float64(l.Used)/float64(l.Max), l.Name)
+			}
+		}),
 	counter("vanished_total", "Replicas pruned from the version vector.",
 		func(s *Snapshot) uint64 { return s.Stats.Vanished }),
 	counter("revived_total", "Pruned replicas that returned to the version vector.",

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -15,9 +16,13 @@ const (
 	maxStallLogged = 20               // names, and reasons, in one warning
 )
 
-// NoteTick starts to monitor collection if the engine has tombstones. Call it after each of the engine's
-// ticks, with core.Mu held for writing.
+// NoteTick checks the limits and the majority, and starts to monitor collection if the engine has tombstones.
+// Call it after each of the engine's ticks, with core.Mu held for writing.
 func (m *Monitor) NoteTick() {
+	now := time.Now()
+	m.limits = m.core.Engine.AppendLimits(m.limits[:0])
+	m.logLimits(now, m.limits)
+	m.checkMajority(now)
 	if !m.hasTombstones && m.core.Engine.OldestDead() > 0 {
 		m.hasTombstones = true
 		m.collection.RunIn(0)
@@ -28,16 +33,36 @@ func (m *Monitor) NoteTick() {
 // the awaited nodes takes O(nodes), so it has its own slow timer.
 func (m *Monitor) checkCollection() {
 	defer m.core.Mu.RUnlock(m.core.Mu.RLock())
+	e := m.core.Engine
+	oldest := e.OldestDead()
+	m.hasTombstones = oldest > 0
 	var awaited []string
-	if m.hasTombstones = m.core.Engine.OldestDead() > 0; m.hasTombstones {
-		awaited = m.core.Engine.Awaited()
+	if m.hasTombstones {
+		awaited = e.Awaited()
 		m.collection.RunIn(max(m.stalls.reportInterval, time.Second))
 	}
-	if !m.stalls.observe(time.Now(), m.core.Engine.OldestDead(), awaited) {
-		return
+
+	// A majority keeps tombstones for a failed node on purpose, and stops by itself after RemoveAfter.
+	var held, blocking []string
+	for _, name := range awaited {
+		if e.IsAbsent(name) && !m.majority.isLost() {
+			held = append(held, name)
+		} else {
+			blocking = append(blocking, name)
+		}
 	}
+	now := time.Now()
+	if m.holds.observe(now, oldest, held) {
+		m.logAwaited(slog.LevelInfo, "keeping deleted keys for Config.RemoveAfter, in case failed members return", held)
+	}
+	if m.stalls.observe(now, oldest, blocking) {
+		m.logAwaited(slog.LevelWarn, "collection of deleted keys is blocked", awaited)
+	}
+}
+
+func (m *Monitor) logAwaited(level slog.Level, text string, awaited []string) {
 	_, reasons := m.core.Engine.Stable()
-	m.log.Logger().Warn("collection of deleted keys is blocked", // only queues the line
+	m.log.Log(level, text,
 		"waiting_for", awaited[:min(len(awaited), maxStallLogged)], "count", len(awaited),
 		"reasons", reasons[:min(len(reasons), maxStallLogged)])
 }
@@ -69,7 +94,7 @@ func (d *stallDetector) observe(now time.Time, oldest clock.Timestamp, awaited [
 			s.since = now
 		}
 		stalls[name] = s
-		warn = warn || d.overdue(now, s) && (s.warned.IsZero() || now.Sub(s.warned) >= stallRepeat)
+		warn = warn || d.needsWarning(now, s)
 	}
 	d.stalls = stalls
 	if !warn {
@@ -87,4 +112,9 @@ func (d *stallDetector) observe(now time.Time, oldest clock.Timestamp, awaited [
 func (d *stallDetector) overdue(now time.Time, s stall) bool {
 	waited := now.Sub(s.since)
 	return waited >= minStall && waited/stallReports >= d.reportInterval
+}
+
+func (d *stallDetector) needsWarning(now time.Time, s stall) bool {
+	warnedRecently := !s.warned.IsZero() && now.Sub(s.warned) < stallRepeat
+	return d.overdue(now, s) && !warnedRecently
 }

@@ -1,6 +1,8 @@
 // Package monitor watches a node's engine, and logs what an operator should know: repairs, wrong
 // clocks, long catch-ups, conflicting model types, blocked tombstone collection, and unreachable
-// members. It also measures the replication delay, how far nodes are behind, and recent traffic
+// members. It warns of a lost majority, and of limits that are near.
+//
+// It also measures the replication delay, how far nodes are behind, and recent traffic
 // from other clusters.
 package monitor
 
@@ -46,8 +48,14 @@ type Monitor struct {
 	strangers strangerTracker
 	paths     pathLog
 
+	// Guarded by core.Mu.
+	majority  majorityLog
+	limits    []engine.Limit          // reused by each tick
+	limitsDue map[limitLine]time.Time // when each line may be logged again
+
 	collection *jobs.Job     // calls checkCollection
-	stalls     stallDetector // used only by that job
+	stalls     stallDetector // only that job modifies it
+	holds      stallDetector // the same, for the intended waits for failed members
 	// hasTombstones is set while that job is scheduled. The job may write it with core.Mu held for
 	// reading, because all other uses hold it for writing.
 	hasTombstones bool
@@ -61,7 +69,8 @@ type Monitor struct {
 func New(c *core.Core, set *jobs.Set, log *logqueue.Queue, self string, reportInterval time.Duration) *Monitor {
 	m := &Monitor{
 		core: c, log: log, self: self, conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}},
-		stalls: stallDetector{reportInterval: reportInterval},
+		stalls: stallDetector{reportInterval: reportInterval}, holds: stallDetector{reportInterval: reportInterval},
+		limitsDue: map[limitLine]time.Time{},
 	}
 	m.collection = set.Add(m.checkCollection)
 	return m

@@ -4,6 +4,7 @@ package startup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -251,7 +252,7 @@ func (t *Tracker) waitFor(ctx context.Context, done <-chan struct{}) error {
 		}
 		transferring, stalled := t.checkProgress()
 		if stalled {
-			return core.ErrStalled
+			return t.stallError()
 		}
 		if transferring {
 			progress.Note(ctx)
@@ -264,6 +265,15 @@ func (t *Tracker) checkProgress() (transferring, stalled bool) {
 	defer t.core.Mu.Unlock()
 	now := time.Now()
 	return t.core.Engine.IsTransferring(now), t.core.Engine.IsSyncStalled(now)
+}
+
+// stallError returns the error for a sync that has stalled.
+func (t *Tracker) stallError() error {
+	defer t.core.Mu.RUnlock(t.core.Mu.RLock())
+	if t.core.Engine.HasTooManyReplicas() {
+		return fmt.Errorf("%w: the cluster exceeds the limit on replicas", core.ErrStalled)
+	}
+	return core.ErrStalled
 }
 
 // IsJoining reports whether the node is waiting for its first admission.

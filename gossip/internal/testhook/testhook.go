@@ -34,6 +34,9 @@ var (
 	// SetClock replaces the wall clock from which a node derives cluster time.
 	SetClock func(cfg any, c engine.Clock)
 
+	// SetMaxReplicas lowers the limits on replicas and names.
+	SetMaxReplicas func(cfg any, limit int)
+
 	// QueuedBytes returns the number of bytes that wait for the stream to a peer.
 	QueuedBytes func(node any, peer string) int
 

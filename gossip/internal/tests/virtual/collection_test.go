@@ -24,9 +24,11 @@ func waitsFor(p *fixture.Node, names ...string) func() bool {
 
 const blockedWarning = `level=WARN msg="collection of deleted keys is blocked"`
 
-// checkVisible checks that the status, the view, the metric, and the latest warning of p all name
+const holdNotice = `level=INFO msg="keeping deleted keys for`
+
+// checkVisible checks that the status, the view, the metric, and the latest such log line of p all name
 // exactly these nodes.
-func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, log *fixture.Log, names ...string) {
+func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, log *fixture.Log, line string, names ...string) {
 	t.Helper()
 	s := p.Status()
 	if !slices.Equal(s.WaitingFor, names) {
@@ -52,7 +54,7 @@ func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, 
 	if len(names) == 0 {
 		return
 	}
-	warnings := log.Lines(blockedWarning)
+	warnings := log.Lines(line)
 	if len(warnings) == 0 {
 		t.Fatal("no warning was logged")
 	}
@@ -86,19 +88,19 @@ func TestWaitingForFailedMember(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		a.Delete(t, "second")
 		time.Sleep(5 * time.Second)
-		if got := log.Lines(blockedWarning); len(got) > 0 {
+		if got := log.Lines("deleted keys"); len(got) > 0 {
 			t.Errorf("warned within 5 report intervals of the delete: %q", got)
 		}
 		time.Sleep(15 * time.Second)
-		checkVisible(t, a, registry, log, "victim")
-		if got := log.Lines(blockedWarning); len(got) != 1 {
+		checkVisible(t, a, registry, log, holdNotice, "victim")
+		if got := log.Lines("deleted keys"); len(got) != 1 {
 			t.Errorf("warnings = %q, want one", got)
 		}
 
 		fixture.Must(t, a.Retire(t.Context(), "victim"))
 		awaitCollection(t, a, b)
 		fixture.Eventually(t, time.Minute, "a waits for no node", waitsFor(a))
-		checkVisible(t, a, registry, log)
+		checkVisible(t, a, registry, log, holdNotice)
 	})
 }
 
@@ -116,7 +118,7 @@ func TestWarningWithoutEarlierCollection(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		a.Delete(t, "k")
 		time.Sleep(20 * time.Second)
-		checkVisible(t, a, registry, log, "victim")
+		checkVisible(t, a, registry, log, holdNotice, "victim")
 	})
 }
 
@@ -142,7 +144,7 @@ func TestWaitingForDeadReaders(t *testing.T) {
 		if collected(a) {
 			t.Fatal("a collected without a majority")
 		}
-		checkVisible(t, a, registry, log, "reader-1", "reader-2")
+		checkVisible(t, a, registry, log, blockedWarning, "reader-1", "reader-2")
 
 		for _, name := range a.Status().WaitingFor {
 			if err := a.Retire(t.Context(), name); err != nil {

@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"fmt"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+)
+
+// A Limit describes a bounded table that can fill up as a cluster ages.
+type Limit struct {
+	// Name says what is counted: "replicas", "names", "incarnations", or "spaces".
+	Name string
+	// Used is the current count. It exceeds Max if this node knows of replicas for which it has no room.
+	Used int
+	// Max is the limit.
+	Max int
+}
+
+// Values of [Limit.Name].
+const (
+	LimitReplicas     = "replicas"     // the incarnations, of all nodes, that have not been pruned
+	LimitNames        = "names"        // the names with a retirement, or those with a seat, whichever are more
+	LimitIncarnations = "incarnations" // the pruned incarnations that the record of this node's name lists
+	LimitSpaces       = "spaces"       // the spaces, whether attached or not
+)
+
+// AppendLimits appends the current use of each limit to all, in a fixed order. It scans no table, and is
+// safe for concurrent readers.
+func (e *Engine) AppendLimits(all []Limit) []Limit {
+	listed := 0
+	if own := e.state.retired.Of(e.state.self.Node); own != nil {
+		listed = len(own.Vanished)
+	}
+	return append(all,
+		Limit{LimitReplicas, e.state.knownReplicas(), e.cfg.MaxReplicas},
+		Limit{LimitNames, max(e.state.retired.Len(), e.voters.seats.Len()), e.cfg.MaxReplicas},
+		Limit{LimitIncarnations, listed, members.MaxListed(e.packer.halfMessage())},
+		Limit{LimitSpaces, len(e.state.spaces), e.cfg.MaxSpaces},
+	)
+}
+
+// knownReplicas returns the number of replicas that this node tracks, or knows to exist.
+func (st *state) knownReplicas() int { return len(st.order) + len(st.heads) }
+
+// HasTooManyReplicas reports whether this node knows of more replicas than Config.MaxReplicas.
+func (e *Engine) HasTooManyReplicas() bool { return e.state.knownReplicas() > e.cfg.MaxReplicas }
+
+// RetiredNames returns the length of [Engine.Retired] in constant time.
+func (e *Engine) RetiredNames() int { return e.state.retired.Len() }
+
+// CheckRoomToRetire returns an error if the limit on names leaves no room for a node's retirement.
+func (e *Engine) CheckRoomToRetire(node string) error {
+	if e.state.retired.Len() >= e.cfg.MaxReplicas && e.state.retired.Of(node) == nil {
+		return fmt.Errorf("engine: cannot retire %q: the limit of %d node names has been reached", node, e.cfg.MaxReplicas)
+	}
+	return nil
+}

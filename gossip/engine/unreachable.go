@@ -1,0 +1,74 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// IsAbsent reports whether a node failed less than Config.RemoveAfter ago, so that tombstones are kept for
+// its return. It is safe for concurrent readers.
+func (e *Engine) IsAbsent(node string) bool { return e.voters.census.IsAbsent(node) }
+
+// NeedsMajority reports whether collection lacks a majority. It is false on a follower, which
+// repeats the collections of its upstream without one. It is not safe for concurrent readers.
+func (e *Engine) NeedsMajority(now time.Time) bool {
+	return !e.upstreams.follows && !e.HasMajority(now)
+}
+
+// MissingVoters returns the sorted names of the voters that are not members (R16). It takes time proportional to
+// the number of nodes, and is not safe for concurrent readers.
+func (e *Engine) MissingVoters(now time.Time) []string {
+	return slices.DeleteFunc(e.unreachable(now), e.voters.seats.IsExcluded)
+}
+
+// unreachable returns the sorted names of the nodes that are not live, and have neither left nor been retired.
+func (e *Engine) unreachable(now time.Time) []string {
+	return slices.DeleteFunc(e.voters.view(now).Unreachable(), func(node string) bool {
+		p := e.peers.byName[node]
+		return p != nil && p.state == PeerAlive // an upstream is alive without being a member
+	})
+}
+
+// RetireUnreachable is like [Engine.Retire] for all nodes that are not members, and that still vote or have a
+// replica. It returns their sorted names. If some do not fit within the limit on names, it returns the
+// others, and an error.
+func (e *Engine) RetireUnreachable(now time.Time) (retired []string, err error) {
+	needsPin := !e.HasMajority(now)
+	announced := map[string]uint64{}
+	for id := range e.state.heads { // order: the largest is taken
+		announced[id.Node] = max(announced[id.Node], id.Epoch)
+	}
+	for _, node := range e.unreachable(now) {
+		if full := e.CheckRoomToRetire(node); full != nil {
+			err = cmp.Or(err, full)
+			continue
+		}
+		if needsPin {
+			e.voters.pin(now, node) // one pin covers the replicas of all nodes
+			needsPin = false
+		}
+		last := clock.Replica{Node: node, Epoch: max(announced[node], e.voters.latestEpoch(now, node))}
+		e.initialSync.dropGoal(node)
+		e.mergeRetirement(Retirement{Node: node, Gone: last.Epoch, Final: e.state.versionOf(last)}, new(Output))
+		retired = append(retired, node)
+	}
+	e.Hurry(now)
+	return retired, err
+}
+
+// latestEpoch returns the highest epoch of a node that the census knows. Like the census, it uses 1 for a
+// node that failed before this one heard from it.
+func (vs *voters) latestEpoch(now time.Time, node string) uint64 {
+	n := vs.describe(now, node)
+	epoch := max(1, n.Epoch, n.RemoteEpoch, n.StoredEpoch)
+	for _, r := range n.Replicas {
+		epoch = max(epoch, r.ID.Epoch)
+	}
+	if r := vs.reports.Of(node); r != nil {
+		epoch = max(epoch, r.Member.Epoch)
+	}
+	return epoch
+}

@@ -1,0 +1,68 @@
+package monitor
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+const (
+	nearPercent = 80             // the use of a limit at which the warnings begin
+	limitRepeat = 24 * time.Hour // between two lines about one limit, unless it has been reached meanwhile
+)
+
+// limitEffects says what happens at each limit.
+var limitEffects = map[string]string{
+	engine.LimitReplicas:     "new nodes cannot catch up, and their writes do not replicate",
+	engine.LimitNames:        "further nodes cannot be retired, and leaving counts as a crash",
+	engine.LimitIncarnations: "the cluster forgets the older half of this node's restarts",
+	engine.LimitSpaces:       "further spaces cannot be attached or replicated",
+}
+
+func isNear(l engine.Limit) bool { return 100*l.Used >= nearPercent*l.Max }
+
+func describeLimit(l engine.Limit) string {
+	return fmt.Sprintf("%d of %d %s are used; at the limit, %s; see gossip/docs/limits.md", l.Used, l.Max, l.Name, limitEffects[l.Name])
+}
+
+// LimitProblems describes each limit that is near or has been reached.
+func LimitProblems(limits []engine.Limit) (problems []string) {
+	for _, l := range limits {
+		if isNear(l) {
+			problems = append(problems, describeLimit(l))
+		}
+	}
+	return problems
+}
+
+// A limitLine identifies a line about a limit.
+type limitLine struct {
+	name    string
+	reached bool
+}
+
+// logLimits logs the limits that are near or have been reached.
+func (m *Monitor) logLimits(now time.Time, limits []engine.Limit) {
+	for _, l := range limits {
+		line := limitLine{name: l.Name, reached: l.Used >= l.Max}
+		if !isNear(l) || now.Before(m.limitsDue[line]) {
+			continue
+		}
+		m.limitsDue[line] = now.Add(limitRepeat)
+		if line.reached {
+			m.log.Log(slog.LevelError, "a limit has been reached", "problem", "limit", "causes", describeLimit(l))
+		} else {
+			m.log.Log(slog.LevelWarn, "a limit is near", "problem", "limit", "causes", describeLimit(l))
+		}
+	}
+}
+
+// CheckDeparture warns if the cluster cannot record that this node leaves. No locks may be held.
+func (m *Monitor) CheckDeparture() {
+	defer m.core.Mu.RUnlock(m.core.Mu.RLock())
+	if err := m.core.Engine.CheckRoomToRetire(m.self); err != nil {
+		m.log.Log(slog.LevelWarn, "the other members will treat this departure as a crash", "error", err)
+	}
+}
