@@ -256,6 +256,29 @@ paths:
           content: *error
         default: {$ref: "#/components/responses/Refused"}
 
+  /v1/retire-unreachable:
+    post:
+      operationId: retireUnreachable
+      tags: [cluster]
+      summary: Declare all daemons that are not live permanently lost
+      description: This restores a lost majority. Do not use it during a partition.
+      responses:
+        "200":
+          description: The sorted names of the daemons that were retired.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [retired]
+                properties:
+                  retired:
+                    type: array
+                    items: {type: string}
+        "500":
+          description: The limit on node names has been reached.
+          content: *error
+        default: {$ref: "#/components/responses/Refused"}
+
   /v1/join:
     post:
       operationId: join
@@ -828,7 +851,7 @@ components:
             type: object
             required: [kind, addr, text]
             properties:
-              kind: {type: string, description: "`alone`, `isolated`, `link`, `loopback`, `name`, `refill`, or `seed`. Later releases may add kinds."}
+              kind: {type: string, description: "`alone`, `isolated`, `limit`, `link`, `loopback`, `name`, `refill`, or `seed`. Later releases may add kinds."}
               addr: {type: string, description: The address that the problem is about.}
               text: {type: string, description: "The problem, with its address and cause."}
         failed_reloads:

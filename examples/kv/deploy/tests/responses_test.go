@@ -16,12 +16,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 )
 
-// unprovoked lists the described responses that need a failing disk or a 30-second wait.
+// unprovoked lists the described responses that need a failing disk, 100,000 node names, or a 30-second wait.
 var unprovoked = []string{
 	"DELETE /v1/kv/{key} 500",
 	"POST /v1/import 408",
 	"POST /v1/import 500",
 	"POST /v1/members/{name}/retire 500",
+	"POST /v1/retire-unreachable 500",
 	"PUT /v1/kv/{key} 408",
 	"PUT /v1/kv/{key} 500",
 }
@@ -238,6 +239,7 @@ func checkMembership(c *contract, full, plain *daemon) {
 		c.check(full, call{request: "GET " + path, want: 200})
 	}
 	c.check(full, call{request: "POST /v1/members/plain/retire", want: 204})
+	c.check(full, call{request: "POST /v1/retire-unreachable", want: 200})
 }
 
 // checkNameConflict joins a cluster under the name of a member. The join succeeds if it ends before

@@ -77,6 +77,11 @@ type Joined struct {
 	Count int `json:"joined"` // nodes that responded; 0 if the only address was the daemon's own
 }
 
+// Retired is the response to a request to retire all unreachable nodes.
+type Retired struct {
+	Names []string `json:"retired"` // sorted, and never null
+}
+
 // Error is the body of an error response.
 type Error struct {
 	Message string `json:"error"`

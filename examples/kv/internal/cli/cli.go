@@ -43,7 +43,7 @@ type command struct {
 func (cmd command) takesPrefix() bool { return cmd.args == "[PREFIX]" }
 
 // commands lists the commands in the order of the help text. Each prints only its result. With
-// -json, that is one JSON value, or for list, watch, and export one per line.
+// -json, that is one JSON value, or for list, watch, export, and retire one per line.
 var commands = []command{
 	{"members", "", "list each cluster member's name, gossip address, state, and release", (*caller).members},
 	{"status", "", "show the status of the node and its data", (*caller).status},
@@ -57,7 +57,7 @@ var commands = []command{
 	importCommand,
 	{"list", "[PREFIX]", "print the keys that begin with PREFIX, in order, one per line", (*caller).list},
 	{"join", "ADDRESS...", "make the node join the nodes at these gossip addresses; all keys are merged", (*caller).join},
-	{"retire", "NODE", "declare a failed node permanently lost, so that no node waits for it", (*caller).retire},
+	{"retire", "[NODE]...", "declare failed nodes permanently lost, so that no node waits for them", (*caller).retire},
 }
 
 const formatHelp = `
@@ -178,6 +178,9 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	if cmd.takesPrefix() {
 		fs.StringVar(&c.only, "prefix", "", "select only the keys that begin with this `text`, like PREFIX (KV_PREFIX is ignored)")
 	}
+	if cmd.name == "retire" {
+		fs.BoolVar(&c.retireAll, "unreachable", false, "retire all nodes that are not live, and print their names; not for use during a partition (KV_UNREACHABLE is ignored)")
+	}
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
 	}
@@ -216,9 +219,9 @@ func (c *caller) parse(cmd command, args []string) error {
 	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) && !strings.HasSuffix(cmd.args, "...") {
 		return usageError(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
 	}
-	var skip []string
+	skip := []string{"unreachable"} // retiring cannot be undone, so it takes an explicit flag
 	if cmd.takesPrefix() {
-		skip = []string{"prefix"} // a KV_PREFIX that is meant for exports must not hide keys
+		skip = append(skip, "prefix") // a KV_PREFIX that is meant for exports must not hide keys
 	}
 	var err error
 	if c.env, err = flagutil.ReadEnv(fs, skip...); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
@@ -45,20 +46,64 @@ func (c *caller) join(ctx context.Context) error {
 	return err
 }
 
-// retireJSON is what retire prints with -json.
+// retireJSON is what retire prints for each node with -json.
 type retireJSON struct {
 	Name string `json:"name"`
 }
 
-// retire declares a failed daemon permanently lost.
+// retire declares failed daemons permanently lost. It stops at the first one that cannot be retired.
 func (c *caller) retire(ctx context.Context) error {
-	name := c.args[0]
-	if name == "" {
+	switch {
+	case c.retireAll && len(c.args) > 0:
+		return usageError("want NODE or -unreachable, got both")
+	case c.retireAll:
+		return c.retireUnreachable(ctx)
+	case len(c.args) == 0:
+		return usageError("want NODE or -unreachable, got 0 arguments")
+	case slices.Contains(c.args, ""):
 		return usageError("the name of a node must not be empty")
 	}
+	for i, name := range c.args {
+		err := c.retireNode(ctx, name)
+		if err != nil && len(c.args) > 1 {
+			return fmt.Errorf("stopped at %q, after %d of %d nodes: %w", name, i, len(c.args), err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *caller) retireNode(ctx context.Context, name string) error {
 	err := c.request(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(name)+"/retire", nil, nil)
 	if err == nil && c.json {
 		err = c.printJSON(retireJSON{name})
 	}
 	return err
+}
+
+// retireUnreachable retires all daemons that are not live, and prints their names.
+func (c *caller) retireUnreachable(ctx context.Context) error {
+	var retired api.Retired
+	err := c.request(ctx, http.MethodPost, "/v1/retire-unreachable", nil, func(r *response) error {
+		if err := json.NewDecoder(r).Decode(&retired); err != nil {
+			return c.decodeError(err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range retired.Names {
+		if c.json {
+			err = c.printJSON(retireJSON{name})
+		} else {
+			_, err = fmt.Fprintf(c.stdout, "retired %q\n", name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -45,6 +45,8 @@ type caller struct {
 	stdout   io.Writer
 	stderr   io.Writer
 
+	retireAll bool // -unreachable
+
 	client *http.Client // set by execute
 	base   string       // URL of the API; set by execute
 	token  string       // from KV_TOKEN; set by execute

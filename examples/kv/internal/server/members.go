@@ -70,3 +70,16 @@ func (h *handler) retire(w http.ResponseWriter, r *http.Request) {
 		api.WriteError(w, http.StatusInternalServerError, wording.Error(err))
 	}
 }
+
+// retireUnreachable declares all daemons that are not live permanently lost.
+func (h *handler) retireUnreachable(w http.ResponseWriter, r *http.Request) {
+	switch names, err := h.node.RetireUnreachable(r.Context()); {
+	case err == nil:
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(api.Retired{Names: append([]string{}, names...)}) // fails only if the client disconnected
+	case errors.Is(err, gossip.ErrClosed):
+		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
+	default:
+		api.WriteError(w, http.StatusInternalServerError, wording.Error(err))
+	}
+}

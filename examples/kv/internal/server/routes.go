@@ -41,6 +41,7 @@ var routes = []route{
 	{Route{"GET", "/v1/status", nil}, (*handler).serveView},
 	{Route{"GET", "/v1/members", nil}, (*handler).serveView},
 	{Route{"POST", "/v1/members/{name}/retire", nil}, (*handler).retire},
+	{Route{"POST", "/v1/retire-unreachable", nil}, (*handler).retireUnreachable},
 	{Route{"POST", "/v1/join", []string{"addr"}}, (*handler).join},
 	{Route{"GET", healthPath, nil}, (*handler).health},
 	{Route{"GET", readyPath, []string{"verbose"}}, (*handler).ready},

@@ -188,7 +188,8 @@ func TestCrossOriginWrites(t *testing.T) {
 	for _, header := range [][]string{{"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "http://other.invalid"}, {"Origin", "null"}} {
 		for request, want := range map[string]int{
 			"PUT /v1/kv/new": 403, "DELETE /v1/kv/kept": 403, "POST /v1/members/b/retire": 403, "POST /v1/join": 403,
-			"GET /v1/kv/kept": 200, "GET /v1/kv/new": 404,
+			"POST /v1/retire-unreachable": 403,
+			"GET /v1/kv/kept":             200, "GET /v1/kv/new": 404,
 		} {
 			if got, _ := send(t, base, request, header...); got != want {
 				t.Errorf("%s with %q = %d, want %d", request, header, got, want)
