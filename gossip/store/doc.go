@@ -22,7 +22,7 @@
 // the state to [Snapshot.Add] in parts, and then call [Store.Publish] and [Snapshot.Clean]. Commits
 // can continue in the meantime, so a change may be in both the snapshot and the log. Records must
 // therefore be idempotent: store the new value, not the difference from the old one.
-// [Store.Oversized] reports whether an earlier snapshot would save space.
+// [Store.Oversized] and [Store.Shrunk] report whether an earlier snapshot would save space.
 //
 // [Storage format] describes the files, crash recovery, and the handling of disk errors.
 //

@@ -108,15 +108,37 @@ func (s *Store) Due() bool {
 // Oversized returns false if Config sets a size, while a snapshot is in progress, and if the disk may
 // have no room for one.
 func (s *Store) Oversized() bool {
-	if s.snapshot != nil || s.cfg.LogSize != 0 || s.cfg.SnapshotAfter != 0 {
+	if !s.mayShrink() {
 		return false
 	}
-	logs := s.written
-	if s.log != nil {
-		logs += max(0, s.log.size-s.log.end)
-	}
+	logs := s.logSpace()
 	// A snapshot gives up the log's reserved space, which is all that a full disk has left for commits.
 	return logs > 2*max(minLogSize, s.snapshotSize) && freeSpace(s.files) > 2*(s.snapshotSize+logs)
+}
+
+// Shrunk reports whether a snapshot of the given size in bytes would release most of the store's space. It
+// returns true if the files take more than 192 KiB and three times that size. Unlike [Store.Oversized], it
+// detects a snapshot whose data has been deleted. It has the same exceptions.
+func (s *Store) Shrunk(size int64) bool {
+	if !s.mayShrink() {
+		return false
+	}
+	logs := s.logSpace()
+	needed := size + min(logs, maxLogSize)
+	return s.snapshotSize+logs > 3*max(minLogSize, size) && freeSpace(s.files) > 2*needed
+}
+
+// mayShrink reports whether a snapshot may start only to save space.
+func (s *Store) mayShrink() bool {
+	return s.snapshot == nil && s.cfg.LogSize == 0 && s.cfg.SnapshotAfter == 0
+}
+
+// logSpace returns the size of the logs, including the space that the open one has reserved.
+func (s *Store) logSpace() int64 {
+	if s.log == nil {
+		return s.written
+	}
+	return s.written + max(0, s.log.size-s.log.end)
 }
 
 // ReleaseBuffer frees the memory that the store keeps for the next commit.

@@ -36,6 +36,8 @@ type Store struct {
 
 	refillSeen chan struct{} // see NoteRefillingPeer; capacity 1
 
+	measured atomic.Pointer[measurement] // of the latest snapshot or backup, or nil
+
 	// Guarded by the ordering lock.
 	backups []*backlog // one for each backup in progress
 	scan    uint64     // ID of the latest snapshot on disk; see record.Check
@@ -68,7 +70,8 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 	s.core.Mu.Lock() // a snapshot that is due immediately must wait until the engine is restored
 	var err, foreign error
 	s.disk, err = disk.Open(cfg.Dir, disk.Config{
-		State: s.diskSnapshot, Sync: cfg.Sync, Logger: log, Files: store.Config{Release: release()}, Through: cfg.WrapFiles,
+		State: s.diskSnapshot, Size: s.estimateSize, Sync: cfg.Sync, Logger: log,
+		Files: store.Config{Release: release()}, Through: cfg.WrapFiles,
 	}, s.loader(ctx, &foreign))
 	if err != nil {
 		s.core.Mu.Unlock()
@@ -121,6 +124,7 @@ func release() string {
 // If they belong to another node, it also stores that error in foreign.
 func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte) (apply func() error) {
 	updates, logged := 0, time.Now()
+	var measured measurement
 	buffers := &sync.Pool{New: func() any { return new(record.Buffer) }}
 	return func(records []byte) func() error {
 		buf := buffers.Get().(*record.Buffer)
@@ -130,6 +134,8 @@ func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte)
 			if err := errors.Join(err, ctx.Err()); err != nil {
 				return err
 			}
+			var weight int64
+			endsSnapshot := false
 			for c := range buf.All() {
 				if err := s.core.Engine.Restore(c); err != nil {
 					if errors.Is(err, engine.ErrOwner) {
@@ -138,10 +144,16 @@ func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte)
 					return err
 				}
 				updates += len(c.Came)
+				weight += weigh(c.Came)
 				s.loaded = true
 				if c.Check != nil && c.Check.Sum == (engine.Hash{}) {
 					s.scan = c.Check.Scan
+					endsSnapshot = true
 				}
+			}
+			measured.add(records, weight)
+			if endsSnapshot {
+				s.measured.Store(new(measured))
 			}
 			if now := time.Now(); now.Sub(logged) > time.Second {
 				logged = now

@@ -50,6 +50,8 @@ func (s *Store) snapshot(yield func([]byte) bool) (scan uint64) {
 		known[m.Replica] = m.Version
 	}
 	b := encoder.Append(nil, header)
+	var measured measurement
+	measured.add(b, 0)
 	if !yield(b) {
 		return 0
 	}
@@ -64,10 +66,12 @@ func (s *Store) snapshot(yield func([]byte) bool) (scan uint64) {
 			continue
 		}
 		b = encoder.Append(b[:0], &record.Changes{Came: updates})
+		measured.add(b, weigh(updates))
 		if !yield(b) {
 			return 0
 		}
 	}
+	s.measured.Store(&measured)
 	scan = rand.Uint64() | 1
 	if !yield(encoder.Append(b[:0], &record.Changes{Check: &record.Check{Scan: scan}})) {
 		return 0

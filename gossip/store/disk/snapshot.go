@@ -14,9 +14,12 @@ const (
 	// lowSpace is the free space below which a snapshot runs at full speed, so that it ends before
 	// the logs fill the disk.
 	lowSpace = 256 << 20
+	// unknownSize stands for a state whose size has not been estimated.
+	unknownSize int64 = -1
 )
 
-// Compact writes a snapshot at full speed if one is due, and returns when that is done. Calling it
+// Compact writes a snapshot at full speed if one is due, or if the files are much larger than
+// Config.Size, and returns when that is done. Calling it
 // after [Open] and before the first [Store.Append] keeps the directory from growing if the process
 // never runs long enough to finish a snapshot in the background.
 //
@@ -29,8 +32,9 @@ func (s *Store) Compact(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	defer func() { <-s.snapshotting }()
+	size := s.stateSize()
 	s.io.Lock()
-	due := s.files.Due()
+	due := s.files.Due() || s.hasShrunk(size)
 	s.io.Unlock()
 	if !due {
 		return nil
@@ -39,9 +43,21 @@ func (s *Store) Compact(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// stateSize returns the result of Config.Size, or unknownSize. The caller must not hold s.io.
+func (s *Store) stateSize() int64 {
+	if s.cfg.Size == nil {
+		return unknownSize
+	}
+	return s.cfg.Size()
+}
+
+// hasShrunk reports whether the files are much larger than a state of this size. The caller holds s.io.
+func (s *Store) hasShrunk(size int64) bool { return size != unknownSize && s.files.Shrunk(size) }
+
 // startSnapshot starts a snapshot in the background if it is time for one. The caller holds s.io.
-func (s *Store) startSnapshot() {
-	if !s.files.Due() && (time.Since(s.triedAt) < shrinkInterval || !s.files.Oversized()) {
+func (s *Store) startSnapshot(size int64) {
+	savesSpace := time.Since(s.triedAt) >= shrinkInterval && (s.files.Oversized() || s.hasShrunk(size))
+	if !s.files.Due() && !savesSpace {
 		return
 	}
 	s.mu.Lock()
