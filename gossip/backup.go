@@ -52,6 +52,9 @@ func (n *Node) writeBackup(ctx context.Context, w io.Writer) error {
 // backup, so keys that were deleted in the meantime are deleted on this node too. To return to the
 // old state, start a new cluster from the backup, either with a different [Config.Cluster] or
 // without any of the old nodes. To copy old values into a running cluster, use [OpenBackup].
+//
+// Under a different cluster name, the backup's nodes no longer count toward the majority. Under the same
+// name they may still be running, so call [Node.Retire] for those that will not return.
 func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -78,27 +81,28 @@ func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 // cluster again. [Restore] cannot do that, because the cluster's later writes and deletes take
 // precedence over the restored values.
 func OpenBackup(ctx context.Context, from io.Reader) (*Node, error) {
-	n, err := openBackup(ctx, Config{Name: "backup"}, from)
+	n, _, err := openBackup(ctx, Config{Name: "backup"}, from)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: open backup: %w", err)
 	}
 	return n, nil
 }
 
-// openBackup starts a node that has the state in a backup, and neither a network nor a log.
-func openBackup(ctx context.Context, cfg Config, from io.Reader) (*Node, error) {
+// openBackup starts a node that has the state in a backup, and neither a network nor a log. It also
+// returns the name of the backup's cluster.
+func openBackup(ctx context.Context, cfg Config, from io.Reader) (n *Node, cluster string, err error) {
 	cfg.Transport = make(noNetwork)
-	n, err := newNode(cfg.withDefaults(), logqueue.New(nil))
+	n, err = newNode(cfg.withDefaults(), logqueue.New(nil))
 	if err == nil {
-		err = persist.LoadBackup(ctx, n.core.Engine, from)
+		cluster, err = persist.LoadBackup(ctx, n.core.Engine, from)
 	}
 	if err == nil {
 		err = n.run(cfg.Transport)
 	}
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	return n, nil
+	return n, cluster, nil
 }
 
 // noNetwork is a transport with no other members.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamsync"
 )
@@ -157,10 +158,22 @@ func (n *Node) writeDump(ctx context.Context, stream io.ReadWriter) error {
 
 // loadDump loads a dump into a temporary node, and imports all of that node's updates.
 func (n *Node) loadDump(ctx context.Context, dump io.Reader, inSync func()) error {
-	source, err := openBackup(ctx, Config{Name: fmt.Sprint(streamsync.DumpPrefix, rand.Uint64()), Cluster: n.cfg.Cluster, temporary: true}, dump)
+	source, cluster, err := openBackup(ctx, Config{Name: fmt.Sprint(streamsync.DumpPrefix, rand.Uint64()), Cluster: n.cfg.Cluster, temporary: true}, dump)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = source.Close() }() // it has nothing to lose
-	return n.streams.Import(ctx, source.streams, inSync)
+
+	// The dump's voters may be running, and can join this cluster only if it has the same name.
+	reader := source.core.Mu.RLock()
+	nonVoters := source.core.Engine.Writers(cluster == n.cfg.Cluster)
+	source.core.Mu.RUnlock(reader)
+	before := n.Status().Vector
+	err = n.streams.Import(ctx, source.streams, inSync)
+	// Even a failed import may have added writers. The only error here is ErrClosed.
+	_ = n.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) {
+		e.ExcludeImported(nonVoters, before)
+		return engine.Output{}, nil
+	})
+	return err
 }

@@ -120,13 +120,17 @@ func (s *Store) setRecording(on bool) {
 	s.core.Engine.Record(on)
 }
 
-// LoadBackup loads a backup into a new engine, whichever node and cluster it came from.
-func LoadBackup(ctx context.Context, e *engine.Engine, from io.Reader) error {
-	err := store.ReadBackup(from, func(records []byte) error {
+// LoadBackup loads a backup into a new engine, whichever node and cluster it came from. It returns the
+// name of that cluster.
+func LoadBackup(ctx context.Context, e *engine.Engine, from io.Reader) (cluster string, err error) {
+	err = store.ReadBackup(from, func(records []byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		return record.Decode(records, func(c *record.Changes) error {
+			if c.Owner != nil {
+				cluster = c.Owner.Cluster
+			}
 			c.Owner, c.Check = nil, nil // both are specific to the backup's cluster
 			return e.Restore(c)
 		})
@@ -134,13 +138,14 @@ func LoadBackup(ctx context.Context, e *engine.Engine, from io.Reader) error {
 	if err == nil {
 		e.Restored(time.Now())
 	}
-	return err
+	return cluster, err
 }
 
 // Restore writes a backup to an empty directory, and makes owner the directory's owner.
 func Restore(ctx context.Context, dir string, owner record.Owner, from io.Reader) error {
 	var encoder record.Encoder
 	var otherCluster bool
+	move := migration{self: owner.Node, left: map[string]uint64{}, seated: map[string]bool{}}
 	return disk.Restore(dir, store.Config{Release: release()}, from, func(records []byte) ([]byte, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -152,11 +157,8 @@ func Restore(ctx context.Context, dir string, owner record.Owner, from io.Reader
 				otherCluster = c.Owner.Cluster != owner.Cluster
 				c.Owner = &owner
 			}
-			if otherCluster { // hashes and signatures depend on the cluster name, so drop them
-				c.Check = nil
-				for _, u := range c.Came {
-					u.SetValue(u.Value, 0)
-				}
+			if otherCluster {
+				move.rewrite(c)
 			}
 			rewritten = encoder.Append(rewritten, c)
 			return nil

@@ -82,9 +82,8 @@ func TestBackupDuringWrites(t *testing.T) {
 		}
 
 		loaded, target := coretest.New(t, "b"), t.TempDir()
-		err = errors.Join(
-			LoadBackup(t.Context(), loaded.Core.Engine, bytes.NewReader(backup.Bytes())),
-			Restore(t.Context(), target, record.Owner{Cluster: coretest.Cluster, Node: "c"}, &backup))
+		_, err = LoadBackup(t.Context(), loaded.Core.Engine, bytes.NewReader(backup.Bytes()))
+		err = errors.Join(err, Restore(t.Context(), target, record.Owner{Cluster: coretest.Cluster, Node: "c"}, &backup))
 		if err != nil {
 			t.Fatal(err)
 		}
