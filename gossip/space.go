@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -100,6 +101,9 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 		if err := m.Bind(h); err != nil {
 			return err
 		}
+		if c, ok := m.(*model.Counter); ok {
+			c.OnNewTotal(h.checkTotals)
+		}
 		n.spaces[space] = h // the model needs the changes of membership from now on
 		err := e.AttachInSteps(space, m, func(work func()) {
 			if pause(work); n.core.IsClosed() {
@@ -123,6 +127,18 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 		n.expireOverdue()
 	}
 	return err
+}
+
+// manyTotals is the number of running totals in one counter above which a node warns.
+const manyTotals = 1000
+
+// checkTotals warns if a counter of the space has too many running totals.
+func (h *host) checkTotals(totals int) {
+	if totals > manyTotals {
+		h.node.logs.Limited("totals "+h.space, slog.LevelWarn,
+			"a counter has many totals, and grows with each new process: use AddTTL with the period in the counter's name, and don't reset it",
+			"space", h.space, "count", totals)
+	}
 }
 
 // awaitSpace waits until the model of a space, if there is one, is not busy. It returns an error if the

@@ -45,6 +45,10 @@ var ErrOverflow = errors.New("model: counter overflow")
 // After any other restart it begins new ones, and the old ones stay until the counter is reset. See
 // gossip/design/data-types.md for the conditions.
 //
+// So every node needs about 300 bytes × counters × processes that began a total in them. If nodes get
+// new names or have no directory, use [Counter.AddTTL], with the period in the counter's name. A node logs a
+// warning when it begins a total in a counter that already has 1,000.
+//
 // Additions on different nodes can together overflow an int64 even though each succeeds. The
 // counter then reads as math.MaxInt64 or math.MinInt64. The exact sum is preserved, and is visible
 // again once it is back in range.
@@ -53,10 +57,11 @@ type Counter struct {
 	self           SelfHost
 	counters       index.Index[counterEntry, counterKey]
 	undo           undoLog[counterValue]
-	live           int             // number of counters that exist
-	expiredThrough clock.Timestamp // additions that expire at or before this time do not count
-	superseded     []*Update       // backs the last Effect's Superseded
-	scratch        counterState    // see load
+	live           int              // number of counters that exist
+	expiredThrough clock.Timestamp  // additions that expire at or before this time do not count
+	superseded     []*Update        // backs the last Effect's Superseded
+	scratch        counterState     // see load
+	onNewTotal     func(totals int) // may be nil
 }
 
 // Add adds n, which may be negative, to the named counter. Adding 0 writes nothing.
@@ -117,8 +122,12 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, e
 	} else {
 		t = m.writer(tx).expiringTally(c, m.expiredThrough)
 	}
+	isNew := t.plus == 0 && t.minus == 0
 	if !sum.fitsInt64() && awayFromZero || !t.add(n) {
 		return 0, fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
+	}
+	if isNew && m.onNewTotal != nil {
+		m.onNewTotal(c.countTallies() + 1)
 	}
 	tx.Put(Draft{Key: unsafeBytes(name), Value: t.append(make([]byte, 0, 3*binary.MaxVarintLen64)), TTL: ttl})
 	return sum.clamp(), nil
@@ -268,14 +277,21 @@ func (m *Counter) Bind(h Host) error {
 	return nil
 }
 
+// OnNewTotal is for the engine, which calls it along with [Counter.Bind]. When a local addition begins a
+// running total, m calls f, under the host's lock, with the number of totals in that counter.
+func (m *Counter) OnNewTotal(f func(totals int)) { m.onNewTotal = f }
+
 // AddTTL is like [Counter.Add], but the amount expires. Use it for short-lived counters, such as
 // one per minute for a rate limit. It returns an error if ttl is not positive.
 //
-// Everything that this node has added to the counter with AddTTL expires together, ttl after its
+// Everything that this process has added to the counter with AddTTL expires together, ttl after its
 // most recent call. It expires on all nodes at the same time, to the extent that their clocks
 // agree. Amounts added with Add are unaffected. A counter disappears if nothing else remains in it.
 //
-// Each node's amount takes one update, which is garbage-collected some time after it expires.
+// Each process's amount expires separately: an addition on another node does not extend it. A restarted
+// node continues its amount only if it continues its totals; see [Counter].
+//
+// Each amount takes one update, which is garbage-collected some time after it expires.
 // [Counter.Reset] keeps a permanent record of each amount, so let these counters expire instead of
 // resetting them.
 func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Duration) error {

@@ -40,6 +40,20 @@ func (c *counterState) hasAdditions() bool {
 	return slices.ContainsFunc(c.adds, func(t tally) bool { return !t.update.IsTombstone() })
 }
 
+// countTallies returns the number of tallies in the adds and resets.
+func (c *counterState) countTallies() int {
+	if len(c.resetTotals) == 0 {
+		return len(c.adds)
+	}
+	n := len(c.resetTotals)
+	for _, t := range c.adds {
+		if _, ok := findTally(c.resetTotals, t.replica); !ok {
+			n++
+		}
+	}
+	return n
+}
+
 // latestTally returns the largest known tally of t's replica, even if it has been reset.
 func (c *counterState) latestTally(t tally) tally {
 	for _, known := range [][]tally{c.resetTotals, c.adds} {

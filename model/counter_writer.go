@@ -69,15 +69,20 @@ func (w counterWriter) nodeAdds(c *counterState) []tally {
 	return c.adds[from:to]
 }
 
-// lastingTally returns the tally for an amount that does not expire.
+// canContinue reports whether w is the only writer of t, and t has its latest totals.
 //
 // During a repair, the latest totals of a tally may be missing. Suppose that they are 20, and the node shows
 // an older add or reset with 10. Adding 1 would write 11, which every node discards in favor of 20. So only
 // an add of the current incarnation is continued then, because a later one would have replaced it here.
+func (w counterWriter) canContinue(t tally) bool {
+	isLatest := !w.repairing || t.update.Replica == w.self.Replica
+	return w.owns(t) && isLatest
+}
+
+// lastingTally returns the tally for an amount that does not expire.
 func (w counterWriter) lastingTally(c *counterState) tally {
 	for _, t := range w.nodeAdds(c) {
-		isLatest := !w.repairing || t.update.Replica == w.self.Replica
-		if w.owns(t) && !t.update.Collectable() && isLatest {
+		if w.canContinue(t) && !t.update.Collectable() {
 			return t
 		}
 	}
@@ -88,14 +93,19 @@ func (w counterWriter) lastingTally(c *counterState) tally {
 	return numberedTally(w.lineage)
 }
 
-// expiringTally returns the tally for an amount that expires.
+// expiringTally returns the tally for an amount that expires. There can be several to continue, after an
+// addition during a repair or before the lineage was known. It picks the one that was written last, so that all
+// additions of one process expire together.
 func (w counterWriter) expiringTally(c *counterState, expiredThrough clock.Timestamp) tally {
+	last := numberedTally(w.lineage)
 	for _, t := range w.nodeAdds(c) {
-		if t.begunBy(w.self) && t.update.Expires != 0 && !t.update.expired(expiredThrough) {
-			return t
+		willExpire := t.update.Expires != 0 && !t.update.expired(expiredThrough)
+		isLater := last.update == nil || compareUpdates(t.update, last.update) > 0
+		if willExpire && isLater && w.canContinue(t) {
+			last = t
 		}
 	}
-	return numberedTally(w.self)
+	return last
 }
 
 // canErase reports whether w can delete c with tombstones, which leave nothing once they are

@@ -14,7 +14,9 @@
 //
 // A DELETE from a web page of another origin is refused with status 403.
 //
-// A server's counts outlive it, as long as another server keeps running.
+// A server's counts outlive it, as long as another server keeps running. The counts never expire, so each
+// start would add about 300 bytes per page on every server. To avoid that, keep the server's -name, and
+// give it a -dir. For servers with changing names, see "Keeping counters bounded" in gossip/docs/data-types.md.
 //
 // The exit status is 0 after SIGINT or SIGTERM, 1 if the server fails, and 2 for invalid flags.
 package main
@@ -79,6 +81,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, htt
 	fs := flag.NewFlagSet("counter", flag.ContinueOnError)
 	fs.StringVar(&cfg.Name, "name", "", "stable server `name`, unique in the cluster (required)")
 	fs.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
+	fs.StringVar(&cfg.Dir, "dir", "", "`directory` that stores the counts; without it, memory use grows with each restart")
 	fs.Func("join", "comma-separated gossip `addresses` of servers to join; may be repeated", func(list string) error {
 		cfg.Join = append(cfg.Join, cmdline.SplitList(list)...)
 		return nil

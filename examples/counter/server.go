@@ -36,14 +36,18 @@ func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	joining, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	s := &server{listener: listener}
-	if s.node, err = gossip.Start(ctx, cfg); err != nil {
+	if s.node, err = gossip.Start(joining, cfg); err != nil {
 		listener.Close()
 		return nil, err
 	}
-	if err := s.node.Attach("hits", &s.hits); err != nil {
+	err = s.node.Attach("hits", &s.hits)
+	if err == nil && cfg.Dir != "" {
+		err = s.node.Synced(ctx) // an earlier visit would begin a new total, instead of continuing the stored one
+	}
+	if err != nil {
 		listener.Close()
 		return nil, cmp.Or(err, s.node.Close())
 	}

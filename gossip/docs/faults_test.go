@@ -1,8 +1,10 @@
 package docs
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -159,6 +161,37 @@ func TestRecoveryKeepsOtherWrites(t *testing.T) {
 		must(t, flags.Delete(ctx, "lost"), flags.Set(ctx, "changed", false), recoverFlags(ctx, f, &flags, "lost"))
 		if got, want := maps.Collect(flags.All()), map[string]bool{"lost": true, "changed": false}; !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+// Each day, a pod with a new name replaces the last one.
+func TestDailyCountersStayBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		var backup bytes.Buffer // carries the state overnight, which is faster than simulating an idle day
+		for i := range 20 {
+			cfg := gossip.Config{Name: fmt.Sprint("pod-", i), Dir: t.TempDir(), Sync: gossip.SyncNever}
+			if i > 0 {
+				must(t, gossip.Restore(ctx, cfg, &backup))
+			}
+			node := gossiptest.Start(t).JoinWith(cfg)
+			if i > 0 {
+				must(t, node.Retire(ctx, fmt.Sprint("pod-", i-1)))
+			}
+			var visits model.Counter
+			must(t, node.Attach("visits", &visits))
+			must(t, countVisit(ctx, &visits, "/"))
+			time.Sleep(time.Minute)
+			if got, want := weeklyVisits(&visits, "/"), int64(min(i+1, 7)); got != want {
+				t.Fatalf("day %d: got %d visits, want %d", i, got, want)
+			}
+			if got, want := node.Status().Spaces[0].Updates, min(i+1, 8); got != want {
+				t.Fatalf("day %d: got %d totals, want %d", i, got, want)
+			}
+			must(t, node.Backup(ctx, &backup))
+			must(t, node.Close())
+			time.Sleep(day)
 		}
 	})
 }

@@ -28,7 +28,7 @@ func TestRecipesMatchManual(t *testing.T) {
 	pages := readPages(t)
 	for start, name := range map[string]string{
 		"type Entry": "memberlist.md", "calls :=": "services.md", "isCache :=": "services.md",
-		"func backUp": "persistence.md", "func recoverFlags": "persistence.md",
+		"func backUp": "persistence.md", "func recoverFlags": "persistence.md", "const day": "data-types.md",
 	} {
 		if !slices.ContainsFunc(pages[guideDir+"/"+name].samples, func(s sample) bool {
 			return strings.HasPrefix(s.code, start) && strings.Contains(squeeze(string(source)), squeeze(s.code))
@@ -131,4 +131,22 @@ func recoverFlags(ctx context.Context, backup io.Reader, live *model.Map[bool], 
 		}
 	}
 	return nil
+}
+
+const day = 24 * time.Hour
+
+func dailyName(page string, t time.Time) string {
+	return t.UTC().Format(time.DateOnly) + " " + page
+}
+
+func countVisit(ctx context.Context, visits *model.Counter, page string) error {
+	return visits.AddTTL(ctx, dailyName(page, time.Now()), 1, 8*day) // outlasts the days that are read
+}
+
+func weeklyVisits(visits *model.Counter, page string) (sum int64) {
+	now := time.Now()
+	for age := time.Duration(0); age < 7*day; age += day {
+		sum += visits.Value(dailyName(page, now.Add(-age)))
+	}
+	return sum
 }

@@ -249,3 +249,38 @@ func TestCounterAddsDuringSlowRepair(t *testing.T) {
 		}
 	})
 }
+
+// An orderly restart continues an amount with a TTL, unless it has expired meanwhile.
+func TestCounterTTLAcrossRestarts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, dir := memnet.New(memnet.Config{}), fixture.Dir(t.TempDir())
+		b := startCounting(t, net, "b", 0)
+		for i, step := range []struct {
+			down time.Duration
+			want int64
+		}{{0, 1}, {20 * time.Second, 2}, {20 * time.Second, 3}, {time.Minute, 1}, {20 * time.Second, 2}, {20 * time.Second, 3}} {
+			time.Sleep(step.down)
+			a := startCounting(t, net, "a", 0, dir)
+			fixture.Must(t, a.hits.AddTTL(t.Context(), "k", 1, 30*time.Second))
+			a.stop(t)
+			if got := b.hits.Value("k"); got != step.want {
+				t.Fatalf("start %d: the counter is %d, want %d", i, got, step.want)
+			}
+		}
+	})
+}
+
+func TestCounterWithManyTotalsWarns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var log fixture.Log
+		a := startCounting(t, memnet.New(memnet.Config{}), "a", 0, log.Use)
+		for totals := 1; totals <= 1001; totals++ { // after a reset, an amount with a TTL begins a new total
+			fixture.Must(t, a.hits.AddTTL(t.Context(), "k", 1, time.Hour))
+			fixture.Must(t, a.hits.Reset(t.Context(), "k"))
+		}
+		fixture.Eventually(t, time.Minute, "a warning", log.Has("space=c count=1001"))
+		if lines := log.Lines("many totals"); len(lines) != 1 {
+			t.Errorf("got the warnings %q, want one", lines)
+		}
+	})
+}
