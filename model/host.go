@@ -56,6 +56,10 @@ type Tx struct {
 	// updates with timestamps up to this one. A stored update that is no newer may thus be outdated, so the
 	// model must not skip a write because of it.
 	MissingThrough clock.Timestamp
+	// NeededContext may be set by a [Host]. Given a retained update, it returns the part of that update's Context
+	// that a draft must repeat when it supersedes the update. All members have seen the rest superseded. The
+	// caller must not modify the result.
+	NeededContext func(*Update) clock.Vector
 
 	drafts []Draft
 	edit   committedEdit // set if the drafts are those of a Map.Edit
@@ -236,7 +240,7 @@ func isUpgraded(h Host) bool {
 }
 
 // StableHost is a [Host] that knows which updates have reached every member. [Set] and [Register]
-// use it to write smaller updates.
+// use it to write smaller updates, unless the host sets [Tx.NeededContext].
 type StableHost interface {
 	// Stable returns a time up to which every member is known to have applied every update while
 	// clean. It returns 0 if no such time is known. Call it only in a function passed to Write.
@@ -244,8 +248,7 @@ type StableHost interface {
 }
 
 // HistoryHost is a [Host] that knows what became of updates that it does not retain. [List] and [Text]
-// use it to free late removals, and [Set] and [Register] to write smaller updates. Call its methods only
-// in a function passed to Write.
+// use it to free late removals. Call its methods only in a function passed to Write.
 type HistoryHost interface {
 	// HasSeen reports whether the model reflects the update d. If it does, but does not retain d, then
 	// d was superseded, possibly by a tombstone that has since been collected. The result is false if

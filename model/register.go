@@ -287,7 +287,7 @@ func (m *Register[V]) Bind(h Host) error {
 
 // put completes a draft that has its value and expiry, so that it replaces the values of the named register.
 func (m *Register[V]) put(tx *Tx, name string, d Draft) {
-	d.Key, d.Kind, d.Context = unsafeBytes(name), m.kind, contextAfter(m.state.group(name), stableTime(m.host))
+	d.Key, d.Kind, d.Context = unsafeBytes(name), m.kind, contextAfter(m.host, tx, m.state.group(name))
 	tx.Put(d)
 }
 
@@ -301,7 +301,7 @@ func (m *Register[V]) encodeAndPut(tx *Tx, name string, value V, d Draft) (err e
 // putTombstone deletes the values of the named register, if it has any.
 func (m *Register[V]) putTombstone(tx *Tx, name string) {
 	if m.state.has(name) {
-		tx.Put(Draft{Key: unsafeBytes(name), Kind: Tombstone, Context: contextAfter(m.state.group(name), stableTime(m.host))})
+		tx.Put(Draft{Key: unsafeBytes(name), Kind: Tombstone, Context: contextAfter(m.host, tx, m.state.group(name))})
 	}
 }
 

@@ -33,8 +33,8 @@ import (
 //
 // An element costs one update, plus one for each concurrent add. A removed element costs one
 // tombstone until it is garbage-collected. Each update also records which writes to its element it
-// has seen. That takes up to 12 bytes per replica that wrote the element, and less once those
-// writes are known to have reached every member.
+// has seen. That takes up to 12 bytes and a node name for each replica that wrote the element. Past
+// writers are dropped once their replacements are known to have reached every member.
 type Set[T any] struct {
 	// Codec encodes elements, and must encode equal elements identically. The default is [DefaultCodec].
 	// Set it before attaching the set. The set also calls it while the node is locked, once for each new
@@ -81,7 +81,7 @@ func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Durati
 			present = [][]byte{key}
 		}
 		for _, key := range present { // all of them, so that none keeps its earlier expiry time
-			tx.Put(Draft{Key: key, Kind: m.kind, Context: contextAfter(m.state.group(unsafeString(key)), stableTime(m.host)), TTL: ttl})
+			tx.Put(Draft{Key: key, Kind: m.kind, Context: contextAfter(m.host, tx, m.state.group(unsafeString(key))), TTL: ttl})
 		}
 	})
 }
@@ -98,7 +98,7 @@ func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
 
 // putTombstone cancels the updates in group, which have the given key.
 func (m *Set[T]) putTombstone(tx *Tx, key []byte, group []*Update) {
-	tx.Put(Draft{Key: key, Kind: Tombstone, Context: contextAfter(group, stableTime(m.host))})
+	tx.Put(Draft{Key: key, Kind: Tombstone, Context: contextAfter(m.host, tx, group)})
 }
 
 // Delete removes every element that this node sees in the named set when Delete starts, writing one

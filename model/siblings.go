@@ -130,45 +130,29 @@ func (s *siblings) put(key string, pos uint32, old, group []*Update) {
 	}
 }
 
-// stability is what a writer knows about the updates that the other members retain.
-type stability struct {
-	through clock.Timestamp // see StableHost; 0 if it is unknown
-	pruned  HistoryHost     // nil if the host does not prune
-}
-
-// stableTime returns what h knows about stable updates. Call it only in a function passed to Write.
-func stableTime(h Host) (s stability) {
-	if stable, ok := h.(StableHost); ok {
-		s.through = stable.Stable()
-	}
-	s.pruned, _ = h.(HistoryHost)
-	return s
-}
-
-// smallContext is the largest number of entries at which a context still keeps those of pruned
-// replicas. A node that skips from an update to a replacement with a shorter context needs a resync,
-// so entries are dropped several at a time.
-const smallContext = 8
-
 // contextAfter returns the context for a new update that supersedes all of group. It always includes
-// the siblings' own dots, because members retain the siblings. Of their contexts, it omits what no
-// member retains: the whole context of a stable sibling, and the entries of pruned replicas. The
-// second rule bounds the context of a key that is written too often for any sibling to be stable.
-func contextAfter(group []*Update, stable stability) clock.Vector {
+// the siblings' own dots, because members retain the siblings.
+func contextAfter(h Host, tx *Tx, group []*Update) clock.Vector {
 	var entries []clock.Entry
 	for _, u := range group {
 		entries = append(entries, clock.Entry(u.Dot))
-		if u.Time <= stable.through {
-			continue
-		}
-		trim := stable.pruned != nil && u.Context.Len() > smallContext
-		for i := range u.Context.Len() {
-			if e := u.Context.At(i); !trim || !stable.pruned.IsPruned(clock.Dot(e)) {
-				entries = append(entries, e)
-			}
+		needed := neededContext(h, tx, u)
+		for i := range needed.Len() {
+			entries = append(entries, needed.At(i))
 		}
 	}
 	return clock.NewVector(entries)
+}
+
+// neededContext returns the part of u's context that may name an update that some member retains.
+func neededContext(h Host, tx *Tx, u *Update) clock.Vector {
+	if tx.NeededContext != nil {
+		return tx.NeededContext(u)
+	}
+	if s, ok := h.(StableHost); ok && u.Time <= s.Stable() {
+		return clock.Vector{}
+	}
+	return u.Context
 }
 
 // has reports whether key has a visible update.

@@ -20,6 +20,8 @@ type collector struct {
 	unfinished bool            // the last collection stopped at its limit, with more to do
 	stableAt   clock.Timestamp // the latest stable time (R7), or 0 if there is none
 	blocked    bool            // something was still waiting after the last collection, or a repair lacked a majority
+
+	contexts contexts
 }
 
 // StableTime returns the most recently computed stable time, up to which all members know every
@@ -89,6 +91,7 @@ func (e *Engine) runCollection(now time.Time) {
 	if waits && e.Clean() && !e.state.tooManyHeads {
 		e.collector.stableAt = v.Stable(e.time.hlc.Last())
 	}
+	e.advanceCheckpoints(now, v) // before a pruning changes the view
 	if e.collector.stableAt > 0 {
 		// All members have the same updates of former members, so no member has the missing ones.
 		e.state.forgetHeads(v.With(members.Missing), func(r *replica) bool { return e.voters.isCurrent(now, r) })
@@ -123,9 +126,10 @@ func (gc *collector) collectSoon(now time.Time) {
 }
 
 // hasWork reports whether this node needs reports: to collect tombstones, to prune replicas, to
-// announce a collection, or to change a seat.
+// announce a collection, to shorten contexts, or to change a seat.
 func (gc *collector) hasWork(v members.View) bool {
-	return v.Has(members.PrunableFormer) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsSeatChange() || v.WantsToReturn()
+	hasGarbage := v.Has(members.PrunableFormer) || gc.state.countDead() > 0 || gc.contexts.waits
+	return hasGarbage || gc.mustAnnounce() || v.WantsSeatChange() || v.WantsToReturn()
 }
 
 // mustAnnounce reports whether this node has collected beyond the safe time in its own report. The

@@ -18,6 +18,9 @@ func (e *Engine) HostRules() HostRules { return HostRules{e} }
 func (h HostRules) Begin(tx *model.Tx) {
 	tx.Repairing = h.engine.MayLackUpdates()
 	tx.MissingThrough = h.engine.MissingThrough()
+	if tx.NeededContext == nil { // a method value allocates, and hosts reuse their transactions
+		tx.NeededContext = h.engine.neededContext
+	}
 }
 
 // HasSeen implements [model.HistoryHost]. With Config.Rights, or with a peer of release 0.1 or 0.2,

@@ -16,6 +16,7 @@ const (
 	countRestartWithState
 	countPause
 	countForget
+	countOmitted
 	countDetected
 	countSkew
 	countAttach
@@ -107,7 +108,8 @@ var countNames = [numCounters]string{
 	countOldCopy: "restart from an old copy", countSnapshot: "snapshot of a store",
 	countJoin: "join", countLeave: "leave", countCrash: "crash",
 	countRestart: "restart without state", countRestartWithState: "restart with state",
-	countPause: "pause", countForget: "false removal", countDetected: "failure detected", countSkew: "clock stepped", countAttach: "late attach",
+	countOmitted: "update omitted from a context",
+	countPause:   "pause", countForget: "false removal", countDetected: "failure detected", countSkew: "clock stepped", countAttach: "late attach",
 	countCutOff: "message cut off", countLost: "message lost", countDuplicate: "message duplicated",
 	countQueued: "message waited for bandwidth", countOverflow: "message dropped from a full queue", countCrossing: "update crossed zones",
 	countLate: "late message", countReplay: "message replayed", countUndeliverable: "message to nobody",

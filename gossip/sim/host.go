@@ -37,6 +37,11 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 	if err := f(&tx); err != nil || len(tx.Drafts()) == 0 {
 		return err
 	}
+	if c := h.sim.check; c != nil {
+		for _, d := range tx.Drafts() {
+			c.checkContext(h.node, h.space, d)
+		}
+	}
 	return h.sim.Write(h.node, h.space, tx.Drafts()...)
 }
 

@@ -144,6 +144,7 @@ func (s *Sim) bringUp(n *Node) {
 
 // takeDown stops a node without notifying the others.
 func (s *Sim) takeDown(n *Node) {
+	n.endDoubts()
 	n.state = down
 	n.backlog, n.handoff = nil, nil
 	s.ticks.drop(n)

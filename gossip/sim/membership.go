@@ -32,6 +32,9 @@ func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 		self := peer.engine.Self()
 		s.counts.addIf(countReturn, ok && state == engine.PeerAlive && !s.isMember(at, peer) &&
 			at.engine.Vector().Version(self) < peer.engine.Vector().Version(self))
+		if ok {
+			peer.doubtedAt = s.now
+		}
 		at.peers[peer] = peerView{state, at.Clock()}
 	}
 	at.engine.SetPeer(at.Clock(), peer.name, state)

@@ -43,6 +43,7 @@ type Node struct {
 	peer       *Node         // the only known peer, with Config.Uniform
 	peers      map[*Node]peerView
 	startedAt  time.Duration // virtual time at which the current incarnation started
+	doubtedAt  time.Duration // when another node last began or ceased to regard it as alive
 	epochs     []uint64      // epochs used so far, which must not be reused
 	clean      bool
 	handoff    *handoff  // nil unless the node is leaving

@@ -238,7 +238,7 @@ type modelSwarm struct {
 	workloads map[string]workload // by space
 }
 
-func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Writer) (*modelSwarm, error) {
+func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Writer, options ...func(*sim.Config)) (*modelSwarm, error) {
 	rng := rand.New(rand.NewSource(seed))
 	s := &modelSwarm{workloads: of, swarm: &swarm{
 		rng: rng, seen: map[string]uint64{}, steppedBack: map[*sim.Node]bool{},
@@ -266,6 +266,9 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 	}}
 	if live := rand.New(rand.NewSource(^seed)); chance(live, 3) {
 		cfg.Engine.Mesh, cfg.Live = pick(live, 0, 3), sim.Uniform(0, 50*time.Millisecond)
+	}
+	for _, set := range options {
+		set(&cfg)
 	}
 	s.drawZones(&cfg)
 	s.drawBandwidth(&cfg)

@@ -1,0 +1,164 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// contexts holds the evidence that lets a write omit past writers from its context.
+//
+// An entry of a context acts as a tombstone for the update that it names, so it is dropped under the
+// same condition: all members, which were a majority, have seen that update superseded while they were
+// clean. Any other node finds a raised floor, and resyncs; see [state.dropSuperseded].
+//
+// Comparing an update's timestamp with the stable time does not show that, because a returning node can
+// deliver an old update at any moment. So this node takes a checkpoint of its own vector, and waits for
+// the stable time to pass the checkpoint.
+type contexts struct {
+	stable  checkpoint // all members have reached it
+	pending checkpoint // it waits for the stable time
+	era     uint64     // the state.era in which the checkpoints are valid
+
+	requested   bool // a write has had to repeat a past writer since the last stable checkpoint
+	waits       bool // this node needs reports for a checkpoint
+	hasMajority bool // as of the last collection
+}
+
+// A checkpoint is this node's state at a moment when it was clean. The zero value covers nothing.
+type checkpoint struct {
+	vector  *vector.Vector
+	at      clock.Timestamp // later than every change before it, and no later than any change after it
+	outside message.Hash    // see members.View
+}
+
+func (c *checkpoint) covers(d clock.Dot) bool {
+	return c.vector != nil && d.Version <= c.vector.Version(d.Replica)
+}
+
+// hasContexts reports whether the space has a model that shortens its contexts.
+func (s *space) hasContexts() bool {
+	return s.model != nil && (s.modelType == "set" || s.modelType == "register")
+}
+
+// advanceCheckpoints makes the pending checkpoint stable if it can, and takes the next one.
+//
+// It asks for reports whenever a writer has stopped, without waiting for a write to need them. By the next
+// write of a rarely written key, this process may be gone.
+func (e *Engine) advanceCheckpoints(now time.Time, v members.View) {
+	c := &e.collector.contexts
+	if c.era != e.state.era { // updates were withdrawn, and the clock may have been set back
+		*c = contexts{era: e.state.era}
+	}
+	c.waits = false
+	if !e.Clean() || e.state.tooManyHeads {
+		return
+	}
+	c.hasMajority = v.HasMajority()
+	if !c.hasMajority {
+		return
+	}
+	if c.pending.vector != nil && c.pending.at <= v.Stable(e.time.hlc.Last()) {
+		c.stable = c.pending
+		c.pending = checkpoint{}
+		c.requested = false
+	}
+	if !c.requested && !slices.ContainsFunc(e.state.spaceOrder, (*space).hasContexts) {
+		return
+	}
+	c.waits = c.requested || v.Outside != c.stable.outside
+	if c.pending.vector == nil && (c.waits || e.collector.stableAt > 0) {
+		c.pending = checkpoint{vector: e.state.snapshot(now), at: e.time.hlc.Next(e.Time(now)), outside: v.Outside}
+	}
+}
+
+// maxObsolete is the number of obsolete entries that a context keeps rather than cause a resync.
+const maxObsolete = 8
+
+// neededContext implements [model.Tx.NeededContext].
+func (e *Engine) neededContext(u *model.Update) clock.Vector {
+	c := &e.collector.contexts
+	if !e.Clean() || c.era != e.state.era {
+		return u.Context
+	}
+	isStable := c.stable.covers(u.Dot)
+	isObsolete := func(d clock.Dot) bool {
+		switch {
+		case d.Replica == u.Replica:
+			return false // the dot of u takes its place
+		case e.state.isPruned(d.Replica):
+			return e.state.isPrunedForGood(d)
+		case isStable:
+			return c.stable.covers(d) // otherwise the members' accounted vectors could not reject d
+		}
+		return e.isObsoletePastWrite(d)
+	}
+	obsolete := 0
+	for i := range u.Context.Len() {
+		if isObsolete(clock.Dot(u.Context.At(i))) {
+			obsolete++
+		}
+	}
+	// A shorter context raises the floor to u, so a node that skips u has to resync. That is safe but slow.
+	mayBeSkipped := obsolete > 0 && !isStable && !e.isSpreading(u)
+	if obsolete == 0 || (mayBeSkipped && obsolete <= maxObsolete) {
+		return u.Context
+	}
+	var needed []clock.Entry
+	for i := range u.Context.Len() {
+		if entry := u.Context.At(i); !isObsolete(clock.Dot(entry)) {
+			needed = append(needed, entry)
+		}
+	}
+	return clock.NewVector(needed)
+}
+
+// isPrunedForGood reports whether d, an update of a pruned replica, stays dead if the replica is revived.
+func (st *state) isPrunedForGood(d clock.Dot) bool {
+	p, _ := st.retired.Pruning(d.Replica)
+	return d.Version <= p.Version || p.Turn == message.Sealed
+}
+
+// isObsoletePastWrite reports whether d is from a past incarnation, and was dead at the stable checkpoint.
+// If a later checkpoint would show that, it requests one. This rule serves keys that are written so often
+// that their latest update is never stable.
+func (e *Engine) isObsoletePastWrite(d clock.Dot) bool {
+	r := e.state.lookup(d.Replica)
+	if r == nil || !e.hasStopped(r) || d.Version > r.version || r.log.Has(d.Version) {
+		return false
+	}
+	c := &e.collector.contexts
+	if r.changedAt < c.stable.at { // since then, r has neither advanced nor lost an update
+		return true
+	}
+	c.requested = true
+	return false
+}
+
+// hasStopped reports whether r is unlikely to write again, and so to return to a context that drops it.
+func (e *Engine) hasStopped(r *replica) bool {
+	if e.voters.isCurrent(e.time.lastRead, r) {
+		return false
+	}
+	latest := e.state.lastEpoch(r.id.Node)
+	if report := e.voters.reports.Of(r.id.Node); report != nil {
+		latest = max(latest, report.Member.Epoch)
+	}
+	return r.id.Epoch < latest || e.state.isRetired(r.id) || e.IsGone(r.id.Node)
+}
+
+// isSpreading reports whether the majority is likely to receive u, even if this node supersedes it now.
+func (e *Engine) isSpreading(u *model.Update) bool {
+	switch {
+	case !e.collector.contexts.hasMajority:
+		return false
+	case u.Replica != e.state.self, u.Version <= e.incarnation.published, len(e.peers.alive) == 0:
+		return true
+	}
+	return e.broadcast.links.IsSent(&e.state.lookup(u.Replica).live, u.Version)
+}
