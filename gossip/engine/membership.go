@@ -40,7 +40,9 @@ func (e *Engine) hasSameMembership(ack *Message) bool {
 
 // addMembershipToFin adds the records that p may lack to a FIN.
 func (e *Engine) addMembershipToFin(p *peer, fin, ack *Message) {
-	e.addRetirements(p, fin, ack.RetiredSum)
-	e.addSeats(p, fin, ack)
+	if !e.pagers.isAdvancing(e.time.lastRead) || e.IsDeparting() { // otherwise the latest changes are the peers' own records
+		e.addRetirements(p, fin, ack.RetiredSum)
+		e.addSeats(p, fin, ack)
+	}
 	e.addReports(p, fin, ack.ReportSum)
 }

@@ -87,11 +87,20 @@ func (pk *packer) halfMessage() int { return (pk.cfg.MaxStream - pk.cfg.MaxUpdat
 
 // fitEntries gives a message as many of the digest entries as fit within limit bytes.
 func (pk *packer) fitEntries(m *Message, entries []DigestEntry, limit int) {
-	fit := sort.Search(len(entries), func(i int) bool {
-		m.Digest.Entries = entries[:i+1]
-		return pk.cfg.Codec.Size(m) > limit
+	fit := mostThatFit(len(entries), func(n int) bool {
+		m.Digest.Entries = entries[:n]
+		return pk.cfg.Codec.Size(m) <= limit
 	})
 	m.Digest.Entries = entries[:fit]
+}
+
+// mostThatFit returns the largest number of items, up to total, for which fits returns true. Usually all of them
+// fit, so it tries that first.
+func mostThatFit(total int, fits func(n int) bool) int {
+	if total == 0 || fits(total) {
+		return total
+	}
+	return sort.Search(total-1, func(i int) bool { return !fits(i + 1) })
 }
 
 // fillOrOffer is like [Engine.fill], but makes m an offer if the peer should fetch the updates in a

@@ -119,6 +119,9 @@ func (e *Engine) tableFor(p *peer, table message.Table) recordTable {
 
 // compareTables starts to fetch the records that this node may still lack after it has merged an ACK.
 func (e *Engine) compareTables(now time.Time, p *peer, ack *Message, out *Output) {
+	if p.isUpstream() {
+		e.upstreams.checkAssumed(p, ack)
+	}
 	if ack.Format < message.FormatPages {
 		return
 	}

@@ -19,7 +19,7 @@ func (e *Engine) IsTransferring(now time.Time) bool {
 }
 
 func (e *Engine) inTransfer(now time.Time) bool {
-	return e.catchup.isAdvancing(now) || e.recovery.isAdvancing(now)
+	return e.catchup.isAdvancing(now) || e.recovery.isAdvancing(now) || e.pagers.isAdvancing(now)
 }
 
 // isAdvancing reports whether a paced catch-up has delivered updates since it last named the missing ranges.
@@ -110,7 +110,7 @@ func (w *cleanWait) isStalled(now time.Time) bool {
 // awaitClean reports whether w is over, and otherwise when time alone may end it. It is over once this node is
 // clean, or has made no progress for Config.JoinTimeout and expects no repair from these peers.
 func (e *Engine) awaitClean(now time.Time, w *cleanWait, peers []*peer) (over bool, due time.Time) {
-	if e.Clean() {
+	if e.Clean() && !e.pagers.isUnfinished() { // a missing record may call for a resync
 		*w = cleanWait{}
 		return true, time.Time{}
 	}

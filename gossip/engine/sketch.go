@@ -180,6 +180,8 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, requireKnown bo
 		ack := e.newMessage(now, p, Ack, syn.Exchange)
 		ack.To, ack.Format = syn.From.Epoch, min(formatShownBy(syn), e.cfg.newestFormat())
 		ack.Digest.Sketch = &message.Sketch{Unread: true}
+		fetchesItself := e.initialSync.active && p.state == PeerAlive || e.defersExchanges(now)
+		ack.Incomplete = ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas()
 		out.send(p.name, false, ack)
 		return nil, nil
 	}
@@ -320,7 +322,12 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 		x.sketch.cells = sketch.MaxCells // the retry sends the full vector
 	}
 	e.recordReply(now, p, m.Exchange)
-	p.cells, p.outgoing = int32(max(4*x.sketch.cells, minRetryCells)), nil
+	p.outgoing = nil
+	if s.Unread && m.Incomplete && !e.handoff.started {
+		p.cells = 0
+		return nil // a short sketch will do once the peer has caught up
+	}
+	p.cells = int32(max(4*x.sketch.cells, minRetryCells))
 	e.startExchange(now, p, out)
 	return nil
 }

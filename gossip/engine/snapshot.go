@@ -30,7 +30,7 @@ type snapshotRange struct {
 // explain.
 func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	isRecent := func(y *exchange) bool {
-		return y != nil && y.resync.snapshot != nil && now.Sub(y.lastActive) < e.cfg.Timeout
+		return y != nil && y.hasUnsentSnapshot() && now.Sub(y.lastActive) < e.cfg.Timeout
 	}
 	serving := 0
 	for _, p := range e.peers.active {

@@ -31,6 +31,7 @@ type streamState struct {
 	cleanWait cleanWait           // begins when this node has reached the goal without being clean
 	collected upstreamCollection  // what an upstream's cluster has collected
 	retired   members.Retirements // the retirements that an upstream has sent
+	isAssumed bool                // retired comes from an earlier stream, and has not matched this upstream's yet
 }
 
 func (p *peer) isStreamPeer() bool { return p.role != ordinary }

@@ -9,6 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // upstreams makes a follower collect the tombstones that the clusters of its upstreams have collected.
@@ -23,6 +24,7 @@ type upstreams struct {
 	accepting        bool                   // acceptsUpstreams has returned true
 	collectedThrough clock.Timestamp        // the time up to which this node has repeated its upstreams' collections
 	kept             []collect.Item[source] // items that this node keeps while it repeats an upstream's collection
+	lastRetired      members.Retirements    // the retirements that the last upstream had sent when its stream ended
 }
 
 // SetFollower adds the named node as a follower, or removes it if here is false. A follower
@@ -46,6 +48,7 @@ func (e *Engine) Follow(now time.Time, name string) {
 	}
 	e.changePeer(now, p, standing{p.epoch, p.state, upstream})
 	e.upstreams.follows = true
+	e.upstreams.reuseRetirements(p)
 	if e.initialSync.since.IsZero() {
 		e.Await(now)
 	}
@@ -167,6 +170,39 @@ func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 		if known.Len() < up.cfg.MaxReplicas {
 			known.Merge(up.hasher, t)
 		}
+	}
+}
+
+// keepRetirements keeps the retirements that a peer has sent, if it is an upstream that is being dropped.
+func (up *upstreams) keepRetirements(p *peer) {
+	if p.isUpstream() {
+		up.lastRetired = p.stream.get().retired
+	}
+}
+
+// reuseRetirements assumes that a new upstream has the retirements of the last one, so that a follower does not
+// fetch them each time it connects.
+func (up *upstreams) reuseRetirements(p *peer) {
+	if s := p.stream.edit(); s.retired.Len() == 0 && up.lastRetired.Len() > 0 {
+		s.retired = up.lastRetired
+		s.isAssumed = true
+		up.lastRetired = members.Retirements{}
+	}
+}
+
+// checkAssumed discards the assumed retirements if an upstream's ACK shows that it may lack some of them. Their
+// hashes could then never agree.
+func (up *upstreams) checkAssumed(p *peer, ack *Message) {
+	s := p.stream.edit()
+	if !s.isAssumed || s.retired.Sum() == ack.RetiredSum {
+		s.isAssumed = false
+		return
+	}
+	pagedInVainAt := &p.problems.edit().pagedInVainAt[message.RetirementTable]
+	if ack.Format < message.FormatPages || s.retired.Includes(ack.RetiredSum) || !pagedInVainAt.IsZero() {
+		s.retired = members.Retirements{}
+		s.isAssumed = false
+		*pagedInVainAt = time.Time{}
 	}
 }
 

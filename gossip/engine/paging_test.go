@@ -1,0 +1,217 @@
+package engine_test
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	msg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+const pastNames = 4000
+
+// addPastNames gives a node a retirement and a seat for each of the past names that has accepts.
+func addPastNames(t *testing.T, w *world, n *node, has func(i int) bool) {
+	t.Helper()
+	m := message(engine.Fin, 0)
+	m.Format = msg.FormatPrunings
+	for i := range pastNames {
+		if has(i) {
+			m.Retired = append(m.Retired, engine.Retirement{Node: fmt.Sprintf("web-7d9f8b6c54-%05d", i), Gone: 1 << 40})
+			m.Seats = append(m.Seats, msg.Seat{Node: fmt.Sprintf("api-7d9f8b6c54-%05d", i), Turn: 2})
+		}
+	}
+	inject(t, w, n, m)
+}
+
+// newOldWorld returns a cluster that knows all past names, and counts the records that it sends.
+func newOldWorld(t *testing.T) (w *world, sent *int) {
+	t.Helper()
+	w = newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // they would visit every record after every event
+	for _, n := range w.nodes {
+		addPastNames(t, w, n, func(int) bool { return true })
+	}
+	w.fill(10, "value")
+	w.converge(time.Minute)
+	sent = new(int)
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		*sent += len(m.Retired) + len(m.Seats)
+		return true
+	}
+	return w, sent
+}
+
+func (w *world) wantSameRecords(a, b *node) {
+	w.t.Helper()
+	got, want := a.e.Standing(), b.e.Standing()
+	if !reflect.DeepEqual(got.Retired, want.Retired) || !reflect.DeepEqual(got.Seats, want.Seats) {
+		w.t.Errorf("%s has %d retirements and %d seats, which differ from the %d and %d of %s",
+			a.name, len(got.Retired), len(got.Seats), len(want.Retired), len(want.Seats), b.name)
+	}
+}
+
+// A node has all records when it is synced, and the cluster sends little more than those that it lacked.
+func TestJoinFetchesRecordsOnce(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name    string
+		has     func(i int) bool
+		maxSent int
+	}{
+		{"new node", func(int) bool { return false }, 2 * pastNames * 11 / 10},
+		{"a few old records are missing", func(i int) bool { return i%1000 != 0 }, 2 * pastNames / 10},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w, sent := newOldWorld(t)
+			n := w.add("new")
+			addPastNames(t, w, n, tt.has)
+			w.announce()
+			n.e.Await(w.now)
+			w.until(time.Second, "the node is synced", func() bool {
+				ok, _ := n.e.Synced(w.now)
+				return ok
+			})
+			w.wantSameRecords(n, w.nodes[0])
+			w.run(time.Minute)
+			if *sent > tt.maxSent {
+				t.Errorf("the cluster sent %d records, want at most %d", *sent, tt.maxSent)
+			}
+		})
+	}
+}
+
+// A fetch continues where it was after pages are lost, and after its source has failed.
+func TestPagingResumes(t *testing.T) {
+	t.Parallel()
+	w, _ := newOldWorld(t)
+	n := w.add("new")
+	w.announce()
+	var source string
+	received := 0
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		if m.Page == nil || len(m.Retired) == 0 || m.From.Node == n.name {
+			return true
+		}
+		if m.From.Node == source {
+			return false
+		}
+		if source == "" {
+			source = m.From.Node
+		}
+		received += len(m.Retired)
+		return true
+	}
+	w.run(2 * time.Minute)
+	w.wantSameRecords(n, w.nodes[0])
+	if received > pastNames {
+		t.Errorf("the pages had %d retirements, want at most %d", received, pastNames)
+	}
+}
+
+// A departure sends one record to each node, and leaves no report behind. Nor does a crash.
+func TestDeparturesLeaveNoTraffic(t *testing.T) {
+	t.Parallel()
+	w, sent := newOldWorld(t)
+	leaver, crashed := w.add("leaver"), w.add("crashed")
+	w.announce()
+	w.fill(5, "") // so that all nodes report
+	w.run(time.Minute)
+	*sent = 0
+	leaver.e.Depart(w.now)
+	w.until(time.Minute, "the node has departed", leaver.e.HasDeparted)
+	w.crash(leaver)
+	w.crash(crashed)
+	w.announce()
+	w.run(time.Minute)
+	if limit := pastNames / 5; *sent > limit {
+		t.Errorf("the cluster sent %d records for two departures, want at most %d", *sent, limit)
+	}
+
+	w.add("new")
+	w.announce()
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		for _, r := range m.Reports {
+			if r.Member.Node == leaver.name || r.Member.Node == crashed.name {
+				t.Fatalf("%v still sends the report of %v", m.From, r.Member)
+			}
+		}
+		return true
+	}
+	w.run(time.Minute)
+}
+
+// Seats change within a second, however long the report interval is.
+func TestQuickDeployKeepsMajority(t *testing.T) {
+	t.Parallel()
+	for _, names := range []string{"new", "stable"} {
+		t.Run(names, func(t *testing.T) {
+			w := newWorld(t, 1, 3, engine.Config{Collect: true, ReportInterval: time.Minute})
+			w.fill(3, "value")
+			w.converge(time.Minute)
+			pods := append([]*node(nil), w.nodes...)
+			for i := range 9 {
+				old, other := pods[i%3], pods[(i+1)%3]
+				w.crash(old)
+				w.announce()
+				w.run(time.Second)
+				if !other.e.IsGone(old.name) || !other.e.HasMajority(w.now) {
+					t.Fatalf("a second after failure %d, IsGone = %t and HasMajority = %t, want both",
+						i+1, other.e.IsGone(old.name), other.e.HasMajority(w.now))
+				}
+				if names == "new" {
+					pods[i%3] = w.add(fmt.Sprint("pod", i))
+				} else {
+					pods[i%3] = w.restart(old, old.e.Self().Epoch+1)
+				}
+				w.announce()
+				w.run(2 * time.Second)
+			}
+		})
+	}
+}
+
+// A follower fetches the retirements once, not on each connection. It can still resync with an upstream that has others.
+func TestFollowerKeepsRetirements(t *testing.T) {
+	t.Parallel()
+	w, sent := newOldWorld(t)
+	follower, stranger := w.add("follower"), w.add("stranger")
+	addPastNames(t, w, stranger, func(i int) bool { return i%2 == 0 })
+	follow := func(upstream *node) {
+		upstream.e.SetFollower(follower.name, true)
+		follower.e.SetGuest(w.now, upstream.name, true)
+		follower.e.Follow(w.now, upstream.name)
+		follower.e.RequireResync()
+		w.until(time.Minute, "the follower has resynced with "+upstream.name, follower.e.Clean)
+		follower.e.SetGuest(w.now, upstream.name, false)
+	}
+	follow(w.nodes[0])
+	*sent = 0
+	follow(w.nodes[1])
+	if *sent > 0 {
+		t.Errorf("the second connection took %d records, want 0", *sent)
+	}
+	follow(stranger)
+}
+
+// While a node catches up on many past replicas, no other exchange lists them.
+func TestCatchUpDefersLongDigests(t *testing.T) {
+	t.Parallel()
+	const replicas = 3000
+	w := newSketchWorld(t, replicas, engine.Config{Window: 4096})
+	w.lag = func(string, string, bool) time.Duration { return 100 * time.Millisecond }
+	n := w.add("new")
+	w.announce()
+	w.until(time.Minute, "the catch-up is flowing", func() bool { return n.e.Replicas() > replicas/4 })
+	listed := 0
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		listed += len(m.Digest.Entries)
+		return true
+	}
+	w.until(time.Minute, "the catch-up is almost done", func() bool { return n.e.Replicas() > replicas*3/4 })
+	if listed > 0 {
+		t.Errorf("digests listed %d replicas during the catch-up, want 0", listed)
+	}
+}
