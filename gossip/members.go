@@ -251,10 +251,7 @@ func (n *Node) Retire(ctx context.Context, name string) error {
 		if name == n.cfg.Name {
 			return engine.Output{}, fmt.Errorf("%w: %q is this node; call Leave to remove it from the cluster", ErrAlive, name)
 		}
-		if err := e.Retire(now, name); err != nil {
-			return engine.Output{}, err
-		}
-		return engine.Output{}, e.CheckRoomToRetire(name)
+		return engine.Output{}, e.Retire(now, name)
 	})
 }
 

@@ -14,6 +14,3 @@ func (v View) Unreachable() (names []string) {
 	})
 	return names
 }
-
-// MaxListed returns the number of pruned epochs that a record of room bytes can list. See [Retirements.Compact].
-func MaxListed(room int) int { return max(2, min(maxListedEpochs, room/listedEpochSize)) }

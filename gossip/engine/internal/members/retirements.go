@@ -106,6 +106,9 @@ func (rt *Retirements) Recent(theirSum uint64, tries int) []message.Retirement {
 	return all
 }
 
+// MaxListed returns the number of pruned epochs that a record of room bytes can list. See [Retirements.Compact].
+func MaxListed(room int) int { return max(2, min(maxListedEpochs, room/listedEpochSize)) }
+
 // Compact sets the bound Before of t, a new pruning, if the merged record would list too many epochs, or
 // take more than room bytes. others are the node's incarnations that are not pruned.
 //
@@ -116,7 +119,7 @@ func (rt *Retirements) Compact(t *message.Retirement, others []uint64, room int)
 	if s := rt.Of(t.Node); s != nil {
 		known = *s
 	}
-	limit := max(2, min(maxListedEpochs, room/listedEpochSize))
+	limit := MaxListed(room)
 	if len(known.Vanished)+len(t.Vanished) > limit {
 		all := Merge(known, *t).Vanished
 		t.Before = all[len(all)-limit/2]
