@@ -19,6 +19,11 @@ const (
 	// together, in a message or file, and in memory.
 	recordBytes     = 2 * 100
 	recordHeapBytes = 2 * 1000
+	// In an old cluster, each key has its own writer, and so its own entry in the version vector. These are the
+	// costs of all such entries in a start, which sends the vector many times, and in memory. They follow the
+	// live data.
+	writersBytes     = settingKeys * 2000
+	writersHeapBytes = settingKeys * 4000
 	// positionBytes is the length up to which a position in a List or Text grows with each new writer.
 	positionBytes = 256
 	// logBytes is how much the logs of a node's two stores vary between snapshots.
@@ -89,14 +94,14 @@ func (c *cluster) measureJoin(m *costs) {
 	c.stop(p, p.node.Decommission)
 	c.erase(p)
 	time.Sleep(time.Minute)
-	m.addWithAllowance("Bytes for a join", bytes, c.starts*recordBytes)
+	m.addWithAllowance("Bytes for a join", bytes, writersBytes+c.starts*recordBytes)
 }
 
 func (c *cluster) measureDeploy(m *costs) {
 	bytes := c.network.traffic(func() { c.deploy(orderly) })
-	allowance := 0
+	allowance := writersBytes
 	if !c.scenario.stable { // each process joins
-		allowance = c.starts * recordBytes
+		allowance += c.starts * recordBytes
 	}
 	m.addWithAllowance("Bytes for a deploy, per node", bytes/len(c.live), allowance)
 }
@@ -104,8 +109,10 @@ func (c *cluster) measureDeploy(m *costs) {
 func (c *cluster) measureObjects(m *costs) {
 	synctest.Wait()
 	m.add("Goroutines per node", runtime.NumGoroutine()/len(c.live))
-	m.addWithAllowance("Heap bytes per node", int(fixture.LiveHeap())/len(c.live), c.starts*recordHeapBytes)
+	m.addWithAllowance("Heap bytes per node", int(fixture.LiveHeap())/len(c.live), writersHeapBytes+c.starts*recordHeapBytes)
 	m.add("Retained updates", c.largest(func(p *process) int { return retained(p.node) }))
+	vector := c.largest(func(p *process) int { return p.node.Status().Vector.Len() })
+	m.addWithAllowance("Version vector entries", vector, settingKeys+c.starts/crashEvery)
 	m.add("Members", c.largest(func(p *process) int { return len(p.node.Members()) }))
 	m.add("Metric series", c.largest(func(p *process) int { return len(fixture.Scrape(c.t, p.registry)) }))
 	if c.scenario.parts {
