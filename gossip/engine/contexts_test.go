@@ -60,3 +60,20 @@ func TestContextKeepsRevivableUpdate(t *testing.T) {
 		}
 	}
 }
+
+// Peers would skip an update that is replaced before it is sent. A shorter context would make them resync.
+func TestUnsentUpdateKeepsItsContext(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, collecting)
+	w.skipChecks = true
+	pruneAnnounce(t, w, writer, 1, w.nodes...)
+	w.run(2 * time.Minute)
+	n := w.nodes[0]
+	w.mustWrite(n, "s", "k", "v")
+	_, u, _ := shadowHistory()
+	u.Dot = clock.Dot{Replica: n.e.Self(), Version: n.e.LastVersion()}
+	if got := neededContext(n, u); got.Len() != 1 {
+		t.Errorf("needed context = %v, want %v", got, u.Context)
+	}
+	w.until(time.Minute, "the context is no longer needed", func() bool { return neededContext(n, u).Len() == 0 })
+}

@@ -12,7 +12,8 @@ import (
 )
 
 // withPastWriters returns a swarm of models in which writers are often replaced, and reports are frequent
-// enough for contexts to drop those writers. Partitions last long enough to exclude nodes.
+// enough for contexts to drop those writers. Partitions last long enough to exclude nodes. Some seeds
+// add disks, or a node that relays space "a" until the end.
 func withPastWriters(of map[string]workload) scenario {
 	return func(seed int64, trace io.Writer) (*swarm, error) {
 		s, err := newModelSwarm(seed, 3+int(seed%3), of, trace, func(cfg *sim.Config) {
@@ -20,10 +21,20 @@ func withPastWriters(of map[string]workload) scenario {
 			cfg.Engine.RemoveAfter = time.Second
 			cfg.Engine.ReportInterval = 200 * time.Millisecond
 			cfg.Detect = 500 * time.Millisecond
+			if seed%4 >= 2 {
+				cfg.Disk = &sim.Disk{Lag: 4}
+			}
+			cfg.Spaces = func(node string) []string {
+				if seed%2 == 1 && node == "n1" {
+					return []string{"b"}
+				}
+				return []string{"a", "b"}
+			}
 		})
 		if err != nil {
 			return nil, err
 		}
+		s.relays = 1
 		s.pace = time.Second
 		s.keys = pick(s.rng, 2, 20)
 		heal := func(s *swarm) { s.Heal() }
@@ -64,5 +75,5 @@ func TestSwarmFindsEagerContexts(t *testing.T) {
 		write:    func(s *swarm, m model.Model) error { return w.write(s, &m.(*eagerRegister).Register) },
 		show:     func(m model.Model) any { return w.show(&m.(*eagerRegister).Register) },
 	}
-	mutant{"contexts shortened too early", withPastWriters(map[string]workload{"a": eager}), "I6"}.find(t)
+	mutant{"contexts shortened too early", withPastWriters(map[string]workload{"a": eager, "b": eager}), "I6"}.find(t)
 }

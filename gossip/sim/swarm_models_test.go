@@ -291,6 +291,9 @@ func (s *modelSwarm) run() error {
 		for range 1 + s.rng.Intn(s.burst) {
 			space := pick(s.rng, spaces...)
 			n := s.randomUpNode()
+			if n.Model(space) == nil {
+				continue // it relays the space
+			}
 			if through, _ := n.Engine().Stable(); through > 0 {
 				s.seen["write with a stable time"]++
 			}
@@ -323,6 +326,9 @@ func (s *modelSwarm) settle() error {
 	s.Heal()
 	s.resumeAll()
 	s.recallAll()
+	if s.relays > 0 {
+		s.attachLate()
+	}
 	if err := s.SetLink(sim.Link{Delay: s.link.Delay}); err != nil {
 		return err
 	}
