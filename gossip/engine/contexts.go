@@ -96,7 +96,7 @@ func (e *Engine) neededContext(u *model.Update) clock.Vector {
 		case isStable:
 			return c.stable.covers(d) // otherwise the members' accounted vectors could not reject d
 		}
-		return e.isObsoletePastWrite(d)
+		return e.wasDeadAtCheckpoint(d)
 	}
 	obsolete := 0
 	for i := range u.Context.Len() {
@@ -124,23 +124,23 @@ func (st *state) isPrunedForGood(d clock.Dot) bool {
 	return d.Version <= p.Version || p.Turn == message.Sealed
 }
 
-// isObsoletePastWrite reports whether d is from a past incarnation, and was dead at the stable checkpoint.
-// If a later checkpoint would show that, it requests one. This rule serves keys that are written so often
-// that their latest update is never stable.
-func (e *Engine) isObsoletePastWrite(d clock.Dot) bool {
+// wasDeadAtCheckpoint reports whether d is known to have been dead at the stable checkpoint. If its writer has
+// stopped, a later checkpoint would show that, so it requests one. This rule serves keys that are written so
+// often that their latest update is never stable.
+func (e *Engine) wasDeadAtCheckpoint(d clock.Dot) bool {
 	r := e.state.lookup(d.Replica)
-	if r == nil || !e.hasStopped(r) || d.Version > r.version || r.log.Has(d.Version) {
+	if r == nil || d.Version > r.version || r.log.Has(d.Version) {
 		return false
 	}
 	c := &e.collector.contexts
 	if r.changedAt < c.stable.at { // since then, r has neither advanced nor lost an update
 		return true
 	}
-	c.requested = true
+	c.requested = c.requested || e.hasStopped(r)
 	return false
 }
 
-// hasStopped reports whether r is unlikely to write again, and so to return to a context that drops it.
+// hasStopped reports whether r is unlikely to write again.
 func (e *Engine) hasStopped(r *replica) bool {
 	if e.voters.isCurrent(e.time.lastRead, r) {
 		return false
