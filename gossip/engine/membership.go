@@ -1,6 +1,10 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
 
 // Exchanges also reconcile three kinds of membership records: reports, retirements, and seats. A node
 // sends a hash of its records, and the peer answers with its own records if its hash differs. For
@@ -25,12 +29,30 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 		ack.Starting, ack.Leaving = e.initialSync.starting, e.handoff.started
 		ack.Incomplete = ack.Starting && e.initialSync.isIncomplete(now)
 	}
+	if ack.Format >= message.FormatPages && p.isStreamPeer() && e.hasHeardNoMember(now) {
+		ack.Incomplete = true
+	}
 	ack.ReportSum, ack.RetiredSum, ack.SeatSum = e.voters.reports.Sum(), e.state.retired.Sum(), e.voters.seats.Sum()
 	e.addRetirements(p, ack, syn.RetiredSum)
 	e.addReports(p, ack, syn.ReportSum)
 	if e.state.isRetired(syn.From) {
 		ack.Credit = 0 // accept no updates from a retired incarnation
 	}
+}
+
+// hasHeardNoMember reports whether this node's cluster has other members, and none of them has sent a message yet.
+func (e *Engine) hasHeardNoMember(now time.Time) bool {
+	hasMembers := false
+	for _, p := range e.peers.all {
+		if !e.voters.canConfirm(now, p) {
+			continue
+		}
+		if !p.lastHeard.IsZero() {
+			return false
+		}
+		hasMembers = true
+	}
+	return hasMembers
 }
 
 // hasSameMembership reports whether the sender of an ACK has the same records as this node.

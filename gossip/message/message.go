@@ -110,8 +110,9 @@ type Message struct {
 	// Starting indicates, in an ACK of [FormatJoin] or later, that the sender has not completed its
 	// initial sync, so its state may be incomplete.
 	Starting bool
-	// Incomplete indicates that a sender that is starting knows of state that it has not received. With
-	// an unread sketch, from [FormatPages] on, it asks the receiver not to retry with a longer one.
+	// Incomplete indicates that a sender that is starting knows of state that it has not received. From
+	// [FormatPages] on, it also tells a stream peer that the sender has heard from none of its members. With
+	// an unread sketch, it asks the receiver not to retry with a longer one.
 	Incomplete bool
 	// Leaving indicates, in an ACK of [FormatJoin] or later, that the sender is shutting down, so
 	// no other node can hand off its state to it.

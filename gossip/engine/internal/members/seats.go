@@ -93,11 +93,11 @@ func (v View) HasMajority() bool {
 	if v.census.Minority {
 		return true
 	}
-	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.AwaitsInformed()
+	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.awaitsInformed()
 }
 
-// AwaitsInformed reports whether a voter that is away may know of a delete that this node has missed.
-func (v View) AwaitsInformed() bool {
+// awaitsInformed reports whether a voter that is away may know of a delete that this node has missed.
+func (v View) awaitsInformed() bool {
 	return v.tally.votes != v.tally.voters && v.census.Uninformed != nil && v.census.Uninformed()
 }
 
