@@ -46,9 +46,7 @@ func testAging(t *testing.T, s scenario) {
 		if s.stable {
 			c.writeAndDeleteBulk()
 		}
-		for c.starts < *starts {
-			c.deploy(withCrashes)
-		}
+		c.age()
 		old := c.measure()
 
 		t.Log("\n" + table(young, old))

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 const (
@@ -37,8 +39,9 @@ type cluster struct {
 	network  *network
 	warnings *warnings
 
-	live   []*process // oldest first
-	starts int
+	live      []*process // oldest first
+	starts    int
+	fewRounds bool // new processes gossip less often than by default
 }
 
 // newCluster starts a cluster, and fills it with as much live data as it will ever have.
@@ -115,6 +118,23 @@ func (c *cluster) check(processes ...*process) {
 			c.must(w.name+" on "+p.name, w.check(p, c.live))
 		}
 	}
+}
+
+// age deploys until the cluster is old. Most of the test's time goes into gossip rounds, so only the processes of the
+// last deploy, which are measured, have the default intervals.
+func (c *cluster) age() {
+	for c.starts < *starts {
+		c.fewRounds = c.starts+len(c.live) < *starts
+		c.deploy(withCrashes)
+	}
+}
+
+// intervals returns a configuration that has only the gossip intervals of a new process.
+func (c *cluster) intervals() gossip.Config {
+	if c.fewRounds {
+		return gossip.Config{MinInterval: 500 * time.Millisecond, Interval: 2 * time.Second}
+	}
+	return gossip.Config{}
 }
 
 type deployKind int

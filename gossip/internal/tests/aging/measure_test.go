@@ -16,9 +16,9 @@ import (
 
 const (
 	// A past process may leave one record in the cluster, and one in the group. These are the sizes of both
-	// together, in a message or file, and in memory.
+	// together, in a message or file, and in memory. The heap also holds the network's state for each past name.
 	recordBytes     = 2 * 100
-	recordHeapBytes = 2 * 1000
+	recordHeapBytes = 2*1250 + 600
 	// In an old cluster, each key has its own writer, and so its own entry in the version vector. These are the
 	// costs of all such entries in a start, which sends the vector many times, and in memory. They follow the
 	// live data.
@@ -63,7 +63,7 @@ func (c *cluster) measureIdle(m *costs) {
 // measureWrites takes the lower quartile of several writes, because gossip rounds coincide with some.
 func (c *cluster) measureWrites(m *costs) {
 	for _, w := range c.scenario.workloads {
-		samples := make([]int, 15)
+		samples := make([]int, windowSize+15)
 		for i := range samples {
 			samples[i] = c.network.traffic(func() {
 				c.writeOne(w, c.live[i%len(c.live)])
@@ -71,6 +71,7 @@ func (c *cluster) measureWrites(m *costs) {
 			})
 			time.Sleep(137 * time.Millisecond) // out of step with the rounds
 		}
+		samples = samples[windowSize:] // until then, some writers have no events to truncate
 		slices.Sort(samples)
 		typical := samples[len(samples)/4]
 		if typical == 0 {

@@ -61,7 +61,11 @@ func (c *cluster) start(name string) *process {
 func (c *cluster) startNode(p *process, logger *slog.Logger) {
 	end, err := c.network.join(p.name)
 	c.must("join the network", err)
-	cfg := gossip.Config{Name: p.name, Transport: end, Logger: logger, Metrics: p.registry}
+	cfg := c.intervals()
+	cfg.Name = p.name
+	cfg.Transport = end
+	cfg.Logger = logger
+	cfg.Metrics = p.registry
 	if c.scenario.stable {
 		cfg.Dir = filepath.Join(p.dir, "state")
 	}
@@ -86,7 +90,7 @@ func (c *cluster) joinGroup(p *process, logger *slog.Logger) {
 	var err error
 	p.host, err = group.OpenWith(c.t.Context(), p.node, cfg)
 	c.must("group.OpenWith", err)
-	p.group, err = p.host.Join(c.t.Context(), "all", group.Config{Stored: c.scenario.stable})
+	p.group, err = p.host.Join(c.t.Context(), "all", group.Config{Stored: c.scenario.stable, Node: c.intervals()})
 	c.must("Join of the group", err)
 	c.must("Attach in the group", p.group.Attach("grouped", &p.grouped))
 	c.call("Synced of the group", p.group.Synced)
@@ -96,7 +100,7 @@ func (c *cluster) joinGroup(p *process, logger *slog.Logger) {
 func (c *cluster) runJob() {
 	var copies []*group.Group
 	for _, p := range c.live[:2] {
-		g, err := p.host.Join(c.t.Context(), fmt.Sprintf("job-%06d", c.starts), group.Config{Stored: c.scenario.stable})
+		g, err := p.host.Join(c.t.Context(), fmt.Sprintf("job-%06d", c.starts), group.Config{Stored: c.scenario.stable, Node: c.intervals()})
 		c.must("Join of a job", err)
 		var results model.Map[bool]
 		c.must("Attach in a job", g.Attach("results", &results))
