@@ -15,6 +15,9 @@ import (
 const (
 	// crashEvery is the number of processes of which one crashes. It is prime, so all nodes take turns.
 	crashEvery = 11
+	// countingStarts is the age after which deploys no longer add to the permanent counter. Each crash leaves
+	// a total behind, whose cost would hide other growth.
+	countingStarts = 100
 	// spreadTime is enough for a write to reach all nodes. The oracles assume that no writes are concurrent.
 	spreadTime = time.Second
 	// deployGap is the time between the replacements of two nodes.
@@ -101,6 +104,9 @@ func (c *cluster) anyProcess() *process { return c.live[c.rand.IntN(len(c.live))
 // write makes p write once for each workload, and waits until the writes have spread.
 func (c *cluster) write(p *process) {
 	for _, w := range c.scenario.workloads {
+		if _, permanent := w.workload.(*totalLoad); permanent && c.starts > countingStarts {
+			continue
+		}
 		c.writeOne(w, p)
 	}
 	time.Sleep(spreadTime)

@@ -113,7 +113,11 @@ func (c *cluster) measureObjects(m *costs) {
 	m.addWithAllowance("Heap bytes per node", int(fixture.LiveHeap())/len(c.live), writersHeapBytes+c.starts*recordHeapBytes)
 	m.add("Retained updates", c.largest(func(p *process) int { return retained(p.node) }))
 	vector := c.largest(func(p *process) int { return p.node.Status().Vector.Len() })
-	m.addWithAllowance("Version vector entries", vector, settingKeys+c.starts/crashEvery)
+	unpruned := c.starts / crashEvery // a crashed process stays until its name is reused or retired
+	if c.scenario.stable {
+		unpruned = countingStarts / crashEvery
+	}
+	m.addWithAllowance("Version vector entries", vector, settingKeys+unpruned)
 	m.add("Members", c.largest(func(p *process) int { return len(p.node.Members()) }))
 	m.add("Metric series", c.largest(func(p *process) int { return len(fixture.Scrape(c.t, p.registry)) }))
 	if c.scenario.parts {
