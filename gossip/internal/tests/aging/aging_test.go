@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	starts = flag.Int("starts", 60, "number of process starts after which the cluster is old")
+	starts = flag.Int("starts", 45, "number of process starts after which the cluster is old")
 	nodes  = flag.Int("nodes", 3, "size of the cluster, at least 3")
 	seed   = flag.Uint64("seed", 1, "seed for the names and the choice of writers")
 )

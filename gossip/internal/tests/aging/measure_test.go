@@ -26,6 +26,8 @@ const (
 	writersHeapBytes = settingKeys * 4000
 	// positionBytes is the length up to which a position in a List or Text grows with each new writer.
 	positionBytes = 256
+	// bufferBytes covers the decode buffers that a node keeps after it has fetched data. The first nodes fetch none.
+	bufferBytes = 768 << 10
 	// logBytes is how much the logs of a node's two stores vary between snapshots.
 	logBytes = 2 * 128 << 10
 )
@@ -110,7 +112,7 @@ func (c *cluster) measureDeploy(m *costs) {
 func (c *cluster) measureObjects(m *costs) {
 	synctest.Wait()
 	m.add("Goroutines per node", runtime.NumGoroutine()/len(c.live))
-	m.addWithAllowance("Heap bytes per node", int(fixture.LiveHeap())/len(c.live), writersHeapBytes+c.starts*recordHeapBytes)
+	m.addWithAllowance("Heap bytes per node", int(fixture.LiveHeap())/len(c.live), bufferBytes+writersHeapBytes+c.starts*recordHeapBytes)
 	m.add("Retained updates", c.largest(func(p *process) int { return retained(p.node) }))
 	vector := c.largest(func(p *process) int { return p.node.Status().Vector.Len() })
 	unpruned := c.starts / crashEvery // a crashed process stays until its name is reused or retired

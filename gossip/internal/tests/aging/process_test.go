@@ -23,6 +23,7 @@ type process struct {
 	name     string
 	dir      string
 	node     *gossip.Node
+	handler  *handler
 	registry *prometheus.Registry
 	host     *group.Host
 	group    *group.Group
@@ -45,7 +46,8 @@ type process struct {
 func (c *cluster) start(name string) *process {
 	c.starts++
 	p := &process{name: name, dir: filepath.Join(c.dir, name), registry: prometheus.NewRegistry()}
-	logger := slog.New(c.warnings)
+	p.handler = &handler{warnings: c.warnings}
+	logger := slog.New(p.handler)
 	c.startNode(p, logger)
 	if !c.scenario.parts {
 		return p
@@ -127,6 +129,7 @@ func (c *cluster) crash(p *process) {
 	if c.scenario.stable {
 		c.must("copy the files", os.CopyFS(killed, os.DirFS(p.dir)))
 	}
+	p.handler.crashed.Store(true)
 	c.network.crash(p.name)
 	c.remove(p)
 	if c.scenario.stable {

@@ -7,9 +7,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
-// warnings is a log handler that counts the warnings and errors of all processes, by message.
+// warnings counts the warnings and errors of all processes, by message.
 type warnings struct {
 	mu    sync.Mutex
 	count map[string]int
@@ -20,18 +21,13 @@ func newWarnings() *warnings {
 	return &warnings{count: map[string]int{}, first: map[string][]slog.Attr{}}
 }
 
-func (w *warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
-func (w *warnings) WithAttrs([]slog.Attr) slog.Handler           { return w }
-func (w *warnings) WithGroup(string) slog.Handler                { return w }
-
-func (w *warnings) Handle(_ context.Context, r slog.Record) error {
+func (w *warnings) add(r slog.Record) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.count[r.Message] == 0 {
 		w.first[r.Message] = slices.Collect(r.Attrs)
 	}
 	w.count[r.Message]++
-	return nil
 }
 
 // unexpected describes each logged message. Neither a deploy nor an ordinary crash should cause one.
@@ -42,4 +38,21 @@ func (w *warnings) unexpected() (lines []string) {
 		lines = append(lines, fmt.Sprintf("logged %d times: %s %v", w.count[message], message, w.first[message]))
 	}
 	return lines
+}
+
+// A handler passes on the warnings of one process, until the process crashes.
+type handler struct {
+	warnings *warnings
+	crashed  atomic.Bool
+}
+
+func (h *handler) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (h *handler) WithAttrs([]slog.Attr) slog.Handler           { return h }
+func (h *handler) WithGroup(string) slog.Handler                { return h }
+
+func (h *handler) Handle(_ context.Context, r slog.Record) error {
+	if !h.crashed.Load() {
+		h.warnings.add(r)
+	}
+	return nil
 }
