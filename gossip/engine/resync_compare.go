@@ -182,11 +182,11 @@ func (e *Engine) serveRepair(now time.Time, p *peer, m *Message, out *Output) {
 			return // duplicate
 		}
 		served.parts[step.Range.Through] = true
-		differing := e.recovery.comparer(step.Space).Differing(step.Hashes)
+		differing := e.recovery.servingComparer(step.Space).Differing(step.Hashes)
 		answer := &RepairStep{Phase: RepairDiffer, Space: step.Space, Range: step.Range, Hashes: differing}
 		e.sendRepair(now, p, m.Exchange, answer, out)
 	case RepairAsk:
-		answer, damaged := e.recovery.comparer(step.Space).Dots(step.Range, e.packer.maxRepairDots(), maxScrubBytes)
+		answer, damaged := e.recovery.servingComparer(step.Space).Dots(step.Range, e.packer.maxRepairDots(), maxScrubBytes)
 		e.state.discardDamaged(damaged, out) // the peer will send them back
 		if answer != nil {
 			e.sendRepair(now, p, m.Exchange, answer, out)
@@ -344,6 +344,20 @@ func (e *Engine) sendUpdates(
 		}
 		e.sendRepair(now, p, id, step, out)
 	}
+}
+
+// servingComparer also answers for a pruned replica, as a revival would restore it. If a replica is pruned and
+// revived during a comparison, the hash of the retirements does not show that. Without an answer, a relay would
+// keep the replica's dead values, and drop the updates that superseded them.
+func (rc *recovery) servingComparer(space string) *repair.Comparer {
+	return &repair.Comparer{Space: space, Hasher: rc.state.hasher, Lookup: func(id clock.Replica) (repair.Replica, bool) {
+		if r := rc.state.lookup(id); r != nil {
+			return r.toCompare(), true
+		}
+		p, _ := rc.state.retired.Pruning(id)
+		revived := &replica{id: id, version: p.Version, floor: p.Version}
+		return revived.toCompare(), p.Version > 0 && rc.state.isPruned(id)
+	}}
 }
 
 func (rc *recovery) comparer(space string) *repair.Comparer {
