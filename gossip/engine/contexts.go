@@ -34,7 +34,8 @@ type contexts struct {
 type checkpoint struct {
 	vector  *vector.Vector
 	at      clock.Timestamp // later than every change before it, and no later than any change after it
-	outside message.Hash    // see members.View
+	view    uint64          // the proof of the view
+	repeats bool            // the previous checkpoint had the same view
 }
 
 func (c *checkpoint) covers(d clock.Dot) bool {
@@ -48,8 +49,9 @@ func (s *space) hasContexts() bool {
 
 // advanceCheckpoints makes the pending checkpoint stable if it can, and takes the next one.
 //
-// It asks for reports whenever a writer has stopped, without waiting for a write to need them. By the next
-// write of a rarely written key, this process may be gone.
+// It asks for reports whenever the members change, without waiting for a write to need them. By the next
+// write of a rarely written key, this process may be gone. It takes two checkpoints in a row. The second
+// covers what a new process wrote before it had a checkpoint of its own, for that process's successor.
 func (e *Engine) advanceCheckpoints(now time.Time, v members.View) {
 	c := &e.collector.contexts
 	if c.era != e.state.era { // updates were withdrawn, and the clock may have been set back
@@ -71,10 +73,59 @@ func (e *Engine) advanceCheckpoints(now time.Time, v members.View) {
 	if !c.requested && !slices.ContainsFunc(e.state.spaceOrder, (*space).hasContexts) {
 		return
 	}
-	c.waits = c.requested || v.Outside != c.stable.outside
+	view := v.Proof()
+	sameView := view == c.stable.view
+	isCurrent := sameView && c.stable.repeats
+	hasPastWriters := v.Outside != message.Hash{}
+	c.waits = c.requested || (hasPastWriters && !isCurrent)
 	if c.pending.vector == nil && (c.waits || e.collector.stableAt > 0) {
-		c.pending = checkpoint{vector: e.state.snapshot(now), at: e.time.hlc.Next(e.Time(now)), outside: v.Outside}
+		c.pending = checkpoint{vector: e.state.snapshot(now), at: e.time.hlc.Next(e.Time(now)), view: view, repeats: sameView}
 	}
+}
+
+// addCheckpoint adds the stable checkpoint to an ACK, if it fits. A peer that has just started would need
+// several report intervals for its own, and some keys are written only when a process starts.
+func (e *Engine) addCheckpoint(x *exchange, ack *Message) {
+	c := &e.collector.contexts
+	isValid := c.stable.vector != nil && c.era == e.state.era
+	isMember := !x.peer.isStreamPeer() && !e.peers.followers[x.peer.name]
+	if !isValid || !isMember || ack.Format < message.FormatPages || x.datagramOnly {
+		return
+	}
+	var below []clock.Entry
+	for stable, own := range vector.Differences(c.stable.vector, x.ours) {
+		if stable.Version < own.Version {
+			below = append(below, clock.Entry{Replica: own.Replica, Version: stable.Version})
+		}
+	}
+	if len(below) == 0 { // an empty list stands for no checkpoint
+		below = []clock.Entry{{Replica: e.state.self, Version: x.ours.Version(e.state.self)}}
+	}
+	ack.Checkpoint = below
+	if e.cfg.Codec.Size(ack) > e.packer.halfMessage() {
+		ack.Checkpoint = nil
+	}
+}
+
+// adoptCheckpoint takes the checkpoint in a member's ACK, unless this node has one. theirs is the ACK's vector.
+// The result has no time, because it says nothing about when this node dropped an update.
+func (e *Engine) adoptCheckpoint(p *peer, ack *Message, theirs *vector.Vector) {
+	c, x := &e.collector.contexts, p.outgoing
+	if len(ack.Checkpoint) == 0 || c.stable.vector != nil || p.isStreamPeer() || x == nil || x.id != ack.Exchange {
+		return
+	}
+	if ack.SaysEqual() {
+		theirs = x.ours
+	}
+	for _, entry := range ack.Checkpoint {
+		if entry.Version < theirs.Version(entry.Replica) {
+			theirs = theirs.With([]DigestEntry{{Entry: entry}})
+		}
+	}
+	if c.era != e.state.era {
+		*c = contexts{era: e.state.era}
+	}
+	c.stable = checkpoint{vector: theirs}
 }
 
 // maxObsolete is the number of obsolete entries that a context keeps rather than cause a resync.
@@ -83,10 +134,10 @@ const maxObsolete = 8
 // neededContext implements [model.Tx.NeededContext].
 func (e *Engine) neededContext(u *model.Update) clock.Vector {
 	c := &e.collector.contexts
-	if !e.Clean() || c.era != e.state.era {
+	isStable := c.stable.covers(u.Dot) // a fact about the members, so it also holds on a dirty node
+	if c.era != e.state.era || (!isStable && !e.Clean()) {
 		return u.Context
 	}
-	isStable := c.stable.covers(u.Dot)
 	isObsolete := func(d clock.Dot) bool {
 		switch {
 		case d.Replica == u.Replica:

@@ -165,6 +165,10 @@ type Message struct {
 	// Page makes a PULL a request for retirements or seats, and a PUSH its answer. It is nil in all other
 	// messages, and before [FormatPages].
 	Page *Page
+	// Checkpoint describes a version vector that all members have reached, in an ACK to a node that has just
+	// started. It lists the entries in which that vector is below the ACK's own, and at least one entry. It is
+	// empty in all other messages, and before [FormatPages].
+	Checkpoint []clock.Entry
 	// Repair is the payload of a REPAIR. It is nil in all other kinds.
 	Repair *RepairStep
 	// Note is the opaque payload of an [Ask] or [Answer]. Exchange matches an answer to its
@@ -461,7 +465,7 @@ const (
 	FormatPrefixes
 	// FormatPrunings adds Retirement.Prunings, Message.Clean, and Message.Stale.
 	FormatPrunings
-	// FormatPages adds Message.Page.
+	// FormatPages adds Message.Checkpoint and Message.Page.
 	FormatPages
 
 	// Formats is the number of formats.

@@ -76,6 +76,8 @@ func (r *reader) message(cluster string, m *message.Message) {
 		m.Note = r.bin("note")
 	case mayHavePage(m):
 		m.Page = r.page()
+	case hasCheckpointField(m):
+		m.Checkpoint = r.exceptions()
 	default:
 		m.Repair = r.repair()
 	}

@@ -62,6 +62,8 @@ func (w *writer) message(cluster string, m *message.Message) {
 		w.bin(m.Note)
 	case mayHavePage(m):
 		w.page(m.Page)
+	case hasCheckpointField(m):
+		w.exceptions(m.Checkpoint)
 	default:
 		w.repair(m.Repair)
 	}
@@ -75,6 +77,11 @@ func (w *writer) message(cluster string, m *message.Message) {
 
 // isRPC reports whether a kind of message carries an opaque payload in place of the repair field.
 func isRPC(k message.Kind) bool { return k == message.Ask || k == message.Answer }
+
+// hasCheckpointField reports whether a message has a checkpoint field in place of the repair field.
+func hasCheckpointField(m *message.Message) bool {
+	return m.Format >= message.FormatPages && m.Kind == message.Ack
+}
 
 // mayHavePage reports whether a message has a page field in place of the repair field.
 func mayHavePage(m *message.Message) bool {

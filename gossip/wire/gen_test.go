@@ -269,6 +269,10 @@ func (g gen) message(kind message.Kind) *message.Message {
 		m.Repair = g.repair(m.Format)
 	case message.Ask, message.Answer:
 		m.Note = g.bytes()
+	case message.Ack:
+		if m.Format >= message.FormatPages {
+			m.Checkpoint = g.entries(4)
+		}
 	case message.Pull, message.Push:
 		if m.Format >= message.FormatPages && g.bool() {
 			table := message.Table(g.number() % uint64(message.Tables))

@@ -69,11 +69,16 @@ func TestGolden(t *testing.T) {
 		message.FormatPages: "dc00150ea47465737404a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
 			"ce00100000ce00010000c0c09000c290c0c0c09501a164c3070090",
 	}
+	const withCheckpoint = "dc00150ea47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce" +
+		"00100000ce00010000c0c09000c290c0c0c096010400a162ff0090"
 	c := New("test")
 	for _, m := range samples() {
 		want := later[m.Format]
 		if m.Format == message.FormatBase {
 			want = base[m.Kind]
+		}
+		if m.Checkpoint != nil {
+			want = withCheckpoint
 		}
 		if got := hex.EncodeToString(c.Encode(m)); got != want {
 			t.Errorf("%v of format %d: encoded to\n%s, want\n%s", m.Kind, m.Format, got, want)
@@ -174,6 +179,10 @@ func samples() []*message.Message {
 		sample(message.Pull, func(m *message.Message) {
 			m.Format = message.FormatPages
 			m.Page = &message.Page{Table: message.SeatTable, After: "d", Buckets: []uint64{7, 0}, More: true}
+		}),
+		sample(message.Ack, func(m *message.Message) {
+			m.Format = message.FormatPages
+			m.Checkpoint = []clock.Entry{entry(a, 4), entry(b, 0)}
 		}),
 	}
 }

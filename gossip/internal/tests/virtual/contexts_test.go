@@ -115,3 +115,16 @@ func TestContextsDropPastWriters(t *testing.T) {
 		}
 	})
 }
+
+// A key that each process writes once, as soon as it has started, does not accumulate writers either.
+func TestContextsOfWritesAtStart(t *testing.T) {
+	eachReplacedWriter(t, func(t *testing.T, w *replacedWriter) {
+		for range 6 {
+			w.restart(t)
+			if got := w.write(t, "version"); got > 2 {
+				t.Fatalf("after %d starts, the context has %d entries, want at most 2", w.starts, got)
+			}
+			time.Sleep(3 * time.Minute)
+		}
+	})
+}
