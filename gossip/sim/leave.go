@@ -92,13 +92,15 @@ func (s *Sim) depart(n *Node) {
 	s.announce(n)
 }
 
-// recordReceived credits a node's vector to the handoffs in progress, unless the node is leaving too.
+// recordReceived credits a node's vector to the handoffs in progress, unless the node is leaving too and can say
+// so. The messages of releases 0.1 and 0.2 cannot.
 func (c *checker) recordReceived(n *Node) {
-	if n.Leaving() || c.sim.counts[countLeave] == 0 {
+	if c.sim.counts[countLeave] == 0 {
 		return
 	}
 	for _, p := range c.sim.upNodes {
-		if p.Leaving() {
+		cannotRefuse := p != n && min(n.formats, p.formats) <= int(engine.FormatJoin)
+		if p.Leaving() && (!n.Leaving() || cannotRefuse) {
 			p.handoff.received.Merge(n.observed.vector)
 		}
 	}

@@ -26,6 +26,7 @@ type swarmOptions struct {
 	busy      bool                              // nodes always write in the background
 	signing   *signing                          // if not nil, nodes sign their updates
 	revivals  bool                              // a short recovery swarm with many relays, and with any earlier release
+	strands   bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
 	mainFault func(*swarm)                      // the main fault of a recovery swarm
 }
 
@@ -55,6 +56,7 @@ type swarm struct {
 	burst        int // maximum writes per step
 	deletes      int // one write in this many is a delete
 	relays       int // one node in this many attaches only some spaces
+	endsStranded bool
 	faults       []func(*swarm)
 	isCut        bool
 	orphaned     bool
@@ -138,6 +140,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 		}
 		cfg.Link.Loss /= 4 // pruning takes several complete rounds of reports
 	}
+	s.endsStranded = opts.strands && cfg.Engine.Collect && seed%4 == 0
 	cfg.Trace = trace
 	cfg.Engine.Window = windows[uint64(seed)%uint64(len(windows))]
 	cfg.Engine.Unsafe = opts.unsafe

@@ -19,6 +19,9 @@ func (s *swarm) run() error {
 			return err
 		}
 	}
+	if s.endsStranded {
+		s.strandWrites()
+	}
 	return s.finish()
 }
 

@@ -43,7 +43,7 @@ var requiredEvents = []string{
 // invariants hold after every event, and the nodes converge once the faults stop.
 func TestSwarm(t *testing.T) {
 	t.Parallel()
-	eachSeed(t, "seeds", *seeds, swarmOptions{}.run).expect(t, 200, requiredEvents...)
+	eachSeed(t, "seeds", *seeds, swarmOptions{strands: true}.run).expect(t, 200, requiredEvents...)
 }
 
 // scenario runs the swarm for a seed. If trace is not nil, it receives the trace.
