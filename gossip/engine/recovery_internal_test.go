@@ -225,3 +225,21 @@ func TestFinishedResyncRenewsAttempts(t *testing.T) {
 		}
 	}
 }
+
+// A resync skips the past incarnations that have left nothing, unless this node might lack one of their live updates.
+func TestResyncSkipsSettledReplicas(t *testing.T) {
+	n := newResyncFixture(t, Config{})
+	n.state.noteCollection()
+	n.state.requireResync()
+	check := func(when string, want int) {
+		t.Helper()
+		if got := len(n.recovery.replicaHashes(n.state.spaces["s"], n.digest(5))); got != want {
+			t.Errorf("%s, the resync compares %d replicas, want %d", when, got, want)
+		}
+	}
+	check("before the replica is accounted for", 1)
+	n.state.adoptAccounted(n.digest(5))
+	check("once it is accounted for", 0)
+	n.state.exempt(1)
+	check("with an exemption", 1)
+}

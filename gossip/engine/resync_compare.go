@@ -388,10 +388,22 @@ func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash 
 		}
 		if through := min(r.version, theirs[i].Version); through > 0 {
 			own := r.toCompare()
-			all = append(all, c.Hash(&own, through))
+			h := c.Hash(&own, through)
+			if h.Hash != (Hash{}) || !rc.isSettled(r, through) {
+				all = append(all, h)
+			}
 		}
 	}
 	return all
+}
+
+// isSettled reports whether r is a past incarnation whose updates up to a version this node would reject as dead,
+// unless it retains them. In a space without any of them, a comparison of r could change nothing.
+func (rc *recovery) isSettled(r *replica, through clock.Version) bool {
+	st := rc.state
+	mayTrustPeer := st.isClean() && !rc.resync.trims // see trusts
+	rejectsAll := st.collecting && through <= r.accounted && len(st.accounting.exempt) == 0 && !rc.cfg.Unsafe.Unaccounted
+	return rejectsAll && !mayTrustPeer && !rc.voters.isCurrent(rc.time.lastRead, r)
 }
 
 // trusts reports whether this node accepts every update that the sender of a repair step retains,
