@@ -256,7 +256,7 @@ func (h *host) Seed() uint64 { return rand.Uint64() }
 func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 	listed := h.node.standings.Of(node, heard)
 	if listed == model.Present {
-		return listed // spares most reads a look at the clock
+		return listed // avoids reading the clock in the common case
 	}
 	standing := h.rules().Standing(time.Now(), node, listed)
 	if standing != listed {

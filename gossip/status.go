@@ -102,14 +102,15 @@ type Status struct {
 
 	// WaitingFor lists the nodes that collection is waiting for, sorted by name. It can include
 	// dead nodes that are no longer members, and this node while it is not clean. Healthy members
-	// appear briefly, until their next report arrives.
+	// appear briefly, until their next report arrives. If this node is not clean and has no majority, the list names the
+	// missing voters even if there is nothing to collect.
 	WaitingFor []string
 
 	// Retired is the number of node names that have a retired incarnation, because the node left,
 	// restarted, or was retired with [Node.Retire].
 	Retired int
 
-	// Limits gives the use of each limit that a cluster can reach as it ages. From 80%, a limit also appears in
+	// Limits reports the usage of each limit that a cluster can reach as it ages. At 80% or more, a limit also appears in
 	// Problems. See gossip/docs/limits.md.
 	Limits []Limit
 
@@ -141,7 +142,7 @@ type CatchUp = engine.CatchUp
 // means that the node is not known to lack anything.
 type Lag = engine.Lag
 
-// A Limit describes the use of a limit. Name is "replicas", "names", "incarnations", or "spaces". Used is the
+// A Limit describes the usage of a limit. Name is "replicas", "names", "incarnations", or "spaces". Used is the
 // current count, and Max is the limit.
 type Limit = engine.Limit
 

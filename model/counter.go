@@ -277,8 +277,8 @@ func (m *Counter) Bind(h Host) error {
 	return nil
 }
 
-// OnNewTotal is for the engine, which calls it along with [Counter.Bind]. When a local addition begins a
-// running total, m calls f, under the host's lock, with the number of totals in that counter.
+// OnNewTotal registers a callback. The node calls it when it attaches m; applications should not. When a local addition
+// begins a running total, m calls f, under the host's lock, with the number of totals in that counter.
 func (m *Counter) OnNewTotal(f func(totals int)) { m.onNewTotal = f }
 
 // AddTTL is like [Counter.Add], but the amount expires. Use it for short-lived counters, such as
@@ -288,8 +288,8 @@ func (m *Counter) OnNewTotal(f func(totals int)) { m.onNewTotal = f }
 // most recent call. It expires on all nodes at the same time, to the extent that their clocks
 // agree. Amounts added with Add are unaffected. A counter disappears if nothing else remains in it.
 //
-// Each process's amount expires separately: an addition on another node does not extend it. A restarted
-// node continues its amount only if it continues its totals; see [Counter].
+// Each process's amount expires separately: an addition on another node does not extend it. A restarted node keeps
+// adding to its earlier amount only if it continues its totals; see [Counter].
 //
 // Each amount takes one update, which is garbage-collected some time after it expires.
 // [Counter.Reset] keeps a permanent record of each amount, so let these counters expire instead of

@@ -56,9 +56,9 @@ type Tx struct {
 	// updates with timestamps up to this one. A stored update that is no newer may thus be outdated, so the
 	// model must not skip a write because of it.
 	MissingThrough clock.Timestamp
-	// NeededContext may be set by a [Host]. Given a retained update, it returns the part of that update's Context
-	// that a draft must repeat when it supersedes the update. All members have seen the rest superseded. The
-	// caller must not modify the result.
+	// NeededContext, which a [Host] may set, lets a model shorten contexts. Given a retained update, it returns the part
+	// of that update's Context that a draft must repeat when it supersedes the update. All members have seen the rest
+	// superseded. The caller must not modify the result.
 	NeededContext func(*Update) clock.Vector
 
 	drafts []Draft

@@ -75,7 +75,7 @@ func (r *recovery) note(pin namedPin) error {
 }
 
 // awaitEvidence lets a dirty node repair its state if the pin of a copy is gone. Such a node cannot tell which
-// writes it has seen, so it would take a removed pin for a lost one. Attaching the pins often makes a node dirty.
+// writes it has seen, so it would mistake a removed pin for a lost one. Attaching the pins often makes a node dirty.
 func (r *recovery) awaitEvidence(ctx context.Context) {
 	if r.pins.node.Status().Clean {
 		return

@@ -180,7 +180,7 @@ func TestOverwrittenTombstonesAreSkippedInChunks(t *testing.T) {
 	}
 }
 
-// A dirty node without a majority names the voters that it misses, even if it has no tombstones.
+// A dirty node without a majority names the missing voters, even if it has no tombstones.
 func TestDirtyMinorityNamesMissingVoters(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)

@@ -183,7 +183,7 @@ type Config struct {
 // of replicas. If the receiver cannot decode a sketch, the sender follows it with a longer one.
 type Sketches struct {
 	// From is the minimum number of replicas in the vector for a sketch to be used. The default is
-	// 16, which also sketches a shorter vector that has more replicas than there are nodes.
+	// 16. With that value, a shorter vector also uses a sketch if it has more replicas than there are nodes.
 	// A value of -1 disables sketches, as in the paper.
 	From int
 	// Cells is the initial number of cells in a sketch, at most 2,048. By default, the number is

@@ -14,7 +14,7 @@ import (
 // contexts holds the evidence that lets a write omit past writers from its context.
 //
 // An entry of a context acts as a tombstone for the update that it names, so it is dropped under the
-// same condition: all members, which were a majority, have seen that update superseded while they were
+// same condition: the members form a majority, and all have seen that update superseded while they were
 // clean. Any other node finds a raised floor, and resyncs; see [state.dropSuperseded].
 //
 // Comparing an update's timestamp with the stable time does not show that, because a returning node can
@@ -49,9 +49,11 @@ func (s *space) hasContexts() bool {
 
 // advanceCheckpoints makes the pending checkpoint stable if it can, and takes the next one.
 //
-// It asks for reports whenever the members change, without waiting for a write to need them. By the next
-// write of a rarely written key, this process may be gone. It takes two checkpoints in a row. The second
-// covers what a new process wrote before it had a checkpoint of its own, for that process's successor.
+// It asks for reports whenever the members change, without waiting for a write to need them. Otherwise this process
+// might exit before the next write of a rarely written key could use the checkpoint.
+//
+// It takes two checkpoints in a row. The second covers the updates that a new process wrote before it had its own
+// checkpoint, so that the process's successor can shorten their contexts.
 func (e *Engine) advanceCheckpoints(now time.Time, v members.View) {
 	c := &e.collector.contexts
 	if c.era != e.state.era { // updates were withdrawn, and the clock may have been set back
@@ -84,7 +86,7 @@ func (e *Engine) advanceCheckpoints(now time.Time, v members.View) {
 }
 
 // addCheckpoint adds the stable checkpoint to an ACK, if it fits. A peer that has just started would need
-// several report intervals for its own, and some keys are written only when a process starts.
+// several report intervals to establish its own, and some keys are written only when a process starts.
 func (e *Engine) addCheckpoint(x *exchange, ack *Message) {
 	c := &e.collector.contexts
 	isValid := c.stable.vector != nil && c.era == e.state.era
@@ -175,9 +177,9 @@ func (st *state) isPrunedForGood(d clock.Dot) bool {
 	return d.Version <= p.Version || p.Turn == message.Sealed
 }
 
-// wasDeadAtCheckpoint reports whether d is known to have been dead at the stable checkpoint. If its writer has
-// stopped, a later checkpoint would show that, so it requests one. This rule serves keys that are written so
-// often that their latest update is never stable.
+// wasDeadAtCheckpoint reports whether d is known to have been dead at the stable checkpoint. If not, and d's writer has
+// stopped, it requests a later checkpoint. This rule is for keys that are written so often that their latest update is
+// never stable.
 func (e *Engine) wasDeadAtCheckpoint(d clock.Dot) bool {
 	r := e.state.lookup(d.Replica)
 	if r == nil || d.Version > r.version || r.log.Has(d.Version) {

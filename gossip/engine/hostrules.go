@@ -49,8 +49,8 @@ func (h HostRules) Standing(now time.Time, node string, listed model.Standing) m
 	return listed
 }
 
-// isRemoved reports whether a node has left, was retired, or was lost by the majority at least RemoveAfter
-// ago. An exclusion is not enough, because it closely follows a failure.
+// isRemoved reports whether a node has left, was retired, or failed at least RemoveAfter ago according to the majority.
+// Exclusion alone is not enough, because it happens soon after a failure.
 func (e *Engine) isRemoved(now time.Time, node string) bool {
 	if !e.IsGone(node) {
 		return false

@@ -39,8 +39,8 @@ func (e *Engine) Writers(onlyExcluded bool) (all []clock.Replica) {
 }
 
 // ExcludeImported keeps the writers of a dump from becoming voters (R16). before is this node's vector from before
-// it read the dump. Only a majority may exclude a node of this cluster, so ExcludeImported skips every name of which
-// there is evidence other than the dump.
+// it read the dump. Only a majority may exclude a node of this cluster, so ExcludeImported skips every name that this
+// node also knows from another source.
 func (e *Engine) ExcludeImported(writers []clock.Replica, before clock.Vector) {
 	known := map[string]bool{e.state.self.Node: true}
 	for id := range before.All() {

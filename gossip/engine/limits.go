@@ -24,7 +24,7 @@ const (
 	LimitSpaces       = "spaces"       // the spaces, whether attached or not
 )
 
-// AppendLimits appends the current use of each limit to all, in a fixed order. It scans no table, and is
+// AppendLimits appends the current usage of each limit to all, in a fixed order. It scans no table, and is
 // safe for concurrent readers.
 func (e *Engine) AppendLimits(all []Limit) []Limit {
 	listed := 0

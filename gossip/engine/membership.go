@@ -62,7 +62,7 @@ func (e *Engine) hasSameMembership(ack *Message) bool {
 
 // addMembershipToFin adds the records that p may lack to a FIN.
 func (e *Engine) addMembershipToFin(p *peer, fin, ack *Message) {
-	if !e.pagers.isAdvancing(e.time.lastRead) || e.IsDeparting() { // otherwise the latest changes are the peers' own records
+	if !e.pagers.isAdvancing(e.time.lastRead) || e.IsDeparting() { // during a fetch, the latest changes came from peers
 		e.addRetirements(p, fin, ack.RetiredSum)
 		e.addSeats(p, fin, ack)
 	}

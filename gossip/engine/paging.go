@@ -9,8 +9,8 @@ import (
 )
 
 // Exchanges carry only the latest changes to the seats and retirements. A node that lacks older records, such as
-// a new one, fetches them in pages: from one peer at a time, in order of name, and leaving out most of those that
-// it has. The peer keeps no state, so any other peer can continue. See gossip/design/membership.md.
+// a new one, fetches them in pages from one peer at a time. Pages are sorted by name, and omit most of the records that
+// the node already has. The peer keeps no state, so any other peer can continue. See gossip/design/membership.md.
 
 const (
 	// The size of a page in bytes starts at firstPageSize, and doubles while answers take less than half of the timeout.
@@ -34,7 +34,7 @@ type recordTable interface {
 type pager struct {
 	peer     *peer  // the peer that was asked last, or nil if the pager is idle
 	after    string // the records up to this name have arrived
-	size     int    // of the next page
+	size     int    // the size of the next page in bytes
 	timeout  time.Duration
 	askedAt  time.Time
 	hasGains bool // a page has changed the table
@@ -49,7 +49,8 @@ func (pg *pager) isWaiting(now time.Time) bool {
 	return pg.peer != nil && pg.peer.state != PeerFailed && now.Sub(pg.askedAt).Abs() < pg.timeout
 }
 
-// observeDifference records that a peer has other records, and returns for how long exchanges have brought none.
+// observeDifference records that a peer has different records, and returns how long the local table has differed
+// without changing.
 func (pg *pager) observeDifference(now time.Time, sum uint64) time.Duration {
 	if pg.stuckSince.IsZero() || pg.stuckSum != sum {
 		pg.stuckSum = sum
@@ -133,7 +134,7 @@ func (e *Engine) compareTables(now time.Time, p *peer, ack *Message, out *Output
 }
 
 // compareTable is compareTables for one table. Most differences are recent changes that are still spreading, so
-// unless the records are urgent, it first leaves them to the exchanges.
+// unless the records are urgent, it first waits for exchanges to deliver them.
 func (e *Engine) compareTable(now time.Time, p *peer, table message.Table, theirs uint64, urgent bool, out *Output) {
 	pg := &e.pagers[table]
 	ours := e.tableFor(p, table)

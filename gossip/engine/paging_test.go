@@ -12,7 +12,7 @@ import (
 
 const pastNames = 4000
 
-// addPastNames gives a node a retirement and a seat for each of the past names that has accepts.
+// addPastNames gives a node a retirement and a seat for each past name for which the function has returns true.
 func addPastNames(t *testing.T, w *world, n *node, has func(i int) bool) {
 	t.Helper()
 	m := message(engine.Fin, 0)

@@ -33,8 +33,8 @@ const maxFreeAttempts = 4
 // resyncAttempts describes the resyncs that have not made this node clean.
 type resyncAttempts struct {
 	started   int
-	mostSteps int      // of those that have ended
-	finished  []string // the peers with which one has finished
+	mostSteps int      // the most steps of any attempt that has ended
+	finished  []string // the peers with which a resync has finished
 }
 
 // finish records a finished resync. The first one with each peer is progress even if the survey starts over, so
@@ -148,9 +148,9 @@ func (e *Engine) IsStreamStalled(now time.Time, name string) bool {
 	return s.cleanWait.isStalled(now) || e.isStuckAtLimit(now, s.goal)
 }
 
-// isStuckAtLimit reports whether this node knows of more replicas than it has room for, and has come no closer to g
-// in the calls of the last repairStall. Such a node rejects batches with holes even for the replicas that do
-// fit. It may lack most of the data, so the wait must fail rather than succeed.
+// isStuckAtLimit reports whether this node knows of more replicas than it has room for, and its calls have seen no
+// progress toward g for repairStall. Such a node rejects batches with holes even for the replicas that do fit. It may
+// lack most of the data, so the wait must fail rather than succeed.
 func (e *Engine) isStuckAtLimit(now time.Time, g *goal) bool {
 	if g == nil || len(g.missing) == 0 || !e.HasTooManyReplicas() {
 		return false

@@ -3,9 +3,9 @@ package engine
 import "time"
 
 const (
-	// initialReceiveWindow is the first window of a catch-up, in bytes. The line may be narrow, so it is small. Later
-	// windows are at least usualReceiveWindow, unless the line needs more than maxQueueTime to carry that. They are
-	// never below minReceiveWindow.
+	// initialReceiveWindow is the first window of a catch-up, in bytes. It is small because the connection may be slow.
+	// Later windows are at least usualReceiveWindow, unless the connection needs more than maxQueueTime to carry that.
+	// They are never below minReceiveWindow.
 	initialReceiveWindow = 64 << 10
 	usualReceiveWindow   = 256 << 10
 	minReceiveWindow     = 16 << 10

@@ -346,9 +346,9 @@ func (e *Engine) sendUpdates(
 	}
 }
 
-// servingComparer also answers for a pruned replica, as a revival would restore it. If a replica is pruned and
-// revived during a comparison, the hash of the retirements does not show that. Without an answer, a relay would
-// keep the replica's dead values, and drop the updates that superseded them.
+// servingComparer returns the comparer that answers a peer's repair. It treats a pruned replica as if it had been
+// revived. If a replica is pruned and revived during a comparison, the hash of the retirements does not show that.
+// Without an answer, a relay would keep the replica's dead values, and drop the updates that superseded them.
 func (rc *recovery) servingComparer(space string) *repair.Comparer {
 	return &repair.Comparer{Space: space, Hasher: rc.state.hasher, Lookup: func(id clock.Replica) (repair.Replica, bool) {
 		if r := rc.state.lookup(id); r != nil {
@@ -398,7 +398,7 @@ func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash 
 }
 
 // isSettled reports whether r is a past incarnation whose updates up to a version this node would reject as dead,
-// unless it retains them. In a space without any of them, a comparison of r could change nothing.
+// unless it retains them. If a space retains none of those updates, comparing r would have no effect.
 func (rc *recovery) isSettled(r *replica, through clock.Version) bool {
 	st := rc.state
 	mayTrustPeer := st.isClean() && !rc.resync.trims // see trusts

@@ -41,7 +41,7 @@ func (e *Engine) hurrySeats(now time.Time) {
 
 // beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.
 func (e *Engine) beginSeatChanges(now time.Time) {
-	isBlank := e.initialSync.starting && !e.state.restored // it cannot tell yet what only a failed voter knows
+	isBlank := e.initialSync.starting && !e.state.restored // a failed voter may know of deletes that this node lacks
 	if e.peers.counts.legacy == 0 && !isBlank {
 		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
 	}
@@ -63,7 +63,7 @@ func (e *Engine) acceptSeats(now time.Time, all []message.Seat) {
 	}
 }
 
-// expectSeatChange brings the next rounds forward, because they advance the seats.
+// expectSeatChange schedules the next rounds earlier, because they advance the seats.
 func (e *Engine) expectSeatChange(now time.Time) {
 	if e.cfg.Collect {
 		e.Hurry(now)

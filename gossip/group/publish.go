@@ -147,8 +147,8 @@ func (h *Host) retireDeparted() {
 			continue
 		}
 		s := g.Status()
-		// A dirty copy with nothing to fetch may lack a majority. WaitingFor names the missing nodes only if
-		// there is something to collect.
+		// A dirty copy with nothing to fetch may lack a majority. WaitingFor names the missing nodes only after the engine's
+		// next collection attempt.
 		mayLackMajority := s.Synced && !s.Clean && s.Pending == 0
 		for _, m := range members {
 			isGone := m.State == transport.Left

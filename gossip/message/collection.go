@@ -115,7 +115,7 @@ const (
 	Tables
 )
 
-// Page describes a request for part of a table, or the answer. The request's Credit is the size of the answer in
+// Page describes a request for part of a table, or the answer. The request's Credit limits the size of the answer in
 // bytes. The answer has the records in Retired or Seats, sorted by node.
 type Page struct {
 	// Table is the table that the records belong to.

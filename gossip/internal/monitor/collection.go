@@ -42,7 +42,8 @@ func (m *Monitor) checkCollection() {
 		m.collection.RunIn(max(m.stalls.reportInterval, time.Second))
 	}
 
-	// A majority keeps tombstones for a failed node on purpose, and stops by itself after RemoveAfter.
+	// A majority keeps tombstones for a failed node until RemoveAfter has passed. That wait is expected, so it causes no
+	// warning.
 	var held, blocking []string
 	for _, name := range awaited {
 		if e.IsAbsent(name) && !m.majority.isLost() {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	nearPercent = 80             // the use of a limit at which the warnings begin
-	limitRepeat = 24 * time.Hour // between two lines about one limit, unless it has been reached meanwhile
+	nearPercent = 80             // the percentage of a limit at which warnings begin
+	limitRepeat = 24 * time.Hour // the time before a log message about a limit is repeated
 )
 
 // limitEffects says what happens at each limit.
@@ -37,7 +37,7 @@ func LimitProblems(limits []engine.Limit) (problems []string) {
 	return problems
 }
 
-// A limitLine identifies a line about a limit.
+// A limitLine identifies a log message about a limit.
 type limitLine struct {
 	name    string
 	reached bool

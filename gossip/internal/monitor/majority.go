@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// majorityLog is the state of the logging of a lost majority.
+// majorityLog holds the state for logging the loss of the majority.
 type majorityLog struct {
 	enabled bool
 	loss    stall // zero while there is a majority
@@ -13,10 +13,12 @@ type majorityLog struct {
 
 func (l *majorityLog) isLost() bool { return !l.loss.since.IsZero() }
 
-// LogMajority makes the monitor log a lasting loss of the majority, and its end. Call it before the first tick.
+// LogMajority makes the monitor log when the majority has been lost for some time, and when it returns. Call it before
+// the first tick.
 func (m *Monitor) LogMajority() { m.majority.enabled = true }
 
-// checkMajority follows the majority. core.Mu must be held for writing.
+// checkMajority tracks whether this node has a majority, and logs its loss and return. core.Mu must be held for
+// writing.
 func (m *Monitor) checkMajority(now time.Time) {
 	loss := &m.majority.loss
 	if !m.core.Engine.NeedsMajority(now) {

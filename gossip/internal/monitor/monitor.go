@@ -55,7 +55,7 @@ type Monitor struct {
 
 	collection *jobs.Job     // calls checkCollection
 	stalls     stallDetector // only that job modifies it
-	holds      stallDetector // the same, for the intended waits for failed members
+	holds      stallDetector // like stalls, for the expected waits for failed members
 	// hasTombstones is set while that job is scheduled. The job may write it with core.Mu held for
 	// reading, because all other uses hold it for writing.
 	hasTombstones bool

@@ -2,7 +2,7 @@ package persist
 
 import "github.com/insecure-scuttlebutt/scuttlebutt/model"
 
-// updateOverhead is about the fewest bytes that a stored update takes besides its key and value.
+// updateOverhead is the approximate minimum number of bytes that a stored update takes besides its key and value.
 const updateOverhead = 8
 
 // A measurement relates the size of a snapshot to its contents. It predicts the size of the next snapshot,

@@ -19,9 +19,8 @@ const (
 )
 
 // Compact writes a snapshot at full speed if one is due, or if the files are much larger than
-// Config.Size, and returns when that is done. Calling it
-// after [Open] and before the first [Store.Append] keeps the directory from growing if the process
-// never runs long enough to finish a snapshot in the background.
+// Config.Size, and returns when that is done. Calling it after [Open] and before the first [Store.Append] keeps the
+// directory from growing if the process never runs long enough to finish a snapshot in the background.
 //
 // Compact returns an error only if ctx ends. If the snapshot fails, the store logs that and tries
 // again later. Compact must not run concurrently with [Store.Close].

@@ -70,7 +70,7 @@ func TestJoinTransfersDeparturesOnce(t *testing.T) {
 	})
 }
 
-// A node pushes all departures to a stranger, and pulls them from a member that has others.
+// A node pushes all departures to a non-member, and pulls them from a member whose departures differ.
 func TestMissingDeparturesArrive(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {

@@ -85,7 +85,7 @@ func (rt *Retirements) Set(h *updates.Hasher, t message.Retirement) {
 	rt.byEpoch[t.Gone] = t.Node
 }
 
-// Recent returns the latest changes for a peer whose retirements have another sum. If that is an earlier sum of
+// Recent returns the latest changes for a peer whose retirements have a different sum. If that is an earlier sum of
 // this table, they are exactly what the peer lacks. Otherwise they are a guess, which grows a little with tries,
 // the number of consecutive exchanges in which the sums have differed.
 func (rt *Retirements) Recent(theirSum uint64, tries int) []message.Retirement {

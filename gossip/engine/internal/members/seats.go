@@ -170,7 +170,7 @@ func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
 }
 
 // hasCaughtUp reports whether a member has reported a safe time since it learned of the current seats. It was then
-// clean, and had the other members' updates. Until that, it must not vote: a majority of nodes that are still
+// clean, and had the other members' updates. Until then, it must not vote: a majority of nodes that are still
 // repairing would include none that knows of the collected deletes.
 func (v View) hasCaughtUp(node string) bool {
 	r := v.census.Reports.Of(node)

@@ -89,8 +89,8 @@ func (t *Table[T]) set(h *updates.Hasher, name string, record T, hash uint64) {
 	s.element = t.recent.touch(s, s.element)
 }
 
-// Includes reports whether the table has this sum, or has recently had it. It then lacks nothing of a table with
-// that sum.
+// Includes reports whether the table has this sum, or has recently had it. If so, a table with that sum has no changes
+// that this one lacks.
 func (t *Table[T]) Includes(sum uint64) bool {
 	return sum == t.sum || sum == 0 || slices.Contains(t.past, sum)
 }

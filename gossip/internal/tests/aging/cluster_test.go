@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// crashEvery is the number of processes of which one crashes. It is prime, so all nodes take turns.
+	// crashEvery sets the crash rate: one in this many processes crashes. It is prime, so all nodes take turns.
 	crashEvery = 11
 	// countingStarts is the age after which deploys no longer add to the permanent counter. Each crash leaves
 	// a total behind, whose cost would hide other growth.

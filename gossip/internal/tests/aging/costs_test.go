@@ -12,7 +12,7 @@ const maxGrowth = 1.5
 type cost struct {
 	name      string
 	value     int
-	allowance int // what the cost may add to maxGrowth at this age
+	allowance int // the growth allowed beyond maxGrowth at this age
 }
 
 // costs describes a cluster at one age.

@@ -1,4 +1,4 @@
-// Package aging tests that a cluster's costs follow its live data and live members, not its history.
+// Package aging tests that a cluster's costs depend on its live data and live members, not on its history.
 //
 // The test runs real nodes on an in-memory network in virtual time. It keeps the amount of live data
 // constant, and replaces the processes in rolling deploys, during which some of them crash. Each workload

@@ -20,7 +20,7 @@ const (
 	recordBytes     = 2 * 100
 	recordHeapBytes = 2*1250 + 600
 	// In an old cluster, each key has its own writer, and so its own entry in the version vector. These are the
-	// costs of all such entries in a start, which sends the vector many times, and in memory. They follow the
+	// costs of all such entries in a start, which sends the vector many times, and in memory. They depend on the amount of
 	// live data.
 	writersBytes     = settingKeys * 2000
 	writersHeapBytes = settingKeys * 4000

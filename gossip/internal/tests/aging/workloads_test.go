@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// settingKeys is the size of the largest workload. In an old cluster, each key has another writer.
+	// settingKeys is the size of the largest workload. In an old cluster, each key has a different writer.
 	settingKeys = 50
 	// windowSize is the size of the other collections.
 	windowSize = 10
