@@ -38,10 +38,39 @@ type pager struct {
 	timeout  time.Duration
 	askedAt  time.Time
 	hasGains bool // a page has changed the table
+	isMixed  bool // the pages have come from several peers
+
+	sources []pageSource // the peers whose ACKs have shown other records since the fetch began
 
 	// The table has had the sum stuckSum, and has differed from some peer's, since stuckSince.
 	stuckSum   uint64
 	stuckSince time.Time
+}
+
+// A pageSource is a peer, and the sum of its table.
+type pageSource struct {
+	peer *peer
+	sum  uint64
+}
+
+// addSource records that a peer may have records that this node lacks.
+func (pg *pager) addSource(p *peer, sum uint64) {
+	pg.dropSource(p)
+	if len(pg.sources) < maxConcurrentQueries {
+		pg.sources = append(pg.sources, pageSource{p, sum})
+	}
+}
+
+func (pg *pager) dropSource(p *peer) {
+	pg.sources = slices.DeleteFunc(pg.sources, func(s pageSource) bool { return s.peer == p })
+}
+
+// finishSource drops a peer whose records have all arrived, and the peers that have the same ones.
+func (pg *pager) finishSource(p *peer) {
+	if i := slices.IndexFunc(pg.sources, func(s pageSource) bool { return s.peer == p }); i >= 0 {
+		sum := pg.sources[i].sum
+		pg.sources = slices.DeleteFunc(pg.sources, func(s pageSource) bool { return s.sum == sum })
+	}
 }
 
 // isWaiting reports whether a request is in flight, and not overdue.
@@ -68,6 +97,11 @@ func (pg *pager) start(p *peer) {
 		pg.size = max(pg.size/4, message.MinMessage)
 		pg.timeout = min(2*pg.timeout, maxLinkStall)
 	}
+	pg.switchTo(p)
+}
+
+func (pg *pager) switchTo(p *peer) {
+	pg.isMixed = pg.isMixed || pg.after != "" && p != pg.peer
 	pg.peer = p
 }
 
@@ -76,16 +110,17 @@ func (pg *pager) advance(now time.Time, p *peer, last string) {
 	if now.Sub(pg.askedAt) < (pg.timeout+p.rtt)/2 {
 		pg.size = min(2*pg.size, maxPageSize)
 	}
-	pg.peer = p
+	pg.switchTo(p)
 	pg.after = last
 }
 
 // pagers holds a pager for each table.
 type pagers [message.Tables]pager
 
-// isUnfinished reports whether a fetch from a live peer has not ended, even if its answer is overdue.
+// isUnfinished reports whether a live peer may have records that a fetch has yet to bring, even if it is overdue.
 func (all *pagers) isUnfinished() bool {
-	return slices.ContainsFunc(all[:], func(pg pager) bool { return pg.peer != nil && pg.peer.state == PeerAlive })
+	isLive := func(s pageSource) bool { return s.peer.state == PeerAlive }
+	return slices.ContainsFunc(all[:], func(pg pager) bool { return slices.ContainsFunc(pg.sources, isLive) })
 }
 
 // isAdvancing reports whether a fetch that has brought new records is continuing.
@@ -101,6 +136,7 @@ func (all *pagers) isAdvancing(now time.Time) bool {
 // forgetPeer lets another peer continue the fetches from one that is gone or has restarted.
 func (all *pagers) forgetPeer(p *peer) {
 	for i := range all {
+		all[i].dropSource(p)
 		if all[i].peer == p {
 			all[i].askedAt = time.Time{}
 		}
@@ -138,12 +174,10 @@ func (e *Engine) compareTables(now time.Time, p *peer, ack *Message, out *Output
 func (e *Engine) compareTable(now time.Time, p *peer, table message.Table, theirs uint64, urgent bool, out *Output) {
 	pg := &e.pagers[table]
 	ours := e.tableFor(p, table)
-	if pg.isWaiting(now) {
-		return
-	}
 	if ours.Includes(theirs) {
-		if pg.peer != nil && (p == pg.peer || theirs == ours.Sum()) {
-			*pg = pager{} // exchanges have brought the rest
+		pg.dropSource(p)
+		if pg.peer != nil && !pg.isWaiting(now) {
+			e.fetchFromNext(now, table, out)
 		}
 		return
 	}
@@ -151,10 +185,29 @@ func (e *Engine) compareTable(now time.Time, p *peer, table message.Table, their
 		return // the peer is behind, or has only records that this node cannot accept
 	}
 	stuckFor := pg.observeDifference(now, ours.Sum())
-	if urgent || stuckFor >= 2*e.cfg.Interval {
+	if !urgent && stuckFor < 2*e.cfg.Interval {
+		return
+	}
+	pg.addSource(p, theirs)
+	if !pg.isWaiting(now) {
 		pg.start(p)
 		e.requestPage(now, table, out)
 	}
+}
+
+// fetchFromNext continues a fetch with the next peer whose records may be missing, or ends it if there is none.
+// The first peer may have been as far behind as this node.
+func (e *Engine) fetchFromNext(now time.Time, table message.Table, out *Output) {
+	pg := &e.pagers[table]
+	pg.sources = slices.DeleteFunc(pg.sources, func(s pageSource) bool {
+		return s.peer.state != PeerAlive || e.tableFor(s.peer, table).Includes(s.sum)
+	})
+	if len(pg.sources) == 0 {
+		*pg = pager{}
+		return
+	}
+	pg.start(pg.sources[len(pg.sources)-1].peer)
+	e.requestPage(now, table, out)
 }
 
 // requestPage asks for the next page of a table.
@@ -179,6 +232,7 @@ func (e *Engine) onPageRequest(now time.Time, p *peer, pull *Message, out *Outpu
 	switch pg := &e.pagers[want.Table]; {
 	case pg.hasGains && pg.isWaiting(now):
 		// This node is still fetching, so most buckets differ, and the peer would get back what it already has.
+		push.Page.More = true
 	case want.Table == message.SeatTable:
 		push.Page.More = fillPage(&push.Seats, e.voters.seats.Differing(want.After, want.Buckets), size, limit)
 	default:
@@ -228,13 +282,19 @@ func (e *Engine) onPage(now time.Time, p *peer, push *Message, out *Output) {
 		return // it answers a request that was repeated
 	}
 	pg.hasGains = pg.hasGains || ours.Sum() != before
-	if last := lastName(push); push.Page.More && last > pg.after {
-		pg.advance(now, p, last)
-		e.requestPage(now, table, out)
+	if push.Page.More {
+		if last := lastName(push); last > pg.after { // otherwise the peer is busy, and the request times out
+			pg.advance(now, p, last)
+			e.requestPage(now, table, out)
+		}
 		return
 	}
 	hasGains := pg.hasGains
-	*pg = pager{}
+	if !pg.isMixed && p == pg.peer {
+		pg.finishSource(p)
+	}
+	*pg = pager{sources: pg.sources}
+	e.fetchFromNext(now, table, out)
 	switch {
 	case !hasGains:
 		p.problems.edit().pagedInVainAt[table] = now

@@ -215,3 +215,59 @@ func TestCatchUpDefersLongDigests(t *testing.T) {
 		t.Errorf("digests listed %d replicas during the catch-up, want 0", listed)
 	}
 }
+
+// A peer that lacks most records answers first. The node still has all of them when it is synced.
+func TestPagingContinuesAfterStalePeer(t *testing.T) {
+	t.Parallel()
+	w, _ := newOldWorld(t)
+	n, stale := w.add("new"), w.add("stale")
+	addPastNames(t, w, stale, func(i int) bool { return i < 500 })
+	w.lag = func(string, string, bool) time.Duration { return time.Millisecond }
+	for _, peer := range []*node{stale, w.nodes[0]} {
+		w.setPeerState(peer, engine.PeerAlive, n)
+	}
+	n.e.Await(w.now)
+	for _, peer := range []*node{stale, w.nodes[0]} {
+		w.send(n, n.e.StartExchange(w.now, peer.name))
+	}
+	w.until(time.Minute, "the node is synced", func() bool {
+		ok, _ := n.e.Synced(w.now)
+		return ok
+	})
+	w.wantSameRecords(n, w.nodes[0])
+}
+
+// A sync does not wait for pages from a peer that has restarted with an earlier release.
+func TestPagingEndsAtRollback(t *testing.T) {
+	t.Parallel()
+	w := newManualWorld(t, 2)
+	n, peer := w.nodes[0], w.nodes[1]
+	addPastNames(t, w, peer, func(int) bool { return true })
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Page == nil }
+	n.e.Await(w.now)
+	w.syncOnce(n, peer)
+	peer.cfg.Formats = int(msg.FormatPages)
+	w.restart(peer, peer.e.Self().Epoch+1)
+	w.announce()
+	w.until(time.Minute, "the node is synced", func() bool {
+		ok, _ := n.e.Synced(w.now)
+		return ok
+	})
+}
+
+// Live nodes keep their votes if imported data has writers with their names, even if the importing node fails.
+func TestImportExcludesNoLiveNode(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.fill(3, "value")
+	w.converge(time.Minute)
+	w.crash(w.nodes[0])
+	for _, n := range w.nodes[1:] {
+		m := message(engine.Fin, 0)
+		m.Format = msg.FormatPrunings
+		m.Seats = []msg.Seat{engine.FirstSeat(w.nodes[1].name, false), engine.FirstSeat(w.nodes[2].name, false)}
+		inject(t, w, n, m)
+	}
+	w.announce()
+	w.until(time.Minute, "the live nodes are a majority", func() bool { return w.nodes[1].e.HasMajority(w.now) })
+}

@@ -243,3 +243,26 @@ func TestResyncSkipsSettledReplicas(t *testing.T) {
 	n.state.exempt(1)
 	check("with an exemption", 1)
 }
+
+// A restart during a resync does not change whether the node is uninformed.
+func TestUninformedSurvivesRestart(t *testing.T) {
+	n := newResyncFixture(t, Config{})
+	n.state.retired.Set(n.state.hasher, Retirement{Node: "past", Vanished: []uint64{1}})
+	n.state.requireResync()
+	for _, want := range []bool{false, true} {
+		if want {
+			n.recovery.onRefusedHole()
+		}
+		restarted, err := New(n.now, n.cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := restarted.Restore(n.Standing()); err != nil {
+			t.Fatal(err)
+		}
+		restarted.Restored(n.now)
+		if got := restarted.state.isUninformed(); got != want {
+			t.Errorf("after a restart, isUninformed = %t, want %t", got, want)
+		}
+	}
+}

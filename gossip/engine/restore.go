@@ -175,7 +175,7 @@ func (st *state) finishRestore(now time.Time) {
 	st.collecting = st.collecting || life.Collected > 0 || life.Safe > 0 || st.retired.AnyPruned()
 	if life.Unsure {
 		st.suspectAllHoles()
-		st.need.missedDrops = st.retired.AnyPruned()
+		st.need.missedDrops = st.accounting.exempt[uninformedMark]
 	}
 	if st.behind > 0 {
 		st.markDirty(now)
@@ -237,6 +237,7 @@ func (st *state) forgetOwnRetirement() {
 	rest := *t
 	rest.Gone, rest.Final = 0, 0
 	st.retired.Set(st.hasher, rest)
+	st.retired.ForgetSums()
 	st.census.Touch(t.Node)
 	st.journal.retire(t.Node)
 }

@@ -264,7 +264,7 @@ func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 	comparer, own := e.recovery.comparer(step.Space), r.toCompare()
 	e.state.discardDamaged(comparer.Damaged(&own, rng), out)
 	send, only, want := comparer.Difference(&own, step)
-	if len(e.state.accounting.exempt) == 0 && !e.recovery.trusts(rs.peer, m) { // without exemptions, isDead needs no key
+	if !e.state.hasExemptions() && !e.recovery.trusts(rs.peer, m) { // without exemptions, isDead needs no key
 		want = slices.DeleteFunc(want, func(d RepairDot) bool { return e.state.isDead(r, d.Version, 0) })
 	}
 	switch {
@@ -402,7 +402,7 @@ func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash 
 func (rc *recovery) isSettled(r *replica, through clock.Version) bool {
 	st := rc.state
 	mayTrustPeer := st.isClean() && !rc.resync.trims // see trusts
-	rejectsAll := st.collecting && through <= r.accounted && len(st.accounting.exempt) == 0 && !rc.cfg.Unsafe.Unaccounted
+	rejectsAll := st.collecting && through <= r.accounted && !st.hasExemptions() && !rc.cfg.Unsafe.Unaccounted
 	return rejectsAll && !mayTrustPeer && !rc.voters.isCurrent(rc.time.lastRead, r)
 }
 

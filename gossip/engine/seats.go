@@ -19,9 +19,12 @@ func (e *Engine) hurrySeats(now time.Time) {
 	if !e.cfg.Collect || e.cfg.Silent {
 		return
 	}
+	if self := e.state.self.Node; e.voters.seats.Of(self) == FirstSeat(self, false) {
+		// No majority has excluded this node. It only shares its name with a writer in imported data.
+		e.changeSeats(now, []message.Seat{FirstSeat(self, true)})
+	}
 	v := e.voters.view(now)
-	others := time.Duration(v.Others)
-	if !v.HasSeatWork() || now.Sub(e.voters.seatsCheckedAt).Abs() < others*seatCheckPerNode {
+	if !v.HasSeatWork() || now.Sub(e.voters.seatsCheckedAt).Abs() < time.Duration(v.Others)*seatCheckPerNode {
 		return
 	}
 	e.voters.seatsCheckedAt = now
@@ -33,7 +36,7 @@ func (e *Engine) hurrySeats(now time.Time) {
 	if e.Clean() {
 		safe = v.Safe(e.time.now(now))
 	}
-	mayReport := now.Sub(e.collector.reportedAt) >= others*reportIntervalPerNode
+	mayReport := now.Sub(e.collector.reportedAt) >= time.Duration(v.Others)*reportIntervalPerNode
 	if mayReport && v.AwaitsReportOf(e.state.self, safe) {
 		e.writeReport(now, v)
 	}

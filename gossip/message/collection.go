@@ -126,5 +126,6 @@ type Page struct {
 	// the name. The answer leaves out the groups that are equal.
 	Buckets []uint64
 	// More indicates, in an answer, that further records follow.
+	// An empty answer with More means that the sender is busy.
 	More bool
 }

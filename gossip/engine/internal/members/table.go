@@ -95,6 +95,9 @@ func (t *Table[T]) Includes(sum uint64) bool {
 	return sum == t.sum || sum == 0 || slices.Contains(t.past, sum)
 }
 
+// ForgetSums forgets the earlier sums. Call it after a change that removes information.
+func (t *Table[T]) ForgetSums() { t.past = nil }
+
 // since returns the records that have changed since the table had this sum, latest first. If the table has not
 // recently had the sum, ok is false.
 func (t *Table[T]) since(sum uint64) (changed []T, ok bool) {
