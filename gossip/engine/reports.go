@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 )
 
@@ -56,6 +57,11 @@ func (gc *collector) reportDue(now time.Time, v members.View) bool {
 
 func (e *Engine) writeReport(now time.Time, v members.View) {
 	e.collector.reportedAt = now
+	e.publishReport(now, v, math.MaxUint64)
+}
+
+// publishReport spreads a new report, whose safe time is at most maxSafe.
+func (e *Engine) publishReport(now time.Time, v members.View, maxSafe clock.Timestamp) {
 	e.stats.Reports++
 	written := e.time.hlc.Next(e.Time(now))
 	r := &Report{
@@ -63,7 +69,7 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 		View: v.Hash, Outside: v.Outside, Waits: e.collector.hasWork(v), Seats: e.voters.seats.Stamp(),
 	}
 	if e.Clean() {
-		r.Safe = v.Safe(written)
+		r.Safe = min(v.Safe(written), maxSafe)
 		e.state.agreeTo(v.Proof())
 	}
 	e.voters.mergeReport(now, r)

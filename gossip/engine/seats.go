@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -36,10 +37,25 @@ func (e *Engine) hurrySeats(now time.Time) {
 	if e.Clean() {
 		safe = v.Safe(e.time.now(now))
 	}
-	mayReport := now.Sub(e.collector.reportedAt) >= time.Duration(v.Others)*reportIntervalPerNode
+	mayReport := now.Sub(e.voters.seatsReportedAt).Abs() >= time.Duration(v.Others)*reportIntervalPerNode
 	if mayReport && v.AwaitsReportOf(e.state.self, safe) {
-		e.writeReport(now, v)
+		e.voters.seatsReportedAt = now
+		e.reportSeats(now, v)
 	}
+}
+
+// reportSeats writes a report for a seat change. If no regular report is due, the safe time does not advance, so
+// that Config.ReportInterval still sets the pace of collection.
+func (e *Engine) reportSeats(now time.Time, v members.View) {
+	if now.Sub(e.collector.reportedAt) >= e.voters.reportInterval {
+		e.writeReport(now, v)
+		return
+	}
+	maxSafe := clock.Timestamp(1) // the least that shows that this node has caught up
+	if own := e.voters.reports.Of(e.state.self.Node); own != nil {
+		maxSafe = max(maxSafe, own.Safe)
+	}
+	e.publishReport(now, v, maxSafe)
 }
 
 // beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.

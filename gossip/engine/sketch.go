@@ -109,9 +109,10 @@ func (sk *sketcher) recordDifferences(n int) { sk.differing += (float64(n) - sk.
 // canSend reports whether a SYN to p may carry a sketch in place of the vector. The peer must be
 // known to read sketches. After two unanswered ones, it may have restarted with an earlier release.
 // A resync, and the first exchange with a stream peer, need the full vector.
-func (sk *sketcher) canSend(p *peer, syn *Message, replicas, nodes int) bool {
+func (sk *sketcher) canSend(p *peer, syn *Message, replicas int, peers *peerTable) bool {
 	from := sk.cfg.Sketches.From
-	if from == defaultSketchesFrom {
+	if from == defaultSketchesFrom && peers.counts.legacy == 0 {
+		nodes := len(peers.all) + 1
 		from = min(from, nodes+1) // so that past incarnations add nothing to an idle exchange
 	}
 	return from >= 0 && replicas >= from && max(p.format, p.announcedFormat) >= FormatSketch &&
@@ -135,7 +136,7 @@ func (sk *sketcher) cellsFor(p *peer, replicas int) int {
 // and reports whether it did. The held and streamed entries, which the peer is to leave out, are
 // listed beside the sketch.
 func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, streamed []DigestEntry) bool {
-	if !e.sketcher.canSend(p, syn, x.ours.Len(), len(e.peers.all)+1) {
+	if !e.sketcher.canSend(p, syn, x.ours.Len(), &e.peers) {
 		return false
 	}
 	v := e.sketcher.encoderFor(x.ours)
@@ -144,7 +145,7 @@ func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, st
 		return false
 	}
 	short := *syn
-	short.Format = max(p.format, p.announcedFormat)
+	short.Format = FormatSketch // no newer, in case the peer has restarted with an earlier release
 	e.time.stamp(now, &short)
 	short.Digest = Digest{
 		Base: syn.Digest.Base, Entries: vector.Patch(e.state.held, streamed),

@@ -22,16 +22,17 @@ type voters struct {
 	peers  *peerTable
 	hasher *updates.Hasher
 
-	census         members.Census // call Touch for a node whenever an input of describe changes
-	reports        members.Reports
-	seats          members.Seats
-	maxSafe        clock.Timestamp   // the highest safe time that any node reported (R6)
-	reportInterval time.Duration     // the minimum time between two reports, according to the latest view
-	remote         map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
-	former         map[string]uint64 // the epochs of former members, which may still run behind a partition
-	absent         absentMembers
-	sweptAt        time.Time // when dropObsoleteReports last ran
-	seatsCheckedAt time.Time // when Engine.hurrySeats last ran
+	census          members.Census // call Touch for a node whenever an input of describe changes
+	reports         members.Reports
+	seats           members.Seats
+	maxSafe         clock.Timestamp   // the highest safe time that any node reported (R6)
+	reportInterval  time.Duration     // the minimum time between two reports, according to the latest view
+	remote          map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
+	former          map[string]uint64 // the epochs of former members, which may still run behind a partition
+	absent          absentMembers
+	sweptAt         time.Time // when dropObsoleteReports last ran
+	seatsReportedAt time.Time // when Engine.reportSeats last ran
+	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
 }
 
 // isMember reports whether a peer counts as a member: it is alive, or failed less than RemoveAfter

@@ -36,6 +36,6 @@ func (m *Monitor) checkMajority(now time.Time) {
 	}
 	loss.warned = now
 	const text = "the majority is lost, so deleted keys cannot be collected: " +
-		"bring the missing nodes back or, if they are gone for good, call RetireUnreachable on this node"
+		"bring the missing nodes back or, if they are gone for good, use RetireUnreachable on this node"
 	m.logNames(slog.LevelWarn, text, m.core.Engine.MissingVoters(now))
 }

@@ -35,7 +35,7 @@ var terms = []string{
 	"raise MaxKeys", "raise -max-keys",
 	"; gossip.StableName returns the stored node name", "",
 	"use Retire for those", "run kv retire for those",
-	"call RetireUnreachable", "run kv retire -unreachable",
+	"use RetireUnreachable", "run kv retire -unreachable",
 	"use the original names or another directory", "use the original -name and -cluster, or another -data",
 	"node is closed: its transport stopped", "gossip stopped",
 

@@ -141,7 +141,7 @@ func TestRetireUnreachable(t *testing.T) {
 			network.Crash(name)
 		}
 		loggedByBoth := func(text string) func() bool { return func() bool { return len(log.Lines(text)) == 2 } }
-		fixture.Eventually(t, time.Minute, "the log names the remedy", loggedByBoth("call RetireUnreachable"))
+		fixture.Eventually(t, time.Minute, "the log names the remedy", loggedByBoth("use RetireUnreachable"))
 		if got, err := a.RetireUnreachable(t.Context()); err != nil || !slices.Equal(got, dead) {
 			t.Fatalf("RetireUnreachable = %q, %v; want %q", got, err, dead)
 		}
@@ -176,7 +176,7 @@ func TestRetireThousands(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "a has the keys", fixture.HaveLen(names, a))
 		network.Crash(stranger.Node)
 		b := startPod(t, network, "b", "k", collectQuickly)
-		fixture.Eventually(t, time.Minute, "the majority is lost", log.Has("call RetireUnreachable"))
+		fixture.Eventually(t, time.Minute, "the majority is lost", log.Has("use RetireUnreachable"))
 		fixture.Eventually(t, time.Minute, "the sender is forgotten", func() bool { return len(a.Members()) == 2 })
 		if got, err := a.RetireUnreachable(t.Context()); err != nil || len(got) != names+1 {
 			t.Fatalf("RetireUnreachable = %d names, %v; want %d", len(got), err, names+1)
