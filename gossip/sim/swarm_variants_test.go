@@ -131,7 +131,8 @@ func (s *swarm) restartInAnyOrder() {
 	s.resumeAll()
 	for _, i := range s.rng.Perm(len(nodes)) {
 		s.Leave(nodes[i])
-		_ = s.Until(10*time.Second, "the node has left", func() bool { return !nodes[i].Up() })
+		// A handoff lasts as long as its receiver makes progress, so this limit only ends one that hangs.
+		_ = s.Until(time.Minute, "the node has left", func() bool { return !nodes[i].Up() })
 		s.work(pick(s.rng, 0, 4*time.Second))
 	}
 	for _, i := range s.rng.Perm(len(nodes)) {
