@@ -114,6 +114,9 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 		return
 	}
 	e.recovery.onFetched(now, a.from, a.Exchange, r.version-version)
+	if version == 0 && len(b.Updates) == 0 && !b.Closed && !a.Unsure {
+		e.recovery.onFetchedNothing(now, a.from, a.Exchange, r)
+	}
 	if e.broadcast.relaying {
 		e.onMissedLive(now, r, b, out)
 	}

@@ -389,7 +389,8 @@ func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash 
 		if through := min(r.version, theirs[i].Version); through > 0 {
 			own := r.toCompare()
 			h := c.Hash(&own, through)
-			if h.Hash != (Hash{}) || !rc.isSettled(r, through) {
+			hasNothingToFetch := through <= rc.resync.empty[r] || rc.isSettled(r, through)
+			if h.Hash != (Hash{}) || !hasNothingToFetch {
 				all = append(all, h)
 			}
 		}

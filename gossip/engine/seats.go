@@ -14,6 +14,10 @@ import (
 // A check visits every member.
 const seatCheckPerNode = 5 * time.Millisecond
 
+// departureRounds is the number of quick rounds that the retirement of a departed node gets to arrive. Excluding
+// that node would leave a needless seat for its name.
+const departureRounds = 10
+
 // hurrySeats advances a seat change without waiting for the report interval. Until the change ends, further
 // failures can cost the majority.
 func (e *Engine) hurrySeats(now time.Time) {
@@ -61,7 +65,8 @@ func (e *Engine) reportSeats(now time.Time, v members.View) {
 // beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.
 func (e *Engine) beginSeatChanges(now time.Time) {
 	isBlank := e.initialSync.starting && !e.state.restored // a failed voter may know of deletes that this node lacks
-	if e.peers.counts.legacy == 0 && !isBlank {
+	awaitsRetirement := now.Sub(e.voters.departedAt).Abs() < departureRounds*e.cfg.MinInterval
+	if e.peers.counts.legacy == 0 && !isBlank && !awaitsRetirement {
 		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
 	}
 }
@@ -87,4 +92,13 @@ func (e *Engine) expectSeatChange(now time.Time) {
 	if e.cfg.Collect {
 		e.Hurry(now)
 	}
+}
+
+// onVoterRemoved is called when membership removes a voter whose retirement has not arrived. A series of such
+// departures delays seat changes for at most half of the time.
+func (e *Engine) onVoterRemoved(now time.Time) {
+	if now.Sub(e.voters.departedAt).Abs() >= 2*departureRounds*e.cfg.MinInterval {
+		e.voters.departedAt = now
+	}
+	e.expectSeatChange(now)
 }

@@ -32,6 +32,7 @@ type voters struct {
 	absent          absentMembers
 	sweptAt         time.Time // when dropObsoleteReports last ran
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
+	departedAt      time.Time // when membership last removed a voter whose retirement had not arrived
 	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
 }
 
