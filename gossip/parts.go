@@ -57,6 +57,12 @@ func (f forParts) HasSeen(d clock.Dot) bool {
 	return seen && !void
 }
 
+func (f forParts) ExcludedFor(node string) time.Duration {
+	c := f.node.core
+	defer c.Mu.RUnlock(c.Mu.RLock())
+	return c.Engine.ExcludedFor(time.Now(), node)
+}
+
 func (f forParts) Underreplicated() *atomic.Int64 { return &f.node.underreplicated }
 
 func (f forParts) Adopt(cfg any, isHolder func() bool) {

@@ -12,6 +12,17 @@ import (
 // its return. It is safe for concurrent readers.
 func (e *Engine) IsAbsent(node string) bool { return e.voters.census.IsAbsent(node) }
 
+// ExcludedFor returns how long ago a majority excluded a node. It returns 0 if the node is not excluded, or was a
+// member within Config.RemoveAfter. It is safe for concurrent readers.
+func (e *Engine) ExcludedFor(now time.Time, node string) time.Duration {
+	failed := e.voters.seats.Of(node).Failed
+	isExcluded := failed > 0 && e.voters.seats.IsExcluded(node)
+	if !isExcluded || !e.IsGone(node) || e.IsAbsent(node) {
+		return 0
+	}
+	return max(0, e.Time(now).Sub(failed.Time()))
+}
+
 // NeedsMajority reports whether collection lacks a majority. It is false on a follower, which
 // repeats the collections of its upstream without one. It is not safe for concurrent readers.
 func (e *Engine) NeedsMajority(now time.Time) bool {

@@ -102,10 +102,11 @@ func (d *directory) remove(ctx context.Context, key string, old entry) error {
 // copy whose node is down. The entry of a lost stored copy stays while the group has a holder, so that the
 // copy, if it returns, learns that it was declared lost.
 type sweeper struct {
-	directory *directory
-	after     time.Duration
-	isLive    func(node string, e entry) bool
-	since     map[string]time.Time // when each such entry was first seen
+	directory   *directory
+	after       time.Duration
+	isLive      func(node string, e entry) bool
+	excludedFor func(node string) time.Duration
+	since       map[string]time.Time // when each such entry was first seen
 }
 
 // sweep checks all entries. An entry that it fails to delete is due again in the next call.
@@ -120,7 +121,11 @@ func (s *sweeper) sweep(ctx context.Context) {
 		if !ok {
 			first = now
 		}
-		if now.Sub(first) < s.after || s.directory.remove(ctx, key, e) != nil {
+		staleFor := now.Sub(first)
+		if !e.Lost {
+			staleFor = max(staleFor, s.excludedFor(node)) // no process may live long enough to count for itself
+		}
+		if staleFor < s.after || s.directory.remove(ctx, key, e) != nil {
 			since[key] = first
 		}
 	}

@@ -274,6 +274,27 @@ func TestCopyInMemoryIsRemoved(t *testing.T) {
 	})
 }
 
+// A crashed copy is removed even if every process is replaced within RemoveAfter.
+func TestCopyIsRemovedDuringDeploys(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		lost := c.start("lost")
+		pods := []*host{c.start("a"), c.start("b")}
+		lost.sync("g", inMemory)
+		pods[0].awaitMembers("g", "lost+*")
+		time.Sleep(time.Minute)
+		lost.crash()
+		for i := range 12 {
+			time.Sleep(time.Minute)
+			old := pods[i%2]
+			pods[i%2] = c.start(fmt.Sprint("pod", i))
+			fixture.Must(t, old.node.Leave(t.Context()))
+			if listed := len(pods[(i+1)%2].Members("g")) > 0; i < 9 && !listed || i == 11 && listed {
+				t.Errorf("%d minutes after the crash, listed = %t, want %t", i+1, listed, !listed)
+			}
+		}
+	})
+}
+
 // A stale copy does not bring back keys whose tombstones were collected, even after all others have left.
 func TestDeletesStayDeleted(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {

@@ -121,7 +121,7 @@ func (h *Host) watchDirectory() {
 
 // maintain periodically retries failed writes to the directory, and deletes stale entries.
 func (h *Host) maintain() {
-	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive}
+	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive, excludedFor: h.parent.ExcludedFor}
 	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))
 	for {
 		select {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
@@ -59,6 +60,9 @@ type Node interface {
 
 	// HasSeen reports whether the node is known to have a write, or a later one that replaced it.
 	HasSeen(d clock.Dot) bool
+
+	// ExcludedFor is engine.Engine.ExcludedFor at the current time.
+	ExcludedFor(node string) time.Duration
 
 	// Underreplicated returns the number of blobs with too few copies, which the node exports as a metric.
 	Underreplicated() *atomic.Int64
