@@ -271,3 +271,21 @@ func TestImportExcludesNoLiveNode(t *testing.T) {
 	w.announce()
 	w.until(time.Minute, "the live nodes are a majority", func() bool { return w.nodes[1].e.HasMajority(w.now) })
 }
+
+// A node that is cut off excludes no peer while membership reports their failures one at a time.
+func TestCutOffNodeBeginsNoExclusion(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 5, engine.Config{Collect: true})
+	w.fill(5, "value")
+	w.converge(time.Minute)
+	n := w.nodes[0]
+	w.isolate(n)
+	for _, peer := range w.nodes[1:] {
+		w.run(2 * time.Second)
+		w.setPeerState(peer, engine.PeerFailed, n)
+	}
+	w.run(time.Minute)
+	if seats := n.e.Standing().Seats; len(seats) > 0 {
+		t.Errorf("the node has changed the seats %v, want none", seats)
+	}
+}

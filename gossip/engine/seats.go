@@ -66,9 +66,29 @@ func (e *Engine) reportSeats(now time.Time, v members.View) {
 func (e *Engine) beginSeatChanges(now time.Time) {
 	isBlank := e.initialSync.starting && !e.state.restored // a failed voter may know of deletes that this node lacks
 	awaitsRetirement := now.Sub(e.voters.departedAt).Abs() < departureRounds*e.cfg.MinInterval
-	if e.peers.counts.legacy == 0 && !isBlank && !awaitsRetirement {
+	if e.peers.counts.legacy == 0 && !isBlank && !awaitsRetirement && !e.mayBeCutOff(now) {
 		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
 	}
+}
+
+// maxWitnesses limits the number of peers that mayBeCutOff waits for.
+const maxWitnesses = 4
+
+// mayBeCutOff reports whether too few peers have been heard since one failed or recovered. In a partition, membership
+// reports the failures one at a time, so each side looks like a majority at first. If all sides began to exclude
+// each other's nodes, the combined change could leave only voters that never return.
+func (e *Engine) mayBeCutOff(now time.Time) bool {
+	since := e.voters.reachChangedAt
+	if now.Sub(since).Abs() >= e.voters.reportInterval {
+		return false
+	}
+	needed := min(len(e.peers.alive)/2+1, len(e.peers.alive), maxWitnesses)
+	for _, p := range e.peers.alive {
+		if p.lastHeard.After(since) {
+			needed--
+		}
+	}
+	return needed > 0
 }
 
 // changeSeats applies this node's changes to the seats, and spreads them soon.

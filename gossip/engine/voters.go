@@ -33,6 +33,7 @@ type voters struct {
 	sweptAt         time.Time // when dropObsoleteReports last ran
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
 	departedAt      time.Time // when membership last removed a voter whose retirement had not arrived
+	reachChangedAt  time.Time // when a peer last failed or recovered
 	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
 }
 
