@@ -78,17 +78,30 @@ const maxWitnesses = 4
 // reports the failures one at a time, so each side looks like a majority at first. If all sides began to exclude
 // each other's nodes, the combined change could leave only voters that never return.
 func (e *Engine) mayBeCutOff(now time.Time) bool {
-	since := e.voters.reachChangedAt
-	if now.Sub(since).Abs() >= e.voters.reportInterval {
+	if now.Sub(e.voters.reachChangedAt).Abs() >= e.voters.reportInterval {
 		return false
 	}
 	needed := min(len(e.peers.alive)/2+1, len(e.peers.alive), maxWitnesses)
-	for _, p := range e.peers.alive {
-		if p.lastHeard.After(since) {
+	for _, p := range e.voters.witnesses {
+		if needed == 0 {
+			break
+		}
+		if p.state == PeerAlive {
 			needed--
 		}
 	}
 	return needed > 0
+}
+
+// recordWitness records p for mayBeCutOff, if this is its first message since a peer failed or recovered. It must be
+// called before p.lastHeard is updated.
+func (vs *voters) recordWitness(now time.Time, p *peer) {
+	if p.lastHeard.After(vs.reachChangedAt) {
+		return
+	}
+	if age := now.Sub(vs.reachChangedAt); age > 0 && age < vs.reportInterval {
+		vs.witnesses = append(vs.witnesses, p)
+	}
 }
 
 // changeSeats applies this node's changes to the seats, and spreads them soon.

@@ -34,6 +34,7 @@ type voters struct {
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
 	departedAt      time.Time // when membership last removed a voter whose retirement had not arrived
 	reachChangedAt  time.Time // when a peer last failed or recovered
+	witnesses       []*peer   // the peers heard since then
 	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
 }
 
