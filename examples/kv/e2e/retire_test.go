@@ -1,0 +1,64 @@
+//go:build long
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// The command that the log names restores a lost majority, although no tombstone is waiting.
+func TestRetireUnreachable(t *testing.T) {
+	t.Parallel()
+	args := []string{"-report-interval", reportInterval.String(), "-remove-after", "1s"}
+	a := startDaemon(t, "a", args...)
+	args = append(args, "-join", a.gossip)
+	procs := []*process{a}
+	for _, name := range []string{"b", "c", "d", "e", "f"} {
+		procs = append(procs, startDaemon(t, name, args...))
+	}
+	waitForMembers(t, procs)
+	want := putKeys(t, procs, "k/", 6)
+	waitForConvergence(t, procs)
+	live := procs[:2]
+	for _, p := range procs[2:] {
+		p.kill()
+	}
+	awaitLog := func(text string) {
+		t.Helper()
+		eventuallyAll(t, text, live, func(p *process) error {
+			if !strings.Contains(p.Stderr.Tail(), text) {
+				return fmt.Errorf("%s has not logged it", p.name)
+			}
+			return nil
+		})
+	}
+	awaitLog("run kv retire -unreachable")
+	waitForMembers(t, live)
+	if got, want := a.mustRun("retire", "-json", "c", "d"), `{"name":"c"}`+"\n"+`{"name":"d"}`+"\n"; got != want {
+		t.Errorf("kv retire -json c d printed %q, want %q", got, want)
+	}
+	if got, want := a.mustRun("retire", "-unreachable"), "retired \"e\"\nretired \"f\"\n"; got != want {
+		t.Errorf("kv retire -unreachable printed %q, want %q", got, want)
+	}
+	awaitLog("the majority is back")
+	if got := a.mustRun("retire", "-unreachable"); got != "" {
+		t.Errorf("a second kv retire -unreachable printed %q, want nothing", got)
+	}
+
+	// An export carries the keys to a new cluster without the history, as gossip/docs/limits.md says.
+	fresh := startDaemon(t, "fresh", "-cluster", "second")
+	if _, errs, code := fresh.run(a.mustRun("export"), "import", "-"); code != 0 {
+		t.Fatalf("kv import = %d, %q", code, errs)
+	}
+	if err := fresh.checkKeys("k/", want); err != nil {
+		t.Error(err)
+	}
+	if s := fresh.status(); s.Collection.Retired != 0 || len(s.Vector) != 1 {
+		t.Errorf("the new cluster has %d past names and the replicas %v, want none and one", s.Collection.Retired, s.Vector)
+	}
+
+	deleteKeys(t, live, want)
+	eventuallyAll(t, "collection", live, (*process).checkCollected)
+}
