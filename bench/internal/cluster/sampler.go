@@ -18,10 +18,11 @@ import (
 type Sampler struct {
 	nodes Nodes
 
-	mu       sync.Mutex
-	incoming []sample
-	stopped  bool
-	wake     chan struct{} // signals a change of incoming or stopped
+	mu        sync.Mutex
+	incoming  []sample
+	unstarted []time.Time // when the sampled writes that never started were due
+	stopped   bool
+	wake      chan struct{} // signals a change of incoming or stopped
 
 	done      sync.WaitGroup
 	keys      map[string]*trackedKey // this field and those below belong to loop until it returns
@@ -63,13 +64,20 @@ func StartSampler(nodes Nodes) *Sampler {
 	return s
 }
 
-// add samples a write that the writer started at the given time and has applied locally. Later
+// add samples a write that was due at the given time, and that the writer has applied. Later
 // writes of a key have higher sequence numbers.
 func (s *Sampler) add(writer int, key string, seq int, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.incoming = append(s.incoming, sample{writer, key, seq, at})
 	s.notify()
+}
+
+// addUnstarted samples a write that was due at the given time, and will never start.
+func (s *Sampler) addUnstarted(due time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unstarted = append(s.unstarted, due)
 }
 
 func (s *Sampler) notify() {
@@ -80,7 +88,7 @@ func (s *Sampler) notify() {
 }
 
 // Stop stops the sampler and returns the latencies in milliseconds. A sample that is not yet
-// visible everywhere counts with its age, which is a lower bound.
+// visible everywhere, or never started, counts with its age, which is a lower bound.
 func (s *Sampler) Stop() []float64 {
 	s.mu.Lock()
 	s.stopped = true
@@ -92,6 +100,9 @@ func (s *Sampler) Stop() []float64 {
 		for _, w := range t.samples {
 			s.latencies = append(s.latencies, report.Milliseconds(now.Sub(w.at)))
 		}
+	}
+	for _, due := range s.unstarted {
+		s.latencies = append(s.latencies, report.Milliseconds(now.Sub(due)))
 	}
 	return s.latencies
 }

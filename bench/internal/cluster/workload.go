@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -74,6 +76,7 @@ type Workload struct {
 	rate        float64 // total writes per second
 	lastSeq     []int   // for each node, the sequence number of its last write
 	sampleEvery int     // one in this many writes of a node is sampled
+	unstarted   atomic.Int64
 }
 
 const (
@@ -81,22 +84,30 @@ const (
 	sampleFraction = 0.01
 	// minSampleRate is the minimum number of samples per second, if there are enough writes.
 	minSampleRate = 100.0
-	// A writer that is catching up reads the clock only every clockEvery writes, and for samples.
-	// Reading it for every write would add about 5% to the writer's cost.
-	clockEvery = 16
+	// maxSampleRate is the maximum number of samples per second. It bounds the memory for unstarted writes.
+	maxSampleRate = 10_000.0
+
+	// minSleep is a writer's shortest sleep. At high rates, it makes several writes after each one.
+	minSleep = time.Millisecond
+	// timerSlack is how late a timer may fire in an idle process. Any further delay is a wait for a
+	// processor, which counts as latency.
+	timerSlack = time.Millisecond
+	// drainTime is how long a writer may continue after the end of a run, to make its late writes.
+	drainTime = 250 * time.Millisecond
 )
 
 // NewWorkload returns a workload with the given keys per node and total writes per second.
 func NewWorkload(nodes Nodes, keys int, rate float64) *Workload {
-	share := min(1, max(sampleFraction, minSampleRate/rate))
+	share := min(1, maxSampleRate/rate, max(sampleFraction, minSampleRate/rate))
 	return &Workload{nodes: nodes, keys: keys, rate: rate, lastSeq: make([]int, len(nodes)), sampleEvery: max(1, int(1/share))}
 }
 
 // Run writes for the duration d, and samples writes with s unless it is nil. It returns the elapsed
-// time, which exceeds d if a writer was blocked at the end.
+// time, which exceeds d if a writer was behind at the end.
 func (w *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	w.unstarted.Store(0)
 	begin := time.Now()
 	failed := make(chan error, len(w.nodes))
 	var wg sync.WaitGroup
@@ -114,48 +125,61 @@ func (w *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.D
 	return took, errors.Join(<-failed, context.Cause(ctx))
 }
 
-// write is one node's write loop. When it falls behind, it writes as fast as it can to catch up,
-// but not past d.
-func (w *Workload) write(ctx context.Context, node int, begin time.Time, d time.Duration, s *Sampler) error {
-	nodeRate := w.rate / float64(len(w.nodes))
-	// Stagger the nodes' writes and samples, so that one stall does not affect them all.
-	offset := float64(node) / float64(len(w.nodes))
-	phase := node * w.sampleEvery / len(w.nodes)
+// write is one writer's loop. It makes the writes that are due within d of begin. When it falls
+// behind, it writes as fast as it can.
+//
+// A write is timed from when it was due, so its latency includes the wait for earlier writes and for
+// a processor. Only the writer's own sleep is excluded.
+func (w *Workload) write(ctx context.Context, writer int, begin time.Time, d time.Duration, s *Sampler) error {
+	writers := len(w.lastSeq)
+	node := writer % len(w.nodes)
+	// Stagger the writers and their samples, so that one stall does not affect them all.
+	dueTime := func(i int) time.Duration {
+		return time.Duration((float64(i)*float64(writers) + float64(writer)) * float64(time.Second) / w.rate)
+	}
+	phase := writer * w.sampleEvery / writers
+	count := int(math.Ceil((d.Seconds()*w.rate - float64(writer)) / float64(writers)))
 	value := make([]byte, ValueSize)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for i := 0; ; {
-		now := time.Now()
-		if now.Sub(begin) >= d {
+	var sleptUntil time.Duration // since begin
+	for i := 0; i < count && ctx.Err() == nil; i++ {
+		due := dueTime(i)
+		now := time.Since(begin)
+		if now >= d+drainTime {
+			w.unstarted.Add(int64(count - i))
+			for ; s != nil && i < count; i += w.sampleEvery {
+				s.addUnstarted(begin.Add(dueTime(i)))
+			}
 			return nil
 		}
-		for due := now.Sub(begin).Seconds()*nodeRate - offset; float64(i) < due && ctx.Err() == nil; i++ {
-			seq := w.lastSeq[node] + 1
-			sampled := s != nil && (seq+phase)%w.sampleEvery == 0
-			at := now
-			if sampled || i%clockEvery == 0 {
-				if at = time.Now(); at.Sub(begin) >= d {
-					return nil
-				}
+		if due > now {
+			wake := max(due, now+minSleep)
+			timer.Reset(wake - now)
+			select {
+			case <-timer.C:
+			case <-ctx.Done():
+				return context.Cause(ctx)
 			}
-			w.lastSeq[node] = seq
-			key := Key(node, w.keyIndex(seq))
-			fillValue(value, seq)
-			if err := w.nodes[node].Put(ctx, key, value); err != nil {
-				return err
-			}
-			if sampled {
-				s.add(node, key, seq, at)
-			}
+			now = time.Since(begin)
+			sleptUntil = min(now, wake+timerSlack)
 		}
-		timer.Reset(max(time.Millisecond, time.Duration((float64(i)+1+offset)/nodeRate*float64(time.Second))-time.Since(begin)))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		w.lastSeq[writer]++
+		seq := w.lastSeq[writer]
+		key := Key(writer, w.keyIndex(seq))
+		fillValue(value, seq)
+		if err := w.nodes[node].Put(ctx, key, value); err != nil {
+			return err
+		}
+		if s != nil && (seq+phase)%w.sampleEvery == 0 {
+			s.add(node, key, seq, begin.Add(max(due, sleptUntil)))
 		}
 	}
+	return Sleep(ctx, d-time.Since(begin))
 }
+
+// Unstarted returns the number of writes that were due in the last run, but never started.
+func (w *Workload) Unstarted() int { return int(w.unstarted.Load()) }
 
 // keyIndex returns the index of the key that a node's write with this sequence number sets.
 func (w *Workload) keyIndex(seq int) int {

@@ -72,6 +72,7 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 		r.Converged = w.AwaitVisible(ctx, convergeTimeout)
 		err = context.Cause(ctx)
 	}
+	r.Unstarted = w.Unstarted()
 	ms := sampled.Stop()
 	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))
 	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(w.Total()-before)/took.Seconds())
@@ -173,9 +174,16 @@ func (o options) search(ctx context.Context, keys int, system string, try func(r
 	}
 }
 
+// overloaded reports whether the writers could not keep to their schedule.
+func (r result) overloaded() bool {
+	return r.Unstarted > 0 || r.Rate < minAccepted*r.Requested
+}
+
 // sustained returns the rate of an attempt that converged and met the -p99 limit, and otherwise 0.
+// An overloaded attempt meets no limit, because its latency grows for as long as it lasts.
 func (o options) sustained(r result) float64 {
-	if r.Converged && (o.p99 == 0 || float64(r.P99) <= report.Milliseconds(o.p99)) {
+	withinLimit := !r.overloaded() && float64(r.P99) <= report.Milliseconds(o.p99)
+	if r.Converged && (o.p99 == 0 || withinLimit) {
 		return float64(r.Rate)
 	}
 	return 0

@@ -26,14 +26,15 @@ type result struct {
 	Requested report.Number `json:"asked_rate"` // total writes per second requested
 	Rate      report.Number `json:"rate"`       // achieved rate; records per second for limit and catchup
 	Seconds   report.Number `json:"seconds"`    // length of the measurement
-	P50       report.Number `json:"p50_ms"`     // from a write until it is visible on all nodes
+	P50       report.Number `json:"p50_ms"`     // from when a write was due until it is visible on all nodes
 	P99       report.Number `json:"p99_ms"`
-	Bytes     report.Number `json:"bytes"`           // written to sockets by all nodes
-	Payload   report.Number `json:"payload_bytes"`   // Bytes without membership traffic and transport overhead
-	CPU       report.Number `json:"cpu_s"`           // of the whole process
-	Heap      report.Number `json:"heap_bytes"`      // peak heap growth
-	PeakHeap  report.Number `json:"peak_heap_bytes"` // peak heap of all nodes, including the data that they already had
-	Converged bool          `json:"converged"`       // all writes are visible on all nodes
+	Bytes     report.Number `json:"bytes"`            // written to sockets by all nodes
+	Payload   report.Number `json:"payload_bytes"`    // Bytes without membership traffic and transport overhead
+	CPU       report.Number `json:"cpu_s"`            // of the whole process
+	Heap      report.Number `json:"heap_bytes"`       // peak heap growth
+	PeakHeap  report.Number `json:"peak_heap_bytes"`  // peak heap of all nodes, including the data that they already had
+	Unstarted int           `json:"unstarted_writes"` // writes that were due, but never started
+	Converged bool          `json:"converged"`        // all writes are visible on all nodes
 }
 
 // newResult returns a result in which all measurements are missing.

@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A slowNode takes a fixed time for each write, and records when each one started.
+type slowNode struct {
+	Node
+	delay  time.Duration
+	starts []time.Time
+}
+
+func (n *slowNode) Put(context.Context, string, []byte) error {
+	n.starts = append(n.starts, time.Now())
+	time.Sleep(n.delay)
+	return nil
+}
+
+// Under overload, every write counts from when it was due, even if it never starts.
+func TestLateWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWorkload(Nodes{&slowNode{delay: 50 * time.Millisecond}}, 10, 100)
+		var s Sampler // never started, so samples stay in incoming
+		begin := time.Now()
+		if _, err := w.Run(t.Context(), time.Second, &s); err != nil {
+			t.Fatal(err)
+		}
+		for i, sampled := range s.incoming {
+			if got, want := sampled.at.Sub(begin), time.Duration(i)*10*time.Millisecond; got != want {
+				t.Fatalf("write %d is timed from %v, want %v", i, got, want)
+			}
+		}
+		if ages := s.Stop(); len(ages) != 75 || ages[0] != 1000 || w.Unstarted() != 75 {
+			t.Errorf("%d unstarted writes have the latencies %v ms, want 75, from 1000 ms down", w.Unstarted(), ages)
+		}
+	})
+}
+
+// A system that takes no time gets every write, and is not charged for the writer's sleep.
+func TestSleepIsNotLatency(t *testing.T) {
+	for _, rate := range []int{3, 100, 33_333} {
+		synctest.Test(t, func(t *testing.T) {
+			n := new(slowNode)
+			w := NewWorkload(Nodes{n}, 10, float64(rate))
+			var s Sampler
+			took, err := w.Run(t.Context(), time.Second, &s)
+			if err != nil || w.Total() != rate || took < time.Second || took > time.Second+minSleep {
+				t.Errorf("rate %d: %d writes in %v, %v; want all in a second", rate, w.Total(), took, err)
+			}
+			for _, sampled := range s.incoming {
+				if wait := n.starts[sampled.seq-1].Sub(sampled.at); wait != 0 {
+					t.Fatalf("rate %d: write %d is charged %v, want 0", rate, sampled.seq, wait)
+				}
+			}
+		})
+	}
+}
