@@ -15,11 +15,11 @@ func (x *Index[T, K]) AppendHashed(items []*T, h uint32) []*T {
 	for range s.groups {
 		g := &s.groups[i]
 		for j := range g.entries {
-			if e := g.entries[j].Load(); uint32(e>>32) == h {
+			if e := g.entries[j]; uint32(e>>32) == h {
 				items = append(items, x.At(uint32(e)))
 			}
 		}
-		if g.overflow.Load() == 0 {
+		if g.overflow == 0 {
 			break
 		}
 		i = s.next(i)

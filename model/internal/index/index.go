@@ -46,11 +46,12 @@ type segment struct {
 	depth  int
 }
 
-// group is a bucket that fills one cache line.
+// group is a bucket that fills one cache line. Once readers can see it, its fields need atomic operations.
 type group struct {
-	entries  [groupSize]atomic.Uint64 // see entry; 0 is a free slot
-	overflow atomic.Uint32            // number of entries that probed past this group
-	_        uint32
+	_        [0]atomic.Uint64  // aligns entries on 32-bit platforms
+	entries  [groupSize]uint64 // see entry; 0 is a free slot
+	overflow uint32            // number of entries that probed past this group
+	copied   uint32            // number of entries, valid only during copyTo
 }
 
 // entry packs an item's hash and its position in the array.
@@ -104,12 +105,12 @@ func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
 	for range s.groups {
 		g := &s.groups[i]
 		for found := g.matches(h); found != 0; found &= found - 1 {
-			e := g.entries[bits.TrailingZeros(found)].Load()
+			e := atomic.LoadUint64(&g.entries[bits.TrailingZeros(found)])
 			if item := x.items.at(uint32(e)); item != nil && x.key(item) == key {
 				return uint32(e), item
 			}
 		}
-		if g.overflow.Load() == 0 {
+		if atomic.LoadUint32(&g.overflow) == 0 {
 			break
 		}
 		i = s.next(i)
@@ -206,19 +207,12 @@ func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
 		dir = &doubled
 		x.segments.Store(dir)
 	}
-	s.depth++
-	half := &segment{groups: make([]group, n), depth: s.depth}
-	bit := uint32(1) << (32 - s.depth)
-	for e := range s.all() {
-		if uint32(e>>32)&bit != 0 {
-			half.add(e)
-		}
-	}
-	dir.put(half, h|bit) // publish the entries before removing them from s
-	for e := range half.all() {
-		s.remove(e)
-	}
-	s.shortenProbes()
+	low := &segment{groups: make([]group, n), depth: s.depth + 1}
+	high := &segment{groups: make([]group, n), depth: s.depth + 1}
+	s.copyTo([2]*segment{low, high})
+	bit := uint32(1) << (31 - s.depth)
+	dir.put(low, h&^bit)
+	dir.put(high, h|bit)
 	return dir
 }
 
@@ -284,11 +278,11 @@ func (s *segment) add(e uint64) {
 	for i := s.home(uint32(e >> 32)); ; i = s.next(i) {
 		g := &s.groups[i]
 		if free := g.matches(0); free != 0 {
-			g.entries[bits.TrailingZeros(free)].Store(e)
+			atomic.StoreUint64(&g.entries[bits.TrailingZeros(free)], e)
 			s.count++
 			return
 		}
-		g.overflow.Add(1)
+		atomic.AddUint32(&g.overflow, 1)
 	}
 }
 
@@ -297,7 +291,7 @@ func (s *segment) replace(from, to uint64) {
 	for i := s.home(uint32(from >> 32)); ; i = s.next(i) {
 		g := &s.groups[i]
 		if j := g.find(from); j < groupSize {
-			g.entries[j].Store(to)
+			atomic.StoreUint64(&g.entries[j], to)
 			return
 		}
 	}
@@ -308,11 +302,11 @@ func (s *segment) remove(e uint64) {
 	for i := s.home(uint32(e >> 32)); ; i = s.next(i) {
 		g := &s.groups[i]
 		if j := g.find(e); j < groupSize {
-			g.entries[j].Store(0)
+			atomic.StoreUint64(&g.entries[j], 0)
 			s.count--
 			return
 		}
-		g.overflow.Add(^uint32(0))
+		atomic.AddUint32(&g.overflow, ^uint32(0))
 	}
 }
 
@@ -321,22 +315,9 @@ func (s *segment) all() iter.Seq[uint64] {
 		for i := range s.groups {
 			g := &s.groups[i]
 			for j := range g.entries {
-				if e := g.entries[j].Load(); e != 0 && !yield(e) {
+				if e := atomic.LoadUint64(&g.entries[j]); e != 0 && !yield(e) {
 					return
 				}
-			}
-		}
-	}
-}
-
-// shortenProbes moves each entry as close to its home as there is room. Otherwise, the entries that stay
-// after a split would keep the long probe sequences of a full segment.
-func (s *segment) shortenProbes() {
-	for i := range s.groups {
-		for j := range s.groups[i].entries {
-			if e := s.groups[i].entries[j].Load(); e != 0 && s.home(uint32(e>>32)) != i {
-				s.remove(e)
-				s.add(e)
 			}
 		}
 	}
@@ -345,10 +326,28 @@ func (s *segment) shortenProbes() {
 // resized returns a copy of s with n groups.
 func (s *segment) resized(n int) *segment {
 	other := &segment{groups: make([]group, n), depth: s.depth}
-	for e := range s.all() {
-		other.add(e)
-	}
+	s.copyTo([2]*segment{other, other})
 	return other
+}
+
+// copyTo adds each entry of s to one of two new segments, chosen by the next bit of its hash. No reader
+// can see them yet, so it avoids atomic stores, which would cost more than the rest of the work.
+func (s *segment) copyTo(halves [2]*segment) {
+	for _, half := range halves {
+		clear(half.groups) // reading a new page before writing it would take two page faults
+	}
+	for e := range s.all() {
+		to := halves[e<<s.depth>>63]
+		i := to.home(uint32(e >> 32))
+		for to.groups[i].copied == groupSize {
+			to.groups[i].overflow++
+			i = to.next(i)
+		}
+		g := &to.groups[i]
+		g.entries[g.copied] = e
+		g.copied++
+		to.count++
+	}
 }
 
 // matches returns a bit for each entry of g that has hash h. It is unrolled and free of branches,
@@ -360,12 +359,14 @@ func (g *group) matches(h uint32) uint {
 }
 
 // hasHash returns 1 if an entry has hash h, and otherwise 0.
-func hasHash(e *atomic.Uint64, h uint32) uint { return uint(((e.Load()>>32 ^ uint64(h)) - 1) >> 63) }
+func hasHash(e *uint64, h uint32) uint {
+	return uint(((atomic.LoadUint64(e)>>32 ^ uint64(h)) - 1) >> 63)
+}
 
 // find returns the index of e in g, or groupSize if it is not there.
 func (g *group) find(e uint64) int {
 	for j := range g.entries {
-		if g.entries[j].Load() == e {
+		if atomic.LoadUint64(&g.entries[j]) == e {
 			return j
 		}
 	}

@@ -53,7 +53,7 @@ func (x *Index[T, K]) check() error {
 		count, overflow := 0, make([]uint32, len(s.groups))
 		for j := range s.groups {
 			for k := range s.groups[j].entries {
-				e := s.groups[j].entries[k].Load()
+				e := s.groups[j].entries[k]
 				if e == 0 {
 					continue
 				}
@@ -72,7 +72,7 @@ func (x *Index[T, K]) check() error {
 			}
 		}
 		for j := range s.groups {
-			if got := s.groups[j].overflow.Load(); got != overflow[j] {
+			if got := s.groups[j].overflow; got != overflow[j] {
 				return fmt.Errorf("group %d has overflow %d, want %d", j, got, overflow[j])
 			}
 		}
@@ -367,7 +367,7 @@ func TestSplitShortensProbes(t *testing.T) {
 		for i := range dir {
 			s := dir[i].Load()
 			for j := range s.groups {
-				extra += int(s.groups[j].overflow.Load())
+				extra += int(s.groups[j].overflow)
 			}
 		}
 		if len(dir) != 2 || extra > n/50 {

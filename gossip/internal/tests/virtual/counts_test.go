@@ -95,7 +95,7 @@ func TestCountsOfMap(t *testing.T) {
 		})
 		fixture.Must(t, n.Detach("s"))
 		var m model.Map[string]
-		checkCost(t, "attaching a key", len(keys), cost{0.05, 60}, func() { fixture.Must(t, n.Attach("s", &m)) })
+		checkCost(t, "attaching a key", len(keys), cost{0.05, 70}, func() { fixture.Must(t, n.Attach("s", &m)) })
 		if m.Len() != len(keys) {
 			t.Errorf("Len after Attach = %d, want %d", m.Len(), len(keys))
 		}
