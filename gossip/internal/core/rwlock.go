@@ -8,8 +8,11 @@ import (
 
 // An RWLock is a reader-writer lock for many short reads. With a sync.RWMutex, readers on different
 // processors write to the same cache line, which costs more than the read itself. An RWLock has one
-// slot for each processor, up to maxSlots. A reader locks the slot that its processor last used,
-// and a writer locks all of them.
+// slot for each processor, up to maxSlots. A reader counts itself in the slot that its processor last used.
+// A writer only reads the slots, so its cost hardly depends on their number.
+//
+// A reader counts itself and then checks writing. A writer sets writing and then checks the counts.
+// Because of these orders, at least one of the two sees the other.
 type RWLock struct {
 	slots []slot
 	used  sync.Pool     // of *slot; a pool usually returns an item to the processor that put it
@@ -17,6 +20,11 @@ type RWLock struct {
 
 	// See Core.ObserveLocks. Guarded by the lock itself.
 	onWrite, onRead observer
+
+	_       [128]byte    // keeps the fields that writers change away from those above
+	writing atomic.Bool  // a writer holds main
+	main    sync.RWMutex // held by the writer, or by the readers that had to wait for one
+	emptied sync.Cond    // tells the writer that a slot has no more readers
 }
 
 // An observer is told when a lock has been acquired, and when it is about to be released.
@@ -28,14 +36,17 @@ func (o observer) tell(held bool) {
 	}
 }
 
-// maxSlots limits the number of slots that a writer has to lock.
+// maxSlots limits the number of slots that a writer has to check.
 const maxSlots = 16
+
+// noSlot is the result of RLock for a reader that holds main.
+const noSlot = -1
 
 // A slot is padded to 128 bytes, because processors often fetch 64-byte cache lines in pairs.
 type slot struct {
-	sync.RWMutex
-	index int
-	_     [96]byte
+	readers atomic.Int64
+	index   int
+	_       [112]byte
 }
 
 // NewRWLock returns an unlocked RWLock.
@@ -45,6 +56,7 @@ func NewRWLock() *RWLock {
 		l.slots[i].index = i
 	}
 	l.used.New = func() any { return &l.slots[int(l.next.Add(1))%len(l.slots)] }
+	l.emptied.L = new(sync.Mutex)
 	return l
 }
 
@@ -52,29 +64,61 @@ func NewRWLock() *RWLock {
 func (l *RWLock) RLock() int {
 	s := l.used.Get().(*slot)
 	l.used.Put(s) // other readers may share the slot
-	s.RLock()
+	index := s.index
+	s.readers.Add(1)
+	if l.writing.Load() {
+		l.leave(s)
+		l.main.RLock()
+		index = noSlot
+	}
 	l.onRead.tell(true)
-	return s.index
+	return index
 }
 
 // RUnlock undoes an RLock call.
 func (l *RWLock) RUnlock(index int) {
 	l.onRead.tell(false)
-	l.slots[index].RUnlock()
+	if index == noSlot {
+		l.main.RUnlock()
+		return
+	}
+	l.leave(&l.slots[index])
+}
+
+// leave removes a reader from s, and wakes a writer that may be waiting for that.
+func (l *RWLock) leave(s *slot) {
+	remaining := s.readers.Add(-1)
+	if remaining == 0 && l.writing.Load() {
+		l.emptied.L.Lock() // otherwise, the signal could come between the writer's check and its wait
+		l.emptied.Signal()
+		l.emptied.L.Unlock()
+	}
 }
 
 // Lock locks l for writing.
 func (l *RWLock) Lock() {
-	for i := range l.slots {
-		l.slots[i].Lock()
+	l.main.Lock()
+	l.writing.Store(true)
+	slots := l.slots
+	for i := range slots {
+		if slots[i].readers.Load() != 0 {
+			l.awaitEmpty(&slots[i])
+		}
 	}
 	l.onWrite.tell(true)
+}
+
+func (l *RWLock) awaitEmpty(s *slot) {
+	l.emptied.L.Lock()
+	defer l.emptied.L.Unlock()
+	for s.readers.Load() != 0 {
+		l.emptied.Wait()
+	}
 }
 
 // Unlock undoes a Lock call.
 func (l *RWLock) Unlock() {
 	l.onWrite.tell(false)
-	for i := range l.slots {
-		l.slots[i].Unlock()
-	}
+	l.writing.Store(false)
+	l.main.Unlock()
 }

@@ -1,8 +1,11 @@
 package core
 
 import (
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 )
 
 // A writer excludes everyone else. Readers do not exclude each other, even if they outnumber the slots.
@@ -49,7 +52,31 @@ func TestRWLock(t *testing.T) {
 	wg.Wait()
 }
 
-// BenchmarkRWLock measures a read lock on all processors, and a write lock.
+func TestWriterWaitsForLastReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewRWLock()
+		readers := []int{l.RLock(), l.RLock(), l.RLock()}
+		var wrote atomic.Bool
+		go func() {
+			l.Lock()
+			defer l.Unlock()
+			wrote.Store(true)
+		}()
+		for i, reader := range readers {
+			synctest.Wait()
+			if wrote.Load() {
+				t.Errorf("the writer got the lock while %d readers held it", len(readers)-i)
+			}
+			l.RUnlock(reader)
+		}
+		synctest.Wait()
+		if !wrote.Load() {
+			t.Error("the writer still waits after the last reader has left")
+		}
+	})
+}
+
+// BenchmarkRWLock measures a read lock on all processors, mixed loads, and a write lock.
 func BenchmarkRWLock(b *testing.B) {
 	l := NewRWLock()
 	b.Run("read", func(b *testing.B) {
@@ -59,6 +86,20 @@ func BenchmarkRWLock(b *testing.B) {
 			}
 		})
 	})
+	for _, every := range []int{2, 10, 1000} {
+		b.Run(fmt.Sprintf("one write in %d", every), func(b *testing.B) {
+			b.RunParallel(func(pb *testing.PB) {
+				for i := 0; pb.Next(); i++ {
+					if i%every != 0 {
+						l.RUnlock(l.RLock())
+						continue
+					}
+					l.Lock()
+					l.Unlock() //nolint:staticcheck // the empty critical section is intended
+				}
+			})
+		})
+	}
 	b.Run("write", func(b *testing.B) {
 		for b.Loop() {
 			l.Lock()
