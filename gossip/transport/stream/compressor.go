@@ -71,5 +71,6 @@ func (c *compressor) expand(body []byte, limit int, s *bufferPool) ([]byte, erro
 	if err != nil || int64(len(msg)) != size {
 		return nil, errMalformed
 	}
-	return msg, nil
+	copy(room, msg) // free if msg is already there; room has the capacity that the pool needs
+	return room, nil
 }

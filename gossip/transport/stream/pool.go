@@ -1,44 +1,52 @@
 package stream
 
-import "sync"
-
-// bufferPool reuses the buffers of delivered messages. The zero value is ready to use.
-type bufferPool struct{ small, large sync.Pool }
-
-// Two sizes of messages are pooled, because they would otherwise cause most of the garbage: those
-// up to smallBytes, mostly live updates, and those from minLargeBytes to maxPrealloc, mostly
-// catch-up.
-const (
-	smallBytes    = 2 << 10
-	minLargeBytes = 16 << 10
+import (
+	"math/bits"
+	"sync"
 )
+
+// bufferPool reuses the buffers of delivered messages. Their capacities are the powers of two from smallBytes
+// to maxPrealloc. The zero value is ready to use.
+type bufferPool struct {
+	// Class 0 holds pointers to arrays, because a pointer to a slice would cost each small message an allocation.
+	classes [sizeClasses]sync.Pool
+}
+
+const (
+	sizeClasses = 8
+	smallBytes  = maxPrealloc >> (sizeClasses - 1)
+)
+
+// sizeClass returns the first class whose buffers can hold n bytes.
+func sizeClass(n int) int { return bits.Len(uint(max(n-1, 0) / smallBytes)) }
 
 // get returns a buffer of n bytes with arbitrary contents. A nil pool always allocates.
 func (s *bufferPool) get(n int) []byte {
-	switch {
-	case s == nil:
-	case n <= smallBytes:
-		if b, ok := s.small.Get().(*[smallBytes]byte); ok {
-			return b[:n]
-		}
-		return new([smallBytes]byte)[:n]
-	case n >= minLargeBytes:
-		if b, ok := s.large.Get().(*[]byte); ok && cap(*b) >= n {
-			return (*b)[:n]
-		}
+	if s == nil || n > maxPrealloc {
+		return make([]byte, n)
 	}
-	return make([]byte, n)
+	class := sizeClass(n)
+	switch b := s.classes[class].Get().(type) {
+	case *[smallBytes]byte:
+		return b[:n]
+	case *[]byte:
+		return (*b)[:n]
+	}
+	return make([]byte, n, smallBytes<<class)
 }
 
-// put returns a buffer to the pool.
+// put returns a buffer to the pool, if its capacity is that of a class.
 func (s *bufferPool) put(b []byte) {
-	switch {
-	case cap(b) == smallBytes:
-		s.small.Put((*[smallBytes]byte)(b[:smallBytes]))
-	case cap(b) >= minLargeBytes && cap(b) <= maxPrealloc:
-		large := b // keeps b from escaping to the heap in the other cases
-		s.large.Put(&large)
+	class := sizeClass(cap(b))
+	if class >= sizeClasses || cap(b) != smallBytes<<class {
+		return
 	}
+	if class == 0 {
+		s.classes[0].Put((*[smallBytes]byte)(b[:smallBytes]))
+		return
+	}
+	large := b // keeps b from escaping to the heap in the other cases
+	s.classes[class].Put(&large)
 }
 
 // Free returns the buffer of a message that was passed to Config.Deliver, so that it can be reused.

@@ -90,11 +90,27 @@ func TestFrameCipher(t *testing.T) {
 	}
 }
 
+// Live messages grow with the load, so buffers of every size must be reused, even for a slightly longer message.
+func TestBuffersOfAllSizesAreReused(t *testing.T) {
+	for n := 1000; n < maxPrealloc; n *= 2 {
+		var s bufferPool
+		reused := false
+		for range 100 { // a sync.Pool may drop any item
+			b := s.get(n)
+			s.put(b)
+			reused = reused || &s.get(n + 1)[0] == &b[0]
+		}
+		if !reused {
+			t.Errorf("a buffer of %d bytes was never reused", n)
+		}
+	}
+}
+
 // A buffer has the requested size, whether or not it is reused. A subslice of a buffer is not
 // pooled.
 func TestBufferPool(t *testing.T) {
 	var s bufferPool
-	for _, n := range []int{0, 1, smallBytes, smallBytes + 1, minLargeBytes - 1, minLargeBytes, maxPrealloc, 2 * maxPrealloc} {
+	for _, n := range []int{0, 1, smallBytes, smallBytes + 1, 8*smallBytes - 1, 8 * smallBytes, maxPrealloc, 2 * maxPrealloc} {
 		b := s.get(n)
 		for range 2 {
 			if len(b) != n {
