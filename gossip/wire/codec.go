@@ -192,8 +192,11 @@ func (s *sizer) Undo() {
 }
 
 func (s *sizer) save() {
-	s.saved = checkpoint{
-		size: s.w.size, batches: s.batches, updates: s.updates, run: s.w.run,
-		replicas: len(s.w.replicas.others.keys), spaces: len(s.w.spaces.keys),
-	}
+	c := &s.saved // a composite literal would be built on the stack and then copied
+	c.run = s.w.run
+	c.size = s.w.size
+	c.batches = s.batches
+	c.updates = s.updates
+	c.replicas = len(s.w.replicas.others.keys)
+	c.spaces = len(s.w.spaces.keys)
 }

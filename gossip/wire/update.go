@@ -100,6 +100,14 @@ func (w *writer) update(u *model.Update) {
 	if refs {
 		head |= flagRefs
 	}
+	w.run.version = u.Version
+	w.run.time = u.Time
+	w.run.back = false
+	hasOptions := head&(flagSpace|flagGap|flagExpires|flagRefs) != 0 || s.form >= timeLogical || proofSize > 0
+	if !hasOptions && len(u.Key) < minSharingKey {
+		w.plainUpdate(u, head)
+		return
+	}
 	w.uint(head)
 	if s.form == timeFar {
 		w.uint(s.millis)
@@ -130,7 +138,23 @@ func (w *writer) update(u *model.Update) {
 	} else {
 		w.valueWithProof(u.Value, proof, proofSize-shared)
 	}
-	w.run.version, w.run.time, w.run.back = u.Version, u.Time, false
+}
+
+// plainUpdate is the fast path for an update with a short key, and no optional element but its kind.
+func (w *writer) plainUpdate(u *model.Update, head uint64) {
+	w.run.recordKey(u.Key, 0, len(u.Value))
+	kinds := int(min(u.Kind, 1)) // a kind of 0 is omitted
+	w.n += 3 + kinds
+	if w.measure {
+		w.size += uintSize(head) + kinds*uintSize(uint64(u.Kind)) + binSize(len(u.Key)) + binSize(len(u.Value))
+		return
+	}
+	b := appendUint(w.b, head)
+	if kinds > 0 {
+		b = appendUint(b, uint64(u.Kind))
+	}
+	b = appendBin(b, u.Key)
+	w.b = appendBin(b, u.Value)
 }
 
 // queueUnsigned collects the updates of a run that this node has to sign.

@@ -6,6 +6,7 @@ package pipeline
 import (
 	"errors"
 	"iter"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -115,7 +116,10 @@ func (r *Receiver) Receive(src Source) {
 		if buf == nil {
 			buf = <-free
 		}
-		if d := decode(p, buf, src.Check, filter); len(p.Bytes) < largeMessage && queued.Load() == 0 {
+		d := decode(p, buf, src.Check, filter)
+		// On one core, a queued message would only drop out of the processor's cache.
+		worthQueuing := len(p.Bytes) >= largeMessage && runtime.GOMAXPROCS(0) > 1
+		if !worthQueuing && queued.Load() == 0 {
 			finish(d)
 		} else {
 			queued.Add(1)

@@ -55,6 +55,10 @@ func (p *Packer) allClosed(b *message.Batch, through Known) bool {
 
 // HasHole reports whether a version in (known, through] has no update in b.
 func HasHole(b *message.Batch, known, through clock.Version) bool {
+	isDense := clock.Version(len(b.Updates)) == b.Through-b.From
+	if isDense && b.From <= known && through <= b.Through {
+		return false // without reading the updates, which may not be in the processor's cache
+	}
 	n := 0
 	for i := len(b.Updates) - 1; i >= 0 && b.Updates[i].Version > known; i-- {
 		if b.Updates[i].Version <= through {
