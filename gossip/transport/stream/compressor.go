@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -24,6 +25,8 @@ const (
 	sizeBytes      = 4
 	// windowBytes is the zstd window size. In most clusters it exceeds the size of a message.
 	windowBytes = 1 << 20
+	// maxEncoders limits the number of messages that are compressed at once. Each encoder keeps its own tables.
+	maxEncoders = 4
 )
 
 func newCompressor(above int) (*compressor, error) {
@@ -32,7 +35,8 @@ func newCompressor(above int) (*compressor, error) {
 		return c, nil
 	}
 	var err error
-	c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes), zstd.WithEncoderCRC(false))
+	c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes), zstd.WithEncoderCRC(false),
+		zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxEncoders)))
 	if err != nil {
 		return nil, fmt.Errorf("stream: %w", err)
 	}
