@@ -72,8 +72,9 @@ type catchUpResult struct {
 }
 
 var catchUpTable = report.Table{
-	Title:       "a new node catches up; an aged cluster has collected tombstones",
-	Header:      []string{"path", "values", "peers", "TCP (s)", "fresh (s)", "÷ TCP", "bytes ÷ TCP", "aged (s)", "÷ fresh", "bytes ÷ TCP"},
+	Title: "Time and traffic for a new node to fetch all records, compared with one TCP stream\n" +
+		"A path is a round-trip time and a bandwidth. An aged cluster has collected tombstones. A dash means that the fetch timed out.",
+	Header:      []string{"path", "records", "peers", "TCP (s)", "fetch (s)", "time ÷ TCP", "bytes ÷ TCP", "aged: fetch (s)", "aged ÷ fresh time", "aged: bytes ÷ TCP"},
 	TextColumns: 1,
 }
 
@@ -189,13 +190,5 @@ func (c catchUpCase) join(ctx context.Context, w *world, limit time.Duration) (t
 	if err := sleep(ctx, tailTime); err != nil {
 		return transfer{}, err
 	}
-	if got := n.data.Len(); got != c.records {
-		return transfer{}, fmt.Errorf("the new node has %d records, want %d", got, c.records)
-	}
-	for i := range c.records {
-		if got, _ := n.data.Get(key(i)); got != value(i, c.valueSize) {
-			return transfer{}, fmt.Errorf("the new node has the wrong value for record %d", i)
-		}
-	}
-	return transfer{took, bytes.Load()}, nil
+	return transfer{took, bytes.Load()}, n.verify(c.records, c.valueSize)
 }

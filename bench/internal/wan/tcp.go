@@ -3,6 +3,7 @@ package wan
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -64,9 +65,26 @@ func receive(ctx context.Context, end *memnet.Endpoint, size int) error {
 	return nil
 }
 
+// A route returns the node that sends a writer's records to a reader.
+type route func(writer, reader int) (sender int)
+
+// direct is the route with the fewest hops: the writer sends to every node.
+func direct(writer, _ int) int { return writer }
+
+// relayed is the route with the least traffic between zones: the writer sends to the first node of
+// each other zone, which forwards to the rest of its zone.
+func relayed(writer, reader int) int {
+	relay := reader % zoneCount
+	inWritersZone := reader%zoneCount == writer%zoneCount
+	if inWritersZone || reader == relay {
+		return writer
+	}
+	return relay
+}
+
 // startMesh starts the baseline for a broadcast: every node has a connection to every other one, and
-// a writer sends the key and the value over each.
-func startMesh(w *world, names []string, arrived func(node int, key string)) (broadcast, error) {
+// keys and values follow a fixed route, without acknowledgments or repair.
+func startMesh(w *world, names []string, sender route, arrived func(node int, key string)) (broadcast, error) {
 	ends := make([]*memnet.Endpoint, len(names))
 	for i, name := range names {
 		end, err := w.join(name)
@@ -75,24 +93,32 @@ func startMesh(w *world, names []string, arrived func(node int, key string)) (br
 		}
 		end.Link(names[:i])
 		ends[i] = end
+	}
+	var writers sync.Map // by key
+	deliver := func(node, writer int, record []byte) error {
+		arrived(node, string(record[:keySize]))
+		for reader, name := range names {
+			if reader == node || sender(writer, reader) != node {
+				continue
+			}
+			if err := ends[node].Send(name, transport.Stream, record); err != nil {
+				return fmt.Errorf("plain TCP: %w", err)
+			}
+		}
+		return nil
+	}
+	for i, end := range ends {
 		w.others.Go(func() {
 			for p := range end.Receive() {
-				arrived(i, string(p.Bytes[:keySize]))
+				writer, _ := writers.Load(string(p.Bytes[:keySize]))
+				_ = deliver(i, writer.(int), p.Bytes) // a record that is not forwarded fails the measurement
 			}
 		})
 	}
 	return broadcast{
 		write: func(_ context.Context, writer int, key, value string) error {
-			arrived(writer, key)
-			for i, name := range names {
-				if i == writer {
-					continue
-				}
-				if err := ends[writer].Send(name, transport.Stream, []byte(key+value)); err != nil {
-					return fmt.Errorf("plain TCP: %w", err)
-				}
-			}
-			return nil
+			writers.Store(key, writer)
+			return deliver(writer, writer, []byte(key+value))
 		},
 		updatesIn: func([]byte) (int, error) { return 1, nil },
 	}, nil

@@ -3,12 +3,15 @@
 package wan
 
 import (
+	"context"
 	"encoding/json"
 	"io"
 	"math"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
 const ms = time.Millisecond
@@ -54,6 +57,61 @@ func TestZoneBaseline(t *testing.T) {
 	}
 }
 
+func TestRelayBaseline(t *testing.T) {
+	got, err := zoneCase{tcpRelays, 9, [3]time.Duration{80 * ms, 150 * ms, 250 * ms}, time.Second}.measure(t.Context(), 1)
+	want := zoneResult{"zones", tcpRelays, 9, 2, 2 * (keySize + zoneValue), latency{0.5, 0.5, 0.5}, latency{125.5, 125.5, 125.5}}
+	if err != nil || got != want {
+		t.Errorf("measure() = %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestZoneLatencyIncludesQueueing(t *testing.T) {
+	seen := newArrivals(1)
+	stallOnce := func(_ context.Context, writer int, k, _ string) error {
+		if k == key(0) {
+			time.Sleep(time.Second)
+		}
+		seen.arrived(writer, k)
+		return nil
+	}
+	spreads, err := simulate(t.Context(), 1, func(ctx context.Context, _ *world) ([]*spread, error) {
+		return zoneCase{nodes: 1}.write(ctx, broadcast{write: stallOnce}, seen, 0, 2)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := spreads[1].everywhere, time.Second-zoneInterval; got != want {
+		t.Errorf("latency of the write after a stall = %v, want %v", got, want)
+	}
+}
+
+// A second of writes at four times the bandwidth leaves a backlog of three seconds in both systems.
+func TestWriteLatencyIncludesBacklog(t *testing.T) {
+	r, err := writeCase{"slow", path{50 * ms, 50 * ms, 1e6}, 3, 500, time.Second}.measure(t.Context(), 1)
+	includesBacklog := r.TCPLatency.Max > 3000 && r.Latency.P50 >= r.TCPLatency.P50
+	if err != nil || !includesBacklog || r.TCPDelivered != 119 {
+		t.Errorf("measure() = %+v, %v; want latencies above 3 s, and 119 records delivered by TCP", r, err)
+	}
+}
+
+func TestSkippedWritesCount(t *testing.T) {
+	never := report.Number(math.Inf(1))
+	if got, want := summarize([]float64{1, 2}, 4), (latency{2, never, never}); got != want {
+		t.Errorf("2 of 4 writes accepted: latency = %v, want %v", got, want)
+	}
+}
+
+func TestWritesAreVerified(t *testing.T) {
+	c := writeCase{"slow", path{50 * ms, 50 * ms, 1e6}, 2, 5, time.Second}
+	corrupting := func(ctx context.Context, w *world, seen *arrivals) (writeFunc, error) {
+		write, err := c.startNodes(ctx, w, seen)
+		return func(ctx context.Context, writer int, key, _ string) error { return write(ctx, writer, key, "other") }, err
+	}
+	if _, err := c.run(t.Context(), 1, corrupting, time.Minute); err == nil || !strings.Contains(err.Error(), "wrong value") {
+		t.Errorf("run() = %v, want an error about a wrong value", err)
+	}
+}
+
 // A catch-up that does not finish has no figures, and cannot meet a target.
 func TestUnfinishedCatchUp(t *testing.T) {
 	c := catchUpCase{"thin", path{50 * ms, 50 * ms, 1e6}, 200, 1000, 1}
@@ -90,8 +148,8 @@ func TestTablesAndTargets(t *testing.T) {
 // No result beats what the path allows, which shows that the nodes run on the same path as plain TCP.
 func TestPathLimitsNodes(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(runSmall(t, "-json -cases far,slow,zones")), "\n")
-	if len(lines) != 7 {
-		t.Fatalf("got %d results, want 7:\n%s", len(lines), strings.Join(lines, "\n"))
+	if len(lines) != 8 {
+		t.Fatalf("got %d results, want 8:\n%s", len(lines), strings.Join(lines, "\n"))
 	}
 	for _, line := range lines[:2] {
 		r := decode[catchUpResult](t, line)

@@ -39,6 +39,49 @@ type node struct {
 	data model.Map[string]
 }
 
+// verify checks that the node has exactly the given number of records, with the right values.
+func (n *node) verify(records, valueSize int) error {
+	if got := n.data.Len(); got != records {
+		return fmt.Errorf("node %s has %d records, want %d", n.Status().Self.Node, got, records)
+	}
+	for i := range records {
+		if got, _ := n.data.Get(key(i)); got != value(i, valueSize) {
+			return fmt.Errorf("node %s has the wrong value for record %d", n.Status().Self.Node, i)
+		}
+	}
+	return nil
+}
+
+// verify checks the records of all nodes.
+func (w *world) verify(records, valueSize int) error {
+	for _, n := range w.nodes {
+		if err := n.verify(records, valueSize); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watch calls arrived whenever one of the world's nodes shows a key, until ctx is done. Nodes are
+// numbered in the order in which they started.
+func (w *world) watch(ctx context.Context, arrived func(node int, key string)) {
+	for i, n := range w.nodes {
+		w.others.Go(func() {
+			for change := range n.data.Watch(ctx, model.WatchConfig{}) {
+				arrived(i, change.Key)
+			}
+		})
+	}
+}
+
+// set writes a key on one of the world's nodes. It is a [writeFunc].
+func (w *world) set(ctx context.Context, writer int, key, value string) error {
+	return w.nodes[writer].data.Set(ctx, key, value)
+}
+
+// A writeFunc makes a node of the library, or of a baseline, write a key.
+type writeFunc func(ctx context.Context, writer int, key, value string) error
+
 // simulate calls f with a new world, and closes the world afterward. The context passed to f ends
 // soon after ctx does. Calls of simulate must not overlap.
 func simulate[R any](ctx context.Context, seed int64, f func(context.Context, *world) (R, error)) (result R, err error) {
@@ -108,7 +151,7 @@ func (w *world) start(ctx context.Context, name, zone string) (*node, error) {
 func (w *world) startLocal(ctx context.Context, count int, p path) ([]*node, error) {
 	nodes := make([]*node, count)
 	for i := range nodes {
-		name := fmt.Sprint("local", i)
+		name := localName(i)
 		w.connectRemote(name, p)
 		var err error
 		if nodes[i], err = w.start(ctx, name, ""); err != nil {
@@ -117,6 +160,8 @@ func (w *world) startLocal(ctx context.Context, count int, p path) ([]*node, err
 	}
 	return nodes, nil
 }
+
+func localName(i int) string { return fmt.Sprint("local", i) }
 
 // connectRemote puts p between the named node and the remote one.
 func (w *world) connectRemote(name string, p path) {

@@ -74,17 +74,28 @@ type writeResult struct {
 	Nodes     int           `json:"nodes"`
 	Offered   int           `json:"offered_per_s"`
 	Accepted  report.Number `json:"accepted_per_s"`
-	Delivered report.Number `json:"delivered_per_s"` // to the remote node, by the end of the writes
+	Delivered report.Number `json:"delivered_per_s"` // to all nodes, by the end of the writes
 	TCP       report.Number `json:"tcp_per_s"`       // if all offered records are sent at once
+
+	// Latency runs from when a write was due until all nodes show it. It is infinite for a skipped write.
+	Latency latency `json:"latency"`
+	// TCPDelivered and TCPLatency are measured like Delivered and Latency, with the same writer.
+	TCPDelivered report.Number `json:"tcp_delivered_per_s"`
+	TCPLatency   latency       `json:"tcp_latency"`
 }
 
 var writeTable = report.Table{
-	Title:  "one node writes values of 1 kB, and one node is behind the path (records/s)",
-	Header: []string{"path", "nodes", "offered", "accepted", "delivered over the path", "TCP carries"},
+	Title: "One node writes values of 1 kB, and one node is behind the path\n" +
+		"Delivered writes reached all nodes while the writer ran. Latency runs from when a write was due until all nodes show it.\n" +
+		"A blocked writer skips writes, which count as infinitely late. TCP accepts all writes. A dash means that the backlog did not drain.",
+	Header: []string{"path", "nodes", "writes/s: offered", "accepted", "delivered", "TCP delivered", "latency (ms): median", "p99", "TCP latency (ms): median", "p99"},
 }
 
 func (r writeResult) row() []string {
-	return []string{r.Path, report.Fixed(r.Nodes, 0), report.Fixed(r.Offered, 0), report.Fixed(r.Accepted, 0), report.Fixed(r.Delivered, 0), report.Fixed(r.TCP, 0)}
+	return []string{
+		r.Path, report.Fixed(r.Nodes, 0), report.Fixed(r.Offered, 0), report.Fixed(r.Accepted, 0), report.Fixed(r.Delivered, 0), report.Fixed(r.TCPDelivered, 0),
+		report.Fixed(r.Latency.P50, 0), report.Fixed(r.Latency.P99, 0), report.Fixed(r.TCPLatency.P50, 0), report.Fixed(r.TCPLatency.P99, 0),
+	}
 }
 
 // jitterTargets takes results in the order of jitterCases.
@@ -113,37 +124,99 @@ func (c writeCase) measure(ctx context.Context, seed int64) (writeResult, error)
 		return r, err
 	}
 	r.TCP = perSecond(c.writes(), tcp.took)
-	return simulate(ctx, seed, func(ctx context.Context, w *world) (writeResult, error) {
-		local, err := w.startLocal(ctx, c.nodes-1, c.path)
-		if err != nil {
-			return r, err
-		}
-		far, err := w.start(ctx, remote, "")
+	limit := drainLimit + 10*tcp.took
+	baseline, err := c.run(ctx, seed, c.startTCP, limit)
+	if err != nil {
+		return r, err
+	}
+	r.TCPDelivered = perSecond(baseline.delivered, c.duration)
+	r.TCPLatency = baseline.latency
+
+	nodes, err := c.run(ctx, seed, c.startNodes, limit)
+	r.Accepted = perSecond(nodes.accepted, c.duration)
+	r.Delivered = perSecond(nodes.delivered, c.duration)
+	r.Latency = nodes.latency
+	return r, err
+}
+
+// A startFunc starts a system that reports to seen, and whose last node is behind the path.
+type startFunc func(ctx context.Context, w *world, seen *arrivals) (writeFunc, error)
+
+func (c writeCase) startNodes(ctx context.Context, w *world, seen *arrivals) (writeFunc, error) {
+	if _, err := w.startLocal(ctx, c.nodes-1, c.path); err != nil {
+		return nil, err
+	}
+	if _, err := w.start(ctx, remote, ""); err != nil {
+		return nil, err
+	}
+	w.watch(ctx, seen.arrived)
+	return w.set, nil
+}
+
+func (c writeCase) startTCP(_ context.Context, w *world, seen *arrivals) (writeFunc, error) {
+	var names []string
+	for i := range c.nodes - 1 {
+		names = append(names, localName(i))
+		w.connectRemote(localName(i), c.path)
+	}
+	mesh, err := startMesh(w, append(names, remote), direct, seen.arrived)
+	return mesh.write, err
+}
+
+// A writeRun is the outcome of a case for one system.
+type writeRun struct {
+	accepted, delivered int     // by the end of the writes
+	latency             latency // missing if the backlog did not drain
+}
+
+// run measures one system. After the last write, it waits up to limit for the backlog to drain.
+func (c writeCase) run(ctx context.Context, seed int64, start startFunc, limit time.Duration) (writeRun, error) {
+	return simulate(ctx, seed, func(ctx context.Context, w *world) (r writeRun, err error) {
+		seen := newArrivals(c.nodes)
+		write, err := start(ctx, w, seen)
 		if err != nil {
 			return r, err
 		}
 		if err := sleep(ctx, settleTime); err != nil {
 			return r, err
 		}
-		accepted, err := c.write(ctx, local[0])
-		r.Accepted, r.Delivered = perSecond(accepted, c.duration), perSecond(far.data.Len(), c.duration)
-		return r, err
+		spreads, err := c.write(ctx, write, seen)
+		if err != nil {
+			return r, err
+		}
+		r.accepted = len(spreads)
+		r.delivered = r.accepted - seen.incomplete()
+		if seen.await(ctx, limit) != nil {
+			r.latency = latency{report.Missing, report.Missing, report.Missing}
+			return r, ctx.Err()
+		}
+		var times []float64
+		for _, s := range spreads {
+			times = append(times, report.Milliseconds(s.everywhere))
+		}
+		r.latency = summarize(times, c.writes())
+		return r, w.verify(r.accepted, writeValue)
 	})
 }
 
-// write writes distinct keys for c.duration, and returns how many were accepted. It skips the ticks
+// write writes distinct keys for c.duration, and returns the accepted writes. It skips the ticks
 // that pass while it is blocked. Making up for them later would hide the stall, because virtual time
 // lets any number of writes pass in the instant in which flow control allows one.
-func (c writeCase) write(ctx context.Context, n *node) (accepted int, err error) {
+func (c writeCase) write(ctx context.Context, write writeFunc, seen *arrivals) (accepted []*spread, err error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.duration)
 	defer cancel()
 	for tick := time.Duration(0); tick < c.duration && err == nil; {
 		burst := c.offeredBy(min(tick+writeTick, c.duration)) - c.offeredBy(tick)
-		for ; burst > 0 && err == nil; burst-- {
-			if err = n.data.Set(ctx, key(accepted), value(accepted, writeValue)); err == nil {
-				accepted++
+		for ; burst > 0; burst-- {
+			i := len(accepted)
+			s := seen.expect(0, key(i), began.Add(tick))
+			err = write(ctx, 0, key(i), value(i, writeValue))
+			if err != nil {
+				seen.forget(key(i))
+				break
 			}
+			accepted = append(accepted, s)
 		}
 		if err == nil {
 			tick = time.Since(began).Truncate(writeTick) + writeTick

@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 const (
@@ -29,6 +28,7 @@ const (
 	withZones    = "with Config.Zone"
 	withoutZones = "without Config.Zone"
 	tcpMesh      = "TCP to every node"
+	tcpRelays    = "TCP to one relay per zone"
 )
 
 // A zoneCase is a cluster in three zones, whose nodes take turns writing. Node i is in zone i%3.
@@ -43,7 +43,7 @@ func (o options) zoneCases() (list []zoneCase) {
 	if !o.runs("zones") {
 		return nil
 	}
-	for _, system := range []string{withZones, withoutZones, tcpMesh} {
+	for _, system := range []string{withZones, withoutZones, tcpMesh, tcpRelays} {
 		list = append(list, zoneCase{system, o.nodes, o.zoneRTTs, o.duration})
 	}
 	return list
@@ -65,13 +65,22 @@ type zoneResult struct {
 
 // A latency summarizes times in milliseconds.
 type latency struct {
-	P50 float64 `json:"p50_ms"`
-	P99 float64 `json:"p99_ms"`
-	Max float64 `json:"max_ms"`
+	P50 report.Number `json:"p50_ms"`
+	P99 report.Number `json:"p99_ms"`
+	Max report.Number `json:"max_ms"`
 }
 
-func summarize(ms []float64) latency {
-	return latency{report.Quantile(ms, 0.5), report.Quantile(ms, 0.99), slices.Max(ms)}
+// summarize returns the quantiles of the offered writes. Those that have no time in ms count as
+// infinitely late, so that a system cannot improve its latency by accepting fewer.
+func summarize(ms []float64, offered int) latency {
+	quantile := func(q float64) report.Number {
+		rank := q * float64(offered)
+		if rank > float64(len(ms)) {
+			return report.Number(math.Inf(1))
+		}
+		return report.Number(report.Quantile(ms, rank/float64(len(ms))))
+	}
+	return latency{quantile(0.5), quantile(0.99), quantile(1)}
 }
 
 func (l latency) cells() []string {
@@ -79,8 +88,10 @@ func (l latency) cells() []string {
 }
 
 var zoneTable = report.Table{
-	Title:  "nodes in three zones write values of 100 bytes; traffic between zones is per update",
-	Header: []string{"system", "nodes", "crossings", "bytes", "own zone: p50 (ms)", "p99", "longest", "everywhere: p50", "p99", "longest"},
+	Title: "Nodes in three zones write values of 100 bytes, 50 per second in total\n" +
+		"Copies and bytes are those sent between zones. Latency runs from when a write was due until all nodes of the writer's zone,\n" +
+		"or of the cluster, show it. The TCP baselines tolerate no failures.",
+	Header: []string{"system", "nodes", "copies/write", "bytes/write", "zone latency (ms): median", "p99", "max", "cluster latency (ms): median", "p99", "max"},
 }
 
 func (r zoneResult) row() []string {
@@ -99,23 +110,23 @@ func (o options) zoneTargets(results []zoneResult) []report.Target {
 		report.AtMost("zones, border crossings per update", float64(r.Crossings), maxCrossings, 2, ""),
 		{
 			Name: "zones, longest time to reach the writer's zone",
-			Got:  report.Quantity(r.OwnZone.Max, 1, " ms"),
+			Got:  report.Quantity(float64(r.OwnZone.Max), 1, " ms"),
 			Want: "less than a detour through another zone, " + report.Quantity(detour, 1, " ms"),
-			Met:  r.OwnZone.Max < detour,
+			Met:  float64(r.OwnZone.Max) < detour,
 		},
 	}
 }
 
 // A broadcast is a running system that spreads writes to all nodes.
 type broadcast struct {
-	write     func(ctx context.Context, writer int, key, value string) error
+	write     writeFunc
 	updatesIn func(msg []byte) (int, error) // counts the updates in a message
 }
 
 func (c zoneCase) measure(ctx context.Context, seed int64) (zoneResult, error) {
 	return simulate(ctx, seed, func(ctx context.Context, w *world) (zoneResult, error) {
 		r := zoneResult{Case: "zones", System: c.system, Nodes: c.nodes}
-		seen := &arrivals{nodes: c.nodes, pending: map[string]*spread{}}
+		seen := newArrivals(c.nodes)
 		b, err := c.start(ctx, w, seen.arrived)
 		if err != nil {
 			return r, err
@@ -148,8 +159,8 @@ func (c zoneCase) measure(ctx context.Context, seed int64) (zoneResult, error) {
 			own, all = append(own, report.Milliseconds(s.ownZone)), append(all, report.Milliseconds(s.everywhere))
 		}
 		r.Crossings, r.Bytes = report.Number(crossings)/report.Number(writes), report.Number(bytes)/report.Number(writes)
-		r.OwnZone, r.Everywhere = summarize(own), summarize(all)
-		return r, nil
+		r.OwnZone, r.Everywhere = summarize(own, writes), summarize(all, writes)
+		return r, w.verify(warmUp+writes, zoneValue)
 	})
 }
 
@@ -171,30 +182,26 @@ func (c zoneCase) start(ctx context.Context, w *world, arrived func(node int, ke
 			}
 		}
 	}
-	if c.system == tcpMesh {
-		return startMesh(w, names, arrived)
+	switch c.system {
+	case tcpMesh:
+		return startMesh(w, names, direct, arrived)
+	case tcpRelays:
+		return startMesh(w, names, relayed, arrived)
 	}
 
-	for i, name := range names {
+	for _, name := range names {
 		zone := ""
 		if c.system == withZones {
 			zone = zoneOf(name)
 		}
-		n, err := w.start(ctx, name, zone)
-		if err != nil {
+		if _, err := w.start(ctx, name, zone); err != nil {
 			return broadcast{}, err
 		}
-		w.others.Go(func() {
-			for change := range n.data.Watch(ctx, model.WatchConfig{}) {
-				arrived(i, change.Key)
-			}
-		})
 	}
+	w.watch(ctx, arrived)
 	codec := wire.New(clusterName)
 	return broadcast{
-		write: func(ctx context.Context, writer int, key, value string) error {
-			return w.nodes[writer].data.Set(ctx, key, value)
-		},
+		write: w.set,
 		updatesIn: func(msg []byte) (n int, err error) {
 			m, err := codec.Decode(msg)
 			if err != nil {
@@ -211,68 +218,21 @@ func (c zoneCase) start(ctx context.Context, w *world, arrived func(node int, ke
 // write writes count records, starting with the given number, and waits until all nodes have them.
 func (c zoneCase) write(ctx context.Context, b broadcast, seen *arrivals, first, count int) ([]*spread, error) {
 	var spreads []*spread
+	due := time.Now()
 	for i := first; i < first+count; i++ {
 		writer := i % c.nodes
-		spreads = append(spreads, seen.expect(writer, key(i)))
+		spreads = append(spreads, seen.expect(writer, key(i), due))
 		if err := b.write(ctx, writer, key(i), value(i, zoneValue)); err != nil {
 			return nil, err
 		}
-		if err := sleep(ctx, zoneInterval); err != nil {
+		due = due.Add(zoneInterval)
+		if err := sleep(ctx, time.Until(due)); err != nil {
 			return nil, err
 		}
 	}
-	for began := time.Now(); seen.incomplete() > 0; {
-		if time.Since(began) > drainLimit {
-			return nil, fmt.Errorf("%d writes have not reached all nodes after %v", seen.incomplete(), drainLimit)
-		}
-		if err := sleep(ctx, zoneInterval); err != nil {
-			return nil, err
-		}
+	if err := seen.await(ctx, drainLimit); err != nil {
+		return nil, err
 	}
 	// Duplicates may still be on their way to a border.
 	return spreads, sleep(ctx, slices.Max(c.rtts[:]))
-}
-
-// A spread is the progress of one write.
-type spread struct {
-	writer              int
-	began               time.Time
-	reached             int           // number of nodes
-	ownZone, everywhere time.Duration // until the latest arrival
-}
-
-// arrivals tracks writes until all nodes show them. It is safe for concurrent use.
-type arrivals struct {
-	nodes   int
-	mu      sync.Mutex
-	pending map[string]*spread // by key
-}
-
-// expect starts to track a write. The result may be read once no write is incomplete.
-func (a *arrivals) expect(writer int, key string) *spread {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.pending[key] = &spread{writer: writer, began: time.Now()}
-	return a.pending[key]
-}
-
-// arrived records that a node shows a key. It must be called once for each node and key.
-func (a *arrivals) arrived(node int, key string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	s := a.pending[key]
-	s.everywhere = time.Since(s.began)
-	if node%zoneCount == s.writer%zoneCount {
-		s.ownZone = s.everywhere
-	}
-	if s.reached++; s.reached == a.nodes {
-		delete(a.pending, key)
-	}
-}
-
-// incomplete returns the number of writes that some node does not show yet.
-func (a *arrivals) incomplete() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.pending)
 }
