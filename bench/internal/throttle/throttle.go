@@ -34,7 +34,8 @@ Without flow control, unrestricted writers would exhaust memory, so each node wr
 times per second. By default that is still more than the cluster can replicate.
 
 Every second it prints the write rate, its fairness (Jain's index), the number of updates
-that nodes are missing, and the age of the oldest missing update.
+that nodes are missing, and the age of the oldest missing update. A final table compares the
+runs, and also counts the time that writes wait for flow control.
 
 `
 
@@ -129,6 +130,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	fmt.Fprintf(stdout, "%d nodes, a round every %v, %d bytes per direction: capacity for about %s writes per second per node\n\n",
 		o.nodes, o.interval, o.budget, report.Fixed(o.capacity(), 1))
+	fmt.Fprint(stdout, legend)
 	var runs []*runResult
 	for _, flow := range []bool{true, false} {
 		if flow {
@@ -147,6 +149,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		fmt.Fprint(stdout, "\n\n")
 		runs = append(runs, run)
 	}
+	o.summary(runs[0], runs[1]).Print(stdout)
 	if o.targets {
 		report.PrintTargets(stdout, targets(runs[0], runs[1]))
 	}
@@ -157,6 +160,25 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 type runResult struct {
 	writes [][]float64 // by second and node
 	p99    []float64   // staleness in seconds
+	last   sample      // at the end of the run
+}
+
+// summary compares the runs under the same demand. Flow control moves the backlog from the cluster to
+// the writers, which only the time since a write was due can show.
+func (o options) summary(with, without *runResult) *report.Table {
+	t := &report.Table{
+		Title: fmt.Sprintf("Both runs, for an application that has %s writes due per second on each node\n", report.Fixed(o.rate, 1)) +
+			"Rates are means per writer over the whole run. Staleness is that of the worst pair of nodes at the end.",
+		Header: []string{"flow control", "accepted writes/s", "delivered writes/s", "staleness since accepted (s)", "staleness since due (s)"},
+	}
+	add := func(name string, r *runResult) {
+		seconds := r.last.at.Seconds()
+		t.Add(name, report.Fixed(r.last.accepted/seconds, 1), report.Fixed(r.last.delivered/seconds, 1),
+			report.Fixed(slices.Max(r.last.stale), 2), report.Fixed(r.last.overdue.Seconds(), 2))
+	}
+	add("on", with)
+	add("off", without)
+	return t
 }
 
 // thirds returns the mean of p99 in the second and in the last third.
@@ -198,19 +220,25 @@ func targets(with, without *runResult) []report.Target {
 	}
 }
 
+const legend = `Fairness is Jain's index of the nodes' write rates, where 1 means equal. The backlog is the mean number of
+accepted writes that a node lacks. Staleness is the age of the oldest write that one node has accepted and
+another lacks, over all pairs of nodes. It excludes the time that a write waits to be accepted.
+
+`
+
 // header labels the columns of printSecond.
-const header = "    s   writes/s: mean   lowest  highest  Jain   lacking    p50 (s)   p99 (s)   max (s)"
+const header = "second  writes/s per node: mean   lowest  highest  fairness   backlog  staleness (s): median     p99     max"
 
 // printSecond prints one second of a run.
 func printSecond(w io.Writer, second int, writes []float64, missing float64, stale []float64) {
-	fmt.Fprintf(w, "%5d  %15s %8s %8s  %.2f  %8s  %9s %9s %9s\n", second,
+	fmt.Fprintf(w, "%6d  %23s %8s %8s  %8.2f  %8s  %21s %7s %7s\n", second,
 		report.Fixed(report.Mean(writes), 1), report.Fixed(slices.Min(writes), 1), report.Fixed(slices.Max(writes), 1), report.Jain(writes), report.Fixed(missing, 0),
 		report.Fixed(report.Quantile(stale, 0.5), 2), report.Fixed(report.Quantile(stale, 0.99), 2), report.Fixed(report.Quantile(stale, 1), 2))
 }
 
 const (
 	space            = "slots"
-	sampleInterval   = 100 * time.Millisecond // between samples of the version vectors
+	sampleInterval   = 100 * time.Millisecond // between samples of the maps
 	joinPollInterval = 20 * time.Millisecond  // between checks that all nodes have joined
 )
 
@@ -220,10 +248,12 @@ func keyOf(node, i int) string { return strconv.Itoa(node) + "/" + strconv.Itoa(
 
 // A loadedCluster is a running cluster and the record of its writes.
 type loadedCluster struct {
-	nodes    []*gossip.Node
-	maps     []*model.Map[string]
-	replicas []clock.Replica
-	begin    time.Time
+	nodes []*gossip.Node
+	maps  []*model.Map[string]
+	value string         // of every write
+	rate  float64        // writes that are due per second on each node
+	shown map[[2]int]int // by reader and writer, the number of consecutive writes that sample has found
+	begin time.Time
 
 	mu      sync.Mutex
 	written [][]time.Duration // for each node, the times of its writes since begin, in version order
@@ -242,7 +272,7 @@ func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResu
 	c.begin = time.Now()
 	for i := range c.nodes {
 		wg.Go(func() {
-			if err := c.write(writing, i, o, flow); err != nil {
+			if err := c.write(writing, i, flow); err != nil {
 				failed <- err
 				stop()
 			}
@@ -258,7 +288,12 @@ func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResu
 // start starts the nodes on free ports and waits until they know each other. The caller must close
 // the cluster even if there is an error.
 func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
-	c := &loadedCluster{written: make([][]time.Duration, o.nodes)}
+	c := &loadedCluster{
+		value:   strings.Repeat("v", o.value),
+		rate:    o.rate,
+		shown:   map[[2]int]int{},
+		written: make([][]time.Duration, o.nodes),
+	}
 	var join []string
 	for i := range o.nodes {
 		node, err := gossip.Start(ctx, o.config(i, join, flow))
@@ -270,9 +305,7 @@ func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
 		if err := node.Attach(space, m); err != nil {
 			return c, err
 		}
-		status := node.Status()
-		c.replicas = append(c.replicas, status.Self)
-		join = append(join, status.Addr)
+		join = append(join, node.Status().Addr)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.JoinTimeout)
 	defer cancel()
@@ -302,17 +335,21 @@ func (o options) config(i int, join []string, flow bool) gossip.Config {
 	}
 }
 
-// write makes node i write until ctx is done: as fast as flow control allows, or else at o.rate.
-func (c *loadedCluster) write(ctx context.Context, i int, o options, flow bool) error {
-	value := strings.Repeat("v", o.value)
+// due returns the time since c.begin at which a node's n-th write is due.
+func (c *loadedCluster) due(n int) time.Duration {
+	return time.Duration(float64(n) / c.rate * float64(time.Second))
+}
+
+// write makes node i write until ctx is done: as fast as flow control allows, or else at c.rate.
+func (c *loadedCluster) write(ctx context.Context, i int, flow bool) error {
 	for n := 0; ctx.Err() == nil; n++ {
 		if !flow {
-			due := c.begin.Add(time.Duration(float64(n) / o.rate * float64(time.Second)))
+			due := c.begin.Add(c.due(n))
 			if cluster.Sleep(ctx, time.Until(due)) != nil {
 				return nil
 			}
 		}
-		switch err := c.maps[i].Set(ctx, keyOf(i, n), value); {
+		switch err := c.maps[i].Set(ctx, keyOf(i, n), c.value); {
 		case err == nil:
 			c.mu.Lock()
 			c.written[i] = append(c.written[i], time.Since(c.begin))
@@ -333,7 +370,6 @@ func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writ
 	defer ticker.Stop()
 	for second := 1; second <= seconds; second++ {
 		var stale []float64
-		var missing float64
 		end := c.begin.Add(time.Duration(second) * time.Second)
 		for now := c.begin; now.Before(end); {
 			select {
@@ -341,7 +377,8 @@ func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writ
 			case <-ctx.Done():
 				return r
 			}
-			stale, missing = c.sample(stale)
+			r.last = c.sample(time.Since(c.begin), c.shows)
+			stale = append(stale, r.last.stale...)
 		}
 		writes := make([]float64, len(c.nodes))
 		c.mu.Lock()
@@ -350,35 +387,60 @@ func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writ
 			writes[i], before[i] = float64(n-before[i]), n
 		}
 		c.mu.Unlock()
-		printSecond(stdout, second, writes, missing, stale)
+		printSecond(stdout, second, writes, r.last.missing, stale)
 		r.writes = append(r.writes, writes)
 		r.p99 = append(r.p99, report.Quantile(stale, 0.99))
 	}
 	return r
 }
 
-// sample appends to stale, for each pair of nodes, the age in seconds of the oldest write of one
-// that the other lacks. It also returns the mean number of writes that a node lacks.
-func (c *loadedCluster) sample(stale []float64) ([]float64, float64) {
-	missing := 0
-	for i, n := range c.nodes {
-		v := n.Status().Vector
-		c.mu.Lock()
-		now := time.Since(c.begin)
-		for r, id := range c.replicas {
-			if r == i {
+// A sample is the progress of replication at one time.
+type sample struct {
+	at        time.Duration // since the run began
+	stale     []float64     // for each pair of nodes, the seconds since the oldest missing write was accepted
+	overdue   time.Duration // the longest time since a missing write was due, or was accepted if that is earlier
+	missing   float64       // mean number of accepted writes that a node lacks
+	accepted  float64       // mean number of writes per writer
+	delivered float64       // mean number of one writer's writes that another node shows
+}
+
+// shows reports whether a reader's map has a writer's n-th write.
+func (c *loadedCluster) shows(reader, writer, n int) bool {
+	value, ok := c.maps[reader].Get(keyOf(writer, n))
+	return ok && value == c.value
+}
+
+// sample compares the writes that each node shows with those that the others have accepted.
+func (c *loadedCluster) sample(now time.Duration, shows func(reader, writer, n int) bool) sample {
+	c.mu.Lock()
+	written := slices.Clone(c.written)
+	c.mu.Unlock()
+	s := sample{at: now}
+	nodes := float64(len(written))
+	for writer, times := range written {
+		s.accepted += float64(len(times)) / nodes
+		for reader := range written {
+			if reader == writer {
 				continue
 			}
-			var age time.Duration
-			if times, have := c.written[r], int(v.Version(id)); have < len(times) {
-				age = now - times[have]
-				missing += len(times) - have
+			pair := [2]int{reader, writer}
+			have := c.shown[pair]
+			for have < len(times) && shows(reader, writer, have) {
+				have++
 			}
-			stale = append(stale, age.Seconds())
+			c.shown[pair] = have
+
+			var age time.Duration
+			if have < len(times) {
+				age = max(0, now-times[have])
+			}
+			s.stale = append(s.stale, age.Seconds())
+			s.overdue = max(s.overdue, age, now-c.due(have))
+			s.missing += float64(len(times)-have) / nodes
+			s.delivered += float64(have) / (nodes * (nodes - 1))
 		}
-		c.mu.Unlock()
 	}
-	return stale, float64(missing) / float64(len(c.nodes))
+	return s
 }
 
 // close stops all nodes.

@@ -5,8 +5,10 @@ package throttle
 import (
 	"bytes"
 	"math"
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -26,10 +28,10 @@ func TestThrottleTargets(t *testing.T) {
 		with, without runResult
 		want          [3]bool
 	}{
-		{"all met", runResult{even, flat}, runResult{even, grows}, [3]bool{true, true, true}},
-		{"staleness grows with flow control", runResult{even, grows}, runResult{even, grows}, [3]bool{false, true, true}},
-		{"unfair", runResult{uneven, flat}, runResult{even, grows}, [3]bool{true, false, true}},
-		{"no overload", runResult{even, flat}, runResult{even, flat}, [3]bool{true, true, false}},
+		{"all met", runResult{writes: even, p99: flat}, runResult{writes: even, p99: grows}, [3]bool{true, true, true}},
+		{"staleness grows with flow control", runResult{writes: even, p99: grows}, runResult{writes: even, p99: grows}, [3]bool{false, true, true}},
+		{"unfair", runResult{writes: uneven, p99: flat}, runResult{writes: even, p99: grows}, [3]bool{true, false, true}},
+		{"no overload", runResult{writes: even, p99: flat}, runResult{writes: even, p99: flat}, [3]bool{true, true, false}},
 	} {
 		for i, target := range targets(&tt.with, &tt.without) {
 			if target.Met != tt.want[i] {
@@ -98,5 +100,16 @@ func TestThrottle(t *testing.T) {
 	}
 	if heads != 2 || lines != 6 || strings.Count(stdout.String(), "want at") != 2 {
 		t.Errorf("%d tables with %d lines, want 2 with 6, and the targets:\n%s", heads, lines, &stdout)
+	}
+}
+
+// Two throttled writers have had 2 of 10 due writes accepted, and one of them delivered.
+func TestSampleIncludesWaitingWrites(t *testing.T) {
+	times := []time.Duration{0, 9 * time.Second}
+	c := &loadedCluster{rate: 1, shown: map[[2]int]int{}, written: [][]time.Duration{times, times}}
+	got := c.sample(10*time.Second, func(_, _, n int) bool { return n == 0 })
+	want := sample{at: 10 * time.Second, stale: []float64{1, 1}, overdue: 9 * time.Second, missing: 1, accepted: 2, delivered: 1}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("sample() = %+v, want %+v", got, want)
 	}
 }
