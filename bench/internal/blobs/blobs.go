@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/pace"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
@@ -110,7 +111,7 @@ func (o options) measure(ctx context.Context, s *source, run int, r *result) (er
 	if err != nil {
 		return err
 	}
-	var watch cluster.Stopwatch
+	var watch pace.Stopwatch
 	if err := errors.Join(s.node.Attach(n.name, &watch.Writer), n.Attach(n.name, &watch.Reader)); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func TestTargets(t *testing.T) {
 	var got strings.Builder
 	report.PrintTargets(&got, r.targets())
 	const want = `short  duration of a fetch, relative to a download: 1.25, want at most 1.20
-pass   heap growth at each end of a fetch: 3.5 MiB, want at most 4.0 MiB
+pass   heap growth of a fetch, mean of both ends: 3.5 MiB, want at most 4.0 MiB
 pass   median write during a fetch: 2.00 ms, want at most 5.00 ms
 2 of 3 targets met
 `

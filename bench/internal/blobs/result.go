@@ -7,7 +7,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/pace"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
@@ -24,7 +24,7 @@ type series struct {
 	latencies []float64 // of writes, in milliseconds
 }
 
-func (s *series) measure(ctx context.Context, watch *cluster.Stopwatch, transfer func() error) error {
+func (s *series) measure(ctx context.Context, watch *pace.Stopwatch, transfer func() error) error {
 	stop := watchHeap()
 	latencies, err := watch.During(ctx, func() error {
 		begin := time.Now()
@@ -66,15 +66,16 @@ func watchHeap() (stop func() uint64) {
 
 func (r result) table() *report.Table {
 	t := &report.Table{
-		Title:  fmt.Sprintf("Transfers of %d MiB, and the latency of writes meanwhile", r.mebibytes),
-		Header: []string{"", "time, s", "MB/s", "heap growth, MiB", "writes", "median, ms", "p99, ms"},
+		Title: fmt.Sprintf("Transfers of %d MiB, and the latency of writes meanwhile\n", r.mebibytes) +
+			"Heap growth is the peak of both ends together. Latency runs from when a write was due until the other node shows it.\n" + pace.TimerNote,
+		Header: []string{"transfer", "median time (s)", "MB/s", "heap growth (MiB)", "writes timed", "write latency (ms): median", "p99"},
 	}
 	add := func(name string, s series) {
 		seconds := report.Quantile(s.seconds, 0.5)
 		t.Add(name, report.Fixed(seconds, 2), report.Fixed(float64(r.mebibytes)*mib/1e6/seconds, 0), report.Fixed(report.Quantile(s.heap, 1), 1),
 			report.Fixed(len(s.latencies), 0), report.Fixed(report.Quantile(s.latencies, 0.5), 2), report.Fixed(report.Quantile(s.latencies, 0.99), 2))
 	}
-	add("before", series{latencies: r.before})
+	add("none", series{latencies: r.before})
 	add("HTTPS download", r.download)
 	add("blob fetch", r.fetch)
 	return t
@@ -92,7 +93,7 @@ func (r result) ratio() report.Estimate {
 func (r result) targets() []report.Target {
 	return []report.Target{
 		report.AtMost("duration of a fetch, relative to a download", r.ratio().Median, 1.2, 2, ""),
-		report.AtMost("heap growth at each end of a fetch", report.Quantile(r.fetch.heap, 1)/2, 4, 1, " MiB"),
+		report.AtMost("heap growth of a fetch, mean of both ends", report.Quantile(r.fetch.heap, 1)/2, 4, 1, " MiB"),
 		report.AtMost("median write during a fetch", report.Quantile(r.fetch.latencies, 0.5), 5, 2, " ms"),
 	}
 }

@@ -68,6 +68,7 @@ func startSource(ctx context.Context, dir string, size int64) (s *source, err er
 	s.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, s.path) }))
 	s.server.TLS = s.ca.Config("server")
 	s.server.TLS.ClientAuth, s.server.TLS.ClientCAs = tls.RequireAndVerifyClientCert, s.ca.Pool()
+	s.server.TLS.DynamicRecordSizingDisabled = true // as between nodes
 	s.server.StartTLS()
 
 	if s.node, err = s.startNode(ctx, "source"); err != nil {

@@ -1,16 +1,20 @@
 package groups
 
 import (
+	"bytes"
 	"context"
-	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/pace"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 const (
@@ -45,7 +49,7 @@ func (o options) measureCatchup(ctx context.Context) (r catchupResult, err error
 		return r, err
 	}
 	newcomer := all[nodeCount-1]
-	var s cluster.Stopwatch
+	var s pace.Stopwatch
 	if err := errors.Join(all[0].Attach("writes", &s.Writer), newcomer.Attach("writes", &s.Reader)); err != nil {
 		return r, err
 	}
@@ -55,20 +59,47 @@ func (o options) measureCatchup(ctx context.Context) (r catchupResult, err error
 		return r, err
 	}
 	fmt.Fprintln(o.progress, "groups: catching up")
-	r.during, err = s.During(ctx, func() error {
+	var data []model.Map[[]byte]
+	r.during, err = s.During(ctx, func() (err error) {
 		begin := time.Now()
-		data, err := newcomer.join(ctx, catchupGroups, group.Config{})
+		data, err = newcomer.join(ctx, catchupGroups, group.Config{})
 		if err == nil {
 			err = awaitKeys(ctx, data, keys)
 		}
 		r.took = time.Since(begin)
 		return err
 	})
-	return r, err
+	if err != nil {
+		return r, err
+	}
+	for i := range data {
+		if err := verify(data[i].Get, i, keys); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
 }
 
-// fill makes all nodes members of groups that have the given number of keys each. The values are random,
-// so that they cannot be compressed.
+// valueOf returns the value of a key in the i-th group. It is pseudorandom, so that it cannot be compressed.
+func valueOf(i, key int) []byte {
+	var seed [32]byte
+	binary.LittleEndian.PutUint64(seed[:], uint64(key*catchupGroups+i))
+	value := make([]byte, valueSize)
+	_, _ = rand.NewChaCha8(seed).Read(value) // it cannot fail
+	return value
+}
+
+// verify checks the values of the i-th group.
+func verify(get func(key string) ([]byte, bool), i, keys int) error {
+	for key := range keys {
+		if got, _ := get(strconv.Itoa(key)); !bytes.Equal(got, valueOf(i, key)) {
+			return fmt.Errorf("%s has the wrong value for key %d", groupName(i), key)
+		}
+	}
+	return nil
+}
+
+// fill makes all nodes members of groups that have the given number of keys each.
 func (all nodes) fill(ctx context.Context, keys int) error {
 	data, err := all[0].join(ctx, catchupGroups, group.Config{})
 	if err != nil {
@@ -76,9 +107,7 @@ func (all nodes) fill(ctx context.Context, keys int) error {
 	}
 	for i := range data {
 		for key := range keys {
-			value := make([]byte, valueSize)
-			_, _ = rand.Read(value) // it cannot fail
-			if err := data[i].Set(ctx, strconv.Itoa(key), value); err != nil {
+			if err := data[i].Set(ctx, strconv.Itoa(key), valueOf(i, key)); err != nil {
 				return err
 			}
 		}
@@ -96,16 +125,17 @@ func (all nodes) fill(ctx context.Context, keys int) error {
 
 func (r catchupResult) table() *report.Table {
 	t := &report.Table{
-		Title: fmt.Sprintf("Writes to the parent while %d groups fetch %.1f MB in %.1f s (%.0f of %.0f Mbit/s)",
-			catchupGroups, float64(r.bytes)/1e6, r.took.Seconds(), float64(r.bytes)*8/1e6/r.took.Seconds(), pathRate/1e6),
-		Header: []string{"", "writes", "median, ms", "p99, ms", "max, ms"},
+		Title: fmt.Sprintf("Writes to the parent cluster while %d groups fetch %.1f MB in %.1f s (%.0f of %.0f Mbit/s)\n",
+			catchupGroups, float64(r.bytes)/1e6, r.took.Seconds(), float64(r.bytes)*8/1e6/r.took.Seconds(), pathRate/1e6) +
+			"Latency runs from when a write was due until the fetching node shows it. The path has fair queuing and no delay.\n" + pace.TimerNote,
+		Header: []string{"phase", "writes timed", "write latency (ms): median", "p99", "max"},
 	}
 	add := func(name string, ms []float64) {
 		quantile := func(q float64) string { return report.Fixed(report.Quantile(ms, q), 2) }
 		t.Add(name, report.Fixed(len(ms), 0), quantile(0.5), quantile(0.99), quantile(1))
 	}
-	add("before", r.before)
-	add("during", r.during)
+	add("before the fetch", r.before)
+	add("during the fetch", r.during)
 	return t
 }
 

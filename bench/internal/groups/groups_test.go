@@ -70,3 +70,15 @@ func TestPathRate(t *testing.T) {
 		}
 	}
 }
+
+func TestVerify(t *testing.T) {
+	get := func(string) ([]byte, bool) { return valueOf(0, 0), true }
+	for _, tt := range []struct {
+		group, keys int
+		ok          bool
+	}{{0, 1, true}, {1, 1, false}, {0, 2, false}} {
+		if err := verify(get, tt.group, tt.keys); (err == nil) != tt.ok {
+			t.Errorf("verify(group %d, %d keys) = %v, want success %t", tt.group, tt.keys, err, tt.ok)
+		}
+	}
+}

@@ -136,18 +136,21 @@ func (r idleResult) perGroup() footprint {
 }
 
 func (r idleResult) table() *report.Table {
-	t := &report.Table{Title: r.subject() + ", idle", Header: []string{"", "per node", "per group"}}
+	t := &report.Table{
+		Title:  r.subject() + ", idle, with three members and one key each\nTraffic excludes IP, UDP, and TCP headers.",
+		Header: []string{"resource", "total per node", "added per group and node"},
+	}
 	all, one := r.after, r.perGroup()
 	add := func(name string, all, one float64) { t.Add(name, report.Fixed(all/nodeCount, 0), report.Fixed(one, 1)) }
-	add("heap, KiB", all.heap/1024, one.heap/1024)
-	add("stacks, KiB", all.stacks/1024, one.stacks/1024)
+	add("live heap (KiB)", all.heap/1024, one.heap/1024)
+	add("stacks (KiB)", all.stacks/1024, one.stacks/1024)
 	add("goroutines", all.goroutines, one.goroutines)
 	add("file descriptors", all.descriptors, one.descriptors)
 	if r.stored {
-		add("disk, KiB", all.disk/1024, one.disk/1024)
+		add("disk (KiB)", all.disk/1024, one.disk/1024)
 	}
-	t.Add("CPU, % of a core", report.Fixed(r.cpu, 2), "")
-	t.Add("sent, KB/s", report.Fixed(r.sent/1000, 1), "")
+	t.Add("CPU (% of a core)", report.Fixed(r.cpu, 2), "")
+	t.Add("traffic sent (KB/s)", report.Fixed(r.sent/1000, 1), "")
 	return t
 }
 

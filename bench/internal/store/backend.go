@@ -36,7 +36,7 @@ func (f fileBackend) put(context.Context, string, []byte) error {
 
 func (f fileBackend) close() error { return f.Close() }
 
-// nodeBackend is a node of this library with one map and no flow control.
+// nodeBackend is a node of this library with one map.
 type nodeBackend struct {
 	node *gossip.Node
 	keys model.Map[[]byte]
@@ -47,7 +47,8 @@ func openNode(mode gossip.Sync) func(dir string) (backend, error) {
 }
 
 func startNode(name string, cfg gossip.Config) (*nodeBackend, error) {
-	cfg.Name, cfg.Bind, cfg.Flow = name, "127.0.0.1:0", gossip.FlowOff
+	cfg.Name = name
+	cfg.Bind = "127.0.0.1:0"
 	n := new(nodeBackend)
 	var err error
 	if n.node, err = gossip.Start(context.Background(), cfg); err != nil {
@@ -92,8 +93,18 @@ type boltWrite struct {
 	done       chan error
 }
 
+// openBolt opens the baseline for SyncAlways. Like etcd, it does not write the freelist, which bbolt can rebuild.
 func openBolt(dir string) (backend, error) {
-	db, err := bbolt.Open(filepath.Join(dir, "db"), 0o600, nil)
+	return startBolt(dir, &bbolt.Options{NoFreelistSync: true})
+}
+
+// openUnsyncedBolt opens the baseline for SyncInterval, whose writes don't wait for the disk either.
+func openUnsyncedBolt(dir string) (backend, error) {
+	return startBolt(dir, &bbolt.Options{NoSync: true, NoFreelistSync: true})
+}
+
+func startBolt(dir string, options *bbolt.Options) (backend, error) {
+	db, err := bbolt.Open(filepath.Join(dir, "db"), 0o600, options)
 	if err != nil {
 		return nil, err
 	}

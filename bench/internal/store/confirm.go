@@ -6,13 +6,14 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/pace"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
@@ -44,14 +45,19 @@ func RunConfirm(ctx context.Context, args []string, stdout, _ io.Writer) (err er
 	if err := cli.Parse(fs, args, confirmHelp, stdout); err != nil {
 		return err
 	}
-	if o.nodes < 2 || o.rate <= 0 || o.duration <= 0 {
+	if o.nodes < 2 || o.rate <= 0 || math.IsNaN(o.rate) || o.duration <= 0 {
 		return cli.Usagef("confirm: -nodes must be at least 2, and -rate and -duration must be positive")
 	}
 	if o.dir, err = os.MkdirTemp(o.dir, "bench-confirm-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
-	t := report.Table{Title: fmt.Sprintf("writes on %d nodes, at %g writes/s", o.nodes, o.rate), Header: []string{"nodes", "a write returns", "writes", "p50 ms", "p99 ms"}}
+	t := report.Table{
+		Title: fmt.Sprintf("Time until a write returns, on %d nodes with one writer each, and %g writes/s due in total\n", o.nodes, o.rate) +
+			"Time in the call excludes waiting for earlier writes. Overloaded writers did not get to all writes that were due.\n" + pace.TimerNote,
+		Header:      []string{"store", "a write returns", "total writes/s", "since due (ms): median", "p99", "in the call (ms): median", "p99"},
+		TextColumns: 1,
+	}
 	for _, stored := range []bool{false, true} {
 		if err := o.measureCluster(ctx, stored, &t); err != nil {
 			return err
@@ -103,38 +109,78 @@ func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *repo
 			return nodes[(writer+1)%len(nodes)].node.Await(ctx, nodes[writer].node.Token())
 		}},
 	} {
-		times, err := o.measure(ctx, nodes, s.wait)
+		r, err := o.measure(ctx, func(writer, i int) error {
+			if err := nodes[writer].put(ctx, keyOf(i%keyCount), valueOf(i)); err != nil {
+				return err
+			}
+			return s.wait(ctx, writer)
+		})
 		if err != nil {
 			return fmt.Errorf("%s, %s: %w", name, s.name, err)
 		}
-		t.Add(name, s.name, fmt.Sprint(len(times)), report.Fixed(report.Quantile(times, .5), 3), report.Fixed(report.Quantile(times, .99), 3))
+		t.Add(append([]string{name, s.name}, r.cells()...)...)
 	}
 	return nil
 }
 
-// measure makes all nodes write, and returns the milliseconds that each write took, including wait.
-func (o confirmOptions) measure(ctx context.Context, nodes []*nodeBackend, wait func(ctx context.Context, writer int) error) ([]float64, error) {
-	times, errs := make([][]float64, len(nodes)), make([]error, len(nodes))
-	interval := time.Duration(float64(len(nodes)) / o.rate * float64(time.Second))
+// catchUpTime is how long after a run its writers may still start the writes that were due.
+const catchUpTime = time.Second
+
+// A confirmResult is one run of the confirm subcommand.
+type confirmResult struct {
+	sinceDue, inCall []float64 // for each write, in milliseconds
+	took             time.Duration
+	overloaded       bool // some writes never started, so sinceDue lacks the longest times
+}
+
+func (r confirmResult) cells() []string {
+	rate := report.Fixed(float64(len(r.inCall))/r.took.Seconds(), 0)
+	quantile := func(ms []float64, q float64) string { return report.Fixed(report.Quantile(ms, q), 3) }
+	median, p99 := quantile(r.sinceDue, .5), quantile(r.sinceDue, .99)
+	if r.overloaded {
+		median, p99 = "overloaded", "overloaded"
+	}
+	return []string{rate, median, p99, quantile(r.inCall, .5), quantile(r.inCall, .99)}
+}
+
+// measure times the writes of one run, which are numbered across all writers. A late write does not
+// move the schedule.
+func (o confirmOptions) measure(ctx context.Context, write func(writer, i int) error) (confirmResult, error) {
+	results := make([]confirmResult, o.nodes)
+	errs := make([]error, o.nodes)
 	began := time.Now()
 	var all sync.WaitGroup
-	for w, n := range nodes {
-		all.Go(func() {
-			due := began.Add(interval * time.Duration(w) / time.Duration(len(nodes)))
-			for i := 0; errs[w] == nil && (i == 0 || time.Since(began) < o.duration); i++ {
-				time.Sleep(time.Until(due))
-				begin := time.Now()
-				if errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", (i*len(nodes)+w)%keyCount), make([]byte, 100)); errs[w] == nil {
-					errs[w] = wait(ctx, w)
-				}
-				times[w] = append(times[w], report.Milliseconds(time.Since(begin)))
-				due = due.Add(interval)
-				if now := time.Now(); due.Before(now) {
-					due = now // don't burst to catch up
-				}
-			}
-		})
+	for w := range o.nodes {
+		all.Go(func() { results[w], errs[w] = o.runWriter(ctx, w, began, write) })
 	}
 	all.Wait()
-	return slices.Concat(times...), errors.Join(errs...)
+	total := confirmResult{took: max(o.duration, time.Since(began))}
+	for _, r := range results {
+		total.sinceDue = append(total.sinceDue, r.sinceDue...)
+		total.inCall = append(total.inCall, r.inCall...)
+		total.overloaded = total.overloaded || r.overloaded
+	}
+	return total, errors.Join(errs...)
+}
+
+// runWriter makes one node's share of the writes.
+func (o confirmOptions) runWriter(ctx context.Context, writer int, began time.Time, write func(writer, i int) error) (r confirmResult, err error) {
+	for i := writer; float64(i) < o.rate*o.duration.Seconds(); i += o.nodes {
+		due := began.Add(time.Duration(float64(i) * float64(time.Second) / o.rate))
+		if err := pace.Until(ctx, due); err != nil {
+			return r, err
+		}
+		start := time.Now()
+		if start.Sub(began) > o.duration+catchUpTime {
+			r.overloaded = true
+			break
+		}
+		if err := write(writer, i); err != nil {
+			return r, err
+		}
+		end := time.Now()
+		r.sinceDue = append(r.sinceDue, report.Milliseconds(end.Sub(due)))
+		r.inCall = append(r.inCall, report.Milliseconds(end.Sub(start)))
+	}
+	return r, nil
 }

@@ -3,6 +3,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/pace"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -30,7 +32,8 @@ the effect of snapshots on writers, and the time to load the state. Each write s
 usage: bench store [flags]
 
 The baselines are the raw disk (sequential writes, and 150-byte appends that are each synced),
-bbolt with all waiting writes batched into one transaction, and a node without a store.
+bbolt with all waiting writes batched into one transaction (with and without syncs), and a
+node without a store.
 
 `
 
@@ -70,9 +73,15 @@ func Run(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	return o.measureLoad(ctx, stdout)
 }
 
+// saturationNote explains the times of writers that have no schedule.
+const saturationNote = "Each writer waits for its previous write, so times exclude queueing."
+
 // measureWrites prints the throughput and latency of acknowledged writes.
 func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error {
-	t := report.Table{Title: "acknowledged writes", Header: []string{"", "writers", "per second", "p50 ms", "p99 ms", "longest ms"}}
+	t := report.Table{
+		Title:  "Acknowledged writes on one node, at saturation\n" + saturationNote + " SyncInterval and NoSync do not wait for the disk.",
+		Header: []string{"store", "writers", "total writes/s", "time per call (ms): median", "p99", "max"},
+	}
 	for _, s := range []struct {
 		name    string
 		writers []int
@@ -83,6 +92,7 @@ func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error
 		{"node, SyncInterval", []int{1, 16, 256}, openNode(gossip.SyncInterval)},
 		{"node without a store", []int{1, 16, 256}, func(string) (backend, error) { return startNode("bench", gossip.Config{}) }},
 		{"bbolt", []int{1, 16, 256}, openBolt},
+		{"bbolt, NoSync", []int{1, 16, 256}, openUnsyncedBolt},
 	} {
 		for _, writers := range s.writers {
 			dir, err := os.MkdirTemp(o.dir, "run-")
@@ -110,6 +120,25 @@ func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error
 // keyCount is the number of keys that the writers overwrite.
 const keyCount = 1000
 
+func keyOf(i int) string { return fmt.Sprintf("key/%016d", i) }
+
+// valueOf returns a 100-byte value that starts with i.
+func valueOf(i int) []byte {
+	value := make([]byte, 100)
+	binary.LittleEndian.PutUint64(value, uint64(i))
+	return value
+}
+
+// verifyLoaded checks the values that fill wrote.
+func verifyLoaded(get func(key string) ([]byte, bool), keys int) error {
+	for i := range keys {
+		if got, _ := get(keyOf(i)); !bytes.Equal(got, valueOf(i)) {
+			return fmt.Errorf("load: %s is missing or has the wrong value", keyOf(i))
+		}
+	}
+	return nil
+}
+
 // writeConcurrently runs writers that write without pausing, and returns the milliseconds that each
 // write took.
 func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers int) ([]float64, error) {
@@ -123,7 +152,7 @@ func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers 
 			value := make([]byte, 100)
 			for i := w; i == w || !done.Load() && errs[w] == nil; i += writers {
 				begin := time.Now()
-				errs[w] = b.put(ctx, fmt.Sprintf("key/%016d", i%keyCount), value)
+				errs[w] = b.put(ctx, keyOf(i%keyCount), value)
 				took[w] = append(took[w], report.Milliseconds(time.Since(begin)))
 			}
 		})
@@ -148,13 +177,13 @@ func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
 		return err
 	}
 	seconds, keys := time.Since(begin).Seconds(), n.keys.Len()
-	if err := n.close(); err != nil {
+	if err := errors.Join(verifyLoaded(n.keys.Get, o.n), n.close()); err != nil {
 		return err
 	}
 	if keys != o.n {
 		return fmt.Errorf("load: found only %d of %d keys", keys, o.n)
 	}
-	t := report.Table{Title: "from the start of a node until its keys can be read", Header: []string{"keys", "seconds"}}
+	t := report.Table{Title: "Time from the start of a node until its stored keys can be read, with the files in the page cache", Header: []string{"keys", "seconds"}}
 	t.Add(fmt.Sprint(keys), report.Fixed(seconds, 2))
 	t.Print(stdout)
 	return nil
@@ -166,7 +195,10 @@ const liveRate = 1000
 // measureLive prints how long a write takes to reach another node, for each sync mode of the
 // writer.
 func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
-	t := report.Table{Title: fmt.Sprintf("from a write until another node has it, at %d writes/s", liveRate), Header: []string{"writer", "writes", "p50 ms", "p99 ms"}}
+	t := report.Table{
+		Title:  fmt.Sprintf("Latency from when a write was due until another node has it in memory, at %d writes/s\n", liveRate) + pace.TimerNote,
+		Header: []string{"writing node", "writes timed", "latency (ms): median", "p99"},
+	}
 	for _, s := range []struct {
 		name   string
 		stored bool
@@ -190,7 +222,7 @@ func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// liveLatencies returns the milliseconds that each write took to reach another node.
+// liveLatencies returns the milliseconds from when each write was due until another node had it.
 func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ []float64, err error) {
 	a, err := startNode("bench", cfg)
 	if err != nil {
@@ -228,17 +260,33 @@ func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ [
 			}
 		}
 	})
-	<-watching
-	value := make([]byte, 100)
-	for i := range writes {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / liveRate)))
-		binary.LittleEndian.PutUint64(value, uint64(time.Since(began)))
-		if err := a.put(ctx, fmt.Sprintf("key/%016d", i), value); err != nil {
-			return nil, err
-		}
+	select {
+	case <-watching:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if err := writeLive(ctx, a, began, writes); err != nil {
+		return nil, err
 	}
 	reader.Wait()
-	return times, nil
+	return times, ctx.Err()
+}
+
+// writeLive writes new keys at liveRate. Each value starts with the time since epoch at which it was due.
+func writeLive(ctx context.Context, b backend, epoch time.Time, writes int) error {
+	value := make([]byte, 100)
+	due := time.Now()
+	for i := range writes {
+		if err := pace.Until(ctx, due); err != nil {
+			return err
+		}
+		binary.LittleEndian.PutUint64(value, uint64(due.Sub(epoch)))
+		if err := b.put(ctx, keyOf(i), value); err != nil {
+			return err
+		}
+		due = due.Add(time.Second / liveRate)
+	}
+	return nil
 }
 
 // fillWriters is the number of concurrent writers in fill.
@@ -263,7 +311,7 @@ func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdo
 		all.Go(func() {
 			for i := w; i < o.n && errs[w] == nil; i += fillWriters {
 				overlaps, begin := snapshotting.Load(), time.Now()
-				errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", i), make([]byte, 100))
+				errs[w] = n.put(ctx, keyOf(i), valueOf(i))
 				took, row := report.Milliseconds(time.Since(begin)), 0
 				if overlaps || snapshotting.Load() {
 					row = 1
@@ -275,8 +323,11 @@ func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdo
 	all.Wait()
 	done.Store(true)
 	poller.Wait()
-	t := report.Table{Title: fmt.Sprintf("acknowledged writes of new keys, %d writers, SyncAlways", fillWriters), Header: []string{"", "writes", "p50 ms", "p99 ms", "longest ms", "over 10 ms"}}
-	for row, name := range []string{"at other times", "beside a snapshot"} {
+	t := report.Table{
+		Title:  fmt.Sprintf("Effect of snapshots on %d writers of new keys, with SyncAlways\n", fillWriters) + saturationNote,
+		Header: []string{"phase", "writes timed", "time per call (ms): median", "p99", "max", "calls over 10 ms"},
+	}
+	for row, name := range []string{"at other times", "during a snapshot"} {
 		var durations []float64
 		slow := 0
 		for w := range times {
@@ -312,7 +363,7 @@ func (o storeOptions) measureDisk(stdout io.Writer) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	t := report.Table{Title: "the disk itself, written in a row and synced", Header: []string{"MB", "MB/s"}}
+	t := report.Table{Title: "Raw disk: sequential writes, and one sync at the end", Header: []string{"MB written", "MB/s"}}
 	t.Add(report.Fixed(float64(written)/1e6, 0), report.Fixed(float64(written)/1e6/time.Since(begin).Seconds(), 0))
 	t.Print(stdout)
 	return os.Remove(f.Name())

@@ -37,7 +37,7 @@ func TestStore(t *testing.T) {
 	t.Parallel()
 	out := runShort(t, Run, "-n", "100")
 	for _, want := range []string{"disk: append and sync", "node, SyncAlways", "node, SyncInterval", "node without a store", "bbolt", "seconds",
-		"MB/s", "until another node has it", "beside a snapshot"} {
+		"MB/s", "until another node has it", "during a snapshot", "bbolt, NoSync"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}
