@@ -99,14 +99,11 @@ func simulateLoads(ctx context.Context, cfg meshConfig) (results []loadResult, e
 		m.fullView, m.partialView = group{nodes: m.fullView.nodes}, group{nodes: m.partialView.nodes}
 		runtime.GC() // don't measure the collection of earlier garbage
 		cpu := cluster.CPUSeconds()
-		if err := m.write(ctx, writers, span); err != nil {
+		if err := m.load(ctx, writers, span); err != nil {
 			return nil, err
 		}
 		r := loadResult{Case: "simulated load", Nodes: cfg.nodes, Digest: cfg.digest, Writers: writers}
 		rows := m.byGroup(r, span, cluster.CPUSeconds()-cpu, liveBytes()-before)
-		if err := m.drain(ctx); err != nil {
-			return nil, err
-		}
 		for _, r := range rows {
 			r.P50, r.P99, r.Max = report.Number(report.Quantile(m.latencies, .5)), report.Number(report.Quantile(m.latencies, .99)), report.Number(report.Quantile(m.latencies, 1))
 			results = append(results, r)
@@ -280,20 +277,24 @@ func newMesh(ctx context.Context, cfg meshConfig) (*mesh, error) {
 // connectAll gives every node all members and one write from each, and creates the links that the
 // nodes ask for.
 func (m *mesh) connectAll(ctx context.Context) error {
-	var writes []*engine.Message
+	var writes [][]byte
 	for _, n := range m.nodes {
 		out, err := n.Write(m.now, slots.Space, drafts())
 		if err != nil {
 			return err
 		}
 		u := out.Changed[0].New
-		writes = append(writes, &engine.Message{
+		writes = append(writes, m.codec.Encode(&engine.Message{
 			Format: message.Formats - 1, Kind: engine.Live, From: u.Replica, Exchange: 1, HLC: u.Time,
 			Batches: []engine.Batch{{Replica: u.Replica, Through: u.Version, Updates: []*model.Update{u}}},
-		})
+		}))
 	}
 	for _, n := range m.nodes {
-		for _, msg := range writes {
+		for _, encoded := range writes {
+			msg, err := m.codec.Decode(encoded) // nodes that shared an update would also share its memory
+			if err != nil {
+				return err
+			}
 			if msg.From == n.Self() {
 				continue
 			}

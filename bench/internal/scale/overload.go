@@ -15,6 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 const (
@@ -38,7 +39,12 @@ type overloadResult struct {
 	Goroutines      report.Number `json:"goroutines_per_node"`
 }
 
-var overloadHeader = []string{"nodes", "disturbance", "settled after (s)", "peak: descriptors/node", "goroutines/node", "then: descriptors/node", "goroutines/node"}
+var overloadTable = report.Table{
+	Title: "Recovery of real nodes in one process, after a disturbance ends\n" +
+		"The cluster has settled when every node is synced, has all peers, and shows a new write, and file descriptors and goroutines\n" +
+		fmt.Sprintf("are near their idle counts. This is checked every %v. A dash means that it did not settle within %v.", sampleEvery, settleTimeout),
+	Header: []string{"nodes", "disturbance", "settled after (s)", "peak per node: descriptors", "goroutines", "final per node: descriptors", "goroutines"},
+}
 
 func (r overloadResult) row() []string {
 	return []string{
@@ -51,7 +57,23 @@ func (r overloadResult) row() []string {
 type footprint struct{ descriptors, goroutines report.Number }
 
 // A fleet is a cluster of nodes with the default configuration. The first node is the seed.
-type fleet []*gossip.Node
+type fleet []*member
+
+// A member is a node of a fleet.
+type member struct {
+	node   *gossip.Node
+	probes model.Map[bool] // has a key for each recovery
+}
+
+// startMember starts the i-th node. The caller must close a non-nil member, even after an error.
+func startMember(ctx context.Context, i int, seeds []string) (*member, error) {
+	node, err := gossip.Start(ctx, gossip.Config{Name: fmt.Sprintf("node-%03d", i), Bind: "127.0.0.1:0", Join: seeds})
+	if err != nil {
+		return nil, err
+	}
+	m := &member{node: node}
+	return m, node.Attach("probes", &m.probes)
+}
 
 func (f fleet) footprint() footprint {
 	open, _ := os.ReadDir("/dev/fd") // empty if the process has run out of descriptors
@@ -63,7 +85,7 @@ func (f fleet) restart(ctx context.Context, from int) error {
 	f[from:].close()
 	errs := make([]error, len(f))
 	start := func(i int, seeds ...string) {
-		f[i], errs[i] = gossip.Start(ctx, gossip.Config{Name: fmt.Sprintf("node-%03d", i), Bind: "127.0.0.1:0", Join: seeds})
+		f[i], errs[i] = startMember(ctx, i, seeds)
 	}
 	if from == 0 {
 		if start(0); errs[0] != nil {
@@ -72,7 +94,7 @@ func (f fleet) restart(ctx context.Context, from int) error {
 	}
 	var all sync.WaitGroup
 	for i := max(from, 1); i < len(f); i++ {
-		all.Go(func() { start(i, f[0].Status().Addr) })
+		all.Go(func() { start(i, f[0].node.Status().Addr) })
 	}
 	all.Wait()
 	return errors.Join(errs...)
@@ -81,17 +103,19 @@ func (f fleet) restart(ctx context.Context, from int) error {
 func (f fleet) close() {
 	for i, n := range f {
 		if n != nil {
-			_ = n.Close() // the nodes store nothing
+			_ = n.node.Close() // the nodes store nothing
 			f[i] = nil
 		}
 	}
 }
 
-// isComplete reports whether every node is synced, and has all others as peers.
-func (f fleet) isComplete() bool {
-	return !slices.ContainsFunc(f, func(n *gossip.Node) bool {
-		s := n.Status()
-		return !s.Synced || s.Peers != len(f)-1
+// isComplete reports whether every node is synced, has all others as peers, and shows the probe.
+// The status alone is not enough, because it may date from before the disturbance.
+func (f fleet) isComplete(probe string) bool {
+	return !slices.ContainsFunc(f, func(m *member) bool {
+		s := m.node.Status()
+		_, shown := m.probes.Get(probe)
+		return !s.Synced || s.Peers != len(f)-1 || !shown
 	})
 }
 
@@ -153,11 +177,20 @@ func (f fleet) measureRecovery(ctx context.Context, disturb func() error, idle *
 		case <-time.After(sampleEvery):
 		}
 	}
-	for begin := time.Now(); time.Since(begin) < settleTimeout; {
+	begin := time.Now()
+	probe := begin.String()
+	writing, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	if err := f[0].probes.Set(writing, probe, true); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return r, err
+	}
+	for time.Since(begin) < settleTimeout {
 		if err := cluster.Sleep(ctx, sampleEvery); err != nil {
 			return r, err
 		}
-		if sample(); r.Descriptors <= settledRatio*idle.descriptors && r.Goroutines <= settledRatio*idle.goroutines && f.isComplete() {
+		sample()
+		nearIdle := r.Descriptors <= settledRatio*idle.descriptors && r.Goroutines <= settledRatio*idle.goroutines
+		if nearIdle && f.isComplete(probe) {
 			r.Settle = report.Number(time.Since(begin).Seconds())
 			break
 		}

@@ -47,7 +47,11 @@ type exchangeResult struct {
 	Member   report.Number `json:"heap_bytes_per_member"` // per other node, without a write
 }
 
-var exchangeHeader = []string{"nodes", "digest", "writers that differ", "messages", "updates", "bytes", "CPU (ms)", "heap/other node (bytes)", "without its write"}
+var exchangeTable = report.Table{
+	Title: "Cost of one exchange between two nodes of a simulated cluster\n" +
+		"Traffic (mean) and CPU time (median, without garbage collection) cover both nodes. Heap is that of one node, per member that it knows.",
+	Header: []string{"nodes", "digest", "writers with new updates", "messages", "updates", "bytes", "CPU (ms)", "heap/member (bytes): with one write", "with none"},
+}
 
 func (r exchangeResult) row() []string {
 	return []string{

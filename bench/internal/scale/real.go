@@ -1,9 +1,11 @@
 package scale
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -25,12 +27,14 @@ type realResult struct {
 	CPU       report.Number `json:"cpu_per_node"`          // CPU seconds per second, when idle
 	Bytes     report.Number `json:"bytes_per_s_per_node"`  // written to sockets, when idle
 
-	loads []loadResult
+	loads []realLoadResult
 }
 
-var realHeader = []string{
-	"nodes", "digest", "all know all (s)", "links: fewest", "median", "most", "a write everywhere: p50 (ms)", "longest",
-	"at rest: MB/node", "CPU % of a core/node", "bytes/s/node",
+var realTable = report.Table{
+	Title: "A cluster of real nodes in one process\n" +
+		"Discovery runs from a simultaneous start until every node knows all others. Latency runs until all nodes show a write,\n" +
+		fmt.Sprintf("for %d writes, one at a time, in an otherwise idle cluster.", timedWrites),
+	Header: []string{"nodes", "digest", "discovery (s)", "links per node: min", "median", "max", "write latency (ms): median", "max"},
 }
 
 func (r realResult) row() []string {
@@ -38,8 +42,32 @@ func (r realResult) row() []string {
 	for _, links := range r.Links {
 		row = append(row, report.Fixed(links, 0))
 	}
-	return append(row, report.Fixed(r.P50, 1), report.Fixed(r.Max, 1),
-		report.Fixed(r.Memory/1e6, 2), report.Fixed(100*r.CPU, 3), report.Fixed(r.Bytes, 0))
+	return append(row, report.Fixed(r.P50, 1), report.Fixed(r.Max, 1))
+}
+
+// A realLoadResult is the cost of a load on real nodes, which may be unable to keep up with it.
+type realLoadResult struct {
+	loadResult
+	Overrun report.Number `json:"overrun_s"` // from the end of the schedule until all nodes have all writes
+}
+
+func (r realLoadResult) row() []string { return append(r.costs(), report.Fixed(r.Overrun, 2)) }
+
+func (o options) realLoadTable() report.Table {
+	title := "Mean cost per real node, while each writer writes once per second\n" +
+		"Bytes include membership, but not IP, UDP, or TCP headers. Overrun is the time after the load until all nodes had all writes.\n" +
+		"Its costs count toward the load. A long overrun means that the nodes did not keep up."
+	if period := pushPullPeriod(o.real); o.duration%period != 0 {
+		title += fmt.Sprintf("\nNodes exchange their member lists every %v, which this run may miss. To count that cost, use -rest %[1]v.", period)
+	}
+	return report.Table{Title: title, Header: slices.Concat(costHeader, []string{"overrun (s)"})}
+}
+
+// pushPullPeriod returns the default time between a node's exchanges of the full member list.
+// memberlist adds one interval for each doubling of the cluster beyond 32 nodes.
+func pushPullPeriod(nodes int) time.Duration {
+	doublings := bits.Len(uint(nodes-1) / 32)
+	return time.Duration(1+doublings) * 30 * time.Second
 }
 
 // timedWrites is the number of writes whose latency is measured.
@@ -91,20 +119,37 @@ func (o options) measureReal(ctx context.Context, digest digestKind) (r realResu
 	}
 	slices.Sort(links)
 	r.Links = [3]int{links[0], links[n/2], links[n-1]}
-	return r, nil
+	return r, verify(nodes)
+}
+
+// valueOf returns the 100-byte value of a key.
+func valueOf(key string) []byte { return fmt.Appendf(nil, "%100s", key) }
+
+// verify checks all values on all nodes. The keys are consecutive numbers.
+func verify(nodes cluster.Nodes) error {
+	for i := range nodes[0].Len() {
+		key := fmt.Sprint(i)
+		want := valueOf(key)
+		for j, c := range nodes {
+			if got, _ := c.Get(key); !bytes.Equal(got, want) {
+				return fmt.Errorf("node %d has the wrong value for key %s", j, key)
+			}
+		}
+	}
+	return nil
 }
 
 // measureLoad measures the cluster for the duration d while the given number of nodes write once
 // per second. It does not measure latency, because polling would use more CPU time than the writes.
-func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.Duration) (loadResult, error) {
-	r := loadResult{Case: "real load", Nodes: len(nodes), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
+func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.Duration) (r realLoadResult, err error) {
+	r.loadResult = loadResult{Case: "real load", Nodes: len(nodes), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
 	keys := nodes[0].Len()
 	cpu, sent, begin := cluster.CPUSeconds(), nodes.Traffic(), time.Now()
 	for at, node := range writeSchedule(writers, len(nodes), d) {
 		if err := cluster.Sleep(ctx, at-time.Since(begin)); err != nil {
 			return r, err
 		}
-		if err := nodes[node].Put(ctx, fmt.Sprint(keys), make([]byte, 100)); err != nil {
+		if err := nodes[node].Put(ctx, fmt.Sprint(keys), valueOf(fmt.Sprint(keys))); err != nil {
 			return r, err
 		}
 		keys++
@@ -112,8 +157,10 @@ func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.D
 	if err := cluster.Sleep(ctx, d-time.Since(begin)); err != nil {
 		return r, err
 	}
-	err := awaitAll(ctx, nodes, "have all writes", func(c cluster.Node) bool { return c.Len() == keys })
-	r.setCosts(len(nodes), time.Since(begin), cluster.CPUSeconds()-cpu, sent, nodes.Traffic())
+	err = awaitAll(ctx, nodes, "have all writes", func(c cluster.Node) bool { return c.Len() == keys })
+	r.Overrun = report.Number((time.Since(begin) - d).Seconds())
+	// Dividing by the elapsed time would make a load look cheaper the further the nodes fall behind.
+	r.setCosts(len(nodes), d, cluster.CPUSeconds()-cpu, sent, nodes.Traffic())
 	return r, err
 }
 
@@ -136,7 +183,7 @@ func timeWrites(ctx context.Context, nodes cluster.Nodes, writes int, pause time
 		}
 		writer := nodes[i*len(nodes)/writes]
 		key, begin := fmt.Sprint(writer.Len()), time.Now() // a new key, because the writer has all existing ones
-		if err := writer.Put(ctx, key, make([]byte, 100)); err != nil {
+		if err := writer.Put(ctx, key, valueOf(key)); err != nil {
 			return nil, err
 		}
 		if err := awaitAll(ctx, nodes, "have a write", func(c cluster.Node) bool { _, ok := c.Get(key); return ok }); err != nil {

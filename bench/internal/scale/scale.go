@@ -153,7 +153,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	var clusters []realResult
-	var loads []loadResult
+	var loads []realLoadResult
 	for _, digest := range o.digests {
 		fmt.Fprintf(stderr, "scale: %d real nodes, %s\n", o.real, digest)
 		r, err := o.measureReal(ctx, digest)
@@ -163,8 +163,8 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		clusters, loads = append(clusters, r), append(loads, r.loads...)
 	}
 	err = errors.Join(
-		printRows(stdout, o.json, report.Table{Title: "a cluster of real nodes in one process", Header: realHeader}, clusters),
-		printRows(stdout, o.json, report.Table{Title: "one of these real nodes, while some write once a second", Header: loadHeader}, loads),
+		printRows(stdout, o.json, realTable, clusters),
+		printRows(stdout, o.json, o.realLoadTable(), loads),
 	)
 	if err != nil || o.overload == 0 {
 		return err
@@ -173,7 +173,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return printRows(stdout, o.json, report.Table{Title: "real nodes in one process, after a disturbance", Header: overloadHeader}, recoveries)
+	return printRows(stdout, o.json, overloadTable, recoveries)
 }
 
 // runSimulated measures the simulated clusters.
@@ -195,8 +195,8 @@ func (o options) runSimulated(ctx context.Context, stdout, stderr io.Writer) err
 		}
 	}
 	return errors.Join(
-		printRows(stdout, o.json, report.Table{Title: "an exchange between two nodes of a simulated cluster", Header: exchangeHeader}, exchanges),
-		printRows(stdout, o.json, report.Table{Title: "a node of a whole simulated cluster, while some write once a second", Header: loadHeader}, loads),
+		printRows(stdout, o.json, exchangeTable, exchanges),
+		printRows(stdout, o.json, simulatedLoadTable, loads),
 	)
 }
 
@@ -248,16 +248,27 @@ type loadResult struct {
 	Max      report.Number `json:"max_ms"`
 }
 
-var loadHeader = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "p99", "longest"}
+// costHeader labels the cells of [loadResult.costs].
+var costHeader = []string{"nodes", "digest", "members known", "writers", "messages sent/s", "bytes sent/s", "CPU (% of a core)", "live memory (MB)"}
+
+var simulatedLoadTable = report.Table{
+	Title: "Mean cost per simulated node, while each writer writes once per second\n" +
+		"Costs exclude membership, sockets, and framing. Latency runs until all nodes have a write, at 0.5 ms per hop and without CPU time.",
+	Header: slices.Concat(costHeader, []string{"write latency (ms): median", "p99", "max"}),
+}
 
 func (r loadResult) row() []string {
+	return append(r.costs(), report.Fixed(r.P50, 1), report.Fixed(r.P99, 1), report.Fixed(r.Max, 1))
+}
+
+func (r loadResult) costs() []string {
 	knows := "all"
 	if r.Partial {
-		knows = "neighbours"
+		knows = "neighbors"
 	}
 	return []string{
 		report.Fixed(r.Nodes, 0), string(r.Digest), knows, report.Fixed(r.Writers, 0), report.Fixed(r.Messages, 1), report.Fixed(r.Bytes, 0),
-		report.Fixed(100*r.CPU, 4), report.Fixed(r.Memory/1e6, 2), report.Fixed(r.P50, 1), report.Fixed(r.P99, 1), report.Fixed(r.Max, 1),
+		report.Fixed(100*r.CPU, 4), report.Fixed(r.Memory/1e6, 2),
 	}
 }
 

@@ -13,12 +13,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
 // Tests that call Run must not be parallel, because it changes the garbage collector's settings.
@@ -122,6 +124,73 @@ func TestPairDeliversReceipts(t *testing.T) {
 		if err := p.writeToSecond(p.others[0]); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
+	}
+}
+
+// A slowNode takes two seconds and 100 bytes for each write, and loses the value.
+type slowNode struct {
+	cluster.Node
+	keys int
+}
+
+func (n *slowNode) Put(context.Context, string, []byte) error {
+	time.Sleep(2 * time.Second)
+	n.keys++
+	return nil
+}
+
+func (n *slowNode) Get(string) ([]byte, bool) { return make([]byte, 100), true }
+func (n *slowNode) Len() int                  { return n.keys }
+func (n *slowNode) Traffic() cluster.Traffic  { return cluster.Traffic{Wire: uint64(100 * n.keys)} }
+
+func TestFallingBehindDoesNotLowerCosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, err := measureLoad(t.Context(), cluster.Nodes{new(slowNode)}, 1, 3*time.Second)
+		if err != nil || r.Bytes != 100 || r.Overrun != 3 {
+			t.Errorf("measureLoad() = %+v, %v; want 100 bytes/s and an overrun of 3 s", r, err)
+		}
+	})
+}
+
+// Shared updates would make a simulated node look smaller than it is.
+func TestSimulatedNodesShareNoUpdates(t *testing.T) {
+	m, err := newMesh(t.Context(), meshConfig{nodes: 3, writers: 1, digest: sketchDigest})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, b := m.nodes[1].RetainedAfter(clock.Dot{}, 1)[0], m.nodes[2].RetainedAfter(clock.Dot{}, 1)[0]
+	if &a.Value[0] == &b.Value[0] {
+		t.Error("two nodes share the memory of a value")
+	}
+}
+
+func TestVerify(t *testing.T) {
+	if verify(cluster.Nodes{&slowNode{keys: 1}}) == nil {
+		t.Error("verify accepted a wrong value")
+	}
+}
+
+func TestPushPullNote(t *testing.T) {
+	for nodes, seconds := range map[int]time.Duration{2: 30, 32: 30, 33: 60, 64: 60, 65: 90, 500: 150} {
+		for rest, want := range map[time.Duration]bool{3 * time.Second: true, seconds * time.Second: false} {
+			title := options{real: nodes, duration: rest}.realLoadTable().Title
+			if strings.Contains(title, fmt.Sprint("-rest ", seconds*time.Second)) != want {
+				t.Errorf("%d nodes, -rest %v: want advice %t, got:\n%s", nodes, rest, want, title)
+			}
+		}
+	}
+}
+
+func TestRecoveryNeedsWrite(t *testing.T) {
+	f := make(fleet, 2)
+	defer f.close()
+	start := func() error { return f.restart(t.Context(), 0) }
+	r, err := f.measureRecovery(t.Context(), start, &footprint{1e6, 1e6})
+	if err != nil || f[1].probes.Len() != 1 {
+		t.Fatalf("measureRecovery() = %+v, %v; want a write on the second node", r, err)
+	}
+	if f.isComplete("unwritten") {
+		t.Error("the cluster is complete without showing the write")
 	}
 }
 
