@@ -135,8 +135,8 @@ func (f *fixture) measure(c testCase, gc bool) (result, error) {
 
 func printRows(w io.Writer, size int, rows []row) {
 	table := report.Table{
-		Title:  fmt.Sprintf("Longest hold with %s entries, in ms of %s", report.Fixed(size, 0), clockName),
-		Header: []string{"case", "blocks writes", "blocks reads too"},
+		Title:  fmt.Sprintf("Longest time for which a call locks the node, with %s entries, in %s", report.Fixed(size, 0), clockName),
+		Header: []string{"case", "writes blocked (ms)", "reads also blocked (ms)"},
 	}
 	for _, r := range rows {
 		table.Add(r.name, report.Fixed(report.Milliseconds(r.writes), 2), report.Fixed(report.Milliseconds(r.reads), 2))

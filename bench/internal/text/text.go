@@ -63,7 +63,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	table := report.Table{
 		Title:  "Bytes that a joining node receives",
-		Header: []string{"trace", "edits", "characters", "keys and values", "received", "per character"},
+		Header: []string{"trace", "edits", "final characters", "retained keys and values (bytes)", "received (bytes)", "received bytes/character"},
 	}
 	for i, t := range traces {
 		name, chars := filepath.Base(paths[i]), utf8.RuneCountInString(t.want)

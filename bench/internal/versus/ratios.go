@@ -89,7 +89,7 @@ func (o options) print(w io.Writer, tree *side, releases []*side) error {
 			continue
 		}
 		t := table(tree, release, benchmarks)
-		t.Title = fmt.Sprintf("working tree (new) ÷ %s (old), per operation; keys: %s", release.name, report.Fixed(o.keys, 0))
+		t.Title = fmt.Sprintf("Median cost per operation in %s (old) and in the working tree (new), with %s keys; a ratio below 1 is a gain", release.name, report.Fixed(o.keys, 0))
 		t.Print(w)
 	}
 	return nil
@@ -111,7 +111,7 @@ func printJSON(w io.Writer, tree, release *side, benchmarks []string) error {
 // table returns a table with a row for the main metric of each benchmark, which is usually CPU time. A
 // catch-up also has a row for its elapsed time, because it runs on several cores.
 func table(tree, release *side, benchmarks []string) *report.Table {
-	t := &report.Table{Header: []string{"benchmark", "metric", "old", "new", "ratio", "95% interval", "rounds", "allocations", "bytes allocated"}, TextColumns: 1}
+	t := &report.Table{Header: []string{"benchmark", "metric", "old", "new", "new ÷ old", "95% interval", "rounds", "allocations: old → new (ratio)", "bytes allocated"}, TextColumns: 1}
 	for _, name := range benchmarks {
 		get := func(metric string) comparison { return compare(tree, release, name, metric) }
 		add := func(label string, c comparison) {
