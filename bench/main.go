@@ -1,12 +1,13 @@
 // Command bench measures the library, both in the simulator and on real sockets.
 //
+//	go run ./bench latency -throughput   # your own workload; -h lists the flags that describe it
 //	go run ./bench paper                 # the paper's experiments, in the simulator
 //	go run ./bench paper -quick          # a small version, without figures
 //	go run ./bench versus                # the working tree, compared with every release
 //	go run ./bench throttle              # flow control on real sockets
 //	go run ./bench catchup               # time for a new node to fetch 100,000 keys
 //	go run ./bench latency -rate 16000   # time until a write is visible on all 8 nodes
-//	go run ./bench maxrate               # highest write rate that 8 nodes sustain
+//	go run ./bench maxrate -quick        # highest write rate that 8 nodes sustain
 //	go run ./bench store                 # writes with the state on disk
 //	go run ./bench confirm               # latency of confirmed writes
 //	go run ./bench holds -size 1000000   # longest time for which each call locks the node
@@ -47,13 +48,13 @@ import (
 
 // commands lists the subcommands in the order in which the help shows them.
 var commands = []cli.Command{
+	{Name: "latency", Summary: "write latency and throughput of your own workload, or compared with memberlist", Run: compare.Latency.Run},
+	{Name: "maxrate", Summary: "highest write throughput, at saturation or under a latency limit", Run: compare.MaxRate.Run},
 	{Name: "paper", Summary: "the paper's experiments in the simulator, compared with the published results", Run: paper.Run},
 	{Name: "versus", Summary: "the main benchmarks of the working tree, compared with earlier releases", Run: versus.Run},
 	{Name: "throttle", Summary: "flow control on real sockets, with every node writing as fast as allowed", Run: throttle.Run},
 	{Name: "limit", Summary: "upper bounds for this machine: codec, loopback TCP, map, engine", Run: compare.Limit.Run},
 	{Name: "catchup", Summary: "time for a new node to fetch all data, compared with memberlist", Run: compare.Catchup.Run},
-	{Name: "latency", Summary: "time until a write is visible on all nodes, compared with memberlist", Run: compare.Latency.Run},
-	{Name: "maxrate", Summary: "highest write rate that a cluster sustains, compared with memberlist", Run: compare.MaxRate.Run},
 	{Name: "store", Summary: "cost of keeping the state on disk, compared with bbolt", Run: store.Run},
 	{Name: "confirm", Summary: "time until other nodes confirm a write", Run: store.RunConfirm},
 	{Name: "holds", Summary: "longest time for which each call of the data types locks the node", Run: holds.Run},
@@ -65,7 +66,13 @@ var commands = []cli.Command{
 	{Name: "text", Summary: "bytes that a new node receives for a text with a real editing history", Run: text.Run},
 }
 
-var program = cli.Program{Name: "bench", About: "bench measures the library, in the simulator and on real sockets.", Commands: commands}
+const about = `To measure the latency and throughput of your own workload in about 30 s, adjust this command:
+
+  bench ` + compare.OwnWorkload + `
+
+The other subcommands measure the library in the simulator and on real sockets.`
+
+var program = cli.Program{Name: "bench", About: about, Commands: commands}
 
 func main() {
 	compare.ServeTrial()

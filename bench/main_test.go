@@ -40,7 +40,11 @@ func TestUsageErrors(t *testing.T) {
 		{"catchup", "-cpuprofile", filepath.Join(file, "below")},
 		{"latency", "-n", "0"}, {"latency", "-nodes", "0"}, {"latency", "-rate", "0"}, {"latency", "-rate", "-1"}, {"latency", "-rate", "NaN"}, {"latency", "-rate", "+Inf"},
 		{"latency", "-duration", "0s"}, {"latency", "-duration", "-1s"}, {"latency", "-duration", "10"}, {"latency", "-duration", "2h"},
-		{"latency", "-loss", "0.2"}, {"latency", "-refuse-streams"}, {"latency", "-sign"}, {"latency", "-systems", "scuttlebutt", "-loss", "-0.1"}, {"latency", "-systems", "scuttlebutt", "-loss", "NaN"},
+		{"latency", "-writers", "0"}, {"latency", "-writers", "1001"}, {"latency", "-value", "7"}, {"latency", "-value", "1000000"}, {"latency", "-type", "tree"},
+		{"latency", "-type", "counter", "-value", "10"}, {"latency", "-store", "dir"}, {"latency", "-systems", "memberlist", "-store", "always"},
+		{"latency", "-systems", "memberlist", "-value", "2000"}, {"latency", "-systems", "memberlist", "-type", "set"}, {"latency", "-systems", "memberlist", "-sign"},
+		{"latency", "-systems", "memberlist", "-loss", "0.2"}, {"latency", "-systems", "memberlist", "-refuse-streams"},
+		{"latency", "-systems", "scuttlebutt", "-loss", "-0.1"}, {"latency", "-systems", "scuttlebutt", "-loss", "NaN"},
 		{"latency", "-systems", "scuttlebutt", "-loss", "1"}, {"idle", "-loss", "0.2"},
 		{"maxrate", "-n", "-1"}, {"maxrate", "-rate", "0.5"}, {"maxrate", "-nodes", "1"}, {"maxrate", "-duration", "1ms"}, {"maxrate", "-p99", "-1s"}, {"latency", "-p99", "1s"},
 		{"idle", "-n", "0"}, {"idle", "-rate", "1"}, {"idle", "-duration", "1ms"},
@@ -73,7 +77,7 @@ func TestHelp(t *testing.T) {
 		args string
 		want []string
 	}{
-		{"-h", []string{"usage: bench", "paper ", "throttle "}},
+		{"-h", []string{compare.OwnWorkload, "usage: bench", "paper ", "throttle "}},
 		{"-help", []string{"usage: bench"}},
 		{"help", []string{"usage: bench"}},
 		{"paper -h", []string{"usage: bench paper", "-out", "-seed", "-quick"}},

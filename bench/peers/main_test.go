@@ -44,7 +44,7 @@ func TestWorkloads(t *testing.T) {
 	fetches := []string{"fetch", "fetch, collected deletes", "fetch, structs", "fetch, watches"}
 	loads := []string{"load", "load, collected deletes", "load, random order", "load, structs", "load, watches"}
 	for system, want := range map[string][]string{
-		"scuttlebutt": slices.Concat(fetches, loads), "memberlist-tuned": fetches, "nats": loads, "nats-single": slices.Concat(fetches, loads),
+		"scuttlebutt": slices.Concat(fetches, loads), "memberlist-tuned": slices.Concat(fetches, loads), "nats": loads, "nats-single": slices.Concat(fetches, loads),
 	} {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()

@@ -26,6 +26,12 @@ const (
 	// instead of ending the run.
 	natsTimeout = time.Minute
 
+	// Only one in ackEvery writes requests an acknowledgment. With none, nothing would slow the writers,
+	// and an overloaded server would drop writes.
+	ackEvery = 100
+	// maxInFlight is the number of writes by which a node may be ahead of the server. It is the client's default.
+	maxInFlight = 4000
+
 	bucketStream = "KV_" + cluster.Name        // the stream that stores the bucket
 	keySubject   = "$KV." + cluster.Name + "." // followed by a key, the subject of that key's writes
 )
@@ -56,6 +62,7 @@ type natsNode struct {
 	conn    *nats.Conn
 	bytes   atomic.Uint64 // sent and received on conn, unless it is in-process
 	watch   *cluster.Watch
+	writes  atomic.Uint64
 	failed  atomic.Pointer[error] // why an earlier write was not acknowledged
 
 	// Set by Start.
@@ -135,7 +142,7 @@ func (n *natsNode) Peers() int { return math.MaxInt }
 // Start opens the bucket and starts to copy it.
 func (n *natsNode) Start(ctx context.Context) error {
 	n.startTime = time.Now()
-	js, err := jetstream.New(n.conn, jetstream.WithDefaultTimeout(natsTimeout),
+	js, err := jetstream.New(n.conn, jetstream.WithDefaultTimeout(natsTimeout), jetstream.WithPublishAsyncMaxPending(maxInFlight/ackEvery),
 		jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, _ *nats.Msg, err error) { n.failed.Store(&err) }))
 	if err != nil {
 		return err
@@ -154,6 +161,9 @@ func (n *natsNode) Start(ctx context.Context) error {
 	})
 	if err != nil {
 		return fmt.Errorf("opening the NATS bucket: %w", err)
+	}
+	if err := retry(ctx, n.presize); err != nil {
+		return fmt.Errorf("reading the size of the NATS bucket: %w", err)
 	}
 	ctx, n.stop = context.WithCancel(ctx)
 	var watcher jetstream.KeyWatcher
@@ -177,6 +187,18 @@ func (n *natsNode) Start(ctx context.Context) error {
 	return nil
 }
 
+// presize allocates the local copy with room for the bucket's keys.
+func (n *natsNode) presize(ctx context.Context) error {
+	status, err := n.bucket.Status(ctx)
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.table = make(map[string][]byte, status.Values())
+	return nil
+}
+
 // retry calls f until it succeeds. Until the servers have elected a leader, requests fail or get no
 // answer, so the first attempts have short timeouts.
 func retry(ctx context.Context, f func(context.Context) error) error {
@@ -195,13 +217,18 @@ func retry(ctx context.Context, f func(context.Context) error) error {
 
 func (n *natsNode) StartTime() time.Time { return n.startTime }
 
-// Put publishes to the key's subject without waiting for the acknowledgment, as the other systems
+// Put publishes to the key's subject without waiting for an acknowledgment, as the other systems
 // don't wait for a replica. KeyValue.Put would limit a writer to one write per round trip.
 func (n *natsNode) Put(_ context.Context, key string, value []byte) error {
 	if err := n.failed.Load(); err != nil {
 		return *err
 	}
-	_, err := n.js.PublishAsync(keySubject+key, n.variant.Encode(key, value), jetstream.WithStallWait(natsTimeout))
+	stored := n.variant.Encode(key, value)
+	count := n.writes.Add(1)
+	if count%ackEvery != 0 {
+		return n.conn.Publish(keySubject+key, stored)
+	}
+	_, err := n.js.PublishAsync(keySubject+key, stored, jetstream.WithStallWait(natsTimeout))
 	return err
 }
 
@@ -209,7 +236,7 @@ func (n *natsNode) Get(key string) ([]byte, bool) {
 	n.mu.RLock()
 	stored, ok := n.table[key]
 	n.mu.RUnlock()
-	return n.variant.Decode(stored), ok
+	return n.variant.Decode(key, stored), ok
 }
 
 func (n *natsNode) Len() int {

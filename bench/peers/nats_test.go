@@ -58,3 +58,21 @@ func TestNATSAge(t *testing.T) {
 		}
 	}
 }
+
+// Few writes request an acknowledgment, and a burst still loses none.
+func TestNATSAcknowledgments(t *testing.T) {
+	t.Parallel()
+	const keys = 3 * maxInFlight
+	nodes, err := natsSystem("nats-single", 1).Launch(t.Context(), 1)
+	defer nodes.Close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := cluster.NewWorkload(nodes, keys, 0)
+	if err := w.Fill(t.Context()); err != nil || !w.AwaitVisible(t.Context(), time.Minute) {
+		t.Fatalf("the writes did not become visible: %v", err)
+	}
+	if got := nodes[0].(*natsNode).conn.Stats().InMsgs; got > keys*11/10 {
+		t.Errorf("the client received %d messages for %d writes, want about one each", got, keys)
+	}
+}

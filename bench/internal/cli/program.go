@@ -22,7 +22,7 @@ type Command struct {
 // A Program is a command-line program with subcommands.
 type Program struct {
 	Name     string
-	About    string    // first sentence of the help
+	About    string    // start of the help
 	Commands []Command // in the order in which the help shows them
 }
 

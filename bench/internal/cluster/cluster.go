@@ -26,6 +26,8 @@ type System struct {
 	Open func(ctx context.Context, name string, join []string, v Variant) (Node, error)
 	// NeedsQuorum means that the first node cannot accept writes until others have joined.
 	NeedsQuorum bool
+	// Optional means that the system is measured only if the command line names it.
+	Optional bool
 	// MaxState is the size in bytes of the largest map that a new node can fetch, or 0 if there is no limit.
 	MaxState int
 	// Variant is passed to Open.
@@ -72,6 +74,7 @@ func Builtin() Systems {
 		Network{}.Scuttlebutt(),
 		{Name: "memberlist-tuned", Open: openTuned},
 		{Name: "memberlist", Open: openMemberlist, MaxState: maxMemberlistState},
+		{Name: "memberlist-direct", Open: openDirect, Optional: true},
 	}
 }
 

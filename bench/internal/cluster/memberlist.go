@@ -20,8 +20,8 @@ import (
 // maxMemberlistState is the size of the largest state that memberlist accepts in an exchange.
 const maxMemberlistState = 20 << 20
 
-// memberlistNode is a last-writer-wins map as it is typically built on memberlist. Each write is a
-// broadcast, which a node forwards if it is new. Nodes also exchange the whole map with a peer when
+// memberlistNode is a last-writer-wins map as it is typically built on memberlist. Each write is
+// sent as its [delivery] says. Nodes also exchange the whole map with a peer when
 // they join, and periodically.
 type memberlistNode struct {
 	list  *memberlist.Memberlist
@@ -30,16 +30,18 @@ type memberlistNode struct {
 	codec codec
 	join  []string
 
-	variant Variant
-	watch   *Watch
+	delivery delivery // constant once the node is active
+	variant  Variant
+	watch    *Watch
 
 	active    atomic.Bool // false until Start: the node only takes part in membership
 	startTime atomic.Int64
 	payload   atomic.Uint64
 
-	mu    sync.RWMutex
-	clock int64
-	table map[string]Entry
+	mu       sync.RWMutex
+	clock    int64
+	table    map[string]Entry
+	presized bool
 }
 
 var (
@@ -69,24 +71,52 @@ type codec interface {
 
 // openMemberlist starts a node that uses memberlist's LAN defaults and msgpack.
 func openMemberlist(_ context.Context, name string, join []string, v Variant) (Node, error) {
-	return openMemberlistWith(name, join, v, memberlist.DefaultLANConfig(), msgpackCodec{})
+	return openMemberlistWith(name, join, v, memberlist.DefaultLANConfig(), msgpackCodec{}, forwarded)
 }
 
-// openTuned starts a node that gossips every 10 ms, without compression and with [RawCodec].
+// A delivery is the way in which a write reaches the other nodes.
+type delivery int
+
+const (
+	forwarded delivery = iota // each node gossips every write that is new to it
+	oneHop                    // only the writer gossips it, to all peers
+	direct                    // the writer sends each peer a datagram at once
+)
+
+// tunedFanout is the number of peers to which a tuned node gossips in each round.
+const tunedFanout = 7
+
+// openTuned starts a node that gossips often and widely, without compression and with [RawCodec].
 func openTuned(_ context.Context, name string, join []string, v Variant) (Node, error) {
+	c := tunedConfig()
+	c.GossipInterval = 2 * time.Millisecond
+	// With the defaults, some broadcasts miss a node, and wait for the next state exchange.
+	c.GossipNodes = tunedFanout
+	c.RetransmitMult = tunedFanout
+	// A round sends each peer one packet, so its size limits the write rate. A packet holds at most 255 writes.
+	c.UDPBufferSize = 32_000
+	return openMemberlistWith(name, join, v, c, RawCodec{}, oneHop)
+}
+
+// openDirect starts a node whose writes bypass memberlist's broadcast queue.
+func openDirect(_ context.Context, name string, join []string, v Variant) (Node, error) {
+	return openMemberlistWith(name, join, v, tunedConfig(), RawCodec{}, direct)
+}
+
+func tunedConfig() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.EnableCompression = false
-	c.GossipInterval = 10 * time.Millisecond
-	return openMemberlistWith(name, join, v, c, RawCodec{})
+	c.HandoffQueueDepth = 1 << 16
+	return c
 }
 
-func openMemberlistWith(name string, join []string, v Variant, c *memberlist.Config, enc codec) (Node, error) {
+func openMemberlistWith(name string, join []string, v Variant, c *memberlist.Config, enc codec, d delivery) (Node, error) {
 	quiet := log.New(io.Discard, "", 0)
 	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: quiet})
 	if err != nil {
 		return nil, err
 	}
-	n := &memberlistNode{codec: enc, join: join, variant: v, watch: v.StartWatch(), table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
+	n := &memberlistNode{codec: enc, delivery: d, join: join, variant: v, watch: v.StartWatch(), table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
 	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, Name, quiet, n.net, n
 	c.BindAddr, c.BindPort = "127.0.0.1", sockets.GetAutoBindPort()
 	if n.list, err = memberlist.Create(c); err != nil {
@@ -107,6 +137,14 @@ func (n *memberlistNode) Peers() int   { return n.list.NumMembers() - 1 }
 
 // Start fetches the data by joining again, which exchanges maps with one peer.
 func (n *memberlistNode) Start(context.Context) error {
+	if n.delivery == oneHop {
+		if n.Peers() > tunedFanout {
+			n.delivery = forwarded
+		} else {
+			// A write may be queued in the middle of a round. Two rounds' worth of transmissions include a whole one.
+			n.queue.RetransmitMult = 2 * n.Peers()
+		}
+	}
 	n.active.Store(true)
 	n.startTime.Store(time.Now().UnixNano())
 	if len(n.join) == 0 {
@@ -126,8 +164,26 @@ func (n *memberlistNode) Put(_ context.Context, key string, value []byte) error 
 	n.table[key] = e
 	n.mu.Unlock()
 	n.watch.Notify(stored)
+	if n.delivery == direct {
+		return n.sendToAll(n.codec.Encode(key, e))
+	}
 	if n.Peers() > 0 { // a node that joins later gets the write with the whole map
 		n.queue.QueueBroadcast(&broadcast{key, n.codec.Encode(key, e)})
+	}
+	return nil
+}
+
+// sendToAll sends a datagram to every peer.
+func (n *memberlistNode) sendToAll(b []byte) error {
+	self := n.list.LocalNode().Name
+	for _, m := range n.list.Members() {
+		if m.Name == self {
+			continue
+		}
+		n.payload.Add(uint64(len(b)))
+		if err := n.list.SendBestEffort(m, b); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -136,7 +192,7 @@ func (n *memberlistNode) Get(key string) ([]byte, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	e, ok := n.table[key]
-	return n.variant.Decode(e.Value), ok
+	return n.variant.Decode(key, e.Value), ok
 }
 
 func (n *memberlistNode) Len() int {
@@ -180,7 +236,7 @@ func (n *memberlistNode) NotifyMsg(b []byte) {
 	n.mu.Lock()
 	isNew := n.merge(key, e)
 	n.mu.Unlock()
-	if isNew {
+	if isNew && n.delivery == forwarded {
 		n.queue.QueueBroadcast(&broadcast{key, bytes.Clone(b)})
 	}
 }
@@ -222,7 +278,16 @@ func (n *memberlistNode) MergeRemoteState(b []byte, _ bool) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.presize(len(b) / RawSize)
 	_ = n.codec.DecodeAll(b, func(key string, e Entry) { n.merge(key, e) }) // the peer uses the same codec
+}
+
+// presize makes room for the first state that an empty node receives. The caller holds n.mu.
+func (n *memberlistNode) presize(keys int) {
+	if len(n.table) == 0 && !n.presized {
+		n.table = make(map[string]Entry, keys)
+		n.presized = true
+	}
 }
 
 // A broadcast is a queued write. A later write of the same key replaces it.

@@ -2,8 +2,8 @@ package cluster
 
 // memberlist rejects a state above maxMemberlistState, so a tuned node sends a large map in parts.
 // Its state is then only an offer, the joining node answers with a request, and the parts follow as
-// reliable messages. Each of the three starts with a record that has one of these keys, and the
-// sender's name as its value.
+// reliable messages. Each of the three starts with a record that has one of these keys, the
+// sender's name as its value, and the sender's number of keys as its time.
 const (
 	offerKey   = "\x00offer"
 	requestKey = "\x00request"
@@ -15,7 +15,7 @@ const partRecords = maxMemberlistState * 4 / 5 / RawSize
 
 // header returns the record that starts an offer, a request, or a part.
 func (n *memberlistNode) header(key string) []byte {
-	return RawCodec{}.Encode(key, Entry{Value: []byte(n.list.LocalNode().Name)})
+	return RawCodec{}.Encode(key, Entry{Value: []byte(n.list.LocalNode().Name), Time: int64(n.Len())})
 }
 
 // handleTransfer handles b and returns true if it is an offer, a request, or a part.
@@ -25,6 +25,9 @@ func (n *memberlistNode) handleTransfer(b []byte) bool {
 	}
 	switch key, from, records, _ := n.codec.Decode(b); key {
 	case offerKey:
+		n.mu.Lock()
+		n.presize(int(from.Time))
+		n.mu.Unlock()
 		n.send(string(from.Value), n.header(requestKey))
 	case requestKey:
 		n.sendParts(string(from.Value))

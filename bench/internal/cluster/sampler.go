@@ -20,7 +20,7 @@ type Sampler struct {
 
 	mu        sync.Mutex
 	incoming  []sample
-	unstarted []time.Time // when the sampled writes that never started were due
+	unstarted []float64 // how long the sampled writes that never started had waited, in milliseconds
 	stopped   bool
 	wake      chan struct{} // signals a change of incoming or stopped
 
@@ -73,11 +73,11 @@ func (s *Sampler) add(writer int, key string, seq int, at time.Time) {
 	s.notify()
 }
 
-// addUnstarted samples a write that was due at the given time, and will never start.
-func (s *Sampler) addUnstarted(due time.Time) {
+// addUnstarted samples a write that has waited for the given time, and will never start.
+func (s *Sampler) addUnstarted(waited time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unstarted = append(s.unstarted, due)
+	s.unstarted = append(s.unstarted, report.Milliseconds(waited))
 }
 
 func (s *Sampler) notify() {
@@ -101,10 +101,7 @@ func (s *Sampler) Stop() []float64 {
 			s.latencies = append(s.latencies, report.Milliseconds(now.Sub(w.at)))
 		}
 	}
-	for _, due := range s.unstarted {
-		s.latencies = append(s.latencies, report.Milliseconds(now.Sub(due)))
-	}
-	return s.latencies
+	return append(s.latencies, s.unstarted...)
 }
 
 func (s *Sampler) loop() {

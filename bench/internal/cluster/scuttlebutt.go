@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -19,15 +20,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A ScuttlebuttNode is a node of this library with the default configuration.
 type ScuttlebuttNode struct {
 	tr       *timedTransport
 	node     *gossip.Node // nil until Start
-	table    model.Map[[]byte]
-	records  model.Map[Record] // replaces table if variant.Structs is set
+	table    table
+	dir      string // the store's temporary directory, if there is one
 	variant  Variant
 	watching sync.WaitGroup
 	watched  atomic.Int64
@@ -93,7 +93,7 @@ func (nw Network) Scuttlebutt() System {
 var testCA = sync.OnceValue(gossiptest.NewAuthority)
 
 func (nw Network) open(ctx context.Context, name string, join []string, v Variant) (Node, error) {
-	n := &ScuttlebuttNode{degraded: new(atomic.Bool), signed: nw.Sign, variant: v}
+	n := &ScuttlebuttNode{degraded: new(atomic.Bool), signed: nw.Sign, variant: v, table: newTable(v)}
 	cfg := swim.Config{Name: name, Cluster: Name, Bind: "127.0.0.1:0", Join: join, Format: uint8(message.Formats - 1)}
 	if nw.TLS {
 		cfg.TLS = testCA().Config(name)
@@ -167,6 +167,15 @@ func (n *ScuttlebuttNode) Start(ctx context.Context) error {
 	if n.variant.Aged {
 		cfg.ReportInterval = agedReportInterval
 	}
+	if n.variant.Store != "" {
+		dir, err := os.MkdirTemp("", "bench-store-")
+		if err != nil {
+			return fmt.Errorf("creating a store: %w", err)
+		}
+		n.dir = dir
+		cfg.Dir = dir
+		cfg.Sync = SyncModes[n.variant.Store]
+	}
 	if n.configure != nil {
 		n.configure(&cfg)
 	}
@@ -175,26 +184,17 @@ func (n *ScuttlebuttNode) Start(ctx context.Context) error {
 		return err
 	}
 	n.node = node
-	if n.variant.Structs {
-		return attach(ctx, n, &n.records)
-	}
-	return attach(ctx, n, &n.table)
-}
-
-// attach attaches a node's map, and watches it if the variant says so.
-func attach[V any](ctx context.Context, n *ScuttlebuttNode, m *model.Map[V]) error {
-	if err := n.node.Attach("bench", m); err != nil {
+	if err := node.Attach("bench", n.table.handle); err != nil {
 		return err
 	}
 	if n.variant.Watch {
-		n.watching.Go(func() {
-			for range m.Watch(ctx, model.WatchConfig{State: true}) {
-				n.watched.Add(1)
-			}
-		})
+		n.watching.Go(func() { n.table.watch(ctx, func() { n.watched.Add(1) }) })
 	}
 	return nil
 }
+
+// SyncModes maps the values of [Variant.Store] to the store's sync mode.
+var SyncModes = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
 
 const (
 	// agedReportInterval shortens the wait for a collection, which takes half a minute by default.
@@ -205,11 +205,7 @@ const (
 
 // Age implements [Ager].
 func (n *ScuttlebuttNode) Age(ctx context.Context, key string) error {
-	remove := n.table.Delete
-	if n.variant.Structs {
-		remove = n.records.Delete
-	}
-	if err := errors.Join(n.Put(ctx, key, Value(1)), remove(ctx, key)); err != nil {
+	if err := errors.Join(n.Put(ctx, key, Value(1)), n.table.delete(ctx, key)); err != nil {
 		return err
 	}
 	if err := Await(ctx, collectTimeout, func() bool { return n.node.Status().Stats.Collected > uint64(n.Peers()) }); err != nil {
@@ -226,29 +222,12 @@ func (n *ScuttlebuttNode) StartTime() time.Time {
 }
 
 func (n *ScuttlebuttNode) Put(ctx context.Context, key string, value []byte) error {
-	if n.variant.Structs {
-		return n.records.Set(ctx, key, newRecord(key, value))
-	}
-	return n.table.Set(ctx, key, value)
+	return n.table.put(ctx, key, value)
 }
 
-func (n *ScuttlebuttNode) Get(key string) ([]byte, bool) {
-	if !n.variant.Structs {
-		return n.table.Get(key)
-	}
-	r, ok := n.records.Get(key)
-	if !ok {
-		return nil, false
-	}
-	return Value(r.Seq), true
-}
+func (n *ScuttlebuttNode) Get(key string) ([]byte, bool) { return n.table.get(key) }
 
-func (n *ScuttlebuttNode) Len() int {
-	if n.variant.Structs {
-		return n.records.Len()
-	}
-	return n.table.Len()
-}
+func (n *ScuttlebuttNode) Len() int { return n.table.len() }
 
 func (n *ScuttlebuttNode) Watched() int { return int(n.watched.Load()) }
 
@@ -267,6 +246,11 @@ func (n *ScuttlebuttNode) Traffic() Traffic {
 }
 
 func (n *ScuttlebuttNode) Close() error {
+	err := n.stop()
+	return errors.Join(err, os.RemoveAll(n.dir))
+}
+
+func (n *ScuttlebuttNode) stop() error {
 	if n.node != nil {
 		defer n.watching.Wait()
 		return n.node.Close()

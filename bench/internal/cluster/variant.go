@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"reflect"
 	"sync"
 	"sync/atomic"
 
@@ -16,6 +17,11 @@ type Variant struct {
 	Structs bool // values are of type [Record]
 	Watch   bool // every node watches all keys
 	OneCore bool // all nodes together run with GOMAXPROCS=1
+
+	Writers   int    // total number of writers; 0 means one per node
+	ValueSize int    // in bytes; 0 means [ValueSize]
+	Type      string // one of [DataTypes]; "" means a map
+	Store     string // a key of [SyncModes]; "" means no store
 }
 
 // A Record is the value type of [Variant.Structs].
@@ -34,6 +40,18 @@ func newRecord(key string, value []byte) Record {
 	return Record{Seq: seq, Name: key, Zone: "us-east-1a", Healthy: seq%2 == 0, Weight: seq % 100, Token: value[ValueSize-32:]}
 }
 
+// value is the inverse of newRecord. It returns nil if any field is wrong.
+func (r Record) value(key string) []byte {
+	if r.Seq <= 0 {
+		return nil
+	}
+	value := Value(r.Seq)
+	if !reflect.DeepEqual(r, newRecord(key, value)) {
+		return nil
+	}
+	return value
+}
+
 // Encode returns a copy of a value in the form that a system without typed values stores.
 func (v Variant) Encode(key string, value []byte) []byte {
 	if v.Structs {
@@ -43,7 +61,7 @@ func (v Variant) Encode(key string, value []byte) []byte {
 }
 
 // Decode is the inverse of [Variant.Encode]. It returns nil if stored is not a valid encoding.
-func (v Variant) Decode(stored []byte) []byte {
+func (v Variant) Decode(key string, stored []byte) []byte {
 	if !v.Structs {
 		return stored
 	}
@@ -51,7 +69,7 @@ func (v Variant) Decode(stored []byte) []byte {
 	if msgpack.Unmarshal(stored, &r) != nil {
 		return nil
 	}
-	return Value(r.Seq)
+	return r.value(key)
 }
 
 // A Watch passes a node's changes to a goroutine that decodes and counts them. It stands in for the
@@ -73,7 +91,7 @@ func (v Variant) StartWatch() *Watch {
 		for {
 			select {
 			case stored := <-w.changes:
-				if v.Decode(stored) != nil {
+				if !v.Structs || msgpack.Unmarshal(stored, new(Record)) == nil {
 					w.count.Add(1)
 				}
 			case <-w.stop:

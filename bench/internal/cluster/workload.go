@@ -1,8 +1,9 @@
 package cluster
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"math"
 	"math/rand/v2"
@@ -11,72 +12,20 @@ import (
 	"time"
 )
 
-// The sizes in bytes of each record's key and value, in all systems.
-const (
-	KeySize   = 20
-	ValueSize = 100
-)
-
-// Key returns a node's i-th key, such as "n00-0000000000000000".
-func Key(node, i int) string {
-	b := [KeySize]byte([]byte("n00-0000000000000000"))
-	putDigits(b[1:3], node)
-	putDigits(b[4:], i)
-	return string(b[:])
-}
-
-// putDigits writes the low decimal digits of n to the end of b. Using fmt would take as long as the
-// write being measured.
-func putDigits(b []byte, n int) {
-	for i := len(b) - 1; i >= 0 && n > 0; i-- {
-		b[i] = byte('0' + n%10)
-		n /= 10
-	}
-}
-
-// randomBytes supplies the contents of values, so that they cannot be compressed.
-var randomBytes = func() []byte {
-	b := make([]byte, 64<<10)
-	rng := rand.NewChaCha8([32]byte{1})
-	_, _ = rng.Read(b) // never fails
-	return b
-}()
-
-// Value returns the value of a node's write with the sequence number seq, which starts at 1. The
-// value begins with that number, so a reader can tell which write is visible.
-func Value(seq int) []byte {
-	v := make([]byte, ValueSize)
-	fillValue(v, seq)
-	return v
-}
-
-// fillValue is like [Value] but writes to v.
-func fillValue(v []byte, seq int) {
-	n := binary.PutUvarint(v, uint64(seq))
-	copy(v[n:], randomBytes[seq*ValueSize%(len(randomBytes)-ValueSize):])
-}
-
-// Seq returns the sequence number in a value, or 0 if it is not a valid value.
-func Seq(value []byte) int {
-	seq, n := binary.Uvarint(value)
-	if n <= 0 || len(value) != ValueSize {
-		return 0
-	}
-	return int(seq)
-}
-
-// A Workload makes all nodes of a cluster write at a fixed rate. Each node cycles through its own
+// A Workload writes to a cluster at a fixed rate. Each writer cycles through its own
 // keys.
 type Workload struct {
-	// Random makes a node overwrite its keys in random order, once it has written each of them.
-	Random bool
+	// random makes a writer overwrite its keys in random order, once it has written each of them.
+	random bool
 
 	nodes       Nodes
-	keys        int     // per node
+	keys        int // per writer
+	valueSize   int
 	rate        float64 // total writes per second
-	lastSeq     []int   // for each node, the sequence number of its last write
-	sampleEvery int     // one in this many writes of a node is sampled
+	lastSeq     []int   // for each writer, the sequence number of its last write
+	sampleEvery int     // one in this many writes of a writer is sampled
 	unstarted   atomic.Int64
+	visibleAt   time.Time
 }
 
 const (
@@ -96,10 +45,23 @@ const (
 	drainTime = 250 * time.Millisecond
 )
 
-// NewWorkload returns a workload with the given keys per node and total writes per second.
-func NewWorkload(nodes Nodes, keys int, rate float64) *Workload {
+// NewWorkload returns a workload with the given keys per writer and total writes per second.
+func (v Variant) NewWorkload(nodes Nodes, keys int, rate float64) *Workload {
 	share := min(1, maxSampleRate/rate, max(sampleFraction, minSampleRate/rate))
-	return &Workload{nodes: nodes, keys: keys, rate: rate, lastSeq: make([]int, len(nodes)), sampleEvery: max(1, int(1/share))}
+	return &Workload{
+		random:      v.Random,
+		nodes:       nodes,
+		keys:        keys,
+		valueSize:   cmp.Or(v.ValueSize, ValueSize),
+		rate:        rate,
+		lastSeq:     make([]int, cmp.Or(v.Writers, len(nodes))),
+		sampleEvery: max(1, int(1/share)),
+	}
+}
+
+// NewWorkload returns the workload of the zero [Variant], which has one writer per node.
+func NewWorkload(nodes Nodes, keys int, rate float64) *Workload {
+	return Variant{}.NewWorkload(nodes, keys, rate)
 }
 
 // Run writes for the duration d, and samples writes with s unless it is nil. It returns the elapsed
@@ -109,11 +71,11 @@ func (w *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.D
 	defer cancel()
 	w.unstarted.Store(0)
 	begin := time.Now()
-	failed := make(chan error, len(w.nodes))
+	failed := make(chan error, len(w.lastSeq))
 	var wg sync.WaitGroup
-	for node := range w.nodes {
+	for writer := range w.lastSeq {
 		wg.Go(func() {
-			if err := w.write(ctx, node, begin, d, s); err != nil {
+			if err := w.write(ctx, writer, begin, d, s); err != nil {
 				failed <- err
 				cancel()
 			}
@@ -139,7 +101,7 @@ func (w *Workload) write(ctx context.Context, writer int, begin time.Time, d tim
 	}
 	phase := writer * w.sampleEvery / writers
 	count := int(math.Ceil((d.Seconds()*w.rate - float64(writer)) / float64(writers)))
-	value := make([]byte, ValueSize)
+	value := make([]byte, w.valueSize)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var sleptUntil time.Duration // since begin
@@ -149,7 +111,7 @@ func (w *Workload) write(ctx context.Context, writer int, begin time.Time, d tim
 		if now >= d+drainTime {
 			w.unstarted.Add(int64(count - i))
 			for ; s != nil && i < count; i += w.sampleEvery {
-				s.addUnstarted(begin.Add(dueTime(i)))
+				s.addUnstarted(now - dueTime(i))
 			}
 			return nil
 		}
@@ -181,9 +143,9 @@ func (w *Workload) write(ctx context.Context, writer int, begin time.Time, d tim
 // Unstarted returns the number of writes that were due in the last run, but never started.
 func (w *Workload) Unstarted() int { return int(w.unstarted.Load()) }
 
-// keyIndex returns the index of the key that a node's write with this sequence number sets.
+// keyIndex returns the index of the key that a writer's write with this sequence number sets.
 func (w *Workload) keyIndex(seq int) int {
-	if w.Random && seq > w.keys {
+	if w.random && seq > w.keys {
 		return int(rand.NewPCG(uint64(seq), uint64(seq)).Uint64() % uint64(w.keys))
 	}
 	return seq % w.keys
@@ -206,6 +168,7 @@ func (w *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool
 		if Await(ctx, time.Until(deadline), last) != nil {
 			return false
 		}
+		w.visibleAt = time.Now()
 		if w.visible(w.keys) {
 			return true
 		}
@@ -213,9 +176,14 @@ func (w *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool
 	return false
 }
 
-// visible reports whether the last values of each node's most recently written keys are visible on
+// VisibleAt returns when the last writes had arrived, if [Workload.AwaitVisible] has returned true. It
+// excludes the time that the final comparison of all values took.
+func (w *Workload) VisibleAt() time.Time { return w.visibleAt }
+
+// visible reports whether the last values of each writer's most recently written keys are visible on
 // all nodes.
 func (w *Workload) visible(keys int) bool {
+	want := make([]byte, w.valueSize)
 	for writer, last := range w.lastSeq {
 		checked := map[int]bool{}
 		for seq := last; seq > 0 && len(checked) < keys; seq-- {
@@ -225,8 +193,9 @@ func (w *Workload) visible(keys int) bool {
 			}
 			checked[i] = true
 			key := Key(writer, i)
+			fillValue(want, seq)
 			for _, c := range w.nodes {
-				if value, _ := c.Get(key); Seq(value) != seq {
+				if value, _ := c.Get(key); !bytes.Equal(value, want) {
 					return false
 				}
 			}
@@ -235,13 +204,17 @@ func (w *Workload) visible(keys int) bool {
 	return true
 }
 
-// Fill makes every node write each of its keys once, as fast as possible.
+// Fill writes each key once, as fast as possible.
 func (w *Workload) Fill(ctx context.Context) error {
 	return w.nodes.each(func(node int, c Node) error {
-		for seq := 1; seq <= w.keys; seq++ {
-			w.lastSeq[node] = seq
-			if err := c.Put(ctx, Key(node, w.keyIndex(seq)), Value(seq)); err != nil {
-				return err
+		value := make([]byte, w.valueSize)
+		for writer := node; writer < len(w.lastSeq); writer += len(w.nodes) {
+			for seq := 1; seq <= w.keys; seq++ {
+				w.lastSeq[writer] = seq
+				fillValue(value, seq)
+				if err := c.Put(ctx, Key(writer, w.keyIndex(seq)), value); err != nil {
+					return err
+				}
 			}
 		}
 		return nil

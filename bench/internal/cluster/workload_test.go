@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,5 +60,64 @@ func TestSleepIsNotLatency(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A damagedNode changes the last byte of every value that it returns.
+type damagedNode struct{ Node }
+
+func (n damagedNode) Get(key string) ([]byte, bool) {
+	value, ok := n.Node.Get(key)
+	value = bytes.Clone(value)
+	value[len(value)-1]++
+	return value, ok
+}
+
+// Each workload replicates, is compared byte for byte, and leaves no files.
+func TestOwnWorkloads(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	for _, v := range []Variant{
+		{Writers: 1, ValueSize: MaxValueSize},
+		{Writers: 101, ValueSize: MinValueSize},
+		{Writers: 2, Type: "register", Store: "never"},
+		{Writers: 3, Type: "set", ValueSize: 300},
+		{Writers: 2, Type: "counter"},
+		{Writers: 2, Structs: true},
+	} {
+		t.Run(fmt.Sprintf("%+v", v), func(t *testing.T) {
+			s := Network{}.Scuttlebutt()
+			s.Variant = v
+			nodes, err := s.Launch(t.Context(), 2)
+			defer nodes.Close()
+			if err != nil {
+				t.Fatal(err)
+			}
+			w := v.NewWorkload(nodes, 2, 1000)
+			if err := w.Fill(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := w.Run(t.Context(), 3*time.Millisecond, nil); err != nil {
+				t.Fatal(err)
+			}
+			if !w.AwaitVisible(t.Context(), time.Minute) || nodes[1].Len() != 2*v.Writers {
+				t.Fatalf("the second node has %d keys, want %d with their last values", nodes[1].Len(), 2*v.Writers)
+			}
+			nodes[1] = damagedNode{nodes[1]}
+			if w.visible(1) {
+				t.Error("a damaged value passed the check")
+			}
+		})
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("the temporary directory has %v, %v; want no files", left, err)
+	}
+}
+
+func TestDamagedRecord(t *testing.T) {
+	r := newRecord("k", Value(1))
+	r.Token[0]++
+	if got := r.value("k"); got != nil {
+		t.Errorf("a record with a damaged token has the value %x, want none", got)
 	}
 }

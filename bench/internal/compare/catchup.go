@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,9 @@ already joined, and is timed from its first message until it has every key.
 
 usage: bench catchup [flags]
 
-All other nodes start with all keys. The "machine" row is a baseline from the same run:
-hand-written encoding, TCP, decoding, and insertion into a map.
+All other nodes start with all keys. The baseline ("machine" in JSON) is a plain transfer:
+hand-written encoding, TCP, decoding, and insertion into a presized map. To measure on one
+core, set GOMAXPROCS=1.
 
 `
 
@@ -24,7 +26,7 @@ hand-written encoding, TCP, decoding, and insertion into a map.
 var Catchup = Command{
 	name: "catchup", help: catchupHelp, baseline: true,
 	defaults: options{n: 100_000, nodes: 2},
-	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU, columnHeap},
+	tables:   catchupTables,
 	series:   []series{{measure: catchupOnce, ratios: []column{columnSeconds, columnCPU}}},
 }
 
@@ -119,10 +121,16 @@ func runCatchup(ctx context.Context, o options, s cluster.System) (r result, err
 		return r, err
 	}
 	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(o.n)/took.Seconds())
-	r.Converged = true
-	for k := range o.n {
-		value, _ := joiner.Get(cluster.Key(0, k))
-		r.Converged = r.Converged && cluster.Seq(value) == k+1
-	}
+	r.Converged = hasRecords(o.n, joiner.Get)
 	return r, nil
+}
+
+// hasRecords reports whether get returns exactly the value of each of the n records of a fetch.
+func hasRecords(n int, get func(key string) ([]byte, bool)) bool {
+	for k := range n {
+		if value, _ := get(cluster.Key(0, k)); !bytes.Equal(value, cluster.Value(k+1)) {
+			return false
+		}
+	}
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"html"
 	"math"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
@@ -20,15 +21,15 @@ type panel struct {
 
 var panels = []panel{
 	{"Time for a new node to fetch all keys", "fetch", "ms", columnSeconds, 1000, 0},
-	{"Time until a write is on all nodes, p99", "load", "ms", columnP99, 1, 1},
-	{"The same fetch, with a watch", "fetch, watches", "ms", columnSeconds, 1000, 0},
-	{"Network traffic per write", "load", "bytes", columnWriteBytes, 1, 0},
+	{"Time until 99% of writes are on all nodes", "load", "ms", columnP99, 1, 1},
+	{"The same fetch, while watching for changes", "fetch, watches", "ms", columnSeconds, 1000, 0},
+	{"Bytes sent per write, by all nodes together", "load", "bytes", columnWriteBytes, 1, 0},
 	{"The same fetch, on one core", "fetch, one core", "ms", columnSeconds, 1000, 0},
-	{"CPU time per write", "load", "µs", columnWriteCPU, 1, 0},
+	{"CPU time per write, on all nodes together", "load", "µs", columnWriteCPU, 1, 0},
 }
 
 // systemLabels maps the names in the -systems flag to their labels in the chart.
-var systemLabels = map[string]string{fetchPeer: "memberlist, tuned", "nats": "NATS, 3 replicas", "nats-single": "NATS, 1 server"}
+var systemLabels = map[string]string{fetchPeer: "memberlist, tuned", directPeer: "memberlist, direct", "nats": "NATS, 3 replicas", "nats-single": "NATS, 1 server"}
 
 // Sizes in the chart, in pixels.
 const (
@@ -46,7 +47,7 @@ func writeChart(name string, results []result) error {
 		systems[g[0].Case]++
 	}
 	panelHeight := 44 + rowHeight*max(systems["fetch"], systems["load"])
-	width, height := 2*panelWidth+20, len(panels)/2*panelHeight+44
+	width, height := 2*panelWidth+20, len(panels)/2*panelHeight+62
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" height="%[2]d" font-family="sans-serif" font-size="13" fill="#24292f">`+"\n", width, height)
 	fmt.Fprintln(&b, `<rect width="100%" height="100%" rx="6" fill="#fff"/>`)
@@ -55,8 +56,21 @@ func writeChart(name string, results []result) error {
 		p.draw(&b, groups)
 		fmt.Fprintln(&b, "</g>")
 	}
-	fmt.Fprintf(&b, `<text x="20" y="%d" fill="#57606a">Shorter is better. Bars are medians, and lines span all runs.</text>`+"\n</svg>\n", height-14)
+	fmt.Fprintf(&b, `<text x="20" y="%d" fill="#57606a">%s</text>`+"\n", height-32, chartSetup(results))
+	fmt.Fprintf(&b, `<text x="20" y="%d" fill="#57606a">Shorter is better. Bars are medians, and lines span the runs that delivered all data.</text>`+"\n</svg>\n", height-14)
 	return os.WriteFile(name, []byte(b.String()), 0o644)
+}
+
+// chartSetup describes what the chart's two columns measure.
+func chartSetup(results []result) string {
+	var setup string
+	if fetches := ofCase(results, "fetch"); len(fetches) > 0 {
+		setup += fmt.Sprintf("Left: %s keys. ", report.Fixed(fetches[0].N, 0))
+	}
+	if loads := ofCase(results, "load"); len(loads) > 0 {
+		setup += fmt.Sprintf("Right: %d nodes, %s writes per second in total. ", loads[0].Nodes, report.Fixed(loads[0].Requested, 0))
+	}
+	return setup + fmt.Sprintf("All nodes share one %d-core computer.", runtime.GOMAXPROCS(0))
 }
 
 func (p panel) draw(b *strings.Builder, groups [][]result) {

@@ -23,19 +23,18 @@ type Command struct {
 	name     string
 	help     string
 	defaults options
-	columns  []column // nil if summarize prints the tables
+	// tables prints the results.
+	tables func(w io.Writer, o options, results []result)
 	// systems lists the systems to choose from. The default is [cluster.Builtin].
 	systems cluster.Systems
 	// noSystems means that the command measures the machine, and has no -systems flag.
 	noSystems bool
-	// networkFaults enables the flags -refuse-streams and -loss.
-	networkFaults bool
+	// ownLoad enables the flags that describe a write load and network faults.
+	ownLoad bool
 	// baseline adds [machine] to the systems.
 	baseline bool
 	// series lists the measurements. All runs of one end before the next starts.
 	series []series
-	// summarize, if not nil, prints further tables.
-	summarize func(w io.Writer, results []result)
 }
 
 // A series is a measurement at which the systems take turns.
@@ -65,6 +64,10 @@ type options struct {
 	profile  string
 	chart    string // the SVG file that ratios writes
 	network  cluster.Network
+	variant  cluster.Variant
+
+	quick      bool // maxrate makes one short search
+	throughput bool // latency also measures the saturation rate
 
 	progress io.Writer
 }
@@ -90,8 +93,12 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch")
 	case "maxrate":
 		minN = 0
-		fs.IntVar(&o.n, "n", o.n, "`keys` per node (default: measure both 50,000 and 1,000)")
-		fs.DurationVar(&o.p99, "p99", 0, "pass a rate only if 99% of writes are visible on all nodes within this `time` (default: no limit)")
+		fs.IntVar(&o.n, "n", o.n, "`keys` per writer (default: measure both 50,000 and 1,000)")
+		fs.DurationVar(&o.p99, "p99", 0, "pass a rate only if 99% of writes are visible on all nodes within this `time` of when they were due (default: find the saturation rate)")
+		fs.BoolVar(&o.quick, "quick", false, "change the defaults to -systems scuttlebutt -n 50000 -rate 10000 -duration 2s")
+	case "latency":
+		fs.IntVar(&o.n, "n", o.n, "`keys` per writer")
+		fs.BoolVar(&o.throughput, "throughput", false, "also measure the saturation rate, with every writer writing as fast as it can")
 	default:
 		fs.IntVar(&o.n, "n", o.n, "`keys` per node")
 	}
@@ -113,15 +120,16 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	if systems == nil {
 		systems = cluster.Builtin()
 	}
-	list := systems.Names()
+	list := slices.DeleteFunc(slices.Clone(systems), func(s cluster.System) bool { return s.Optional }).Names()
 	if !c.noSystems {
-		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure")
+		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure, from "+systems.Names())
 	}
 	if !c.noSystems && c.systems == nil {
 		fs.BoolVar(&o.network.TLS, "tls", false, "encrypt all traffic with TLS; scuttlebutt only")
 		fs.BoolVar(&o.network.Sign, "sign", false, "sign and verify all updates; scuttlebutt only")
 	}
-	if c.networkFaults {
+	if c.ownLoad {
+		o.workloadFlags(fs)
 		fs.BoolVar(&o.network.RefuseStreams, "refuse-streams", false, "refuse connections between nodes after they have joined; scuttlebutt only")
 		fs.Float64Var(&o.network.Loss, "loss", 0, "`fraction` of datagrams to drop after the nodes have joined, from 0 to 0.9; scuttlebutt only")
 	}
@@ -133,6 +141,9 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`; all measurements then share one process, which changes their results")
 	if err := cli.Parse(fs, args, c.help, stdout); err != nil {
 		return o, err
+	}
+	if o.quick {
+		o.applyQuick(fs)
 	}
 	invalid := func(format string, args ...any) (options, error) {
 		return o, cli.Usagef(c.name+": "+format, args...)
@@ -153,6 +164,16 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	case cli.Given(fs, "runs") && (o.runs < 1 || o.runs > maxRuns):
 		return invalid("-runs: %d, want 1 to %d", o.runs, maxRuns)
 	}
+	if c.ownLoad {
+		if err := o.checkWorkload(fs); err != nil {
+			return invalid("%w", err)
+		}
+	}
+	exclusive := o.exclusiveFlag()
+	alone := exclusive != "" || o.quick || o.throughput
+	if alone && !cli.Given(fs, "systems") {
+		list = ourSystem
+	}
 	var err error
 	if o.systems, err = systems.Parse(list); err != nil {
 		return invalid("-systems: %w", err)
@@ -160,11 +181,14 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	if c.noSystems {
 		o.systems = []cluster.System{machine}
 	}
-	if o.network != (cluster.Network{}) {
-		if list != "scuttlebutt" {
-			return invalid("-tls, -sign, -refuse-streams, and -loss need -systems scuttlebutt")
+	if exclusive != "" {
+		if list != ourSystem {
+			return invalid("%s works only with -systems scuttlebutt", exclusive)
 		}
 		o.systems = []cluster.System{o.network.Scuttlebutt()}
+	}
+	for i := range o.systems {
+		o.systems[i].Variant = o.variant
 	}
 	if c.baseline {
 		o.systems = slices.Insert(o.systems, 0, machine)
@@ -198,16 +222,7 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	if err := errors.Join(err, stop()); err != nil || o.json {
 		return err
 	}
-	title := c.name + ": medians"
-	if o.runs == 1 {
-		title = c.name + ": one run"
-	}
-	if c.columns != nil {
-		printResults(stdout, title, c.columns, results)
-	}
-	if c.summarize != nil {
-		c.summarize(stdout, results)
-	}
+	c.tables(stdout, o, results)
 	printRatios(stdout, ratios)
 	if o.targets {
 		report.PrintTargets(stdout, ratioTargets(ratios))
@@ -235,7 +250,7 @@ func (o options) alternate(ctx context.Context, name string, s series, stdout io
 			}
 		}
 		for _, system := range systems {
-			fmt.Fprintf(o.progress, "%s: run %d%s, %s\n", name, run, total, system.Name)
+			fmt.Fprintf(o.progress, "%s: run %d%s, %s\n", name, run, total, systemLabel(system.Name))
 			if err := s.measure(ctx, o, system, emit); err != nil {
 				return nil, err
 			}

@@ -40,6 +40,7 @@ func TestCommands(t *testing.T) {
 		{Catchup, "-n 200 -nodes 3 -runs 2", slices.Concat([]string{"machine"}, all, []string{"memberlist", "memberlist-tuned", "scuttlebutt", "machine"}), []string{"seconds", "rate", "bytes", "heap_bytes"}},
 		{Latency, "-n 10 -nodes 2 -rate 100 -duration 300ms", all, []string{"asked_rate", "rate", "seconds", "p50_ms", "p99_ms", "bytes"}},
 		{Catchup, "-n 200 -runs 1 -systems scuttlebutt -tls", []string{"machine", "scuttlebutt, TLS"}, []string{"seconds"}},
+		{Latency, strings.TrimPrefix(OwnWorkload, "latency") + " -n 10 -duration 100ms", []string{"scuttlebutt, TLS", "scuttlebutt, TLS"}, []string{"rate", "delivered_rate", "total_keys"}},
 		// The map exceeds the state that memberlist exchanges.
 		{Catchup, "-n 170000 -runs 1 -systems memberlist-tuned", []string{"machine", "memberlist-tuned"}, []string{"seconds"}},
 		{Idle, "-n 10 -nodes 2 -duration 200ms", all, []string{"seconds", "bytes", "payload_bytes"}},
@@ -102,8 +103,9 @@ func TestMaxrateSearch(t *testing.T) {
 		want         float64
 	}{
 		{"up", 1000, 9000, math.Inf(1), 0, 9000},
-		{"down", 1000, 100, math.Inf(1), 0, 97.65625},
+		{"down", 1000, 100, math.Inf(1), 0, 93.75},
 		{"throttled", 1000, math.Inf(1), 5000, 0, 5000},
+		{"overloaded within the p99 limit", 1000, math.Inf(1), 4010, time.Second, 4000},
 		{"never", 1000, 0, math.Inf(1), 0, 0},
 		{"p99 limit", 1000, 9000, math.Inf(1), 3 * time.Millisecond, 3000},
 	} {
@@ -145,5 +147,14 @@ func TestPairedRatios(t *testing.T) {
 	const want = "fetch memberlist-tuned seconds 100,000 0.50 0.50 to 0.50 12"
 	if err != nil || !strings.HasSuffix(strings.Join(strings.Fields(out.String()), " "), want) {
 		t.Errorf("Run = %v, want output that ends with %q:\n%s", err, want, &out)
+	}
+}
+
+// A fetch is compared byte for byte.
+func TestDamagedFetch(t *testing.T) {
+	value := cluster.Value(1)
+	value[len(value)-1]++
+	if hasRecords(1, func(string) ([]byte, bool) { return value, true }) {
+		t.Error("a damaged value passed the check")
 	}
 }

@@ -23,7 +23,7 @@ and is then measured.
 var Idle = Command{
 	name: "idle", help: idleHelp,
 	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second, runs: 1},
-	columns:  []column{columnSeconds, columnNodeWire, columnNodeData, columnNodeCPU},
+	tables:   idleTables,
 	series:   []series{{measure: idleOnce, ratios: []column{columnNodeWire, columnNodeCPU}}},
 }
 

@@ -1,32 +1,38 @@
 package compare
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-const latencyHelp = `latency measures how long a write takes to become visible on all nodes while every node
-writes at a steady rate.
+const latencyHelp = `latency measures how long a write takes to become visible on all nodes at a steady write
+rate, and checks the data. With -throughput, it also measures the highest rate.
 
 usage: bench latency [flags]
 
-It samples one write in a hundred, but at least a hundred per second if the rate allows.
-The same load runs first as an unmeasured warm-up.
+To measure your own workload in about 30 s, adjust this command:
+
+  bench ` + OwnWorkload + `
+
+A write is timed from when it was due. The same load runs first as an unmeasured warm-up.
+-throughput, and the flags marked "scuttlebutt only," change the default of -systems to
+scuttlebutt.
 
 `
 
+// OwnWorkload is an example of the command line with which users measure their own workload.
+const OwnWorkload = "latency -throughput -nodes 3 -writers 6 -n 1000 -value 256 -type map -store interval -tls -rate 2000"
+
 // Latency is the latency subcommand.
 var Latency = Command{
-	name: "latency", help: latencyHelp, networkFaults: true,
+	name: "latency", help: latencyHelp, ownLoad: true,
 	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second, runs: 1},
-	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
+	tables:   latencyTables,
 	series:   []series{{measure: latencyOnce, ratios: []column{columnP50, columnP99}}},
 }
 
@@ -36,6 +42,20 @@ func latencyOnce(ctx context.Context, o options, s cluster.System, emit func(res
 		return err
 	}
 	r.Case = "latency"
+	emit(r)
+	if !o.throughput {
+		return nil
+	}
+	r, err = o.load(ctx, s, o.n, maxRate)
+	if err != nil {
+		return err
+	}
+	r.Case = "throughput"
+	// The writers had no schedule that they could keep.
+	r.Requested = report.Missing
+	r.P50 = report.Missing
+	r.P99 = report.Missing
+	r.Unstarted = 0
 	emit(r)
 	return nil
 }
@@ -56,7 +76,7 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 	if err != nil {
 		return r, err
 	}
-	w := cluster.NewWorkload(nodes, keys, rate)
+	w := s.Variant.NewWorkload(nodes, keys, rate)
 	if err := prepare(ctx, s.Variant, nodes, w); err != nil {
 		return r, err
 	}
@@ -66,6 +86,7 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 	before := w.Total()
 	m := startMeter(nodes)
 	sampled := cluster.StartSampler(nodes)
+	begin := time.Now()
 	took, err := w.Run(ctx, o.duration, sampled)
 	m.finish(&r)
 	if err == nil {
@@ -75,13 +96,19 @@ func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, ra
 	r.Unstarted = w.Unstarted()
 	ms := sampled.Stop()
 	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))
-	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(w.Total()-before)/took.Seconds())
+	writes := report.Number(w.Total() - before)
+	r.Seconds = report.Number(took.Seconds())
+	r.Rate = writes / r.Seconds
+	if r.Converged {
+		r.Delivered = writes / report.Number(w.VisibleAt().Sub(begin).Seconds())
+	}
+	r.Keys = report.Number(nodes[0].Len())
 	return r, err
 }
 
 // prepare brings a new cluster into the state that a variant calls for.
 func prepare(ctx context.Context, v cluster.Variant, nodes cluster.Nodes, w *cluster.Workload) error {
-	if w.Random = v.Random; v.Random {
+	if v.Random {
 		if err := w.Fill(ctx); err != nil {
 			return err
 		}
@@ -93,126 +120,4 @@ func prepare(ctx context.Context, v cluster.Variant, nodes cluster.Nodes, w *clu
 		return nodes.Age(ctx)
 	}
 	return nil
-}
-
-const maxrateHelp = `maxrate searches for the highest write rate at which every write is visible on all nodes
-within 2 s of the last one.
-
-usage: bench maxrate [flags]
-
-With -p99, a rate passes only if 99% of the writes are also visible on all nodes within
-that time. The search doubles a rate that passes, halves one that fails, and then narrows
-the gap. Each rate is tested up to three times, on new clusters, and the median attempt
-counts. For a system that throttles writers, the result is the rate that it accepted.
-
-`
-
-// MaxRate is the maxrate subcommand.
-var MaxRate = Command{
-	name: "maxrate", help: maxrateHelp, networkFaults: true,
-	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second, runs: 1},
-	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	series:   []series{{measure: maxrateOnce, ratios: []column{columnRate}}},
-}
-
-func maxrateOnce(ctx context.Context, o options, s cluster.System, emit func(result)) error {
-	loads := []int{50_000, 1000}
-	if o.n > 0 {
-		loads = []int{o.n}
-	}
-	for _, keys := range loads {
-		r, err := o.search(ctx, keys, s.Name, func(rate float64) (result, error) {
-			return o.load(ctx, s, keys, rate)
-		})
-		if err != nil {
-			return err
-		}
-		r.Case = "maxrate"
-		emit(r)
-	}
-	return nil
-}
-
-const (
-	bisectSteps = 4    // between a rate that passes and twice that rate
-	minAccepted = 0.95 // fraction of the requested rate that the system must accept
-	minRate     = 10   // writes per second; the search gives up below this
-)
-
-// search returns the result with the highest rate that converged and met the -p99 limit. If there
-// is none, the result's rate is 0.
-func (o options) search(ctx context.Context, keys int, system string, try func(rate float64) (result, error)) (best result, err error) {
-	passed, failed := 0.0, 0.0
-	best = newResult("", system, o.nodes, keys)
-	best.Rate = 0
-	for rate, steps := o.rate, 0; ; {
-		r, err := o.medianAttempt(ctx, rate, try)
-		if err != nil {
-			return best, err
-		}
-		if o.sustained(r) > float64(best.Rate) {
-			best = r
-		}
-		if o.sustained(r) >= minAccepted*rate {
-			passed = rate
-		} else {
-			failed = rate
-		}
-		switch {
-		case passed == 0 && rate/2 < minRate, failed == 0 && 2*rate > maxRate:
-			return best, nil
-		case passed == 0:
-			rate /= 2
-		case failed == 0:
-			rate *= 2
-		case steps == bisectSteps:
-			return best, nil
-		default:
-			steps++
-			rate = (passed + failed) / 2
-		}
-	}
-}
-
-// overloaded reports whether the writers could not keep to their schedule.
-func (r result) overloaded() bool {
-	return r.Unstarted > 0 || r.Rate < minAccepted*r.Requested
-}
-
-// sustained returns the rate of an attempt that converged and met the -p99 limit, and otherwise 0.
-// An overloaded attempt meets no limit, because its latency grows for as long as it lasts.
-func (o options) sustained(r result) float64 {
-	withinLimit := !r.overloaded() && float64(r.P99) <= report.Milliseconds(o.p99)
-	if r.Converged && (o.p99 == 0 || withinLimit) {
-		return float64(r.Rate)
-	}
-	return 0
-}
-
-// medianAttempt returns the median of three attempts at a rate, so that neither one stall nor one
-// lucky attempt decides the search. It omits the third if the first two both pass, or both sustain nothing.
-func (o options) medianAttempt(ctx context.Context, rate float64, try func(rate float64) (result, error)) (result, error) {
-	var all []result
-	for {
-		r, err := try(rate)
-		if err != nil || ctx.Err() != nil {
-			return r, errors.Join(err, context.Cause(ctx))
-		}
-		o.printAttempt(r)
-		all = append(all, r)
-		slices.SortFunc(all, func(a, b result) int { return cmp.Compare(o.sustained(a), o.sustained(b)) })
-		if len(all) == 3 || len(all) == 2 && (o.sustained(all[0]) >= minAccepted*rate || o.sustained(all[1]) == 0) {
-			return all[1], nil
-		}
-	}
-}
-
-// printAttempt prints a progress line for one rate of the search.
-func (o options) printAttempt(r result) {
-	verdict := "too high"
-	if o.sustained(r) > 0 {
-		verdict = "visible in time"
-	}
-	fmt.Fprintf(o.progress, "maxrate: %s, %d keys per node: requested %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,
-		report.Fixed(r.Requested, 0), report.Fixed(r.Rate, 0), report.Fixed(r.P50, 1), report.Fixed(r.P99, 1), verdict)
 }

@@ -28,7 +28,7 @@ usage: bench limit [flags]
   engine   delta, encode, decode, and apply between two engines, on one core
   hand     encode and decode with a minimal hand-written format, on one core
   tcp      send the hand-encoded bytes over a loopback connection
-  map      insert into a Go map
+  map      insert into a presized Go map
   whole    encode by hand, send, decode, and insert, concurrently
 
 `
@@ -37,7 +37,7 @@ usage: bench limit [flags]
 var Limit = Command{
 	name: "limit", help: limitHelp, noSystems: true,
 	defaults: options{n: 100_000, runs: 1},
-	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU},
+	tables:   limitTables,
 	series:   []series{{measure: limitOnce}},
 }
 
@@ -253,7 +253,7 @@ func overTCP(write func(io.Writer) error, read func(io.Reader) error) error {
 func measureMap(n int) (result, error) {
 	keys, entries := records(n)
 	return measure(n, func() (int, error) {
-		table := map[string]cluster.Entry{}
+		table := make(map[string]cluster.Entry, n)
 		for i, k := range keys {
 			table[string([]byte(k))] = cluster.Entry{Value: bytes.Clone(entries[i].Value), Time: entries[i].Time}
 		}
@@ -266,9 +266,10 @@ func measureMap(n int) (result, error) {
 
 func measureWhole(n int) (result, error) {
 	keys, entries := records(n)
-	return measure(n, func() (int, error) {
+	var table map[string]cluster.Entry
+	r, err := measure(n, func() (int, error) {
 		var codec cluster.RawCodec
-		table := map[string]cluster.Entry{}
+		table = make(map[string]cluster.Entry, n)
 		err := overTCP(func(w io.Writer) error {
 			out := bufio.NewWriterSize(w, chunkSize)
 			b := make([]byte, 0, cluster.RawSize)
@@ -300,4 +301,9 @@ func measureWhole(n int) (result, error) {
 		}
 		return n * cluster.RawSize, err
 	})
+	r.Converged = r.Converged && hasRecords(n, func(key string) ([]byte, bool) {
+		e, ok := table[key]
+		return e.Value, ok
+	})
+	return r, err
 }

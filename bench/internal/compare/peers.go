@@ -3,10 +3,8 @@ package compare
 import (
 	"context"
 	"fmt"
-	"io"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
@@ -32,9 +30,10 @@ usage: peers workloads [flags]
 
 const (
 	ourSystem = "scuttlebutt"
-	// fetchPeer is the system that fetches are compared with. It is not measured under load, where
-	// it loses writes.
+	// fetchPeer is the system that fetches are compared with.
 	fetchPeer = "memberlist-tuned"
+	// directPeer fetches in the same way as fetchPeer, so it is measured only under load.
+	directPeer = "memberlist-direct"
 
 	// loadKeys is the number of keys per node under load.
 	loadKeys = 1000
@@ -54,7 +53,7 @@ func Ratios(peers ...cluster.System) Command {
 			fetchSeries(", one core", cluster.Variant{OneCore: true}),
 			loadSeries("", cluster.Variant{}),
 		},
-		summarize: printPeers,
+		tables: peerTables,
 	}
 }
 
@@ -78,14 +77,14 @@ func Workloads(peers ...cluster.System) Command {
 	}
 	return Command{
 		name: "workloads", help: workloadsHelp, systems: withPeers(peers),
-		defaults:  options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
-		series:    all,
-		summarize: printPeers,
+		defaults: options{n: 100_000, nodes: 8, rate: 4000, duration: 3 * time.Second},
+		series:   all,
+		tables:   peerTables,
 	}
 }
 
 func withPeers(peers []cluster.System) cluster.Systems {
-	chosen := slices.DeleteFunc(cluster.Builtin(), func(s cluster.System) bool { return s.Name != ourSystem && s.Name != fetchPeer })
+	chosen := slices.DeleteFunc(cluster.Builtin(), func(s cluster.System) bool { return s.Name == "memberlist" })
 	return append(chosen, peers...)
 }
 
@@ -93,7 +92,7 @@ func withPeers(peers []cluster.System) cluster.Systems {
 func fetchSeries(suffix string, v cluster.Variant) series {
 	return series{
 		ratios: []column{columnSeconds, columnCPU, columnPeakHeap},
-		skip:   func(s cluster.System) bool { return s.NeedsQuorum || v.Random },
+		skip:   func(s cluster.System) bool { return s.NeedsQuorum || v.Random || s.Name == directPeer },
 		measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
 			s.Variant = v
 			r, err := o.fetch(ctx, s, 2)
@@ -115,7 +114,6 @@ func loadSeries(suffix string, v cluster.Variant) series {
 	}
 	return series{
 		ratios: []column{columnWriteBytes, columnWriteCPU, columnP99},
-		skip:   func(s cluster.System) bool { return s.Name == fetchPeer },
 		measure: func(ctx context.Context, o options, s cluster.System, emit func(result)) error {
 			s.Variant = v
 			r, err := o.load(ctx, s, min(keys, o.n), o.rate)
@@ -127,18 +125,6 @@ func loadSeries(suffix string, v cluster.Variant) series {
 			return nil
 		},
 	}
-}
-
-// printPeers prints one table for fetches and one for loads.
-func printPeers(w io.Writer, results []result) {
-	table := func(kind, title string, columns ...column) {
-		rows := slices.DeleteFunc(slices.Clone(results), func(r result) bool { return !strings.HasPrefix(r.Case, kind) })
-		if len(rows) > 0 {
-			printResults(w, title, columns, rows)
-		}
-	}
-	table("fetch", "a new node fetches all keys (medians)", columnSeconds, columnPerRecord, columnCPU, columnHeap, columnPeakHeap)
-	table("load", "every node writes (medians)", columnRate, columnP50, columnP99, columnWriteBytes, columnWriteCPU)
 }
 
 // ratioTargets compares this library with fetchPeer for the fetch, and with the best other system on

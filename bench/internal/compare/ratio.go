@@ -3,6 +3,7 @@ package compare
 import (
 	"io"
 	"math"
+	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
@@ -49,12 +50,12 @@ func printRatios(w io.Writer, ratios []ratio) {
 		return
 	}
 	t := report.Table{
-		Title:  ourSystem + " ÷ peer: medians of the ratios within each run",
+		Title:  ourSystem + " ÷ peer: medians of the ratios within each run that both verified; keys are per writer under load, and the total for a fetch",
 		Header: []string{"case", "peer", "measurement", "keys", "ratio", "95% interval", "runs"}, TextColumns: 2,
 	}
 	for _, r := range ratios {
 		e := r.estimate
-		t.Add(r.caseName, r.peer, r.column, report.Fixed(r.keys, 0), report.Fixed(e.Median, 2), e.Interval(2), report.Fixed(e.N, 0))
+		t.Add(r.caseName, systemLabel(r.peer), strings.ReplaceAll(r.column, "\n", " "), report.Fixed(r.keys, 0), report.Fixed(e.Median, 2), e.Interval(2), report.Fixed(e.N, 0))
 	}
 	t.Print(w)
 }

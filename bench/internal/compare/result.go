@@ -2,8 +2,6 @@ package compare
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"math"
 	"runtime"
 	"runtime/metrics"
@@ -22,7 +20,7 @@ type result struct {
 	System    string        `json:"system"`
 	Run       int           `json:"run"` // starts at 1
 	Nodes     int           `json:"nodes"`
-	N         int           `json:"n"`          // keys: the total for limit and catchup, otherwise per node
+	N         int           `json:"n"`          // keys: the total for limit and catchup, otherwise per writer
 	Requested report.Number `json:"asked_rate"` // total writes per second requested
 	Rate      report.Number `json:"rate"`       // achieved rate; records per second for limit and catchup
 	Seconds   report.Number `json:"seconds"`    // length of the measurement
@@ -33,6 +31,8 @@ type result struct {
 	CPU       report.Number `json:"cpu_s"`            // of the whole process
 	Heap      report.Number `json:"heap_bytes"`       // peak heap growth
 	PeakHeap  report.Number `json:"peak_heap_bytes"`  // peak heap of all nodes, including the data that they already had
+	Delivered report.Number `json:"delivered_rate"`   // writes per second, including the time until all nodes have them
+	Keys      report.Number `json:"total_keys"`       // on one node, at the end of a load
 	Unstarted int           `json:"unstarted_writes"` // writes that were due, but never started
 	Converged bool          `json:"converged"`        // all writes are visible on all nodes
 }
@@ -40,59 +40,9 @@ type result struct {
 // newResult returns a result in which all measurements are missing.
 func newResult(name, system string, nodes, n int) result {
 	return result{
-		Case: name, System: system, Nodes: nodes, N: n,
+		Case: name, System: system, Nodes: nodes, N: n, Delivered: report.Missing, Keys: report.Missing,
 		Requested: report.Missing, Rate: report.Missing, Seconds: report.Missing, P50: report.Missing, P99: report.Missing, Bytes: report.Missing, Payload: report.Missing, CPU: report.Missing, Heap: report.Missing, PeakHeap: report.Missing,
 	}
-}
-
-// A column is one column of a result table.
-type column struct {
-	header   string
-	value    func(result) report.Number
-	decimals int
-}
-
-var (
-	columnRequested  = column{"writes/s asked", func(r result) report.Number { return r.Requested }, 0}
-	columnRate       = column{"writes/s", func(r result) report.Number { return r.Rate }, 0}
-	columnRecords    = column{"records/s", func(r result) report.Number { return r.Rate }, 0}
-	columnSeconds    = column{"seconds", func(r result) report.Number { return r.Seconds }, 4}
-	columnP50        = column{"p50 (ms)", func(r result) report.Number { return r.P50 }, 2}
-	columnP99        = column{"p99 (ms)", func(r result) report.Number { return r.P99 }, 2}
-	columnPerRecord  = column{"bytes/record", func(r result) report.Number { return r.Bytes / report.Number(r.N) }, 1}
-	columnBytes      = column{"MB sent", func(r result) report.Number { return r.Bytes / 1e6 }, 2}
-	columnCPU        = column{"CPU (s)", func(r result) report.Number { return r.CPU }, 2}
-	columnHeap       = column{"heap growth (MB)", func(r result) report.Number { return r.Heap / 1e6 }, 1}
-	columnPeakHeap   = column{"peak heap (MB)", func(r result) report.Number { return r.PeakHeap / 1e6 }, 1}
-	columnWriteBytes = column{"bytes/write", func(r result) report.Number { return r.Bytes / (r.Rate * r.Seconds) }, 0}
-	columnWriteCPU   = column{"CPU µs/write", func(r result) report.Number { return 1e6 * r.CPU / (r.Rate * r.Seconds) }, 0}
-	columnNodeWire   = column{"bytes/s/node", func(r result) report.Number { return r.Bytes / r.Seconds / report.Number(r.Nodes) }, 0}
-	columnNodeData   = column{"payload/s/node", func(r result) report.Number { return r.Payload / r.Seconds / report.Number(r.Nodes) }, 0}
-	columnNodeCPU    = column{"CPU % of a core/node", func(r result) report.Number { return 100 * r.CPU / r.Seconds / report.Number(r.Nodes) }, 2}
-)
-
-// printResults prints a table with the medians of each group of results.
-func printResults(w io.Writer, title string, columns []column, results []result) {
-	t := report.Table{Title: title, Header: []string{"case", "system", "nodes", "keys"}, TextColumns: 1}
-	for _, c := range columns {
-		t.Header = append(t.Header, c.header)
-	}
-	t.Header = append(t.Header, "converged")
-	for _, group := range groupResults(results) {
-		first := group[0]
-		row := []string{first.Case, first.System, report.Fixed(first.Nodes, 0), report.Fixed(first.N, 0)}
-		for _, c := range columns {
-			row = append(row, report.Fixed(medianOf(group, c.value), c.decimals))
-		}
-		converged := 0
-		for _, r := range group {
-			if r.Converged {
-				converged++
-			}
-		}
-		t.Add(append(row, fmt.Sprintf("%d of %d", converged, len(group)))...)
-	}
-	t.Print(w)
 }
 
 // groupResults groups results by case, system, and size, in order of first appearance.

@@ -5,15 +5,18 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 )
 
-// A Table is a text table. Each row must have as many cells as the header.
+// A Table is a text table. Each row must have as many cells as the header, whose cells may
+// contain line breaks.
 type Table struct {
 	Title       string
 	Header      []string
+	Notes       []string // lines below the table
 	rows        [][]string
 	TextColumns int // number of left-aligned columns after the first
 }
@@ -24,7 +27,8 @@ func (t *Table) Add(cells ...string) { t.rows = append(t.rows, cells) }
 // Print prints the table and a blank line. Text is aligned to the left, and numbers to the right.
 func (t *Table) Print(w io.Writer) {
 	widths := make([]int, len(t.Header))
-	for _, row := range append([][]string{t.Header}, t.rows...) {
+	header := t.headerLines()
+	for _, row := range slices.Concat(header, t.rows) {
 		for i, cell := range row {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
@@ -45,7 +49,9 @@ func (t *Table) Print(w io.Writer) {
 		fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
 	}
 	fmt.Fprintln(w, t.Title)
-	line(t.Header)
+	for _, cells := range header {
+		line(cells)
+	}
 	rule := make([]string, len(widths))
 	for i, n := range widths {
 		rule[i] = strings.Repeat("─", n)
@@ -54,7 +60,25 @@ func (t *Table) Print(w io.Writer) {
 	for _, row := range t.rows {
 		line(row)
 	}
+	for _, note := range t.Notes {
+		fmt.Fprintln(w, note)
+	}
 	fmt.Fprintln(w)
+}
+
+// headerLines splits the header into lines. Each cell ends on the last line.
+func (t *Table) headerLines() [][]string {
+	var lines [][]string
+	for column, cell := range t.Header {
+		parts := strings.Split(cell, "\n")
+		for len(lines) < len(parts) {
+			lines = slices.Insert(lines, 0, make([]string, len(t.Header)))
+		}
+		for i, part := range parts {
+			lines[len(lines)-len(parts)+i][column] = part
+		}
+	}
+	return lines
 }
 
 // Fixed formats n with the given number of decimals and thousands separators. It returns "–" for
