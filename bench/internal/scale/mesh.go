@@ -291,7 +291,7 @@ func (m *mesh) connectAll(ctx context.Context) error {
 	}
 	for _, n := range m.nodes {
 		for _, encoded := range writes {
-			msg, err := m.codec.Decode(encoded) // nodes that shared an update would also share its memory
+			msg, err := m.codec.Decode(encoded) // nodes that shared a message would share the memory of its names
 			if err != nil {
 				return err
 			}

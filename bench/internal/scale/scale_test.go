@@ -15,6 +15,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"go.uber.org/goleak"
 
@@ -152,15 +153,15 @@ func TestFallingBehindDoesNotLowerCosts(t *testing.T) {
 	})
 }
 
-// Shared updates would make a simulated node look smaller than it is.
-func TestSimulatedNodesShareNoUpdates(t *testing.T) {
+// Shared memory would make a simulated node look smaller than it is.
+func TestSimulatedNodesShareNoNames(t *testing.T) {
 	m, err := newMesh(t.Context(), meshConfig{nodes: 3, writers: 1, digest: sketchDigest})
 	if err != nil {
 		t.Fatal(err)
 	}
 	a, b := m.nodes[1].RetainedAfter(clock.Dot{}, 1)[0], m.nodes[2].RetainedAfter(clock.Dot{}, 1)[0]
-	if &a.Value[0] == &b.Value[0] {
-		t.Error("two nodes share the memory of a value")
+	if unsafe.StringData(a.Replica.Node) == unsafe.StringData(b.Replica.Node) {
+		t.Error("two nodes share the memory of a name")
 	}
 }
 
