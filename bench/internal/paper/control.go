@@ -29,8 +29,8 @@ const greedyRate = 20
 
 // A controlResult holds one run of experiment 2, with one value per second.
 type controlResult struct {
-	rate      curve       // mean τ of all participants
-	staleness curve       // maximum staleness in seconds
+	rate      curve // mean τ of all participants
+	staleness stalenessCurves
 	rates     [][]float64 // τ by second and participant
 }
 
@@ -41,17 +41,10 @@ func runControl(ctx context.Context, name string, size clusterSize, seed int64, 
 	if err != nil {
 		return controlResult{}, err
 	}
-	index := make(map[string]int, size.nodes)
-	for i, n := range s.sim.Nodes() {
-		index[n.Name()] = i
-		n.SetDesired(desired(i))
-	}
-	s.sim.Load(sim.Load{Throttled: true, Draft: func(_ *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
-		return slots.Space, s.draft(index[n.Name()])
-	}})
-	out := controlResult{rate: curve{name: name}, staleness: curve{name: name}}
+	s.startThrottledLoad(desired)
+	out := controlResult{rate: curve{name: name}, staleness: newStalenessCurves(name)}
 	for range controlStart {
-		out.record(make([]float64, size.nodes), 0)
+		out.record(make([]float64, size.nodes), make([]float64, size.nodes))
 	}
 	err = s.run(ctx, controlEnd-controlStart, func(t int) {
 		if t == halveAt-controlStart {
@@ -61,14 +54,27 @@ func runControl(ctx context.Context, name string, size clusterSize, seed int64, 
 		for i, n := range s.sim.Nodes() {
 			_, rates[i] = n.Rates()
 		}
-		out.record(rates, s.lag().max())
+		out.record(rates, s.lag().staleness)
 	})
 	return out, err
 }
 
-func (c *controlResult) record(rates []float64, staleness float64) {
+// startThrottledLoad makes participant i write at the rate desired(i), as far as flow control allows.
+func (s *simulation) startThrottledLoad(desired func(i int) float64) {
+	index := make(map[string]int, s.nodes)
+	for i, n := range s.sim.Nodes() {
+		index[n.Name()] = i
+		n.SetDesired(desired(i))
+	}
+	s.sim.Load(sim.Load{Throttled: true, Draft: func(_ *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
+		return slots.Space, s.draft(index[n.Name()])
+	}})
+}
+
+// record adds one second's τ and staleness of each participant.
+func (c *controlResult) record(rates, staleness []float64) {
 	c.rate.values = append(c.rate.values, report.Mean(rates))
-	c.staleness.values = append(c.staleness.values, staleness)
+	c.staleness.record(staleness)
 	c.rates = append(c.rates, rates)
 }
 
@@ -133,8 +139,8 @@ func (c *controlResult) fairness() float64 {
 }
 
 // maxStaleness returns the highest staleness outside the spike after the halving.
-func (c *controlResult) maxStaleness() float64 {
-	return max(slices.Max(c.staleness.between(0, halveAt)), slices.Max(c.staleness.between(spikeEnd, controlEnd)))
+func maxStaleness(c curve) float64 {
+	return max(slices.Max(c.between(0, halveAt)), slices.Max(c.between(spikeEnd, controlEnd)))
 }
 
 // printControl prints experiment 2 and returns its targets.
@@ -142,12 +148,15 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 	var targets []report.Target
 	for i, size := range p.control {
 		t := report.Table{
-			Title:  fmt.Sprintf("Experiment 2: flow control, mean τ (N=%d, %d updates per direction, half from %d s)", size.nodes, size.budget, halveAt),
-			Header: []string{"", "published", "AIMD", "deviation", "quota, random partners", "of capacity", "quota", "of capacity"},
+			Title: fmt.Sprintf("Experiment 2: flow control (%d participants, depth order, %d updates per direction of an exchange, halved at %d s)\n"+
+				"A rate is the mean of the writes/s allowed per participant. AIMD has random partners, and plain quota has the engine's schedule.", size.nodes, size.budget, halveAt),
+			Header: []string{"measurement", "paper", "AIMD", "vs. paper", "quota, random partners", "of capacity", "quota", "of capacity"},
 		}
 		aimd, randomQuota, quota := &p.controls[i][aimdIndex], &p.controls[i][randomQuotaIndex], &p.controls[i][quotaIndex]
 		pub, ok := publishedRates[size.nodes]
+		pubSteady, pubSpike := "5 s", "13–22 s"
 		if !ok || p.quick {
+			pubSteady, pubSpike = "–", "–"
 			pub.t30, pub.t60, pub.t90, pub.dip, pub.last = math.NaN(), math.NaN(), math.NaN(), math.NaN(), math.NaN()
 		}
 		rateRow := func(label string, published float64, capacity float64, value func(*controlResult) float64) {
@@ -158,34 +167,40 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 		rateAt := func(t int) func(*controlResult) float64 {
 			return func(c *controlResult) float64 { return c.rate.values[t] }
 		}
-		rateRow("t = 30 s", pub.t30, size.capacity(30), rateAt(30))
-		rateRow("t = 60 s", pub.t60, size.capacity(60), rateAt(60))
-		rateRow("t = 90 s", pub.t90, size.capacity(60), (*controlResult).rateAt90)
-		rateRow("lowest after the halving", pub.dip, size.capacity(halveAt), (*controlResult).lowestRate)
-		rateRow("t = 150–180 s", pub.last, size.capacity(finalStart), (*controlResult).finalRate)
+		rateRow("rate at 30 s", pub.t30, size.capacity(30), rateAt(30))
+		rateRow("rate at 60 s", pub.t60, size.capacity(60), rateAt(60))
+		rateRow("rate at 90 s", pub.t90, size.capacity(60), (*controlResult).rateAt90)
+		rateRow("lowest rate after the halving", pub.dip, size.capacity(halveAt), (*controlResult).lowestRate)
+		rateRow("rate at 150–180 s", pub.last, size.capacity(finalStart), (*controlResult).finalRate)
 		statRow := func(label, published string, decimals int, unit string, value func(*controlResult) float64) {
 			format := func(c *controlResult) string { return report.Fixed(value(c), decimals) + unit }
 			t.Add(label, published, format(aimd), "–", format(randomQuota), "–", format(quota), "–")
 		}
 		statRow("Jain's index, smallest", "–", 3, "", (*controlResult).fairness)
-		statRow("max staleness, typical", "–", 1, " s", (*controlResult).medianStaleness)
-		statRow("max staleness, largest", "–", 1, " s", (*controlResult).maxStaleness)
-		statRow("the same after the halving", "13–22 s", 1, " s", (*controlResult).spikeStaleness)
+		spike := fmt.Sprintf("%d–%d s", halveAt, spikeEnd)
+		for _, kind := range readerKinds {
+			stalenessRow := func(label, published string, summarize func(curve) float64) {
+				statRow(kind.name+": "+label, published, 1, " s", func(c *controlResult) float64 { return summarize(kind.of(c.staleness)) })
+			}
+			stalenessRow("median staleness outside "+spike, pubSteady, medianStaleness)
+			stalenessRow("peak staleness outside "+spike, "–", maxStaleness)
+			stalenessRow("peak staleness in "+spike, pubSpike, spikeStaleness)
+		}
 		t.Print(w)
 		targets = append(targets, p.controlTargets(size, aimd, quota)...)
 	}
 	return targets
 }
 
-// medianStaleness returns the median of the per-second maximum staleness, excluding the first 10
+// medianStaleness returns the median of the staleness over time, excluding the first 10
 // seconds of writes and the spike after the halving.
-func (c *controlResult) medianStaleness() float64 {
-	return report.Quantile(slices.Concat(c.staleness.between(controlStart+10, halveAt), c.staleness.between(spikeEnd, controlEnd)), 0.5)
+func medianStaleness(c curve) float64 {
+	return report.Quantile(slices.Concat(c.between(controlStart+10, halveAt), c.between(spikeEnd, controlEnd)), 0.5)
 }
 
 // spikeStaleness returns the highest staleness during the spike after the halving.
-func (c *controlResult) spikeStaleness() float64 {
-	return slices.Max(c.staleness.between(halveAt, spikeEnd))
+func spikeStaleness(c curve) float64 {
+	return slices.Max(c.between(halveAt, spikeEnd))
 }
 
 func (p *experiments) controlTargets(size clusterSize, aimd, quota *controlResult) []report.Target {
@@ -200,7 +215,7 @@ func (p *experiments) controlTargets(size clusterSize, aimd, quota *controlResul
 		report.Near(n("AIMD: rate from 150 s on"), aimd.finalRate(), pub.last, 0.15, 2, ""),
 		report.AtLeast(n("quota: rate at 90 s"), quota.rateAt90(), 0.75*size.capacity(60), 2, ""),
 		report.AtLeast(n("quota: rate from 150 s on"), quota.finalRate(), 0.75*size.capacity(finalStart), 2, ""),
-		report.AtMost(n("quota: max staleness"), quota.maxStaleness(), math.Log(float64(size.nodes))+4, 1, " s"))
+		report.AtMost(n("quota: max staleness"), maxStaleness(quota.staleness.worst), math.Log(float64(size.nodes))+4, 1, " s"))
 }
 
 // modestFraction is the desired rate of a modest writer, as a fraction of the capacity. It stays
@@ -222,8 +237,9 @@ func desiredRate(size clusterSize, i int) float64 {
 func (p *experiments) printModest(w io.Writer) []report.Target {
 	size := p.control[len(p.control)-1]
 	t := report.Table{
-		Title:  fmt.Sprintf("Half of the participants want %.2f updates per second, the others more than they get (N=%d, quota)", desiredRate(size, 0), size.nodes),
-		Header: []string{"seconds", "modest: mean", "lowest", "greedy: mean", "lowest", "highest", "Jain's index", "of capacity"},
+		Title: fmt.Sprintf("Half of the participants want %.2f writes/s (modest), and the others more than they get (greedy).\n"+
+			"Writes/s allowed per participant (%d participants, quota)", desiredRate(size, 0), size.nodes),
+		Header: []string{"period", "modest: mean", "lowest", "greedy: mean", "lowest", "highest", "Jain's index", "capacity used by all"},
 	}
 	var targets []report.Target
 	for _, at := range [][2]int{{60, halveAt - 1}, {finalStart, controlEnd}} {
@@ -263,10 +279,8 @@ func (p *experiments) controlFigures() []figure {
 	var all []figure
 	for i, size := range p.control {
 		rates := newTimeSeries(controlEnd)
-		staleness := newTimeSeries(controlEnd)
 		for j := range controllers {
 			rates.curves = append(rates.curves, p.controls[i][j].rate)
-			staleness.curves = append(staleness.curves, p.controls[i][j].staleness)
 		}
 		limit := curve{name: "capacity"}
 		for t := range controlEnd + 1 {
@@ -274,17 +288,25 @@ func (p *experiments) controlFigures() []figure {
 		}
 		rates.curves = append(rates.curves, limit)
 		rate := figure{
-			name: fmt.Sprintf("control-rate-%d", size.nodes), title: fmt.Sprintf("Experiment 2: max rate over time, N=%d", size.nodes),
-			xLabel: "t (s)", yLabel: "mean τ (updates/s)", data: rates, yMax: 1.15 * size.capacity(0),
+			name: fmt.Sprintf("control-rate-%d", size.nodes), title: fmt.Sprintf("Experiment 2: allowed write rate, N=%d", size.nodes),
+			xLabel: "t (s)", yLabel: "mean per participant (updates/s)", data: rates, yMax: 1.15 * size.capacity(0),
 		}
 		if pub, ok := publishedRates[size.nodes]; ok && !p.quick {
 			rate.title += marksLegend
 			rate.marks = []mark{{"AIMD", 30, pub.t30}, {"AIMD", 60, pub.t60}, {"AIMD", 90, pub.t90}, {"AIMD", 113, pub.dip}, {"AIMD", 165, pub.last}}
 		}
-		all = append(all, rate, figure{
-			name: fmt.Sprintf("control-staleness-%d", size.nodes), title: fmt.Sprintf("Experiment 2: max out-of-date over time, N=%d", size.nodes),
-			xLabel: "t (s)", yLabel: "max staleness (s)", data: staleness, legend: corner{left: true},
-		})
+		all = append(all, rate)
+		for _, kind := range readerKinds {
+			staleness := newTimeSeries(controlEnd)
+			for _, c := range p.controls[i] {
+				staleness.curves = append(staleness.curves, kind.of(c.staleness))
+			}
+			all = append(all, figure{
+				name:   fmt.Sprintf("control-staleness-%d%s", size.nodes, kind.fileSuffix),
+				title:  fmt.Sprintf("Experiment 2: staleness at the %s, N=%d", kind.name, size.nodes),
+				xLabel: "t (s)", yLabel: kind.yLabel, data: staleness, legend: corner{left: true},
+			})
+		}
 	}
 	return append(all, p.modestFigure())
 }

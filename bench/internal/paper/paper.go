@@ -22,10 +22,21 @@ const help = `paper runs the paper's experiments on the real engine in the simul
 
 usage: bench paper [flags]
 
-It prints the published results next to the measured ones.
+It prints the measured results next to the paper's, which were read from its plots.
 It writes each figure as SVG, PNG, and CSV; the same seed produces the same CSV.
 A full run takes a few minutes on two cores.
 
+`
+
+// definitions explains the terms in the tables.
+const definitions = `Times are virtual, and values are sampled once per second.
+  paper           an approximate value, read from the paper's plots
+  stale keys      keys that are older at a participant than at their owner; the mean per participant ("# stale")
+  staleness       the age of the oldest write that a participant lacks, unless it has a later write to that key
+  worst reader    the highest staleness of any participant ("max staleness")
+  typical reader  the mean of the participants' staleness
+  capacity        the highest write rate that exchanges can carry
+  Jain's index    the fairness of the write rates; 1 if all are equal
 `
 
 // options holds the validated flags.
@@ -176,6 +187,7 @@ func (p *experiments) figures() []figure {
 // printResults prints all tables, followed by the targets if they were requested.
 func (p *experiments) printResults(w io.Writer) {
 	fmt.Fprintf(w, "seed %d\n\n", p.seed)
+	fmt.Fprintf(w, "%s\n", definitions)
 	targets := slices.Concat(p.printReconcile(w), p.printSkewed(w), p.printControl(w), p.printModest(w), p.printSpread(w))
 	if !p.targets {
 		return

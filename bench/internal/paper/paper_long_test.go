@@ -57,12 +57,16 @@ func TestPaper(t *testing.T) {
 	}{
 		{"reconcile-stale", "t,precise-newest,precise-oldest,depth,breadth,span,hybrid", "150", 151},
 		{"reconcile-staleness", "t,precise-newest,precise-oldest,depth,breadth,span,hybrid", "150", 151},
+		{"reconcile-staleness-typical", "t,precise-newest,precise-oldest,depth,breadth,span,hybrid", "150", 151},
 		{"skewed-stale", "t,depth,breadth,span,hybrid", "150", 151},
 		{"skewed-staleness", "t,depth,breadth,span,hybrid", "150", 151},
+		{"skewed-staleness-typical", "t,depth,breadth,span,hybrid", "150", 151},
 		{"control-rate-4", `t,AIMD,"quota, random partners",quota,capacity`, "180", 181},
 		{"control-staleness-4", `t,AIMD,"quota, random partners",quota`, "180", 181},
+		{"control-staleness-4-typical", `t,AIMD,"quota, random partners",quota`, "180", 181},
 		{"control-rate-6", `t,AIMD,"quota, random partners",quota,capacity`, "180", 181},
 		{"control-staleness-6", `t,AIMD,"quota, random partners",quota`, "180", 181},
+		{"control-staleness-6-typical", `t,AIMD,"quota, random partners",quota`, "180", 181},
 		{"control-modest", `t,"greedy, mean","greedy, lowest","greedy, highest","modest, mean","modest, lowest"`, "180", 181},
 		{"spread", "nodes,median,lower quartile,upper quartile,0.81·ln N + 0.6", "5", 2},
 	} {

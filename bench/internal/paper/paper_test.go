@@ -5,9 +5,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"time"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
 // The same seed repeats a run, and another seed changes it.
@@ -54,43 +51,6 @@ func TestDefaultOutDir(t *testing.T) {
 	}
 }
 
-// Participant 0 writes the keys a, b, and a. Participant 1 writes a, and participant 2 writes
-// nothing.
-func TestLag(t *testing.T) {
-	l := newWriteLog(3)
-	for _, w := range []struct {
-		i   int
-		at  time.Duration
-		key byte
-	}{{0, time.Second, 'a'}, {0, 2 * time.Second, 'b'}, {1, 3 * time.Second, 'a'}, {0, 4 * time.Second, 'a'}} {
-		l.record(w.i, w.at, w.key)
-	}
-	for _, tt := range []struct {
-		name      string
-		known     [3][3]clock.Version // by reader and writer
-		stale     int                 // total of all participants
-		staleness [3]float64          // by writer
-	}{
-		{"all", [3][3]clock.Version{{3, 1, 0}, {3, 1, 0}, {3, 1, 0}}, 0, [3]float64{}},
-		{"nothing", [3][3]clock.Version{{3, 0, 0}, {0, 1, 0}, {0, 0, 0}}, 1 + 2 + 3, [3]float64{9, 7, 0}},
-		// A reader at version 1 of participant 0 has two outdated keys, and a reader at version 2
-		// has one.
-		{"some", [3][3]clock.Version{{3, 1, 0}, {1, 1, 0}, {2, 1, 0}}, 2 + 1, [3]float64{8, 0, 0}},
-		// A writer's knowledge of its own writes is ignored.
-		{"writer lacks its own writes", [3][3]clock.Version{{0, 1, 0}, {3, 0, 0}, {3, 1, 0}}, 0, [3]float64{}},
-		// A reader may have writes that are not in the log yet.
-		{"ahead of the log", [3][3]clock.Version{{3, 2, 0}, {4, 1, 0}, {3, 1, 1}}, 0, [3]float64{}},
-	} {
-		got := l.lag(10*time.Second, func(i, r int) clock.Version { return tt.known[i][r] })
-		if want := float64(tt.stale) / 3; got.stale != want || [3]float64(got.staleness) != tt.staleness {
-			t.Errorf("%s: # stale %v, staleness %v; want %v, %v", tt.name, got.stale, got.staleness, want, tt.staleness)
-		}
-		if want := max(tt.staleness[0], tt.staleness[1], tt.staleness[2]); got.max() != want {
-			t.Errorf("%s: max staleness %v, want %v", tt.name, got.max(), want)
-		}
-	}
-}
-
 // The write log agrees with the engines.
 func TestSimulationLag(t *testing.T) {
 	s, err := newSimulation(clusterSize{nodes: 5, keys: 4, budget: 100}, 0, 1, randomPartners, nil)
@@ -104,8 +64,8 @@ func TestSimulationLag(t *testing.T) {
 		if at < 10 {
 			evenLoad(s, 3)
 		}
-		if at == 30 && (l.stale != 0 || l.max() != 0) {
-			t.Errorf("20 s after the last write: # stale %v, max staleness %v; want 0 and 0", l.stale, l.max())
+		if at == 30 && (l.stale != 0 || slices.Max(l.staleness) != 0) {
+			t.Errorf("20 s after the last write: # stale %v, max staleness %v; want 0 and 0", l.stale, slices.Max(l.staleness))
 		}
 	})
 	if err != nil {
@@ -133,7 +93,7 @@ func TestReconcileResult(t *testing.T) {
 		case at > peakEnd:
 			v = max(400, 2400-100*float64(at-peakEnd))
 		}
-		r.record(lag{stale: v, staleness: []float64{1, float64(at), 3, 2}})
+		r.record(lag{stale: v, staleness: []float64{1, float64(at), 2, 2}, lightStaleness: []float64{1, 3, 0, 2}})
 	}
 	check := func(name string, got, want float64) {
 		t.Helper()
@@ -147,8 +107,9 @@ func TestReconcileResult(t *testing.T) {
 	check("time of the peak", float64(at), 75)
 	check("recoveryTime", r.recoveryTime(), 94)             // 5% of the rise is 100, which remains at 94 s
 	check("strictRecoveryTime", r.strictRecoveryTime(), 95) // 440 lies between the values at 94 and 95 s
-	check("stalenessAt99", r.stalenessAt99(), 99)
-	check("maxLightStaleness", r.maxLightStaleness(), 3) // the last two writers are light
+	check("worst reader at 99 s", around99(r.staleness.worst), 99)
+	check("typical reader at 99 s", around99(r.staleness.typical), 26)
+	check("maxLightStaleness", r.maxLightStaleness(), 3)
 
 	r.stale.values = slices.Concat(slices.Repeat([]float64{400}, 80), []float64{5000}, slices.Repeat([]float64{4999}, reconcileEnd-80))
 	check("recoveryTime before a late rise", r.recoveryTime(), 75)
@@ -221,7 +182,7 @@ func TestControlResult(t *testing.T) {
 		case at >= finalStart:
 			rates = []float64{1, 2}
 		}
-		c.record(rates, staleness)
+		c.record(rates, []float64{staleness, 0})
 	}
 	for _, tt := range []struct {
 		name      string
@@ -231,9 +192,10 @@ func TestControlResult(t *testing.T) {
 		{"rate from 150 s on", c.finalRate(), 1.5},
 		{"lowest", c.lowestRate(), 0.2},
 		{"Jain's index", c.fairness(), 0.9},
-		{"max staleness", c.maxStaleness(), 7},
-		{"typical staleness", c.medianStaleness(), 5},
-		{"spike", c.spikeStaleness(), 20},
+		{"max staleness", maxStaleness(c.staleness.worst), 7},
+		{"median staleness", medianStaleness(c.staleness.worst), 5},
+		{"spike", spikeStaleness(c.staleness.worst), 20},
+		{"spike at the typical reader", spikeStaleness(c.staleness.typical), 10},
 	} {
 		if math.Abs(tt.got-tt.want) > 1e-9 {
 			t.Errorf("%s: %v, want %v", tt.name, tt.got, tt.want)

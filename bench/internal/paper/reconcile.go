@@ -26,8 +26,8 @@ const (
 // A reconcileResult holds one run of experiment 1, with one value per second.
 type reconcileResult struct {
 	stale          curve // the paper's "# stale": the mean number of outdated keys per participant
-	staleness      curve // maximum staleness in seconds
-	lightStaleness curve // the same for writes by the half of the participants that write least
+	staleness      stalenessCurves
+	lightStaleness stalenessCurves // for the keys of light writers; empty for the baselines
 }
 
 // A load schedules the next second's writes, given their mean number per participant.
@@ -57,6 +57,9 @@ func zipfLoad(s *simulation, writes int) {
 	}
 }
 
+// isLight reports whether participant i of n is in the half that writes least under zipfLoad.
+func isLight(i, n int) bool { return i >= n/2 }
+
 // writesIn returns the number of writes per participant in second t.
 func writesIn(t int) int {
 	switch {
@@ -70,13 +73,15 @@ func writesIn(t int) int {
 }
 
 func newReconcileResult(name string) reconcileResult {
-	return reconcileResult{stale: curve{name: name}, staleness: curve{name: name}, lightStaleness: curve{name: name}}
+	return reconcileResult{stale: curve{name: name}, staleness: newStalenessCurves(name), lightStaleness: newStalenessCurves(name)}
 }
 
 func (r *reconcileResult) record(l lag) {
 	r.stale.values = append(r.stale.values, l.stale)
-	r.staleness.values = append(r.staleness.values, l.max())
-	r.lightStaleness.values = append(r.lightStaleness.values, slices.Max(l.staleness[len(l.staleness)/2:]))
+	r.staleness.record(l.staleness)
+	if l.lightStaleness != nil {
+		r.lightStaleness.record(l.lightStaleness)
+	}
 }
 
 // steady returns the mean stale count under the normal load and the limited budget.
@@ -165,7 +170,7 @@ func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, in
 			if t == budgetStart {
 				p.SetBudget(size.budget)
 			}
-			l := lag{staleness: make([]float64, size.nodes)} // by reader here, not by writer
+			l := lag{staleness: make([]float64, size.nodes)}
 			for i := range size.nodes {
 				l.stale += float64(p.Stale(i)) / float64(size.nodes)
 				l.staleness[i] = p.Staleness(i).Seconds()
@@ -185,15 +190,16 @@ func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, in
 type publishedResult struct {
 	order                              string
 	steady, peak, staleness, recovered float64
-	late                               bool // recovered is only a lower bound
+	peakStaleness                      float64 // NaN if it was not read
+	late                               bool    // recovered is only a lower bound
 }
 
 // publishedOrders is sorted by peak.
 var publishedOrders = []publishedResult{
-	{order: "precise-newest", steady: 400, peak: 2050, staleness: 73, recovered: 100},
-	{order: "depth", steady: 400, peak: 2200, staleness: 9, recovered: 100},
-	{order: "breadth", steady: 400, peak: 3000, staleness: 60, recovered: 120, late: true},
-	{order: "precise-oldest", steady: 400, peak: 3200, staleness: 43, recovered: 120, late: true},
+	{order: "precise-newest", steady: 400, peak: 2050, staleness: 73, peakStaleness: math.NaN(), recovered: 100},
+	{order: "depth", steady: 400, peak: 2200, staleness: 9, peakStaleness: 22, recovered: 100},
+	{order: "breadth", steady: 400, peak: 3000, staleness: 60, peakStaleness: math.NaN(), recovered: 120, late: true},
+	{order: "precise-oldest", steady: 400, peak: 3200, staleness: 43, peakStaleness: math.NaN(), recovered: 120, late: true},
 }
 
 // publishedOf returns the published values of an ordering, or NaNs if the paper does not have it.
@@ -204,12 +210,14 @@ func publishedOf(order string) publishedResult {
 		}
 	}
 	nan := math.NaN()
-	return publishedResult{order, nan, nan, nan, nan, false}
+	return publishedResult{order, nan, nan, nan, nan, nan, false}
 }
 
-// stalenessAt99 returns the mean of the maximum staleness from 98 to 100 s, for comparison with the
-// published value.
-func (r *reconcileResult) stalenessAt99() float64 { return report.Mean(r.staleness.between(98, 100)) }
+// around99 returns the mean of a curve from 98 to 100 s, where the paper's staleness was read.
+func around99(c curve) float64 { return report.Mean(c.between(98, 100)) }
+
+// peakUnderBudget returns the highest value of a curve from budgetStart on.
+func peakUnderBudget(c curve) float64 { return slices.Max(c.between(budgetStart, reconcileEnd)) }
 
 // meanStale returns the mean stale count from budgetStart to the end.
 func (r *reconcileResult) meanStale() float64 {
@@ -229,8 +237,8 @@ func addComparison(t *report.Table, order, label string, published, ours float64
 // printReconcile prints experiment 1 and returns its targets.
 func (p *experiments) printReconcile(w io.Writer) []report.Target {
 	t := report.Table{
-		Title:  fmt.Sprintf("Experiment 1: reconciliation under a load peak (%d participants, %d updates per direction)", p.reconcile.nodes, p.reconcile.budget),
-		Header: []string{"order", "", "published", "ours", "deviation"}, TextColumns: 1,
+		Title:  fmt.Sprintf("Experiment 1: reconciliation under a load peak (%d participants, %d updates per direction of an exchange)", p.reconcile.nodes, p.reconcile.budget),
+		Header: []string{"order", "measurement", "paper", "ours", "ours vs. paper"}, TextColumns: 1,
 	}
 	for i := range p.even {
 		r := &p.even[i]
@@ -239,16 +247,19 @@ func (p *experiments) printReconcile(w io.Writer) []report.Target {
 			pub = publishedOf("")
 		}
 		peak, at := r.peak()
-		addComparison(&t, r.stale.name, "# stale, steady", pub.steady, r.steady(), 0, "")
-		addComparison(&t, "", fmt.Sprintf("# stale, peak (ours at %d s)", at), pub.peak, peak, 0, "")
-		addComparison(&t, "", "max staleness at 98–100 s", pub.staleness, r.stalenessAt99(), 0, " s")
-		addComparison(&t, "", "max staleness, largest", math.NaN(), slices.Max(r.staleness.values[budgetStart:]), 0, " s")
-		if pub.late {
-			t.Add("", "back to steady # stale at", "> "+report.Fixed(pub.recovered, 0)+" s", report.Fixed(r.recoveryTime(), 0)+" s", "–")
-		} else {
-			addComparison(&t, "", "back to steady # stale at", pub.recovered, r.recoveryTime(), 0, " s")
+		addComparison(&t, r.stale.name, "stale keys, steady", pub.steady, r.steady(), 0, "")
+		addComparison(&t, "", fmt.Sprintf("stale keys, peak (ours at %d s)", at), pub.peak, peak, 0, "")
+		for _, kind := range readerKinds {
+			staleness := kind.of(r.staleness)
+			addComparison(&t, "", "staleness at 98–100 s, "+kind.name, pub.staleness, around99(staleness), 0, " s")
+			addComparison(&t, "", "peak staleness, "+kind.name, pub.peakStaleness, peakUnderBudget(staleness), 0, " s")
 		}
-		addComparison(&t, "", "within a tenth of steady at", math.NaN(), r.strictRecoveryTime(), 0, " s")
+		if pub.late {
+			t.Add("", "stale keys lose 95% of their rise at", "> "+report.Fixed(pub.recovered, 0)+" s", report.Fixed(r.recoveryTime(), 0)+" s", "–")
+		} else {
+			addComparison(&t, "", "stale keys lose 95% of their rise at", pub.recovered, r.recoveryTime(), 0, " s")
+		}
+		addComparison(&t, "", "stale keys within 10% of steady at", math.NaN(), r.strictRecoveryTime(), 0, " s")
 	}
 	t.Print(w)
 	return p.reconcileTargets()
@@ -276,20 +287,35 @@ func (p *experiments) reconcileTargets() []report.Target {
 	}
 	depth, hybrid := resultOf(p.even, "depth"), resultOf(p.even, "hybrid")
 	return append(all, rank,
-		report.AtMost("depth: max staleness at 100 s", depth.staleness.values[100], 30, 0, " s"),
+		report.AtMost("depth: max staleness at 100 s", depth.staleness.worst.values[100], 30, 0, " s"),
 		report.AtMost("hybrid: mean # stale", hybrid.meanStale(), 1.03*depth.meanStale(), 0, ""))
 }
 
 // printSkewed prints experiment 1 under a skewed load and returns its targets.
 func (p *experiments) printSkewed(w io.Writer) []report.Target {
 	t := report.Table{
-		Title:  fmt.Sprintf("Experiment 1 with a skewed load (Zipf, exponent 1): from %d to %d s", budgetStart, reconcileEnd),
-		Header: []string{"order", "# stale, mean", "# stale, peak", "light writers' worst staleness"},
+		Title:  fmt.Sprintf("Experiment 1 with a skewed load, from %d to %d s (Zipf, exponent 1; light writers are the half that write least)", budgetStart, reconcileEnd),
+		Header: []string{"measurement"},
 	}
-	for i := range p.skewed {
-		r := &p.skewed[i]
-		peak, _ := r.peak()
-		t.Add(r.stale.name, report.Fixed(r.meanStale(), 0), report.Fixed(peak, 0), report.Fixed(r.maxLightStaleness(), 1)+" s")
+	for _, r := range p.skewed {
+		t.Header = append(t.Header, r.stale.name)
+	}
+	row := func(label string, decimals int, unit string, value func(*reconcileResult) float64) {
+		cells := []string{label}
+		for i := range p.skewed {
+			cells = append(cells, report.Quantity(value(&p.skewed[i]), decimals, unit))
+		}
+		t.Add(cells...)
+	}
+	row("stale keys, mean", 0, "", (*reconcileResult).meanStale)
+	row("stale keys, peak", 0, "", func(r *reconcileResult) float64 { return peakUnderBudget(r.stale) })
+	for _, kind := range readerKinds {
+		row("peak staleness of light writers' keys, "+kind.name, 1, " s", func(r *reconcileResult) float64 {
+			return peakUnderBudget(kind.of(r.lightStaleness))
+		})
+		row("peak staleness of all keys, "+kind.name, 1, " s", func(r *reconcileResult) float64 {
+			return peakUnderBudget(kind.of(r.staleness))
+		})
 	}
 	t.Print(w)
 	depth, hybrid := resultOf(p.skewed, "depth"), resultOf(p.skewed, "hybrid")
@@ -304,11 +330,11 @@ func (p *experiments) printSkewed(w io.Writer) []report.Target {
 
 // maxLightStaleness returns the highest staleness of the light writers from budgetStart on.
 func (r *reconcileResult) maxLightStaleness() float64 {
-	return slices.Max(r.lightStaleness.values[budgetStart:])
+	return peakUnderBudget(r.lightStaleness.worst)
 }
 
 // marksLegend is appended to the title of a figure that has marks.
-const marksLegend = " (rings: published)"
+const marksLegend = " (rings: read from the paper's plots)"
 
 // reconcileFigures returns the figures of experiment 1.
 func (p *experiments) reconcileFigures() []figure {
@@ -320,24 +346,30 @@ func (p *experiments) reconcileFigures() []figure {
 		return newTimeSeries(reconcileEnd, curves...)
 	}
 	stale := func(r *reconcileResult) curve { return r.stale }
-	staleness := func(r *reconcileResult) curve { return r.staleness }
-	light := func(r *reconcileResult) curve { return r.lightStaleness }
 	rings := ""
+	var staleMarks, stalenessMarks []mark
 	if !p.quick {
 		rings = marksLegend
-	}
-	const seconds, mappings, oldest = "t (s)", "stale mappings per participant", "max staleness (s)"
-	all := []figure{
-		{name: "reconcile-stale", title: "Experiment 1: # stale over time" + rings, xLabel: seconds, yLabel: mappings, data: pick(p.even, stale)},
-		{name: "reconcile-staleness", title: "Experiment 1: max staleness over time" + rings, xLabel: seconds, yLabel: oldest, data: pick(p.even, staleness), legend: corner{left: true}},
-		{name: "skewed-stale", title: "Skewed load: # stale over time", xLabel: seconds, yLabel: mappings, data: pick(p.skewed, stale)},
-		{name: "skewed-staleness", title: "Skewed load: max staleness of light writers over time", xLabel: seconds, yLabel: oldest, data: pick(p.skewed, light), legend: corner{left: true}},
-	}
-	if !p.quick {
 		for _, pub := range publishedOrders {
-			all[0].marks = append(all[0].marks, mark{pub.order, 73, pub.peak})
-			all[1].marks = append(all[1].marks, mark{pub.order, 99, pub.staleness})
+			staleMarks = append(staleMarks, mark{pub.order, 73, pub.peak})
+			stalenessMarks = append(stalenessMarks, mark{pub.order, 99, pub.staleness})
 		}
+	}
+	const seconds, keys = "t (s)", "stale keys per participant"
+	all := []figure{
+		{name: "reconcile-stale", title: "Experiment 1: stale keys" + rings, xLabel: seconds, yLabel: keys, data: pick(p.even, stale), marks: staleMarks},
+		{name: "skewed-stale", title: "Skewed load: stale keys", xLabel: seconds, yLabel: keys, data: pick(p.skewed, stale)},
+	}
+	for _, kind := range readerKinds {
+		staleness := func(r *reconcileResult) curve { return kind.of(r.staleness) }
+		light := func(r *reconcileResult) curve { return kind.of(r.lightStaleness) }
+		all = append(all, figure{
+			name: "reconcile-staleness" + kind.fileSuffix, title: "Experiment 1: staleness at the " + kind.name + rings,
+			xLabel: seconds, yLabel: kind.yLabel, data: pick(p.even, staleness), marks: stalenessMarks, legend: corner{left: true},
+		}, figure{
+			name: "skewed-staleness" + kind.fileSuffix, title: "Skewed load: staleness of light writers' keys at the " + kind.name,
+			xLabel: seconds, yLabel: kind.yLabel, data: pick(p.skewed, light), legend: corner{left: true},
+		})
 	}
 	return all
 }

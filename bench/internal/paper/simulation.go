@@ -3,10 +3,7 @@ package paper
 import (
 	"context"
 	"fmt"
-	"maps"
-	"math"
 	"math/rand"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/slots"
@@ -40,6 +37,7 @@ type simulation struct {
 	codec    *sim.CountUpdates
 	rng      *rand.Rand // for the load
 	replicas []clock.Replica
+	readers  []*reader
 	log      *writeLog
 }
 
@@ -54,7 +52,7 @@ func newSimulation(size clusterSize, order engine.Order, seed int64, partners pa
 			Interval: time.Second, MinInterval: time.Second, MaxInterval: time.Second, Timeout: 5 * time.Second,
 			Unsafe: engine.Unsafe{Classic: true},
 		},
-		Models: func() map[string]model.Model { return map[string]model.Model{slots.Space: slots.New()} },
+		Models: func() map[string]model.Model { return map[string]model.Model{slots.Space: newReader()} },
 	})
 	if err != nil {
 		return nil, err
@@ -62,6 +60,7 @@ func newSimulation(size clusterSize, order engine.Order, seed int64, partners pa
 	w := &simulation{clusterSize: size, sim: simulator, codec: codec, rng: simulator.Rand(), log: newWriteLog(size.nodes)}
 	for _, n := range simulator.Nodes() {
 		w.replicas = append(w.replicas, n.Engine().Self())
+		w.readers = append(w.readers, n.Model(slots.Space).(*reader))
 	}
 	return w, nil
 }
@@ -102,88 +101,7 @@ func (s *simulation) run(ctx context.Context, last int, eachSecond func(t int)) 
 	return nil
 }
 
-// lag compares the participants' version vectors with the log.
+// lag compares the participants' keys with the log.
 func (s *simulation) lag() lag {
-	known := make([]clock.Version, s.nodes*s.nodes)
-	for i, n := range s.sim.Nodes() {
-		v := n.Engine().Vector()
-		for r, id := range s.replicas {
-			known[i*s.nodes+r] = v.Version(id)
-		}
-	}
-	return s.log.lag(s.now(), func(i, r int) clock.Version { return known[i*s.nodes+r] })
-}
-
-// A writeLog records all writes, to compute how far participants are behind. Participants are
-// numbered from 0.
-type writeLog struct {
-	writers []writer
-}
-
-// A writer holds the writes of one participant.
-type writer struct {
-	times  []time.Duration        // indexed by version − 1
-	latest map[byte]clock.Version // latest version of each key
-	sorted []clock.Version        // sorted values of latest; nil if they have changed
-}
-
-func newWriteLog(n int) *writeLog {
-	l := &writeLog{writers: make([]writer, n)}
-	for i := range l.writers {
-		l.writers[i].latest = make(map[byte]clock.Version)
-	}
-	return l
-}
-
-// record records that participant i wrote a key.
-func (l *writeLog) record(i int, now time.Duration, key byte) {
-	w := &l.writers[i]
-	w.times = append(w.times, now)
-	w.latest[key] = clock.Version(len(w.times))
-	w.sorted = nil
-}
-
-// stale returns the number of this writer's keys that are outdated at a participant that has
-// version v.
-func (w *writer) stale(v clock.Version) int {
-	if w.sorted == nil {
-		w.sorted = slices.Sorted(maps.Values(w.latest))
-	}
-	at, _ := slices.BinarySearch(w.sorted, v+1)
-	return len(w.sorted) - at
-}
-
-// age returns the age of the first write after version v, or 0 if there is none.
-func (w *writer) age(now time.Duration, v clock.Version) time.Duration {
-	if int(v) >= len(w.times) {
-		return 0
-	}
-	return now - w.times[v]
-}
-
-// A lag describes how far the participants are behind at one moment.
-type lag struct {
-	stale     float64   // mean number of outdated keys per participant
-	staleness []float64 // for each writer, the age in seconds of its oldest write that some participant lacks
-}
-
-// max returns the highest staleness of any writer.
-func (l lag) max() float64 { return slices.Max(l.staleness) }
-
-// lag computes the lag, given that participant i has the writes of r up to version known(i, r).
-func (l *writeLog) lag(now time.Duration, known func(i, r int) clock.Version) lag {
-	n := len(l.writers)
-	sum, staleness := 0, make([]float64, n)
-	for r := range n {
-		w := &l.writers[r]
-		for i := range n {
-			if i == r {
-				continue
-			}
-			v := known(i, r)
-			sum += w.stale(v)
-			staleness[r] = math.Max(staleness[r], w.age(now, v).Seconds())
-		}
-	}
-	return lag{stale: float64(sum) / float64(n), staleness: staleness}
+	return s.log.lag(s.now(), func(i, w int) *keyVersions { return s.readers[i].versions(s.replicas[w]) })
 }

@@ -91,8 +91,8 @@ func spreadTimes(ctx context.Context, n, runs int, seed int64) ([]float64, error
 // printSpread prints the spread experiment and returns its target.
 func (p *experiments) printSpread(w io.Writer) []report.Target {
 	t := report.Table{
-		Title:  "Spread of one update to all nodes, no budget (rounds)",
-		Header: []string{"nodes", spreadLawName, "lower quartile", "median", "upper quartile", "deviation"},
+		Title:  fmt.Sprintf("Spread of one update: gossip rounds until all nodes have it (no budget, %d runs per row)", p.seeds),
+		Header: []string{"nodes (N)", "expected: " + spreadLawName, "lower quartile", "median", "upper quartile", "median vs. expected"},
 	}
 	maxDeviation := 0.0
 	for i, n := range p.spread {
