@@ -23,12 +23,18 @@ type fleet struct {
 	codec   *sim.CountUpdates
 	nodes   []*sim.Node
 	budget  int
-	written map[*sim.Node][]time.Time // write times, indexed by version − 1
+	written map[*sim.Node][]keyWrite // indexed by version − 1
+	seen    map[[2]*sim.Node]int     // by reader and writer: the number of leading writes known to be seen
+}
+
+type keyWrite struct {
+	key byte
+	at  time.Time
 }
 
 func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller) *fleet {
 	t.Helper()
-	w := &fleet{t: t, codec: new(sim.CountUpdates), budget: budget, written: map[*sim.Node][]time.Time{}}
+	w := &fleet{t: t, codec: new(sim.CountUpdates), budget: budget, written: map[*sim.Node][]keyWrite{}, seen: map[[2]*sim.Node]int{}}
 	s := start(t, sim.Config{
 		Seed: 1, Nodes: n, Uniform: true, Check: sim.Off, Remember: -1,
 		Flow:   func(string) flowcontrol.Controller { return control() },
@@ -41,10 +47,15 @@ func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller
 	})
 	w.Sim, w.nodes = s, s.Nodes()
 	s.Load(sim.Load{Throttled: true, Draft: func(rng *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
-		w.written[n] = append(w.written[n], s.Now())
-		return "s", model.Draft{Key: []byte{byte(rng.Intn(64))}}
+		return "s", w.draft(n, byte(rng.Intn(64)))
 	}})
 	return w
+}
+
+// draft returns a write to a key of node n, and records it.
+func (w *fleet) draft(n *sim.Node, key byte) model.Draft {
+	w.written[n] = append(w.written[n], keyWrite{key, w.Now()})
+	return model.Draft{Key: []byte{key}}
 }
 
 // desire sets the desired rate of the given nodes.
@@ -88,26 +99,49 @@ func (w *fleet) rates(nodes []*sim.Node) (mean, jain float64) {
 	return sum / n, sum * sum / (n * squares)
 }
 
-// staleness returns the age in seconds of the oldest update that some node lacks.
+// staleness returns the age in seconds of the oldest write that some node has not seen, either
+// directly or through a later write to the same key. It does not use version vectors, which advance
+// past an overwritten write while its key is still stale.
 func (w *fleet) staleness() (oldest float64) {
 	for _, n := range w.nodes {
-		vector := n.Engine().Vector()
+		held := n.Model("s").(ownKeys)
 		for _, o := range w.nodes {
-			at := w.written[o]
-			if v := vector.Version(o.Engine().Self()); int(v) < len(at) {
-				oldest = max(oldest, w.Now().Sub(at[v]).Seconds())
+			owner := o.Engine().Self()
+			pair := [2]*sim.Node{n, o}
+			for _, write := range w.written[o][w.seen[pair]:] {
+				u := held[slot{owner, write.key}]
+				if u == nil || u.Version <= clock.Version(w.seen[pair]) {
+					oldest = max(oldest, w.Now().Sub(write.at).Seconds())
+					break
+				}
+				w.seen[pair]++
 			}
 		}
 	}
 	return oldest
 }
 
+// A key is stale from its first unseen write, even if a later write replaced that one at the sender.
+func TestFleetStalenessIsByKey(t *testing.T) {
+	w := newFleet(t, 2, 1, func() flowcontrol.Controller { return new(flowcontrol.AIMD) })
+	writer, reader := w.nodes[0], w.nodes[1]
+	must(t, w.Write(writer, "s", w.draft(writer, 'a')))
+	must(t, w.Run(time.Millisecond))
+	for _, key := range []byte("bca") {
+		must(t, w.Write(writer, "s", w.draft(writer, key)))
+	}
+	must(t, w.Until(time.Minute, "the reader has b", func() bool { return reader.Vector().Version(writer.Engine().Self()) >= 2 }))
+	if got, want := w.staleness(), w.Now().Sub(w.Start()).Seconds(); got != want {
+		t.Errorf("staleness = %v s, want %v s, the age of the first write", got, want)
+	}
+}
+
 // writes returns the average number of writes per second since the given time.
 func (w *fleet) writes(since time.Time) float64 {
 	count := 0
-	for _, at := range w.written {
-		for _, a := range at {
-			if !a.Before(since) {
+	for _, all := range w.written {
+		for _, write := range all {
+			if !write.at.Before(since) {
 				count++
 			}
 		}
