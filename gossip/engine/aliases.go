@@ -13,7 +13,7 @@ type Order = pack.Order
 // Values of [Order].
 const (
 	// Hybrid gives half of the bytes to the oldest pending updates and half to the newest, so that
-	// no update starves and new ones don't wait behind a backlog. It is the default.
+	// no replica starves and new updates can bypass other replicas' backlogs. It is the default.
 	Hybrid = pack.Hybrid
 	// Span starts with the replica of which the peer lacks the most versions, whether or not they
 	// are retained.

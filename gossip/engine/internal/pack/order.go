@@ -19,7 +19,7 @@ type Order uint8
 const (
 	// Hybrid gives half of the bytes to the replicas whose first pending update is oldest, and half
 	// to those whose last pending update is newest. Either half can use the other's leftover room.
-	// No update starves, and new ones don't wait behind a backlog.
+	// No replica starves, and new updates can bypass other replicas' backlogs.
 	Hybrid Order = iota
 	// Span starts with the replica of which the peer lacks the most versions, whether or not they
 	// are retained. It does not need to examine updates.
