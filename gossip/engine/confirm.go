@@ -208,12 +208,17 @@ func (e *Engine) recordLegacyAck(p *peer, m *Message) {
 func (e *Engine) answerAckRequests(now time.Time, out *Output) {
 	seen := func(d clock.Dot) bool {
 		seen, _ := e.HasSeen(d)
-		return seen
+		// Doubts about an earlier incarnation may never end, and must not block the writes of this one.
+		inDoubt := e.IsInDoubt(d) && e.isLatestOfPeer(d.Replica)
+		return seen && !inDoubt
 	}
 	for _, q := range e.ackRequests.Ready(now, seen) {
 		m := e.newMessage(now, e.peers.byName[q.From], Receipt, 0)
 		for _, d := range q.Writes {
-			d.Version = max(d.Version, e.state.versionOf(d.Replica))
+			latest := clock.Dot{Replica: d.Replica, Version: e.state.versionOf(d.Replica)}
+			if !e.IsInDoubt(latest) {
+				d.Version = max(d.Version, latest.Version)
+			}
 			m.Digest.Entries = append(m.Digest.Entries, d)
 		}
 		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.broadcast.links.To(q.From) != nil, Stored: true, Message: m})

@@ -124,6 +124,7 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 	if !ok {
 		return e.cfg.Codec.Size(m)
 	}
+	e.packer.attachDoubts(m, e.state.doubtsAbout(missing))
 	if room = e.packer.roomIn(m, x, room); room <= 0 {
 		return e.cfg.Codec.Size(m)
 	}

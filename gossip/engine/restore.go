@@ -38,6 +38,9 @@ func (st *state) restore(c *record.Changes) error {
 		st.journal.life = *c.Life
 		st.time.observe(c.Life.Clock)
 	}
+	if c.Doubts != nil {
+		st.setDoubts(*c.Doubts)
+	}
 	for _, hash := range c.Reopened {
 		st.exempt(hash)
 	}

@@ -131,6 +131,9 @@ func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep,
 	}
 	m := e.newMessage(now, p, Repair, id)
 	m.Repair, m.Same, m.Unsure = step, e.Clean(), e.IsUnsure()
+	if step.Phase == RepairDiffer || step.Phase == RepairVerdict {
+		e.packer.attachDoubts(m, e.state.doubts)
+	}
 	hasHashes := step.Phase == RepairHashes || step.Phase == RepairDiffer
 	prefersLink := !hasHashes && e.broadcast.hasLink(p.name)
 	size := e.cfg.Codec.Size(m)

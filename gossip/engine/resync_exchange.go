@@ -14,6 +14,7 @@ import (
 type exchangeResync struct {
 	snapshot     []snapshotRange // the updates left to send for the peer's resync, or nil
 	suspectHoles *vector.Vector  // the vector up to which the snapshot's holes are suspect, or nil
+	doubts       *message.Doubts // this node's doubts when it took the snapshot
 }
 
 // askForResync makes a SYN ask for a resync, if one is due. A snapshot rarely fits in a datagram, and an exchange

@@ -246,6 +246,7 @@ func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor
 	s := x.serving
 	push.Digest.Entries = e.vectorChanges(now, x)
 	if gapless, ok := e.packer.prepareForUpdates(push, x); ok && !gapless {
+		e.packer.attachDoubts(push, e.state.doubtsAbout(s.pending))
 		done := e.packer.packNext(push, x, divisor)
 		s.sent += uint32(done.Used)
 		if size = done.Size; e.recovery.markSuspectHoles(push, x.peer) {

@@ -42,6 +42,7 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 		return false
 	}
 	x.resync.snapshot, x.resync.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
+	x.resync.doubts = e.state.doubts
 	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
 		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
 		r.updates = c.replica.log.Snapshot(c.from)
@@ -82,6 +83,7 @@ func (r snapshotRange) hasUnsent() bool { return r.wanted && r.from < r.through 
 // fillFromSnapshot packs the next room bytes of a snapshot into m, replica by replica, regardless of
 // the budget. It returns an upper bound on the size of m.
 func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
+	pk.attachDoubts(m, x.resync.doubts)
 	sizer := pk.cfg.Codec.Sizer(m)
 	size := pk.cfg.Codec.Size(m)
 	limit := min(size+room, pk.cfg.MaxStream)

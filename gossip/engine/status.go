@@ -110,15 +110,12 @@ func (e *Engine) Pending() uint64 {
 
 // HasSeen reports whether this node's models reflect the update d, or a later update that
 // superseded it. If void is true, there is no reason to wait: the incarnation that wrote d has ended,
-// and is not known to have reached that version.
+// and is not known to have reached that version. A caller that vouches for d must also check [Engine.IsInDoubt].
 func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen(d) }
 
 // IsForgotten reports whether a replica was pruned, and this node does not know at which version.
 // [Engine.HasSeen] reports all updates of such a replica as void, although they may have arrived.
-func (e *Engine) IsForgotten(id clock.Replica) bool {
-	p, ok := e.state.retired.Pruning(id)
-	return ok && p.Version == 0
-}
+func (e *Engine) IsForgotten(id clock.Replica) bool { return e.state.isForgotten(id) }
 
 // FindLife returns the replica ID with the given epoch of the node whose name satisfies isNode. It
 // returns false if this node has not heard of such a node. It takes time proportional to the number

@@ -94,11 +94,17 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 		return
 	}
 	rc.beginSurvey() // a node without members has no resyncs
+	var abandoned []clock.Entry
 	for _, r := range slices.Clone(rc.state.lagging) {
 		if r.isBehind() && r.horizon <= rc.survey.horizon[r] && !rc.voters.isCurrent(now, r) {
+			abandoned = append(abandoned, clock.Entry{Replica: r.id, Version: r.horizon})
 			rc.state.giveUp(r)
 			rc.stats.GivenUp++
 		}
+	}
+	if len(abandoned) > 0 {
+		// Each member has delivered its own writes, or the updates that superseded them.
+		rc.state.doubtHoles(abandoned, func(r *replica) bool { return rc.voters.isCurrent(now, r) })
 	}
 	if rc.state.needsResync() {
 		rc.state.dropPruned(out)

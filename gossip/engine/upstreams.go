@@ -77,6 +77,7 @@ func (e *Engine) acceptsUpstreams(now time.Time) bool {
 func stripUpdates(m *Message) *Message {
 	q := *m
 	q.Batches, q.Reports, q.Retired, q.Seats = nil, nil, nil, nil
+	q.Doubts = nil
 	switch m.Kind {
 	case Syn, Pull, Receipt, Prune, Graft:
 	case Repair:

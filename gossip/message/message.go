@@ -169,6 +169,9 @@ type Message struct {
 	// started. It lists the entries in which that vector is below the ACK's own, and at least one entry. It is
 	// empty in all other messages, and before [FormatPages].
 	Checkpoint []clock.Entry
+	// Doubts holds the sender's doubts, in a resync or a message that may have a doubted hole. If it is empty, they
+	// did not fit, and any hole may be in doubt. It is nil in all other messages, and before [FormatPages].
+	Doubts *Doubts
 	// Repair is the payload of a REPAIR. It is nil in all other kinds.
 	Repair *RepairStep
 	// Note is the opaque payload of an [Ask] or [Answer]. Exchange matches an answer to its
@@ -383,6 +386,15 @@ type Range struct {
 	Through clock.Version
 }
 
+// Doubts describes the holes whose superseding updates a node has stopped waiting for. Values are shared, and
+// must not be modified.
+type Doubts struct {
+	// Ranges is sorted by replica. Each extends from the first such hole to the last version that was known to exist.
+	Ranges []Range
+	// Awaited holds the horizons that were given up. The doubts end when the node has reached all of them.
+	Awaited []clock.Entry
+}
+
 // ReplicaHash is the hash of the updates, including tombstones, that a node retains of one replica
 // in one space and one range of versions.
 type ReplicaHash struct {
@@ -465,7 +477,7 @@ const (
 	FormatPrefixes
 	// FormatPrunings adds Retirement.Prunings, Message.Clean, and Message.Stale.
 	FormatPrunings
-	// FormatPages adds Message.Checkpoint and Message.Page.
+	// FormatPages adds Message.Checkpoint, Message.Doubts, and Message.Page.
 	FormatPages
 
 	// Formats is the number of formats.

@@ -119,8 +119,8 @@ func TestStandardMsgpack(t *testing.T) {
 			t.Fatalf("msgpack: %v: %x", err, b)
 		}
 		fields, ok := v.([]any)
-		if !ok || len(fields) != fieldsOf(m.Format) || r.Len() != 0 {
-			t.Fatalf("%x has %d fields and %d trailing bytes, want %d and 0", b, len(fields), r.Len(), fieldsOf(m.Format))
+		if !ok || len(fields) != fieldsIn(m) || r.Len() != 0 {
+			t.Fatalf("%x has %d fields and %d trailing bytes, want %d and 0", b, len(fields), r.Len(), fieldsIn(m))
 		}
 		head := fmt.Sprint(fields[:4])
 		if want := fmt.Sprint([]any{Version + int(m.Format), "test", uint8(m.Kind), m.From.Node}); head != want {

@@ -39,7 +39,8 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if c := r.name("cluster"); r.err == nil && string(c) != cluster {
 		r.abort(fmt.Errorf("%w: %q, want %q", ErrCluster, c, cluster))
 	}
-	if r.err == nil && l.len != fieldsOf(m.Format) {
+	hasDoubts := m.Format >= message.FormatPages && l.len == fieldsOf(m.Format)+1
+	if r.err == nil && l.len != fieldsOf(m.Format) && !hasDoubts {
 		r.fail("number of fields")
 	}
 	m.Kind = message.Kind(r.upTo(uint64(latestKind(m.Format)), "kind"))
@@ -83,6 +84,9 @@ func (r *reader) message(cluster string, m *message.Message) {
 	}
 	if r.err == nil && (m.Repair != nil) != (m.Kind == message.Repair) {
 		r.fail("repair field for this message kind")
+	}
+	if hasDoubts {
+		m.Doubts = r.doubts()
 	}
 	m.Batches = r.batches()
 	r.close(l, "message")
@@ -217,6 +221,19 @@ func (r *reader) exceptions() []clock.Entry {
 	}
 	r.close(l, "exceptions")
 	return entries
+}
+
+func (r *reader) doubts() *message.Doubts {
+	l := r.open("doubts")
+	d := &message.Doubts{Awaited: r.exceptions()}
+	d.Ranges = reserve[message.Range](r.maxItems(l, 3, 3))
+	for r.more(l) {
+		start := r.entry()
+		through := clock.Version(r.uint("version"))
+		d.Ranges = append(d.Ranges, message.Range{Replica: start.Replica, From: start.Version, Through: through})
+	}
+	r.close(l, "doubts")
+	return d
 }
 
 func (r *reader) hashes() []message.SpaceHash {

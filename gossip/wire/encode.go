@@ -28,12 +28,24 @@ func fieldsOf(f message.Format) int {
 	return messageFields
 }
 
+// fieldsIn returns the number of fields of m, including the optional one.
+func fieldsIn(m *message.Message) int {
+	if hasDoubtsField(m) {
+		return fieldsOf(m.Format) + 1
+	}
+	return fieldsOf(m.Format)
+}
+
+func hasDoubtsField(m *message.Message) bool {
+	return m.Doubts != nil && m.Format >= message.FormatPages
+}
+
 // batchElements returns the maximum number of array elements in a batch of n updates.
 func batchElements(n int) int { return batchFields + updateFields*n }
 
 // message writes m. Batches come last, so that a Sizer can continue from the end.
 func (w *writer) message(cluster string, m *message.Message) {
-	l := w.begin(fieldsOf(m.Format))
+	l := w.begin(fieldsIn(m))
 	w.uint(Version + uint64(m.Format))
 	w.format = m.Format
 	w.str(cluster)
@@ -66,6 +78,9 @@ func (w *writer) message(cluster string, m *message.Message) {
 		w.exceptions(m.Checkpoint)
 	default:
 		w.repair(m.Repair)
+	}
+	if hasDoubtsField(m) {
+		w.doubts(m.Doubts)
 	}
 	bl := w.begin(len(m.Batches))
 	for i := range m.Batches {
@@ -243,6 +258,17 @@ func (w *writer) exceptions(entries []clock.Entry) {
 	for i := range entries {
 		w.replica(entries[i].Replica)
 		w.uint(uint64(entries[i].Version))
+	}
+	w.end(l)
+}
+
+func (w *writer) doubts(d *message.Doubts) {
+	l := w.begin(1 + (pairFields+1)*len(d.Ranges))
+	w.exceptions(d.Awaited)
+	for _, rng := range d.Ranges {
+		w.replica(rng.Replica)
+		w.uint(uint64(rng.From))
+		w.uint(uint64(rng.Through))
 	}
 	w.end(l)
 }

@@ -279,6 +279,12 @@ func (g gen) message(kind message.Kind) *message.Message {
 			m.Page = &message.Page{Table: table, After: g.space(), Buckets: g.epochs(), More: g.bool()}
 		}
 	}
+	if m.Format >= message.FormatPages && g.bool() {
+		m.Doubts = &message.Doubts{Awaited: g.entries(3)}
+		for _, x := range g.entries(4) {
+			m.Doubts.Ranges = append(m.Doubts.Ranges, message.Range{Replica: x.Replica, From: g.version(), Through: x.Version})
+		}
+	}
 	for range g.count(20) {
 		m.Batches = append(m.Batches, g.batch(4))
 	}

@@ -71,6 +71,8 @@ func TestGolden(t *testing.T) {
 	}
 	const withCheckpoint = "dc00150ea47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce" +
 		"00100000ce00010000c0c09000c290c0c0c096010400a162ff0090"
+	const withDoubts = "dc00160ea47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce" +
+		"00100000ce00010000c0c09000c290c0c0c0909492010901020990"
 	c := New("test")
 	for _, m := range samples() {
 		want := later[m.Format]
@@ -79,6 +81,9 @@ func TestGolden(t *testing.T) {
 		}
 		if m.Checkpoint != nil {
 			want = withCheckpoint
+		}
+		if m.Doubts != nil {
+			want = withDoubts
 		}
 		if got := hex.EncodeToString(c.Encode(m)); got != want {
 			t.Errorf("%v of format %d: encoded to\n%s, want\n%s", m.Kind, m.Format, got, want)
@@ -183,6 +188,10 @@ func samples() []*message.Message {
 		sample(message.Ack, func(m *message.Message) {
 			m.Format = message.FormatPages
 			m.Checkpoint = []clock.Entry{entry(a, 4), entry(b, 0)}
+		}),
+		sample(message.Ack, func(m *message.Message) {
+			m.Format = message.FormatPages
+			m.Doubts = &message.Doubts{Ranges: []message.Range{{Replica: a, From: 2, Through: 9}}, Awaited: []clock.Entry{entry(a, 9)}}
 		}),
 	}
 }

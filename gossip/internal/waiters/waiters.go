@@ -159,6 +159,7 @@ type target struct {
 	tokenEntry
 	replica  clock.Replica // zero until the engine knows it
 	searched uint64        // Engine.Named at the time of the last search
+	isLatest bool          // it is the token's last incarnation
 }
 
 // Await waits until the engine has seen the writes that the tokens cover.
@@ -169,8 +170,8 @@ func (s *Set) Await(ctx context.Context, tokens ...string) error {
 		if err != nil {
 			return err
 		}
-		for _, entry := range entries {
-			a.pending = append(a.pending, target{tokenEntry: entry})
+		for i, entry := range entries {
+			a.pending = append(a.pending, target{tokenEntry: entry, isLatest: i == len(entries)-1})
 		}
 	}
 	if err := s.core.Err(); err != nil {
@@ -220,7 +221,8 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 		if t.replica == (clock.Replica{}) {
 			return false
 		}
-		seen, lost := e.HasSeen(clock.Dot{Replica: t.replica, Version: t.version})
+		dot := clock.Dot{Replica: t.replica, Version: t.version}
+		seen, lost := e.HasSeen(dot)
 		if lost {
 			a.err = ErrLost
 			if e.IsForgotten(t.replica) {
@@ -228,7 +230,9 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 			}
 			return true
 		}
-		if !seen {
+		// Doubts about an earlier incarnation may never end, and must not block the tokens of later ones.
+		inDoubt := t.isLatest && e.IsInDoubt(dot)
+		if !seen || inDoubt {
 			return false
 		}
 	}

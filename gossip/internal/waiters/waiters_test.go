@@ -12,6 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core/coretest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -55,6 +57,43 @@ func TestWaitForReplication(t *testing.T) {
 		}
 		if _, err := onA.Confirm(ctx, 2); err != nil {
 			t.Errorf("Confirm = %v after the partition, want nil", err)
+		}
+	})
+}
+
+func TestAwaitWaitsForDoubtedWrite(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e, s := newSet(t, "a")
+		first := clock.Replica{Node: "writer", Epoch: 1}
+		second := clock.Replica{Node: "writer", Epoch: 2}
+		e.Core.Mu.Lock()
+		err := e.Core.Engine.Restore(&record.Changes{
+			Marks: []record.Mark{{Replica: first, Version: 5, Head: 9}, {Replica: second, Version: 1, Head: 1}},
+			Doubts: &message.Doubts{
+				Ranges:  []message.Range{{Replica: first, From: 2, Through: 9}},
+				Awaited: []clock.Entry{{Replica: first, Version: 9}},
+			},
+		})
+		e.Core.Mu.Unlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		entry := func(r clock.Replica, v clock.Version) engine.DigestEntry {
+			return engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}}
+		}
+		for _, tt := range []struct {
+			written []engine.DigestEntry
+			want    error
+		}{
+			{[]engine.DigestEntry{entry(first, 2)}, nil},
+			{[]engine.DigestEntry{entry(first, 3)}, context.DeadlineExceeded},
+			{[]engine.DigestEntry{entry(first, 5), entry(second, 1)}, nil},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if err := s.Await(ctx, encodeToken(coretest.Cluster, "writer", tt.written)); !errors.Is(err, tt.want) {
+				t.Errorf("Await(%v) = %v, want %v", tt.written, err, tt.want)
+			}
+			cancel()
 		}
 	})
 }

@@ -36,6 +36,8 @@ type Changes struct {
 	// Reopened lists hashes of keys and dots to which the accounted versions do not apply (see
 	// Mark.Unaccounted). They are added to the earlier hashes with the same Life.Accounts.
 	Reopened []uint64
+	// Doubts replaces the node's doubts. A pointer to an empty value ends them.
+	Doubts *message.Doubts
 	// Check is the expected hash of the state after these changes.
 	Check *Check
 }
@@ -44,7 +46,7 @@ type Changes struct {
 func (c *Changes) IsEmpty() bool {
 	return c.Owner == nil && c.Life == nil && len(c.Spaces) == 0 && len(c.Went) == 0 &&
 		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 &&
-		len(c.Members) == 0 && len(c.Former) == 0 && len(c.Reopened) == 0 && c.Check == nil
+		len(c.Members) == 0 && len(c.Former) == 0 && len(c.Reopened) == 0 && c.Doubts == nil && c.Check == nil
 }
 
 // Owner holds the cluster name and name of the node that a store belongs to. It prevents another node
@@ -135,6 +137,7 @@ const (
 	typeMembers     store.Type = 31
 	typeFormer      store.Type = 33
 	typePrunings    store.Type = 35
+	typeDoubts      store.Type = 37
 )
 
 // Flags of an update.

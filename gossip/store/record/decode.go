@@ -139,6 +139,8 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 				d.fail()
 			}
 		}
+	case typeDoubts:
+		c.Doubts = d.doubts()
 	case typeCheck:
 		c.Check = &Check{Scan: d.uint()}
 		if sum := d.take(16); sum != nil {
@@ -316,6 +318,17 @@ func (d *decoder) refs(u *model.Update) {
 		deps[i] = d.dot()
 	}
 	u.Deps = clock.NewDots(deps)
+}
+
+func (d *decoder) doubts() *message.Doubts {
+	doubts := new(message.Doubts)
+	for range d.count(func() { d.dot() }) {
+		doubts.Awaited = append(doubts.Awaited, clock.Entry(d.dot()))
+	}
+	for d.more() {
+		doubts.Ranges = append(doubts.Ranges, message.Range{Replica: d.replica(), From: d.version(), Through: d.version()})
+	}
+	return doubts
 }
 
 func (d *decoder) retirement() message.Retirement {

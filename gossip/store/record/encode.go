@@ -131,6 +131,10 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.prunings(i, c.Retired[i].Prunings)
 	}
 	e.end(typePrunings)
+	if c.Doubts != nil {
+		e.doubts(c.Doubts)
+		e.end(typeDoubts)
+	}
 	if c.Check != nil {
 		e.uint(c.Check.Scan)
 		sum := c.Check.Sum.Bytes()
@@ -254,6 +258,17 @@ func (e *Encoder) refs(u *model.Update) {
 	e.uint(uint64(u.Deps.Len()))
 	for _, d := range u.Deps.All() {
 		e.dot(d.Replica, d.Version)
+	}
+}
+
+func (e *Encoder) doubts(d *message.Doubts) {
+	e.uint(uint64(len(d.Awaited)))
+	for _, x := range d.Awaited {
+		e.dot(x.Replica, x.Version)
+	}
+	for _, rng := range d.Ranges {
+		e.dot(rng.Replica, rng.From)
+		e.uint(uint64(rng.Through))
 	}
 }
 

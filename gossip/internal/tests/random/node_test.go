@@ -45,6 +45,16 @@ type attachment struct {
 func (n *node) String() string      { return n.Status().Self.String() }
 func (n *node) holds(w *write) bool { return n.machine.holds(w) }
 
+// canPassOn returns the writes that n holds, except those that it lacks although it is clean. A node that has given
+// up a horizon covers writes that it never received.
+func (n *node) canPassOn(writes []*write) []*write {
+	s := n.snapshot()
+	return filter(writes, func(w *write) bool {
+		lacks := s.status.Clean && s.contradiction(w) != nil
+		return n.holds(w) && !lacks
+	})
+}
+
 // differsIn returns a space that both nodes have attached and in which their reads differ, or nil.
 func (n *node) differsIn(other *node) *space {
 	for s, a := range n.attached {

@@ -139,7 +139,7 @@ func (c *cluster) startSynced(n *node) {
 	sources := filter(c.neighbors(n.machine), func(other *node) bool { return other.Status().Synced })
 	writes := c.history.writes
 	for _, source := range sources {
-		writes = filter(writes, source.holds)
+		writes = source.canPassOn(writes)
 	}
 	partitions := c.partitions
 	synced := func(ctx context.Context) error { return c.hooks.synced(n.Node, ctx) }
@@ -175,7 +175,7 @@ func (c *cluster) syncEdge() {
 		c.startEdge()
 	}
 	c.observe()
-	writes := filter(c.history.writes, source.holds)
+	writes := source.canPassOn(c.history.writes)
 	c.report.tracef("the edge syncs with %v", source)
 	near, far, hangUp := c.openStream()
 	defer hangUp()
