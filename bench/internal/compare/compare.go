@@ -95,7 +95,7 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 		minN = 0
 		fs.IntVar(&o.n, "n", o.n, "`keys` per writer (default: measure both 50,000 and 1,000)")
 		fs.DurationVar(&o.p99, "p99", 0, "pass a rate only if 99% of writes are visible on all nodes within this `time` of when they were due (default: find the saturation rate)")
-		fs.BoolVar(&o.quick, "quick", false, "change the defaults to -systems scuttlebutt -n 50000 -rate 10000 -duration 2s")
+		fs.BoolVar(&o.quick, "quick", false, "change the defaults to -systems scuttlebutt -n 50000 -rate 10000 -duration 1.5s")
 	case "latency":
 		fs.IntVar(&o.n, "n", o.n, "`keys` per writer")
 		fs.BoolVar(&o.throughput, "throughput", false, "also measure the saturation rate, with every writer writing as fast as it can")

@@ -47,7 +47,7 @@ func (o *options) applyQuick(fs *flag.FlagSet) {
 		o.rate = 10_000
 	}
 	if !cli.Given(fs, "duration") {
-		o.duration = 2 * time.Second
+		o.duration = 1500 * time.Millisecond
 	}
 }
 

@@ -44,9 +44,10 @@ var (
 const (
 	latencyNote   = "Latency runs from when a write was due until all nodes show it; p50 is the median write, and 99% are within p99."
 	loadNote      = "Rates, bytes, and CPU time are totals for all nodes. A run is verified if every node has every value 2 s after the last write."
-	deliveredNote = "Writes are accepted when the call returns, and delivered when all nodes show them."
-	fetchNote     = "CPU time and heap (including garbage) are totals for all nodes. A run is verified if every value arrived intact."
-	baselineNote  = "The baseline is hand-written code without replication: a minimal encoding, TCP, and a presized Go map."
+	deliveredNote = "Writes are accepted when the call returns, and delivered when all nodes show them or a later write of the same key.\n" +
+		"A write that is overwritten first may never be sent, so few keys can give a higher rate."
+	fetchNote    = "CPU time and heap (including garbage) are totals for all nodes. A run is verified if every value arrived intact."
+	baselineNote = "The baseline is hand-written code without replication: a minimal encoding, TCP, and a presized Go map."
 )
 
 func limitTables(w io.Writer, o options, results []result) {
