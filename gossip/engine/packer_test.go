@@ -147,7 +147,7 @@ func TestSmallMessages(t *testing.T) {
 // written per second. The first node writes 100 updates a second, and the others one each. Each
 // node overwrites the given number of keys at random, or writes only new keys if that is 0. The
 // results are the worst staleness, after ten seconds, of the other nodes' updates and of the first
-// node's.
+// node's. A write counts as seen once a node has it or a later write to the same key.
 func overloadStaleness(t *testing.T, seed int64, order engine.Order, nodes, keys int) (others, first time.Duration) {
 	const heavy, size = 100, 115
 	value := strings.Repeat("v", 100)
@@ -157,7 +157,11 @@ func overloadStaleness(t *testing.T, seed int64, order engine.Order, nodes, keys
 	})
 	w.skipChecks = true // O(updates) after each event is too slow
 	start := w.now
-	written := make([][]time.Time, nodes)
+	type write struct {
+		key string
+		at  time.Time
+	}
+	written := make([][]write, nodes)
 	writeUpTo := func(i, due int) {
 		var drafts []model.Draft
 		for len(written[i]) < due {
@@ -165,8 +169,9 @@ func overloadStaleness(t *testing.T, seed int64, order engine.Order, nodes, keys
 			if keys > 0 {
 				k = w.rng.Intn(keys)
 			}
-			drafts = append(drafts, draft(fmt.Sprintf("%d-%d", i, k), value))
-			written[i] = append(written[i], w.now)
+			key := fmt.Sprintf("%d-%d", i, k)
+			drafts = append(drafts, draft(key, value))
+			written[i] = append(written[i], write{key, w.now})
 		}
 		if len(drafts) > 0 {
 			w.mustWriteDrafts(w.nodes[i], "s", drafts...)
@@ -185,13 +190,19 @@ func overloadStaleness(t *testing.T, seed int64, order engine.Order, nodes, keys
 		}
 		sample = w.now.Add(100 * time.Millisecond)
 		for _, n := range w.nodes {
-			v := n.e.Vector()
-			for i, o := range w.nodes {
-				known := v.Version(o.e.Self())
-				if known == clock.Version(len(written[i])) {
+			held := make(map[string]clock.Version)
+			for _, u := range n.e.RetainedAfter(clock.Dot{}, 1<<20) {
+				held[string(u.Key)] = u.Version
+			}
+			for i, writes := range written {
+				seen := 0
+				for seen < len(writes) && held[writes[seen].key] > clock.Version(seen) {
+					seen++
+				}
+				if seen == len(writes) {
 					continue
 				}
-				if staleness := w.now.Sub(written[i][known]); i == 0 {
+				if staleness := w.now.Sub(writes[seen].at); i == 0 {
 					first = max(first, staleness)
 				} else {
 					others = max(others, staleness)
