@@ -67,7 +67,10 @@ func (l *RWLock) RLock() int {
 	index := s.index
 	s.readers.Add(1)
 	if l.writing.Load() {
-		l.leave(s)
+		remaining := s.readers.Add(-1)
+		if remaining == 0 {
+			l.wakeWriter()
+		}
 		l.main.RLock()
 		index = noSlot
 	}
@@ -82,17 +85,17 @@ func (l *RWLock) RUnlock(index int) {
 		l.main.RUnlock()
 		return
 	}
-	l.leave(&l.slots[index])
+	remaining := l.slots[index].readers.Add(-1)
+	if remaining == 0 && l.writing.Load() {
+		l.wakeWriter()
+	}
 }
 
-// leave removes a reader from s, and wakes a writer that may be waiting for that.
-func (l *RWLock) leave(s *slot) {
-	remaining := s.readers.Add(-1)
-	if remaining == 0 && l.writing.Load() {
-		l.emptied.L.Lock() // otherwise, the signal could come between the writer's check and its wait
-		l.emptied.Signal()
-		l.emptied.L.Unlock()
-	}
+// wakeWriter wakes a writer that may be waiting for a slot to become empty.
+func (l *RWLock) wakeWriter() {
+	l.emptied.L.Lock() // otherwise, the signal could come between the writer's check and its wait
+	l.emptied.Signal()
+	l.emptied.L.Unlock()
 }
 
 // Lock locks l for writing.
