@@ -14,7 +14,7 @@ func TestMemberlistDelivery(t *testing.T) {
 	for _, s := range systems {
 		t.Run(s.Name, func(t *testing.T) {
 			nodes, err := s.Launch(t.Context(), 8)
-			defer nodes.Close()
+			t.Cleanup(func() { nodes.Close() })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -89,7 +89,7 @@ func TestOwnWorkloads(t *testing.T) {
 			s := Network{}.Scuttlebutt()
 			s.Variant = v
 			nodes, err := s.Launch(t.Context(), 2)
-			defer nodes.Close()
+			t.Cleanup(func() { nodes.Close() })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -172,10 +172,11 @@ func TestVerify(t *testing.T) {
 }
 
 func TestPushPullNote(t *testing.T) {
-	for nodes, seconds := range map[int]time.Duration{2: 30, 32: 30, 33: 60, 64: 60, 65: 90, 500: 150} {
-		for rest, want := range map[time.Duration]bool{3 * time.Second: true, seconds * time.Second: false} {
+	for nodes, seconds := range map[int]int{2: 30, 32: 30, 33: 60, 64: 60, 65: 90, 500: 150} {
+		period := time.Duration(seconds) * time.Second
+		for rest, want := range map[time.Duration]bool{3 * time.Second: true, period: false} {
 			title := options{real: nodes, duration: rest}.realLoadTable().Title
-			if strings.Contains(title, fmt.Sprint("-rest ", seconds*time.Second)) != want {
+			if strings.Contains(title, fmt.Sprint("-rest ", period)) != want {
 				t.Errorf("%d nodes, -rest %v: want advice %t, got:\n%s", nodes, rest, want, title)
 			}
 		}
