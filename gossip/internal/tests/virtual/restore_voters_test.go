@@ -22,6 +22,7 @@ func startOldCluster(t *testing.T, size int) (nodes []*fixture.Node) {
 	for _, name := range nodeNames(size) {
 		p := fixture.Start(t, net, name, inCluster("old"), collectQuickly)
 		p.Set(t, name, "v")
+		time.Sleep(time.Second) // the epochs must differ, because a dump pins all up to that of its writer
 		nodes = append(nodes, p)
 	}
 	time.Sleep(10 * time.Second)
