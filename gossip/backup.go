@@ -94,7 +94,9 @@ func openBackup(ctx context.Context, cfg Config, from io.Reader) (n *Node, clust
 	cfg.Transport = make(noNetwork)
 	n, err = newNode(cfg.withDefaults(), logqueue.New(nil))
 	if err == nil {
-		cluster, err = persist.LoadBackup(ctx, n.core.Engine, from)
+		e := n.core.Lock()
+		cluster, err = persist.LoadBackup(ctx, e, from)
+		n.core.Unlock()
 	}
 	if err == nil {
 		err = n.run(cfg.Transport)

@@ -37,9 +37,9 @@ func (o outcome) endsCluster() bool { return o == allLeaving || o == lastNode }
 
 // outcome returns the outcome of the handoff that the node has begun.
 func (n *Node) outcome() outcome {
-	n.core.Mu.Lock()
-	peersAreLeaving := n.core.Engine.Handoff().AllLeaving
-	n.core.Mu.Unlock()
+	e := n.core.Lock()
+	peersAreLeaving := e.Handoff().AllLeaving
+	n.core.Unlock()
 	hasPeers := n.hasPeers()
 	missesOthers := n.missesOthers()
 	switch {
@@ -78,10 +78,10 @@ func (n *Node) reportLoss(o outcome) error {
 	if n.store.OnDisk() && n.store.Err() == nil {
 		return nil
 	}
-	n.core.Mu.Lock()
-	done := n.core.Engine.Handoff().Done
-	left := n.core.Engine.NotHandedOff()
-	n.core.Mu.Unlock()
+	e := n.core.Lock()
+	done := e.Handoff().Done
+	left := e.NotHandedOff()
+	n.core.Unlock()
 	keys := 0
 	switch {
 	case !done && o.endsCluster():

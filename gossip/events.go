@@ -70,9 +70,9 @@ func (n *Node) apply(m *engine.Message) error {
 		if m.Kind == message.Ack { // it carries a clock
 			n.clock.update(now, e)
 		}
-		n.waiters.Check(now, m)
+		n.waiters.Check(now, e, m)
 		n.monitor.CheckConflicts()
-		n.monitor.CompareVectors(now, m)
+		n.monitor.CompareVectors(now, e, m)
 		n.throttle.CheckRoom(e)
 		return out, err
 	})
@@ -91,7 +91,7 @@ func (n *Node) applyRelayed(m *engine.Message) error {
 	}
 	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		out, err := e.StepRelayed(now, m)
-		n.waiters.Check(now, m)
+		n.waiters.Check(now, e, m)
 		return out, err
 	})
 }
@@ -100,8 +100,8 @@ func (n *Node) applyRelayed(m *engine.Message) error {
 func (n *Node) tick(now time.Time, e *engine.Engine) (engine.Output, error) {
 	out := e.Tick(now)
 	n.clock.update(now, e)
-	n.monitor.NoteTick()
-	n.waiters.Check(now, nil)
+	n.monitor.NoteTick(e)
+	n.waiters.Check(now, e, nil)
 	n.throttle.CheckRoom(e)
 	return out, nil
 }
@@ -188,7 +188,7 @@ func (n *Node) setPeers(changes []roster.Change, details []transport.Member, ali
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		for _, c := range changes {
 			e.SetPeer(now, c.Name, c.State)
-			n.streams.SetMember(now, c.Name, c.State)
+			n.streams.SetMember(now, e, c.Name, c.State)
 			n.standings.Set(c)
 			if c.State == engine.PeerRemoved {
 				n.profiles.ForgetDrain(c.Name)
@@ -198,10 +198,10 @@ func (n *Node) setPeers(changes []roster.Change, details []transport.Member, ali
 			e.SetFormat(m.Name, engine.Format(m.Format))
 			e.SetZone(m.Name, m.Zone)
 		}
-		n.startup.SetPeers(now, alive)
+		n.startup.SetPeers(now, e, alive)
 		n.notifyStandings(changes)
 		n.throttle.SetPeers(now, alive)
-		n.waiters.Check(now, nil)
+		n.waiters.Check(now, e, nil)
 		neighbors = n.streams.WithoutStreamPeers(e.Neighbours())
 		return engine.Output{}, nil
 	})

@@ -47,7 +47,8 @@ type host struct {
 	attaching  bool // ready is still open
 	detached   bool
 	onStanding []func(node string)
-	tx         model.Tx // reused for each write
+	tx         model.Tx       // reused for each write
+	writing    *engine.Engine // set only while the function of a write runs
 }
 
 // RLock implements model.Host.
@@ -61,7 +62,7 @@ func (h *host) RLock() (reader int) {
 
 // isBusy reports whether the model is between the steps of a change that must appear atomic: Attach or
 // a split expiry. Reads and writes of its space then have to wait. mu is held.
-func (h *host) isBusy() bool { return h.attaching || h.node.core.Engine.Expiring(h.space) }
+func (h *host) isBusy() bool { return h.attaching || h.node.core.Expiring(h.space) }
 
 // await waits for the end of the change that made the model busy. No lock may be held.
 func (h *host) await() {
@@ -179,7 +180,9 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		}
 		defer h.tx.Reset()
 		e.HostRules().Begin(&h.tx)
+		h.writing = e
 		drafts, err := r.drafts(&h.tx)
+		h.writing = nil
 		if err != nil || len(drafts) == 0 {
 			return engine.Output{}, err
 		}
@@ -247,7 +250,7 @@ func (h *host) IsPruned(d clock.Dot) bool { return h.rules().IsPruned(d) }
 // HasSeen implements model.HistoryHost.
 func (h *host) HasSeen(d clock.Dot) bool { return h.rules().HasSeen(d) }
 
-func (h *host) rules() engine.HostRules { return h.node.core.Engine.HostRules() }
+func (h *host) rules() core.Rules { return h.node.core.Rules }
 
 // Seed implements model.SeedHost.
 func (h *host) Seed() uint64 { return rand.Uint64() }
@@ -268,10 +271,10 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 // First implements model.MemberHost.
 func (h *host) First() bool {
 	n := h.node
-	if !n.standings.IsFirst() {
+	if h.writing == nil || !n.standings.IsFirst() {
 		return false
 	}
-	if !h.rules().MayCleanUp(time.Now()) {
+	if !h.writing.HostRules().MayCleanUp(time.Now()) {
 		n.maintenance.Retry() // no event signals a new majority
 		return false
 	}

@@ -176,13 +176,13 @@ func (n *Node) HandOff(ctx context.Context) error {
 // cancels its handoff, and accepts writes again.
 func (n *Node) suspend() (resume func()) {
 	add := func(delta int) {
-		n.core.Mu.Lock()
-		defer n.core.Mu.Unlock()
+		e := n.core.Lock()
+		defer n.core.Unlock()
 		n.suspensions += delta
 		n.core.SetLeaving(n.suspensions > 0)
 		n.throttle.SetDisabled(time.Now(), n.suspensions > 0)
 		if n.suspensions == 0 && !n.core.IsClosed() {
-			n.core.Engine.Rejoin()
+			e.Rejoin()
 			n.maintenance.Wake()
 		}
 	}

@@ -298,13 +298,13 @@ func (n *Node) connect(t transport.Transport) {
 	if c, ok := t.(transport.HeaderCompressor); ok {
 		c.SetHeaderFunc(wire.Header)
 	}
-	onSynced := func(now time.Time, hasSeeds bool) {
-		n.lineage.Synced(now, n.core.Engine, hasSeeds)
-		if !n.core.Engine.MissesMembers(now) {
+	onSynced := func(now time.Time, e *engine.Engine, hasSeeds bool) {
+		n.lineage.Synced(now, e, hasSeeds)
+		if !e.MissesMembers(now) {
 			n.standings.MarkSynced()
 			n.maintenance.Wake()
 		}
-		n.waiters.Check(now, nil)
+		n.waiters.Check(now, e, nil)
 	}
 	n.startup = startup.Begin(n.core, startup.Config{
 		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil,

@@ -183,9 +183,9 @@ func (n *Node) clusterTime() time.Time {
 // find asks the model of a space for a key's latest update. ok is false if there is no model that
 // can look it up.
 func (n *Node) find(space string, key []byte) (u *model.Update, ok bool) {
-	n.core.Mu.Lock() // a lookup may modify the model
-	defer n.core.Mu.Unlock()
-	return n.core.Engine.Find(space, key)
+	e := n.core.Lock() // a lookup may modify the model
+	defer n.core.Unlock()
+	return e.Find(space, key)
 }
 
 // retained returns the updates that the node retains for a key.

@@ -188,12 +188,12 @@ type StoreStatus struct {
 
 // Status returns the node's current status, or its last status if the node is closed.
 func (n *Node) Status() Status {
-	return n.status(func(s *Status, e *engine.Engine) { s.Vector = e.Vector() })
+	return n.status(func(s *Status, e core.Reader) { s.Vector = e.Vector() })
 }
 
 // status returns the node's status without Vector, which is expensive to copy. It calls more under
 // the same read lock, so that the caller can read other values consistently.
-func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
+func (n *Node) status(more func(*Status, core.Reader)) (s Status) {
 	for _, m := range n.members() {
 		switch {
 		case m.Self:
@@ -263,7 +263,7 @@ func (n *Node) failedSeeds() []transport.SeedFailure {
 func (n *Node) metricsSnapshot() *metrics.Snapshot {
 	var replicas int
 	var flow throttle.Stats
-	s := n.status(func(_ *Status, e *engine.Engine) { replicas, flow = e.Replicas(), n.throttle.Stats(time.Now()) })
+	s := n.status(func(_ *Status, e core.Reader) { replicas, flow = e.Replicas(), n.throttle.Stats(time.Now()) })
 	snapshot := &metrics.Snapshot{
 		Stats: s.Stats, Spaces: s.Spaces, CatchUp: s.CatchUp, Store: persist.Status(s.Store), Clean: s.Clean, Synced: s.Synced,
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),

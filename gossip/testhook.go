@@ -22,8 +22,9 @@ func init() {
 	}
 	testhook.ReadEngine = func(node any, f func(*engine.Engine)) {
 		c := node.(*Node).core
-		defer c.Mu.RUnlock(c.Mu.RLock())
-		f(c.Engine)
+		e := c.Lock()
+		defer c.Unlock()
+		f(e)
 	}
 	testhook.StartUnchecked = func(ctx context.Context, cfg any) (any, error) { return start(ctx, *cfg.(*Config)) }
 	testhook.WrapFiles = func(cfg any, wrap func(store.Files) store.Files) { cfg.(*Config).wrapFiles = wrap }

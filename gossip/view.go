@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -161,7 +162,7 @@ func (n *Node) viewOf(ctx context.Context, name string) View {
 
 func (n *Node) ownView() View {
 	var writers int
-	s := n.status(func(*Status, *engine.Engine) { writers = n.throttle.Stats(time.Now()).Waiting })
+	s := n.status(func(*Status, core.Reader) { writers = n.throttle.Stats(time.Now()).Waiting })
 	v := View{
 		Started: n.started, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
 		News: n.monitor.Delay(s.ClockAhead), Lacks: s.Pending, Lag: s.Lag, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,

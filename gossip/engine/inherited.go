@@ -43,7 +43,7 @@ func (inh *inherited) observe(theirs *vector.Vector) {
 // clock that was far ahead, so later writes and deletes by other nodes still win. Bequest does not
 // change the engine.
 func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
-	own := slices.Collect(e.state.lookup(e.state.self).log.After(after))
+	own := slices.Collect(e.state.replicas[e.state.self].log.After(after))
 	for _, en := range own {
 		if !e.state.spaces[en.Update.Space].isDead(en.Update) {
 			keys++

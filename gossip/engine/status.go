@@ -17,7 +17,7 @@ func (e *Engine) Published() clock.Version { return e.incarnation.published }
 // LastVersion returns the version of the latest update that this incarnation wrote, or 0 if there
 // is none.
 func (e *Engine) LastVersion() clock.Version {
-	if r := e.state.replicas[e.state.self]; r != nil { // lookup is not safe for concurrent readers
+	if r := e.state.replicas[e.state.self]; r != nil {
 		return r.version
 	}
 	return 0
@@ -75,7 +75,7 @@ func (e *Engine) Floors() clock.Vector {
 // Head returns the highest version of a replica that is known to exist, here or at a peer. It
 // returns 0 if no version is known or the replica has been pruned.
 func (e *Engine) Head(id clock.Replica) clock.Version {
-	if r := e.state.lookup(id); r != nil && !r.pruned {
+	if r := e.state.replicas[id]; r != nil && !r.pruned {
 		return r.head
 	}
 	return e.state.heads[id]
@@ -203,7 +203,7 @@ type Reach struct {
 
 // Reach returns how many of a replica's updates this node has, and what is delaying the next one.
 func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
-	r := e.state.lookup(id)
+	r := e.state.replicas[id]
 	if r == nil {
 		return Reach{Full: len(e.state.order) >= e.cfg.MaxReplicas && !e.IsVanished(id), Refused: e.state.hasRefused(id)}
 	}

@@ -39,8 +39,10 @@ type Handler func(out engine.Output, changes *record.Changes)
 // A Core is an engine with its locks.
 type Core struct {
 	Mu     *RWLock
-	Engine *engine.Engine // guarded by Mu
+	Engine Reader // guarded by Mu
+	Rules  Rules  // guarded by Mu
 
+	engine *engine.Engine // given only to holders of Mu for writing
 	handle Handler
 	spare  spareMessages
 	done   chan struct{} // closed by Close
@@ -54,7 +56,7 @@ type Core struct {
 	// Guarded by Mu.
 	closed  error // why the engine accepts no more calls
 	leaving bool  // local writes are rejected
-	poll    func(now time.Time) (due time.Time, done bool)
+	poll    func(now time.Time, e *engine.Engine) (due time.Time, done bool)
 	pollDue time.Time // when poll needs the next call, or zero
 	armed   time.Time // when the timer fires
 
@@ -65,8 +67,20 @@ type Core struct {
 
 // New returns a Core that passes the output of each call to handle.
 func New(e *engine.Engine, handle Handler) *Core {
-	return &Core{Mu: NewRWLock(), Engine: e, handle: handle, done: make(chan struct{}), rearm: make(chan struct{}, 1)}
+	return &Core{
+		Mu: NewRWLock(), Engine: e, Rules: e.HostRules(),
+		engine: e, handle: handle, done: make(chan struct{}), rearm: make(chan struct{}, 1),
+	}
 }
+
+// Lock locks Mu for writing, and returns the engine for use until Unlock. It is for calls that have no output.
+func (c *Core) Lock() *engine.Engine {
+	c.Mu.Lock()
+	return c.engine
+}
+
+// Unlock undoes a Lock call.
+func (c *Core) Unlock() { c.Mu.Unlock() }
 
 // Do calls f with both locks held, and then handles its output. It returns the error from f. If the
 // core is closed, it returns [Core.Err] without calling f.
@@ -91,9 +105,9 @@ func (c *Core) Call(f Func) (engine.Output, *record.Changes, error) {
 	if c.closed != nil {
 		return engine.Output{}, nil, c.closed
 	}
-	c.spare.giveTo(c.Engine)
+	c.spare.giveTo(c.engine)
 	now := time.Now()
-	out, err := f(now, c.Engine)
+	out, err := f(now, c.engine)
 	c.hasFresh = c.hasFresh || out.Fresh
 	if c.poll != nil {
 		c.runPoll(now)
@@ -102,7 +116,7 @@ func (c *Core) Call(f Func) (engine.Output, *record.Changes, error) {
 		c.armed = next
 		Signal(c.rearm)
 	}
-	return out, c.Engine.Changes(), err
+	return out, c.engine.Changes(), err
 }
 
 // LockOrder takes the ordering lock. The caller must not hold Mu.
@@ -143,15 +157,15 @@ func (c *Core) Flush() {
 
 // Poll calls f now and after every call to the engine, with Mu held, until f reports that it is
 // done. If f returns a due time, the timer makes a call no later than that. Only one function can
-// be polled at a time. The caller must hold Mu.
-func (c *Core) Poll(now time.Time, f func(now time.Time) (due time.Time, done bool)) {
+// be polled at a time. The caller must hold Mu for writing.
+func (c *Core) Poll(now time.Time, f func(now time.Time, e *engine.Engine) (due time.Time, done bool)) {
 	c.poll = f
 	c.runPoll(now)
 }
 
 func (c *Core) runPoll(now time.Time) {
 	var done bool
-	if c.pollDue, done = c.poll(now); done {
+	if c.pollDue, done = c.poll(now, c.engine); done {
 		c.poll, c.pollDue = nil, time.Time{}
 	}
 }
@@ -182,7 +196,7 @@ func (c *Core) arm() time.Duration {
 
 // next returns when the timer must fire. Mu is held.
 func (c *Core) next() time.Time {
-	next := c.Engine.Next()
+	next := c.engine.Next()
 	if !c.pollDue.IsZero() && c.pollDue.Before(next) {
 		return c.pollDue
 	}

@@ -60,7 +60,7 @@ func TestPoll(t *testing.T) {
 		e := coretest.New(t, "a")
 		due := time.Now().Add(1234 * time.Microsecond)
 		var calls []time.Time
-		e.Core.Poll(time.Now(), func(now time.Time) (time.Time, bool) {
+		e.Core.Poll(time.Now(), func(now time.Time, _ *engine.Engine) (time.Time, bool) {
 			calls = append(calls, now)
 			return due, !now.Before(due)
 		})

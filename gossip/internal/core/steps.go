@@ -26,7 +26,7 @@ func (c *Core) DoInSteps(f func(e *engine.Engine, pause func(work func())) error
 		defer c.UnlockOrder()
 		var changes *record.Changes
 		if c.closed == nil {
-			changes = c.Engine.Changes()
+			changes = c.engine.Changes()
 		}
 		c.Mu.Unlock()
 		c.handle(engine.Output{}, changes)
@@ -36,7 +36,7 @@ func (c *Core) DoInSteps(f func(e *engine.Engine, pause func(work func())) error
 	if c.closed != nil {
 		return c.closed
 	}
-	return f(c.Engine, func(work func()) {
+	return f(c.engine, func(work func()) {
 		unlock()
 		defer lock()
 		work()
@@ -69,7 +69,7 @@ func (c *Core) continueExpiry() (more bool) {
 	if c.DoOrdered(step) != nil {
 		c.Mu.Lock()
 		defer c.Mu.Unlock()
-		_, _ = step(time.Now(), c.Engine) // it cannot fail, and a closed core has no use for output
+		_, _ = step(time.Now(), c.engine) // it cannot fail, and a closed core has no use for output
 	}
 	return more
 }

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 )
 
 // A record describes a lineage whose last incarnation has stopped.
@@ -41,7 +41,7 @@ type Lineage struct {
 
 // Open takes the record that the previous incarnation left in dir, if there is one. The caller must
 // have locked the directory, and loaded it into e.
-func (l *Lineage) Open(dir string, e *engine.Engine) {
+func (l *Lineage) Open(dir string, e core.Reader) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return
@@ -54,14 +54,14 @@ func (l *Lineage) Open(dir string, e *engine.Engine) {
 }
 
 // Synced decides whether the lineage continues. Call it when the initial sync is complete.
-func (l *Lineage) Synced(now time.Time, e *engine.Engine, hasSeeds bool) {
+func (l *Lineage) Synced(now time.Time, e core.Reader, hasSeeds bool) {
 	answered, _ := e.SyncSources()
 	l.continued = l.previous != record{} && e.Succeeds(now, l.previous.Last) && (answered || !hasSeeds && isAlone(e))
 }
 
 // isAlone reports whether e has no updates of other nodes. Such nodes may be stream peers, which
 // the initial sync does not ask.
-func isAlone(e *engine.Engine) bool {
+func isAlone(e core.Reader) bool {
 	for replica, version := range e.Vector().All() {
 		if version > 0 && replica.Node != e.Self().Node {
 			return false
@@ -71,7 +71,7 @@ func isAlone(e *engine.Engine) bool {
 }
 
 // current returns the record of the lineage to which e's incarnation belongs.
-func (l *Lineage) current(e *engine.Engine) record {
+func (l *Lineage) current(e core.Reader) record {
 	self, version := e.Self(), e.LastVersion()
 	r := record{First: self.Epoch}
 	if l.continued && self == l.self { // a node changes its ID if another process may have used it
@@ -85,7 +85,7 @@ func (l *Lineage) current(e *engine.Engine) record {
 }
 
 // Next returns the result of model.LineageHost.Lineage.
-func (l *Lineage) Next(e *engine.Engine) clock.Dot {
+func (l *Lineage) Next(e core.Reader) clock.Dot {
 	r := l.current(e)
 	return clock.Dot{Replica: clock.Replica{Node: e.Self().Node, Epoch: r.First}, Version: r.Versions + 1}
 }
@@ -93,7 +93,7 @@ func (l *Lineage) Next(e *engine.Engine) clock.Dot {
 // Close returns a function that leaves the record for the next incarnation, and needs no lock. The
 // engine must have stopped, and its whole state must be durable. Only the first call of Close has an
 // effect, because a successor may have taken the record since.
-func (l *Lineage) Close(e *engine.Engine) (leave func()) {
+func (l *Lineage) Close(e core.Reader) (leave func()) {
 	dir, r := l.dir, l.current(e)
 	l.dir = ""
 	return func() {

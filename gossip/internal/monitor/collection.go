@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
 // A node warns when collection has waited for the same node for stallReports report intervals, and
@@ -18,12 +19,12 @@ const (
 
 // NoteTick checks the limits and the majority, and starts to monitor collection if the engine has tombstones.
 // Call it after each of the engine's ticks, with core.Mu held for writing.
-func (m *Monitor) NoteTick() {
+func (m *Monitor) NoteTick(e *engine.Engine) {
 	now := time.Now()
-	m.limits = m.core.Engine.AppendLimits(m.limits[:0])
+	m.limits = e.AppendLimits(m.limits[:0])
 	m.logLimits(now, m.limits)
-	m.checkMajority(now)
-	if !m.hasTombstones && m.core.Engine.OldestDead() > 0 {
+	m.checkMajority(now, e)
+	if !m.hasTombstones && e.OldestDead() > 0 {
 		m.hasTombstones = true
 		m.collection.RunIn(0)
 	}

@@ -44,8 +44,8 @@ type checkpoint struct {
 
 // CompareVectors records the lag that a message shows, after the engine has handled it. Both of the
 // core's locks must be held.
-func (m *Monitor) CompareVectors(now time.Time, msg *engine.Message) {
-	e, t, peer := m.core.Engine, &m.lag, msg.From.Node
+func (m *Monitor) CompareVectors(now time.Time, e *engine.Engine, msg *engine.Message) {
+	t, peer := &m.lag, msg.From.Node
 	c, ok := e.Compare(now, msg)
 	if !ok {
 		return

@@ -3,6 +3,8 @@ package monitor
 import (
 	"log/slog"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
 // majorityLog holds the state for logging the loss of the majority.
@@ -19,9 +21,9 @@ func (m *Monitor) LogMajority() { m.majority.enabled = true }
 
 // checkMajority tracks whether this node has a majority, and logs its loss and return. core.Mu must be held for
 // writing.
-func (m *Monitor) checkMajority(now time.Time) {
+func (m *Monitor) checkMajority(now time.Time, e *engine.Engine) {
 	loss := &m.majority.loss
-	if !m.core.Engine.NeedsMajority(now) {
+	if !e.NeedsMajority(now) {
 		if !loss.warned.IsZero() {
 			m.log.Log(slog.LevelInfo, "the majority is back", "took", now.Sub(loss.since).Round(time.Second))
 		}
@@ -37,5 +39,5 @@ func (m *Monitor) checkMajority(now time.Time) {
 	loss.warned = now
 	const text = "the majority is lost, so deleted keys cannot be collected: " +
 		"bring the missing nodes back or, if they are gone for good, use RetireUnreachable on this node"
-	m.logNames(slog.LevelWarn, text, m.core.Engine.MissingVoters(now))
+	m.logNames(slog.LevelWarn, text, e.MissingVoters(now))
 }

@@ -109,7 +109,7 @@ func (m *Monitor) Delay(clockAhead time.Duration) time.Duration {
 type incidents struct{ mismatches, damaged, forks, retired, resets uint64 }
 
 // logIncidents logs the counters that have grown, at most once per second for each.
-func (m *Monitor) logIncidents(e *engine.Engine) {
+func (m *Monitor) logIncidents(e core.Reader) {
 	if i := &m.incidents; e.Mishaps() == i.mismatches+i.damaged+i.forks+i.retired+i.resets {
 		return
 	}

@@ -115,9 +115,9 @@ func (s *Store) setRecording(on bool) {
 	if s.disk != nil {
 		return
 	}
-	s.core.Mu.Lock()
-	defer s.core.Mu.Unlock()
-	s.core.Engine.Record(on)
+	e := s.core.Lock()
+	defer s.core.Unlock()
+	e.Record(on)
 }
 
 // LoadBackup loads a backup into a new engine, whichever node and cluster it came from. It returns the

@@ -65,16 +65,16 @@ type Config struct {
 // Open loads a directory into the engine, which must be new, and stores all later changes there. If
 // Open fails, the Store and the engine must not be used.
 func (s *Store) Open(ctx context.Context, cfg Config) error {
-	start, log, e := time.Now(), s.log.Logger(), s.core.Engine
+	start, log := time.Now(), s.log.Logger()
 	s.dir, s.deferred = cfg.Dir, newSendQueue()
-	s.core.Mu.Lock() // a snapshot that is due immediately must wait until the engine is restored
+	e := s.core.Lock() // a snapshot that is due immediately must wait until the engine is restored
 	var err, foreign error
 	s.disk, err = disk.Open(cfg.Dir, disk.Config{
 		State: s.diskSnapshot, Size: s.estimateSize, Sync: cfg.Sync, Logger: log,
 		Files: store.Config{Release: release()}, Through: cfg.WrapFiles,
-	}, s.loader(ctx, &foreign))
+	}, s.loader(ctx, e, &foreign))
 	if err != nil {
-		s.core.Mu.Unlock()
+		s.core.Unlock()
 		if foreign != nil { // the position in a file that err adds would suggest damage
 			return fmt.Errorf("gossip: Config.Dir: %s: %w; gossip.StableName returns the stored node name", cfg.Dir, foreign)
 		}
@@ -85,7 +85,8 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 	}
 	e.Restored(time.Now())
 	changes := e.Changes()
-	s.core.Mu.Unlock()
+	spaces := e.Spaces()
+	s.core.Unlock()
 	// Compact before appending anything, so that a crash loop does not grow the directory. The
 	// snapshot already includes the changes, and applying them again is harmless.
 	if err := s.disk.Compact(ctx); err != nil {
@@ -99,7 +100,7 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 	// continues anyway, as it does after a later failure.
 	_ = s.disk.Wait(ctx, at)
 	updates := 0
-	for _, space := range e.Spaces() {
+	for _, space := range spaces {
 		updates += space.Updates
 	}
 	log.Info("store opened", "dir", cfg.Dir, "updates", updates, "took", time.Since(start))
@@ -122,7 +123,7 @@ func release() string {
 
 // loader returns the function with which disk.Open decodes records and applies them to the engine.
 // If they belong to another node, it also stores that error in foreign.
-func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte) (apply func() error) {
+func (s *Store) loader(ctx context.Context, e *engine.Engine, foreign *error) func(records []byte) (apply func() error) {
 	updates, logged := 0, time.Now()
 	var measured measurement
 	buffers := &sync.Pool{New: func() any { return new(record.Buffer) }}
@@ -137,7 +138,7 @@ func (s *Store) loader(ctx context.Context, foreign *error) func(records []byte)
 			var weight int64
 			endsSnapshot := false
 			for c := range buf.All() {
-				if err := s.core.Engine.Restore(c); err != nil {
+				if err := e.Restore(c); err != nil {
 					if errors.Is(err, engine.ErrOwner) {
 						*foreign = err
 					}

@@ -82,7 +82,8 @@ func TestBackupDuringWrites(t *testing.T) {
 		}
 
 		loaded, target := coretest.New(t, "b"), t.TempDir()
-		_, err = LoadBackup(t.Context(), loaded.Core.Engine, bytes.NewReader(backup.Bytes()))
+		_, err = LoadBackup(t.Context(), loaded.Core.Lock(), bytes.NewReader(backup.Bytes()))
+		loaded.Core.Unlock()
 		err = errors.Join(err, Restore(t.Context(), target, record.Owner{Cluster: coretest.Cluster, Node: "c"}, &backup))
 		if err != nil {
 			t.Fatal(err)

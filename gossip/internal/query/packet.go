@@ -71,9 +71,9 @@ func (r *Router) relay(route []string, m *engine.Message) {
 
 // flood sends a search to the neighbors that it has not visited.
 func (r *Router) flood(search packet) {
-	r.cfg.Core.Mu.Lock() // the engine may recompute its neighbors
-	neighbors := r.cfg.Core.Engine.RelayPeers()
-	r.cfg.Core.Mu.Unlock()
+	e := r.cfg.Core.Lock() // the engine may recompute its neighbors
+	neighbors := e.RelayPeers()
+	r.cfg.Core.Unlock()
 	for _, name := range neighbors {
 		if !slices.Contains(search.Path, name) {
 			r.transmit(clock.Replica{Node: name}, true, search)

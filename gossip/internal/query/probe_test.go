@@ -17,12 +17,12 @@ func TestPingsBeforeConnecting(t *testing.T) {
 	for _, tt := range []struct{ peers, want int }{{3, 2}, {200, 9}, {500, 14}} {
 		bubble.Test(t, func(t *testing.T) {
 			e := coretest.New(t, "a")
-			e.Core.Mu.Lock()
+			inner := e.Core.Lock()
 			for i := range tt.peers {
-				e.Core.Engine.SetPeer(time.Now(), fmt.Sprint(i), engine.PeerAlive)
-				e.Core.Engine.SetFormat(fmt.Sprint(i), message.Formats-1)
+				inner.SetPeer(time.Now(), fmt.Sprint(i), engine.PeerAlive)
+				inner.SetFormat(fmt.Sprint(i), message.Formats-1)
 			}
-			e.Core.Mu.Unlock()
+			e.Core.Unlock()
 			datagrams, connected := 0, false
 			r := NewRouter(RouterConfig{Core: e.Core, Jobs: new(jobs.Set), Codec: coretest.Codec, Name: "a", Send: func(m engine.Envelope) {
 				if connected = m.Stream; !connected {

@@ -73,17 +73,17 @@ func (t *Tracker) await(ctx context.Context, c *catchUp) error {
 
 // pollCatchUp ends the catch-up, if there is one, once it has succeeded or failed. Otherwise it
 // returns the time at which a timeout may end it.
-func (t *Tracker) pollCatchUp(now time.Time) (due time.Time) {
+func (t *Tracker) pollCatchUp(now time.Time, e *engine.Engine) (due time.Time) {
 	if t.catchUp == nil {
 		return time.Time{}
 	}
-	ok, due := t.core.Engine.Synced(now)
-	answered, _ := t.core.Engine.SyncSources()
+	ok, due := e.Synced(now)
+	answered, _ := e.SyncSources()
 	switch {
 	case ok && answered:
 	case t.alive == 0:
 		t.catchUp.err = errAlone
-		t.core.Engine.SetStarting(false) // ends the sync
+		e.SetStarting(false) // ends the sync
 	case !ok:
 		return due
 	}

@@ -21,7 +21,7 @@ func (t *Tracker) NoteIntact(peer clock.Replica) {
 	// The only error is that the core is closed.
 	_ = t.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		if e.HasStateOf(now, peer) {
-			t.endRefill()
+			t.endRefill(e)
 		}
 		return engine.Output{}, nil
 	})
@@ -31,16 +31,16 @@ func (t *Tracker) NoteIntact(peer clock.Replica) {
 // normally waits for other members. If it has no seeds, a stream may be its only source, so it
 // stops waiting for them.
 func (t *Tracker) NoteFullState() {
-	t.core.Mu.Lock()
-	defer t.core.Mu.Unlock()
+	e := t.core.Lock()
+	defer t.core.Unlock()
 	if !t.cfg.HasSeeds {
-		t.endRefill()
+		t.endRefill(e)
 	}
 }
 
-func (t *Tracker) endRefill() {
+func (t *Tracker) endRefill(e *engine.Engine) {
 	t.refilling = false
-	t.core.Engine.SetRefilling(false)
+	e.SetRefilling(false)
 }
 
 // LacksSource reports whether the node is still refilling after the wait for its seeds, and knows of no

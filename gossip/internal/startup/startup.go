@@ -31,7 +31,7 @@ type Config struct {
 	// HasPeers reports whether the transport knows another live member.
 	HasPeers func() bool
 	// OnSynced is called once, with core.Mu held, when the initial sync completes.
-	OnSynced func(now time.Time, hasSeeds bool)
+	OnSynced func(now time.Time, e *engine.Engine, hasSeeds bool)
 
 	HasSeeds  bool // Begin also sets it if the transport is a transport.SeedWaiter that has seeds
 	Refilling bool // the node's files were damaged, so only other nodes have its state
@@ -65,15 +65,15 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 	now, joining := time.Now(), cfg.HasPeers()
 	t := &Tracker{core: c, cfg: cfg, synced: make(chan struct{}), aloneAt: now, refilling: cfg.Refilling}
 	t.seekSeeds(now, joining)
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	e := c.Lock()
+	defer c.Unlock()
 	if joining {
 		t.admitted = make(chan struct{})
-		c.Engine.Join(now)
+		e.Join(now)
 	}
-	c.Engine.SetStarting(true)
-	c.Engine.SetRefilling(cfg.Refilling)
-	if joining || t.cfg.HasSeeds || c.Engine.MissesMembers(now) {
+	e.SetStarting(true)
+	e.SetRefilling(cfg.Refilling)
+	if joining || t.cfg.HasSeeds || e.MissesMembers(now) {
 		t.aloneAt = now.Add(cfg.JoinTimeout)
 		t.seeking = t.seedsOver != nil
 	}
@@ -145,30 +145,28 @@ func (t *Tracker) Abandon() {
 }
 
 // poll ends each wait once its condition is met.
-func (t *Tracker) poll(now time.Time) (due time.Time, done bool) {
-	e := t.core.Engine
+func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done bool) {
 	if t.admitted != nil && !e.IsJoining(now) {
 		close(t.admitted)
 		t.admitted = nil
 	}
 	if !t.IsSynced() {
-		if complete, due := t.isComplete(now); !complete {
+		if complete, due := t.isComplete(now, e); !complete {
 			return due, false
 		}
 		e.SetStarting(false)
-		t.cfg.OnSynced(now, t.cfg.HasSeeds)
+		t.cfg.OnSynced(now, e, t.cfg.HasSeeds)
 		if m, ok := t.cfg.Transport.(transport.ReadyMarker); ok {
 			m.MarkReady()
 		}
 		close(t.synced)
 	}
-	due = t.pollCatchUp(now)
+	due = t.pollCatchUp(now, e)
 	return due, t.admitted == nil && t.catchUp == nil
 }
 
 // isComplete reports whether the initial sync is complete, and otherwise when a timeout may end it.
-func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
-	e := t.core.Engine
+func (t *Tracker) isComplete(now time.Time, e *engine.Engine) (ok bool, due time.Time) {
 	if ok, due = e.Synced(now); !ok {
 		return false, due
 	}
@@ -204,11 +202,11 @@ func isForeign(in transport.Transport) bool {
 
 // SetPeers begins the wait for the state of the peers when the first ones appear. The engine must
 // already know them, and core.Mu must be held.
-func (t *Tracker) SetPeers(now time.Time, alive int) {
+func (t *Tracker) SetPeers(now time.Time, e *engine.Engine, alive int) {
 	t.alive = alive
 	if alive > 0 && !t.foundPeers && !t.IsSynced() {
 		t.foundPeers = true
-		t.core.Engine.Await(now)
+		e.Await(now)
 	}
 }
 
@@ -261,10 +259,10 @@ func (t *Tracker) waitFor(ctx context.Context, done <-chan struct{}) error {
 }
 
 func (t *Tracker) checkProgress() (transferring, stalled bool) {
-	t.core.Mu.Lock()
-	defer t.core.Mu.Unlock()
+	e := t.core.Lock()
+	defer t.core.Unlock()
 	now := time.Now()
-	return t.core.Engine.IsTransferring(now), t.core.Engine.IsSyncStalled(now)
+	return e.IsTransferring(now), e.IsSyncStalled(now)
 }
 
 // stallError returns the error for a sync that has stalled.

@@ -38,7 +38,7 @@ func TestAlone(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			e, cfg, start := coretest.New(t, "a"), tt.cfg, time.Now()
 			var notified atomic.Int32
-			cfg.HasPeers, cfg.OnSynced = func() bool { return false }, func(time.Time, bool) { notified.Add(1) }
+			cfg.HasPeers, cfg.OnSynced = func() bool { return false }, func(time.Time, *engine.Engine, bool) { notified.Add(1) }
 			cfg.JoinTimeout, cfg.Interval = joinTimeout, 100*time.Millisecond
 			tracker := Begin(e.Core, cfg)
 			if tt.fullState {

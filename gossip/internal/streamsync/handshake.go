@@ -240,7 +240,7 @@ type history struct {
 	Collected []clock.Entry `json:"collected,omitempty"`
 }
 
-func historyOf(e *engine.Engine) (h history) {
+func historyOf(e core.Reader) (h history) {
 	if e.Replicas() > maxHistory {
 		return h
 	}

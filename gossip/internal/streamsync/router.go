@@ -145,16 +145,17 @@ func (r *Router) WithoutStreamPeers(peers []string) []string {
 
 // SetMember records a peer's state in the membership. While a peer with a session is not a live
 // member, it takes part as a stream peer or a follower. core.Mu must be held.
-func (r *Router) SetMember(now time.Time, name string, state engine.PeerState) {
+func (r *Router) SetMember(now time.Time, e *engine.Engine, name string, state engine.PeerState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.members[name] = state; state == engine.PeerRemoved {
 		delete(r.members, name)
 	}
 	if s := r.routeLocked(name); s != nil {
-		s.dir.open(now, r.cfg.Core.Engine, name)
+		s.dir.open(now, e, name)
 	} else if s = r.sessions[name]; s != nil && s.dir != twoWay {
-		if s.dir.close(now, r.cfg.Core.Engine, name); !s.oneWayPhase {
+		s.dir.close(now, e, name)
+		if !s.oneWayPhase {
 			s.fail(errMember)
 		}
 	}

@@ -214,13 +214,13 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 // hasPeerState reports whether this node has the updates that the other end had at the start. It fails if
 // a required resync has stalled.
 func (s *session) hasPeerState() (bool, error) {
-	s.cfg.Core.Mu.Lock()
-	defer s.cfg.Core.Mu.Unlock()
+	e := s.cfg.Core.Lock()
+	defer s.cfg.Core.Unlock()
 	if s.oneWayPhase && s.dir == sendOnly {
 		return false, nil // the other end has not sent any updates yet
 	}
 	now := time.Now()
-	switch e := s.cfg.Core.Engine; {
+	switch {
 	case s.cfg.Core.IsClosed():
 		return false, nil
 	case e.HasMet(now, s.peer):
@@ -233,10 +233,10 @@ func (s *session) hasPeerState() (bool, error) {
 
 // extendTimeouts tells the engine that messages are still being transferred, so that nothing times out.
 func (s *session) extendTimeouts() {
-	s.cfg.Core.Mu.Lock()
-	defer s.cfg.Core.Mu.Unlock()
+	e := s.cfg.Core.Lock()
+	defer s.cfg.Core.Unlock()
 	if !s.cfg.Core.IsClosed() {
-		s.cfg.Core.Engine.Wait(time.Now(), s.peer)
+		e.Wait(time.Now(), s.peer)
 	}
 }
 

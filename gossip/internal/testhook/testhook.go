@@ -18,7 +18,7 @@ var (
 	// which they react to changes. If not, it hurries that work, but does not wait. Call it within Pause.
 	Settle func(node any) bool
 
-	// ReadEngine calls f with the node's engine locked for reading. f must not call the node.
+	// ReadEngine calls f with the node's engine locked. f must not call the node.
 	ReadEngine func(node any, f func(*engine.Engine))
 
 	// StartUnchecked starts a node without validating cfg, so that it can have both seeds and an

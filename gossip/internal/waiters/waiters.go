@@ -48,8 +48,7 @@ func New(c *core.Core, cluster string) *Set { return &Set{core: c, cluster: clus
 // Check releases the calls whose condition is now met. Call it after the engine has handled message
 // m, and with nil after any other event that may matter, such as a tick or a membership change.
 // core.Mu must be held.
-func (s *Set) Check(now time.Time, m *engine.Message) {
-	e := s.core.Engine
+func (s *Set) Check(now time.Time, e *engine.Engine, m *engine.Message) {
 	if len(s.awaits) > 0 {
 		s.awaits = slices.DeleteFunc(s.awaits, func(a *awaitCall) bool {
 			done := s.advance(a, m == nil)
@@ -74,26 +73,26 @@ func (s *Set) Check(now time.Time, m *engine.Message) {
 		close(c.done)
 		return true
 	})
-	s.stopAskingIfIdle()
-	s.reportStall(now)
+	s.stopAskingIfIdle(e)
+	s.reportStall(now, e)
 }
 
 // reportStall passes the oldest call of Confirm to OnStall, if that is due.
-func (s *Set) reportStall(now time.Time) {
+func (s *Set) reportStall(now time.Time, e *engine.Engine) {
 	if s.OnStall == nil || len(s.confirms) == 0 {
 		return
 	}
 	if c := s.confirms[0]; now.Sub(c.started) >= stallAfter && now.Sub(s.stalled) >= stallAfter {
 		s.stalled = now
-		lacking, _ := s.core.Engine.Lacking(now, c.request)
+		lacking, _ := e.Lacking(now, c.request)
 		s.OnStall(c.copies, lacking)
 	}
 }
 
 // stopAskingIfIdle stops the engine's ack requests if no call of Confirm is waiting.
-func (s *Set) stopAskingIfIdle() {
+func (s *Set) stopAskingIfIdle(e *engine.Engine) {
 	if len(s.confirms) == 0 {
-		s.core.Engine.EndInquiries()
+		e.EndInquiries()
 	}
 }
 
@@ -135,16 +134,16 @@ func (s *Set) Confirm(ctx context.Context, copies engine.Copies) (*Shortfall, er
 		err = ctx.Err()
 	}
 
-	s.core.Mu.Lock()
-	defer s.core.Mu.Unlock()
+	e := s.core.Lock()
+	defer s.core.Unlock()
 	select {
 	case <-c.done: // confirmed in the meantime
 		return nil, nil
 	default:
 	}
 	s.confirms = slices.DeleteFunc(s.confirms, func(o *confirmCall) bool { return o == c })
-	s.stopAskingIfIdle()
-	lacking, have := s.core.Engine.Lacking(time.Now(), c.request)
+	s.stopAskingIfIdle(e)
+	lacking, have := e.Lacking(time.Now(), c.request)
 	return &Shortfall{Have: have, Lacking: lacking}, err
 }
 

@@ -66,15 +66,15 @@ func TestAwaitWaitsForDoubtedWrite(t *testing.T) {
 		e, s := newSet(t, "a")
 		first := clock.Replica{Node: "writer", Epoch: 1}
 		second := clock.Replica{Node: "writer", Epoch: 2}
-		e.Core.Mu.Lock()
-		err := e.Core.Engine.Restore(&record.Changes{
+		inner := e.Core.Lock()
+		err := inner.Restore(&record.Changes{
 			Marks: []record.Mark{{Replica: first, Version: 5, Head: 9}, {Replica: second, Version: 1, Head: 1}},
 			Doubts: &message.Doubts{
 				Ranges:  []message.Range{{Replica: first, From: 2, Through: 9}},
 				Awaited: []clock.Entry{{Replica: first, Version: 9}},
 			},
 		})
-		e.Core.Mu.Unlock()
+		e.Core.Unlock()
 		if err != nil {
 			t.Fatal(err)
 		}

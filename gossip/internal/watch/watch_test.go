@@ -100,7 +100,7 @@ func TestWatchRemoval(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		e, h := newHub(t)
 		m := startMirror(t.Context(), t, e, nil)
-		u, _ := e.Core.Engine.Find(coretest.Space, []byte("k"))
+		u := e.Map.Find([]byte("k"))
 		e.Core.LockOrder()
 		h.Notify([]model.Change{{Old: u}})
 		h.End(coretest.Space)

@@ -39,7 +39,7 @@ type Engine struct {
 	// OnOutput is called for each call to the engine, after its messages were passed to Send.
 	OnOutput core.Handler
 	// OnEvent is called with both locks held after each message, and with nil after each tick.
-	OnEvent func(now time.Time, m *engine.Message)
+	OnEvent func(now time.Time, e *engine.Engine, m *engine.Message)
 	// OnQuery receives the ASK and ANSWER messages.
 	OnQuery func(*engine.Message)
 	// Watch implements Map.Watch.
@@ -96,7 +96,9 @@ func Connect(t testing.TB, net *memnet.Network, engines ...*Engine) {
 		}
 		for _, peer := range engines {
 			if peer != e {
-				e.Core.Engine.SetPeer(time.Now(), peer.Name, engine.PeerAlive)
+				inner := e.Core.Lock()
+				inner.SetPeer(time.Now(), peer.Name, engine.PeerAlive)
+				e.Core.Unlock()
 			}
 		}
 	}
@@ -139,7 +141,7 @@ func (e *Engine) Apply(m *engine.Message) error {
 	return e.Core.Do(func(now time.Time, inner *engine.Engine) (engine.Output, error) {
 		out, err := inner.Step(now, m)
 		if e.OnEvent != nil {
-			e.OnEvent(now, m)
+			e.OnEvent(now, inner, m)
 		}
 		return out, err
 	})
@@ -149,7 +151,7 @@ func (e *Engine) Apply(m *engine.Message) error {
 func (e *Engine) Tick(now time.Time, inner *engine.Engine) (engine.Output, error) {
 	out := inner.Tick(now)
 	if e.OnEvent != nil {
-		e.OnEvent(now, nil)
+		e.OnEvent(now, inner, nil)
 	}
 	return out, nil
 }
