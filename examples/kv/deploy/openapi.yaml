@@ -200,6 +200,11 @@ paths:
           description: If present, wait until the daemon has caught up, and send `state-end` after the current keys.
           allowEmptyValue: true
           schema: {$ref: "#/components/schemas/Flag"}
+        - name: skip-unchanged
+          in: query
+          description: If present, omit a `set` that repeats the value in the key's previous event, such as the renewal of a TTL.
+          allowEmptyValue: true
+          schema: {$ref: "#/components/schemas/Flag"}
         - name: Last-Event-ID
           in: header
           description: Resume after this event. That works on the same daemon, within 2 minutes.
@@ -208,6 +213,10 @@ paths:
       responses:
         "200":
           description: The events.
+          headers:
+            X-Heartbeat:
+              description: The interval between keep-alive comments, such as `15s`. Reconnect after three intervals without data.
+              schema: {type: string}
           content:
             text/event-stream:
               schema: {type: string}

@@ -107,6 +107,7 @@ func checkKeys(c *contract, d *daemon) {
 		{request: "POST /v1/import", body: strings.Repeat(`{"key":"k","text":""}`+"\n", api.MaxBatch+1), want: 413},
 
 		{request: "GET /v1/watch?prefix=a&state-end", want: 200},
+		{request: "GET /v1/watch?prefix=a&state-end&skip-unchanged", want: 200},
 		{request: "GET /v1/watch?prefix=e&state-end=true", header: "Last-Event-ID: unknown", want: 200},
 		{request: "GET /v1/watch?prefix=a&prefix=b", want: 400},
 	} {

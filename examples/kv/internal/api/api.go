@@ -35,6 +35,10 @@ const (
 // sees that write on any daemon. It may list several tokens, separated by commas.
 const TokenHeader = "X-Write-Token"
 
+// HeartbeatHeader carries the interval between the keep-alive comments of a watch, such as 15s. A
+// daemon that does not send it also ignores the skip-unchanged parameter.
+const HeartbeatHeader = "X-Heartbeat"
+
 // Headers in the responses to an export and an import.
 const (
 	CountHeader   = "X-Count"   // number of keys in a page of an export, or of entries that a partial import processed

@@ -165,7 +165,7 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs.SetOutput(io.Discard) // command.execute prints errors itself
 	fs.StringVar(&c.addr, "http", api.DefaultAddr, "`host:port` or URL of the node's HTTP API")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
-	flagutil.DurationVar(fs, &c.timeout, "timeout", DefaultTimeout, "maximum `time` to wait for the node to send or accept more data; does not apply once a watch has started")
+	flagutil.DurationVar(fs, &c.timeout, "timeout", DefaultTimeout, "maximum `time` to wait for the node to send or accept more data; a watch waits for at least three of the node's heartbeats")
 	fs.StringVar(&c.tls.CA, "tls-ca", "", "use HTTPS and trust the CAs in this `file`")
 	fs.StringVar(&c.tls.Cert, "tls-cert", "", "`file` with a client certificate to present, in addition to any token in "+EnvToken)
 	fs.StringVar(&c.tls.Key, "tls-key", "", "`file` with the private key for -tls-cert")
@@ -177,6 +177,9 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	}
 	if cmd.takesPrefix() {
 		fs.StringVar(&c.only, "prefix", "", "select only the keys that begin with this `text`, like PREFIX (KV_PREFIX is ignored)")
+	}
+	if cmd.name == "watch" {
+		fs.BoolVar(&c.skipUnchanged, "skip-unchanged", false, "omit writes that leave a value unchanged, such as renewals of a TTL")
 	}
 	if cmd.name == "retire" {
 		fs.BoolVar(&c.retireAll, "unreachable", false, "retire all nodes that are not live, and print their names; not for use during a partition (KV_UNREACHABLE is ignored)")

@@ -45,7 +45,8 @@ type caller struct {
 	stdout   io.Writer
 	stderr   io.Writer
 
-	retireAll bool // -unreachable
+	retireAll     bool // -unreachable
+	skipUnchanged bool
 
 	client *http.Client // set by execute
 	base   string       // URL of the API; set by execute
@@ -150,9 +151,12 @@ func statusOf(err error) int {
 
 var (
 	errMaybeWritten = errors.New("the write may still have been applied")
-	errTimeout      = errors.New("the node did not respond")
 	errInterrupted  = errors.New("interrupted")
 )
+
+// maxRead limits one read of a response. A read of a chunked body can block until its buffer is
+// full, so a large one could time out on a slow line although data keeps arriving.
+const maxRead = 4 << 10
 
 // response is an HTTP response whose reads time out.
 type response struct {
@@ -160,14 +164,14 @@ type response struct {
 	header  http.Header
 	body    io.Reader
 	timeout time.Duration // for each read
-	timer   *time.Timer   // cancels the request; runs only while the client waits for the daemon
+	timer   *stallTimer   // cancels the request; runs only while the client waits for the daemon
 }
 
 // Read reads from the body.
 func (r *response) Read(p []byte) (int, error) {
-	r.timer.Reset(r.timeout)
-	defer r.timer.Stop()
-	n, err := r.body.Read(p)
+	r.timer.start(r.timeout)
+	defer r.timer.stop()
+	n, err := r.body.Read(p[:min(len(p), maxRead)])
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("%s sent an incomplete response: %w", r.addr, err)
 	}
@@ -179,12 +183,12 @@ func (r *response) Read(p []byte) (int, error) {
 type upload struct {
 	body    io.Reader
 	timeout time.Duration
-	timer   *time.Timer
+	timer   *stallTimer
 }
 
 // Read reads from the body.
 func (u *upload) Read(p []byte) (int, error) {
-	u.timer.Reset(u.timeout)
+	u.timer.start(u.timeout)
 	return u.body.Read(p)
 }
 
@@ -198,8 +202,9 @@ func (c *caller) request(ctx context.Context, method, path string, body []byte, 
 func (c *caller) requestWith(ctx context.Context, method, path string, extra http.Header, body []byte, handle func(*response) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(c.timeout, func() { cancel(errTimeout) })
-	defer timer.Stop()
+	timer := &stallTimer{cancel: cancel}
+	timer.start(c.timeout)
+	defer timer.stop()
 	r, err := http.NewRequestWithContext(ctx, method, c.base+path, nil)
 	if err != nil {
 		return err
@@ -219,7 +224,7 @@ func (c *caller) requestWith(ctx context.Context, method, path string, extra htt
 		return c.transportError(method, cmp.Or(context.Cause(ctx), err))
 	}
 	defer resp.Body.Close()
-	timer.Stop()
+	timer.stop()
 	got := &response{c.addr, resp.Header, resp.Body, c.timeout, timer}
 	switch {
 	case resp.StatusCode/100 != 2:
@@ -245,8 +250,8 @@ func (c *caller) transportError(method string, err error) error {
 		return fmt.Errorf("cannot verify %s: %w; pass its CA certificate with -tls-ca or %s", c.addr, err, envCA)
 	case errors.Is(err, context.Canceled):
 		err = errInterrupted
-	case errors.Is(err, errTimeout):
-		err = fmt.Errorf("%s did not respond for %v: try another node or a longer -timeout", c.addr, c.timeout)
+	case errors.As(err, new(stallError)):
+		err = fmt.Errorf("%s %w: try another node or a longer -timeout", c.addr, err)
 	default:
 		err = fmt.Errorf("no response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
 	}

@@ -34,7 +34,7 @@ var routes = []route{
 	{Route{"PUT", keyPath, []string{"ttl", "confirm"}}, withKey((*handler).put)},
 	{Route{"DELETE", keyPath, []string{"confirm"}}, withKey((*handler).delete)},
 	{Route{"GET", "/v1/kv", []string{"prefix", "after", "limit", "keys-only"}}, (*handler).list},
-	{Route{"GET", "/v1/watch", []string{"prefix", "state-end"}}, (*handler).watch},
+	{Route{"GET", "/v1/watch", []string{"prefix", "state-end", "skip-unchanged"}}, (*handler).watch},
 	{Route{"GET", "/v1/export", []string{"prefix", "after"}}, (*handler).export},
 	{Route{"POST", "/v1/import", []string{"confirm"}}, (*handler).importBatch},
 	{Route{"GET", "/v1/backup", nil}, (*handler).backup},

@@ -42,11 +42,18 @@ type streamTable struct {
 	open map[string]*stream // by token
 }
 
+// streamConfig holds the parameters of a watch. A client can resume only with the same ones.
+type streamConfig struct {
+	prefix        string
+	stateEnd      bool
+	skipUnchanged bool
+}
+
 // stream is one client's watch. A goroutine encodes changes as events, up to maxUnsent ahead of the
 // client. Beyond that, the map's watch coalesces changes by key.
 type stream struct {
 	token     string
-	config    model.WatchConfig
+	config    streamConfig
 	cancel    context.CancelFunc
 	hasEvents chan struct{} // capacity 1; signaled when an event is added or the stream ends
 	hasRoom   chan struct{} // capacity 1; signaled when events are sent
@@ -84,7 +91,7 @@ type cursor struct {
 // resume attaches a connection to the stream that has the given event ID, and ends the stream's
 // previous connection. It returns a cursor after that event, or nil if the ID is unknown or too
 // old.
-func (s *streamTable) resume(id string, config model.WatchConfig, detach func()) *cursor {
+func (s *streamTable) resume(id string, config streamConfig, detach func()) *cursor {
 	token, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
@@ -110,7 +117,7 @@ func (s *streamTable) resume(id string, config model.WatchConfig, detach func())
 }
 
 // create starts a new stream. If the table is full, it evicts the oldest detached stream.
-func (s *streamTable) create(config model.WatchConfig, detach func()) (*cursor, error) {
+func (s *streamTable) create(config streamConfig, detach func()) (*cursor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.open) >= maxStreams {
@@ -187,12 +194,16 @@ func (s *streamTable) remove(st *stream) {
 // state-end event starts only once synced returns, so that the state before the event is complete.
 func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
 	defer st.end()
-	if st.config.StateEnd && synced(ctx) != nil {
+	if st.config.stateEnd && synced(ctx) != nil {
 		return
 	}
 	var text bytes.Buffer
 	data := json.NewEncoder(&text)
-	for c := range keys.Watch(ctx, st.config) {
+	config := model.WatchConfig{Prefix: st.config.prefix, State: true, StateEnd: st.config.stateEnd}
+	for c := range keys.Watch(ctx, config) {
+		if st.config.skipUnchanged && isUnchanged(c) {
+			continue
+		}
 		for e := encodeEvent(&text, data, c); !st.add(e); {
 			select {
 			case <-st.hasRoom:
@@ -201,6 +212,12 @@ func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced f
 			}
 		}
 	}
+}
+
+// isUnchanged reports whether c sets a key to the value that its watch last reported. The bytes
+// alone cannot tell an empty value from a missing one.
+func isUnchanged(c model.MapChange[[]byte]) bool {
+	return c.Existed && !c.Deleted && bytes.Equal(c.Old, c.Value)
 }
 
 // add appends an event. It returns false if there are too many unsent events.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // streamWriteTimeout is how long a write to a watch or backup may take to send progressBytes before
@@ -28,7 +27,8 @@ const reconnectDelay = 2 * time.Second
 //
 // The event is set or delete, and its data is an api.Change. With the state-end parameter, an event
 // of that name follows the current keys, even if there are none. Such a stream has only comments
-// until the daemon has caught up.
+// until the daemon has caught up. With skip-unchanged, a write of the value that the client already
+// has causes no event.
 //
 // A client that falls behind gets only the latest value of each key. A client that reconnects
 // within resumeWindow and sends Last-Event-ID continues after that event. If the ID is unknown, the
@@ -39,7 +39,7 @@ func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
 		api.WriteError(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	config := model.WatchConfig{Prefix: query.Get("prefix"), State: true, StateEnd: query.Has("state-end")}
+	config := streamConfig{prefix: query.Get("prefix"), stateEnd: query.Has("state-end"), skipUnchanged: query.Has("skip-unchanged")}
 	ctx, cancel := context.WithCancel(r.Context()) // also canceled when the client resumes on another connection
 	defer cancel()
 	defer context.AfterFunc(h.shutdown, cancel)()
@@ -48,7 +48,7 @@ func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method == http.MethodHead {
-		writeStreamHeader(w)
+		h.writeWatchHeader(w)
 		return
 	}
 	id := r.Header.Get("Last-Event-ID")
@@ -61,7 +61,7 @@ func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	defer h.streams.release(cur)
-	writeStreamHeader(w)
+	h.writeWatchHeader(w)
 	out := newStreamWriter(ctx, w)
 	defer out.close()
 	preamble := fmt.Sprintf("retry: %d\n", reconnectDelay.Milliseconds()) // overrides the delay of an earlier refusal
@@ -96,6 +96,12 @@ func (h *handler) sendEvents(ctx context.Context, out *streamWriter, cur *cursor
 			return
 		}
 	}
+}
+
+// writeWatchHeader begins the response to a watch that was accepted.
+func (h *handler) writeWatchHeader(w http.ResponseWriter) {
+	w.Header().Set(api.HeartbeatHeader, h.heartbeat.String())
+	writeStreamHeader(w)
 }
 
 func writeStreamHeader(w http.ResponseWriter) {

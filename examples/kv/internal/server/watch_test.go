@@ -14,7 +14,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 func TestWatch(t *testing.T) {
@@ -94,6 +93,16 @@ func TestWatchUnknownID(t *testing.T) {
 	// Event 0 replays the stream from its beginning.
 	c = kvtest.OpenWatch(t, base, "", token+"-0")
 	c.Want("set k=v", "set mark=mark")
+}
+
+// A client cannot resume a stream that skips other events than it asks for.
+func TestWatchResetsAfterOtherOptions(t *testing.T) {
+	t.Parallel()
+	base, _ := serve(t)
+	kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("v"))
+	s := eventSource{url: base + "/v1/watch?skip-unchanged"}
+	s.connect(t, "set")
+	kvtest.OpenWatch(t, base, "", s.id).Want("reset =", "set k=v")
 }
 
 // Resuming after an event that is no longer kept starts a new stream.
@@ -189,7 +198,7 @@ func TestTooManyStreams(t *testing.T) {
 	base, h := serve(t)
 	detach := func() {}
 	for range maxStreams {
-		if _, err := h.streams.create(model.WatchConfig{}, detach); err != nil {
+		if _, err := h.streams.create(streamConfig{}, detach); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -267,7 +276,7 @@ func TestRefusedWatch(t *testing.T) {
 	kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("v"))
 	var cursors []*cursor
 	for range maxStreams {
-		cur, err := h.streams.create(model.WatchConfig{}, func() {})
+		cur, err := h.streams.create(streamConfig{}, func() {})
 		if err != nil {
 			t.Fatal(err)
 		}
