@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -230,7 +231,33 @@ func (c *caller) parse(cmd command, args []string) error {
 	if c.env, err = flagutil.ReadEnv(fs, skip...); err != nil {
 		return usageError(err.Error())
 	}
+	c.warnAboutDash(cmd)
 	return c.check()
+}
+
+// warnAboutDash warns if a dash seems to stand for standard input, but is taken literally. Unused
+// input alone is no mistake, and must stay unread: a command in a shell loop inherits the loop's input.
+func (c *caller) warnAboutDash(cmd command) {
+	literalDash := slices.Contains(c.args, "-") && !strings.Contains(cmd.args, "FILE")
+	readsValue := cmd.name == "put" && len(c.args) == 1
+	if !literalDash || readsValue || !isRedirected(c.stdin) {
+		return
+	}
+	warning := `standard input is ignored, and "-" is taken literally`
+	if cmd.name == "put" {
+		warning += "; omit VALUE to store the input"
+	}
+	c.warnings = append(c.warnings, warning)
+}
+
+// isRedirected reports whether r is a pipe, socket, or file, and not a terminal or the null device.
+func isRedirected(r io.Reader) bool {
+	file, ok := r.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice == 0
 }
 
 // check validates the flags that all commands have.

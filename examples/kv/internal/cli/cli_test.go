@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -221,6 +222,46 @@ func TestSavedFilesArePrivate(t *testing.T) {
 		if runtime.GOOS != "windows" && info.Mode()&0o077 != 0 {
 			t.Errorf("kv %s made a file with mode %v, want no access for others", name, info.Mode())
 		}
+	}
+}
+
+// A literal dash causes a warning if input is piped, and the input stays unread.
+func TestDashWithPipedInput(t *testing.T) {
+	t.Setenv(EnvHTTP, serve(t))
+	const input = `{"key":"other","text":"v"}`
+	for args, want := range map[string]bool{
+		"put k -": true, "delete -": true, "list -": true,
+		"put other v": false, "put -": false, "import -": false, "export -": false,
+	} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.WriteString(input)
+		w.Close()
+		var stderr strings.Builder
+		code := Run(t.Context(), strings.Fields(args), r, io.Discard, &stderr)
+		if code != 0 || strings.Contains(stderr.String(), "standard input is ignored") != want {
+			t.Errorf("kv %s = %d, %q; want 0, and a warning: %t", args, code, &stderr, want)
+		}
+		unread, _ := io.ReadAll(r)
+		r.Close()
+		if want && string(unread) != input {
+			t.Errorf("kv %s left the input %q, want %q", args, unread, input)
+		}
+	}
+	if got, _, _ := runCommand(t, "get", "k"); got != "-" {
+		t.Errorf("k = %q, want a dash", got)
+	}
+	null, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	var stderr strings.Builder
+	code := Run(t.Context(), []string{"put", "k", "-"}, null, io.Discard, &stderr)
+	if code != 0 || stderr.Len() > 0 {
+		t.Errorf("kv put k - without input = %d, %q; want 0 and no warning", code, &stderr)
 	}
 }
 

@@ -39,7 +39,7 @@ type caller struct {
 	confirm  string // as given; empty if the write needs no confirmation
 	only     string // -prefix
 	args     []string
-	warnings []string // about flags that are accepted but probably mistaken
+	warnings []string // about flags and arguments that are accepted but probably mistaken
 	env      flagutil.Env
 	stdin    io.Reader
 	stdout   io.Writer
