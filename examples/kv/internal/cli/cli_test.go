@@ -107,6 +107,25 @@ collection    delayed: c has not reported
 	}
 }
 
+func TestStatusNamesFailedMembers(t *testing.T) {
+	for _, tt := range []struct {
+		members, lastRow string
+		warns            bool
+	}{
+		{`[{"name":"d","state":"failed"},{"name":"c","state":"left"},{"name":"b","state":"failed"}]`, "failed      b, d\n", false},
+		{`[{"name":"a","state":"alive"},{"name":"b","state":"suspect"}]`, "hash        00\n", false},
+		{`<html>`, "hash        00\n", true},
+	} {
+		bodies := map[string]string{"/v1/status": `{"spaces":{"kv":{"hash":"00"}}}`, "/v1/members": tt.members}
+		daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, bodies[r.URL.Path]) }))
+		stdout, stderr, code := runCommand(t, "status", "-http", daemon.URL)
+		daemon.Close()
+		if code != 0 || !strings.HasSuffix(stdout, tt.lastRow) || (stderr != "") != tt.warns {
+			t.Errorf("%+v: kv status = %d, %q, %q", tt, code, stdout, stderr)
+		}
+	}
+}
+
 // Without -http, a command uses KV_HTTP, or else the default address of a daemon.
 func TestDefaultAddr(t *testing.T) {
 	for variable, want := range map[string]string{"": "127.0.0.1:8080", "node.example:80": "node.example:80"} {

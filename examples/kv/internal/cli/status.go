@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/url"
@@ -33,7 +34,37 @@ func (c *caller) members(ctx context.Context) error {
 
 func (c *caller) status(ctx context.Context) error {
 	var s debug.Status
-	return c.show(ctx, "/v1/status", &s, func() [][]string { return statusRows(s) })
+	return c.show(ctx, "/v1/status", &s, func() [][]string {
+		rows := statusRows(s)
+		failed, err := c.failedMembers(ctx)
+		if err != nil { // the other rows are still useful
+			report(c.stderr, "kv status: warning: cannot list the failed members: %v", err)
+		}
+		if len(failed) > 0 {
+			rows = append(rows, []string{"failed", strings.Join(failed, ", ")})
+		}
+		return rows
+	})
+}
+
+// failedMembers returns the sorted names of the members that the daemon considers failed.
+func (c *caller) failedMembers(ctx context.Context) ([]string, error) {
+	body, _, err := c.fetch(ctx, "/v1/members")
+	if err != nil {
+		return nil, err
+	}
+	var members []debug.Member
+	if err := json.Unmarshal(body, &members); err != nil {
+		return nil, c.decodeError(err)
+	}
+	var names []string
+	for _, m := range members {
+		if m.State == "failed" {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
 }
 
 // statusRows returns the rows that every daemon has, followed by those that apply only to this one,
