@@ -166,7 +166,9 @@ paths:
               description: The value of `after` for the next page, already percent-encoded. The last page omits it.
               schema: {type: string}
             Link:
-              description: The path of the next page, with `rel="next"`. The last page omits it.
+              description: >-
+                The path of the next page, with `rel="next"`. The last page omits it. Behind a proxy that sends
+                `X-Forwarded-Prefix`, the link has only a query, and is relative to the request's URL.
               schema: {type: string}
           content:
             application/json:

@@ -241,7 +241,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	}
 	if pageBytes > 0 && h.sizedPages.tryAcquire(1) {
 		defer h.sizedPages.release(1)
-		h.listSizedPage(w, query, pageBytes)
+		h.listSizedPage(w, r, query, pageBytes)
 		return
 	}
 	var page []string // only keys, because values may be large
@@ -250,7 +250,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if len(page) == limit {
-			setNextListing(w.Header(), query, page[limit-1])
+			setNextListing(w.Header(), r, query, page[limit-1])
 			break
 		}
 		page = append(page, key)
@@ -265,7 +265,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 }
 
 // listSizedPage responds with a page of a listing that ends once it has size bytes.
-func (h *handler) listSizedPage(w http.ResponseWriter, query url.Values, size int) {
+func (h *handler) listSizedPage(w http.ResponseWriter, r *http.Request, query url.Values, size int) {
 	var page bytes.Buffer
 	writeList(&page, !query.Has("keys-only"), func(yield func(string, []byte) bool) {
 		last := query.Get("after")
@@ -274,7 +274,7 @@ func (h *handler) listSizedPage(w http.ResponseWriter, query url.Values, size in
 				continue
 			}
 			if page.Len() >= size {
-				setNextListing(w.Header(), query, last)
+				setNextListing(w.Header(), r, query, last)
 				return
 			}
 			if !yield(key, value) {

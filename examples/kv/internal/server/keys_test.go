@@ -162,6 +162,23 @@ func TestPagination(t *testing.T) {
 	}
 }
 
+// The link to the next page keeps the path prefix that a proxy has removed.
+func TestLinkBehindPathPrefix(t *testing.T) {
+	t.Parallel()
+	base, _ := serve(t)
+	kvtest.Do(t, "PUT", base+"/v1/kv/a", nil)
+	kvtest.Do(t, "PUT", base+"/v1/kv/b", nil)
+	for _, prefix := range []string{"", "/store", "/apps/store"} {
+		_, _, header := kvtest.Do(t, "GET", base+"/v1/kv?limit=1", nil, "X-Forwarded-Prefix", prefix)
+		link := strings.TrimSuffix(strings.TrimPrefix(header.Get("Link"), "<"), `>; rel="next"`)
+		requested := url.URL{Path: prefix + "/v1/kv", RawQuery: "limit=1"}
+		next, err := requested.Parse(link)
+		if want := prefix + "/v1/kv?after=a&limit=1"; err != nil || next.String() != want {
+			t.Errorf("prefix %q: the link %q resolves to %v, %v; want %s", prefix, link, next, err, want)
+		}
+	}
+}
+
 // A GET reports the remaining TTL, and the value disappears when it expires.
 func TestTTL(t *testing.T) {
 	t.Parallel()

@@ -33,8 +33,14 @@ func setNextAfter(header http.Header, last string) {
 }
 
 // setNextListing is setNextAfter for a listing, which also links to the next page. It modifies query.
-func setNextListing(header http.Header, query url.Values, last string) {
+func setNextListing(header http.Header, r *http.Request, query url.Values, last string) {
 	setNextAfter(header, last)
 	query.Set("after", last)
-	header.Set("Link", "</v1/kv?"+query.Encode()+`>; rel="next"`)
+	// Clients may append the link to the daemon's address, so it has a path unless that path is known
+	// to be wrong. A link with only a query is relative to the URL that the client requested.
+	path := "/v1/kv"
+	if strings.Trim(r.Header.Get("X-Forwarded-Prefix"), "/") != "" {
+		path = ""
+	}
+	header.Set("Link", "<"+path+"?"+query.Encode()+`>; rel="next"`)
 }
