@@ -182,9 +182,9 @@ func (f *fields) entry() (e Entry, err error) {
 		}
 	}
 	if f.expires.set {
-		e.Expires, err = time.Parse(time.RFC3339, f.expires.text)
+		e.Expires, err = parse.Time(f.expires.text)
 		if err != nil || e.Expires.IsZero() || time.Until(e.Expires) > api.MaxTTL+maxClockSkew {
-			return e, fmt.Errorf(`"expires": want a time such as 2030-01-02T15:04:05Z, at most 3650 days from now, got %.40q`, f.expires.text)
+			return e, fmt.Errorf(`"expires": want a time with a zone, such as 2030-01-02T15:04:05Z, at most 3650 days from now, got %.40q`, f.expires.text)
 		}
 	}
 	return e, nil

@@ -33,6 +33,27 @@ func toUTF16(s string, order binary.AppendByteOrder) string {
 	return string(b)
 }
 
+func TestExpiryFormats(t *testing.T) {
+	line := func(expires string) string { return `{"key":"k","text":"","expires":"` + expires + "\"}\n" }
+	want := line("2020-01-02T15:04:05Z")
+	for _, text := range []string{
+		"2020-01-02T15:04:05Z", "2020-01-02t15:04:05z", "2020-01-02 15:04:05 UTC", "2020-01-02 16:04:05.000+01:00",
+		"2020-01-02T20:34:05+0530", "2020-01-02 07:04:05-08", "2020-01-02 14:34:05 -0030", "2020-01-02T15:04:05,000+00:00",
+	} {
+		if got, err := readAll(line(text)); err != nil || got != want {
+			t.Errorf("%s: got %q, %v; want %q", text, got, err, want)
+		}
+	}
+	for _, text := range []string{
+		"", "2020-01-02", "2020-01-02 15:04:05", "2020-01-02 15:04:05 CST", "2020-01-02 15:04:05+530",
+		"2020-01-02 15:04:05+01:", "2020-01-02 15:04:05+9900", "2020-02-30 15:04:05Z", "01-02-2020 15:04:05Z",
+	} {
+		if got, err := readAll(line(text)); err == nil || !strings.Contains(err.Error(), "with a zone") {
+			t.Errorf("%s: got %q, %v; want an error that gives the format", text, got, err)
+		}
+	}
+}
+
 func TestFormatsAndEncodings(t *testing.T) {
 	const want = `{"key":"é😀}","text":"a\n"}` + "\n" + `{"key":"dir/","text":""}` + "\n"
 	for _, tt := range []struct{ input, want string }{

@@ -1,4 +1,4 @@
-// Package parse parses addresses, durations, sizes, and lists in the forms that people type.
+// Package parse parses addresses, durations, times, sizes, and lists in the forms that people type.
 package parse
 
 import (
@@ -83,6 +83,21 @@ func Duration(text string) (time.Duration, error) {
 		return 0, errors.New("want a duration with a unit, such as 500ms, 30s, 10m, 12h, or 7d, of less than 292 years")
 	}
 	return d, nil
+}
+
+// timeSyntax matches a date, a time of day, and either UTC or the hours and minutes of an offset.
+var timeSyntax = regexp.MustCompile(`^([0-9-]+)[Tt ]([0-9:.,]+) ?(?:[Zz]|UTC|([+-][0-9]{2})(?::?([0-9]{2}))?)$`)
+
+// Time parses RFC 3339 and the variants that databases and strftime print: a space before the time
+// or the zone, and a zone such as +0100, +01, or UTC. It rejects a time without a zone, which is
+// ambiguous.
+func Time(text string) (time.Time, error) {
+	parts := timeSyntax.FindStringSubmatch(text)
+	if parts == nil {
+		return time.Time{}, errors.New("want a time with a zone, such as 2030-01-02T15:04:05Z")
+	}
+	offset := cmp.Or(parts[3], "+00") + ":" + cmp.Or(parts[4], "00")
+	return time.Parse(time.RFC3339, parts[1]+"T"+parts[2]+offset)
 }
 
 var sizeSyntax = regexp.MustCompile(`^(-?[0-9]*\.?[0-9]+) *([a-z]*?)b?$`)
