@@ -1,4 +1,5 @@
 # Prometheus alerting rules. Add this file to rule_files in prometheus.yml.
+# Scrape each cluster as its own job: the job label of an alert names the cluster.
 groups:
   - name: scuttlebutt
     rules:
@@ -75,7 +76,7 @@ groups:
           summary: "{{ $labels.node }} reaches {{ $labels.peer }} only through other nodes"
           description: Both are running. Check the firewalls and routes between them.
       - alert: NewsIsOld
-        expr: histogram_quantile(0.99, sum by (le, node) (rate(scuttlebutt_staleness_seconds_bucket[5m]))) > 5
+        expr: histogram_quantile(0.99, sum by (job, node, le) (rate(scuttlebutt_staleness_seconds_bucket[5m]))) > 5
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -207,3 +207,18 @@ tests:
               description: >-
                 Restart them. A failed member is removed after Config.RemoveAfter (kv -remove-after), which clears
                 this alert. NodeGone also reports nodes that are down.
+  # A busy, healthy node does not hide a slow one that has the same name in another cluster.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_staleness_seconds_bucket{job="fast",node="a",le="10"}', values: "0+10000x20"}
+      - {series: 'scuttlebutt_staleness_seconds_bucket{job="fast",node="a",le="1"}', values: "0+10000x20"}
+      - {series: 'scuttlebutt_staleness_seconds_bucket{job="fast",node="a",le="+Inf"}', values: "0+10000x20"}
+      - {series: 'scuttlebutt_staleness_seconds_bucket{job="slow",node="a",le="10"}', values: "0x20"}
+      - {series: 'scuttlebutt_staleness_seconds_bucket{job="slow",node="a",le="1"}', values: "0x20"}
+      - {series: 'scuttlebutt_staleness_seconds_bucket{job="slow",node="a",le="+Inf"}', values: "0+10x20"}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: NewsIsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slow, node: a}
+            exp_annotations: {summary: The 99th percentile of replication delay on a is 10s}

@@ -65,3 +65,46 @@ func TestMetricsExist(t *testing.T) {
 		}
 	}
 }
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// Clusters can have the same node names, so every query must select one job.
+func TestDashboardSelectsOneCluster(t *testing.T) {
+	t.Parallel()
+	const jobsQuery = "label_values(scuttlebutt_clean, job)"
+	text := strings.Replace(readFile(t, "dashboard.json"), jobsQuery, "", 1)
+	for _, selector := range regexp.MustCompile(`scuttlebutt_[a-z_]+(\{[^}]*\})?`).FindAllString(text, -1) {
+		if !strings.Contains(selector, `job=\"$job\"`) {
+			t.Errorf("%s does not select a job", selector)
+		}
+	}
+}
+
+func TestDashboardShowsNodesAloneOrBehind(t *testing.T) {
+	t.Parallel()
+	text := readFile(t, "dashboard.json")
+	for _, metric := range []string{"scuttlebutt_problems", "scuttlebutt_synced", "scuttlebutt_lag_seconds", "scuttlebutt_peer_lag_seconds"} {
+		if !strings.Contains(text, metric+"{") {
+			t.Errorf("no panel reads %s", metric)
+		}
+	}
+}
+
+// Every aggregation and join in an alert keeps the job label.
+func TestAlertsKeepClustersApart(t *testing.T) {
+	t.Parallel()
+	clauses := regexp.MustCompile(`\b(sum|min|max|avg|count|group|topk|bottomk|quantile|by|on) ?\([^)]*\)`)
+	keepsJob := regexp.MustCompile(`^(by|on) ?\(.*\bjob\b`)
+	for _, clause := range clauses.FindAllString(readFile(t, "alerts.yml"), -1) {
+		if !keepsJob.MatchString(clause) {
+			t.Errorf("%s drops the job label", clause)
+		}
+	}
+}
