@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -127,7 +128,7 @@ func (n *Node) trackMembers() {
 		now, members := time.Now(), roster.ChangedPeers(changes)
 		n.counters.SetZones(n.cfg.Zone, members)
 		states := peers.Update(now, members)
-		n.setPeers(states, peers.NewDetails(members), peers.Alive())
+		n.setPeers(states, members, peers.NewDetails(members), peers.Alive())
 		n.membersChanged.Store(&changed)
 		if flushed != nil {
 			close(flushed)
@@ -182,11 +183,13 @@ func (n *Node) hasPendingMembers() bool {
 }
 
 // setPeers applies one batch of membership changes, after which the given number of peers are alive.
-func (n *Node) setPeers(changes []roster.Change, details []transport.Member, alive int) {
+func (n *Node) setPeers(changes []roster.Change, members, details []transport.Member, alive int) {
 	var neighbors []string
 	// The only error is ErrClosed.
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		changed := n.standings.SetProcesses(now, members...) // a quick restart changes no state
 		for _, c := range changes {
+			changed = append(changed, c.Name)
 			e.SetPeer(now, c.Name, c.State)
 			n.streams.SetMember(now, e, c.Name, c.State)
 			n.standings.Set(c)
@@ -199,7 +202,7 @@ func (n *Node) setPeers(changes []roster.Change, details []transport.Member, ali
 			e.SetZone(m.Name, m.Zone)
 		}
 		n.startup.SetPeers(now, e, alive)
-		n.notifyStandings(changes)
+		n.notifyStandings(changed)
 		n.throttle.SetPeers(now, alive)
 		n.waiters.Check(now, e, nil)
 		neighbors = n.streams.WithoutStreamPeers(e.Neighbours())
@@ -223,19 +226,17 @@ var peerStates = map[engine.PeerState]string{
 }
 
 // notifyStandings tells the models, and then their observers, that the standings of peers have
-// changed. Both locks are held.
-func (n *Node) notifyStandings(changes []roster.Change) {
+// changed. It modifies the slice, which may have duplicates. Both locks are held.
+func (n *Node) notifyStandings(peers []string) {
+	slices.Sort(peers)
+	peers = slices.Compact(peers)
 	for _, h := range n.spaces {
-		for _, notify := range h.onStanding {
-			for _, c := range changes {
-				notify(c.Name)
-			}
-		}
+		h.notifyStandings(peers...)
 	}
-	for _, c := range changes {
-		n.watches.NotifyMember(c.Name)
+	for _, name := range peers {
+		n.watches.NotifyMember(name)
 	}
-	if len(changes) > 0 {
+	if len(peers) > 0 {
 		n.maintenance.Wake()
 	}
 }

@@ -257,6 +257,9 @@ func (h *host) Seed() uint64 { return rand.Uint64() }
 
 // Standing implements model.MemberHost.
 func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
+	if p, ok := model.ParseProcess(node); ok {
+		return h.processStanding(p, heard)
+	}
 	listed := h.node.standings.Of(node, heard)
 	if listed == model.Present {
 		return listed // avoids reading the clock in the common case
@@ -268,14 +271,30 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 	return standing
 }
 
+func (h *host) processStanding(p model.Process, heard clock.Timestamp) model.Standing {
+	if h.detached {
+		return model.Unlisted // the model must read as empty, but would keep the values of the current process
+	}
+	if standing, ok := h.node.standings.OfProcess(p, heard); ok {
+		return standing
+	}
+	return h.Standing(p.Node, heard)
+}
+
 // First implements model.MemberHost.
-func (h *host) First() bool {
-	n := h.node
-	if h.writing == nil || !n.standings.IsFirst() {
+func (h *host) First() bool { return h.node.standings.IsFirst() && h.mayCleanUp() }
+
+// firstExcept implements model.Tx.FirstExcept.
+func (h *host) firstExcept(node string) bool {
+	return h.node.standings.IsFirstExcept(node) && h.mayCleanUp()
+}
+
+func (h *host) mayCleanUp() bool {
+	if h.writing == nil {
 		return false
 	}
 	if !h.writing.HostRules().MayCleanUp(time.Now()) {
-		n.maintenance.Retry() // no event signals a new majority
+		h.node.maintenance.Retry() // no event signals a new majority
 		return false
 	}
 	return true
@@ -283,3 +302,12 @@ func (h *host) First() bool {
 
 // OnStanding implements model.StandingHost.
 func (h *host) OnStanding(changed func(node string)) { h.onStanding = append(h.onStanding, changed) }
+
+// notifyStandings tells the model that the standings of nodes have changed. Both locks are held.
+func (h *host) notifyStandings(nodes ...string) {
+	for _, notify := range h.onStanding {
+		for _, node := range nodes {
+			notify(node)
+		}
+	}
+}

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -206,6 +208,20 @@ func (s seenMembers) update(c transport.Changes, published ...iter.Seq[string]) 
 // context ended while it was waiting for the disk. This node's entry in Members shows whether it did.
 func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 	return n.metadata.Set(ctx, metadata)
+}
+
+// initProcess chooses the ID of this process, which is its incarnation. If the transport has none, the node
+// makes one up, so that it can at least tell its own presence values from those of its earlier processes.
+func (n *Node) initProcess() {
+	id := n.ownMember().Incarnation
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if id == [len(id)]byte{} {
+		binary.BigEndian.PutUint64(id[:], n.core.Engine.Self().Epoch) // a PresenceMap prefers the greater ID
+		binary.BigEndian.PutUint64(id[8:], rand.Uint64())
+	}
+	n.processID = id
+	n.standings.SetProcesses(n.started, transport.Member{Name: n.cfg.Name, State: transport.Alive, Incarnation: id})
 }
 
 // initMetadata attaches the spaces for metadata and tags, and writes Config.Metadata and Config.Tags.

@@ -78,6 +78,7 @@ type Node struct {
 
 	// These components need the transport. See connect.
 	transport transport.Transport
+	processID [16]byte         // see initProcess
 	linker    transport.Linker // the transport, or nil without live updates
 	startup   *startup.Tracker
 	receiver  *pipeline.Receiver
@@ -346,6 +347,7 @@ func (n *Node) run(t transport.Transport) (err error) {
 			n.startup.Abandon()
 		}
 	}()
+	n.initProcess() // before any space is attached
 	if err := n.initMetadata(); err != nil {
 		return err
 	}

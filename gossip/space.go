@@ -81,10 +81,12 @@ func (n *Node) attach(space string, m model.Handle, cfg SpaceConfig) error {
 }
 
 func (n *Node) newHost(space string, m model.Handle) *host {
-	return &host{
+	h := &host{
 		node: n, mu: n.core.Mu, space: space, model: m, urgent: space == metadata.ProfileSpace,
 		gone: make(chan struct{}), ready: make(chan struct{}), attaching: true,
 	}
+	h.tx = model.Tx{ProcessID: n.processID, FirstExcept: h.firstExcept}
+	return h
 }
 
 func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
@@ -215,6 +217,7 @@ func (n *Node) Detach(space string) error {
 func (h *host) detach(e *engine.Engine) iter.Seq[*model.Update] {
 	n := h.node
 	h.detached = true
+	h.notifyStandings(n.cfg.Name) // see processStanding
 	close(h.gone)
 	delete(n.spaces, h.space)
 	n.watches.End(h.space)

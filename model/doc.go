@@ -28,6 +28,7 @@
 //     that has its own merge function; see [Register.Update].
 //   - [Log] stores events, in the same order on every node.
 //   - [Presence] stores one value per live node, which only that node sets.
+//   - [PresenceMap] stores many keys per live node, such as the endpoints of its services.
 //   - [List] and [Text] store sequences, and keep all concurrent inserts.
 //
 // Except for Log and Presence, one model holds many named items, such as keys, counters, or sets.

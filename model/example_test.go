@@ -257,6 +257,27 @@ func ExamplePresence() {
 	// Output: a web south
 }
 
+func ExamplePresenceMap() {
+	var services model.PresenceMap[string]
+	defer startNode("a", &services).Close()
+
+	ctx := context.Background()
+	_ = services.Set(ctx, "mail/smtp", "10.0.0.1:25")
+	_ = services.Set(ctx, "mail/imap", "10.0.0.1:143")
+	_ = services.Set(ctx, "web", "10.0.0.1:80")
+
+	for node, addr := range services.Get("web") {
+		fmt.Println(node, addr)
+	}
+	for entry, addr := range services.Prefix("mail/") {
+		fmt.Println(entry.Key, entry.Node, addr)
+	}
+	// Output:
+	// a 10.0.0.1:80
+	// mail/imap a 10.0.0.1:143
+	// mail/smtp a 10.0.0.1:25
+}
+
 func ExampleList() {
 	var tasks model.List[string]
 	defer startNode("a", &tasks).Close()

@@ -60,6 +60,10 @@ type Tx struct {
 	// of that update's Context that a draft must repeat when it supersedes the update. All members have seen the rest
 	// superseded. The caller must not modify the result.
 	NeededContext func(*Update) clock.Vector
+	// ProcessID is the ID of the local [Process]. A [MemberHost] that tells processes apart must set it.
+	ProcessID [16]byte
+	// FirstExcept, which a [MemberHost] may set, is like its method First, but disregards the named node.
+	FirstExcept func(node string) bool
 
 	drafts []Draft
 	edit   committedEdit // set if the drafts are those of a Map.Edit
@@ -178,8 +182,8 @@ func (c Change) latest() *Update {
 // errNoSelf is returned by Bind if the handle requires a SelfHost.
 var errNoSelf = errors.New("model: the host does not implement SelfHost, which this model requires")
 
-// SelfHost is a [Host] that reports the local replica. [Counter], [Log], [Presence], [List], and
-// [Text] require it, because their writes depend on the replica's earlier writes.
+// SelfHost is a [Host] that reports the local replica. [Counter], [Log], [Presence], [PresenceMap],
+// [List], and [Text] require it, because their writes depend on the replica's earlier writes.
 type SelfHost interface {
 	// Self returns the replica that will issue the next update. The result can change between
 	// calls. Call it only under RLock, in a function passed to Write, or in Apply.
@@ -207,7 +211,8 @@ var errNoVersion = errors.New("model: the host does not implement VersionHost, w
 // [List], and [Text] require it, and [Log] uses it to number its events.
 type VersionHost interface {
 	// Next returns the version that the next update will have. Call it only in a function passed to
-	// Write.
+	// Write. A host that sets [Tx.ProcessID] also allows it in Apply. The result then follows the update being
+	// applied, unless the host is only trying that update against a quota.
 	Next() clock.Version
 }
 
@@ -295,14 +300,17 @@ func reportUndecodable(h Host, u *Update, err error) {
 	}
 }
 
-// MemberHost is a [Host] that knows the cluster's membership. Without one, [Presence] treats every
-// node as present.
+// MemberHost is a [Host] that knows the cluster's membership. Without one, [Presence] and [PresenceMap]
+// treat every node as present.
 type MemberHost interface {
 	// Standing returns the membership status of node. The local node is always [Present].
 	//
 	// The heard argument is the timestamp of the latest update that the model has from node. If
 	// membership does not know the node and heard is recent, the node may be new, so it is [Absent]
 	// rather than [Removed].
+	//
+	// The argument may also be a [Process.Name]; see [Process.Standing]. A host that tells processes apart
+	// answers [Current], [Unlisted], or [Replaced]. Other hosts may treat it as an unknown node.
 	//
 	// Call Standing only under RLock, in a function passed to Write, or in a Watcher's Start, Note,
 	// or NoteMember method.
@@ -319,8 +327,8 @@ type MemberHost interface {
 type StandingHost interface {
 	MemberHost
 	// OnStanding registers a function that the host calls whenever a node becomes or ceases to be
-	// [Present]. Call OnStanding in Bind. The function runs under the same lock as Apply and may
-	// call Standing.
+	// [Present], or its [Current] process changes. Call OnStanding in Bind. The function runs under the same
+	// lock as Apply and may call Standing.
 	OnStanding(changed func(node string))
 }
 
@@ -336,7 +344,18 @@ const (
 	// Removed means that the node left the cluster, or has been failed or silent for longer than
 	// the removal timeout (gossip.Config.RemoveAfter) and was retired or excluded by a majority.
 	Removed
+
+	// Current means that a [Process] is the one that membership lists for its node. Like the values below, it
+	// is never the standing of a node.
+	Current
+	// Unlisted means that membership lists another process of the node, which may be earlier or later.
+	Unlisted
+	// Replaced means that a process has been unlisted and silent for longer than the removal timeout.
+	Replaced
 )
+
+// IsPresent reports whether s is [Present] or [Current].
+func (s Standing) IsPresent() bool { return s == Present || s == Current }
 
 // MemberWatcher is a [Watcher] that also receives membership changes from a [MemberHost].
 type MemberWatcher interface {

@@ -28,6 +28,12 @@ var (
 	_ model.Lister   = (*model.Presence[string])(nil)
 	_ model.Verifier = (*model.Presence[string])(nil)
 
+	_ model.Tender   = (*model.PresenceMap[string])(nil)
+	_ model.Typed    = (*model.PresenceMap[string])(nil)
+	_ model.Lister   = (*model.PresenceMap[string])(nil)
+	_ model.Verifier = (*model.PresenceMap[string])(nil)
+	_ model.Finder   = (*model.PresenceMap[string])(nil)
+
 	_ model.Handle   = (*model.Register[string])(nil)
 	_ model.Typed    = (*model.Register[string])(nil)
 	_ model.Lister   = (*model.Register[string])(nil)

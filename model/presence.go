@@ -28,11 +28,11 @@ var _ MemberWatcher = (*presenceWatcher)(nil)
 //   - Read: [Presence.Get], [Presence.All], [Presence.Len], [Presence.Watch]
 //
 // Each node hides the values of nodes that it considers to have failed or left, and shows them
-// again if those nodes return. A value belongs to one incarnation: a restarted node withdraws its
-// previous value shortly after it has attached the space and can write again.
+// again if those nodes return. A value belongs to one [Process], and stays hidden when its node restarts.
+// The new process withdraws it shortly after it has attached the space and can write again.
 //
-// When a node is [Removed], another node deletes its value to free the memory. If the same
-// incarnation returns after all, it restores its value automatically.
+// When a process is [Removed] or [Replaced], another node deletes its value to free the memory. If the
+// process returns after all, it restores its value automatically. For many values per node, use a [PresenceMap].
 //
 // The zero value is ready to attach. Once attached, a Presence is safe for concurrent use.
 type Presence[V any] struct {
@@ -40,17 +40,16 @@ type Presence[V any] struct {
 	Codec Codec[V]
 
 	host       Host
-	self       SelfHost
-	members    MemberHost // if nil, every node is present
-	codec      Codec[V]
+	members    membership
+	values     presenceCodec[V]
 	nodes      nodeIndex  // the retained update for each node
-	ownValue   *Update    // the last value that this incarnation set; nil if none or deleted
+	ownValue   *Update    // the last value that this process set; nil if none or deleted
+	knowsOwn   bool       // ownValue has been assigned
 	superseded [1]*Update // backs the last Effect's Superseded
 
-	// present and absent hold the updates in nodes that have a value, by whether the node is present.
-	// If polled is set, the host does not report membership changes, and all of them are in absent.
+	// present and absent hold the results of valueOf, by whether their process is present.
+	// If membership is polled, all of them are in absent.
 	present, absent nodeIndex
-	polled          bool
 	undo            undoLog[*Update] // the earlier entries of present
 }
 
@@ -88,11 +87,19 @@ func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
 	if m.host == nil {
 		return ErrDetached
 	}
-	b, err := m.codec.Append(nil, value)
+	b, err := m.values.codec.Append(nil, value)
 	if err != nil {
 		return fmt.Errorf("model: encode value: %w", err)
 	}
-	return m.host.Write(ctx, wait, putDraft(Draft{Value: b, Kind: kindOf(m.codec)}))
+	return m.host.Write(ctx, wait, func(tx *Tx) error {
+		d := Draft{Value: b, Kind: kindOf(m.values.codec)}
+		own := m.members.begin(tx)
+		if own.hasID() {
+			d.Key = own.ID[:]
+		}
+		tx.Put(d)
+		return nil
+	})
 }
 
 // Delete removes this node's value. It writes nothing if there is none. It blocks and fails as
@@ -103,7 +110,7 @@ func (m *Presence[V]) Delete(ctx context.Context) error {
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
 		// If another node has withdrawn the value, Tend would restore it.
-		if u := m.nodes.Get(m.self.Self().Node); isLive(u) || m.ownValue != nil {
+		if u := m.nodes.Get(m.members.self.Self().Node); isLive(u) || m.ownValue != nil {
 			tx.Put(withdrawal(cmp.Or(u, m.ownValue)))
 		}
 		return nil
@@ -119,7 +126,7 @@ func (m *Presence[V]) Get(node string) (value V, ok bool) {
 	reader := m.host.RLock()
 	u := m.visible(node)
 	m.host.RUnlock(reader)
-	return m.value(u)
+	return m.values.decode(u)
 }
 
 // All returns an iterator over the names and values of the present nodes, sorted by name. It skips
@@ -134,7 +141,7 @@ func (m *Presence[V]) All() iter.Seq2[string, V] {
 		present := m.openSnapshot(context.Background(), m.newSnapshot(), "")
 		m.host.RUnlock(reader)
 		for name, u := range present {
-			if v, ok := m.value(u); ok && !yield(strings.Clone(name), v) {
+			if v, ok := m.values.decode(u); ok && !yield(strings.Clone(name), v) {
 				return
 			}
 		}
@@ -148,7 +155,7 @@ func (m *Presence[V]) Len() int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	if m.polled {
+	if m.members.polled {
 		return len(m.poll(""))
 	}
 	return m.present.Len()
@@ -158,7 +165,7 @@ func (m *Presence[V]) Len() int {
 func (m *Presence[V]) Tend(ctx context.Context) error {
 	// Withdraw a value left by an earlier incarnation of this node, and restore this node's value if
 	// another node withdrew it or a node with the same name replaced it. On one node of the majority, also
-	// withdraw the values of Removed nodes; see MemberHost.First.
+	// withdraw the values of processes that are gone; see membership.mustFree.
 	if m.host == nil {
 		return ErrDetached
 	}
@@ -166,11 +173,12 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 	for start := math.MaxInt; ; {
 		due := false
 		reader := m.host.RLock()
-		next := m.maintain(start, true, func(Draft) { due = true })
+		next := m.maintain(start, nil, func(Draft) { due = true })
 		m.host.RUnlock(reader)
 		if due {
 			err := m.host.Write(ctx, true, func(tx *Tx) error {
-				next = m.maintain(start, m.members != nil && m.members.First(), tx.Put)
+				m.members.begin(tx)
+				next = m.maintain(start, tx, tx.Put)
 				return nil
 			})
 			if err != nil {
@@ -183,25 +191,23 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 	}
 }
 
-// maintain passes put the writes that are due for this node and, if others is set, for a page of
-// the absent nodes before position start. It returns the start of the next page, or 0 if there is none.
+// maintain passes put the writes that are due for this node and for a page of the absent nodes before
+// position start. Under the read lock, tx is nil. It returns the start of the next page, or 0 if there is none.
 // The pages go backward, because removing a node from an index moves the last one into its place.
-func (m *Presence[V]) maintain(start int, others bool, put func(Draft)) (next int) {
-	self := m.self.Self()
+func (m *Presence[V]) maintain(start int, tx *Tx, put func(Draft)) (next int) {
+	self := m.members.self.Self()
 	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
 	case m.ownValue != nil && !sameUpdate(u, m.ownValue):
 		put(Draft{Key: m.ownValue.Key, Value: m.ownValue.Value, Kind: m.ownValue.Kind})
-	case m.ownValue == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
+	case m.ownValue != nil || !isLive(u):
+	case u.Replica.Epoch < self.Epoch || m.members.isNamesake(PresenceOwner(u)):
 		put(withdrawal(u))
-	}
-	if m.members == nil || !others {
-		return 0
 	}
 	start = min(start, m.absent.Len())
 	next = max(start-maxBatch, 0)
 	for pos := next; pos < start; pos++ {
-		if u := m.absent.At(uint32(pos)); nodeOf(u) != self.Node && m.members.Standing(nodeOf(u), u.Time) == Removed {
+		if u := m.absent.At(uint32(pos)); nodeOf(u) != self.Node && m.members.mustFree(tx, PresenceOwner(u), u.Time) {
 			put(withdrawal(u))
 		}
 	}
@@ -211,9 +217,9 @@ func (m *Presence[V]) maintain(start int, others bool, put func(Draft)) (next in
 // classify updates m.present and m.absent after the value or standing of node has changed.
 func (m *Presence[V]) classify(node string) {
 	var present, absent *Update
-	switch u := m.nodes.Get(node); {
-	case !isLive(u):
-	case !m.polled && m.isPresent(u):
+	switch u := m.valueOf(node); {
+	case u == nil:
+	case !m.members.polled && m.isPresent(u):
 		present = u
 	default:
 		absent = u
@@ -243,8 +249,8 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 		}
 	}
 	setNode(&m.nodes, name, u)
+	m.noteOwn(u) // classify depends on it
 	m.classify(name)
-	m.noteOwn(u)
 	if old == nil {
 		return Effect{}
 	}
@@ -252,12 +258,23 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 	return Effect{Superseded: m.superseded[:]}
 }
 
-// noteOwn updates m.ownValue if this incarnation wrote u about itself.
+// noteOwn updates m.ownValue if this process wrote u about itself.
 func (m *Presence[V]) noteOwn(u *Update) {
-	if m.self != nil && m.self.Self() == u.Replica && u.Replica.Node == nodeOf(u) {
-		if m.ownValue = u; u.IsTombstone() {
-			m.ownValue = nil
-		}
+	owner := PresenceOwner(u)
+	if m.host == nil || u.Replica.Node != owner.Node || m.members.isTrial(u) {
+		return
+	}
+	// The replica alone does not tell. A process reissues the unsent writes that it finds in its store, and
+	// may have set its value through an earlier handle, in an earlier epoch.
+	written := u.Replica == m.members.self.Self() && !m.members.isNamesake(owner)
+	reattached := !m.knowsOwn && m.members.isLocal(owner)
+	if !written && !reattached {
+		return
+	}
+	m.knowsOwn = true
+	m.ownValue = u
+	if u.IsTombstone() {
+		m.ownValue = nil
 	}
 }
 
@@ -286,39 +303,54 @@ func (m *Presence[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
 	}
-	self, ok := h.(SelfHost)
-	if !ok {
-		return errNoSelf
-	}
-	m.members, _ = h.(MemberHost)
 	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
-	m.host, m.self, m.codec = h, self, codec
+	if err := m.members.bind(h, m.classify); err != nil {
+		return err
+	}
+	m.host = h
+	m.values = presenceCodec[V]{h, codec}
 	for _, x := range []*nodeIndex{&m.nodes, &m.present, &m.absent} {
 		x.Seed(seedOf(h))
-	}
-	if s, ok := h.(StandingHost); ok {
-		s.OnStanding(m.classify)
-	} else {
-		m.polled = m.members != nil
 	}
 	return nil
 }
 
+// valueOf returns the update with the value of node, or nil if it has none. The local process keeps seeing a
+// value that Tend is about to restore.
+func (m *Presence[V]) valueOf(node string) *Update {
+	u := m.nodes.Get(node)
+	if isLive(u) {
+		return u
+	}
+	own := m.ownValue
+	if own == nil || nodeOf(own) != node {
+		return nil
+	}
+	hasSuccessor := u != nil && rankOf(u).epoch > own.Replica.Epoch
+	if hasSuccessor || !m.members.isLocal(PresenceOwner(own)) {
+		return nil
+	}
+	return own
+}
+
 // visible returns the update of node if it is present and has a value, and nil otherwise.
 func (m *Presence[V]) visible(node string) *Update {
-	u := m.nodes.Get(node)
-	if !isLive(u) || !m.isPresent(u) {
+	if u := m.present.Get(node); u != nil {
+		return u // asking the host about a process allocates
+	}
+	u := m.absent.Get(node)
+	if u == nil || !m.isPresent(u) {
 		return nil
 	}
 	return u
 }
 
-// isPresent reports whether the node that u applies to is present.
+// isPresent reports whether the process that set the value u is present.
 func (m *Presence[V]) isPresent(u *Update) bool {
-	return m.members == nil || m.members.Standing(nodeOf(u), u.Time) == Present
+	return m.members.standing(PresenceOwner(u), u.Time).IsPresent()
 }
 
 // presenceSnapshot is a snapshot of the nodes that are present and have a value.
@@ -334,18 +366,18 @@ func (m *Presence[V]) newSnapshot() *presenceSnapshot {
 }
 
 // openSnapshot opens s, and returns an iterator over the nodes whose names start with prefix, in
-// order. It takes constant time unless m.polled is set. The caller must hold the lock, and release it
+// order. It takes constant time unless m.members.polled is set. The caller must hold the lock, and release it
 // before using the iterator, which closes s.
 func (m *Presence[V]) openSnapshot(ctx context.Context, s *presenceSnapshot, prefix string) iter.Seq2[string, *Update] {
 	var polled []*Update
-	if m.polled {
+	if m.members.polled {
 		polled = m.poll(prefix)
 	} else {
 		s.open()
 	}
 	return func(yield func(string, *Update) bool) {
 		found := polled
-		if m.polled {
+		if m.members.polled {
 			slices.SortFunc(found, func(a, b *Update) int { return strings.Compare(nodeOf(a), nodeOf(b)) })
 		} else {
 			found = s.readAndClose(ctx, prefix)
@@ -359,7 +391,7 @@ func (m *Presence[V]) openSnapshot(ctx context.Context, s *presenceSnapshot, pre
 }
 
 // poll asks the host about every node whose name starts with prefix, and returns the values of those
-// that are present, in no particular order. m.polled must be set, and the caller must hold the lock.
+// that are present, in no particular order. m.members.polled must be set, and the caller must hold the lock.
 func (m *Presence[V]) poll(prefix string) (found []*Update) {
 	for u := range m.absent.All() { // order: the callers sort or count the result
 		if strings.HasPrefix(nodeOf(u), prefix) && m.isPresent(u) {
@@ -369,21 +401,27 @@ func (m *Presence[V]) poll(prefix string) (found []*Update) {
 	return found
 }
 
-// value decodes u's value. It returns false if u is nil or cannot be decoded.
-func (m *Presence[V]) value(u *Update) (v V, ok bool) {
+// presenceCodec decodes the values and changes of a Presence or a PresenceMap.
+type presenceCodec[V any] struct {
+	host  Host
+	codec Codec[V]
+}
+
+// decode decodes u's value. It returns false if u is nil or cannot be decoded.
+func (p *presenceCodec[V]) decode(u *Update) (v V, ok bool) {
 	if u == nil {
 		return v, false
 	}
-	v, err := decodeValue(m.codec, kindOf(m.codec), u)
+	v, err := decodeValue(p.codec, kindOf(p.codec), u)
 	if err != nil {
-		reportUndecodable(m.host, u, err)
+		reportUndecodable(p.host, u, err)
 		return v, false
 	}
 	return v, true
 }
 
-// An update that sets a value applies to the node that wrote it. Set gives it no key. A node's
-// metadata has one, which a Presence ignores, but keeps when it restores the value. A withdrawal is a
+// An update that sets a value applies to the node that wrote it. Its key is the ID of the process,
+// or empty if that is unknown. Releases up to 0.5 ignore the key, and their Set writes none. A withdrawal is a
 // tombstone that any node may write. Its key is the node's name, and its value is the rank of the
 // last update that it withdraws.
 
@@ -391,6 +429,16 @@ func withdrawal(u *Update) Draft {
 	r := rankOf(u)
 	value := binary.AppendUvarint(binary.AppendUvarint(nil, r.epoch), uint64(r.version))
 	return Draft{Key: []byte(nodeOf(u)), Kind: Tombstone, Value: value}
+}
+
+// PresenceOwner returns the process that an update of a [Presence] applies to, for tools that inspect updates.
+// The ID is zero if the update does not tell. The node's name may keep u in memory.
+func PresenceOwner(u *Update) Process {
+	p := Process{Node: nodeOf(u)}
+	if !u.IsTombstone() && len(u.Key) == processIDLen {
+		copy(p.ID[:], u.Key)
+	}
+	return p
 }
 
 // nodeOf returns the node that u applies to. The result may alias u.
@@ -473,7 +521,7 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
 		}}
-		watchStates(ctx, m.host, w, &w.stateWatcher, m.decodeChange, func(c PresenceChange[V], more bool) bool {
+		watchStates(ctx, m.host, w, &w.stateWatcher, m.values.decodeChange, func(c PresenceChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
@@ -481,10 +529,10 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 }
 
 // decodeChange converts c to a PresenceChange. It returns false if there is nothing to report.
-func (m *Presence[V]) decodeChange(c stateChange[*Update]) (change PresenceChange[V], ok bool) {
+func (p *presenceCodec[V]) decodeChange(c stateChange[*Update]) (change PresenceChange[V], ok bool) {
 	change.Node = c.key
-	change.Old, change.Existed = m.value(c.old)
-	if change.Value, ok = m.value(c.current); ok {
+	change.Old, change.Existed = p.decode(c.old)
+	if change.Value, ok = p.decode(c.current); ok {
 		change.Replica, change.Time = c.current.Replica, c.current.Time
 	}
 	change.Gone = !ok

@@ -9,8 +9,8 @@ import (
 
 // WatchConfig configures a watch. The zero value reports every change made after iteration starts.
 type WatchConfig struct {
-	// Prefix limits the watch to names that start with it. It applies to the keys of a [Map], the
-	// node names of a [Presence], and the names of counters, sets, registers, lists, and texts.
+	// Prefix limits the watch to names that start with it. It applies to the keys of a [Map] or [PresenceMap],
+	// the node names of a [Presence], and the names of counters, sets, registers, lists, and texts.
 	Prefix string
 	// State makes the watch first report the current contents, in sorted order, as if each item had
 	// just been written.
@@ -57,6 +57,8 @@ type stateWatcher[S any] struct {
 	// implied is an optional shortcut for read. If it returns true, the key of the new update u has the
 	// returned state, unless a later change in the same batch concerns that key too.
 	implied func(u *Update) (S, bool)
+	// afterBatch is optional. The loop calls it, with no lock held, after it has yielded the results of a Take.
+	afterBatch func(context.Context)
 
 	start    iter.Seq2[string, S]       // result of snapshot; nil once the loop has it
 	pending  keyedQueue[stateChange[S]] // in the order of each key's latest change
@@ -211,6 +213,9 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		}
 		if !flush(false) {
 			return
+		}
+		if w.afterBatch != nil {
+			w.afterBatch(ctx)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package metadata
 import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A member's profile follows all of its earlier writes, so a node that is behind may not receive it for minutes.
@@ -54,10 +55,8 @@ func (t *Table) hasDrainNotice(m transport.Member) bool {
 	if !ok || !m.Live() {
 		return false
 	}
-	if n.Process != [16]byte{} && keyOf(&m) != nil {
-		return n.Process == m.Incarnation
-	}
-	return true // Apply drops the notice once a later process has written
+	// Without incarnations, Apply drops the notice once a later process has written.
+	return model.Process{Node: m.Name, ID: n.Process}.Matches(m.Incarnation)
 }
 
 // dropStaleDrain drops the notice of a node if a later incarnation of it has written. The caller holds t.mu.

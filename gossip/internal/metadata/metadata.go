@@ -31,9 +31,8 @@ const maxChanged = 10_000
 // applied. The node runs both steps under one lock, so the initial value is either written before a
 // call to Set, or not at all.
 //
-// Membership and metadata travel separately, so either can be the first to report a restart. The key
-// of a value is therefore the writer's [transport.Member.Incarnation], and Get returns the value only
-// for that process. Releases 0.1, 0.2, and 0.3 ignore the key and write none.
+// As in any Presence, the key of a value is the writer's [transport.Member.Incarnation], and Get returns the
+// value only for that process. Releases 0.1, 0.2, and 0.3 ignore the key and write none.
 type Table struct {
 	// withdraw is the Delete method of the handle's Presence. With a field of that generic type, every
 	// package that uses a gossip.Node would compile all of its methods again.
@@ -82,7 +81,7 @@ func (t *Table) Get(m transport.Member) []byte {
 		return bytes.Clone(own)
 	case u == nil:
 		return nil
-	case len(u.Key) > 0 && keyOf(&m) != nil && !bytes.Equal(u.Key, keyOf(&m)):
+	case !model.PresenceOwner(u).Matches(m.Incarnation):
 		return nil
 	}
 	return append([]byte{}, u.Value...)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -27,11 +28,22 @@ type Standings struct {
 	present int // present nodes
 	before  int // present nodes whose names sort before self
 	removed int // removed nodes
+
+	processes map[string]listing // of this node and the live members, if known
+}
+
+// A listing is the process that membership lists for a node.
+type listing struct {
+	id    [16]byte
+	since time.Time
 }
 
 // NewStandings returns the standings for the node named self, which starts now.
 func NewStandings(now time.Time, self string, removeAfter time.Duration) *Standings {
-	return &Standings{self: self, removeAfter: removeAfter, settled: now.Add(removeAfter), of: map[string]model.Standing{}}
+	return &Standings{
+		self: self, removeAfter: removeAfter, settled: now.Add(removeAfter),
+		of: map[string]model.Standing{}, processes: map[string]listing{},
+	}
 }
 
 // Of returns the standing of a node whose latest update has the timestamp heard.
@@ -51,12 +63,57 @@ func (s *Standings) Of(node string, heard clock.Timestamp) model.Standing {
 	return model.Removed
 }
 
+// OfProcess returns the standing of a process whose latest update has the timestamp heard. The result ok is
+// false if membership lists no process for its node.
+func (s *Standings) OfProcess(p model.Process, heard clock.Timestamp) (_ model.Standing, ok bool) {
+	listed, ok := s.processes[p.Node]
+	switch {
+	case !ok:
+		return model.Absent, false
+	case p.Matches(listed.id):
+		return model.Current, true
+	case time.Since(listed.since) < s.removeAfter: // the listed process usually cleans up by itself
+		return model.Unlisted, true
+	case time.Since(heard.Time()) < s.removeAfter: // p may be a later process, which is about to be listed
+		return model.Unlisted, true
+	}
+	return model.Replaced, true
+}
+
+// SetProcesses records the processes of members, and returns the names of those whose process has changed.
+func (s *Standings) SetProcesses(now time.Time, members ...transport.Member) (changed []string) {
+	for _, m := range members {
+		var id, unknown [16]byte
+		if m.Live() {
+			id = m.Incarnation
+		}
+		switch id {
+		case s.processes[m.Name].id:
+			continue
+		case unknown:
+			delete(s.processes, m.Name)
+		default:
+			s.processes[m.Name] = listing{id, now}
+		}
+		changed = append(changed, m.Name)
+	}
+	return changed
+}
+
 // MarkSynced records that this node has caught up with its cluster, and has found every member that it
 // remembers from before its start.
 func (s *Standings) MarkSynced() { s.synced = true }
 
 // IsFirst reports whether this node's name sorts before those of all present nodes.
 func (s *Standings) IsFirst() bool { return s.before == 0 }
+
+// IsFirstExcept is like IsFirst, but disregards the named node.
+func (s *Standings) IsFirstExcept(node string) bool {
+	if standing, ok := s.of[node]; ok && standing == model.Present && node < s.self {
+		return s.before == 1
+	}
+	return s.IsFirst()
+}
 
 // Set records a peer's new state.
 func (s *Standings) Set(c Change) {

@@ -1,0 +1,124 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"math"
+)
+
+// All pages in this file go backward, because removing an item from an index moves the last one into its place.
+
+// tend frees the entries of processes that are gone, and restores those that this process has lost. Freeing
+// comes first, because it makes room in the quota.
+func (t *presenceTable) tend(ctx context.Context) error {
+	var err error
+	for _, p := range t.goneProcesses() {
+		err = t.free(ctx, p)
+		if err != nil {
+			break
+		}
+	}
+	return errors.Join(err, t.restore(ctx))
+}
+
+// goneProcesses returns the processes whose entries this node may have to free. It may list one twice.
+func (t *presenceTable) goneProcesses() (gone []*processEntries) {
+	examine := func(processes []*processEntries) {
+		for _, p := range processes {
+			if t.mustFree(nil, p) {
+				gone = append(gone, p)
+			}
+		}
+	}
+	reader := t.host.RLock()
+	examine(t.processesOf(t.members.self.Self().Node))
+	left := t.irregular.Len()
+	t.host.RUnlock(reader)
+	for left > 0 {
+		reader := t.host.RLock()
+		left = min(left, t.irregular.Len())
+		for end := max(left-maxBatch, 0); left > end; left-- {
+			examine(t.irregular.At(uint32(left - 1)).processes)
+		}
+		t.host.RUnlock(reader)
+	}
+	return gone
+}
+
+// mustFree is like membership.mustFree, but also covers the earlier processes of this node. Their values
+// can have the current epoch, if this process has reissued them from its store.
+func (t *presenceTable) mustFree(tx *Tx, p *processEntries) bool {
+	if self := t.members.self.Self(); p.process.Node == self.Node {
+		return !t.isOwn(p) && p.epoch <= self.Epoch
+	}
+	return t.members.mustFree(tx, p.process, p.heard)
+}
+
+// free deletes the entries of p. It decides again for each page, because p may return, or the majority be lost.
+func (t *presenceTable) free(ctx context.Context, p *processEntries) error {
+	mark := []byte(freedMark)
+	for left := math.MaxInt; left > 0; {
+		start := left
+		err := t.host.Write(ctx, true, func(tx *Tx) error {
+			t.identify(tx)
+			left = 0
+			if t.mustFree(tx, p) {
+				left = visitPage(p.values.At, min(start, p.values.Len()), maxBatch, func(u *Update) {
+					tx.Put(Draft{Key: u.Key, Value: mark, Kind: Tombstone})
+				})
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restore writes the lost values again. After an error it tries smaller pages, to fill what is left of a quota.
+func (t *presenceTable) restore(ctx context.Context) error {
+	reader := t.host.RLock()
+	left := t.lost.Len()
+	t.host.RUnlock(reader)
+	for size := min(left, maxBatch); left > 0; {
+		next := 0
+		err := t.host.Write(ctx, true, func(tx *Tx) error {
+			next = visitPage(t.lost.At, min(left, t.lost.Len()), size, func(u *Update) {
+				if !t.isFreedBySuccessor(u) {
+					tx.Put(Draft{Key: u.Key, Value: u.Value, Kind: u.Kind})
+				}
+			})
+			return nil
+		})
+		switch {
+		case err == nil:
+			left = next
+		case size > 1:
+			size /= 2
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// isFreedBySuccessor reports whether a later incarnation of this node has freed u. It would only free u again, so
+// u has to wait until this process has ended or taken a later epoch.
+func (t *presenceTable) isFreedBySuccessor(u *Update) bool {
+	self := t.members.self.Self()
+	winner := t.retained.Get(keyOf(u))
+	return winner != nil && winner.Replica.Node == self.Node && winner.Replica.Epoch > self.Epoch
+}
+
+// visitPage visits up to size updates before position start, and returns the start of the next page.
+func visitPage(at func(pos uint32) *Update, start, size int, visit func(*Update)) (next int) {
+	end := max(start-size, 0)
+	bytes := 0
+	for next = start; next > end && bytes < maxPageBytes; next-- {
+		u := at(uint32(next - 1))
+		bytes += len(u.Key) + len(u.Value)
+		visit(u)
+	}
+	return next
+}

@@ -1,0 +1,118 @@
+package model
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+)
+
+var _ MemberWatcher = (*presenceMapWatcher)(nil)
+
+// presenceMapWatcher is a stateWatcher whose keys are slots. When the standing of a node changes, it only
+// notes the name. The watch's loop then queues the node's entries, a page at a time.
+type presenceMapWatcher struct {
+	stateWatcher[*Update]
+	table        *presenceTable
+	pendingNodes map[string]bool
+	takenNodes   map[string]bool // owned by the loop
+}
+
+// newPresenceMapWatcher returns a watcher that opens start when it starts.
+func newPresenceMapWatcher(ctx context.Context, start *presenceMapSnapshot, cfg WatchConfig) *presenceMapWatcher {
+	w := &presenceMapWatcher{table: start.table}
+	w.stateWatcher = stateWatcher[*Update]{
+		prefix: cfg.Prefix,
+		nameOf: entryKeyOf,
+		snapshot: func() iter.Seq2[string, *Update] {
+			start.open()
+			return func(yield func(string, *Update) bool) {
+				for _, u := range start.readAndClose(ctx, cfg.Prefix) {
+					if !yield(slotOf(u), u) {
+						return
+					}
+				}
+			}
+		},
+		key:        func(u *Update) (string, bool) { return strings.Clone(slotOf(u)), true },
+		read:       w.table.readSlot,
+		hash:       w.table.retained.Hash,
+		equal:      func(a, b *Update) bool { return a == b },
+		initial:    cfg.State,
+		afterBatch: w.refreshNodes,
+	}
+	return w
+}
+
+// NoteMember implements [MemberWatcher].
+func (w *presenceMapWatcher) NoteMember(node string) {
+	nodes := &w.table.nodes
+	if nodes.Get(node) == nil {
+		return
+	}
+	if w.pendingNodes == nil {
+		w.pendingNodes = map[string]bool{}
+	}
+	w.pendingNodes[node] = true
+	if len(w.pendingNodes) > 2*nodes.Len()+bufferSlack { // the loop is stalled while nodes come and go
+		maps.DeleteFunc(w.pendingNodes, func(name string, _ bool) bool { return nodes.Get(name) == nil })
+	}
+}
+
+// Take implements [Watcher].
+func (w *presenceMapWatcher) Take() bool {
+	w.takenNodes = w.pendingNodes
+	w.pendingNodes = nil
+	hasChanges := w.stateWatcher.Take()
+	return hasChanges || len(w.takenNodes) > 0
+}
+
+// Len implements [Watcher].
+func (w *presenceMapWatcher) Len() int { return w.stateWatcher.Len() + len(w.pendingNodes) }
+
+// refreshNodes queues the watched entries of the taken nodes for the next Take. Note covers the entries that
+// are added or removed meanwhile.
+func (w *presenceMapWatcher) refreshNodes(ctx context.Context) {
+	if len(w.takenNodes) == 0 {
+		return
+	}
+	host := w.table.host
+	for _, node := range slices.Sorted(maps.Keys(w.takenNodes)) {
+		reader := host.RLock()
+		processes := slices.Clone(w.table.processesOf(node))
+		host.RUnlock(reader)
+		for _, p := range processes {
+			next, more := w.prefix, true
+			step := func() { next, more = w.refreshPage(p, next) }
+			for more {
+				if !whileFrozen(ctx, host, step) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// refreshPage queues a page of the watched entries of p, beginning at the key from. It returns the key to
+// continue at, if there is one. It must run in whileFrozen, which excludes Note.
+func (w *presenceMapWatcher) refreshPage(p *processEntries, from string) (next string, more bool) {
+	// All watches get here at once. They share these steps, whereas in withSortedIndex each would sort everything.
+	sorted := p.values.Sort(sortBatch)
+	if !sorted {
+		return from, true
+	}
+	keys := 0
+	for u := range p.values.From(from) {
+		key := entryKeyOf(u)
+		if !strings.HasPrefix(key, w.prefix) {
+			break
+		}
+		if keys == maxPageKeys {
+			return key, true
+		}
+		keys++
+		w.refresh(strings.Clone(slotOf(u)), Change{})
+	}
+	return "", false
+}
