@@ -39,8 +39,9 @@ type keyEntries struct {
 }
 
 type presenceEntry struct {
-	value *Update
-	owner *processEntries
+	value    *Update
+	owner    *processEntries
+	checksum uint32 // of the value
 }
 
 // nodeEntries holds the processes of one node that have entries, in the order of compareProcesses.
@@ -209,13 +210,17 @@ func (t *presenceTable) lose(key string, owner Process) {
 	if e.value == nil {
 		return
 	}
-	if t.isOwn(e.owner) {
+	// The engine also discards a value that is damaged in memory, and then fetches it from a peer.
+	restorable := t.isOwn(e.owner) && e.checksum == t.checksum(e.value)
+	if restorable {
 		t.lost.FindOrAdd(e.value)
 	}
-	if !e.owner.local {
+	if !restorable || !e.owner.local {
 		t.remove(key, owner)
 	}
 }
+
+func (t *presenceTable) checksum(u *Update) uint32 { return t.retained.Hash(unsafeString(u.Value)) }
 
 // put adds or replaces an entry.
 func (t *presenceTable) put(key string, owner Process, u *Update) {
@@ -232,12 +237,13 @@ func (t *presenceTable) put(key string, owner Process, u *Update) {
 	if old != nil {
 		p.values.Replace(pos, u)
 	}
+	e := presenceEntry{u, p, t.checksum(u)}
 	i, exists := searchEntries(k.entries, owner)
 	if exists {
-		k.entries[i].value = u
+		k.entries[i] = e
 		return
 	}
-	k.entries = slices.Insert(k.entries, i, presenceEntry{u, p})
+	k.entries = slices.Insert(k.entries, i, e)
 	t.entries++
 }
 

@@ -16,6 +16,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		resets = &Update{Dot: dot, Time: 1, Key: []byte("k"), Kind: kindReset, Value: appendTallies(nil, []tally{{replica: dot.Replica, plus: 5}})}
 		value  = &Update{Dot: dot, Time: 1, Key: []byte("k"), Value: []byte("v")}
 		elem   = &Update{Dot: dot, Time: 1, Key: append(appendString(nil, "k"), 'e')}
+		entry  = &Update{Dot: dot, Time: 1, Key: append([]byte("kn\x01"), make([]byte, processIDLen)...), Value: []byte("v")}
 		event  = &Update{Dot: dot, Time: 1, Key: eventKey(1, 1), Value: []byte("v")}
 		insert = &Update{Dot: dot, Time: 1, Key: append(appendString(nil, "k"), "author\x81"...), Kind: kindText, Value: []byte("v")}
 		mark   = &Update{Dot: dot, Time: 1, Key: []byte("n"), Kind: Tombstone, Value: cutoff{time: 7}.append(nil)}
@@ -27,6 +28,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		register       Register[string]
 		log, cutLog    Log[string]
 		presence       Presence[string]
+		presenceMap    PresenceMap[string]
 		text           Text
 	)
 	second := *adds
@@ -51,6 +53,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").truncations[0].cutoff.time++ }},
 		{"text insert", &text, insert, func() { text.runs.byName.Delete("k") }},
 		{"presence value", &presence, value, func() { presence.nodes.Delete(nodeOf(value)) }},
+		{"presence entry", &presenceMap, entry, func() { presenceMap.state.processesOf("n")[0].values.Delete("k") }},
 		{"present node", &presence, value, func() { presence.present.Delete(nodeOf(value)) }},
 	} {
 		if tt.model.Verify(tt.u) {
