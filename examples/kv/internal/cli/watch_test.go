@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,14 +60,16 @@ func TestWatchSkipUnchanged(t *testing.T) {
 					}
 				}
 			}
-			go func() {
+			var writer sync.WaitGroup
+			defer writer.Wait()
+			writer.Go(func() {
 				renew("a")
 				time.Sleep(3 * time.Second) // the value expires
 				renew("a")
 				renew("")
 				time.Sleep(3 * time.Second)
 				renew("")
-			}()
+			})
 			var got strings.Builder
 			stderr, err := watchFor(t, 40*time.Second, line, &got, "-timeout 1s "+flag)
 			setA, setEmpty := strings.Repeat("set k a\n", repeats), strings.Repeat("set k \"\"\n", repeats)
