@@ -35,9 +35,22 @@ func (f forParts) Listen(service string) (net.Listener, error) {
 
 func (f forParts) Available() error { return f.node.core.Available() }
 
-func (f forParts) CatchUp(ctx context.Context) {
+func (f forParts) CatchUp(ctx context.Context) error {
 	f.node.flushMembers()
-	_ = f.node.startup.CatchUpInTurn(ctx) // the caller continues with the writes that have arrived
+	return f.node.startup.CatchUpInTurn(ctx)
+}
+
+func (f forParts) IsStarting() bool { return !f.node.startup.IsSynced() || f.node.startup.IsJoining() }
+
+func (f forParts) NoteAlone() {
+	f.node.flushMembers()
+	f.node.startup.NoteAlone()
+}
+
+func (f forParts) MissingVoters() []string {
+	e := f.node.core.Lock()
+	defer f.node.core.Unlock()
+	return e.MissingVoters(time.Now())
 }
 
 func (f forParts) AwaitCurrent(ctx context.Context) error { return f.node.startup.AwaitCurrent(ctx) }

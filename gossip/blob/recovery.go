@@ -83,7 +83,7 @@ func (r *recovery) awaitEvidence(ctx context.Context) {
 	pins, _ := r.pins.byRef()
 	for ref := range r.journal.all() {
 		if pin, ok := pins[ref]; !ok || pin.isClaim() {
-			parts.Of(r.pins.node).CatchUp(ctx)
+			_ = parts.Of(r.pins.node).CatchUp(ctx) // continue with the writes that have arrived
 			return
 		}
 	}

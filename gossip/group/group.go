@@ -33,6 +33,8 @@ type Group struct {
 
 	handedOff atomic.Bool // a call of Leave has completed its handoff
 
+	unlisted []string // the voters without an entry at the last check; used only by Host.maintain
+
 	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
 	sources    sources    // guarded by refreshing; empty once the copy is a holder
 

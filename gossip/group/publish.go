@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -138,8 +139,8 @@ func (h *Host) maintain() {
 }
 
 // retireDeparted retires, in every synced group, the members that have gone without telling the group, which
-// would wait for them to collect deleted keys or to become clean. Their parents have left, or are running
-// without a copy.
+// would wait for them to collect deleted keys, to free presence values, or to become clean. Their parents have
+// left, or are running without a copy.
 func (h *Host) retireDeparted() {
 	members := h.node.Members()
 	for _, g := range h.running() {
@@ -150,9 +151,13 @@ func (h *Host) retireDeparted() {
 		// A dirty copy with nothing to fetch may lack a majority. WaitingFor names the missing nodes only after the engine's
 		// next collection attempt.
 		mayLackMajority := s.Synced && !s.Clean && s.Pending == 0
+		var unlisted []string
+		if s.Synced { // retiring a node would end the wait for its data
+			unlisted = g.checkUnlistedVoters()
+		}
 		for _, m := range members {
 			isGone := m.State == transport.Left
-			mayBeAwaited := mayLackMajority || slices.Contains(s.WaitingFor, m.Name)
+			mayBeAwaited := mayLackMajority || slices.Contains(s.WaitingFor, m.Name) || slices.Contains(unlisted, m.Name)
 			if m.State == transport.Alive && mayBeAwaited {
 				_, hasCopy := h.directory.Get(keyOf(g.name, m.Name))
 				isGone = !hasCopy
@@ -162,4 +167,35 @@ func (h *Host) retireDeparted() {
 			}
 		}
 	}
+}
+
+// checkUnlistedVoters returns the voters whose parents were live without an entry at both this check and the last.
+// One check is not enough, because a node that returns from a long partition has yet to restore its entry.
+func (g *Group) checkUnlistedVoters() (twice []string) {
+	before := g.unlisted
+	g.unlisted = nil
+	for _, node := range parts.Of(g.Node).MissingVoters() {
+		if !g.host.runsWithoutCopy(g.name, node) {
+			continue
+		}
+		g.unlisted = append(g.unlisted, node)
+		if slices.Contains(before, node) {
+			twice = append(twice, node)
+		}
+	}
+	return twice
+}
+
+// runsWithoutCopy reports whether a node is live, and nothing suggests that it has a copy of a group.
+func (h *Host) runsWithoutCopy(group, node string) bool {
+	h.mu.Lock()
+	_, isLive := h.live[node]
+	h.mu.Unlock()
+	_, isListed := h.directory.Get(keyOf(group, node))
+	if !isLive || isListed {
+		return false
+	}
+	// If the directory was lost in a restart, a stored copy has no entry until its node opens a host.
+	isRemembered := h.copyOf(group).stored && slices.Contains(h.storage.peers(group), node)
+	return !isRemembered
 }

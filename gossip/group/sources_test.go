@@ -90,3 +90,23 @@ func TestCleanWithoutFormerWriter(t *testing.T) {
 		fixture.Eventually(t, 5*time.Minute, "the copy is clean", func() bool { return r.Status().Clean })
 	})
 }
+
+// The only holder restarts without its copy during a fetch. The new copy is partial, so only Forget makes it synced.
+func TestSourceRestartsWithoutCopy(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, x := c.start("a"), c.start("x")
+		fillLarge(t, &a.sync("g", inMemory).m, fetchedKeys)
+		c.slowDown("x", 1_000_000)
+		r := x.join("g", inMemory)
+		fixture.Eventually(t, time.Minute, "the fetch begins", func() bool { return r.m.Len() > 0 })
+		resume := r.DropMessages()
+		a.crash()
+		c.start("a")
+		x.awaitMembers("g", "x+")
+		resume()
+		wantError(t, "Synced before Forget", r.Synced(within(t, 5*time.Minute)), context.DeadlineExceeded)
+		fixture.Must(t, x.Forget(t.Context(), "g", "a"))
+		fixture.Must(t, r.Synced(within(t, time.Minute)))
+		x.awaitMembers("g", "x+*")
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 const (
@@ -39,6 +40,7 @@ func (g *Group) supervise() {
 			g.becomeHolder(ctx)
 		}
 	})
+	tasks.Go(func() { g.endStartIfAlone(ctx) })
 	retired := map[string]bool{}
 	for retry := (<-chan time.Time)(nil); g.Err() == nil; {
 		select {
@@ -67,6 +69,36 @@ func (g *Group) awaitSynced(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// endStartIfAlone spares a starting copy its timeouts if all other members leave before they have answered.
+func (g *Group) endStartIfAlone(ctx context.Context) {
+	for parts.Of(g.Node).IsStarting() {
+		members, changed := g.endpoint.Members()
+		if len(members) == 1 {
+			if g.confirmAlone(ctx) {
+				parts.Of(g.Node).NoteAlone()
+			}
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-time.After(retryPeriod):
+		}
+	}
+}
+
+// confirmAlone reports whether the directory lists no other member after the parent has caught up. Until then,
+// the departure of a member may have overtaken the entry of the successor that has its data.
+func (g *Group) confirmAlone(ctx context.Context) bool {
+	if err := g.host.parent.CatchUp(ctx); err != nil {
+		return false
+	}
+	g.refresh()
+	members, _ := g.endpoint.Members()
+	return len(members) == 1
 }
 
 // awaitFetch returns when the group is synced or closed, or is not fetching. Its messages can wait behind those

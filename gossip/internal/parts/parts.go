@@ -48,9 +48,18 @@ type Node interface {
 	// Available returns an error if the node is closed or leaving.
 	Available() error
 
-	// CatchUp waits until the node has the writes that its live peers have now, or until ctx ends. It notes
-	// its progress in ctx.
-	CatchUp(ctx context.Context)
+	// CatchUp waits until the node has the writes that its live peers have now. It notes its progress in
+	// ctx. See startup.Tracker.CatchUp for the errors.
+	CatchUp(ctx context.Context) error
+
+	// IsStarting reports whether the node is waiting for its admission or its initial sync.
+	IsStarting() bool
+
+	// NoteAlone is startup.Tracker.NoteAlone.
+	NoteAlone()
+
+	// MissingVoters is engine.Engine.MissingVoters at the current time.
+	MissingVoters() []string
 
 	// AwaitCurrent waits while the node is starting, catching up, or repairing its state. It fails if that stalls.
 	AwaitCurrent(ctx context.Context) error

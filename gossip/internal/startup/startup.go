@@ -42,15 +42,15 @@ type Config struct {
 
 // A Tracker follows the startup of one node.
 type Tracker struct {
-	core    *core.Core
-	cfg     Config
-	synced  chan struct{} // closed when the initial sync is complete
-	aloneAt time.Time     // when the node stops waiting for peers and stored members
+	core   *core.Core
+	cfg    Config
+	synced chan struct{} // closed when the initial sync is complete
 
 	seedsOver   <-chan struct{}    // the result of the transport's AwaitSeeds, or nil
 	stopSeeking context.CancelFunc // ends that call's context
 
 	// Guarded by core.Mu.
+	aloneAt      time.Time     // when the node stops waiting for peers and stored members
 	admitted     chan struct{} // closed on admission, and nil from then on
 	foundPeers   bool          // the engine is waiting for the state of its peers
 	seeking      bool          // the transport is waiting for its seeds
@@ -208,6 +208,19 @@ func (t *Tracker) SetPeers(now time.Time, e *engine.Engine, alive int) {
 		t.foundPeers = true
 		e.Await(now)
 	}
+}
+
+// NoteAlone ends the waits for admission and for a first answer, because all other members are known to have
+// left. The node still waits for any state that one of them has reported.
+func (t *Tracker) NoteAlone() {
+	// The only error is that the core is closed.
+	_ = t.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		if t.alive == 0 && !e.MissesMembers(now) {
+			t.aloneAt = now
+			e.CancelJoin()
+		}
+		return engine.Output{}, nil
+	})
 }
 
 // Synced returns a channel that is closed when the initial sync is complete.
