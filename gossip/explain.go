@@ -57,7 +57,12 @@ const (
 	// CauseDetached means that the node has the key, but its program has not attached the space.
 	CauseDetached Cause = "detached"
 
-	// CauseConflict means that nodes have attached different model types to the space.
+	// CauseHidden means that the node has a presence value, but hides it because the process that set it has
+	// failed, left, or been replaced by a restart.
+	CauseHidden Cause = "hidden"
+
+	// CauseConflict means that nodes have attached different model types to the space, or that the node cannot
+	// decode a presence value.
 	CauseConflict Cause = "conflict"
 
 	// CauseAway means that the node has left, is unreachable, cannot reach any other node, or has not
@@ -94,8 +99,11 @@ func (e Explanation) String() string { return e.Text }
 // member of n's cluster. It asks every member what it holds for the key and compares the answers.
 // If n has not joined its cluster, the explanation says so, and why.
 //
-// The key is a key of a [model.Map], [model.Register], or [model.Counter], or a node name in a
-// [model.Presence]. Explain returns an error for a space that holds another type of model.
+// The key is a key of a [model.Map], [model.Register], [model.Counter], or [model.PresenceMap], a node name in
+// a [model.Presence], or the Key of a custom model's updates. Explain returns an error for other models.
+//
+// In a PresenceMap, the text covers each node that has the key, and the cause is [CauseShown] if any of their
+// values is shown. To ask about one of them, use the key followed by "@" and that node's name.
 //
 // Explain waits up to two seconds for the other members and then up to five seconds for the named
 // node, or until the context ends. A member that does not answer, for example because its release
@@ -110,19 +118,14 @@ func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanatio
 	if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node }); i >= 0 {
 		d.member = &members[i]
 	}
-	req := keyRequest{Space: space, Key: []byte(key)}
+	req := keyRequest{Space: space, Key: []byte(key), Type: n.spaceStatus(space).Type}
 	n.askOthers(ctx, &d, members, req)
-	if latest, ok := d.latest(); ok {
-		req.Writer, req.At = latest.Replica, latest.Time
-	}
-	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
-	defer cancel()
-	d.state, d.err = n.keyStateOf(ctx, node, req)
+	n.askTarget(ctx, &d, req)
 	if errors.Is(d.err, ErrClosed) {
 		return Explanation{}, d.err
 	}
-	if t := d.modelType(); !hasKeys[t] {
-		return Explanation{}, fmt.Errorf("gossip: explain: space %q holds a model of type %s, which has no keys to look up", space, t)
+	if !d.hasKeys() {
+		return Explanation{}, fmt.Errorf("gossip: explain: space %q holds a model of type %s, which has no keys to look up", space, d.modelType())
 	}
 	d.contact, d.unreached = n.contact(node), slices.Contains(n.unreached(), node)
 	d.failedSeeds, d.joining = n.failedSeeds(), !n.startup.IsSynced() && !n.hasPeers()
@@ -165,10 +168,6 @@ func LastWrite(n *Node, space, key string) (writer clock.Replica, at time.Time, 
 	return n.LastWrite(space, key)
 }
 
-// hasKeys holds the model types whose keys are strings that users know. The type is empty if the
-// model reports none, or if no node has attached the space.
-var hasKeys = map[string]bool{"": true, "map": true, "register": true, "counter": true, "presence": true}
-
 func (n *Node) contact(name string) engine.Contact {
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
 	contact, _ := n.core.Engine.Contact(name)
@@ -201,6 +200,35 @@ func (n *Node) askOthers(ctx context.Context, d *diagnosis, members []Member, re
 	}
 }
 
+// askTarget asks the target about the key, and about the writes that the other members have reported. It records
+// the result in d.
+func (n *Node) askTarget(ctx context.Context, d *diagnosis, req keyRequest) {
+	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
+	defer cancel()
+	req.Type = d.modelType()
+	d.writes = d.presenceWrites()
+	for _, w := range d.writes {
+		req.Writes = append(req.Writes, w.keyUpdate)
+	}
+	if latest, ok := d.latest(); ok {
+		req.Writer, req.At = latest.Replica, latest.Time
+	}
+	d.state, d.err = n.keyStateOf(ctx, d.node, req)
+	if d.state == nil || len(d.writes) == 0 {
+		return
+	}
+	isOldRelease := d.state.Presence == nil && d.state.Space.Type == presenceType
+	if !isOldRelease || !d.state.Space.Attached {
+		return
+	}
+	view := n.viewOf(ctx, d.node)
+	if view.Error != "" {
+		d.state, d.err = nil, errors.New(view.Error)
+		return
+	}
+	d.state.Presence = d.inferPresence(view.Members)
+}
+
 // A diagnosis holds the evidence for why a key is or is not visible on a target node.
 type diagnosis struct {
 	space, key string
@@ -218,9 +246,10 @@ type diagnosis struct {
 	joining     bool                    // the asking node is alone, and still waits for its cluster
 	strangers   uint64                  // messages that it recently rejected because of their key or cluster name
 
-	others []memberState // the answers of the other members
-	silent []string      // the other members that did not answer
-	heard  time.Time     // the latest contact with any of those
+	writes []presenceUpdate // the presence updates that the target was asked about
+	others []memberState    // the answers of the other members
+	silent []string         // the other members that did not answer
+	heard  time.Time        // the latest contact with any of those
 }
 
 // A memberState is one member's answer.
@@ -239,9 +268,12 @@ func (d *diagnosis) all() []memberState {
 
 // latest returns the latest update of the key that any member has.
 func (d *diagnosis) latest() (latest keyUpdate, ok bool) {
+	if len(d.writes) > 0 && isPresence(d.modelType()) {
+		return slices.MaxFunc(d.writes, compareRelevance).keyUpdate, true
+	}
 	for _, m := range d.all() {
 		for _, u := range m.state.Updates {
-			if !ok || u.Time > latest.Time || u.Time == latest.Time && u.Dot.Compare(latest.Dot) > 0 {
+			if !ok || u.compare(latest) > 0 {
 				latest, ok = u, true
 			}
 		}
@@ -259,10 +291,42 @@ func (d *diagnosis) modelType() string {
 	return ""
 }
 
-// explain draws the conclusion from the evidence.
+// hasKeys reports whether the space's model has keys that users know.
+func (d *diagnosis) hasKeys() bool {
+	switch d.modelType() {
+	case "", "map", "register", "counter", presenceType, presenceMapType:
+		return true
+	case "set", "log", "list", "text", "original-map", "original-doc", "original-events":
+		return false
+	}
+	keyless := false
+	for _, m := range d.all() {
+		if m.state.Space.Updates > 0 && !m.state.Keyless {
+			return true
+		}
+		keyless = keyless || m.state.Keyless
+	}
+	return !keyless
+}
+
+// explain draws the conclusion from the evidence, and adds the circumstances that limit it.
 func (d *diagnosis) explain() Explanation {
+	e := d.conclude()
+	e.Silent = d.silent
+	e.Text += d.isolation() + d.wrongClock()
+	if len(d.silent) > 0 {
+		e.Text += fmt.Sprintf("; %s did not answer (last contact %s), so updates held only there are not considered", joinNames(d.silent), ago(time.Since(d.heard)))
+	}
+	return e
+}
+
+func (d *diagnosis) conclude() (e Explanation) {
+	if d.state != nil && isPresence(d.modelType()) {
+		if e, ok := d.explainPresence(); ok {
+			return e
+		}
+	}
 	latest, written := d.latest()
-	e := Explanation{Silent: d.silent}
 	if written {
 		e.Writer, e.Time = latest.Replica, latest.Time.Time()
 	}
@@ -271,15 +335,12 @@ func (d *diagnosis) explain() Explanation {
 		e.Cause, e.Text = d.explainSilence()
 	case !written:
 		e.Cause, e.Text = d.explainUnwritten()
+		e.Text += d.unsearched()
 	case slices.ContainsFunc(d.state.Updates, func(u keyUpdate) bool { return u.Dot == latest.Dot }):
 		e.Cause, e.Text = d.explainPresent(latest)
 	default:
-		e.Cause, e.Text = d.explainMissing(latest)
+		e.Cause, e.Text = d.explainMissing(latest, writeProgress{d.state.Reach, d.state.Barred})
 		e.Text += d.staleValue()
-	}
-	e.Text += d.isolation() + d.wrongClock()
-	if len(d.silent) > 0 {
-		e.Text += fmt.Sprintf("; %s did not answer (last contact %s), so updates held only there are not considered", joinNames(d.silent), ago(time.Since(d.heard)))
 	}
 	return e
 }
@@ -383,11 +444,11 @@ func (d *diagnosis) explainPresent(latest keyUpdate) (Cause, string) {
 }
 
 // explainMissing covers the case in which the target lacks the latest update.
-func (d *diagnosis) explainMissing(latest keyUpdate) (Cause, string) {
+func (d *diagnosis) explainMissing(latest keyUpdate, progress writeProgress) (Cause, string) {
 	writer, when := latest.Replica.Node, ago(d.now.Sub(latest.Time.Time()))
-	reach := d.state.Reach
+	reach := progress.Reach
 	switch {
-	case d.state.Barred:
+	case progress.Barred:
 		return CauseRefused, fmt.Sprintf("%s wrote the key %s, but is not permitted to write to %q by Config.MayWrite on %s", writer, when, d.space, d.node)
 	case reach.Version >= latest.Version && latest.Tombstone:
 		return CauseDeleted, fmt.Sprintf("%s deleted the key %s", writer, when)

@@ -2,10 +2,11 @@ package gossip
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
+	"iter"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -58,6 +59,10 @@ type keyRequest struct {
 	Key    []byte
 	Writer clock.Replica   // zero if no writer is known
 	At     clock.Timestamp // the time of that write
+
+	// Since 0.6:
+	Type   string      `json:",omitempty"` // the type of the model, for nodes that only relay the space
+	Writes []keyUpdate `json:",omitempty"` // like Writer and At, for each owner of a presence value
 }
 
 // A keyState holds a node's updates for a key, and the reasons why it may lack others.
@@ -71,6 +76,16 @@ type keyState struct {
 	From    string             // the peer that the node is catching up from, if any
 	Now     time.Time          // the cluster time, as the node sees it
 	Ahead   time.Duration      // how far the node's clock is ahead of the cluster time
+
+	// Since 0.6:
+	Keyless  bool           `json:",omitempty"` // the space has updates, but none with a key
+	Presence *presenceState `json:",omitempty"` // set for a Presence or a PresenceMap
+}
+
+// A writeProgress holds the fields of a keyState that concern one write.
+type writeProgress struct {
+	Reach  engine.Reach
+	Barred bool
 }
 
 // A keyUpdate is an update without its value.
@@ -79,6 +94,11 @@ type keyUpdate struct {
 	Time      clock.Timestamp
 	Tombstone bool
 	Expired   bool
+}
+
+// compare orders updates from earliest to latest.
+func (u keyUpdate) compare(other keyUpdate) int {
+	return cmp.Or(cmp.Compare(u.Time, other.Time), u.Dot.Compare(other.Dot))
 }
 
 // ask sends a request to a peer, and returns its response.
@@ -156,23 +176,46 @@ func (n *Node) keyStateOf(ctx context.Context, node string, req keyRequest) (*ke
 }
 
 func (n *Node) ownKeyState(req *keyRequest) *keyState {
-	v := keyState{Now: n.clusterTime()}
-	for _, u := range n.retained(req.Space, req.Key) {
+	// Progress is read first. Otherwise, a write that arrives after the search would seem to have been removed.
+	last := n.progressOf(req.Space, req.Writer, req.At)
+	var progress []writeProgress
+	for _, w := range req.Writes {
+		progress = append(progress, n.progressOf(req.Space, w.Replica, w.Time))
+	}
+	v := keyState{Now: n.clusterTime(), Space: n.spaceStatus(req.Space), Reach: last.Reach, Barred: last.Barred}
+	updates, keyless := n.retained(req.Space, req.Key)
+	v.Keyless = keyless
+	for _, u := range updates {
 		expired := u.Expires != 0 && !v.Now.Before(u.Expires.Time())
 		v.Updates = append(v.Updates, keyUpdate{Dot: u.Dot, Time: u.Time, Tombstone: u.IsTombstone(), Expired: expired})
 	}
-	v.Barred = req.Writer != (clock.Replica{}) && !verify.Rules(n.cfg.MayWrite).Permit(req.Writer.Node, req.Space, req.At.Time())
+	if modelType := cmp.Or(v.Space.Type, req.Type); isPresence(modelType) {
+		v.Presence = n.ownPresenceState(req, modelType)
+		v.Presence.Progress = progress
+	}
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
 	now := time.Now()
-	spaces := n.core.Engine.Spaces()
-	if i := slices.IndexFunc(spaces, func(s engine.SpaceStatus) bool { return s.Space == req.Space }); i >= 0 {
-		v.Space = spaces[i]
-	}
-	v.Reach = n.core.Engine.Reach(now, req.Writer)
 	v.Held, v.Early = n.core.Engine.Early(now)
 	v.From = n.core.Engine.CatchUp(now).From
 	v.Ahead, _ = n.core.Engine.ClockAhead()
 	return &v
+}
+
+func (n *Node) progressOf(space string, writer clock.Replica, at clock.Timestamp) writeProgress {
+	barred := writer != (clock.Replica{}) && !verify.Rules(n.cfg.MayWrite).Permit(writer.Node, space, at.Time())
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	return writeProgress{Reach: n.core.Engine.Reach(time.Now(), writer), Barred: barred}
+}
+
+// spaceStatus returns the status of a space, or zero if the node does not know it.
+func (n *Node) spaceStatus(space string) engine.SpaceStatus {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	for _, s := range n.core.Engine.Spaces() {
+		if s.Space == space {
+			return s
+		}
+	}
+	return engine.SpaceStatus{}
 }
 
 func (n *Node) clusterTime() time.Time {
@@ -188,28 +231,44 @@ func (n *Node) find(space string, key []byte) (u *model.Update, ok bool) {
 	return e.Find(space, key)
 }
 
-// retained returns the updates that the node retains for a key.
-func (n *Node) retained(space string, key []byte) []*model.Update {
+// retained returns the updates that the node retains for a key. The result keyless reports that the space has
+// updates, but none with a key.
+func (n *Node) retained(space string, key []byte) (found []*model.Update, keyless bool) {
 	u, ok := n.find(space, key)
 	if u != nil {
-		return []*model.Update{u}
+		return []*model.Update{u}, false
 	}
 	if ok {
-		return nil
+		return nil, false
 	}
-	var found []*model.Update
-	for after := (clock.Dot{}); ; { // scan in batches, so that writers wait only briefly
-		reader := n.core.Mu.RLock()
-		batch := n.core.Engine.RetainedAfter(after, persist.ScanBatch)
-		n.core.Mu.RUnlock(reader)
-		if len(batch) == 0 {
-			return found
+	var hasUpdates, hasKeys bool
+	for u := range n.updatesOf(space) {
+		hasUpdates = true
+		hasKeys = hasKeys || len(u.Key) > 0
+		if bytes.Equal(u.Key, key) {
+			found = append(found, u)
 		}
-		for _, u := range batch {
-			if u.Space == space && bytes.Equal(u.Key, key) {
-				found = append(found, u)
+	}
+	return found, hasUpdates && !hasKeys
+}
+
+// updatesOf returns an iterator over the retained updates of a space. It scans in batches, so that writers wait
+// only briefly.
+func (n *Node) updatesOf(space string) iter.Seq[*model.Update] {
+	return func(yield func(*model.Update) bool) {
+		for after := (clock.Dot{}); ; {
+			reader := n.core.Mu.RLock()
+			batch := n.core.Engine.RetainedAfter(after, persist.ScanBatch)
+			n.core.Mu.RUnlock(reader)
+			if len(batch) == 0 {
+				return
 			}
+			for _, u := range batch {
+				if u.Space == space && !yield(u) {
+					return
+				}
+			}
+			after = batch[len(batch)-1].Dot
 		}
-		after = batch[len(batch)-1].Dot
 	}
 }
