@@ -31,6 +31,7 @@ func attachAll(t *testing.T, c *gossiptest.Cluster) {
 		drafts   model.Register[string]
 		feed     model.Log[string]
 		roles    model.Presence[string]
+		services model.PresenceMap[string]
 		tasks    model.List[string]
 		notes    model.Text
 		old      model.Map[struct{ N string }]
@@ -39,6 +40,7 @@ func attachAll(t *testing.T, c *gossiptest.Cluster) {
 	a, b, ctx := c.Node("a"), c.Node("b"), t.Context()
 	for space, h := range map[string]model.Handle{
 		"settings": &settings, "hits": &hits, "tags": &tags, "drafts": &drafts, "a/feed": &feed, "roles": &roles, "old": &now, "tasks": &tasks, "notes": &notes,
+		"services": &services,
 	} {
 		if err := a.Attach(space, h); err != nil {
 			t.Fatal(err)
@@ -50,6 +52,7 @@ func attachAll(t *testing.T, c *gossiptest.Cluster) {
 	for _, err := range []error{
 		settings.Set(ctx, "a<b", 1), settings.Set(ctx, "list", []any{"x", math.NaN()}), settings.Set(ctx, "z", nil),
 		hits.Add(ctx, "home", 3), tags.Add(ctx, "post", "go", "gossip"), drafts.Set(ctx, "intro", "hello"),
+		services.Set(ctx, "db", ":5432"), services.Set(ctx, "web", ":80"),
 		feed.Append(ctx, "up"), roles.Set(ctx, "web"), tasks.Append(ctx, "today", "shop", "cook"), notes.Insert(ctx, "todo", 0, "tea"), old.Set(ctx, "k", struct{ N string }{"x"}),
 	} {
 		if err != nil {
@@ -73,6 +76,8 @@ func TestSpaces(t *testing.T) {
 		"drafts":                    `"name":"intro","value":[{"Value":"hello","Replica":{"Node":"a"`,
 		"a%2Ffeed":                  `"value":{"Value":"up","Replica":{"Node":"a"`,
 		"roles":                     `{"type":"presence","entries":[{"name":"a","value":"web"}],"more":false}`,
+		"services?prefix=w":         `{"type":"presencemap","entries":[{"name":"web@a","value":":80"}],"more":false}`,
+		"services?writers=true":     `{"name":"db@a","value":":5432"`,
 		"tasks":                     `{"type":"list","entries":[{"name":"today","value":["shop","cook"]}],"more":false}`,
 		"notes":                     `{"type":"text","entries":[{"name":"todo","value":"tea"}],"more":false}`,
 		"old":                       `{"name":"k","value":"error: model: cannot decode the value: \"k\"`,

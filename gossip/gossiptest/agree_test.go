@@ -50,6 +50,49 @@ func TestAgreeWaitsForPresence(t *testing.T) {
 	}
 }
 
+// manyEntries is large enough that a node hides, shows, and restores the entries in several steps.
+const manyEntries = 2000
+
+func attachServices(t *testing.T, n *gossip.Node, entries int) *model.PresenceMap[bool] {
+	t.Helper()
+	m := new(model.PresenceMap[bool])
+	must(t, n.Attach("services", m))
+	for i := range entries {
+		must(t, m.Set(t.Context(), fmt.Sprint(i), true))
+	}
+	return m
+}
+
+func TestAgreeWaitsForPresenceMap(t *testing.T) {
+	for how, stop := range stops {
+		t.Run(how, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := gossiptest.Start(t, "a", "b")
+				a := attachServices(t, c.Node("a"), 0)
+				check := func(after string, want int) {
+					t.Helper()
+					c.Agree()
+					if n, all := a.Len(), maps.Collect(a.All()); n != want || len(all) != want {
+						t.Errorf("after %s, Len = %d and All yields %d entries, want %d", after, n, len(all), want)
+					}
+				}
+				attachServices(t, c.Node("b"), manyEntries)
+				check("Set", manyEntries)
+				c.Partition([]string{"b"})
+				check("Partition", 0)
+				c.Heal()
+				check("Heal", manyEntries)
+				stop(t, c, "b")
+				check(how, 0)
+				c.Join("b")
+				check("a restart", 0)
+				attachServices(t, c.Node("b"), 1)
+				check("a Set of the new process", 1)
+			})
+		})
+	}
+}
+
 // Agree treats the sides of a partition made through Network as one, but cannot expect them to list each other.
 func TestAgreeAcrossPartitionOfNetwork(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -99,6 +142,16 @@ func TestAgreeWaitsForRepairs(t *testing.T) {
 			for i, p := range all {
 				if p.Len() != len(all) {
 					t.Errorf("node %d shows %d values, want %d", i, p.Len(), len(all))
+				}
+			}
+		},
+		"presence map": func(t *testing.T, c *gossiptest.Cluster, partition, heal func()) {
+			all := []*model.PresenceMap[bool]{attachServices(t, c.Node("a"), 1), attachServices(t, c.Node("b"), 1), attachServices(t, c.Node("c"), manyEntries)}
+			partition()
+			heal()
+			for i, m := range all {
+				if got, want := m.Len(), manyEntries+2; got != want {
+					t.Errorf("node %d shows %d entries, want %d", i, got, want)
 				}
 			}
 		},

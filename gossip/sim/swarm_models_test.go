@@ -206,6 +206,20 @@ var workloads = map[string]workload{
 		},
 		func(h model.Model) any { return maps.Collect(h.(*model.Presence[int]).All()) },
 	},
+	"presencemap": {
+		func() model.Handle { return new(model.PresenceMap[int]) },
+		func(s *swarm, h model.Model) error {
+			m, key := h.(*model.PresenceMap[int]), randomName(s)
+			switch s.rng.Intn(6) {
+			case 0:
+				return m.Delete(ctx, key)
+			case 1, 2:
+				return m.Tend(ctx)
+			}
+			return m.Set(ctx, key, s.rng.Intn(1000))
+		},
+		func(h model.Model) any { return maps.Collect(h.(*model.PresenceMap[int]).All()) },
+	},
 }
 
 func showSets(h model.Model) any {

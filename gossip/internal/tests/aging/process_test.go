@@ -35,11 +35,13 @@ type process struct {
 	register                    model.Register[string]
 	log                         model.Log[string]
 	presence                    model.Presence[string]
+	services, groupServices     model.PresenceMap[string]
 	list                        model.List[string]
 	text                        model.Text
 
 	// The oracles of the values that end with the process. Each is empty until it is written.
 	wantPresence, wantTag string
+	wantServices          string
 }
 
 // start starts a process, and waits until it is synced.
@@ -77,7 +79,7 @@ func (c *cluster) startNode(p *process, logger *slog.Logger) {
 
 	for space, m := range map[string]model.Handle{
 		"settings": &p.settings, "sessions": &p.sessions, "rates": &p.rates, totalsSpace: &p.totals, "set": &p.set,
-		"register": &p.register, "log": &p.log, "presence": &p.presence, "list": &p.list, "text": &p.text,
+		"register": &p.register, "log": &p.log, "presence": &p.presence, "services": &p.services, "list": &p.list, "text": &p.text,
 	} {
 		c.must("Attach", p.node.Attach(space, m))
 	}
@@ -95,6 +97,7 @@ func (c *cluster) joinGroup(p *process, logger *slog.Logger) {
 	p.group, err = p.host.Join(c.t.Context(), "all", group.Config{Stored: c.scenario.stable, Node: c.intervals()})
 	c.must("Join of the group", err)
 	c.must("Attach in the group", p.group.Attach("grouped", &p.grouped))
+	c.must("Attach in the group", p.group.Attach("services", &p.groupServices))
 	c.call("Synced of the group", p.group.Synced)
 }
 

@@ -46,6 +46,7 @@ func allWorkloads() []namedWorkload {
 		{"Register", &registerLoad{}},
 		{"Log", &logLoad{}},
 		{"Presence", &presenceLoad{}},
+		{"PresenceMap", &presenceMapLoad{}},
 		{"List", &listLoad{}},
 		{"Text", &textLoad{}},
 		{"tags", &tagLoad{}},
@@ -276,6 +277,38 @@ func (l *presenceLoad) check(p *process, live []*process) error {
 		}
 	}
 	return equal(maps.Collect(p.presence.All()), want)
+}
+
+// A presenceMapLoad replaces the writer's entry with one under a new key, both on the node and in the group.
+type presenceMapLoad struct{ keys serial }
+
+func (l *presenceMapLoad) write(ctx context.Context, p *process) error {
+	old := p.wantServices
+	p.wantServices = l.keys.next()
+	for _, m := range []*model.PresenceMap[string]{&p.services, &p.groupServices} {
+		if err := m.Set(ctx, p.wantServices, contentOf(p.wantServices)); err != nil {
+			return err
+		}
+		time.Sleep(batchGap)
+		if err := m.Delete(ctx, old); err != nil {
+			return err
+		}
+		time.Sleep(batchGap)
+	}
+	return nil
+}
+
+func (l *presenceMapLoad) check(p *process, live []*process) error {
+	want := map[model.PresenceKey]string{}
+	for _, other := range live {
+		if key := other.wantServices; key != "" {
+			want[model.PresenceKey{Key: key, Node: other.name}] = contentOf(key)
+		}
+	}
+	if err := equal(maps.Collect(p.groupServices.All()), want); err != nil {
+		return fmt.Errorf("in the group: %w", err)
+	}
+	return equal(maps.Collect(p.services.All()), want)
 }
 
 // A tagLoad overwrites the writer's tags.

@@ -31,12 +31,14 @@ func testWritesPastMaxUpdate(t *testing.T) {
 		register model.Register[string]
 		log      model.Log[string]
 		presence model.Presence[string]
+		services model.PresenceMap[string]
 		structs  model.Map[[]string]
 		list     model.List[string]
 		text     model.Text
 	)
 	for name, h := range map[string]model.Handle{
 		"counter": &counter, "set": &set, "register": &register, "log": &log, "presence": &presence, "structs": &structs, "list": &list, "text": &text,
+		"services": &services,
 	} {
 		fixture.Must(t, a.Attach(name, h))
 	}
@@ -60,6 +62,9 @@ func testWritesPastMaxUpdate(t *testing.T) {
 		"SetMetadata":   func() error { return a.SetMetadata(ctx, []byte(large)) },
 		"Map.TrySet":    func() error { return a.Map.TrySet(ctx, "k", large) },
 		"Log.TryAppend": func() error { return log.TryAppend(ctx, large) },
+
+		"PresenceMap.Set":      func() error { return services.Set(ctx, "k", large) },
+		"PresenceMap.Set, key": func() error { return services.Set(ctx, large, "v") },
 	} {
 		var err error
 		used := testutil.Allocated(func() { err = write() })

@@ -25,7 +25,7 @@ func (r *groupRun) start(h *groupHost) {
 	h.node, err = gossip.Start(r.driver.ctx, gossip.Config{Name: h.name, Transport: endpoint, Dir: filepath.Join(dir, "node"), Sync: gossip.SyncNever})
 	fixture.Must(r.t, err)
 	h.own, h.copies = new(groupCopy), map[*groupOracle]*groupCopy{}
-	fixture.Must(r.t, h.node.Attach("data", &h.own.data))
+	fixture.Must(r.t, h.own.attachTo(h.node))
 	if r.driver.block(20*time.Second, h.node.Synced) != nil { // it can be waiting for a member that is cut off
 		r.heal()
 	}

@@ -2,6 +2,7 @@ package random
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -81,6 +82,14 @@ type groupCopy struct {
 	*group.Group
 	data    model.Map[string]
 	leaving bool // a call of Leave is in progress
+
+	services   model.PresenceMap[int]
+	registered map[string]int // the entries that this copy has set
+}
+
+func (c *groupCopy) attachTo(n *gossip.Node) error {
+	c.registered = map[string]int{}
+	return errors.Join(n.Attach("data", &c.data), n.Attach("services", &c.services))
 }
 
 func playGroups(t *testing.T, seed int64, slow bool, dir string, found *report) {
@@ -194,7 +203,7 @@ func (r *groupRun) join(h *groupHost, g *groupOracle) {
 		if c.Group, err = h.host.Join(ctx, g.name, cfg); err != nil {
 			return err
 		}
-		return c.Attach("data", &c.data)
+		return c.attachTo(c.Node)
 	}))
 	h.copies[g] = c
 	r.afterStops(func() {
@@ -244,6 +253,7 @@ func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 		g.exists[key] = true
 		r.report.tracef("%s writes %s", h.name, key)
 	}
+	r.register(h, c)
 }
 
 // converge ends all faults, and checks that every copy has exactly the keys that exist.
@@ -301,6 +311,7 @@ func (r *groupRun) checkCopy(h *groupHost, g *groupOracle, c *groupCopy, s gossi
 	if !s.Synced || !s.Clean {
 		r.report.fail(notConverged, "%s in %s: synced %t, clean %t", h.name, g.name, s.Synced, s.Clean)
 	}
+	r.checkServices(h, g, c)
 	for _, key := range g.settled {
 		if _, ok := c.data.Get(key); !ok {
 			r.report.fail(lost, "%s lacks %s", h.name, key)

@@ -100,15 +100,13 @@ func checkOutcome(n *node, s *space) {
 }
 
 // checkTransient checks that an item is shown for as long as its author runs. If the author has
-// detached the space since, the item may or may not be shown. So may the item of an earlier start, if
-// the node now runs without the space: only its model can withdraw the item.
+// detached the space since, the item may or may not be shown.
 func checkTransient(n *node, it *item, shown bool) {
 	author := it.write.author
-	successor := author.machine.latest
 	switch running := author.stopped.IsZero(); {
 	case shown && it.mayBeAbsent() && running:
 		n.report.fail(revived, "%v: %v", n, it)
-	case shown && !running && (!successor.stopped.IsZero() || successor.attached[it.space] != nil):
+	case shown && !running:
 		n.report.fail(stalePresence, "%v: %v", n, it)
 	case !shown && running && !it.mayBeAbsent() && author.attached[it.space] == it.write.through:
 		n.report.fail(lost, "%v: %v", n, it)

@@ -45,6 +45,7 @@ var allSpaces = []*space{
 	{name: "union", open: newUnion},
 	{name: "log", open: newLog, prunable: true},
 	{name: "presence", open: newPresence, prunable: true, transient: true},
+	{name: "presencemap", open: newPresenceMap, prunable: true, transient: true},
 	{name: "list", open: newList},
 	{name: "text", open: newText},
 }

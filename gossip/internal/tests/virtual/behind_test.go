@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -30,6 +31,7 @@ type scriptedNode struct {
 	list     model.List[string]
 	text     model.Text
 	presence model.Presence[string]
+	services model.PresenceMap[string]
 	secrets  *sealed.Map[string]
 }
 
@@ -41,7 +43,7 @@ func startScripted(t *testing.T, net *memnet.Network, name string, opts ...fixtu
 		}
 	}
 	p := &scriptedNode{Node: fixture.Start(t, net, name, append(opts, smallWindow, collectSoon, noSync)...)}
-	for _, h := range []model.Handle{&p.counter, &p.set, &p.register, &p.log, &p.list, &p.text, &p.presence} {
+	for _, h := range []model.Handle{&p.counter, &p.set, &p.register, &p.log, &p.list, &p.text, &p.presence, &p.services} {
 		fixture.Must(t, p.Attach(h.(model.Typed).Type(), h))
 	}
 	keys, err := sealed.NewKeyring(bytes.Repeat([]byte("k"), 32))
@@ -238,6 +240,18 @@ func presenceScripts(ctx context.Context) []writeScript {
 	return []writeScript{{set, set, set, read, "x"}}
 }
 
+func presenceMapScripts(ctx context.Context) []writeScript {
+	set := func(v string) scriptStep {
+		return func(p *scriptedNode, key string) error { return p.services.Set(ctx, key, v) }
+	}
+	remove := func(p *scriptedNode, key string) error { return p.services.Delete(ctx, key) }
+	read := func(p *scriptedNode, key string) string { return fmt.Sprint(maps.Collect(p.services.Get(key))) }
+	return []writeScript{
+		{set("x"), remove, set("x"), read, "map[c:x]"},
+		{set("x"), set("y"), remove, read, "map[a:y]"},
+	}
+}
+
 // scriptRounds is the number of keys for each script. A node that is behind writes them at intervals.
 const scriptRounds = 16
 
@@ -245,7 +259,7 @@ const scriptRounds = 16
 func (ab scriptedAbsence) eachScript(ctx context.Context, round int, f func(s writeScript, key string)) {
 	for name, scripts := range map[string]func(context.Context) []writeScript{
 		"map": mapScripts, "sealed": sealedScripts, "counter": counterScripts, "set": setScripts, "register": registerScripts,
-		"log": logScripts, "list": listScripts, "text": textScripts, "presence": presenceScripts,
+		"log": logScripts, "list": listScripts, "text": textScripts, "presence": presenceScripts, "presencemap": presenceMapScripts,
 	} {
 		all := scripts(ctx)
 		if ab.pruned && (name == "list" || name == "text") {

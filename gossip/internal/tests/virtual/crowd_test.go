@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"iter"
+	"maps"
 	"math/rand"
 	"runtime"
 	"slices"
@@ -55,6 +56,7 @@ func TestCrowd(t *testing.T) {
 			c.setState(i+1, transport.Alive)
 			c.expect(c.members[i+1].Name, transport.Alive, "1")
 		},
+		"presence-map": (*crowd).changeEntries,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -93,6 +95,8 @@ type crowd struct {
 	node   *gossip.Node
 	events func() (gossip.MemberEvent, bool)
 	inbox  chan transport.Packet
+
+	services model.PresenceMap[string] // attached only by changeEntries
 
 	mu         sync.Mutex
 	codec      *wire.Codec
@@ -152,10 +156,15 @@ func (c *crowd) expect(name string, s transport.State, metadata string) {
 
 // writeMetadata makes a member write version v of its metadata, with v as the value.
 func (c *crowd) writeMetadata(name string, v clock.Version) {
+	c.write(name, v, metadataSpace, model.Draft{Value: fmt.Append(nil, v)})
+}
+
+// write makes a member write its version v.
+func (c *crowd) write(name string, v clock.Version, space string, d model.Draft) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id, at := clock.Replica{Node: name, Epoch: 1}, clock.TimestampOf(time.Now())
-	u := &model.Update{Dot: clock.Dot{Replica: id, Version: v}, Space: metadataSpace, Value: fmt.Append(nil, v), Time: at}
+	u := &model.Update{Dot: clock.Dot{Replica: id, Version: v}, Space: space, Key: d.Key, Value: d.Value, Kind: d.Kind, Time: at}
 	m := &engine.Message{
 		Format: message.Formats - 1, Kind: engine.Live, From: id, Exchange: 1, HLC: at,
 		Batches: []engine.Batch{{Replica: id, From: v - 1, Through: v, Updates: []*model.Update{u}}},
@@ -164,6 +173,52 @@ func (c *crowd) writeMetadata(name string, v clock.Version) {
 	fixture.Must(c.t, err)
 	c.inbox <- transport.Packet{Bytes: c.codec.Encode(m)}
 }
+
+// changeEntries overwrites, hides, and shows one member's entry in a PresenceMap in which every member has one.
+func (c *crowd) changeEntries(turn int) {
+	others := c.members[1:]
+	if turn == 0 {
+		fixture.Must(c.t, c.node.Attach("services", &c.services))
+		for _, m := range others {
+			c.writeEntry(m.Name, 2)
+			synctest.Wait()
+		}
+	}
+	name := others[turn].Name
+	expect := func(want string) {
+		time.Sleep(100 * time.Millisecond)
+		byKey, byNode := maps.Collect(c.services.Get(name)), maps.Collect(c.services.Node(name))
+		if byKey[name] != want || byNode[name] != want {
+			c.t.Fatalf("Get and Node of %s yield %v and %v, want the value %q", name, byKey, byNode, want)
+		}
+	}
+	c.writeEntry(name, 3)
+	expect("3")
+	c.setState(turn+1, transport.Failed)
+	expect("")
+	c.setState(turn+1, transport.Alive)
+	expect("3")
+}
+
+// writeEntry makes a member write its version v, which sets the key with its name to v.
+func (c *crowd) writeEntry(name string, v clock.Version) {
+	var m model.PresenceMap[string]
+	host := &draftHost{self: clock.Replica{Node: name, Epoch: 1}}
+	fixture.Must(c.t, m.Bind(host))
+	fixture.Must(c.t, m.Set(c.t.Context(), name, fmt.Sprint(v)))
+	c.write(name, v, "services", host.tx.Drafts()[0])
+}
+
+// A draftHost only records what a model writes.
+type draftHost struct {
+	model.Host
+	self clock.Replica
+	tx   model.Tx
+}
+
+func (h *draftHost) Self() clock.Replica { return h.self }
+
+func (h *draftHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) error { return f(&h.tx) }
 
 func (c *crowd) setState(member int, to transport.State) {
 	c.mu.Lock()

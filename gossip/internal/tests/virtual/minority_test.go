@@ -26,10 +26,13 @@ func TestMinorityNeverCleansUp(t *testing.T) {
 			const removeAfter = time.Minute
 			c, ctx := gossiptest.Start(t), t.Context()
 			logs, presences := make([]model.Log[string], len(names)), make([]model.Presence[string], len(names))
+			services := make([]model.PresenceMap[string], len(names))
 			for i, name := range names {
 				n := c.JoinWith(gossip.Config{Name: name, RemoveAfter: removeAfter})
 				fixture.Must(t, errors.Join(n.Attach("log", &logs[i]), n.Attach("presence", &presences[i]), n.SetReady(ctx, true)))
 				fixture.Must(t, errors.Join(logs[i].Append(ctx, name), presences[i].Set(ctx, name)))
+				fixture.Must(t, n.Attach("services", &services[i]))
+				fixture.Must(t, services[i].Set(ctx, "web", name))
 			}
 			c.Agree()
 			fixture.Must(t, logs[0].TruncateBefore(ctx, time.Now().Add(time.Second))) // its own event

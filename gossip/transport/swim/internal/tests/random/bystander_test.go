@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -53,6 +54,7 @@ func TestBystanders(t *testing.T) {
 type service struct {
 	*process
 	presence model.Presence[string]
+	entries  model.PresenceMap[string]
 	log      model.Log[string]
 
 	partsDir string // holds the stored groups and the blobs
@@ -113,6 +115,7 @@ func (b *bystanderRun) play(rounds int) {
 	for i, s := range b.healthy {
 		observers.Go(func() { b.watchMembers(ctx, s) })
 		observers.Go(func() { b.watchPresence(ctx, s) })
+		observers.Go(func() { b.watchEntries(ctx, s) })
 		b.openCall(b.healthy[(i+1)%len(b.healthy)], s)
 	}
 	for round := range rounds {
@@ -161,6 +164,8 @@ func (b *bystanderRun) start(l launch) *service {
 	}
 	fixture.Must(b.t, errors.Join(s.node.Attach("presence", &s.presence), s.node.Attach("log", &s.log)))
 	fixture.Must(b.t, errors.Join(s.node.SetTags(ctx, map[string]string{"id": s.id}), s.presence.Set(ctx, s.id), s.node.SetReady(ctx, true)))
+	fixture.Must(b.t, s.node.Attach("entries", &s.entries))
+	fixture.Must(b.t, s.entries.Set(ctx, "shared", s.id))
 	b.openParts(s)
 	return s
 }
@@ -187,6 +192,20 @@ func (b *bystanderRun) watchPresence(ctx context.Context, s *service) {
 	for change := range s.presence.Watch(ctx, model.WatchConfig{}) {
 		if b.healthyID(change.Node) != "" {
 			b.failf("%s sees a change of presence: %+v", s.id, change)
+		}
+	}
+}
+
+func (b *bystanderRun) watchEntries(ctx context.Context, s *service) {
+	shown := maps.Collect(s.entries.Get("shared"))
+	for _, other := range b.healthy {
+		if shown[other.name] != other.id {
+			b.failf("%s shows the entries %v, want one of %s", s.id, shown, other.id)
+		}
+	}
+	for change := range s.entries.Watch(ctx, model.WatchConfig{}) {
+		if b.healthyID(change.Node) != "" {
+			b.failf("%s sees a change of an entry: %+v", s.id, change)
 		}
 	}
 }
