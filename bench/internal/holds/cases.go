@@ -23,7 +23,8 @@ const (
 var withState = model.WatchConfig{State: true}
 
 func suites() []*suite {
-	return slices.Concat(mapSuites(), setSuites(), registerSuites(), counterSuites(), logSuites(), presenceSuites(), listSuites(), textSuites())
+	return slices.Concat(mapSuites(), setSuites(), registerSuites(), counterSuites(), logSuites(),
+		presenceSuites(), presenceMapSuites(), listSuites(), textSuites())
 }
 
 // once returns a case that makes one call.

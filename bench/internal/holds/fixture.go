@@ -14,6 +14,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -28,6 +29,8 @@ type suite struct {
 	// watch starts a watch with the initial state, and yields whether each change's batch continues.
 	// It may be nil.
 	watch func(f *fixture) iter.Seq[bool]
+	// removeAfter, if set, is Config.RemoveAfter, and puts the node on an in-memory network that peers can join.
+	removeAfter time.Duration
 	// reattach adds cases for Detach and Attach.
 	reattach bool
 	cases    []testCase // in order; those that remove most entries come last
@@ -102,6 +105,9 @@ type lockObserver interface {
 // space is the name of the space that a suite fills.
 const space = "measured"
 
+// measuredNode is the name of the measured node. It sorts first, so this node cleans up after others.
+const measuredNode = "a"
+
 // A fixture is the node on which a suite runs.
 type fixture struct {
 	ctx    context.Context
@@ -113,6 +119,9 @@ type fixture struct {
 	locks  lockObserver
 	handle model.Handle // nil while the space is detached
 	meter  *meter       // of the last case that was measured
+
+	network *memnet.Network // nil unless suite.removeAfter is set
+	peers   []*gossip.Node
 }
 
 func newFixture(ctx context.Context, s *suite, size int) (_ *fixture, err error) {
@@ -122,7 +131,13 @@ func newFixture(ctx context.Context, s *suite, size int) (_ *fixture, err error)
 			f.close()
 		}
 	}()
-	cfg := gossip.Config{Name: "a", Bind: "127.0.0.1:0", Interval: interval, ReportInterval: interval, Logger: slog.New(slog.DiscardHandler)}
+	if s.removeAfter > 0 {
+		f.network = memnet.New(memnet.Config{})
+	}
+	cfg, err := f.config(measuredNode)
+	if err != nil {
+		return nil, err
+	}
 	if s.disk {
 		if f.dir, err = os.MkdirTemp("", "holds"); err != nil {
 			return nil, err
@@ -143,7 +158,21 @@ func newFixture(ctx context.Context, s *suite, size int) (_ *fixture, err error)
 	return f, f.attach()
 }
 
+// config returns the configuration of the measured node or a peer.
+func (f *fixture) config(name string) (cfg gossip.Config, err error) {
+	cfg = gossip.Config{Name: name, Interval: interval, ReportInterval: interval, RemoveAfter: f.suite.removeAfter, Logger: slog.New(slog.DiscardHandler)}
+	if f.network == nil {
+		cfg.Bind = "127.0.0.1:0"
+		return cfg, nil
+	}
+	cfg.Transport, err = f.network.Join(name)
+	return cfg, err
+}
+
 func (f *fixture) close() {
+	for _, peer := range f.peers {
+		_ = peer.Close()
+	}
 	if f.node != nil {
 		_ = f.node.Close() // the measurements are valid anyway
 	}
@@ -192,17 +221,23 @@ func (f *fixture) sleep(d time.Duration) error {
 
 // awaitCollection waits until the node has collected everything in the space.
 func (f *fixture) awaitCollection() error {
+	return f.await("the space to be collected", func() bool {
+		return !slices.ContainsFunc(f.node.Status().Spaces, func(s engine.SpaceStatus) bool { return s.Space == space && s.Updates > 0 })
+	})
+}
+
+// await polls until done returns true.
+func (f *fixture) await(what string, done func() bool) error {
 	const timeout = 5 * time.Minute
 	for start := time.Now(); time.Since(start) < timeout; {
-		spaces := f.node.Status().Spaces
-		if !slices.ContainsFunc(spaces, func(s engine.SpaceStatus) bool { return s.Space == space && s.Updates > 0 }) {
+		if done() {
 			return nil
 		}
 		if err := f.sleep(interval); err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("the space was not collected within %v", timeout)
+	return fmt.Errorf("timed out after %v waiting for %s", timeout, what)
 }
 
 // hostedMap is a Map that keeps its host.

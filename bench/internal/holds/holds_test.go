@@ -82,8 +82,8 @@ func TestEveryMethodHasACase(t *testing.T) {
 			}
 		}
 	}
-	if types < 8 {
-		t.Errorf("found %d data types, want at least 8", types)
+	if types < 9 {
+		t.Errorf("found %d data types, want at least 9", types)
 	}
 }
 
