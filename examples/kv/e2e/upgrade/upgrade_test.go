@@ -30,17 +30,19 @@ var released = flag.String("released", "", "test only the releases with these co
 
 // The sources of the test programs, relative to the root of the module.
 const (
-	engineSource = "./examples/kv/e2e/upgrade/engine"
-	memberSource = "./examples/internal/lifecycle/member"
+	engineSource   = "./examples/kv/e2e/upgrade/engine"
+	presenceSource = "./examples/kv/e2e/upgrade/presence"
+	memberSource   = "./examples/internal/lifecycle/member"
 )
 
 // A release holds the paths of the binaries built from one commit.
 type release struct {
-	name   string
-	number string // of an earlier release, such as 0.4
-	kv     string // the daemon of examples/kv
-	engine string // the command in ./engine
-	member string // the command in memberSource, if the release has groups and blobs
+	name     string
+	number   string // of an earlier release, such as 0.4
+	kv       string // the daemon of examples/kv
+	engine   string // the command in ./engine
+	presence string // the command in ./presence
+	member   string // the command in memberSource, if the release has groups and blobs
 
 	durable       bool // it can store its data on disk
 	certificates  bool // its daemon can use mutual TLS for gossip
@@ -127,7 +129,7 @@ func buildEarlier(root, dir, commit string) (release, error) {
 			return release{}, err
 		}
 	}
-	for _, program := range []string{engineSource, memberSource} {
+	for _, program := range []string{engineSource, presenceSource, memberSource} {
 		to := filepath.Join(source, program)
 		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(root, program)))); err != nil {
 			return release{}, err
@@ -154,12 +156,12 @@ func extract(root, dir, commit, source string) error {
 
 // build builds the binaries of a source tree into the directory to, and detects its features.
 func build(tree, to, name string) (release, error) {
-	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine")}
+	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine"), presence: filepath.Join(to, "presence")}
 	_, err := os.Stat(filepath.Join(tree, "gossip/store"))
 	r.durable = err == nil
 	_, err = os.Stat(filepath.Join(tree, "gossip/transport/swim/calls.go"))
 	r.calls = err == nil
-	args := []string{"-tags=system", "./examples/kv", engineSource}
+	args := []string{"-tags=system", "./examples/kv", engineSource, presenceSource}
 	if _, err := os.Stat(filepath.Join(tree, "gossip/blob")); err == nil {
 		r.member, args = filepath.Join(to, "member"), append(args, memberSource)
 	}
