@@ -21,21 +21,21 @@ func wantExplanation(t *testing.T, asker *fixture.Node, space, key, node string,
 	}
 }
 
-// A registrant is a node with both kinds of presence.
-type registrant struct {
+// A explainedNode is a node with both kinds of presence.
+type explainedNode struct {
 	*fixture.Node
 	one  model.Presence[string]
 	many model.PresenceMap[string]
 }
 
-func startRegistrant(t *testing.T, net *memnet.Network, name string) *registrant {
-	r := &registrant{Node: fixture.StartBare(t, net, name)}
+func startExplained(t *testing.T, net *memnet.Network, name string) *explainedNode {
+	r := &explainedNode{Node: fixture.StartBare(t, net, name)}
 	fixture.Must(t, r.Attach("one", &r.one))
 	fixture.Must(t, r.Attach("many", &r.many))
 	return r
 }
 
-func (r *registrant) register(t *testing.T) {
+func (r *explainedNode) register(t *testing.T) {
 	fixture.Must(t, r.one.Set(t.Context(), "v"))
 	fixture.Must(t, r.many.Set(t.Context(), "k", "v"))
 }
@@ -45,7 +45,7 @@ func TestExplainPresence(t *testing.T) {
 	type cluster struct {
 		t    *testing.T
 		net  *memnet.Network
-		a, b *registrant
+		a, b *explainedNode
 	}
 	crash := func(c cluster) {
 		c.net.Crash("b")
@@ -65,7 +65,7 @@ func TestExplainPresence(t *testing.T) {
 		}, gossip.CauseHidden, "earlier process"},
 		{"registered again", func(c cluster) {
 			crash(c)
-			startRegistrant(c.t, c.net, "b").register(c.t)
+			startExplained(c.t, c.net, "b").register(c.t)
 		}, gossip.CauseShown, "a shows it"},
 		{"left", func(c cluster) { fixture.Must(c.t, c.b.Leave(c.t.Context())) }, gossip.CauseDeleted, "a freed the value of b"},
 		{"deleted", func(c cluster) {
@@ -82,7 +82,7 @@ func TestExplainPresence(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
-				c := cluster{t, net, startRegistrant(t, net, "a"), startRegistrant(t, net, "b")}
+				c := cluster{t, net, startExplained(t, net, "a"), startExplained(t, net, "b")}
 				relay := fixture.StartBare(t, net, "relay")
 				c.b.register(t)
 				time.Sleep(5 * time.Second)
@@ -104,9 +104,9 @@ func TestExplainPresence(t *testing.T) {
 func TestExplainKeyOfManyOwners(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a := startRegistrant(t, net, "a").Node
+		a := startExplained(t, net, "a").Node
 		for i := range 6 {
-			startRegistrant(t, net, fmt.Sprint("n", i)).register(t)
+			startExplained(t, net, fmt.Sprint("n", i)).register(t)
 		}
 		time.Sleep(5 * time.Second)
 		net.Crash("n5")
