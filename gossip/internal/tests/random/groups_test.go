@@ -279,8 +279,8 @@ func (r *groupRun) converge() {
 		}
 	}
 	r.forgetUnannounced()
+	r.acceptLosses() // even without latency, a transfer can take several rounds
 	if r.isSlow() {
-		r.acceptLosses()
 		r.awaitTransfers()
 	}
 	r.driver.sleep(90 * time.Second)
