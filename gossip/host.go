@@ -284,9 +284,10 @@ func (h *host) processStanding(p model.Process, heard clock.Timestamp) model.Sta
 // First implements model.MemberHost.
 func (h *host) First() bool { return h.node.standings.IsFirst() && h.mayCleanUp() }
 
-// firstExcept implements model.Tx.FirstExcept.
-func (h *host) firstExcept(node string) bool {
-	return h.node.standings.IsFirstExcept(node) && h.mayCleanUp()
+// hasTurn implements model.Tx.HasTurn. Only time spent with a majority counts as waiting, so that the nodes
+// don't all start at once when a partition heals.
+func (h *host) hasTurn() bool {
+	return h.mayCleanUp() && h.node.maintenance.Claim(h.space, h.node.standings.Rank())
 }
 
 func (h *host) mayCleanUp() bool {

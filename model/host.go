@@ -62,8 +62,9 @@ type Tx struct {
 	NeededContext func(*Update) clock.Vector
 	// ProcessID is the ID of the local [Process]. A [MemberHost] that tells processes apart must set it.
 	ProcessID [16]byte
-	// FirstExcept, which a [MemberHost] may set, is like its method First, but disregards the named node.
-	FirstExcept func(node string) bool
+	// HasTurn, which a [MemberHost] may set, is like its method First, but lets other nodes of the majority take
+	// over cleanup that the first leaves undone. Call it in every [Tender.Tend] that finds such work, and in no other.
+	HasTurn func() bool
 
 	drafts []Draft
 	edit   committedEdit // set if the drafts are those of a Map.Edit

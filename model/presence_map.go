@@ -25,7 +25,8 @@ import (
 //
 // When a process is [Removed] or [Replaced], one node of the majority frees its entries. If the process
 // returns after all, it restores them automatically, provided that it has kept the space attached. Those
-// writes are subject to the throttle and the quota, and are retried until they succeed.
+// writes are subject to the throttle and the quota, and are retried until they succeed. Hidden entries count
+// toward the quota until they are freed, so leave room for nodes that are replaced under new names.
 //
 // Reads skip values that cannot be decoded. Each iterator reads a snapshot taken when iteration starts, so
 // the loop body may write to the map.

@@ -106,6 +106,9 @@ func (t *presenceTable) write(ctx context.Context, wait bool, key string, value 
 		if err != nil {
 			return err
 		}
+		if kind != Tombstone {
+			t.makeRoom(tx)
+		}
 		tx.Put(Draft{Key: encoded, Value: value, Kind: kind})
 		return nil
 	})

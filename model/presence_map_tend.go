@@ -8,16 +8,14 @@ import (
 
 // All pages in this file go backward, because removing an item from an index moves the last one into its place.
 
+// tendPages limits how much one call of tend frees, and how much it restores. Those writes wait for the throttle,
+// while the host's other spaces wait for their maintenance. They change the space, so the host calls Tend again.
+const tendPages = 8
+
 // tend frees the entries of processes that are gone, and restores those that this process has lost. Freeing
 // comes first, because it makes room in the quota.
 func (t *presenceTable) tend(ctx context.Context) error {
-	var err error
-	for _, p := range t.goneProcesses() {
-		err = t.free(ctx, p)
-		if err != nil {
-			break
-		}
-	}
+	err := t.free(ctx, t.goneProcesses())
 	return errors.Join(err, t.restore(ctx))
 }
 
@@ -54,26 +52,48 @@ func (t *presenceTable) mustFree(tx *Tx, p *processEntries) bool {
 	return t.members.mustFree(tx, p.process, p.heard)
 }
 
-// free deletes the entries of p. It decides again for each page, because p may return, or the majority be lost.
-func (t *presenceTable) free(ctx context.Context, p *processEntries) error {
-	mark := []byte(freedMark)
-	for left := math.MaxInt; left > 0; {
-		start := left
-		err := t.host.Write(ctx, true, func(tx *Tx) error {
-			t.identify(tx)
-			left = 0
-			if t.mustFree(tx, p) {
-				left = visitPage(p.values.At, min(start, p.values.Len()), maxBatch, func(u *Update) {
-					tx.Put(Draft{Key: u.Key, Value: mark, Kind: Tombstone})
-				})
+// free deletes the entries of processes. It decides again for each page, because a process may return, or the
+// majority be lost.
+func (t *presenceTable) free(ctx context.Context, gone []*processEntries) error {
+	budget := tendPages * maxBatch
+	for _, p := range gone {
+		for left := math.MaxInt; left > 0 && budget > 0; {
+			start, freed := left, 0
+			err := t.host.Write(ctx, true, func(tx *Tx) error {
+				t.identify(tx)
+				left = 0
+				if t.mustFree(tx, p) {
+					left = freePage(tx, p, start)
+				}
+				freed = len(tx.Drafts())
+				return nil
+			})
+			if err != nil {
+				return err
 			}
-			return nil
-		})
-		if err != nil {
-			return err
+			budget -= freed
 		}
 	}
 	return nil
+}
+
+// makeRoom frees a page of the hidden entries of an earlier process of this node, if any. A process usually
+// sets its entries before Tend has run, and would otherwise find the quota used up by its predecessor.
+func (t *presenceTable) makeRoom(tx *Tx) {
+	for _, p := range t.processesOf(t.own.Node) {
+		if t.mustFree(tx, p) && !t.isPresent(p) {
+			freePage(tx, p, math.MaxInt)
+			return
+		}
+	}
+}
+
+// freePage frees a page of the entries of p before position start, and returns the start of the next page.
+func freePage(tx *Tx, p *processEntries, start int) (next int) {
+	mark := []byte(freedMark)
+	return visitPage(p.values.At, min(start, p.values.Len()), maxBatch, func(u *Update) {
+		tx.Put(Draft{Key: u.Key, Value: mark, Kind: Tombstone})
+	})
 }
 
 // restore writes the lost values again. After an error it tries smaller pages, to fill what is left of a quota.
@@ -81,19 +101,24 @@ func (t *presenceTable) restore(ctx context.Context) error {
 	reader := t.host.RLock()
 	left := t.lost.Len()
 	t.host.RUnlock(reader)
-	for size := min(left, maxBatch); left > 0; {
-		next := 0
+	pages := 0
+	for size := min(left, maxBatch); left > 0 && pages < tendPages; {
+		next, wrote := 0, false
 		err := t.host.Write(ctx, true, func(tx *Tx) error {
 			next = visitPage(t.lost.At, min(left, t.lost.Len()), size, func(u *Update) {
 				if !t.isFreedBySuccessor(u) {
 					tx.Put(Draft{Key: u.Key, Value: u.Value, Kind: u.Kind})
 				}
 			})
+			wrote = len(tx.Drafts()) > 0
 			return nil
 		})
 		switch {
 		case err == nil:
 			left = next
+			if wrote {
+				pages++
+			}
 		case size > 1:
 			size /= 2
 		default:

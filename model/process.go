@@ -131,8 +131,8 @@ func (m *membership) mustFree(tx *Tx, p Process, heard clock.Timestamp) bool {
 		return false
 	case tx == nil:
 		return true
-	case standing == Replaced && tx.FirstExcept != nil:
-		return tx.FirstExcept(p.Node) // that node would have freed them already if it used the space
+	case tx.HasTurn != nil:
+		return tx.HasTurn()
 	}
 	return m.host.First()
 }

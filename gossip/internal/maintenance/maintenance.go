@@ -17,6 +17,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+// turnRetries is the length of a node's turn, in units of Config.Retry. Nodes can notice the same work one unit
+// apart, and the result needs time to spread.
+const turnRetries = 5
+
 // Config configures a Scheduler.
 type Config struct {
 	// Delay is the time between a wakeup and the pass, because changes come in bursts.
@@ -40,14 +44,21 @@ type Scheduler struct {
 
 	// Guarded by the ordering lock.
 	models map[string]model.Tender // by space
+	claims map[string]claim        // by space
 	// The result of the last lookup in models. Consecutive writes usually go to the same space.
 	lastSpace string
 	lastFound bool
 }
 
+// A claim records that a model waits for its turn to clean up.
+type claim struct {
+	since   time.Time
+	renewed bool // in the current pass
+}
+
 // New returns a Scheduler with no models, whose passes are a job in set.
 func New(c *core.Core, set *jobs.Set, cfg Config) *Scheduler {
-	s := &Scheduler{core: c, cfg: cfg, models: map[string]model.Tender{}}
+	s := &Scheduler{core: c, cfg: cfg, models: map[string]model.Tender{}, claims: map[string]claim{}}
 	s.job = set.Add(s.run)
 	return s
 }
@@ -62,6 +73,7 @@ func (s *Scheduler) Add(space string, m model.Tender) {
 // Remove unregisters the model of a space, if there is one. The ordering lock must be held.
 func (s *Scheduler) Remove(space string) {
 	delete(s.models, space)
+	delete(s.claims, space)
 	s.lastSpace, s.lastFound = "", false
 }
 
@@ -81,6 +93,40 @@ func (s *Scheduler) Hurry() (pending bool) {
 
 // Retry schedules a pass for work that had to be postponed.
 func (s *Scheduler) Retry() { s.job.RunIn(s.cfg.Retry) }
+
+// Claim reports whether this node should do the cleanup that is due in a space, given the number of nodes ahead of
+// it. Those may not use the space, so this node takes over after Period, plus a turn for each of them.
+// The wait starts over after a pass without a claim. The ordering lock must be held.
+func (s *Scheduler) Claim(space string, ahead int) bool {
+	if ahead == 0 {
+		return true
+	}
+	c, ok := s.claims[space]
+	if !ok {
+		c.since = time.Now()
+	}
+	c.renewed = true
+	s.claims[space] = c
+	stagger := time.Duration(ahead) * turnRetries * s.cfg.Retry
+	wait := min(s.cfg.Period, math.MaxInt64-stagger) + stagger - time.Since(c.since)
+	if wait > 0 {
+		s.job.RunIn(wait)
+	}
+	return wait <= 0
+}
+
+// expireClaims drops the claims that the latest pass has not renewed.
+func (s *Scheduler) expireClaims() {
+	s.core.LockOrder()
+	defer s.core.UnlockOrder()
+	for space, c := range s.claims {
+		if c.renewed {
+			s.claims[space] = claim{since: c.since}
+		} else {
+			delete(s.claims, space)
+		}
+	}
+}
 
 // Notify schedules a pass if a change affects a registered model. The ordering lock must be held.
 func (s *Scheduler) Notify(changes []model.Change) {
@@ -108,11 +154,16 @@ func (s *Scheduler) run() {
 
 func (s *Scheduler) pass(ctx context.Context) error {
 	s.core.LockOrder()
-	models := slices.Collect(maps.Values(s.models))
+	// In a fixed order, no model runs twice while another waits.
+	models := make([]model.Tender, 0, len(s.models))
+	for _, space := range slices.Sorted(maps.Keys(s.models)) {
+		models = append(models, s.models[space])
+	}
 	s.core.UnlockOrder()
 	var err error
 	for _, m := range models {
 		err = errors.Join(err, m.Tend(ctx))
 	}
+	s.expireClaims()
 	return err
 }

@@ -107,13 +107,8 @@ func (s *Standings) MarkSynced() { s.synced = true }
 // IsFirst reports whether this node's name sorts before those of all present nodes.
 func (s *Standings) IsFirst() bool { return s.before == 0 }
 
-// IsFirstExcept is like IsFirst, but disregards the named node.
-func (s *Standings) IsFirstExcept(node string) bool {
-	if standing, ok := s.of[node]; ok && standing == model.Present && node < s.self {
-		return s.before == 1
-	}
-	return s.IsFirst()
-}
+// Rank returns the number of present nodes whose names sort before this node's.
+func (s *Standings) Rank() int { return s.before }
 
 // Set records a peer's new state.
 func (s *Standings) Set(c Change) {
