@@ -19,11 +19,20 @@ var ambiguousKeys = []string{"", "k", "ka", "k\x00a"}
 type namedPresenceMap struct {
 	model.PresenceMap[int]
 	self model.SelfHost
+
+	namesake uint64 // the latest epoch of the other processes of this node that it has heard from
 }
 
 func (m *namedPresenceMap) Bind(h model.Host) error {
 	m.self = h.(model.SelfHost)
 	return m.PresenceMap.Bind(h)
+}
+
+func (m *namedPresenceMap) Apply(u *model.Update) model.Effect {
+	if self := m.self.Self(); u.Replica.Node == self.Node && u.Replica != self {
+		m.namesake = max(m.namesake, u.Replica.Epoch)
+	}
+	return m.PresenceMap.Apply(u)
 }
 
 func TestPresenceMapKeepsTheLaws(t *testing.T) {
@@ -49,10 +58,13 @@ func writeAndReadPresenceMap(rng *rand.Rand, m *namedPresenceMap) (err error) {
 	ctx := context.Background()
 	want := maps.Collect(m.All())
 	own := model.PresenceKey{Key: ambiguousKeys[rng.IntN(len(ambiguousKeys))], Node: m.self.Self().Node}
+	// This host has no membership, so all processes of a node are present, and the latest with a value shows it.
+	mayShowNamesake := m.namesake > m.self.Self().Epoch
 	switch v := rng.IntN(9); v {
 	case 0:
 		return m.Tend(ctx)
 	case 1, 2:
+		mayShowNamesake = m.namesake > 0
 		delete(want, own)
 		err = m.Delete(ctx, own.Key)
 	default:
@@ -61,6 +73,9 @@ func writeAndReadPresenceMap(rng *rand.Rand, m *namedPresenceMap) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if shown, ok := maps.Collect(m.All())[own]; ok && mayShowNamesake {
+		want[own] = shown
 	}
 	return checkPresenceMapReads(m, want)
 }
