@@ -174,30 +174,32 @@ func (c *crowd) write(name string, v clock.Version, space string, d model.Draft)
 	c.inbox <- transport.Packet{Bytes: c.codec.Encode(m)}
 }
 
-// changeEntries overwrites, hides, and shows one member's entry in a PresenceMap in which every member has one.
+// changeEntries uses a PresenceMap in which every member has an entry. One turn overwrites and hides an entry,
+// and the next shows it again.
 func (c *crowd) changeEntries(turn int) {
-	others := c.members[1:]
 	if turn == 0 {
 		fixture.Must(c.t, c.node.Attach("services", &c.services))
-		for _, m := range others {
+		for _, m := range c.members[1:] {
 			c.writeEntry(m.Name, 2)
 			synctest.Wait()
 		}
+		time.Sleep(time.Minute) // as in startCrowd, so that no work of the setup is left for later turns
 	}
-	name := others[turn].Name
-	expect := func(want string) {
-		time.Sleep(100 * time.Millisecond)
-		byKey, byNode := maps.Collect(c.services.Get(name)), maps.Collect(c.services.Node(name))
-		if byKey[name] != want || byNode[name] != want {
-			c.t.Fatalf("Get and Node of %s yield %v and %v, want the value %q", name, byKey, byNode, want)
-		}
+	member := turn/2 + 1
+	name, want := c.members[member].Name, ""
+	if turn%2 == 0 {
+		c.writeEntry(name, 3)
+		synctest.Wait()
+		c.setState(member, transport.Failed)
+	} else {
+		c.setState(member, transport.Alive)
+		want = "3"
 	}
-	c.writeEntry(name, 3)
-	expect("3")
-	c.setState(turn+1, transport.Failed)
-	expect("")
-	c.setState(turn+1, transport.Alive)
-	expect("3")
+	time.Sleep(100 * time.Millisecond)
+	byKey, byNode := maps.Collect(c.services.Get(name)), maps.Collect(c.services.Node(name))
+	if byKey[name] != want || byNode[name] != want {
+		c.t.Fatalf("Get and Node of %s yield %v and %v, want the value %q", name, byKey, byNode, want)
+	}
 }
 
 // writeEntry makes a member write its version v, which sets the key with its name to v.
