@@ -1,0 +1,22 @@
+name: Vulnerabilities
+
+on:
+  schedule:
+    - cron: "17 6 * * 1" # every Monday
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  govulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable # go.mod names the oldest supported version, which lacks later security fixes
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
