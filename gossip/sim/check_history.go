@@ -43,7 +43,7 @@ func newHistory() *history {
 	return &history{replicas: map[clock.Replica]*replicaHistory{}, byKey: map[[2]string][]*record{}}
 }
 
-// writesTo returns all updates of the same space and key as r.
+// writesTo returns all updates of the same space and key as r, in the order in which they were first seen.
 func (h *history) writesTo(r *record) []*record { return h.byKey[[2]string{r.Space, string(r.Key)}] }
 
 // replica returns the history of a replica, creating it if necessary.

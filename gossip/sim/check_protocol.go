@@ -78,12 +78,17 @@ func (c *checker) checkWrite(n *Node, r *record) {
 }
 
 // original returns the update that r may reissue, or nil: the one with the same timestamp, or else the
-// latest one with the same content.
+// most recently written one with the same content. Timestamps don't tell which that is, because an
+// earlier incarnation's clock may have been ahead.
 func (c *checker) original(r *record) (found *record) {
 	for _, o := range c.history.writesTo(r) {
-		if r.isCopyOf(o) && (found == nil || found.Time != r.Time && (o.Time == r.Time || o.Time > found.Time)) {
-			found = o
+		if !r.isCopyOf(o) {
+			continue
 		}
+		if o.Time == r.Time {
+			return o
+		}
+		found = o
 	}
 	return found
 }

@@ -162,7 +162,7 @@ func (c *checker) checkPruned(n *Node, id clock.Replica, version clock.Version) 
 			for r := range probe.retained.records { // order: any match will do
 				switch {
 				case r.Replica != id || r.Collectable():
-				case c.knowsSuperseder(n, probe.Model, r):
+				case c.knowsSuperseder(n, probe.Model, r), c.hasLateDelete(n, probe.Model, r):
 					c.sim.counts.add(countExcusedSuperseded, 1)
 				default:
 					_ = c.sim.violate("I17", n, "pruned %v, but %s retains %s", id, p.name, describe(&r.Update))
@@ -177,6 +177,15 @@ func (c *checker) checkPruned(n *Node, id clock.Replica, version clock.Version) 
 func (c *checker) knowsSuperseder(n *Node, m model.Model, e *record) bool {
 	return slices.ContainsFunc(c.history.writesTo(e), func(w *record) bool {
 		return !w.withdrawn && n.observed.vector.Covers(w.Dot) && m.Supersedes(&w.Update, &e.Update)
+	})
+}
+
+// hasLateDelete reports whether e was deleted by a tombstone that was then withdrawn because the pruning of its
+// replica is sealed. Such a delete stays in effect, and spreads by resyncs, so the node need not have seen it.
+func (c *checker) hasLateDelete(n *Node, m model.Model, e *record) bool {
+	return slices.ContainsFunc(c.history.writesTo(e), func(t *record) bool {
+		isLate := t.withdrawn && n.observed.pruned.isSealed(t.Replica) && !c.retracted[t.Replica]
+		return isLate && t.IsTombstone() && m.Supersedes(&t.Update, &e.Update)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -149,6 +150,52 @@ func TestSurveyExcusesOnlyWhatItMissed(t *testing.T) {
 		}
 		if isExcused(n, deleteEverywhere(t, s)) {
 			t.Errorf("format %d: a delete after the survey is excused", newest)
+		}
+	}
+}
+
+// A withdrawn update justifies pruning the replica of a value only if it is a delete of that value, and
+// was withdrawn because of a sealed pruning.
+func TestOnlyLateDeleteExcusesPruning(t *testing.T) {
+	for _, tt := range []struct {
+		name                       string
+		key                        string
+		kind                       model.Kind
+		sealed, retracted, excused bool
+	}{
+		{name: "late delete", key: "k", kind: model.Tombstone, sealed: true, excused: true},
+		{name: "late value", key: "k", sealed: true},
+		{name: "another key", key: "j", kind: model.Tombstone, sealed: true},
+		{name: "not sealed", key: "k", kind: model.Tombstone},
+		{name: "retracted", key: "k", kind: model.Tombstone, sealed: true, retracted: true},
+	} {
+		s, err := New(Config{Nodes: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, holder := s.nodes[0], s.nodes[1]
+		if err := s.Write(holder, "s", model.Draft{Key: []byte("k")}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Converge(0); err != nil {
+			t.Fatal(err)
+		}
+		gone := clock.Replica{Node: "gone", Epoch: 1}
+		late, _ := s.check.history.add(&model.Update{
+			Dot: clock.Dot{Replica: gone, Version: 2}, Time: clock.TimestampOf(s.Now().Add(time.Second)),
+			Space: "s", Key: []byte(tt.key), Kind: tt.kind,
+		})
+		late.withdrawn = true
+		s.check.retracted[gone] = tt.retracted
+		if tt.sealed {
+			n.observed.pruned.records[gone] = message.Sealed
+		}
+		s.check.checkPruned(n, holder.engine.Self(), 1)
+		err = s.Run(0)
+		v, ok := errors.AsType[*Violation](err)
+		violated := ok && v.Invariant == "I17"
+		if violated == tt.excused {
+			t.Errorf("%s: got %v, want a violation of I17: %t", tt.name, err, !tt.excused)
 		}
 	}
 }

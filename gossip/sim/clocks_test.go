@@ -134,3 +134,25 @@ func TestPartitionedWritesWithWrongClock(t *testing.T) {
 		c.want(when, "short", "")
 	}
 }
+
+// A corrected write is checked against the write that it reissues, even if an earlier incarnation made
+// an equal write with a later timestamp.
+func TestReissueOfRepeatedWrite(t *testing.T) {
+	t.Parallel()
+	s := start(t, sim.Config{Nodes: 2})
+	n, other := s.Node("n0"), s.Node("n1")
+	put(t, s, other, "seen", "only by the first incarnation")
+	converge(t, s, time.Minute)
+	s.Cut(sim.Isolate(n.Name()))
+	remove(t, s, n, "k")
+
+	s.Crash(n)
+	n.SetClock(-time.Hour)
+	s.Restart(n, false)
+	s.Forget(n, other)
+	must(t, s.Until(time.Minute, "the node may write", admitted(n)))
+	remove(t, s, n, "k")
+	n.SetClock(-48 * time.Hour)
+	must(t, s.Until(time.Minute, "the delete is reissued", func() bool { return n.Engine().Stats().Redated > 0 }))
+	run(t, s, time.Second)
+}
