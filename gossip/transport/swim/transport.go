@@ -150,6 +150,7 @@ func (t *Transport) start(ctx context.Context) error {
 		_ = t.socks.Shutdown()
 		return fmt.Errorf("swim: %w", err)
 	}
+	mlwire.ProtectBacklog(list)
 	t.list.Store(list)
 	t.joiner.backlog = mlwire.BacklogOf(list)
 	t.publisher.start()

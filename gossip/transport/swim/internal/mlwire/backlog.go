@@ -19,11 +19,10 @@ type Backlog struct {
 // BacklogOf returns the backlog of m. If the program's version of memberlist has another layout,
 // Withdraw does nothing, which only costs traffic.
 func BacklogOf(m *memberlist.Memberlist) Backlog {
-	list := reflect.ValueOf(m).Elem()
-	if f, _ := list.Type().FieldByName("broadcasts"); f.Type != reflect.TypeFor[*memberlist.TransmitLimitedQueue]() {
+	queue := queueOf(m)
+	if queue == nil {
 		return Backlog{}
 	}
-	queue := *field[*memberlist.TransmitLimitedQueue](list, "broadcasts")
 	q := reflect.ValueOf(queue).Elem()
 	mu, byName, tree := q.FieldByName("mu"), q.FieldByName("tm"), q.FieldByName("tq")
 	if !mu.IsValid() || mu.Type() != reflect.TypeFor[sync.Mutex]() || tree.Kind() != reflect.Pointer ||
@@ -51,3 +50,33 @@ func (b Backlog) Withdraw(name string) {
 		b.byName.SetMapIndex(key, reflect.Value{})
 	}
 }
+
+// queueOf returns the queue of m, or nil if memberlist has another layout.
+func queueOf(m *memberlist.Memberlist) *memberlist.TransmitLimitedQueue {
+	list := reflect.ValueOf(m).Elem()
+	if f, _ := list.Type().FieldByName("broadcasts"); f.Type != reflect.TypeFor[*memberlist.TransmitLimitedQueue]() {
+		return nil
+	}
+	return *field[*memberlist.TransmitLimitedQueue](list, "broadcasts")
+}
+
+// ProtectBacklog keeps the queue of m from losing news. Call it right after m is created.
+//
+// The queue restarts its message IDs whenever it is empty, even in the middle of replacing or sending a
+// message. Two messages of equal length can then get the same ID, and one overwrites the other. A
+// placeholder that is never sent keeps the queue from becoming empty.
+func ProtectBacklog(m *memberlist.Memberlist) {
+	if queue := queueOf(m); queue != nil {
+		queue.QueueBroadcast(placeholder{})
+	}
+}
+
+// placeholder is a memberlist.UniqueBroadcast that fits in no packet.
+type placeholder struct{}
+
+var oversized [1 << 16]byte
+
+func (placeholder) Message() []byte                       { return oversized[:] }
+func (placeholder) Invalidates(memberlist.Broadcast) bool { return false }
+func (placeholder) Finished()                             {}
+func (placeholder) UniqueBroadcast()                      {}

@@ -1,0 +1,38 @@
+package mlwire
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// newsAbout is a broadcast whose message is the name of its member.
+type newsAbout string
+
+func (n newsAbout) Name() string                        { return string(n) }
+func (n newsAbout) Message() []byte                     { return []byte(n) }
+func (newsAbout) Invalidates(memberlist.Broadcast) bool { return false }
+func (newsAbout) Finished()                             {}
+
+// News that has replaced the only message in the queue survives news of equal length about another member.
+func TestBacklogLosesNoNews(t *testing.T) {
+	t.Parallel()
+	queue := &memberlist.TransmitLimitedQueue{RetransmitMult: 8, NumNodes: func() int { return 3 }}
+	m := new(memberlist.Memberlist)
+	*field[*memberlist.TransmitLimitedQueue](reflect.ValueOf(m).Elem(), "broadcasts") = queue
+	ProtectBacklog(m)
+
+	const largestPacket = 65535
+	queue.QueueBroadcast(newsAbout("a"))
+	queue.GetBroadcasts(0, largestPacket)
+	queue.QueueBroadcast(newsAbout("a"))
+	queue.QueueBroadcast(newsAbout("b"))
+	got := queue.GetBroadcasts(0, largestPacket)
+	slices.SortFunc(got, bytes.Compare)
+	if want := [][]byte{[]byte("a"), []byte("b")}; !reflect.DeepEqual(got, want) {
+		t.Errorf("the queue sends %.8q, want %q", got, want)
+	}
+}
