@@ -212,7 +212,9 @@ func (c *checker) checkEvent(n *Node, before priorState, p *packet, m *engine.Me
 	case before.moved || w.changed || n.clean != w.clean:
 		c.checkNode(n)
 	}
-	w.changed, w.clean, w.incoming = false, n.clean, nil
+	w.changed = false
+	w.clean = n.clean
+	w.incoming = nil
 }
 
 // observe updates the recorded vector and epoch of a node, and returns their previous values.

@@ -172,7 +172,9 @@ func (c *checker) coversDelete(n *Node, m model.Model, e *record) bool {
 				continue
 			}
 			knows := func(p *Node) bool { return p != n && c.sim.isAlive(n, p) && p.observed.knowsDeleted(t, e) }
-			t.forgotten = t.forgotten || c.mayBeLost(t) && !slices.ContainsFunc(c.sim.nodes, knows)
+			if !t.forgotten && c.mayBeLost(t) {
+				t.forgotten = !slices.ContainsFunc(c.sim.nodes, knows)
+			}
 			if !c.isExcused(n, m, t, e) {
 				return true
 			}
@@ -226,14 +228,20 @@ func (c *checker) isOrphan(m model.Model, t, e *record) bool {
 // checkLoss checks that a value that a node has discarded was superseded or reissued (I19).
 func (c *checker) checkLoss(n *Node, e *record) {
 	p := n.observed.probes[e.Space]
-	if _, back := p.retained.records[e]; back || n.isCollectable(e) || e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
+	if _, back := p.retained.records[e]; back || n.isCollectable(e) {
+		return
+	}
+	if e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
 		return // a writer withdraws its own updates in order to reissue them
 	}
 	replaces := func(w *record) bool {
 		reissued := w.isReissue && w.isCopyOf(e)
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
 		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w)
-		return w.Space == e.Space && (reissued || counts && p.Supersedes(&w.Update, &e.Update))
+		if w.Space != e.Space {
+			return false
+		}
+		return reissued || (counts && p.Supersedes(&w.Update, &e.Update))
 	}
 	if slices.ContainsFunc(c.history.writesTo(e), replaces) || c.history.contains(replaces) {
 		return
@@ -261,7 +269,10 @@ func (c *checker) majorityVersion(id clock.Replica) clock.Version {
 
 // isCollectable reports whether r is a tombstone, or has expired by the node's clock.
 func (n *Node) isCollectable(r *record) bool {
-	return r.IsTombstone() || r.Expires != 0 && r.Expires <= n.engine.Now(n.Clock())
+	if r.IsTombstone() {
+		return true
+	}
+	return r.Expires != 0 && r.Expires <= n.engine.Now(n.Clock())
 }
 
 // checkCollected checks that every member knows the updates that a node has just collected (I6). A

@@ -78,7 +78,8 @@ func (h *history) get(d clock.Dot) *record { return h.replica(d.Replica).written
 // add records u if its dot is new. It returns the record for the dot, and whether it was added.
 func (h *history) add(u *model.Update) (r *record, fresh bool) {
 	a := h.replica(u.Replica)
-	if r = a.written[u.Version]; r != nil {
+	r = a.written[u.Version]
+	if r != nil {
 		return r, false
 	}
 	r = &record{Update: *u, hash: a.hashAt(u.Version)}

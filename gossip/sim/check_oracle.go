@@ -193,7 +193,8 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 	}
 	var lost []*record
 	for _, e := range missing {
-		collected := n.isCollectable(e) && e.Version <= floors.Version(e.Replica) || n.engine.IsVanished(e.Replica)
+		belowFloor := n.isCollectable(e) && e.Version <= floors.Version(e.Replica)
+		collected := belowFloor || n.engine.IsVanished(e.Replica)
 		explained := c.isExplained(n, p.Model, e)
 		if !collected && !explained {
 			return differs("lacks", e)
@@ -232,7 +233,7 @@ func (c *checker) isCleanTooEarly(n *Node, m model.Model, floors clock.Vector, e
 		return false
 	}
 	return c.history.contains(func(t *record) bool {
-		gone := n.engine.IsVanished(t.Replica) || n.isCollectable(t) && floors.Covers(t.Dot)
+		gone := n.engine.IsVanished(t.Replica) || (n.isCollectable(t) && floors.Covers(t.Dot))
 		return gone && n.observed.surveyed.Covers(t.Dot) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update)
 	})
 }

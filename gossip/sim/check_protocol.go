@@ -65,13 +65,16 @@ func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batc
 func (c *checker) checkWrite(n *Node, r *record) {
 	isOwn := r.Replica == n.engine.Self() && !n.observed.vector.Covers(r.Dot)
 	o := c.original(r)
-	if r.isReissue = o != nil && (!c.sim.writing || r.Replica.Epoch != n.observed.epoch && r.Time <= o.Time); r.isReissue {
+	keepsTimeInNewEpoch := o != nil && r.Replica.Epoch != n.observed.epoch && r.Time <= o.Time
+	r.isReissue = o != nil && (!c.sim.writing || keepsTimeInNewEpoch)
+	if r.isReissue {
 		c.checkReissue(n, r, o)
 	}
 	if !isOwn {
 		return
 	}
-	if r.writerVector = n.observed.vector; r.isReissue {
+	r.writerVector = n.observed.vector
+	if r.isReissue {
 		r.writerVector = o.writerVector
 	}
 	c.checkTime(n, r, r.isReissue)

@@ -61,13 +61,16 @@ func (c *checker) refreshPruned(n *Node) {
 				_ = c.sim.violate("I17", n, "sealed the pruning of %v, although it was not retracted and all nodes can revive it", id)
 			}
 			version := c.prunedVersion(n, id, p)
-			now.records[id], now.hash = p.Turn, now.hash+c.entryHash(clock.Entry{Replica: id})
+			now.records[id] = p.Turn
+			now.hash += c.entryHash(clock.Entry{Replica: id})
 			now.early[id] = now.early[id] || w.vector.Version(id) < version
 			entries = append(entries, clock.Entry{Replica: id, Version: version})
 		}
 	}
-	now.versions, now.decisions = clock.NewVector(entries), c.decisions
-	if w.pruned = now; now.hash != old.hash {
+	now.versions = clock.NewVector(entries)
+	now.decisions = c.decisions
+	w.pruned = now
+	if now.hash != old.hash {
 		w.sender = nil // digests omit other replicas from now on
 	}
 	if c.decisions == decisions {
@@ -98,7 +101,11 @@ func (c *checker) prunedEpochs(t *engine.Retirement) []uint64 {
 
 // prunes reports whether t prunes a replica.
 func prunes(t *engine.Retirement, id clock.Replica) bool {
-	return t.Node == id.Node && (slices.Contains(t.Vanished, id.Epoch) || id.Epoch <= t.Before && !slices.Contains(t.Kept, id.Epoch))
+	if t.Node != id.Node {
+		return false
+	}
+	inPrunedRange := id.Epoch <= t.Before && !slices.Contains(t.Kept, id.Epoch)
+	return inPrunedRange || slices.Contains(t.Vanished, id.Epoch)
 }
 
 // pruningIn returns the record of an epoch that t prunes.
@@ -118,10 +125,12 @@ func (c *checker) prunedVersion(n *Node, id clock.Replica, p message.Pruning) cl
 	own := w.vector.Version(id)
 	_, known := w.pruned.records[id]
 	told := w.incoming != nil && slices.ContainsFunc(w.incoming.Retired, func(t engine.Retirement) bool { return prunes(&t, id) })
-	if c.prunings[id] == nil || !known && !told && own > 0 {
+	decidedHere := !known && !told && own > 0
+	if c.prunings[id] == nil || decidedHere {
 		c.checkPruned(n, id, own)
 	}
-	decided, version := c.prunings[id].versions, p.Version
+	decided := c.prunings[id].versions
+	version := p.Version
 	if version > 0 && !slices.Contains(decided, version) {
 		_ = c.sim.violate("I17", n, "recorded that %v was pruned at version %d, but it was pruned at %v", id, version, decided)
 	}
@@ -132,7 +141,9 @@ func (c *checker) prunedVersion(n *Node, id clock.Replica, p message.Pruning) cl
 		return version
 	}
 	retains := slices.ContainsFunc(n.engine.Spaces(), func(s engine.SpaceStatus) bool { return s.Updates > 0 })
-	if own > version && !c.isTruncated(n, id) || own > 0 && own < version && retains {
+	ahead := own > version && !c.isTruncated(n, id)
+	behind := own > 0 && own < version && retains
+	if ahead || behind {
 		_ = c.sim.violate("I17", n, "is clean after pruning %v at version %d, but another node pruned it at version %d", id, own, version)
 	}
 	return version

@@ -63,7 +63,8 @@ func (s *Sim) Bound() time.Duration {
 		simple = simple && n.clean && n.state == running && n.digestFits() && slices.EqualFunc(n.engine.Retired(), s.upNodes[0].engine.Retired(), sameRetirement)
 	}
 	rounds := (4*math.Log(float64(max(len(s.upNodes), 1))) + 10) * float64(interval)
-	bytes, updates, collected := 0, 0, false
+	var bytes, updates int
+	collected := false
 	if s.check != nil {
 		bytes, updates, collected = s.check.missingUpdates()
 	}
@@ -250,5 +251,5 @@ func (s *Sim) components() [][]*Node {
 
 // connected reports whether messages pass both ways.
 func (s *Sim) connected(a, b *Node) bool {
-	return len(s.cuts) == 0 || !s.isCut(a, b) && !s.isCut(b, a)
+	return len(s.cuts) == 0 || (!s.isCut(a, b) && !s.isCut(b, a))
 }

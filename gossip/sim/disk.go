@@ -113,7 +113,8 @@ func (d *storage) persist(s *Sim, n *Node) error {
 	}
 	c := n.engine.Changes()
 	written := n.engine.Stats().UpdatesWritten
-	sync := written != d.written && !s.cfg.Disk.Late || d.rand.Intn(s.cfg.Disk.Lag) == 0
+	mustSync := written != d.written && !s.cfg.Disk.Late
+	sync := mustSync || d.rand.Intn(s.cfg.Disk.Lag) == 0
 	if sync {
 		d.written = written
 	}

@@ -44,10 +44,13 @@ func (s *Sim) newIncarnation(n *Node) error {
 		epoch = n.engine.Self().Epoch
 	}
 	cfg := s.cfg.engineOf(n.name, epoch, splitMix(s.seeds.Uint64()))
-	if cfg.Persist = s.cfg.Disk != nil; cfg.Persist && n.storage == nil {
+	cfg.Persist = s.cfg.Disk != nil
+	if cfg.Persist && n.storage == nil {
 		n.storage = newStorage(s.cfg.Seed ^ int64(len(n.epochs)+1000*n.index))
 	}
-	cfg.Joining = cfg.Joining || cfg.Collect && s.now > 0
+	if cfg.Collect && s.now > 0 {
+		cfg.Joining = true
+	}
 	n.flow = nil
 	if s.cfg.Flow != nil {
 		n.flow = newFlow(s, s.cfg.Flow(n.name))
@@ -61,25 +64,36 @@ func (s *Sim) newIncarnation(n *Node) error {
 	cfg = cfg.WithDefaults()
 	s.lacksVerdicts = s.lacksVerdicts || cfg.Formats <= int(message.FormatJoin)
 	s.sealsPrunings = s.sealsPrunings || cfg.Formats <= int(message.FormatPrunings)
-	n.formats, n.minInterval = cfg.Formats, cfg.MinInterval
-	n.engine, n.codec = e, cfg.Codec
+	n.formats = cfg.Formats
+	n.minInterval = cfg.MinInterval
+	n.engine = e
+	n.codec = cfg.Codec
 	if n.storage != nil {
 		if err := n.storage.load(n, s.cfg.Disk.Forget); err != nil {
 			return err
 		}
 		epoch = e.Self().Epoch
 	}
-	n.maxDatagram, n.maxUpdate, n.maxStream = cfg.MaxDatagram, cfg.MaxUpdate, cfg.MaxStream
+	n.maxDatagram = cfg.MaxDatagram
+	n.maxUpdate = cfg.MaxUpdate
+	n.maxStream = cfg.MaxStream
 	n.encoder, _ = cfg.Codec.(encoder)
-	n.interval, n.timeout, n.budget = cfg.Interval, cfg.Timeout, cfg.Budget
+	n.interval = cfg.Interval
+	n.timeout = cfg.Timeout
+	n.budget = cfg.Budget
 	if cfg.Window > 0 {
 		n.budget = min(n.budget, cfg.Window)
 	}
 	n.epochs = append(n.epochs, epoch)
-	n.models, n.peer, n.backlog = map[string]model.Model{}, nil, nil
-	n.clean, n.startedAt, n.peers = true, s.now, map[*Node]peerView{}
+	n.models = map[string]model.Model{}
+	n.peer = nil
+	n.backlog = nil
+	n.clean = true
+	n.startedAt = s.now
+	n.peers = map[*Node]peerView{}
 	n.conns = map[*Node]*liveConn{}
-	n.removeAfter, n.zone = cfg.RemoveAfter, cfg.Zone
+	n.removeAfter = cfg.RemoveAfter
+	n.zone = cfg.Zone
 	if s.check != nil {
 		s.check.reset(n)
 	}
@@ -93,9 +107,12 @@ func (s *Sim) newIncarnation(n *Node) error {
 			return err
 		}
 	}
-	if n.clean = n.engine.Clean(); n.storage != nil && s.check != nil {
+	n.clean = n.engine.Clean()
+	if n.storage != nil && s.check != nil {
 		s.check.observe(n)
-		n.observed.clean, n.observed.discarded, n.observed.changed = n.clean, nil, false
+		n.observed.clean = n.clean
+		n.observed.discarded = nil
+		n.observed.changed = false
 	}
 	return nil
 }

@@ -98,7 +98,8 @@ func (s *Sim) detectAll() {
 // A peer that was removed stays removed.
 func (s *Sim) detect(at, peer *Node) {
 	b, known := at.peers[peer]
-	if !at.Up() || known && b.state == engine.PeerRemoved {
+	removed := known && b.state == engine.PeerRemoved
+	if !at.Up() || removed {
 		return
 	}
 	now := engine.PeerFailed
@@ -118,13 +119,17 @@ func (s *Sim) detect(at, peer *Node) {
 // isMember reports whether a node counts another as a member.
 func (s *Sim) isMember(at, peer *Node) bool {
 	b, known := at.peers[peer]
-	return known && (b.state == engine.PeerAlive || b.state == engine.PeerFailed && at.Clock().Sub(b.since) < at.removeAfter)
+	if !known {
+		return false
+	}
+	failedRecently := b.state == engine.PeerFailed && at.Clock().Sub(b.since) < at.removeAfter
+	return b.state == engine.PeerAlive || failedRecently
 }
 
 // isAlive reports whether peer is at itself, or is up and regarded as alive by at. peer may be nil.
 func (s *Sim) isAlive(at, peer *Node) bool {
 	b, known := at.peers[peer]
-	return at == peer || known && b.state == engine.PeerAlive && peer.Up()
+	return at == peer || (known && b.state == engine.PeerAlive && peer.Up())
 }
 
 // Forget makes the node at remove peer from its membership, even if peer is still running.
@@ -151,7 +156,8 @@ func (n *Node) Sync(with *Node, open bool) {
 	s.trace.event(s, kind, n, with)
 	for _, p := range [][2]*Node{{n, with}, {with, n}} {
 		at, peer := p[0], p[1]
-		if delete(at.peers, peer); open {
+		delete(at.peers, peer)
+		if open {
 			at.peers[peer] = peerView{engine.PeerAlive, at.Clock()}
 		}
 		living, others := peer.engine.Lives()
@@ -175,7 +181,8 @@ func (n *Node) Follow(upstream *Node, open bool) {
 	}
 	s.trace.event(s, kind, n, upstream)
 	for _, p := range [][2]*Node{{n, upstream}, {upstream, n}} {
-		if delete(p[0].peers, p[1]); open {
+		delete(p[0].peers, p[1])
+		if open {
 			p[0].peers[p[1]] = peerView{engine.PeerRemoved, p[0].Clock()} // messages are delivered, but it is not a member
 		}
 	}

@@ -132,11 +132,13 @@ func randomSides(rng *rand.Rand, nodes []*Node) map[string]bool {
 	for {
 		second := 0
 		for _, n := range nodes {
-			if side[n.name] = rng.Intn(2) == 0; side[n.name] {
+			side[n.name] = rng.Intn(2) == 0
+			if side[n.name] {
 				second++
 			}
 		}
-		if len(nodes) < 2 || second > 0 && second < len(nodes) {
+		usesBothSides := second > 0 && second < len(nodes)
+		if len(nodes) < 2 || usesBothSides {
 			return side
 		}
 	}

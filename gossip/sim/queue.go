@@ -10,7 +10,7 @@ type event struct {
 	do     func()
 }
 
-func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
+func (e *event) before(o *event) bool { return e.at < o.at || (e.at == o.at && e.seq < o.seq) }
 
 // eventQueue is a min-heap of events. It does not use container/heap, which would allocate for each
 // event.
@@ -58,7 +58,7 @@ type tickQueue []*Node
 
 func (r tickQueue) before(i, j int) bool {
 	a, b := r[i], r[j]
-	return a.nextTick < b.nextTick || a.nextTick == b.nextTick && a.index < b.index
+	return a.nextTick < b.nextTick || (a.nextTick == b.nextTick && a.index < b.index)
 }
 
 func (r tickQueue) swap(i, j int) {
