@@ -144,7 +144,8 @@ func (c *Cluster) Look(now, wall time.Time, usual time.Duration) {
 		}
 		c.jump += wallElapsed
 	case step <= Tolerance:
-		if c.drift = min(c.drift+step, maxJitter); c.drift < -maxJitter {
+		c.drift = min(c.drift+step, maxJitter)
+		if c.drift < -maxJitter {
 			c.applyStep(c.drift)
 			c.drift = 0
 		}

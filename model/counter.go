@@ -115,7 +115,7 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, e
 	} else {
 		sum.addSub(0, -uint64(n))
 	}
-	awayFromZero := n > 0 == (sum.high >= 0)
+	awayFromZero := (n > 0) == (sum.high >= 0)
 	var t tally
 	if ttl == 0 {
 		t = m.writer(tx).lastingTally(c)
@@ -123,7 +123,9 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, e
 		t = m.writer(tx).expiringTally(c, m.expiredThrough)
 	}
 	isNew := t.plus == 0 && t.minus == 0
-	if !sum.fitsInt64() && awayFromZero || !t.add(n) {
+	sumOverflows := !sum.fitsInt64() && awayFromZero
+	added := t.add(n)
+	if sumOverflows || !added {
 		return 0, fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
 	}
 	if isNew && m.onNewTotal != nil {

@@ -60,7 +60,8 @@ func (e *counterEntry) load(scratch *counterState) *counterState {
 		c.resetTotals = parseTallies(e.only)
 		c.resets = []reset{{e.only, c.resetTotals}}
 	default:
-		if c.adds = append(c.adds, parseTally(e.only)); e.exists {
+		c.adds = append(c.adds, parseTally(e.only))
+		if e.exists {
 			c.account(c.adds[0], +1)
 		}
 	}
@@ -79,10 +80,13 @@ func (m *Counter) store(e *counterEntry, c *counterState) {
 	if e.exists {
 		m.live--
 	}
-	if e.value, e.exists = c.sum.clamp(), c.exists(); e.exists {
+	e.value = c.sum.clamp()
+	e.exists = c.exists()
+	if e.exists {
 		m.live++
 	}
-	switch e.state, e.only = nil, nil; {
+	e.state, e.only = nil, nil
+	switch {
 	case len(c.adds) == 1 && len(c.resets) == 0:
 		e.only = c.adds[0].update
 	case len(c.adds) == 0 && len(c.resets) == 1:

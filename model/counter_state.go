@@ -31,8 +31,10 @@ const kindReset Kind = 1
 
 // exists reports whether the counter has a visible add, or was reset and not deleted.
 func (c *counterState) exists() bool {
-	return c.visibleAdds > 0 || !isDeleted(c.resetTotals) &&
-		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
+	if c.visibleAdds > 0 {
+		return true
+	}
+	return !isDeleted(c.resetTotals) && slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
 }
 
 // hasAdditions reports whether anything was added to the counter since it was last reset or deleted.

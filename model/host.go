@@ -113,7 +113,8 @@ func (tx *Tx) Shrink() bool {
 func (tx *Tx) Reset() {
 	tx.edit = committedEdit{}
 	clear(tx.drafts)
-	if tx.drafts = tx.drafts[:0]; cap(tx.drafts) > maxReusedDrafts {
+	tx.drafts = tx.drafts[:0]
+	if cap(tx.drafts) > maxReusedDrafts {
 		tx.drafts = nil
 	}
 }

@@ -167,7 +167,8 @@ func (m *Log[T]) truncate(ctx context.Context, chunks []logChunk, old func(*Upda
 			left = m.putTruncations(tx, plans)
 			return nil
 		})
-		if plans = left; err != nil || len(plans) == 0 {
+		plans = left
+		if err != nil || len(plans) == 0 {
 			return err
 		}
 	}
@@ -207,7 +208,8 @@ func (m *Log[T]) putTruncations(tx *Tx, plans []truncationPlan) (left []truncati
 		}
 		tx.Put(Draft{Key: []byte(p.node), Kind: Tombstone, Value: p.steps[0].inherit(n.truncations).append(nil)})
 		events += min(p.events, truncateStep)
-		if p.steps = p.steps[1:]; len(p.steps) > 0 {
+		p.steps = p.steps[1:]
+		if len(p.steps) > 0 {
 			left = append(left, p)
 		}
 	}
@@ -396,7 +398,9 @@ func (m *Log[T]) Bind(h Host) error {
 	if err != nil {
 		return err
 	}
-	m.host, m.self, m.codec = h, self, codec
+	m.host = h
+	m.self = self
+	m.codec = codec
 	return nil
 }
 

@@ -136,7 +136,10 @@ func (n *nodeLog) truncate(t truncation, removed []*Update) []*Update {
 // remove removes an event and reports whether it was present.
 func (n *nodeLog) remove(epoch, seq uint64, dot clock.Dot) bool {
 	i, ok := n.search(epoch)
-	if !ok || !n.incarnations[i].remove(seq, dot) {
+	if !ok {
+		return false
+	}
+	if !n.incarnations[i].remove(seq, dot) {
 		return false
 	}
 	if len(n.incarnations[i].chunks) == 0 {
@@ -273,7 +276,7 @@ func (l *incarnationLog) put(e logEntry) *Update {
 // checkMixed updates l.mixed after a change to chunk i or the next one.
 func (l *incarnationLog) checkMixed(i int) {
 	for j := i; j < min(i+3, len(l.chunks)) && !l.mixed; j++ {
-		l.mixed = l.chunks[j].mixed || j > 0 && !follows(l.chunks[j-1].last(), l.chunks[j].events[0])
+		l.mixed = l.chunks[j].mixed || (j > 0 && !follows(l.chunks[j-1].last(), l.chunks[j].events[0]))
 	}
 }
 
@@ -330,7 +333,8 @@ func (l *incarnationLog) truncate(to truncation, removed []*Update) []*Update {
 	gone := len(old) - len(left)
 	clear(old[:gone])
 	copy(old[gone:], left)
-	if l.chunks = l.chunks[gone:]; gone > len(l.chunks) {
+	l.chunks = l.chunks[gone:]
+	if gone > len(l.chunks) {
 		l.chunks = slices.Clone(l.chunks) // release the memory
 	}
 	return removed

@@ -139,7 +139,8 @@ func (w *logWatcher) restore(u *Update) bool {
 	if c, ok := events[numberOf(u)]; !ok || !c.isSameEvent(u) {
 		return false
 	}
-	if delete(events, numberOf(u)); len(events) == 0 {
+	delete(events, numberOf(u))
+	if len(events) == 0 {
 		delete(w.withdrawn, u.Replica.Node)
 	}
 	return true
@@ -152,7 +153,9 @@ func (w *logWatcher) restore(u *Update) bool {
 // cutoff alone decides for them: a node reissues its events before it truncates past them.
 func (w *logWatcher) truncate(node string, t truncation) {
 	if n := w.pending[node]; n != nil {
-		if w.pendingLen -= len(n.truncate(t, nil)); len(n.incarnations) == 0 {
+		deleted := n.truncate(t, nil)
+		w.pendingLen -= len(deleted)
+		if len(n.incarnations) == 0 {
 			delete(w.pending, node)
 		}
 	}
@@ -229,7 +232,8 @@ func (w *logWatcher) drain(yield func(*Update) bool) {
 	w.taken = nil
 	slices.SortFunc(events, func(a, b logEntry) int { return cmp.Compare(a.seq, b.seq) })
 	for i, e := range events {
-		if events[i] = (logEntry{}); !yield(e.update) {
+		events[i] = logEntry{}
+		if !yield(e.update) {
 			return
 		}
 	}

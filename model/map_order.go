@@ -56,12 +56,14 @@ func (m *mapCore) readPage(c *mapCursor) {
 			c.next = strings.Clone(keyOf(u))
 			return
 		}
-		if keys++; m.isVisible(u) {
+		keys++
+		if m.isVisible(u) {
 			c.page = append(c.page, u)
 			bytes += len(u.Value)
 		}
 	}
-	c.done, c.next = true, ""
+	c.done = true
+	c.next = ""
 }
 
 // readPage reads the next page of the initial state. It must run in withSortedIndex. With the last page, w
@@ -69,7 +71,10 @@ func (m *mapCore) readPage(c *mapCursor) {
 func (w *mapWatcher) readPage(m *mapCore) {
 	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: w.page}
 	m.readPage(&c)
-	w.page, w.nextKey, w.reading, w.takenLen = c.page, c.next, !c.done, 0
+	w.page = c.page
+	w.nextKey = c.next
+	w.reading = !c.done
+	w.takenLen = 0
 	w.Take()
 	w.takenLen += len(w.page)
 }

@@ -56,7 +56,9 @@ func mapDecoder[V any](m *Map[V]) decoder {
 // mapEntry returns the Entry for a visible update. The result ok is false if u is nil.
 func mapEntry[V any](m *Map[V], u *Update) (e Entry[V], ok bool, err error) {
 	if u != nil {
-		e.Replica, e.Time, e.Expires = u.Replica, u.Time, expiryOf(u)
+		e.Replica = u.Replica
+		e.Time = u.Time
+		e.Expires = expiryOf(u)
 		e.Value, _, err = mapDecode(m, u)
 	}
 	return e, u != nil, err

@@ -69,22 +69,29 @@ func mapChanges[V any](ctx context.Context, m *Map[V], cfg WatchConfig) iter.Seq
 		var held MapChange[V]
 		holding := false
 		m.core.watch(ctx, cfg, func(c Change, stateEnd bool) bool {
-			next, u := MapChange[V]{StateEnd: stateEnd}, c.latest()
+			next := MapChange[V]{StateEnd: stateEnd}
+			u := c.latest()
 			if u != nil {
 				var ok bool
 				next.Old, next.Existed, _ = mapDecode(m, c.Old)
-				if next.Value, ok, _ = mapDecode(m, c.New); !ok && !next.Existed {
+				next.Value, ok, _ = mapDecode(m, c.New)
+				if !ok && !next.Existed {
 					return true
 				}
-				next.Key, next.Deleted = string(u.Key), !ok // copy: an alias would keep the update's value in memory
+				next.Key = string(u.Key) // copy: an alias would keep the update's value in memory
+				next.Deleted = !ok
 				if c.New != nil {
 					next.Replica, next.Time = u.Replica, u.Time
 				}
 			}
-			if held.More = u != nil; holding && (ctx.Err() != nil || !yield(held)) {
-				return false
+			held.More = u != nil
+			if holding {
+				if ctx.Err() != nil || !yield(held) {
+					return false
+				}
 			}
-			held, holding = next, u != nil || stateEnd
+			held = next
+			holding = u != nil || stateEnd
 			return true
 		})
 	}
@@ -94,15 +101,21 @@ func mapChanges[V any](ctx context.Context, m *Map[V], cfg WatchConfig) iter.Seq
 // false. The StateEnd marker is a batch of its own.
 func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c Change, stateEnd bool) bool) {
 	marks := cfg.State && cfg.StateEnd
-	if m.host == nil || marks && !awaitSynced(ctx, m.host) {
+	if m.host == nil {
+		return
+	}
+	if marks && !awaitSynced(ctx, m.host) {
 		return
 	}
 	w := &mapWatcher{prefix: cfg.Prefix, hash: tablesOf(m).index.Hash, reading: cfg.State, nextKey: cfg.Prefix}
 	for range m.host.Watch(ctx, w) {
 		// The initial state is read page by page, and followed by the changes made to it in the meantime.
 		for more := true; more; more = w.reading {
-			if w.reading && !withSortedIndex(ctx, m.host, &tablesOf(m).index, func() { w.readPage(m) }) {
-				return
+			if w.reading {
+				ok := withSortedIndex(ctx, m.host, &tablesOf(m).index, func() { w.readPage(m) })
+				if !ok {
+					return
+				}
 			}
 			for c := range w.drain {
 				if c.latest() != nil && !report(c, false) {
@@ -110,7 +123,11 @@ func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c Chan
 				}
 			}
 		}
-		if w.page = nil; marks && !report(Change{}, true) || !report(Change{}, false) {
+		w.page = nil
+		if marks && !report(Change{}, true) {
+			return
+		}
+		if !report(Change{}, false) {
 			return
 		}
 		marks = false
@@ -149,7 +166,10 @@ func (w *mapWatcher) Start() {}
 // Note implements [Watcher].
 func (w *mapWatcher) Note(c Change) {
 	u := c.latest()
-	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) || w.reading && keyOf(u) >= w.nextKey {
+	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) {
+		return
+	}
+	if w.reading && keyOf(u) >= w.nextKey {
 		return
 	}
 	hash := w.hash(keyOf(u))
@@ -182,7 +202,8 @@ func (w *mapWatcher) Len() int { return w.pending.len + w.takenLen }
 // may call it.
 func (w *mapWatcher) drain(yield func(Change) bool) {
 	for i, u := range w.page {
-		if w.page[i] = nil; !yield(Change{New: u}) {
+		w.page[i] = nil
+		if !yield(Change{New: u}) {
 			return
 		}
 	}

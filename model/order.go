@@ -21,20 +21,26 @@ func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *in
 	for first := true; ; first = false {
 		done := false
 		var backlog *index.Sorter[T, K]
-		if !whileFrozen(ctx, h, func() {
+		ok := whileFrozen(ctx, h, func() {
 			if sorted := x.SortedLen(); first && x.Len()-sorted > maxLockedSort+sorted {
 				backlog = x.NewSorter()
-			} else if done = x.Sort(sortBatch); done {
+				return
+			}
+			done = x.Sort(sortBatch)
+			if done {
 				f()
 			}
-		}) {
+		})
+		if !ok {
 			return false
 		}
 		if done {
 			return true
 		}
-		if backlog != nil && backlog.Sort() {
-			whileFrozen(ctx, h, backlog.Commit)
+		if backlog != nil {
+			if sorted := backlog.Sort(); sorted {
+				whileFrozen(ctx, h, backlog.Commit)
+			}
 		}
 	}
 }

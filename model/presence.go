@@ -185,7 +185,8 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 				return err
 			}
 		}
-		if start = next; start == 0 {
+		start = next
+		if start == 0 {
 			return nil
 		}
 	}

@@ -280,14 +280,18 @@ func (m *Register[V]) Bind(h Host) error {
 	if err != nil {
 		return err
 	}
-	m.host, m.codec, m.kind = h, codec, kindOf(codec)
+	m.host = h
+	m.codec = codec
+	m.kind = kindOf(codec)
 	m.state.newest.Seed(seedOf(h))
 	return nil
 }
 
 // put completes a draft that has its value and expiry, so that it replaces the values of the named register.
 func (m *Register[V]) put(tx *Tx, name string, d Draft) {
-	d.Key, d.Kind, d.Context = unsafeBytes(name), m.kind, contextAfter(m.host, tx, m.state.group(name))
+	d.Key = unsafeBytes(name)
+	d.Kind = m.kind
+	d.Context = contextAfter(m.host, tx, m.state.group(name))
 	tx.Put(d)
 }
 

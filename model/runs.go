@@ -105,7 +105,8 @@ func (r *runStore) find(u *Update) (runKey, *run) {
 			return key, rn
 		}
 	}
-	if key.valid = ok && sequence.Check(key.path) == nil; key.valid {
+	key.valid = ok && sequence.Check(key.path) == nil
+	if key.valid {
 		return key, nil
 	}
 	return key, r.malformed.Get(keyOf(u))
@@ -165,7 +166,8 @@ func (r *runStore) verify(u *Update) bool {
 func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 	if !key.valid {
 		r.malformed.Delete(keyOf(u))
-		if rn.updates = updates; len(updates) > 0 {
+		rn.updates = updates
+		if len(updates) > 0 {
 			r.malformed.Set(keyOf(updates[0]), rn)
 		}
 		return
@@ -181,7 +183,8 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 	was := rn.insert
 	seq.updateRun(rn, func() {
 		rn.updates = updates
-		if rn.insert = longestInsert(updates); rn.insert != was {
+		rn.insert = longestInsert(updates)
+		if rn.insert != was {
 			rn.count = elementCount(rn.insert)
 		}
 	})
@@ -202,7 +205,8 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		r.byName.Delete(key.name)
 	}
 	if needed := rn.needsTombstone(); needed != rn.queued {
-		if rn.queued = needed; needed {
+		rn.queued = needed
+		if needed {
 			r.empty.Add(&emptyRun{string(u.Key), rn})
 			r.empty.Sort(1)
 		} else {
@@ -215,7 +219,12 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 func longestInsert(updates []*Update) *Update {
 	var best *Update
 	for _, u := range updates {
-		if isInsert(u) && (best == nil || len(u.Value) > len(best.Value) || len(u.Value) == len(best.Value) && compareUpdates(u, best) > 0) {
+		if !isInsert(u) {
+			continue
+		}
+		isLonger := best == nil || len(u.Value) > len(best.Value)
+		winsTie := !isLonger && len(u.Value) == len(best.Value) && compareUpdates(u, best) > 0
+		if isLonger || winsTie {
 			best = u
 		}
 	}
@@ -302,7 +311,10 @@ func encodedElements(u *Update, from, to int) iter.Seq[[]byte] {
 		}
 		for i := 0; i < to && len(r.buf) > 0; i++ {
 			b := r.readBytes()
-			if r.buf == nil || i >= from && !yield(b) {
+			if r.buf == nil {
+				return
+			}
+			if i >= from && !yield(b) {
 				return
 			}
 		}
@@ -362,7 +374,9 @@ func (s *sequenceState) snapshot() sequence.List[runData] {
 
 // updateRun calls f, which modifies rn, and then updates the list to match.
 func (s *sequenceState) updateRun(rn *run, f func()) {
-	was, shown, before := rn.insert, rn.listed, s.visible(rn)
+	was := rn.insert
+	shown := rn.listed
+	before := s.visible(rn)
 	f()
 	switch {
 	case rn.insert == was:
@@ -422,7 +436,8 @@ func (s *sequenceState) resolveMoves(rn *run, was *Update) {
 	if isMoved(was) {
 		origin := moveOrigin(was)
 		others := slices.DeleteFunc(slices.Clone(s.moves.Get(origin)), func(other *run) bool { return other == rn })
-		if s.moves.Delete(origin); len(others) > 0 {
+		s.moves.Delete(origin)
+		if len(others) > 0 {
 			s.moves.Set(strings.Clone(origin), others)
 			s.pickLatestMove(others)
 		} else {

@@ -81,7 +81,8 @@ func (r *runStore) remove(ctx context.Context, name string, where func(length in
 		if err := e.checkRange(at, n); err != nil {
 			return err
 		}
-		if done = e.removeSome(e.list(), at, n, maxRemoveSpans); done < n {
+		done = e.removeSome(e.list(), at, n, maxRemoveSpans)
+		if done < n {
 			list = e.seq.snapshot()
 		}
 		return nil
@@ -286,11 +287,14 @@ func (e edit) insert(at int, kind Kind, chunks []chunk) error {
 // time. An insert next to this node's previous one is exempt, because the two must stay together. A
 // move is not.
 func (e edit) slot(after, before sequence.Position, kind Kind, version uint64) sequence.Slot {
-	author, moved := e.runs.author.id(), kind&kindMoved != 0
-	mayShorten := moved || !e.inLastRun(after) && !e.inLastRun(before)
+	author := e.runs.author.id()
+	moved := kind&kindMoved != 0
+	staysTogether := !moved && (e.inLastRun(after) || e.inLastRun(before))
+	mayShorten := !staysTogether
 	slot := sequence.Between(after, before, author, version)
 	if anchor := e.lastAnchor(after, before); anchor != after {
-		if after = anchor; !(sequence.Position{Path: slot.Path(version)}).IsBetween(after, before) {
+		after = anchor
+		if !(sequence.Position{Path: slot.Path(version)}).IsBetween(after, before) {
 			slot = sequence.Between(after, before, author, version)
 			if mayShorten {
 				slot = slot.Shorten(after, before, author, version)
@@ -300,7 +304,8 @@ func (e edit) slot(after, before sequence.Position, kind Kind, version uint64) s
 	if slot.Len() <= longPath || !mayShorten {
 		return slot
 	}
-	if slot = slot.Shorten(after, before, author, version); moved {
+	slot = slot.Shorten(after, before, author, version)
+	if moved {
 		return slot.Bisect(after, before, author, longPath)
 	}
 	return slot

@@ -59,7 +59,8 @@ func (r *runStore) cursor(name string, at int) (c Cursor) {
 // index returns the number of elements before c.
 func (r *runStore) index(name string, c Cursor) (n int) {
 	r.view(name, func(list sequence.List[runData]) {
-		if n = list.CountThrough(c.after); list.Position(n-1) != c.after {
+		n = list.CountThrough(c.after)
+		if list.Position(n-1) != c.after {
 			r.removedAnchors.add(name, c.after)
 		}
 	})

@@ -128,10 +128,13 @@ func (r *runStore) tend(ctx context.Context) error {
 // batch of runs, beginning at the key start, and returns the key of the next run, or "" at the end.
 func (r *runStore) putTombstones(tx *Tx, start string) (next string) {
 	members, _ := r.author.host.(MemberHost)
-	first, self, left := members == nil || members.First(), r.author.self.Self().Node, maxBatch
+	first := members == nil || members.First()
+	self := r.author.self.Self().Node
+	left := maxBatch
 	for e := range r.empty.From(start) {
 		key, rn := e.key, e.run
-		if left--; left < 0 {
+		left--
+		if left < 0 {
 			return key
 		}
 		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
@@ -153,7 +156,10 @@ func (r *runStore) canTombstone(rn *run) bool {
 	}
 	host, _ := r.author.host.(HistoryHost)
 	return slices.ContainsFunc(rn.updates, func(u *Update) bool {
+		if u.IsTombstone() {
+			return true
+		}
 		insert, named := insertOf(u)
-		return u.IsTombstone() || named && host != nil && host.HasSeen(insert)
+		return named && host != nil && host.HasSeen(insert)
 	})
 }

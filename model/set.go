@@ -199,7 +199,10 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 		return false
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	if m.hasElement(unsafeString(key)) || m.aliases.used && m.hasKey(unsafeString(key)) {
+	if m.hasElement(unsafeString(key)) {
+		return true
+	}
+	if m.aliases.used && m.hasKey(unsafeString(key)) {
 		return true
 	}
 	id := m.identityOfArgument(key)
@@ -372,7 +375,9 @@ func (m *Set[T]) Bind(h Host) error {
 	if err != nil {
 		return err
 	}
-	m.host, m.codec, m.kind = h, codec, kindOf(codec)
+	m.host = h
+	m.codec = codec
+	m.kind = kindOf(codec)
 	m.aliaser, _ = codec.(aliaser[T])
 	m.state.newest.Seed(seedOf(h))
 	m.sets.index.Seed(seedOf(h))

@@ -47,7 +47,8 @@ func (a *aliases) add(key, id string, isVisible func(key string) bool) bool {
 	if id == key && keys == nil {
 		return true
 	}
-	if key = strings.Clone(key); id == key {
+	key = strings.Clone(key)
+	if id == key {
 		id = key // the argument may alias an update
 	} else {
 		a.used = true
@@ -79,7 +80,8 @@ func (a *aliases) remove(key string) bool {
 		return true
 	}
 	keys = slices.Concat(keys[:i], keys[i+1:])
-	if len(keys) == 0 || len(keys) == 1 && keys[0] == id {
+	onlyIdentity := len(keys) == 1 && keys[0] == id
+	if len(keys) == 0 || onlyIdentity {
 		a.keys.Delete(id)
 	} else {
 		a.keys.Set(strings.Clone(id), keys) // id may alias an update

@@ -73,7 +73,8 @@ func (s *setSnapshot) list(group []*Update) (id string, first bool, err error) {
 	if !s.hasAliases {
 		return keyOf(group[0]), true, nil
 	}
-	if id = s.identity(group[0].Key); id == noIdentity {
+	id = s.identity(group[0].Key)
+	if id == noIdentity {
 		return "", false, errUnwritable
 	}
 	if s.listed == nil {

@@ -82,8 +82,12 @@ type Draft struct {
 // millisecond after its timestamp.
 func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update {
 	u, buf := allocUpdate(len(d.Key) + len(d.Value))
-	u.Dot, u.Time, u.Space = dot, at, space
-	u.Kind, u.Context, u.Deps = d.Kind, d.Context, clock.NewDots(d.Deps)
+	u.Dot = dot
+	u.Time = at
+	u.Space = space
+	u.Kind = d.Kind
+	u.Context = d.Context
+	u.Deps = clock.NewDots(d.Deps)
 	n := copy(buf, d.Key)
 	copy(buf[n:], d.Value)
 	u.Key, u.Value = buf[:n:n], buf[n:]
@@ -115,10 +119,15 @@ type record[Buf any] struct {
 func (u *Update) Clone() *Update {
 	proof := u.ownProof()
 	clone, buf := allocUpdate(len(u.Key) + len(u.Value) + len(proof))
-	clone.Replica.Node, clone.Replica.Epoch, clone.Version = u.Replica.Node, u.Replica.Epoch, u.Version
-	clone.Time, clone.Expires = u.Time, u.Expires
-	clone.Space, clone.Kind = u.Space, u.Kind
-	clone.Context, clone.Deps = u.Context, u.Deps
+	clone.Replica.Node = u.Replica.Node
+	clone.Replica.Epoch = u.Replica.Epoch
+	clone.Version = u.Version
+	clone.Time = u.Time
+	clone.Expires = u.Expires
+	clone.Space = u.Space
+	clone.Kind = u.Kind
+	clone.Context = u.Context
+	clone.Deps = u.Deps
 	n := copy(buf, u.Key)
 	m := n + copy(buf[n:], u.Value)
 	clone.Key, clone.Value = buf[:n:n], buf[n:m]
@@ -290,7 +299,10 @@ func keyOf(u *Update) string { return unsafe.String(unsafe.SliceData(u.Key), len
 
 // sameUpdate reports whether held, which may be nil, is u or a copy of u.
 func sameUpdate(held, u *Update) bool {
-	return held == u || held != nil && held.Dot == u.Dot && bytes.Equal(held.Key, u.Key) && bytes.Equal(held.Value, u.Value)
+	if held == u {
+		return true
+	}
+	return held != nil && held.Dot == u.Dot && bytes.Equal(held.Key, u.Key) && bytes.Equal(held.Value, u.Value)
 }
 
 // compareUpdates orders updates by (timestamp, replica, version). The version matters only for

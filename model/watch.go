@@ -128,7 +128,8 @@ func (w *stateWatcher[S]) same(a S, aExists bool, b S, bExists bool) bool {
 // Take implements [Watcher]. The first call always returns true, so that the loop reads the snapshot.
 func (w *stateWatcher[S]) Take() bool {
 	w.pending.moveTo(&w.taken)
-	if w.takenLen = w.taken.len; w.takenLen == 0 && w.start == nil {
+	w.takenLen = w.taken.len
+	if w.takenLen == 0 && w.start == nil {
 		return false
 	}
 	w.settled.Store(false)
@@ -143,7 +144,8 @@ func (w *stateWatcher[S]) Len() int { return w.pending.len + w.takenLen }
 // snapshot, which is not nil even if it is empty. It returns early if ctx ends.
 func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
 	if start := w.start; start != nil {
-		if w.start = nil; w.initial {
+		w.start = nil
+		if w.initial {
 			initial = []keyState[S]{}
 		}
 		for key, s := range start {
@@ -151,7 +153,8 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
 				return nil
 			}
 			key = strings.Clone(key) // it may alias an update
-			if w.reported.swap(w.hash(key), key, s); w.initial {
+			w.reported.swap(w.hash(key), key, s)
+			if w.initial {
 				initial = append(initial, keyState[S]{s, key})
 			}
 		}
@@ -171,7 +174,10 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
 // change through convert to yield, along with whether the batch continues. It skips changes for
 // which convert returns false. It returns at once if h is nil, because the handle is not attached.
 func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), yield func(c C, more bool) bool) {
-	if h == nil || w.yieldEnd != nil && !awaitSynced(ctx, h) {
+	if h == nil {
+		return
+	}
+	if w.yieldEnd != nil && !awaitSynced(ctx, h) {
 		return
 	}
 	// A change is held back until the next one, or the end of its batch, is known.
@@ -202,8 +208,13 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 					return
 				}
 			}
-			if !flush(false) || w.yieldEnd != nil && (ctx.Err() != nil || !w.yieldEnd()) {
+			if !flush(false) {
 				return
+			}
+			if w.yieldEnd != nil {
+				if ctx.Err() != nil || !w.yieldEnd() {
+					return
+				}
 			}
 		}
 		for c := range w.taken.drain {

@@ -82,12 +82,16 @@ func (q *keyedQueue[T]) push(hash uint32, value T) {
 		q.grow()
 	}
 	pos := q.free
-	e, ends, head := q.at(pos), q.at(0), q.head(hash)
+	e := q.at(pos)
+	ends := q.at(0)
+	head := q.head(hash)
 	q.free = e.next
 	e.value, e.hash = value, hash
-	e.chain, *head = *head, pos
+	e.chain = *head
+	*head = pos
 	e.prev, e.next = ends.prev, 0
-	q.at(e.prev).next, ends.prev = pos, pos
+	q.at(e.prev).next = pos
+	ends.prev = pos
 	q.len++
 }
 
@@ -95,14 +99,19 @@ func (q *keyedQueue[T]) push(hash uint32, value T) {
 func (q *keyedQueue[T]) grow() {
 	added := q.size
 	q.chunks = extendChunks(q.chunks, added)
-	q.size, q.free = added+1, added
+	q.size = added + 1
+	q.free = added
 
 	split := q.at(bucketOf(added, added))
 	for i, pos := range split.bucket {
-		for split.bucket[i] = 0; pos != 0; {
+		split.bucket[i] = 0
+		for pos != 0 {
 			e := q.at(pos)
 			head := q.head(e.hash)
-			pos, e.chain, *head = e.chain, *head, pos
+			next := e.chain
+			e.chain = *head
+			*head = pos
+			pos = next
 		}
 	}
 }
@@ -115,8 +124,11 @@ func (q *keyedQueue[T]) remove(pos uint32) {
 		link = &q.at(*link).chain
 	}
 	*link = e.chain
-	q.at(e.prev).next, q.at(e.next).prev = e.next, e.prev
-	e.value, e.next, q.free = *new(T), q.free, pos
+	q.at(e.prev).next = e.next
+	q.at(e.next).prev = e.prev
+	e.value = *new(T)
+	e.next = q.free
+	q.free = pos
 	q.len--
 }
 
@@ -134,23 +146,28 @@ func (q *keyedQueue[T]) all(yield func(uint32, *T) bool) {
 // keeps its entries for reuse, unless the iteration ends early.
 func (q *keyedQueue[T]) drain(yield func(T) bool) {
 	old := *q
-	if *q = (keyedQueue[T]{}); old.size == 0 {
+	*q = keyedQueue[T]{}
+	if old.size == 0 {
 		return
 	}
-	ends, keep := old.at(0), old.size <= maxIdleEntries
+	ends := old.at(0)
+	keep := old.size <= maxIdleEntries
 	for pos := ends.next; pos != 0; {
 		e := old.at(pos)
 		if keep {
 			*old.head(e.hash) = 0
 		}
 		value := e.value
-		if e.value, pos = *new(T), e.next; !yield(value) {
+		e.value = *new(T)
+		pos = e.next
+		if !yield(value) {
 			return
 		}
 	}
 	if keep {
 		old.at(ends.prev).next = old.free
-		old.free, old.len = ends.next, 0
+		old.free = ends.next
+		old.len = 0
 		ends.prev, ends.next = 0, 0
 		*q = old
 	}
@@ -161,7 +178,8 @@ func (q *keyedQueue[T]) moveTo(dst *keyedQueue[T]) {
 	if dst.len > 0 {
 		*dst = keyedQueue[T]{}
 	}
-	if *q, *dst = *dst, *q; dst.len == 0 && dst.size > maxIdleEntries {
+	*q, *dst = *dst, *q
+	if dst.len == 0 && dst.size > maxIdleEntries {
 		*dst = keyedQueue[T]{} // nothing will drain it
 	}
 }

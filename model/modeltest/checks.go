@@ -441,7 +441,8 @@ func (s *sim[M]) prefix() idSet {
 	}
 	for id := range ids.all() { // in issue order, so that dependencies are removed before their dependents
 		u := s.issued[id].update
-		if u.Version > 1 && !ids.has(s.replicas[s.issued[id].author].own[u.Version-2]) || s.depends(u)&^ids != 0 {
+		lacksPrevious := u.Version > 1 && !ids.has(s.replicas[s.issued[id].author].own[u.Version-2])
+		if lacksPrevious || s.depends(u)&^ids != 0 {
 			ids &^= singleton(id)
 		}
 	}

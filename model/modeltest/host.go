@@ -66,7 +66,8 @@ func (h *host) RUnlock(reader int) {
 // reads.
 func (h *host) Watch(_ context.Context, w model.Watcher) func(yield func() bool) {
 	return func(yield func() bool) {
-		if w.Start(); w.Take() {
+		w.Start()
+		if w.Take() {
 			yield()
 		}
 	}

@@ -163,7 +163,9 @@ func explain[M model.Model](cfg Config[M], p plan, f *Failure) *Failure {
 		f.Detail = "the history does not fail the same way on every run; one failure was:\n" + f.Detail
 		final = f
 	}
-	final.Seed, final.History, final.steps = p.seed, s.lines, len(p.steps)
+	final.Seed = p.seed
+	final.History = s.lines
+	final.steps = len(p.steps)
 	if final.Law == Totality {
 		final.rerun = func() { _ = newSim(cfg, small, shrinkTries, false).run() }
 	}

@@ -82,7 +82,8 @@ const (
 func shrink(p plan, fails func(plan, int) bool) plan {
 	runs := 0
 	try := func(steps []step) bool {
-		if runs++; runs > shrinkRuns {
+		runs++
+		if runs > shrinkRuns {
 			return false
 		}
 		q := p

@@ -125,10 +125,15 @@ func (s *sim[M]) run() *Failure {
 // write performs a write step and checks it with Config.Written.
 func (s *sim[M]) write(r *replica[M], st step) *Failure {
 	rng := rand.New(rand.NewPCG(mix(st.seed), 2))
-	r.now, r.written = time.UnixMilli(st.millis), r.written[:0]
+	r.now = time.UnixMilli(st.millis)
+	r.written = r.written[:0]
 	r.subject.host.issue = func(d []model.Draft) error { return s.issue(r, d) }
 	var err error
-	if s.cfg.Write == nil || s.cfg.Drafts != nil && rng.IntN(2) == 0 {
+	useDrafts := s.cfg.Write == nil
+	if s.cfg.Write != nil && s.cfg.Drafts != nil {
+		useDrafts = rng.IntN(2) == 0
+	}
+	if useDrafts {
 		if drafts := s.cfg.Drafts(rng, r.subject.model); len(drafts) > 0 {
 			err = s.issue(r, drafts)
 		}
@@ -181,13 +186,15 @@ func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 		s.byDot[u.Dot] = id
 		s.issued = append(s.issued, issued{update: clone(u), oracleCopy: clone(u), author: r.index})
 		s.tracef("%v writes %s", r.id, describe(u))
-		if s.failed = s.recordOrder(id); s.failed != nil {
+		s.failed = s.recordOrder(id)
+		if s.failed != nil {
 			return errMisuse
 		}
 	}
 	first := len(s.issued) - len(updates)
 	for i, u := range updates {
-		if s.failed = s.apply(r.subject, first+i, u, applied); s.failed != nil {
+		s.failed = s.apply(r.subject, first+i, u, applied)
+		if s.failed != nil {
 			return errMisuse
 		}
 	}

@@ -136,7 +136,8 @@ func (x *Index[T, K]) Add(item *T) { x.addHash(x.hasher.hash(x.key(item)), item)
 func (x *Index[T, K]) FindOrAdd(item *T) (pos uint32, old *T) {
 	key := x.key(item)
 	h := x.hasher.hash(key)
-	if pos, old = x.findHash(h, key); old == nil {
+	pos, old = x.findHash(h, key)
+	if old == nil {
 		x.addHash(h, item)
 	}
 	return pos, old
@@ -195,11 +196,13 @@ func (x *Index[T, K]) All() iter.Seq[*T] { return x.items.all() }
 func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
 	dir := x.segments.Load()
 	n := len(s.groups)
-	if n < maxGroups || 1<<s.depth == len(*dir) && len(*dir) > x.items.count/64 {
+	splitDoublesDir := 1<<s.depth == len(*dir)
+	dirTooLarge := splitDoublesDir && len(*dir) > x.items.count/64
+	if n < maxGroups || dirTooLarge {
 		dir.put(s.resized(2*n), h)
 		return dir
 	}
-	if 1<<s.depth == len(*dir) {
+	if splitDoublesDir {
 		doubled := make(directory, 2*len(*dir))
 		for i := range doubled {
 			doubled[i].Store((*dir)[i/2].Load())
@@ -234,7 +237,8 @@ func (x *Index[T, K]) shrink(s *segment, h uint32) {
 	for e := range buddy.all() {
 		s.add(e)
 	}
-	if s.depth--; s.depth == 0 {
+	s.depth--
+	if s.depth == 0 {
 		x.segments.Store(newDirectory(s))
 		return
 	}
@@ -267,7 +271,8 @@ func (s *segment) home(h uint32) int { return int(uint64(h&0xffff) * uint64(len(
 
 // next returns the group to probe after group i.
 func (s *segment) next(i int) int {
-	if i++; i < len(s.groups) {
+	i++
+	if i < len(s.groups) {
 		return i
 	}
 	return 0

@@ -120,7 +120,8 @@ func (x *Index[T, K]) insertSorted(pos uint32, key string) {
 	}
 	i, j := x.searchSorted(key)
 	b := slices.Insert(o.blocks[i], j, pos)
-	if o.blocks[i] = b; len(b) < blockLen {
+	o.blocks[i] = b
+	if len(b) < blockLen {
 		return
 	}
 	half := slices.Clone(b[blockLen/2:])

@@ -65,7 +65,9 @@ func (t *Table[V]) Delete(key string) {
 		delete(t.old, key)
 		t.migrate()
 	case t.peak > minShrinkSize && len(t.entries) < t.peak/4:
-		t.old, t.entries, t.peak = t.entries, make(map[string]V), 0
+		t.old = t.entries
+		t.entries = make(map[string]V)
+		t.peak = 0
 		t.next = reflect.ValueOf(t.old).MapRange() // order: all entries migrate
 	}
 }

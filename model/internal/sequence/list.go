@@ -52,7 +52,8 @@ func (l *List[D]) Insert(s Span[D]) {
 		} else {
 			before = t.merge(before, t.node(part, l.nextPriority(), nil, nil))
 		}
-		if s.From = part.To; s.From < s.To { // other runs lie between the elements of s
+		s.From = part.To
+		if s.From < s.To { // other runs lie between the elements of s
 			var between *node[D]
 			between, rest = t.split(rest, s.begin())
 			before = t.merge(before, between)
@@ -197,7 +198,9 @@ func (t mutator[D]) update(n *node[D], s Span[D], left, right *node[D]) *node[D]
 	if n.generation != t.generation || t.generation == 0 {
 		return t.node(s, n.priority, left, right)
 	}
-	n.left, n.right, n.run, n.from, n.last = left, right, s.Run, uint8(s.From), uint8(s.To-1)
+	n.left, n.right = left, right
+	n.run = s.Run
+	n.from, n.last = uint8(s.From), uint8(s.To-1)
 	n.count = left.len() + s.Len() + right.len()
 	return n
 }
@@ -210,12 +213,14 @@ func (t mutator[D]) split(n *node[D], c boundary) (before, rest *node[D]) {
 	s := n.span()
 	switch at := s.at(c); at {
 	case s.From:
-		if before, rest = t.split(n.left, c); before == nil {
+		before, rest = t.split(n.left, c)
+		if before == nil {
 			return nil, n
 		}
 		return before, t.update(n, s, rest, n.right)
 	case s.To:
-		if before, rest = t.split(n.right, c); rest == nil {
+		before, rest = t.split(n.right, c)
+		if rest == nil {
 			return n, nil
 		}
 		return t.update(n, s, n.left, before), rest
@@ -244,7 +249,8 @@ func (t mutator[D]) withoutFirst(n *node[D], k int) *node[D] {
 	if n.left != nil {
 		return t.update(n, s, t.withoutFirst(n.left, k), n.right)
 	}
-	if s.From += k; s.From == s.To {
+	s.From += k
+	if s.From == s.To {
 		return n.right
 	}
 	return t.update(n, s, nil, n.right)

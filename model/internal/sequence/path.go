@@ -99,7 +99,10 @@ func Check(path string) error {
 		if l.end == len(path) {
 			return nil
 		}
-		if l.end+2 > len(path) || path[l.end+1] != left && path[l.end+1] != right {
+		if l.end+2 > len(path) {
+			return ErrInvalidPath
+		}
+		if side := path[l.end+1]; side != left && side != right {
 			return ErrInvalidPath
 		}
 	}
@@ -187,7 +190,7 @@ func (c boundary) firstAfter(path string) int {
 		}
 		return int(c.pos.Path[n]) + 1
 	}
-	if on := int(path[n]); on < c.pos.Element || on == c.pos.Element && path[n+1] == left {
+	if on := int(path[n]); on < c.pos.Element || (on == c.pos.Element && path[n+1] == left) {
 		return MaxRunLen
 	}
 	return 0

@@ -96,7 +96,8 @@ func (h *Host) Watch(ctx context.Context, w model.Watcher) func(func() bool) {
 		}
 		for ctx.Err() == nil {
 			more := false
-			if locked(func() { more = w.Take() }); !more || !yield() {
+			locked(func() { more = w.Take() })
+			if !more || !yield() {
 				return
 			}
 		}

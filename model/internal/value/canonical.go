@@ -52,8 +52,12 @@ func (a mapSorter) value(pos int, s *shape) int {
 		begin   = pos
 		key     int // offset of the current entry's key
 		value   int // offset of the current entry's value
-		sorts   = h.isMap && s != nil && (s.kind == reflect.Map && !s.sorted || s.kind == reflect.Interface)
 	)
+	sorts := false
+	if h.isMap && s != nil {
+		unsortedMap := s.kind == reflect.Map && !s.sorted
+		sorts = unsortedMap || s.kind == reflect.Interface
+	}
 	for i := range h.values {
 		if s != nil && s.kind == reflect.Interface {
 			next = s

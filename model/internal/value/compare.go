@@ -77,7 +77,9 @@ func (c *comparer) same(v, back reflect.Value, s *shape, omitEmpty bool) error {
 	case reflect.Map:
 		return c.sameMap(v, back, s)
 	case reflect.Float32, reflect.Float64:
-		return differsUnless(v.Float() == back.Float() || math.IsNaN(v.Float()) && math.IsNaN(back.Float()))
+		f, fBack := v.Float(), back.Float()
+		bothNaN := math.IsNaN(f) && math.IsNaN(fBack)
+		return differsUnless(f == fBack || bothNaN)
 	case reflect.Func:
 		return differsUnless(v.IsNil())
 	}
@@ -162,7 +164,8 @@ func (c *comparer) sameStruct(v, back reflect.Value, s *shape, skip func(*member
 }
 
 func (c *comparer) sameElements(v, back reflect.Value, s *shape) error {
-	if v.Len() != back.Len() || s.kind == reflect.Slice && v.IsNil() != back.IsNil() {
+	onlyOneIsNil := s.kind == reflect.Slice && v.IsNil() != back.IsNil()
+	if v.Len() != back.Len() || onlyOneIsNil {
 		return errDiffers
 	}
 	if s.isBytes() {
@@ -255,8 +258,9 @@ func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
 		return c.same(m.bareOf(v), m.bareOf(back), m.bare, false)
 	case trustFloat:
 		f, fBack := floatOf(v), floatOf(back)
-		return differsUnless(f.Cmp(fBack) == 0 && f.Signbit() == fBack.Signbit() &&
-			(fitsText(f) || f.Prec() == fBack.Prec() && f.Mode() == fBack.Mode()))
+		sameValue := f.Cmp(fBack) == 0 && f.Signbit() == fBack.Signbit()
+		sameRounding := f.Prec() == fBack.Prec() && f.Mode() == fBack.Mode()
+		return differsUnless(sameValue && (fitsText(f) || sameRounding))
 	case trustURL:
 		return c.sameURL(v, back, m.bare)
 	case trustEmbedding:

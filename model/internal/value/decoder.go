@@ -49,7 +49,8 @@ func walk(b []byte, v reflect.Value, s *shape, mode readMode) error {
 	if d.r.Len() > 0 {
 		return ErrMalformed
 	}
-	if mode == readAsReleased && (check.hasTimes && s.has.times || s.has.interfaces) {
+	decodedTimes := check.hasTimes && s.has.times
+	if mode == readAsReleased && (decodedTimes || s.has.interfaces) {
 		normalize(v, s)
 	}
 	return nil
@@ -64,7 +65,7 @@ func (d *decoder) value(v reflect.Value, s *shape) error {
 	switch {
 	case !ok || h.values > len(b):
 		return ErrMalformed
-	case b[0] == msgpcode.Nil && (d.mode == readExact || d.mode == readMsgpack && s.rejectsNil):
+	case b[0] == msgpcode.Nil && d.readsNilAsZero(s):
 		v.SetZero()
 		return d.dec.DecodeNil()
 	case b[0] == msgpcode.Nil:
@@ -83,16 +84,22 @@ func (d *decoder) value(v reflect.Value, s *shape) error {
 		return d.entries(allocate(v), s)
 	case (s.kind == reflect.Slice || s.kind == reflect.Array) && !s.isBytes() && isArray(b[0]):
 		return d.elements(allocate(v), s)
-	case s.has.recursive || s.kind == reflect.Struct && d.mode == readExact && encodesItself(s.typ):
+	case s.has.recursive || (s.kind == reflect.Struct && d.mode == readExact && encodesItself(s.typ)):
 		return s.mismatch(b, h)
 	}
 	return d.delegate(v, s) // an error, unless the type has a registered decoder
 }
 
+// readsNilAsZero reports whether d handles a nil for shape s itself, instead of passing it to the
+// msgpack package.
+func (d *decoder) readsNilAsZero(s *shape) bool {
+	return d.mode == readExact || (d.mode == readMsgpack && s.rejectsNil)
+}
+
 // canDelegate reports whether the msgpack package reads all elements of the next value correctly.
 // h is the value's header.
 func (d *decoder) canDelegate(s *shape, h header) bool {
-	if s.has.walked || d.mode == readExact && s.has.irregular {
+	if s.has.walked || (d.mode == readExact && s.has.irregular) {
 		return false
 	}
 	if h.values == 0 {
@@ -144,9 +151,10 @@ func (d *decoder) convert(v reflect.Value, s *shape, h header) error {
 
 // withMethods reads a value whose type has marshal methods. h is the header of its encoding.
 func (d *decoder) withMethods(v reflect.Value, s *shape, h header) error {
-	b, exact := d.rest(), d.mode == readExact
+	b := d.rest()
+	exact := d.mode == readExact
 	switch m := &s.methods; {
-	case m.trust == trustNever && (exact || !m.decodes && !msgpcode.IsBin(b[0])):
+	case m.trust == trustNever && (exact || (!m.decodes && !msgpcode.IsBin(b[0]))):
 		return d.value(m.bareOf(allocate(v)), m.bare)
 	case exact && m.trust == trustFloat && h.isMap:
 		var stored exactFloat
@@ -189,7 +197,8 @@ func (d *decoder) fieldsByName(v reflect.Value, s *shape) error {
 		} else {
 			f, start := s.names[name], d.rest()
 			delete(shadowed, f)
-			if err = d.field(v, f); err != nil && f != nil && f.shadows && errors.As(err, new(mismatchError)) {
+			err = d.field(v, f)
+			if err != nil && f != nil && f.shadows && errors.As(err, new(mismatchError)) {
 				if shadowed == nil {
 					shadowed = make(map[*shapeField]error)
 				}
@@ -249,11 +258,13 @@ func (d *decoder) fieldsByPosition(v reflect.Value, s *shape) error {
 func (d *decoder) field(v reflect.Value, f *shapeField) error {
 	if f == nil {
 		h, _ := parseHeader(d.rest())
-		d.skipped = d.skipped || h.values > 0 || h.data > 0 && msgpcode.IsString(d.rest()[0])
+		isNonemptyString := h.data > 0 && msgpcode.IsString(d.rest()[0])
+		d.skipped = d.skipped || h.values > 0 || isNonemptyString
 		return d.dec.Skip()
 	}
 	for _, i := range f.index {
-		if v = allocate(v); d.mode == readAsReleased {
+		v = allocate(v)
+		if d.mode == readAsReleased {
 			v = v.Field(i) // an unexported field cannot be set
 		} else {
 			v = (&member{index: i}).of(v)
@@ -278,7 +289,9 @@ func (d *decoder) interned(v reflect.Value, s *shape) error {
 	switch {
 	case isReference && d.skipped:
 		return errInterned
-	case !ok || s.misreads(b, h) || !isReference && !isStringOrBinary(b[0]) && b[0] != msgpcode.Nil:
+	case !ok || s.misreads(b, h):
+		return d.value(v, s)
+	case !isReference && !isStringOrBinary(b[0]) && b[0] != msgpcode.Nil:
 		return d.value(v, s)
 	}
 	d.dec.UseInternedStrings(true)

@@ -254,7 +254,7 @@ type sliceHeader struct {
 func (r *directReader) elements(p *plan, v unsafe.Pointer) bool {
 	n, ok := r.length(false)
 	switch {
-	case !ok || p.op == opArray && n != p.typ.Len():
+	case !ok || (p.op == opArray && n != p.typ.Len()):
 		return false
 	case p.op == opStrings: // avoids reflection
 		all := make([]string, n)
@@ -282,7 +282,8 @@ func (r *directReader) stringMap() (map[string]string, bool) {
 	all := make(map[string]string, n)
 	for range n {
 		key, hasKey := r.string()
-		if all[key], ok = r.string(); !ok || !hasKey {
+		all[key], ok = r.string()
+		if !ok || !hasKey {
 			return nil, false
 		}
 	}
@@ -295,7 +296,9 @@ func (r *directReader) entries(p *plan, v unsafe.Pointer) bool {
 	if !ok {
 		return false
 	}
-	all, key, elem := reflect.MakeMapWithSize(p.typ, n), reflect.New(p.key.typ), reflect.New(p.elem.typ)
+	all := reflect.MakeMapWithSize(p.typ, n)
+	key := reflect.New(p.key.typ)
+	elem := reflect.New(p.elem.typ)
 	for range n {
 		if !r.value(p.key, key.UnsafePointer()) || !r.value(p.elem, elem.UnsafePointer()) {
 			return false

@@ -164,7 +164,8 @@ func (f *planField) isOmitted(v unsafe.Pointer) bool { return f.omitEmpty && f.i
 // call an IsZero method, but a type that has one is irregular here, unless it is a time.
 func (f *planField) isEmpty(v unsafe.Pointer) bool {
 	p := f.plan
-	switch v = offsetOf(v, f.offset, p); p.op {
+	v = offsetOf(v, f.offset, p)
+	switch p.op {
 	case opBool:
 		return !*(*bool)(v)
 	case opInt, opUint:
@@ -186,7 +187,10 @@ func (f *planField) isEmpty(v unsafe.Pointer) bool {
 	case opMap:
 		return len(*(*map[string]bool)(v)) == 0
 	case opPointer:
-		return isNilAt(v) || p.elem.op == opTime && (*(**time.Time)(v)).IsZero()
+		if isNilAt(v) {
+			return true
+		}
+		return p.elem.op == opTime && (*(**time.Time)(v)).IsZero()
 	}
 	return (*sliceHeader)(v).len == 0
 }
@@ -251,10 +255,12 @@ func (p *plan) integer(v unsafe.Pointer) uint64 {
 }
 
 func (p *plan) appendInteger(b []byte, v unsafe.Pointer) []byte {
-	n, size, signed := p.integer(v), uint(p.size), p.op == opInt
+	n := p.integer(v)
+	size := uint(p.size)
+	signed := p.op == opInt
 	if p.compact {
 		signed = signed && int64(n) < 0
-		if n <= math.MaxInt8 || signed && int64(n) >= -32 {
+		if n <= math.MaxInt8 || (signed && int64(n) >= -32) {
 			return append(b, byte(n))
 		}
 		needed := bits.Len64(n)

@@ -58,12 +58,14 @@ func write(b []byte, f func(*limitWriter, *msgpack.Encoder) error) (_ []byte, er
 }
 
 func (e *exactEncoder) value(v reflect.Value, s *shape) error {
-	if e.steps++; e.steps > maxSteps {
+	e.steps++
+	if e.steps > maxSteps {
 		return errDeep
 	}
 	defer func() { e.steps-- }()
+	isNilable := s.kind == reflect.Interface || s.kind == reflect.Slice || s.kind == reflect.Map
 	switch {
-	case v.Kind() == reflect.Pointer || v.Kind() == s.kind && (s.kind == reflect.Interface || s.kind == reflect.Slice || s.kind == reflect.Map):
+	case v.Kind() == reflect.Pointer, v.Kind() == s.kind && isNilable:
 		if v.IsNil() {
 			return e.enc.EncodeNil()
 		}
@@ -108,7 +110,9 @@ func (e *exactEncoder) withMethods(v reflect.Value, s *shape) error {
 	if e.usesMethods(v, s) {
 		return e.delegate(v)
 	}
-	e.needsPrefix = e.needsPrefix || m.decodes && !e.generic
+	if m.decodes && !e.generic {
+		e.needsPrefix = true
+	}
 	switch m.trust {
 	case trustFloat:
 		return e.enc.Encode(exactFloatOf(floatOf(v)))
@@ -220,18 +224,21 @@ func (e *exactEncoder) appendFields(fields []storedField, v reflect.Value, s *sh
 		m := &s.layout.members[i]
 		f := m.of(v)
 		indirect := f.Kind() == reflect.Pointer || f.Kind() == reflect.Interface
+		omitEmpty := omit && m.omitEmpty
+		hidden := m.embedded && m.shape.layout.hidden
 		switch {
 		case indirect && f.IsNil():
-			if m.embedded || omit && m.omitEmpty {
+			if m.embedded || omitEmpty {
 				continue
 			}
-		case m.embedded && !s.layout.clashes && !m.shape.layout.hidden:
+		case m.embedded && !s.layout.clashes && !hidden:
 			n := len(fields)
 			// A pointer that has no fields to write is written by name, so that it is not read as nil.
-			if fields = e.appendFields(fields, reflect.Indirect(f), m.shape, omit); len(fields) > n || !indirect {
+			fields = e.appendFields(fields, reflect.Indirect(f), m.shape, omit)
+			if len(fields) > n || !indirect {
 				continue
 			}
-		case !indirect && (omit && m.omitEmpty || m.embedded && m.shape.layout.hidden) && e.compare.isEmpty(f, m.shape):
+		case !indirect && (omitEmpty || hidden) && e.compare.isEmpty(f, m.shape):
 			continue
 		}
 		fields = append(fields, storedField{m, f})

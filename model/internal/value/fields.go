@@ -37,7 +37,8 @@ func newFieldTable(path []reflect.Type, all shapeCache) fieldTable {
 			continue
 		}
 		if f.Name == "_msgpack" {
-			t.asArray, omitAll = tag.HasOption("as_array") || tag.HasOption("asArray"), tag.HasOption("omitempty")
+			t.asArray = tag.HasOption("as_array") || tag.HasOption("asArray")
+			omitAll = tag.HasOption("omitempty")
 		}
 		if !f.IsExported() && !f.Anonymous {
 			continue
@@ -46,10 +47,15 @@ func newFieldTable(path []reflect.Type, all shapeCache) fieldTable {
 			stored: cmp.Or(tag.Name, f.Name), index: f.Index, typ: f.Type, shape: newShape(f.Type, all),
 			omitEmpty: omitAll || tag.HasOption("omitempty"), interned: tag.HasOption("intern"),
 		}
-		t.invalid = t.invalid || field.interned && f.Type.Kind() != reflect.String && f.Type.Kind() != reflect.Interface
-		if f.Anonymous && !tag.HasOption("noinline") && t.inline(field, tag.HasOption("inline"), path, all) {
-			t.setName(field.stored, field)
-			continue
+		if field.interned && f.Type.Kind() != reflect.String && f.Type.Kind() != reflect.Interface {
+			t.invalid = true
+		}
+		if f.Anonymous && !tag.HasOption("noinline") {
+			inlined := t.inline(field, tag.HasOption("inline"), path, all)
+			if inlined {
+				t.setName(field.stored, field)
+				continue
+			}
 		}
 		t.add(field)
 		if alias, ok := tag.Options["alias"]; ok {
@@ -63,8 +69,11 @@ func newFieldTable(path []reflect.Type, all shapeCache) fieldTable {
 // names are taken, it adds none of the fields, or the other ones if forced is set.
 func (t *fieldTable) inline(f *shapeField, forced bool, path []reflect.Type, all shapeCache) bool {
 	typ := pointee(f.typ)
-	t.invalid = t.invalid || forced && f.typ.Kind() != reflect.Struct
-	if typ.Kind() != reflect.Struct || !forced && encodesItself(typ) || slices.Contains(path, typ) {
+	if forced && f.typ.Kind() != reflect.Struct {
+		t.invalid = true
+	}
+	canInline := typ.Kind() == reflect.Struct && (forced || !encodesItself(typ))
+	if !canInline || slices.Contains(path, typ) {
 		return false
 	}
 	inner := newFieldTable(append(path, typ), all)

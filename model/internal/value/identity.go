@@ -31,11 +31,15 @@ func (c *Type) IsRegular() bool { return !c.shape.has.irregular }
 // IsIdentity reports whether AppendIdentity is sure to return b for the value that b decodes as, if
 // b can be decoded. It is much faster than decoding b, and recognizes the common forms only.
 func (c *Type) IsIdentity(b []byte) bool {
-	if c.shape.has.walked || c.direct != nil && !c.direct.agrees() {
+	if c.shape.has.walked {
+		return false
+	}
+	if c.direct != nil && !c.direct.agrees() {
 		return false
 	}
 	if _, ok := integerBits(b); ok {
-		return isOwnScalar(b, c.shape.kind) || c.shape.kind == reflect.Interface && b[0] == msgpcode.Int64
+		isDynamicInt64 := c.shape.kind == reflect.Interface && b[0] == msgpcode.Int64
+		return isOwnScalar(b, c.shape.kind) || isDynamicInt64
 	}
 	r := identityReader{b}
 	return r.value(c.typ, c.shape, 0) && len(r.b) == 0
@@ -58,7 +62,8 @@ func (r *identityReader) value(t reflect.Type, s *shape, depth int) bool {
 		return t != s.typ || s.kind == reflect.Slice || s.kind == reflect.Map || s.kind == reflect.Interface
 	}
 	if s.kind == reflect.Interface && s.typ.NumMethod() == 0 {
-		if s = dynamicShape(code, h); s == nil {
+		s = dynamicShape(code, h)
+		if s == nil {
 			return code == msgpcode.Int64 || code == msgpcode.Double || code == msgpcode.True || code == msgpcode.False
 		}
 	}
@@ -113,7 +118,10 @@ func (r *identityReader) entries(n int, s *shape, depth int) bool {
 			return false
 		}
 		entry := encodedEntry{key: start[:len(start)-len(r.b)]}
-		if i > 0 && last.compare(entry) >= 0 || !r.value(s.typ.Elem(), s.elem, depth) {
+		if i > 0 && last.compare(entry) >= 0 {
+			return false
+		}
+		if !r.value(s.typ.Elem(), s.elem, depth) {
 			return false
 		}
 		last = entry
@@ -131,14 +139,21 @@ func (r *identityReader) fields(n int, s *shape, depth int) bool {
 		if omits && !omitsOnlyZero(f) {
 			return false
 		}
-		if n == 0 || !s.asArray && !r.name(f.stored) {
+		present := n != 0
+		if present && !s.asArray {
+			present = r.name(f.stored)
+		}
+		if !present {
 			if omits {
 				continue
 			}
 			return false
 		}
 		start := r.b
-		if !r.value(f.typ, f.shape, depth) || omits && isZero(start[:len(start)-len(r.b)]) {
+		if !r.value(f.typ, f.shape, depth) {
+			return false
+		}
+		if omits && isZero(start[:len(start)-len(r.b)]) {
 			return false
 		}
 		n--
@@ -160,9 +175,9 @@ func (r *identityReader) name(name string) bool {
 // which isZero is false.
 func omitsOnlyZero(f *shapeField) bool {
 	k := f.typ.Kind()
-	return !hasIsZero(f.typ) &&
-		(k >= reflect.Bool && k <= reflect.Uint64 || k == reflect.String || k == reflect.Slice || k == reflect.Map || k == reflect.Pointer) &&
-		f.shape.kind != reflect.Invalid
+	isBoolOrInteger := k >= reflect.Bool && k <= reflect.Uint64
+	isNilable := k == reflect.Slice || k == reflect.Map || k == reflect.Pointer
+	return !hasIsZero(f.typ) && (isBoolOrInteger || isNilable || k == reflect.String) && f.shape.kind != reflect.Invalid
 }
 
 // isZero reports whether value is nil, false, the integer 0, or has the length 0.

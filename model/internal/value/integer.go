@@ -102,7 +102,9 @@ func (s *shape) largeFloat(value []byte) (float64, bool) {
 		return 0, false
 	}
 	f := float64(bits)
-	return f, f < 1<<64 && uint64(f) == bits && (s.kind == reflect.Float64 || s.kind == reflect.Float32 && float64(float32(f)) == f)
+	isExact := f < 1<<64 && uint64(f) == bits
+	fitsFloat32 := s.kind == reflect.Float32 && float64(float32(f)) == f
+	return f, isExact && (s.kind == reflect.Float64 || fitsFloat32)
 }
 
 // isNegative reports whether the integer with the given type code and bits is negative.

@@ -134,10 +134,12 @@ func (s *shape) addLayout(all shapeCache) {
 			continue
 		}
 		m := member{f.Name, tag.name, tag.alias(), f.Index[0], newShape(f.Type, all), omitAll || tag.has("omitempty"), isEmbedded(f, tag)}
-		s.has.irregular = s.has.irregular || tag.unusual ||
-			m.embedded && f.Type.Kind() == reflect.Pointer ||
-			!m.embedded && !f.IsExported() ||
-			m.omitEmpty && hasIsZero(f.Type) && m.shape.typ != reflect.TypeFor[time.Time]()
+		embedsPointer := m.embedded && f.Type.Kind() == reflect.Pointer
+		unexported := !m.embedded && !f.IsExported()
+		omitsByMethod := m.omitEmpty && hasIsZero(f.Type) && m.shape.typ != reflect.TypeFor[time.Time]()
+		if tag.unusual || embedsPointer || unexported || omitsByMethod {
+			s.has.irregular = true
+		}
 		l.members = append(l.members, m)
 	}
 	// The msgpack package gives a repeated name to the last field. The others get their Go names.

@@ -64,8 +64,9 @@ func methodsOf(t reflect.Type, all shapeCache) methods {
 		m.trust = trustFloat
 		return m
 	case t.PkgPath() == "net/url" && t.Name() == "URL": // this package does not import net
-		m.trust, m.binary = trustURL, false // its binary form is its text
-	case !m.decodes || !m.encodes && !implementsAny(t, msgpackDecoders): // a msgpack decoder can read the default encoding
+		m.trust = trustURL
+		m.binary = false // its binary form is its text
+	case !m.decodes || (!m.encodes && !implementsAny(t, msgpackDecoders)): // a msgpack decoder can read the default encoding
 		m.trust = trustNever
 	case t.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(t.Fields()), promotesMethods):
 		m.trust = trustEmbedding
@@ -152,7 +153,8 @@ func exactFloatOf(f *big.Float) exactFloat {
 func (e exactFloat) set(f *big.Float) error {
 	// Parsing a decimal takes time that grows with the precision, which comes from the network.
 	digits := strings.TrimLeft(e.Value, "+-")
-	if digits != "0" && digits != "Inf" && !strings.HasPrefix(digits, "0x") || e.Mode > big.ToPositiveInf {
+	isDecimal := digits != "0" && digits != "Inf" && !strings.HasPrefix(digits, "0x")
+	if isDecimal || e.Mode > big.ToPositiveInf {
 		return ErrMalformed
 	}
 	if _, _, err := f.SetPrec(uint(e.Prec)).Parse(e.Value, 0); err != nil {

@@ -20,7 +20,9 @@ func (s *shape) misreads(b []byte, h header) bool {
 	}
 	switch s.kind {
 	case reflect.Invalid:
-		return s.has.times && !h.isExtension || s.methods.binary && msgpcode.IsString(code)
+		timeFromOtherType := s.has.times && !h.isExtension
+		binaryFromString := s.methods.binary && msgpcode.IsString(code)
+		return timeFromOtherType || binaryFromString
 	case reflect.String: // the bytes may be the binary form of any type
 		return msgpcode.IsBin(code) && h.data > 0
 	case reflect.Struct:
@@ -28,7 +30,10 @@ func (s *shape) misreads(b []byte, h header) bool {
 	case reflect.Map:
 		return h.isExtension
 	case reflect.Array:
-		return isArray(code) && h.values != s.typ.Len() || isStringOrBinary(code) && h.data != s.typ.Len()
+		if isArray(code) {
+			return h.values != s.typ.Len()
+		}
+		return isStringOrBinary(code) && h.data != s.typ.Len()
 	}
 	return s.overflows(b[:min(len(b), h.size+h.data)])
 }

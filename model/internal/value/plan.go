@@ -102,15 +102,21 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 	case k == reflect.Array && s.isBytes():
 		p.op = opByteArray
 	case k == reflect.Array:
-		p.op, p.elem = opArray, inner(t.Elem(), s.elem)
+		p.op = opArray
+		p.elem = inner(t.Elem(), s.elem)
 	case k == reflect.Slice && s.isBytes():
 		p.op = opBytes
 	case k == reflect.Slice:
-		if p.op, p.elem = opSlice, inner(t.Elem(), s.elem); t.Elem() == reflect.TypeFor[string]() {
+		p.op = opSlice
+		p.elem = inner(t.Elem(), s.elem)
+		if t.Elem() == reflect.TypeFor[string]() {
 			p.op = opStrings
 		}
 	case k == reflect.Map:
-		if p.op, p.key, p.elem = opMap, inner(t.Key(), s.key), inner(t.Elem(), s.elem); t == reflect.TypeFor[map[string]string]() {
+		p.op = opMap
+		p.key = inner(t.Key(), s.key)
+		p.elem = inner(t.Elem(), s.elem)
+		if t == reflect.TypeFor[map[string]string]() {
 			p.op = opStringMap
 		}
 	default:

@@ -75,7 +75,8 @@ func (all shapeCache) add(t reflect.Type) *shape {
 
 func newShape(t reflect.Type, all shapeCache) *shape {
 	key := t
-	if t = pointee(t); t != timeType { // a time differs from a pointer to one in rejectsNil
+	t = pointee(t)
+	if t != timeType { // a time differs from a pointer to one in rejectsNil
 		key = t
 	}
 	if s, ok := all[key]; ok {
@@ -107,7 +108,9 @@ func newShape(t reflect.Type, all shapeCache) *shape {
 	case reflect.Struct:
 		s.addFields(all)
 	case reflect.Interface:
-		s.has.interfaces, s.has.unordered, s.has.irregular = true, true, true
+		s.has.interfaces = true
+		s.has.unordered = true
+		s.has.irregular = true
 	default:
 		s.has.irregular = s.isUnsupported()
 	}
@@ -192,7 +195,9 @@ func (s *shape) addFields(all shapeCache) {
 	s.addLayout(all)
 	// To allocate an embedded pointer, the msgpack package starts a goroutine that never ends.
 	for f := range s.typ.Fields() {
-		s.has.walked = s.has.walked || f.Anonymous && f.Type.Kind() == reflect.Pointer && !tagOf(f).skip
+		if f.Anonymous && f.Type.Kind() == reflect.Pointer && !tagOf(f).skip {
+			s.has.walked = true
+		}
 	}
 	for _, f := range s.fields {
 		s.has.walked = s.has.walked || f.interned

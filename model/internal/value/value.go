@@ -173,12 +173,14 @@ func decodeAs(b []byte, v any, s *shape, mode readMode) (err error) {
 	defer recoverAsError(&err)
 	switch {
 	case len(b) > 0 && b[0] == exactPrefix:
-		b, mode = b[1:], readExact
+		b = b[1:]
+		mode = readExact
 	case s.has.recursive:
 		mode = readExact
 	case !s.has.walked:
 		hasTimes, err := unmarshal(b, v, s)
-		if err == nil && (hasTimes && s.has.times || s.has.interfaces) {
+		decodedTimes := hasTimes && s.has.times
+		if err == nil && (decodedTimes || s.has.interfaces) {
 			normalize(reflect.ValueOf(v).Elem(), s)
 		}
 		if !errors.Is(err, errMisread) {
