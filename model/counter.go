@@ -115,6 +115,8 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, e
 	} else {
 		sum.addSub(0, -uint64(n))
 	}
+	// Concurrent additions may already have pushed the sum out of range. An addition toward zero is
+	// allowed even then, so that the counter can return to the range in several steps.
 	awayFromZero := (n > 0) == (sum.high >= 0)
 	var t tally
 	if ttl == 0 {
@@ -124,6 +126,7 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration) (int64, e
 	}
 	isNew := t.plus == 0 && t.minus == 0
 	sumOverflows := !sum.fitsInt64() && awayFromZero
+	// t and sum are copies. The counter changes only when the host applies the draft.
 	added := t.add(n)
 	if sumOverflows || !added {
 		return 0, fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
@@ -387,6 +390,8 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 			}
 			return nil
 		}
+		// Include the totals of the earlier resets, so that this one supersedes them. They are cloned because
+		// mergeTally works in place, and the write may still be rejected.
 		seen := slices.Clone(c.resetTotals)
 		for _, t := range c.adds {
 			seen = mergeTally(seen, t)

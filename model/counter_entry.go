@@ -74,6 +74,7 @@ func (m *Counter) load(e *counterEntry) *counterState { return e.load(&m.scratch
 
 // store makes c the state of e, and updates the number of counters. It removes an empty counter.
 func (m *Counter) store(e *counterEntry, c *counterState) {
+	// Open snapshots need the old value, so record it before e changes.
 	if m.undo.isActive() {
 		m.undo.record(e.name, e.read())
 	}
@@ -94,6 +95,7 @@ func (m *Counter) store(e *counterEntry, c *counterState) {
 	case len(c.adds) == 0 && len(c.resets) == 0:
 		m.counters.Delete(e.name)
 	case c == &m.scratch:
+		// The next load reuses the scratch state and its adds, so e needs its own copy of both.
 		kept := *c
 		kept.adds = slices.Concat(c.adds)
 		e.state = &kept

@@ -131,6 +131,7 @@ func isDeleted(seen []tally) bool {
 
 func (m *Counter) applyReset(c *counterState, u *Update) Effect {
 	r := reset{u, parseTallies(u)}
+	// Rule out a duplicate or redundant reset before changing anything.
 	for _, old := range c.resets {
 		switch {
 		case old.update.Dot == u.Dot:
@@ -146,6 +147,8 @@ func (m *Counter) applyReset(c *counterState, u *Update) Effect {
 		}
 		return covered
 	})
+	// An add with larger totals than the reset had seen stays, but only the difference counts. If the
+	// reset saw 5 and the add has 7, recompute arrives at 2.
 	c.adds = slices.DeleteFunc(c.adds, func(t tally) bool {
 		covered := coversTally(r.seen, t)
 		if covered {

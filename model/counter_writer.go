@@ -18,6 +18,24 @@ import (
 //   - A numbered epoch also contains the version of the tally's first update. Such a tally may
 //     expire or be erased by a tombstone, after which its totals are forgotten. So it is continued
 //     only while its add is visible, and its epoch is never used again.
+//
+// For example, suppose that a replica with epoch E is the only writer of a counter. E#7 stands for the
+// numbered epoch with version 7.
+//
+//	Version  Call    Update written       Value
+//	7        Add 5   add E#7, total 5     5
+//	8        Add 2   add E#7, total 7     7
+//	9        Delete  tombstone for E#7    0
+//	10       Add 1   add E#10, total 1    1
+//	11       Reset   reset of E#10 at 1   0
+//	12       Add 4   add E, total 4       4
+//	13       Reset   reset of E at 4      0
+//	14       Add 2   add E, total 6       2
+//
+// Version 10 needs a new tally. A total of 1 for E#7 would lose to the tombstone, which has a total of
+// 7, on every node that has not collected it yet. From version 12 on, the writer uses its plain epoch,
+// because each reset also repeats the tallies of earlier resets, and would grow with every new one.
+// The value is then the total minus the part that was reset.
 type counterWriter struct {
 	self      clock.Dot // the dot of the next update; its version is 0 without a VersionHost
 	lineage   clock.Dot // see LineageHost
@@ -42,6 +60,8 @@ func (m *Counter) writer(tx *Tx) counterWriter {
 // numbered epoch has the version in the bits above. The rest of a large version wraps around, and
 // advances the time by one millisecond for every four million updates. That time still lies before
 // the node's next start.
+//
+// For example, with epoch E, version 7 gives E + 7<<42, and version 1<<22 + 7 gives E + 1 + 7<<42.
 const epochBits = 42
 
 // numberedTally returns the empty tally whose first update is first.
@@ -52,6 +72,8 @@ func numberedTally(first clock.Dot) tally {
 
 // begunBy reports whether t was begun by the replica whose next update is next.
 func (t tally) begunBy(next clock.Dot) bool {
+	// Reverse numberedTally. The replica's plain epoch gives 0. For another incarnation's tally, the
+	// difference between the epochs lands in the high bits, and gives a version that next has not reached.
 	first := bits.RotateLeft64(t.replica.Epoch-next.Replica.Epoch, -epochBits)
 	return first <= uint64(next.Version) && t.replica.Node == next.Replica.Node
 }

@@ -18,6 +18,8 @@ const (
 // withSortedIndex brings the order of x up to date, and then calls f as whileFrozen does. It returns
 // false if the space is detached or ctx is done.
 func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], f func()) bool {
+	// Each pass blocks writers only briefly. They may add keys between passes, so f must run in the same
+	// pass that finishes the sorting.
 	for first := true; ; first = false {
 		done := false
 		var backlog *index.Sorter[T, K]

@@ -177,6 +177,7 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		seq = &sequenceState{name: strings.Clone(key.name)}
 		r.byName.Add(seq)
 	}
+	// Open snapshots need the old list, so record it before updateRun changes it.
 	if r.undo.isActive() {
 		r.undo.record(seq.name, seq.namedList())
 	}
@@ -191,6 +192,7 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 	if was == nil && rn.insert == nil && u.IsTombstone() && slices.Contains(updates, u) { // the run's length is unknown
 		seq.noteRemoved(&sequence.Run[runData]{Path: strings.Clone(key.path)}, bitsetUpTo(sequence.MaxRunLen))
 	}
+	// The old key may alias an update that the run no longer has, and would keep it in memory.
 	seq.runs.Delete(key.path)
 	if len(updates) > 0 {
 		_, path, _ := splitKey(updates[0].Key)
@@ -391,10 +393,14 @@ func (s *sequenceState) updateRun(rn *run, f func()) {
 	if rn.listed == shown && now == before {
 		return
 	}
+	// A snapshot shares the nodes of the list. Freeze them before the first change, so that they are
+	// copied instead of modified.
 	if s.shared.Load() {
 		s.list.Freeze()
 		s.shared.Store(false)
 	}
+	// Usually only the difference is applied. But if the run's contents were replaced, all old elements
+	// are removed first, because the new ones take the same positions.
 	if rn.listed != shown {
 		s.hide(shown, before)
 		before = bitset{}

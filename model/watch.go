@@ -198,6 +198,8 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		return ok
 	}
 	for range h.Watch(ctx, watcher) {
+		// Settle the whole batch before yielding any of it. The loop body may block, and only a settled
+		// watcher can drop the changes that return a key to its reported state.
 		initial := w.settle(ctx)
 		if ctx.Err() != nil {
 			return

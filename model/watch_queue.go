@@ -102,6 +102,8 @@ func (q *keyedQueue[T]) grow() {
 	q.size = added + 1
 	q.free = added
 
+	// The hashes that belong in the new bucket have all been in one older bucket. Relink its entries.
+	// q.size has already grown, so head chooses between the two.
 	split := q.at(bucketOf(added, added))
 	for i, pos := range split.bucket {
 		split.bucket[i] = 0
@@ -145,6 +147,8 @@ func (q *keyedQueue[T]) all(yield func(uint32, *T) bool) {
 // drain empties the queue. It yields the values in order, and releases each as it goes. A small queue
 // keeps its entries for reuse, unless the iteration ends early.
 func (q *keyedQueue[T]) drain(yield func(T) bool) {
+	// Work on a copy, so that q is empty and valid even if yield ends the iteration while the chains are
+	// only partly cleared.
 	old := *q
 	*q = keyedQueue[T]{}
 	if old.size == 0 {
@@ -165,6 +169,7 @@ func (q *keyedQueue[T]) drain(yield func(T) bool) {
 		}
 	}
 	if keep {
+		// The drained entries are still linked through next, so they join the free list in one step.
 		old.at(ends.prev).next = old.free
 		old.free = ends.next
 		old.len = 0

@@ -203,6 +203,8 @@ func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
 		return dir
 	}
 	if splitDoublesDir {
+		// s has only one slot, and its halves need one each. Readers take no lock, so the new directory
+		// is filled before it is published.
 		doubled := make(directory, 2*len(*dir))
 		for i := range doubled {
 			doubled[i].Store((*dir)[i/2].Load())
@@ -210,6 +212,8 @@ func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
 		dir = &doubled
 		x.segments.Store(dir)
 	}
+	// Both halves are complete before either is published, and s is left unchanged. A concurrent reader
+	// therefore finds its key whether it reaches s or one of the halves.
 	low := &segment{groups: make([]group, n), depth: s.depth + 1}
 	high := &segment{groups: make([]group, n), depth: s.depth + 1}
 	s.copyTo([2]*segment{low, high})
