@@ -62,8 +62,9 @@ type Tx struct {
 	NeededContext func(*Update) clock.Vector
 	// ProcessID is the ID of the local [Process]. A [MemberHost] that tells processes apart must set it.
 	ProcessID [16]byte
-	// HasTurn, which a [MemberHost] may set, is like its method First, but lets other nodes of the majority take
-	// over cleanup that the first leaves undone. Call it in every [Tender.Tend] that finds such work, and in no other.
+	// HasTurn, which a [MemberHost] may set, reports whether this node should do cleanup that needs only one
+	// node. Unlike [MemberHost.First], it lets other nodes of the majority take over if the first node leaves the
+	// work undone. Call it in every [Tender.Tend] that finds such work, and only then.
 	HasTurn func() bool
 
 	drafts []Draft
@@ -213,8 +214,8 @@ var errNoVersion = errors.New("model: the host does not implement VersionHost, w
 // [List], and [Text] require it, and [Log] uses it to number its events.
 type VersionHost interface {
 	// Next returns the version that the next update will have. Call it only in a function passed to
-	// Write. A host that sets [Tx.ProcessID] also allows it in Apply. The result then follows the update being
-	// applied, unless the host is only trying that update against a quota.
+	// Write. A host that sets [Tx.ProcessID] also allows it in Apply. The result then already counts the update
+	// being applied, unless the host is applying it temporarily to check a quota.
 	Next() clock.Version
 }
 

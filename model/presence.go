@@ -192,7 +192,7 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 	}
 }
 
-// maintain passes put the writes that are due for this node and for a page of the absent nodes before
+// maintain calls put with the writes that are due for this node and for a page of the absent nodes before
 // position start. Under the read lock, tx is nil. It returns the start of the next page, or 0 if there is none.
 // The pages go backward, because removing a node from an index moves the last one into its place.
 func (m *Presence[V]) maintain(start int, tx *Tx, put func(Draft)) (next int) {
@@ -265,8 +265,8 @@ func (m *Presence[V]) noteOwn(u *Update) {
 	if m.host == nil || u.Replica.Node != owner.Node || m.members.isTrial(u) {
 		return
 	}
-	// The replica alone does not tell. A process reissues the unsent writes that it finds in its store, and
-	// may have set its value through an earlier handle, in an earlier epoch.
+	// The replica does not identify the process. A process reissues the unsent writes that it finds in its
+	// store, and may have set its value through an earlier handle, in an earlier epoch.
 	written := u.Replica == m.members.self.Self() && !m.members.isNamesake(owner)
 	reattached := !m.knowsOwn && m.members.isLocal(owner)
 	if !written && !reattached {
@@ -433,7 +433,7 @@ func withdrawal(u *Update) Draft {
 }
 
 // PresenceOwner returns the process that an update of a [Presence] applies to, for tools that inspect updates.
-// The ID is zero if the update does not tell. The node's name may keep u in memory.
+// The ID is zero if the update does not include one. The node's name may keep u in memory.
 func PresenceOwner(u *Update) Process {
 	p := Process{Node: nodeOf(u)}
 	if !u.IsTombstone() && len(u.Key) == processIDLen {

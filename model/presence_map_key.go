@@ -8,7 +8,7 @@ import (
 
 // The key of a PresenceMap's update consists of the entry's key, the node's name, one byte with the length of
 // that name, and the process's ID. The first three parts are its slot, in which readers see at most one value.
-// As in a Map, the latest update with a key wins. No write about one process can thus affect another.
+// As in a Map, the latest update with a key wins. So a write for one process never affects another's entries.
 //
 // A tombstone without a value is the process's own delete. One whose value is freedMark was written by another
 // process to free the entry, which its owner restores if it is still running.

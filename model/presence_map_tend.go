@@ -6,10 +6,10 @@ import (
 	"math"
 )
 
-// All pages in this file go backward, because removing an item from an index moves the last one into its place.
+// This file iterates over indexes backward, because removing an item moves the last one into its place.
 
-// tendPages limits how much one call of tend frees, and how much it restores. Those writes wait for the throttle,
-// while the host's other spaces wait for their maintenance. They change the space, so the host calls Tend again.
+// tendPages limits how much one call of tend frees, and how much it restores. Those writes may be throttled,
+// which delays the maintenance of other spaces. The host calls Tend again for the rest, because the space has changed.
 const tendPages = 8
 
 // tend frees the entries of processes that are gone, and restores those that this process has lost. Freeing
@@ -128,8 +128,8 @@ func (t *presenceTable) restore(ctx context.Context) error {
 	return nil
 }
 
-// isFreedBySuccessor reports whether a later incarnation of this node has freed u. It would only free u again, so
-// u has to wait until this process has ended or taken a later epoch.
+// isFreedBySuccessor reports whether a later incarnation of this node has freed u. That incarnation would free
+// it again, so u is not restored unless this process takes a later epoch.
 func (t *presenceTable) isFreedBySuccessor(u *Update) bool {
 	self := t.members.self.Self()
 	winner := t.retained.Get(keyOf(u))

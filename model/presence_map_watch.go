@@ -97,7 +97,8 @@ func (w *presenceMapWatcher) refreshNodes(ctx context.Context) {
 // refreshPage queues a page of the watched entries of p, beginning at the key from. It returns the key to
 // continue at, if there is one. It must run in whileFrozen, which excludes Note.
 func (w *presenceMapWatcher) refreshPage(p *processEntries, from string) (next string, more bool) {
-	// All watches get here at once. They share these steps, whereas in withSortedIndex each would sort everything.
+	// A membership change wakes all watches at once. Sorting in batches lets them share the work, whereas with
+	// withSortedIndex each would sort the whole index.
 	sorted := p.values.Sort(sortBatch)
 	if !sorted {
 		return from, true

@@ -122,8 +122,8 @@ func (m *membership) hasOwnName(p Process) bool {
 	return m.host != nil && !m.polled && p.Node == m.self.Self().Node
 }
 
-// mustFree reports whether this node has to free the values of p, a process of another node. Only a write
-// can tell, so if tx is nil, mustFree reports whether any node has to.
+// mustFree reports whether this node has to free the values of p, a process of another node. That can be
+// decided only in a write, so if tx is nil, mustFree reports whether any node has to.
 func (m *membership) mustFree(tx *Tx, p Process, heard clock.Timestamp) bool {
 	standing := m.standing(p, heard)
 	switch {
