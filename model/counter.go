@@ -43,7 +43,7 @@ var ErrOverflow = errors.New("model: counter overflow")
 // A counter takes one update for each node that has added to it, which holds that node's running
 // total. After an orderly restart with gossip.Config.Dir, a node usually continues its totals.
 // After any other restart it begins new ones, and the old ones stay until the counter is reset. See
-// gossip/design/data-types.md for the conditions.
+// [Counter totals] for the conditions.
 //
 // So every node needs about 300 bytes × counters × processes that began a total in them. If nodes get
 // new names or have no directory, use [Counter.AddTTL], with the period in the counter's name. A node logs a
@@ -52,6 +52,8 @@ var ErrOverflow = errors.New("model: counter overflow")
 // Additions on different nodes can together overflow an int64 even though each succeeds. The
 // counter then reads as math.MaxInt64 or math.MinInt64. The exact sum is preserved, and is visible
 // again once it is back in range.
+//
+// [Counter totals]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/data-types.md#counter-totals
 type Counter struct {
 	host           Host
 	self           SelfHost
@@ -366,10 +368,12 @@ func (m *Counter) Reset(ctx context.Context, name string) error {
 // until it is added to again. A concurrent addition on another node keeps the counter in existence.
 //
 // If the counter consists only of totals that this node can continue, and was never reset, its
-// memory is usually released once the delete is garbage-collected; gossip/design/data-types.md has the
+// memory is usually released once the delete is garbage-collected; [Counter totals] has the
 // conditions. Otherwise Delete leaves one permanent update that records each node's total, as Reset
 // does. Without that update, a node's next addition would restore its entire total. If several nodes
 // add to an unbounded number of counters, use [Counter.AddTTL] instead.
+//
+// [Counter totals]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/data-types.md#counter-totals
 func (m *Counter) Delete(ctx context.Context, name string) error {
 	return m.reset(ctx, name, (*counterState).exists, true)
 }

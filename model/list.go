@@ -25,8 +25,9 @@ import (
 // The zero value is ready to attach. Once attached, a List is safe for concurrent use.
 //
 // An insert writes one update per 256 elements or 1 KiB. An update's memory is freed only when all
-// of its elements have been removed. See gossip/docs/data-types.md for the cost of deeply nested
-// inserts.
+// of its elements have been removed. See [Data types] for the cost of deeply nested inserts.
+//
+// [Data types]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/data-types.md
 type List[T any] struct {
 	// Codec encodes elements. The default is [DefaultCodec]. Set it before attaching the list.
 	Codec Codec[T]

@@ -17,10 +17,12 @@ var errBound = errors.New("model: handle is already attached; use a new handle f
 // A model's value must depend only on the set of updates that it retains. Apply must therefore be
 // deterministic, idempotent, and commutative for updates from different replicas. The engine
 // handles everything else, including update identity, storage, version vectors, hashes, and garbage
-// collection. See gossip/docs/custom-models.md for the complete laws.
+// collection. See [Custom models] for the complete laws.
 //
 // The engine calls a model from one goroutine at a time while the node is locked, so methods must
 // not block. A model may keep the updates that it is given, but must not modify them.
+//
+// [Custom models]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/custom-models.md
 type Model interface {
 	// Apply merges u into the state. It reports which retained updates u supersedes, or that u is
 	// itself redundant.

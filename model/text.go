@@ -39,7 +39,9 @@ var (
 //
 // An insert writes one update per 256 runes, so inserting a word at once takes much less memory than
 // inserting its runes one by one. An update's memory is freed only when all of its runes have been
-// removed. See gossip/docs/data-types.md for the cost of deeply nested inserts.
+// removed. See [Data types] for the cost of deeply nested inserts.
+//
+// [Data types]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/data-types.md
 type Text struct {
 	runs runStore
 }

@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// Law names a property that a model must satisfy. See gossip/docs/custom-models.md.
+// Law names a property that a model must satisfy. See [Custom models].
+//
+// [Custom models]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/custom-models.md
 type Law string
 
 // The laws that [Check] and [Run] test.
