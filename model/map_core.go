@@ -8,7 +8,6 @@ import (
 	"iter"
 	"reflect"
 	"time"
-	"unsafe"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
@@ -18,7 +17,7 @@ import (
 // method and closure of a generic type again for each type argument, so those of Map only convert values.
 //
 // A package also compiles the generic containers that it can reach through fields, signatures, and inlined
-// calls. They are therefore behind an untyped pointer, and the small methods that use it are not inlined.
+// calls. They are therefore behind an empty interface, and the small methods that use it are not inlined.
 type mapCore struct {
 	host      Host
 	draftHost DraftHost // host, if it implements DraftHost
@@ -26,7 +25,7 @@ type mapCore struct {
 	copies    bool      // an encoding may alias its value, and must be copied if it is kept
 	ofBytes   bool      // the values are of type []byte
 
-	tables         unsafe.Pointer  // see tablesOf
+	tables         any             // a *mapTables; see tablesOf
 	live           int             // number of visible entries in the index
 	expiredThrough clock.Timestamp // updates that expire at or before this time are hidden
 	lastFind       findResult      // result of find, cached until the next apply
@@ -46,9 +45,9 @@ type mapTables struct {
 // tablesOf returns the containers of m. They exist once m is bound, so concurrent readers never create them.
 func tablesOf(m *mapCore) *mapTables {
 	if m.tables == nil {
-		m.tables = unsafe.Pointer(new(mapTables))
+		m.tables = new(mapTables)
 	}
-	return (*mapTables)(m.tables)
+	return m.tables.(*mapTables)
 }
 
 // updateKey implements index.Keyer for updates.
