@@ -107,7 +107,10 @@ func (st *state) attach(name string, m model.Model, pause func(work func())) boo
 // finishFilling attaches the model that has been filled for s.
 func (st *state) finishFilling(s *space) {
 	f, m := s.filling, s.filling.model
-	s.model, s.attachment, s.filling, s.hadModel = m, f.attachment, nil, false
+	s.model = m
+	s.attachment = f.attachment
+	s.filling = nil
+	s.hadModel = false
 	st.relayed -= s.updates
 	s.expirer, _ = m.(model.Expirer)
 	s.verifier, _ = m.(model.Verifier)
@@ -148,16 +151,21 @@ func (st *state) detach(name string) iter.Seq[*model.Update] {
 		return func(func(*model.Update) bool) {}
 	}
 	if f := s.filling; f != nil {
-		s.filling, f.attachment.ended = nil, true
+		s.filling = nil
+		f.attachment.ended = true
 		return f.held(st.updatesIn(s))
 	}
 	st.finishExpiry(s, &st.split.unreported)
 	st.journal.attach(s)
-	s.hadModel, s.attachment.ended = false, true
+	s.hadModel = false
+	s.attachment.ended = true
 	s.model, s.attachment, s.expirer, s.verifier, s.preparer, s.finder = nil, nil, nil, nil, nil, nil
 	st.relayed += s.updates
-	s.limits, s.expiredThrough, s.midExpiry = Limits{}, 0, false
-	s.expiring, s.expired = s.expiring+s.expired, 0
+	s.limits = Limits{}
+	s.expiredThrough = 0
+	s.midExpiry = false
+	s.expiring += s.expired
+	s.expired = 0
 	s.deadBytes = s.tombstoneBytes
 	if st.countDead() == 0 {
 		st.collectable = collect.Queue[source]{}

@@ -32,7 +32,9 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	if m.IsOffer() {
 		return applyResult{}
 	}
-	before, refused, clean := e.state.changes, e.stats.BatchesRefused, e.Clean()
+	before := e.state.changes
+	refused := e.stats.BatchesRefused
+	clean := e.Clean()
 	a := applyContext{Message: m, from: p, theirs: theirs, hasRoom: e.state.hasRoomFor(nil, nil, m.Batches)}
 	growChanges(out, m.Batches)
 	e.broadcast.decideRelaying(m)
@@ -92,10 +94,17 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 		switch {
 		case b.Closed && a.hasRoom:
 			a.closedHole = true
-		case !e.recovery.acceptsOpenHoles(now, a), b.Floor > r.version && !e.recovery.acceptBelowFloor(now, a.from, a.Message, r, b.Floor):
+		case !e.recovery.acceptsOpenHoles(now, a):
 			e.stats.BatchesRefused++
 			return
 		default:
+			if b.Floor > r.version {
+				accepted := e.recovery.acceptBelowFloor(now, a.from, a.Message, r, b.Floor)
+				if !accepted {
+					e.stats.BatchesRefused++
+					return
+				}
+			}
 			e.stats.OpenHoles++
 			a.openHole = true
 			if a.Unsure {

@@ -89,7 +89,8 @@ func (bc *broadcaster) chooseServedZones() (claimed map[string]bool) {
 		switch bc.peers.sideOf(p.name) {
 		case sideLocal:
 			for _, zone := range bc.bridge.claims[p.name].zones {
-				if claimed[zone] = true; zt.compare(p.name, bc.peers.selfName) < 0 {
+				claimed[zone] = true
+				if zt.compare(p.name, bc.peers.selfName) < 0 {
 					taken = append(taken, zone)
 				}
 			}
@@ -111,7 +112,10 @@ func (bc *broadcaster) chooseServedZones() (claimed map[string]bool) {
 // of those if the bridges of that zone cannot reach each other, and each then needs its own copy.
 func (bc *broadcaster) isStandby(p *peer) bool {
 	chosen := bc.bridge.serves[p.zone]
-	return chosen == "" || chosen != p.name && len(bc.bridge.claims[p.name].zones) == 0
+	if chosen == "" {
+		return true
+	}
+	return chosen != p.name && len(bc.bridge.claims[p.name].zones) == 0
 }
 
 // forwards reports whether updates of r that have just arrived from bc.sender go over the link to a
@@ -123,7 +127,8 @@ func (bc *broadcaster) forwards(r *replica, peer string) bool {
 		return bc.sparseZone || from != sideLocal // in a full mesh, the sender reaches the whole zone
 	case sideForeign:
 		writer := bc.peers.sideOf(r.id.Node)
-		return writer == sideLocal || writer != sideForeign && from != sideForeign
+		fromOtherZone := writer == sideForeign || from == sideForeign
+		return writer == sideLocal || !fromOtherZone
 	case sideZoneless:
 		return bc.sparse || from == sideStream // in a small cluster, it has a link to every writer
 	}

@@ -136,7 +136,7 @@ func (bc *broadcaster) recordApplied(r *replica, before uint64) {
 			}
 		}
 	}
-	if bc.isLinked() && (bc.relaying || direct && !bc.hasStreams) {
+	if bc.isLinked() && (bc.relaying || (direct && !bc.hasStreams)) {
 		bc.announced += bc.state.changes - before
 	}
 }
@@ -240,14 +240,16 @@ func (bc *broadcaster) updateNeighbors() {
 	} else {
 		bc.wanted = slices.Collect(bc.peers.alive.names)
 	}
-	bc.linked, bc.bridge.serves = len(bc.wanted) > 0 && bc.hasLinksTo(bc.wanted), nil
+	bc.linked = len(bc.wanted) > 0 && bc.hasLinksTo(bc.wanted)
+	bc.bridge.serves = nil
 	zoned := bc.peers.zones.isZoned()
 	if zoned {
 		bc.routeByZone()
 	}
 	for _, l := range bc.links.All() {
 		s := bc.peers.sideOf(l.Peer)
-		l.Fixed = zoned && (s == sideForeign || s == sideLocal && !bc.sparseZone)
+		inLocalMesh := s == sideLocal && !bc.sparseZone
+		l.Fixed = zoned && (s == sideForeign || inLocalMesh)
 		l.SetStandby(zoned && s == sideForeign && bc.isStandby(bc.peers.byName[l.Peer]))
 	}
 }
@@ -280,7 +282,8 @@ func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
 		if r == nil || b.Replica != m.From {
 			continue
 		}
-		if r.streamed = r.version >= b.Through && now.Sub(m.HLC.Time()) < bc.linkTrust(); r.streamed {
+		r.streamed = r.version >= b.Through && now.Sub(m.HLC.Time()) < bc.linkTrust()
+		if r.streamed {
 			r.streamedAt = now.Sub(bc.origin)
 		}
 	}

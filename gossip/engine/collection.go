@@ -88,7 +88,9 @@ func (st *state) skipSuperseded() (more bool) {
 // floor, and a node that receives an open hole below it resyncs; see [recovery.acceptBelowFloor].
 func (st *state) collect(through clock.Timestamp) (more bool) {
 	for n := 0; n < maxCollectPerTick && st.split.at == 0 && st.isDue(through); n++ {
-		if item := st.collectable.Pop(); st.collectOne(item, through) {
+		item := st.collectable.Pop()
+		dropped := st.collectOne(item, through)
+		if dropped {
 			st.collected = max(st.collected, item.Time)
 		}
 	}

@@ -71,7 +71,8 @@ func (e *Engine) runCollection(now time.Time) {
 	if !e.cfg.Collect || now.Before(e.collector.collectAt) {
 		return
 	}
-	e.collector.collectAt, e.collector.unfinished = now.Add(min(e.cfg.Interval, e.cfg.ReportInterval)), false
+	e.collector.collectAt = now.Add(min(e.cfg.Interval, e.cfg.ReportInterval))
+	e.collector.unfinished = false
 	e.state.releasePruned()
 	if e.upstreams.collect(now) {
 		e.collector.collectSoon(now)

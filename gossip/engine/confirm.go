@@ -138,10 +138,14 @@ func (e *Engine) requestAcks(now time.Time, repeat bool, out *Output) {
 		next, _ := all.search(e.state.self.Node)
 		for i := range all {
 			p := all[(next+i)%len(all)]
-			if !e.voters.canConfirm(now, p) || pass > 0 && e.broadcast.links.To(p.name) != nil {
+			if !e.voters.canConfirm(now, p) {
 				continue
 			}
-			if left--; left < 0 {
+			if pass > 0 && e.broadcast.links.To(p.name) != nil { // the first pass covers the linked peers
+				continue
+			}
+			left--
+			if left < 0 {
 				return
 			}
 			e.requestAck(now, p, repeat, out)

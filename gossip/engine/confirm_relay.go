@@ -22,7 +22,8 @@ func (e *Engine) RelayPeers() []string {
 		c, _ := e.Contact(name)
 		return !c.Member || !c.ReadsAsk
 	}
-	if names = slices.DeleteFunc(names, unsuitable); len(names) > 0 {
+	names = slices.DeleteFunc(names, unsuitable)
+	if len(names) > 0 {
 		return names
 	}
 	return slices.DeleteFunc(slices.Clone(e.Neighbours()), unsuitable)

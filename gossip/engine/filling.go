@@ -124,7 +124,7 @@ func (st *state) fill(s *space, n int) (done bool) {
 			return true
 		case n <= 0:
 			return false
-		case len(next) == 0 || f.backlog.byTime && f.lateByAge.Len() > 0 && f.lateByAge.First().Time < next[0].Time:
+		case len(next) == 0, f.backlog.byTime && f.lateByAge.Len() > 0 && f.lateByAge.First().Time < next[0].Time:
 			item := f.lateByAge.Pop()
 			if en, ok := item.Replica.entry(item.Version); ok && f.late[en.Update] {
 				delete(f.late, en.Update)

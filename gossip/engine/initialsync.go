@@ -61,7 +61,7 @@ const (
 // report whether they are synced, so they are assumed to be.
 func completenessOf(p *peer, m *Message) completeness {
 	switch {
-	case p.format < FormatJoin || m.Kind == Ack && !m.Starting:
+	case p.format < FormatJoin, m.Kind == Ack && !m.Starting:
 		return complete
 	case m.Kind == Ack && !m.Incomplete:
 		return plausible
@@ -73,7 +73,8 @@ func completenessOf(p *peer, m *Message) completeness {
 // other new nodes do not rely on this node's state, and [Majority] and [All] are not confirmed until
 // this node has found a member. Passing false ends the sync that [Engine.Await] began.
 func (e *Engine) SetStarting(starting bool) {
-	if e.initialSync.starting = starting; !starting {
+	e.initialSync.starting = starting
+	if !starting {
 		e.initialSync.end()
 	}
 }
@@ -141,7 +142,8 @@ func (is *initialSync) end() {
 	for _, p := range is.peers.all {
 		p.goal = nil
 	}
-	is.silent, is.ahead, is.lost, is.active = nil, nil, nil, false
+	is.silent, is.ahead, is.lost = nil, nil, nil
+	is.active = false
 }
 
 // Synced reports whether the initial sync is complete. That is so in either of two cases:
@@ -199,7 +201,7 @@ func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	is.dropReached(now)
 	limit := is.since.Add(is.cfg.JoinTimeout)
 	for _, p := range is.ahead {
-		if !is.hasSyncedState || p.state == PeerAlive && !p.goal.late {
+		if !is.hasSyncedState || (p.state == PeerAlive && !p.goal.late) {
 			if is.state.hasRefused(p.goal.missing[0].Replica) {
 				due = limit
 			}
@@ -246,7 +248,9 @@ func (is *initialSync) hasAskedEnough(now time.Time) bool {
 func (is *initialSync) dropReached(now time.Time) {
 	reached := func(g *goal) bool {
 		ok := is.reaches(now, g)
-		is.hasSyncedState = is.hasSyncedState || ok && g.completeness == complete
+		if ok && g.completeness == complete {
+			is.hasSyncedState = true
+		}
 		return ok
 	}
 	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.goal) })
@@ -269,17 +273,21 @@ func (is *initialSync) isIncomplete(now time.Time) bool {
 func (e *Engine) queryMembers(now time.Time, repeat bool, out *Output) {
 	is := &e.initialSync
 	is.retryAt = time.Time{}
-	if !is.active || is.answers == 0 || is.hasSyncedState && is.hasAskedEnough(now) {
+	if !is.active || is.answers == 0 {
+		return
+	}
+	if is.hasSyncedState && is.hasAskedEnough(now) {
 		return
 	}
 	if slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 }) {
 		is.retryAt = now.Add(e.cfg.Interval / 4)
 	}
-	if is.dropReached(now); slices.ContainsFunc(is.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
+	is.dropReached(now)
+	if slices.ContainsFunc(is.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
 		return
 	}
 	is.asked = true
-	e.querySome(now, is.silent, func(p *peer) bool { return p.goal.epoch == 0 || repeat && !is.hasSyncedState }, out)
+	e.querySome(now, is.silent, func(p *peer) bool { return p.goal.epoch == 0 || (repeat && !is.hasSyncedState) }, out)
 }
 
 // querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted
@@ -289,10 +297,13 @@ func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool,
 	if len(all) == 0 {
 		return
 	}
-	first, left, spare := e.cfg.Rand.Intn(len(all)), maxConcurrentQueries, e.spareQueries(now)
+	first := e.cfg.Rand.Intn(len(all))
+	left := maxConcurrentQueries
+	spare := e.spareQueries(now)
 	for i := 0; i < len(all) && left > 0 && spare > 0; i++ {
 		if p := all[(first+i)%len(all)]; p.state == PeerAlive && wanted(p) {
-			if left--; !e.isBusy(now, p) {
+			left--
+			if !e.isBusy(now, p) {
 				spare--
 				e.startExchange(now, p, out)
 			}
@@ -307,10 +318,15 @@ func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector)
 		return
 	}
 	if g := p.stream.get().goal; g != nil && g.epoch != m.From.Epoch {
-		g.epoch, g.missing = m.From.Epoch, is.entriesAhead(m, theirs)
+		g.epoch = m.From.Epoch
+		g.missing = is.entriesAhead(m, theirs)
 	}
-	g, level := p.goal, completenessOf(p, m)
-	if g == nil || g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
+	g := p.goal
+	level := completenessOf(p, m)
+	if g == nil {
+		return
+	}
+	if g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
 		return
 	}
 	mayPredate := p.format >= FormatJoin && (m.Kind != Ack || m.Exchange <= is.after)
@@ -320,7 +336,9 @@ func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector)
 	if g.epoch == 0 {
 		is.answers++
 	}
-	g.epoch, g.missing, g.completeness = m.From.Epoch, is.entriesAhead(m, theirs), level
+	g.epoch = m.From.Epoch
+	g.missing = is.entriesAhead(m, theirs)
+	g.completeness = level
 	delete(is.lost, p.name)
 	is.silent.set(p, level == partial)
 	is.ahead.add(p)

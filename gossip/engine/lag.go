@@ -54,8 +54,10 @@ func (e *Engine) Compare(now time.Time, m *Message) (c Comparison, ok bool) {
 			}
 		case !e.IsVanished(theirs.Replica):
 			missing := theirs.Version - own.Version
-			if c.Missing += uint64(missing); missing > most {
-				most, c.Furthest = missing, clock.Dot(theirs.Entry)
+			c.Missing += uint64(missing)
+			if missing > most {
+				most = missing
+				c.Furthest = clock.Dot(theirs.Entry)
 			}
 		}
 	}

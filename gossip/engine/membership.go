@@ -32,7 +32,9 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 	if ack.Format >= message.FormatPages && p.isStreamPeer() && e.hasHeardNoMember(now) {
 		ack.Incomplete = true
 	}
-	ack.ReportSum, ack.RetiredSum, ack.SeatSum = e.voters.reports.Sum(), e.state.retired.Sum(), e.voters.seats.Sum()
+	ack.ReportSum = e.voters.reports.Sum()
+	ack.RetiredSum = e.state.retired.Sum()
+	ack.SeatSum = e.voters.seats.Sum()
 	e.addRetirements(p, ack, syn.RetiredSum)
 	e.addReports(p, ack, syn.ReportSum)
 	if e.state.isRetired(syn.From) {

@@ -125,12 +125,21 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 		return e.cfg.Codec.Size(m)
 	}
 	e.packer.attachDoubts(m, e.state.doubtsAbout(missing))
-	if room = e.packer.roomIn(m, x, room); room <= 0 {
+	room = e.packer.roomIn(m, x, room)
+	if room <= 0 {
 		return e.cfg.Codec.Size(m)
 	}
 	done := e.packer.pack(m, x.peer, e.packer.sendableTo(x.peer, missing), x.theirs, room)
-	if gapless && pack.CutHoles(m) || e.recovery.markSuspectHoles(m, x.peer) {
-		if done.Size = e.cfg.Codec.Size(m); len(m.Batches) == 0 {
+	cut := false
+	if gapless {
+		cut = pack.CutHoles(m)
+	}
+	if !cut {
+		cut = e.recovery.markSuspectHoles(m, x.peer)
+	}
+	if cut {
+		done.Size = e.cfg.Codec.Size(m)
+		if len(m.Batches) == 0 {
 			done.Used = 0
 		}
 	}
@@ -149,14 +158,17 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 // room for updates at all.
 func (pk *packer) prepareForUpdates(m *Message, x *exchange) (gapless, ok bool) {
 	m.Exceptions = unsentExceptions(x.sentExceptions, pk.state.exceptions())
-	if ok = pk.hasRoom(m); !ok && len(m.Reports) > 0 {
+	ok = pk.hasRoom(m)
+	if !ok && len(m.Reports) > 0 {
 		reports := m.Reports
 		m.Reports = nil // later exchanges can carry them
-		if ok = pk.hasRoom(m); !ok {
+		ok = pk.hasRoom(m)
+		if !ok {
 			m.Reports = reports
 		}
 	}
-	if gapless = !ok; gapless {
+	gapless = !ok
+	if gapless {
 		m.Exceptions = nil
 		ok = pk.hasRoom(m)
 	}

@@ -101,7 +101,9 @@ func (pg *pager) start(p *peer) {
 }
 
 func (pg *pager) switchTo(p *peer) {
-	pg.isMixed = pg.isMixed || pg.after != "" && p != pg.peer
+	if pg.after != "" && p != pg.peer {
+		pg.isMixed = true
+	}
 	pg.peer = p
 }
 

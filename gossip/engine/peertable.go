@@ -148,7 +148,9 @@ func (pt *peerTable) setStanding(p *peer, to standing) {
 		}
 	}
 	p.leaving = p.leaving && to.epoch == p.epoch
-	p.epoch, p.state, p.role = to.epoch, to.state, to.role
+	p.epoch = to.epoch
+	p.state = to.state
+	p.role = to.role
 	pt.counts.add(p, +1)
 	pt.streamPeers.set(p, p.isStreamPeer())
 	pt.indexZone(p)
@@ -204,7 +206,8 @@ func (pt *peerTable) activate(p *peer) {
 
 // check returns an error if an index or a count is wrong.
 func (pt *peerTable) check() error {
-	alive, failed, count := 0, 0, peerCounts{}
+	var alive, failed int
+	var count peerCounts
 	for _, p := range pt.all {
 		count.add(p, +1)
 		l := pt.inState(p.state)

@@ -36,7 +36,8 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 		return
 	}
 	all := e.voters.reports.Choose(e.cfg.Rand)
-	if m.Reports = all; e.packer.hasRoom(m) {
+	m.Reports = all
+	if e.packer.hasRoom(m) {
 		return
 	}
 	m.Reports = all[:sort.Search(len(all), func(i int) bool {
@@ -49,7 +50,10 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 // interval, if it has work or another node has asked for reports. A dirty node reports only so that
 // seats can change.
 func (gc *collector) reportDue(now time.Time, v members.View) bool {
-	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsSeatChange() || now.Sub(gc.reportedAt) < gc.voters.reportInterval {
+	if gc.cfg.Silent || now.Sub(gc.reportedAt) < gc.voters.reportInterval {
+		return false
+	}
+	if !gc.state.isClean() && !v.WantsSeatChange() {
 		return false
 	}
 	return gc.hasWork(v) || v.ReportRequested(gc.state.self)

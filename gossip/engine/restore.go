@@ -120,7 +120,9 @@ func (st *state) restoreReplica(id clock.Replica) *replica {
 
 func (st *state) restoreBounds(r *replica, b bounds) {
 	st.setBounds(r, b.version, b.horizon)
-	r.head, r.floor, r.pruned = b.head, b.floor, b.pruned
+	r.head = b.head
+	r.floor = b.floor
+	r.pruned = b.pruned
 	st.setAccounted(r, b.version-min(b.version, b.unaccounted))
 }
 
@@ -167,7 +169,9 @@ func (st *state) finishRestore(now time.Time) {
 	life := st.journal.life
 	st.changes++
 	for _, r := range st.order {
-		r.advancedAt, r.supersededElsewhere, r.changedAt = st.changes, r.version, st.time.hlc.Last()
+		r.advancedAt = st.changes
+		r.supersededElsewhere = r.version
+		r.changedAt = st.time.hlc.Last()
 		st.collecting = st.collecting || r.floor > 0
 		st.floorRaises += min(uint64(r.floor), 1)
 		if r.pruned {

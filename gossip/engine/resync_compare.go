@@ -40,7 +40,8 @@ type servedRepair struct {
 // needed (R12). If only the peer is dirty, the peer starts it.
 func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, out *Output) {
 	e.scrubber.scrub(now, out)
-	if e.cfg.Unsafe.Classic || e.Clean() && len(m.Exceptions) > 0 {
+	onlyPeerIsDirty := e.Clean() && len(m.Exceptions) > 0
+	if e.cfg.Unsafe.Classic || onlyPeerIsDirty {
 		return
 	}
 	var differ []*space
@@ -49,7 +50,7 @@ func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, 
 			differ = append(differ, s)
 		}
 	}
-	if len(differ) == 0 && (e.Clean() || !e.recovery.wantsToSurvey(now, p) && e.recovery.gradeOf(p, x.ours, m) < settles) {
+	if len(differ) == 0 && (e.Clean() || (!e.recovery.wantsToSurvey(now, p) && e.recovery.gradeOf(p, x.ours, m) < settles)) {
 		return // a resync with this peer would achieve nothing and would delay resyncs with other peers
 	}
 	e.rounds.Wake()
@@ -63,7 +64,11 @@ func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, 
 
 // trim starts to trim the relayed spaces if that is due. p has sent this ACK, and has the vector theirs.
 func (e *Engine) trim(now time.Time, p *peer, theirs *vector.Vector, ack *Message, out *Output) {
-	if e.catchup.peer == nil && e.recovery.startTrim(now, p, theirs, ack) {
+	if e.catchup.peer != nil {
+		return
+	}
+	started := e.recovery.startTrim(now, p, theirs, ack)
+	if started {
 		e.continueRepair(now, out)
 	}
 }
@@ -130,7 +135,9 @@ func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep,
 		e.recovery.onStepSent(e.lastExchange)
 	}
 	m := e.newMessage(now, p, Repair, id)
-	m.Repair, m.Same, m.Unsure = step, e.Clean(), e.IsUnsure()
+	m.Repair = step
+	m.Same = e.Clean()
+	m.Unsure = e.IsUnsure()
 	if step.Phase == RepairDiffer || step.Phase == RepairVerdict {
 		e.packer.attachDoubts(m, e.state.doubts)
 	}
@@ -197,8 +204,11 @@ func (e *Engine) serveRepair(now time.Time, p *peer, m *Message, out *Output) {
 	case RepairJudge:
 		e.sendRepair(now, p, m.Exchange, e.verdict(p, m), out)
 	case RepairUpdates:
-		if s := e.state.spaces[step.Space]; s != nil && e.mergeRepaired(now, p, s, m, served.floorRaises, out) && e.recovery.mayBeDead(m) {
-			e.recovery.onUnchecked()
+		if s := e.state.spaces[step.Space]; s != nil {
+			merged := e.mergeRepaired(now, p, s, m, served.floorRaises, out)
+			if merged && e.recovery.mayBeDead(m) {
+				e.recovery.onUnchecked()
+			}
 		}
 		wanted := e.recovery.comparer(step.Space).Wanted(step, e.packer.maxRepairDots())
 		e.sendUpdates(now, p, m.Exchange, step.Space, step.Range, nil, wanted, out)
@@ -257,7 +267,9 @@ func (e *Engine) requestDots(now time.Time, c *comparison, out *Output) {
 // node lacks, and for a verdict on those that the peer lacks. In a fork, the larger content hash
 // wins.
 func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
-	rs, step, rng := &e.recovery.resync, m.Repair, m.Repair.Range
+	rs := &e.recovery.resync
+	step := m.Repair
+	rng := m.Repair.Range
 	r := e.state.lookup(rng.Replica)
 	if r == nil || r.version < rng.Through || rng.Through <= rng.From || !c.progress.Awaits(rng) {
 		return

@@ -52,7 +52,8 @@ func (pk *packer) offer(m *Message, x *exchange, missing []candidate) bool {
 	if !x.takesOffers {
 		return false
 	}
-	if missing = pk.sendableTo(x.peer, missing); !pk.exceedsUnpaced(x.peer, missing) {
+	missing = pk.sendableTo(x.peer, missing)
+	if !pk.exceedsUnpaced(x.peer, missing) {
 		return false
 	}
 	if b := x.peer.backlog.ptr; b != nil {
@@ -70,7 +71,8 @@ func (pk *packer) exceedsUnpaced(p *peer, missing []candidate) bool {
 	limit := min(maxUnpaced, cmp.Or(pk.cfg.Window, maxUnpaced))
 	for _, c := range missing {
 		for en := range c.replica.log.After(c.from) {
-			if size += updateOverhead + len(en.Update.Key) + len(en.Update.Value); size > limit {
+			size += updateOverhead + len(en.Update.Key) + len(en.Update.Value)
+			if size > limit {
 				return true
 			}
 		}
@@ -249,7 +251,9 @@ func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor
 		e.packer.attachDoubts(push, e.state.doubtsAbout(s.pending))
 		done := e.packer.packNext(push, x, divisor)
 		s.sent += uint32(done.Used)
-		if size = done.Size; e.recovery.markSuspectHoles(push, x.peer) {
+		size = done.Size
+		cut := e.recovery.markSuspectHoles(push, x.peer)
+		if cut {
 			s.pending = nil
 		}
 	} else { // the exceptions don't fit, so answer as for an ordinary PULL
@@ -257,7 +261,10 @@ func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor
 		s.pending = nil
 	}
 	if len(push.Batches) == 0 { // an empty PUSH tells the peer not to wait
-		push.Digest.Entries, push.Exceptions, size, s.pending = nil, nil, 0, nil
+		push.Digest.Entries = nil
+		push.Exceptions = nil
+		size = 0
+		s.pending = nil
 	}
 	return size
 }

@@ -126,7 +126,8 @@ func (sk *sketcher) cellsFor(p *peer, replicas int) int {
 	if n == 0 {
 		n = sketch.Cells(sk.differing)
 	}
-	if n > sketch.MaxCells || n >= replicas && n > cfg.Cells { // an entry takes about as many bytes as a cell
+	vectorIsShorter := n >= replicas && n > cfg.Cells // an entry takes about as many bytes as a cell
+	if n > sketch.MaxCells || vectorIsShorter {
 		return 0
 	}
 	return n
@@ -154,7 +155,10 @@ func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, st
 	if !e.packer.hasRoomForSketch(short) {
 		return false
 	}
-	*syn, x.sketch.cells, x.sketch.vector, x.sketch.sum = short, n, e.state.withoutHeld(x.ours), v.Sum()
+	*syn = short
+	x.sketch.cells = n
+	x.sketch.vector = e.state.withoutHeld(x.ours)
+	x.sketch.sum = v.Sum()
 	return true
 }
 
@@ -177,11 +181,13 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, requireKnown bo
 	}
 	own := e.state.snapshot(now)
 	d, ok := e.sketcher.difference(own, syn)
-	if !ok || requireKnown && len(d.Unknown) > 0 {
+	if !ok || (requireKnown && len(d.Unknown) > 0) {
 		ack := e.newMessage(now, p, Ack, syn.Exchange)
-		ack.To, ack.Format = syn.From.Epoch, min(formatShownBy(syn), e.cfg.newestFormat())
+		ack.To = syn.From.Epoch
+		ack.Format = min(formatShownBy(syn), e.cfg.newestFormat())
 		ack.Digest.Sketch = &message.Sketch{Unread: true}
-		fetchesItself := e.initialSync.active && p.state == PeerAlive || e.defersExchanges(now)
+		inInitialSync := e.initialSync.active && p.state == PeerAlive
+		fetchesItself := inInitialSync || e.defersExchanges(now)
 		ack.Incomplete = ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas()
 		out.send(p.name, false, ack)
 		return nil, nil
@@ -194,7 +200,8 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, requireKnown bo
 	for i := range d.Entries {
 		differing[i].Entry = d.Entries[i]
 	}
-	if decoded.vector = own; d.Len() > 0 {
+	decoded.vector = own
+	if d.Len() > 0 {
 		decoded.sketched = decoded.sketched.With(differing)
 		decoded.vector = decoded.sketched.With(decoded.listed)
 	}
@@ -301,7 +308,8 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 		if m.Exchange <= p.lastAnswered {
 			return nil // a duplicate or late SYN
 		}
-		if m, e.received.decoded = e.decodeSyn(now, p, m, false, out); m != nil {
+		m, e.received.decoded = e.decodeSyn(now, p, m, false, out)
+		if m != nil {
 			e.received.vector = e.received.decoded.vector
 		}
 		return m
@@ -343,7 +351,8 @@ func (e *Engine) observeHeads(m *Message) *vector.Vector {
 	if e.state.isRetired(m.From) {
 		theirs, shown = nil, nil
 	}
-	if e.state.recordHeads(shown); theirs == nil {
+	e.state.recordHeads(shown)
+	if theirs == nil {
 		return vector.Of(shown)
 	}
 	return theirs
@@ -367,7 +376,8 @@ func (e *Engine) setReceivedVector(now time.Time, m *Message) bool {
 		}
 		received.vector = received.vector.With(gone)
 	}
-	return m.SaysEqual() || m.Digest.Full && (received.decoded == nil || len(received.decoded.unknown) == 0)
+	knowsAllReplicas := received.decoded == nil || len(received.decoded.unknown) == 0
+	return m.SaysEqual() || (m.Digest.Full && knowsAllReplicas)
 }
 
 // stripSketch returns a copy of an ACK whose sketch can no longer be decoded. Only the listed

@@ -59,7 +59,8 @@ func (x *exchange) seekSnapshot(known []DigestEntry) {
 		for i < len(known) && known[i].Replica.Compare(r.replica) < 0 {
 			i++
 		}
-		if r.wanted = i < len(known) && known[i].Replica == r.replica; !r.wanted {
+		r.wanted = i < len(known) && known[i].Replica == r.replica
+		if !r.wanted {
 			continue
 		}
 		r.from = min(max(r.start, known[i].Version), r.through)
@@ -108,7 +109,8 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 				m.Unsure = true // the update is left out, and its hole must not count as dead
 				continue
 			}
-			if full = len(b.Updates) == MaxBatch; !full {
+			full = len(b.Updates) == MaxBatch
+			if !full {
 				n = sizer.Add(u)
 				alone := sent == len(b.Updates) && (sent == 0 || pack.IsJoined(b.Updates[0], u)) // R2
 				full = n > limit && !(alone && pk.fits(x.peer, n, pack.WriteSize(pk.cfg.Codec, b.Updates, u)))

@@ -96,7 +96,7 @@ func (e *Engine) syncStreamPeers(now time.Time, out *Output) {
 // as they are.
 func (e *Engine) Wait(now time.Time, name string) {
 	p := e.peers.byName[name]
-	if p == nil || !p.isStreamPeer() && !e.peers.followers[name] {
+	if p == nil || (!p.isStreamPeer() && !e.peers.followers[name]) {
 		return
 	}
 	for _, x := range []*exchange{p.outgoing, p.incoming, p.serving} {
@@ -164,8 +164,9 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 func (e *Engine) Hear(lives []clock.Replica) {
 	for _, id := range lives {
 		_, known := e.voters.remote[id.Node]
-		if !known && len(e.voters.remote) >= e.cfg.MaxPeers ||
-			id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
+		noRoom := !known && len(e.voters.remote) >= e.cfg.MaxPeers
+		isInvalid := id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0
+		if noRoom || isInvalid || id.Node == e.state.self.Node {
 			continue
 		}
 		if e.state.retired.HasLeft(id) {

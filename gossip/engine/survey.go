@@ -80,7 +80,7 @@ func (rc *recovery) isSurveyed(now time.Time) bool {
 		return false
 	}
 	v := rc.voters.view(now)
-	return len(rc.peers.streamPeers) > 0 || v.HasMajority() && !v.Has(members.Distant)
+	return len(rc.peers.streamPeers) > 0 || (v.HasMajority() && !v.Has(members.Distant))
 }
 
 // concludeSurvey makes this node clean if its survey is complete (R12). It stops waiting for the

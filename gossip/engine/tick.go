@@ -73,7 +73,8 @@ func (e *Engine) Tick(now time.Time) Output {
 		e.startExchange(now, p, &out)
 	}
 	if p != nil && e.rounds.Interval() < e.cfg.Interval && !e.broadcast.isLinked() && e.spareQueries(now) > 0 {
-		if p = e.choosePartner(now, 1); p != nil {
+		p = e.choosePartner(now, 1)
+		if p != nil {
 			e.startExchange(now, p, &out)
 		}
 	}

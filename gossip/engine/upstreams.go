@@ -152,7 +152,9 @@ func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *
 		}
 		if c.through <= c.done || !up.reachesTarget(now, known, c.target) ||
 			!up.reachesTarget(now, up.state.snapshot(now), c.target) {
-			c.through, c.target, c.coveredBy = r.Safe, up.newTarget(now, known), map[*peer]bool{}
+			c.through = r.Safe
+			c.target = up.newTarget(now, known)
+			c.coveredBy = map[*peer]bool{}
 		}
 	}
 }

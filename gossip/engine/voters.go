@@ -67,7 +67,9 @@ func (vs *voters) describe(now time.Time, node string) members.Node {
 	if node == vs.state.self.Node {
 		n.Epoch = vs.state.self.Epoch
 	} else if p := vs.peers.byName[node]; p != nil {
-		n.Epoch, n.Peer, n.Confirms = p.epoch, vs.isMember(now, p), vs.canConfirm(now, p)
+		n.Epoch = p.epoch
+		n.Peer = vs.isMember(now, p)
+		n.Confirms = vs.canConfirm(now, p)
 		if p.state == PeerFailed {
 			n.Failed = p.problems.get().failedAt
 		}
@@ -111,8 +113,11 @@ func (vs *voters) canConfirm(now time.Time, p *peer) bool {
 
 // isCurrent reports whether r is the current incarnation of this node or of a member.
 func (vs *voters) isCurrent(now time.Time, r *replica) bool {
+	if r.id == vs.state.self {
+		return true
+	}
 	p := vs.peers.byName[r.id.Node]
-	return r.id == vs.state.self || p != nil && p.epoch == r.id.Epoch && vs.isMember(now, p) && !vs.state.isRetired(r.id)
+	return p != nil && p.epoch == r.id.Epoch && vs.isMember(now, p) && !vs.state.isRetired(r.id)
 }
 
 func (vs *voters) mergeReport(now time.Time, r *Report) {
@@ -326,13 +331,15 @@ func (vs *voters) restoreMembers(c *record.Changes) {
 		if vs.absent.epochs == nil {
 			vs.absent.epochs = map[string]uint64{}
 		}
-		if vs.absent.epochs[m.Node] = m.Epoch; m.Epoch == 0 {
+		vs.absent.epochs[m.Node] = m.Epoch
+		if m.Epoch == 0 {
 			delete(vs.absent.epochs, m.Node)
 		}
 		vs.census.Touch(m.Node)
 	}
 	for _, m := range c.Former {
-		if vs.former[m.Node] = m.Epoch; m.Epoch == 0 {
+		vs.former[m.Node] = m.Epoch
+		if m.Epoch == 0 {
 			delete(vs.former, m.Node)
 		}
 		vs.census.Touch(m.Node)

@@ -81,7 +81,8 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	e.time.hlc = hlc
 	out.Changed = e.writeChanges[:0]
 	e.issue(self, s, updates, &out)
-	if e.writeChanges = out.Changed; cap(e.writeChanges) > maxReusedWriteChanges {
+	e.writeChanges = out.Changed
+	if cap(e.writeChanges) > maxReusedWriteChanges {
 		e.writeChanges = nil
 	}
 	e.state.advanceAccounted()

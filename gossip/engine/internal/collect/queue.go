@@ -79,7 +79,8 @@ func (q *Queue[R]) firstHeap() *chunkedHeap[R] {
 // [Queue.Settle] has returned true. The other queue must not have such a merge pending.
 func (q *Queue[R]) Merge(other *Queue[R]) {
 	if other.items.count > q.items.count { // move the smaller heap
-		q.items, other.items, q.unswept = other.items, q.items, 0
+		q.items, other.items = other.items, q.items
+		q.unswept = 0
 	}
 	if other.items.count > 0 {
 		q.merged = &Queue[R]{items: other.items, merged: q.merged}
@@ -120,7 +121,8 @@ func (q *Queue[R]) Add(item Item[R], retained func() int) {
 func (q *Queue[R]) sweep() {
 	q.unswept = min(q.unswept, q.items.count)
 	for range min(sweepStep, q.unswept) {
-		if q.unswept--; !q.items.at(q.unswept).IsRetained() {
+		q.unswept--
+		if !q.items.at(q.unswept).IsRetained() {
 			q.items.remove(q.unswept)
 		}
 	}
@@ -157,7 +159,8 @@ func (h *chunkedHeap[R]) push(item Item[R]) {
 // remove removes the item at index i.
 func (h *chunkedHeap[R]) remove(i int) {
 	last := *h.at(h.count - 1)
-	if h.dropLast(); i < h.count {
+	h.dropLast()
+	if i < h.count {
 		h.place(i, last)
 	}
 }

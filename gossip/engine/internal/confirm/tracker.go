@@ -49,7 +49,8 @@ func (t *Tracker) Wanted() []message.DigestEntry { return t.wanted }
 // Start records that a caller waits for acknowledgments, and that at least fanout peers are to be
 // asked. It reports whether no other caller was waiting.
 func (t *Tracker) Start(now time.Time, fanout int) (wasIdle bool) {
-	if wasIdle = !t.Active(); wasIdle {
+	wasIdle = !t.Active()
+	if wasIdle {
 		t.backoff = t.MinBackoff
 		t.retryAt = now.Add(t.backoff)
 	}
@@ -58,7 +59,12 @@ func (t *Tracker) Start(now time.Time, fanout int) (wasIdle bool) {
 }
 
 // Stop records that no caller is waiting any more. The acknowledgments are kept.
-func (t *Tracker) Stop() { t.wanted, t.fanout, t.backoff, t.retryAt = nil, 0, 0, time.Time{} }
+func (t *Tracker) Stop() {
+	t.wanted = nil
+	t.fanout = 0
+	t.backoff = 0
+	t.retryAt = time.Time{}
+}
 
 // Active reports whether a caller is waiting.
 func (t *Tracker) Active() bool { return !t.retryAt.IsZero() }
@@ -198,7 +204,8 @@ func (t *Tracker) setAcked(p *peer, acked []message.DigestEntry) {
 		i := t.search(p.acked, p.name)
 		t.order = slices.Delete(t.order, i, i+1)
 	}
-	if p.acked = acked; len(acked) > 0 {
+	p.acked = acked
+	if len(acked) > 0 {
 		t.order = slices.Insert(t.order, t.search(acked, p.name), p)
 	}
 }

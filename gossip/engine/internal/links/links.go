@@ -144,7 +144,8 @@ func (ls *Links) Next(now time.Time, peer string) []Cursor {
 	}
 	l.progressAt = now
 	missing := l.appendMissing(ls.missing[:0])
-	if ls.missing = missing; len(missing) > 0 && now.Before(l.pausedUntil) {
+	ls.missing = missing
+	if len(missing) > 0 && now.Before(l.pausedUntil) {
 		if ls.resumeAt.IsZero() || l.pausedUntil.Before(ls.resumeAt) {
 			ls.resumeAt = l.pausedUntil
 		}

@@ -120,14 +120,17 @@ func (ls *Links) BorrowTrees(r *Replica, others ...*Replica) {
 // links. A peer that has pruned r on its link is not a child.
 func (ls *Links) RecordFirst(r *Replica, peer string) {
 	rt := ls.route(r)
-	rt.missed, rt.offTree = 0, false
+	rt.missed = 0
+	rt.offTree = false
 	switch {
 	case rt.source == peer:
-		rt.overtaken, rt.unproven = 0, false
+		rt.overtaken = 0
+		rt.unproven = false
 	case ls.links[rt.source] == nil:
 		ls.setSource(r, &rt, peer)
 	case !rt.prunedIn.has(ls.links[peer].bit):
-		if rt.overtaken++; rt.overtaken >= maxMisses || rt.prunedOut.has(ls.links[peer].bit) {
+		rt.overtaken++
+		if rt.overtaken >= maxMisses || rt.prunedOut.has(ls.links[peer].bit) {
 			ls.setSource(r, &rt, peer)
 		}
 	}
@@ -164,7 +167,7 @@ func (ls *Links) RecordMiss(r *Replica, recent bool) bool {
 	rt.missed++
 	rt.offTree = true
 	ls.setRoute(r, rt)
-	return rt.missed >= maxMisses || recent && ls.links[rt.source] == nil
+	return rt.missed >= maxMisses || (recent && ls.links[rt.source] == nil)
 }
 
 // isInTree reports whether the link carries r as part of its tree.

@@ -36,7 +36,8 @@ func (ls *Links) Spread() clock.Version { return ls.room.spread }
 func (ls *Links) RecordWrite(u *model.Update) {
 	m, weight := &ls.room, weigh(u)
 	m.left -= weight
-	if m.avgWeight += (float64(weight) - m.avgWeight) / 64; m.avgWeight < minWeight {
+	m.avgWeight += (float64(weight) - m.avgWeight) / 64
+	if m.avgWeight < minWeight {
 		m.avgWeight = float64(weight) // the first write
 	}
 }

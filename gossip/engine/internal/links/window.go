@@ -106,7 +106,8 @@ func (w *window) add(f Flight, wantsReceipt bool) {
 	if w.IsFull() {
 		w.fullAt = f.Number
 	}
-	if w.sinceRequest += f.Weight; wantsReceipt {
+	w.sinceRequest += f.Weight
+	if wantsReceipt {
 		w.sinceRequest = 0
 	}
 }
@@ -135,9 +136,12 @@ func (w *window) Acknowledge(now time.Time, number uint64, exchangeRTT time.Dura
 	// Receipts alone cannot tell a long path from large messages on a slow one. So exchanges supply
 	// the base RTT of a new link. They also correct it when even the smallest window does not make
 	// receipts prompt, because the route may have changed.
-	suspect := w.size == minWindow && w.lateThrough > 0 && (!m.MostlySuperseded && !w.rtt.busy || now.Sub(w.baseAt) >= pausedBaseAge)
+	lateAtMinimum := w.size == minWindow && w.lateThrough > 0
+	exchangesAreSlow := m.MostlySuperseded || w.rtt.busy
+	suspect := lateAtMinimum && (!exchangesAreSlow || now.Sub(w.baseAt) >= pausedBaseAge)
 	if exchangeRTT > 0 && (w.rtt.base == 0 || suspect) {
-		w.rtt.base, w.baseAt = exchangeRTT, now
+		w.rtt.base = exchangeRTT
+		w.baseAt = now
 	}
 	rtt := max(now.Sub(m.At), 1)
 	w.rtt.add(rtt, m.load)
@@ -212,8 +216,12 @@ func (w *window) isStuck(now time.Time) bool {
 func (w *window) expire(now time.Time, timeout time.Duration) {
 	timeouts := min(max(w.weight/initialWindow, 1), maxTimeouts)
 	if w.IsFull() && now.Sub(w.progressAt)/time.Duration(timeouts) >= timeout {
-		w.inFlight, w.weight, w.progressAt = nil, 0, now
-		w.size, w.rtt.last, w.rtt.lastLoad = minWindow, 0, 0
+		w.inFlight = nil
+		w.weight = 0
+		w.progressAt = now
+		w.size = minWindow
+		w.rtt.last = 0
+		w.rtt.lastLoad = 0
 	}
 }
 

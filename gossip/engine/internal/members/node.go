@@ -73,16 +73,21 @@ func (c *Census) statusOf(name string) status {
 	s.lastEpoch = s.latest()
 	switch r := s.slot; {
 	case s.self:
-		s.member, s.id.Epoch = true, s.Epoch
+		s.member = true
+		s.id.Epoch = s.Epoch
 		return s
 	case s.Peer && s.Failed.IsZero():
-		s.member, s.id.Epoch = true, max(s.Epoch, s.lastEpoch)
+		s.member = true
+		s.id.Epoch = max(s.Epoch, s.lastEpoch)
 	case r != nil && r.HLC > r.goneAt && c.Retirements.Stage(r.Member) == Running:
-		s.remote, s.member = true, c.isRecent(r) && r.HLC > c.Seats.Of(name).Failed
+		s.remote = true
+		s.member = c.isRecent(r) && r.HLC > c.Seats.Of(name).Failed
 	}
-	s.absent = !s.member && (s.Peer || s.remote && c.isRecent(s.slot))
+	s.absent = !s.member && (s.Peer || (s.remote && c.isRecent(s.slot)))
 	if r := s.slot; s.member && r != nil && r.Member.Epoch >= s.id.Epoch {
-		s.id, s.report, s.behind = r.Member, &r.Report, s.version(r.Member.Epoch) < r.Head
+		s.id = r.Member
+		s.report = &r.Report
+		s.behind = s.version(r.Member.Epoch) < r.Head
 	}
 	return s
 }
@@ -97,7 +102,8 @@ func (c *Census) isRecent(r *reportSlot) bool {
 // its version. It must retain nothing and never write again, because it is retired or the node has
 // a later incarnation.
 func (s *status) isPrunable(r Replica, c *Census) bool {
-	if !r.Empty || r.Version == 0 || r.Pruned || s.self && r.ID == s.id || r.isIncomplete() || r.ID.Epoch <= c.Seats.Pinned() {
+	isOwnCurrent := s.self && r.ID == s.id
+	if !r.Empty || r.Version == 0 || r.Pruned || isOwnCurrent || r.isIncomplete() || r.ID.Epoch <= c.Seats.Pinned() {
 		return false
 	}
 	return r.ID.Epoch < max(s.id.Epoch, s.lastEpoch) || c.Retirements.Stage(r.ID) != Running
@@ -106,7 +112,8 @@ func (s *status) isPrunable(r Replica, c *Census) bool {
 // steady returns the incarnation whose further updates cannot change a view, or zero. That is a
 // member's current incarnation, once all the updates that it reported have arrived.
 func (s *status) steady(retired *Retirements) clock.Replica {
-	present := s.self || s.Peer && s.Failed.IsZero() && (s.Epoch == 0 || s.Epoch == s.id.Epoch)
+	isLivePeer := s.Peer && s.Failed.IsZero() && (s.Epoch == 0 || s.Epoch == s.id.Epoch)
+	present := s.self || isLivePeer
 	if !present || s.behind || s.version(s.id.Epoch) == 0 || retired.Stage(s.id) != Running {
 		return clock.Replica{}
 	}

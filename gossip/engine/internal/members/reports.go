@@ -70,7 +70,9 @@ func (rs *Reports) Merge(h *updates.Hasher, now time.Time, r *message.Report) bo
 		rs.sum -= h.Report(&s.Report)
 	}
 	s := rs.slots[i]
-	s.Report, s.arrived, s.element = *r, now, rs.recent.touch(s, s.element)
+	s.Report = *r
+	s.arrived = now
+	s.element = rs.recent.touch(s, s.element)
 	rs.sum += h.Report(r)
 	return true
 }

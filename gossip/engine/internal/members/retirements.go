@@ -241,7 +241,8 @@ func PruningOf(t *message.Retirement, epoch uint64) (p message.Pruning, ok bool)
 // IsValid reports whether the lists of t are sorted, and agree with each other.
 func IsValid(t *message.Retirement) bool {
 	for i, p := range t.Prunings {
-		if i > 0 && t.Prunings[i-1].Epoch >= p.Epoch || p.IsRevived() == IsPruned(t, p.Epoch) {
+		outOfOrder := i > 0 && t.Prunings[i-1].Epoch >= p.Epoch
+		if outOfOrder || p.IsRevived() == IsPruned(t, p.Epoch) {
 			return false
 		}
 	}

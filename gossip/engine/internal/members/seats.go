@@ -63,7 +63,8 @@ func (s *Seats) Merge(h *updates.Hasher, t message.Seat, limit int) bool {
 	t.Turn = max(t.Turn, before.Turn)
 	t.Failed = max(t.Failed, before.Failed)
 	t.Pinned = max(t.Pinned, before.Pinned)
-	if t == before || s.Len() >= limit && s.get(t.Node) == nil {
+	noRoom := s.Len() >= limit && s.get(t.Node) == nil
+	if t == before || noRoom {
 		return false
 	}
 	s.set(h, t.Node, t, hashOfSeat(h, t))
@@ -185,10 +186,12 @@ func (v View) EndSeatChanges() (changed []message.Seat) {
 	if !v.Has(changing) {
 		return nil
 	}
-	c, informed := v.census, tally{voters: v.tally.voters}
+	c := v.census
+	informed := tally{voters: v.tally.voters}
 	c.walk(&c.root, active, func(s *status) {
 		p := c.Seats.phaseOf(s.id.Node)
-		if s.self || s.report != nil && s.report.Seats == c.Seats.Stamp() {
+		reportsSameSeats := s.report != nil && s.report.Seats == c.Seats.Stamp()
+		if s.self || reportsSameSeats {
 			for i, n := range p.electorates() {
 				informed.votes[i] += n
 			}

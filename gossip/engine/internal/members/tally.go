@@ -71,7 +71,7 @@ func (c *common[T]) add(o common[T]) {
 }
 
 // allEqual reports whether all values equal v. That is true of an empty set.
-func (c common[T]) allEqual(v T) bool { return !c.nonEmpty || !c.mixed && c.value == v }
+func (c common[T]) allEqual(v T) bool { return !c.nonEmpty || (!c.mixed && c.value == v) }
 
 // ages holds the two events that are nearest to an age limit, one on each side of it.
 type ages[T cmp.Ordered] struct {
@@ -138,11 +138,16 @@ func (t *tally) addTrait(trait Trait, holds bool) {
 func (c *Census) tallyOf(s *status, h *updates.Hasher) tally {
 	t := c.tallyOfReplicas(s, h)
 	if s.member {
-		t.others, t.members = oneIf(!s.self), h.Member(clock.Dot{Replica: s.id}, 0)
+		t.others = oneIf(!s.self)
+		t.members = h.Member(clock.Dot{Replica: s.id}, 0)
 	}
 	if r := s.report; r != nil && !s.behind {
-		t.complete, t.reported, t.safe, t.views = 1, r.HLC, r.Safe, only([2]message.Hash{r.View, r.Outside})
-		if t.addTrait(legacy, r.Seats == 0); r.Seats != 0 {
+		t.complete = 1
+		t.reported = r.HLC
+		t.safe = r.Safe
+		t.views = only([2]message.Hash{r.View, r.Outside})
+		t.addTrait(legacy, r.Seats == 0)
+		if r.Seats != 0 {
 			t.seats = only(r.Seats)
 		}
 	}
@@ -170,7 +175,8 @@ func (c *Census) countSeat(t *tally, s *status) {
 	if !s.member && !c.mayBeAlive(s) {
 		return
 	}
-	if t.voters = p.electorates(); s.member {
+	t.voters = p.electorates()
+	if s.member {
 		t.votes = t.voters
 	}
 	t.addTrait(returned, s.member && p == excluded)
@@ -200,7 +206,9 @@ func (c *Census) tallyOfReplicas(s *status, h *updates.Hasher) (t tally) {
 		idle := s.isPrunable(r, c)
 		t.addTrait(Prunable, idle)
 		t.addTrait(Missing, r.Head != r.Version && r.ID != steady)
-		if s.member && r.ID == s.id || r.Head == 0 && r.Version == 0 || r.Pruned {
+		isCurrent := s.member && r.ID == s.id
+		neverWrote := r.Head == 0 && r.Version == 0
+		if isCurrent || neverWrote || r.Pruned {
 			continue
 		}
 		t.addTrait(PrunableFormer, idle)

@@ -25,7 +25,8 @@ const maxArrivals = 16
 // exchange, so that every update that is sent has an arrival time.
 func (a *Arrivals) Record(version clock.Version, now time.Time) {
 	n := len(*a)
-	if n > 0 && (*a)[n-1].through == version || version == 0 {
+	isRecorded := n > 0 && (*a)[n-1].through == version
+	if isRecorded || version == 0 {
 		return
 	}
 	if n > 0 && (*a)[n-1].through > version {

@@ -89,12 +89,15 @@ func BeforeHole(b message.Batch, known clock.Version) message.Batch {
 		through = max(through, b.Updates[n].Version)
 	}
 	if n < len(b.Updates) {
-		n, through = WholeBefore(b.Updates[:n], b.Updates[n]), known
+		n = WholeBefore(b.Updates[:n], b.Updates[n])
+		through = known
 		if n > 0 {
 			through = max(known, b.Updates[n-1].Version)
 		}
 	}
-	b.Updates, b.Through, b.Closed = b.Updates[:n], through, false
+	b.Updates = b.Updates[:n]
+	b.Through = through
+	b.Closed = false
 	return b
 }
 
@@ -145,8 +148,9 @@ func (g *batchBuilder) fill(b *message.Batch, room int, gapless bool) *model.Upd
 			return u
 		}
 		n := g.size + g.packer.Codec.UpdateSize(u)
-		first := g.room.AtLeastOneWrite && (len(b.Updates) == 0 || !g.packer.SplitWrites && IsJoined(b.Updates[0], u))
-		if n > room && !(first && n <= g.room.MaxBytes) || len(b.Updates) == message.MaxBatch {
+		first := g.room.AtLeastOneWrite && (len(b.Updates) == 0 || (!g.packer.SplitWrites && IsJoined(b.Updates[0], u)))
+		fits := n <= room || (first && n <= g.room.MaxBytes)
+		if !fits || len(b.Updates) == message.MaxBatch {
 			return u
 		}
 		g.size = n

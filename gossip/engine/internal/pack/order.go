@@ -120,7 +120,8 @@ func (p *Packer) allot(m *message.Message, turns []*turn, limit int) {
 	size := func(n int) int { // of the message with the first n updates, taken round-robin
 		trial.Batches = trial.Batches[:0]
 		for i, t := range turns {
-			if t.allow(n, i, len(turns)); t.maxUpdates > 0 {
+			t.allow(n, i, len(turns))
+			if t.maxUpdates > 0 {
 				peeked[i] = t.Log.Peek(t.From, t.maxUpdates, peeked[i])
 				us := peeked[i][:min(t.maxUpdates, len(peeked[i]))]
 				trial.Batches = append(trial.Batches, message.Batch{Replica: t.Replica, From: t.From, Floor: t.Floor, Updates: us})

@@ -138,7 +138,7 @@ func (p *Builder) Finish(theirs Known) Packed {
 // runPhase runs the turns of a phase until one does not fit.
 func (p *Builder) runPhase(ph phase) {
 	for _, t := range ph.turns {
-		if t.done || t.maxUpdates == 0 || ph.skipOpen && t.open {
+		if t.done || t.maxUpdates == 0 || (ph.skipOpen && t.open) {
 			continue
 		}
 		if !p.run(t, ph.limit) {
@@ -269,13 +269,13 @@ func (p *Builder) continuesWrite(b *message.Batch, u *model.Update) bool {
 // isAlone reports whether the message holds only the write of u, which is then sent regardless of
 // the budget (R2).
 func (p *Builder) isAlone(b *message.Batch, u *model.Update) bool {
-	return p.updates == 0 || p.updates == len(b.Updates) && !p.packer.SplitWrites && IsJoined(b.Updates[0], u)
+	return p.updates == 0 || (p.updates == len(b.Updates) && !p.packer.SplitWrites && IsJoined(b.Updates[0], u))
 }
 
 // removeWrite removes the earlier updates of u's write from b, the last batch, because u does not
 // fit. They stay if the message holds nothing else: a write that fits in no message is split.
 func (p *Builder) removeWrite(b *message.Batch, u *model.Update) {
-	if p.packer.SplitWrites || len(p.batches) == 1 && p.isAlone(b, u) {
+	if p.packer.SplitWrites || (len(p.batches) == 1 && p.isAlone(b, u)) {
 		return
 	}
 	n := WholeBefore(b.Updates, u)
@@ -284,7 +284,8 @@ func (p *Builder) removeWrite(b *message.Batch, u *model.Update) {
 	}
 	p.updates -= len(b.Updates) - n
 	b.Updates = slices.Delete(b.Updates, n, len(b.Updates))
-	if b.Through = b.From; n > 0 {
+	b.Through = b.From
+	if n > 0 {
 		b.Through = b.Updates[n-1].Version
 	}
 	m := *p.m

@@ -55,7 +55,8 @@ func (c *Comparer) Differing(theirs []message.ReplicaHash) []message.ReplicaHash
 	var differ []message.ReplicaHash
 	for i, h := range theirs {
 		r, ok := c.Lookup(h.Replica)
-		if !ok || r.Version < h.Through || i > 0 && !follows(theirs[i-1], h) {
+		outOfOrder := i > 0 && !follows(theirs[i-1], h)
+		if !ok || r.Version < h.Through || outOfOrder {
 			continue
 		}
 		if own, _ := c.hashOf(&r, h.From, h.Through); own != h.Hash || r.Floor > h.Floor {
@@ -68,7 +69,7 @@ func (c *Comparer) Differing(theirs []message.ReplicaHash) []message.ReplicaHash
 // follows reports whether the range b comes after a.
 func follows(a, b message.ReplicaHash) bool {
 	c := a.Replica.Compare(b.Replica)
-	return c < 0 || c == 0 && a.Through <= b.From
+	return c < 0 || (c == 0 && a.Through <= b.From)
 }
 
 // Narrow handles the ranges whose hashes differ at the peer. It returns the hashes of the parts of
@@ -128,7 +129,8 @@ func (c *Comparer) Dots(rng message.Range, limit, bytes int) (step *message.Repa
 			rng.Through = u.Version - 1
 			break
 		}
-		if bytes -= len(u.Key) + len(u.Value); c.Hasher.IsDamaged(en) {
+		bytes -= len(u.Key) + len(u.Value)
+		if c.Hasher.IsDamaged(en) {
 			damaged = append(damaged, en)
 			continue
 		}

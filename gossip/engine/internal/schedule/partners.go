@@ -55,7 +55,8 @@ func (s shuffle) walk(x, first, step int) int {
 				left, right = right^s.mix(left, round)&mask, left
 			}
 		}
-		if x = int(left<<s.half | right); x < s.n {
+		x = int(left<<s.half | right)
+		if x < s.n {
 			return x
 		}
 	}

@@ -165,10 +165,12 @@ func peel(row []cell) (found map[uint64]int64, ok bool) {
 		if !ok {
 			continue
 		}
-		if n++; n > len(row) {
+		n++
+		if n > len(row) {
 			return nil, false
 		}
-		if found[id] += delta; found[id] == 0 {
+		found[id] += delta
+		if found[id] == 0 {
 			delete(found, id)
 		}
 		change := row[i]

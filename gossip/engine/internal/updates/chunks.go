@@ -60,7 +60,8 @@ func (l *chunks) chunkOf(version clock.Version) int {
 
 // find returns where version is, or would be inserted: chunk i, entry j.
 func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
-	if i = l.chunkOf(version); version == 0 || i == len(l.list) {
+	i = l.chunkOf(version)
+	if version == 0 || i == len(l.list) {
 		return i, 0, false
 	}
 	j, ok = l.list[i].search(version)
@@ -70,7 +71,8 @@ func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
 // locate returns where u itself is: chunk i, entry j. It compares addresses, outward from where the
 // version is expected, and so reads no other update.
 func (l *chunks) locate(u *model.Update) (i, j int, ok bool) {
-	if i = l.chunkOf(u.Version); i == len(l.list) || u.Version < l.list[i].first {
+	i = l.chunkOf(u.Version)
+	if i == len(l.list) || u.Version < l.list[i].first {
 		return 0, 0, false
 	}
 	c := &l.list[i]
@@ -140,7 +142,8 @@ func (l *chunks) insert(o Hashed, h *Hasher) {
 	i, j, _ := l.find(version)
 	l.list[i].unshare()
 	if len(l.list[i].entries) == ChunkLen {
-		if l.split(i, h); j > ChunkLen/2 {
+		l.split(i, h)
+		if j > ChunkLen/2 {
 			i, j = i+1, j-ChunkLen/2
 		}
 	}
@@ -224,7 +227,8 @@ func Shrink[S ~[]E, E any](s S) S {
 func (l *chunks) above(version clock.Version) (i, j int) {
 	i, j, ok := l.find(version)
 	if ok {
-		if j++; j == len(l.list[i].entries) {
+		j++
+		if j == len(l.list[i].entries) {
 			i, j = i+1, 0
 		}
 	}

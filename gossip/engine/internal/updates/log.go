@@ -137,7 +137,8 @@ func (l *Log) Peek(version clock.Version, n int, prefix []*model.Update) []*mode
 		version = prefix[len(prefix)-1].Version
 	}
 	for en := range l.After(version) {
-		if prefix = append(prefix, en.Update); len(prefix) == n {
+		prefix = append(prefix, en.Update)
+		if len(prefix) == n {
 			break
 		}
 	}

@@ -56,7 +56,9 @@ func (s *Sums) remove(o Hashed) {
 		sum.hash, sum.count = sum.hash.Minus(o.Member), sum.count-1
 	} else if i, ok := s.search(o.Update.Space); ok {
 		sum := &(*s)[i]
-		if sum.hash, sum.count = sum.hash.Minus(o.Member), sum.count-1; sum.count == 0 {
+		sum.hash = sum.hash.Minus(o.Member)
+		sum.count--
+		if sum.count == 0 {
 			*s = slices.Delete(*s, i, i+1)
 		}
 	}
@@ -99,7 +101,7 @@ func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment]
 		}
 		i, begin := l.chunks.above(from)
 		last, end := l.chunks.above(through) // the first entry after the range
-		for ; i < last || i == last && begin < end; i, begin = i+1, 0 {
+		for ; i < last || (i == last && begin < end); i, begin = i+1, 0 {
 			c := &l.chunks.list[i]
 			all := c.entries
 			if i == last {
