@@ -87,6 +87,7 @@ func (st *state) skipSuperseded() (more bool) {
 // and become clean. So dropping an update raises the floor of its replica, every batch carries that
 // floor, and a node that receives an open hole below it resyncs; see [recovery.acceptBelowFloor].
 func (st *state) collect(through clock.Timestamp) (more bool) {
+	// Collection changes models, so it waits while an expiry is split across calls.
 	for n := 0; n < maxCollectPerTick && st.split.at == 0 && st.isDue(through); n++ {
 		item := st.collectable.Pop()
 		dropped := st.collectOne(item, through)
@@ -128,6 +129,7 @@ func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Times
 		return
 	}
 	st.liftFloor(r, floor)
+	// List the updates first, because dropping them changes the log.
 	var dead []*model.Update
 	for en := range r.log.After(0) {
 		if en.Update.Version > r.floor {
@@ -139,6 +141,7 @@ func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Times
 	}
 	for _, u := range dead {
 		s := st.spaces[u.Space]
+		// A pending expiry must finish before the model changes.
 		st.finishExpiry(s, out)
 		s.model.Discard(u)
 		st.removeFromLog(s, r, u)

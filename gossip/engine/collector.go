@@ -74,6 +74,9 @@ func (e *Engine) runCollection(now time.Time) {
 	e.collector.collectAt = now.Add(min(e.cfg.Interval, e.cfg.ReportInterval))
 	e.collector.unfinished = false
 	e.state.releasePruned()
+
+	// A follower repeats the collections of its upstreams. One that is unfinished has used up this call's
+	// batch.
 	if e.upstreams.collect(now) {
 		e.collector.collectSoon(now)
 		return
@@ -85,6 +88,10 @@ func (e *Engine) runCollection(now time.Time) {
 	if e.state.skipSuperseded() {
 		e.collector.collectSoon(now)
 	}
+
+	// Report first, because that can change the seats, and the stable time must come from the resulting
+	// view. A node that is dirty, or cannot track all replicas, may lack updates, so it has no stable
+	// time.
 	v := e.report(now)
 	waits := e.state.countDead() > 0 || v.Has(members.PrunableFormer)
 	cannotRepair := !e.Clean() && !v.HasMajority() // the operator needs to know which voters are missing
@@ -96,6 +103,7 @@ func (e *Engine) runCollection(now time.Time) {
 	if e.collector.stableAt > 0 {
 		// All members have the same updates of former members, so no member has the missing ones.
 		e.state.forgetHeads(v.With(members.Missing), func(r *replica) bool { return e.voters.isCurrent(now, r) })
+		// Collect before pruning, because a replica can be pruned only once it retains nothing.
 		e.collector.collectSome(now, e.collector.stableAt)
 		e.proposePruning(now, e.collector.stableAt)
 	}

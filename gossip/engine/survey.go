@@ -94,6 +94,9 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 		return
 	}
 	rc.beginSurvey() // a node without members has no resyncs
+
+	// Give up only the horizons that the survey has covered. One that has risen since it began may still
+	// be reached, and so may one of a member's current incarnation, which can deliver its own updates.
 	var abandoned []clock.Entry
 	for _, r := range slices.Clone(rc.state.lagging) {
 		if r.isBehind() && r.horizon <= rc.survey.horizon[r] && !rc.voters.isCurrent(now, r) {
@@ -106,6 +109,9 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 		// Each member has delivered its own writes, or the updates that superseded them.
 		rc.state.doubtHoles(abandoned, func(r *replica) bool { return rc.voters.isCurrent(now, r) })
 	}
+
+	// Drop the updates of pruned replicas before clearing the need for a resync, because dropping them
+	// makes the holes suspect, which would renew that need.
 	if rc.state.needsResync() {
 		rc.state.dropPruned(out)
 		rc.state.clearResyncNeed()
