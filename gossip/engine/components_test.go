@@ -39,7 +39,7 @@ func newComponents(t *testing.T) *components {
 	c.state.getOrAddReplica(cfg.Self)
 	c.state.attach("s", new(model.Map[string]), func(work func()) { work() })
 	peers.add(c.peer)
-	peers.setStanding(c.peer, standing{epoch: 1, state: PeerAlive})
+	peers.setAttrs(c.peer, peerAttrs{epoch: 1, state: PeerAlive})
 	c.remote = c.state.getOrAddReplica(clock.Replica{Node: "peer", Epoch: 1})
 	return c
 }

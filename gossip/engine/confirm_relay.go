@@ -36,7 +36,7 @@ func (e *Engine) ObserveRelayed(from clock.Replica) bool {
 	if p == nil || p.state == PeerRemoved || p.isStreamPeer() || from.Epoch < max(p.epoch, 1) || e.state.isRetired(from) {
 		return false
 	}
-	e.changePeer(e.time.lastRead, p, standing{from.Epoch, p.state, p.role})
+	e.changePeer(e.time.lastRead, p, peerAttrs{from.Epoch, p.state, p.role})
 	e.peers.setFormat(p, max(p.format, min(FormatNotes, e.cfg.newestFormat())), p.formatShown) // relayed messages travel in ASK messages
 	return true
 }

@@ -30,7 +30,7 @@ func TestRemovedStreamPeerIsForgotten(t *testing.T) {
 	p := &peer{name: "a", state: PeerRemoved}
 	c := newPeerTable("b", "", func(_, _ string) uint64 { return 0 })
 	c.add(p)
-	c.setStanding(p, standing{state: PeerAlive, role: streamPeer})
+	c.setAttrs(p, peerAttrs{state: PeerAlive, role: streamPeer})
 	c.setGoal(p)
 	if c.remove(p); p.isStreamPeer() || p.stream.ptr != nil || len(c.streamPeers)+len(c.withGoal) > 0 {
 		t.Errorf("after removal, the peer is %+v and the table is %+v; want no stream state", p, c)

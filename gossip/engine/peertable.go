@@ -115,7 +115,7 @@ func (pt *peerTable) add(p *peer) {
 }
 
 func (pt *peerTable) remove(p *peer) {
-	pt.setStanding(p, standing{p.epoch, PeerRemoved, ordinary})
+	pt.setAttrs(p, peerAttrs{p.epoch, PeerRemoved, ordinary})
 	p.stream.reset()
 	pt.withGoal.remove(p)
 	delete(pt.byName, p.name)
@@ -135,8 +135,8 @@ func (pt *peerTable) addConflict(space string, p *peer) {
 	pt.conflicts[space] = l
 }
 
-// setStanding changes a peer, and updates the lists and counts. See [Engine.changePeer].
-func (pt *peerTable) setStanding(p *peer, to standing) {
+// setAttrs changes a peer, and updates the lists and counts. See [Engine.changePeer].
+func (pt *peerTable) setAttrs(p *peer, to peerAttrs) {
 	pt.counts.add(p, -1)
 	if to.state != p.state {
 		pt.alive.set(p, to.state == PeerAlive)

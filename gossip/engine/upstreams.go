@@ -46,7 +46,7 @@ func (e *Engine) Follow(now time.Time, name string) {
 	if p == nil || !p.isStreamPeer() {
 		return
 	}
-	e.changePeer(now, p, standing{p.epoch, p.state, upstream})
+	e.changePeer(now, p, peerAttrs{p.epoch, p.state, upstream})
 	e.upstreams.follows = true
 	e.upstreams.reuseRetirements(p)
 	if e.initialSync.since.IsZero() {
