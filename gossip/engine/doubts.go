@@ -9,8 +9,8 @@ import (
 )
 
 // A node that gives up a horizon becomes clean with holes whose superseding updates it may lack. This file
-// tracks those holes, so that the node does not vouch for them. Doubts have no effect on replication or
-// collection. See gossip/design/tombstone-gc.md.
+// records those holes as doubts, so that the node does not acknowledge writes that it may have lost. Doubts
+// have no effect on replication or collection. See gossip/design/tombstone-gc.md.
 
 // IsInDoubt reports whether this node may lack both an update of d's replica up to d and the update that
 // superseded it, even if [Engine.HasSeen] reports d as seen. It is safe for concurrent readers.
@@ -60,7 +60,8 @@ func searchRanges(all []Range, id clock.Replica) (int, bool) {
 	return slices.BinarySearchFunc(all, id, func(rng Range, id clock.Replica) int { return rng.Replica.Compare(id) })
 }
 
-// doubtHoles doubts the unexplained holes of the replicas for which isExact is false, until the awaited versions arrive.
+// doubtHoles records the unexplained holes as doubts, which last until the awaited versions arrive. It skips
+// the replicas for which isExact returns true.
 func (st *state) doubtHoles(awaited []clock.Entry, isExact func(*replica) bool) {
 	var ranges []Range
 	for _, r := range st.order {
@@ -90,7 +91,7 @@ func (st *state) inheritDoubts(m *Message) {
 		return
 	}
 	theirs := *m.Doubts
-	if len(theirs.Ranges) == 0 { // they did not fit, so assume the worst
+	if len(theirs.Ranges) == 0 { // the ranges did not fit in the message, so every hole is in doubt
 		theirs.Awaited = []clock.Entry{{Replica: m.From, Version: neverReached}}
 		for _, r := range st.order {
 			theirs.Ranges = append(theirs.Ranges, Range{Replica: r.id, Through: r.head})

@@ -119,7 +119,8 @@ func (pg *pager) advance(now time.Time, p *peer, last string) {
 // pagers holds a pager for each table.
 type pagers [message.Tables]pager
 
-// isUnfinished reports whether a live peer may have records that a fetch has yet to bring, even if it is overdue.
+// isUnfinished reports whether a live peer may have records that have not been fetched yet. A fetch
+// that is overdue still counts.
 func (all *pagers) isUnfinished() bool {
 	isLive := func(s pageSource) bool { return s.peer.state == PeerAlive }
 	return slices.ContainsFunc(all[:], func(pg pager) bool { return slices.ContainsFunc(pg.sources, isLive) })

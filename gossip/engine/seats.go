@@ -14,8 +14,8 @@ import (
 // A check visits every member.
 const seatCheckPerNode = 5 * time.Millisecond
 
-// departureRounds is the number of quick rounds that the retirement of a departed node gets to arrive. Excluding
-// that node would leave a needless seat for its name.
+// departureRounds is how long seat changes wait for the retirement of a departed node, in units of
+// Config.MinInterval. Excluding that node would leave a needless seat for its name.
 const departureRounds = 10
 
 // hurrySeats advances a seat change without waiting for the report interval. Until the change ends, further
@@ -55,7 +55,7 @@ func (e *Engine) reportSeats(now time.Time, v members.View) {
 		e.writeReport(now, v)
 		return
 	}
-	maxSafe := clock.Timestamp(1) // the least that shows that this node has caught up
+	maxSafe := clock.Timestamp(1) // any nonzero safe time shows that this node has caught up
 	if own := e.voters.reports.Of(e.state.self.Node); own != nil {
 		maxSafe = max(maxSafe, own.Safe)
 	}

@@ -146,7 +146,7 @@ func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, st
 		return false
 	}
 	short := *syn
-	short.Format = FormatSketch // no newer, in case the peer has restarted with an earlier release
+	short.Format = FormatSketch // not a newer format, because the peer may have restarted with an earlier release
 	e.time.stamp(now, &short)
 	short.Digest = Digest{
 		Base: syn.Digest.Base, Entries: vector.Patch(e.state.held, streamed),

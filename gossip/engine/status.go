@@ -110,7 +110,7 @@ func (e *Engine) Pending() uint64 {
 
 // HasSeen reports whether this node's models reflect the update d, or a later update that
 // superseded it. If void is true, there is no reason to wait: the incarnation that wrote d has ended,
-// and is not known to have reached that version. A caller that vouches for d must also check [Engine.IsInDoubt].
+// and is not known to have reached that version. Before acknowledging d, also check [Engine.IsInDoubt].
 func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen(d) }
 
 // IsForgotten reports whether a replica was pruned, and this node does not know at which version.
