@@ -85,7 +85,10 @@ func (l lane) rng(seed int64) *rand.Rand {
 // draw decides the outcome of one message. It always draws four numbers, so that a lane's nth
 // message gets the same numbers whatever faults applied before.
 func (f Faults) draw(r *rand.Rand, ch transport.Channel) outcome {
-	loss, dup, first, second := r.Float64(), r.Float64(), r.Float64(), r.Float64()
+	loss := r.Float64()
+	dup := r.Float64()
+	first := r.Float64()
+	second := r.Float64()
 	exempt := ch == transport.Stream && !f.Streams
 	spread := float64(max(0, f.MaxDelay-f.MinDelay))
 	return outcome{

@@ -71,7 +71,8 @@ func (n *Network) updateLinks(name string) {
 		if want == (n.linkIDs[p] > 0) {
 			continue
 		}
-		if delete(n.linkIDs, p); want {
+		delete(n.linkIDs, p)
+		if want {
 			n.lastLinkID++
 			n.linkIDs[p] = n.lastLinkID
 		}
@@ -118,7 +119,8 @@ func (n *Network) sendOnLink(d time.Duration, l lane, msg []byte) {
 	n.inFlight[l] = append(queue, m)
 	n.after(m.at.Sub(now), func() {
 		m := n.inFlight[l][0]
-		if n.inFlight[l] = n.inFlight[l][1:]; len(n.inFlight[l]) == 0 {
+		n.inFlight[l] = n.inFlight[l][1:]
+		if len(n.inFlight[l]) == 0 {
 			delete(n.inFlight, l)
 		}
 		if m.linkID != n.linkIDs[pairOf(l.from, l.to)] {

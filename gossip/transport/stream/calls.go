@@ -131,7 +131,11 @@ func (l *Links) ServeCall(raw net.Conn) {
 			l.failHandshake(raw, err)
 			return
 		}
-		if c, _ := l.newCall(conn.peer, conn.instance); c != nil && c.start(conn) == nil {
+		c, _ := l.newCall(conn.peer, conn.instance)
+		if c == nil {
+			return
+		}
+		if err := c.start(conn); err == nil {
 			l.cfg.HandleCall(conn.peer, c)
 		}
 	})
@@ -181,7 +185,8 @@ func (t *callTable) remove(c *call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[c.peer]
-	if delete(p.calls, c); len(p.calls) == 0 {
+	delete(p.calls, c)
+	if len(p.calls) == 0 {
 		delete(t.peers, c.peer)
 	}
 }

@@ -203,13 +203,21 @@ func (c *conn) readAny(limit int) (msg []byte, handled bool, err error) {
 	}
 	c.silentFor.Store(0)
 	length := binary.BigEndian.Uint32(head)
-	n, flags, maxBody := int64(length&^packetFlags), length&packetFlags, limit+c.readCipher.overhead()
+	n := int64(length &^ packetFlags)
+	flags := length & packetFlags
+	maxBody := limit + c.readCipher.overhead()
 	patched := c.patches && length&(packetFlags|patchFlag) == patchFlag
 	if patched {
-		n, maxBody = n&^patchBits, maxBody+maxPatchOverhead
+		n &^= patchBits
+		maxBody += maxPatchOverhead
 	}
-	compressed, heartbeat, packet := flags == compressedFlag, flags == heartbeatFlag, flags == packetFlags
-	if compressed && c.compressor == nil || heartbeat && c.onHeartbeat == nil || packet && c.onPacket == nil {
+	compressed := flags == compressedFlag
+	heartbeat := flags == heartbeatFlag
+	packet := flags == packetFlags
+	switch { // reject the kinds of frames that this connection does not support
+	case compressed && c.compressor == nil,
+		heartbeat && c.onHeartbeat == nil,
+		packet && c.onPacket == nil:
 		return nil, false, errMalformed
 	}
 	if n < int64(c.readCipher.overhead()) || n > int64(maxBody) {
@@ -259,7 +267,8 @@ func (c *conn) readBody(n int) ([]byte, error) {
 				return nil, err
 			}
 			m, err := io.ReadFull(c.in, b[done:min(len(b), done+chunkBytes)])
-			if done += m; err != nil {
+			done += m
+			if err != nil {
 				return nil, err
 			}
 			c.silentFor.Store(0)

@@ -103,7 +103,9 @@ func decodeHello(b []byte) (h hello, ok bool) {
 	}
 	size := len(h.instance) + len(h.echo)
 	h.call = len(b) == size+1 && b[size] == callMark
-	if len(b) != size && !h.call || h.from == "" || len(h.from) > maxName || len(h.to) > maxName {
+	validSize := len(b) == size || h.call
+	validNames := h.from != "" && len(h.from) <= maxName && len(h.to) <= maxName
+	if !validSize || !validNames {
 		return hello{}, false
 	}
 	copy(h.instance[:], b)
@@ -281,7 +283,8 @@ func (hs *handshake) accept() (*conn, error) {
 // protect sets up the acceptor's encryption for the chosen mode.
 func (hs *handshake) protect(mode byte) error {
 	keys := hs.keys.forMode(mode)
-	if mode == certificateMode || mode == keyMode && hs.bothSupportTLS() {
+	keyOverTLS := mode == keyMode && hs.bothSupportTLS()
+	if mode == certificateMode || keyOverTLS {
 		if err := hs.conn.flush(); err != nil {
 			return err
 		}
@@ -397,7 +400,9 @@ func (hs *handshake) checkHello(b []byte) (hello, error) {
 
 // finish returns the established connection, with its deadline cleared.
 func (hs *handshake) finish(h hello) (*conn, error) {
-	hs.conn.peer, hs.conn.instance, hs.conn.heartbeats = h.from, h.instance, hs.theirs.supportsHeartbeats()
+	hs.conn.peer = h.from
+	hs.conn.instance = h.instance
+	hs.conn.heartbeats = hs.theirs.supportsHeartbeats()
 	hs.conn.patches = hs.mine.supportsPatches() && hs.theirs.supportsPatches()
 	hs.conn.readEnd.Store(0)
 	return hs.conn, hs.conn.SetDeadline(time.Time{})

@@ -101,8 +101,12 @@ func (l *Links) tick() {
 		k.quietFor++
 		sinceMessage := int(c.idleFor.Add(1))
 		idle := min(k.idleFor, sinceMessage)
+		silent := 0
+		if c.heartbeats {
+			silent = int(c.silentFor.Add(1))
+		}
 		switch {
-		case c.heartbeats && c.silentFor.Add(1) > timeoutTicks:
+		case silent > timeoutTicks:
 			c.interrupt() // its reader cleans up
 		case !k.kept && !c.wanted && !k.writing && idle >= idleTicks:
 			l.retireConn(k)

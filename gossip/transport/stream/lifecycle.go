@@ -159,7 +159,8 @@ func (l *Links) refuse(c *conn) bool {
 		return false
 	}
 	l.count.inc(linksDuplicate)
-	if c.appendPacket(outgoing{msg: packet, packetFor: &c.instance}); c.flush() == nil {
+	c.appendPacket(outgoing{msg: packet, packetFor: &c.instance})
+	if err := c.flush(); err == nil {
 		c.retire()
 		_, _ = io.Copy(io.Discard, c.Conn) // retire has set a deadline
 	}
@@ -169,7 +170,8 @@ func (l *Links) refuse(c *conn) bool {
 // attach makes c its peer's connection, or retires it if the existing connection takes precedence.
 // In either case, c is read until it ends.
 func (l *Links) attach(c *conn) {
-	c.compressor, c.pool = l.compressor, &l.pool
+	c.compressor = l.compressor
+	c.pool = &l.pool
 	c.nowWriter, _ = c.Conn.(NowWriter)
 	c.idleFor.Store(0) // the handshake is over
 	if c.heartbeats {
@@ -200,14 +202,20 @@ func (l *Links) attach(c *conn) {
 		l.closeConn(c)
 		return
 	}
-	old, now := k.conn, time.Now()
+	old := k.conn
+	now := time.Now()
+	k.lastUsed = now
+	k.backoff = 0
 	// The delay prevents a tight dial loop if connections keep breaking immediately.
-	k.lastUsed, k.backoff, k.retry = now, 0, now.Add(l.cfg.RetryMin)
+	k.retry = now.Add(l.cfg.RetryMin)
 	if old == nil || c.replaces(old, l.cfg.Name) {
 		l.lastConnID++
-		k.conn, k.connID, k.idleFor = c, l.lastConnID, 0
+		k.conn = c
+		k.connID = l.lastConnID
+		k.idleFor = 0
 		l.notifyChanged()
-		if k.heartbeatDue = false; k.kept {
+		k.heartbeatDue = false
+		if k.kept {
 			l.sendHeartbeat(k)
 		}
 	}

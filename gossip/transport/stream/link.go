@@ -65,11 +65,16 @@ const maxDirectBytes = 4 << 10
 // link returns the link to a peer, creating it if necessary. It returns nil if there is no room.
 // The caller holds l.mu.
 func (l *Links) link(peer string) *link {
-	k := l.links[peer]
-	if k == nil && (len(l.links) < l.cfg.MaxLinks || l.evictLink()) {
-		k = &link{peer: peer, wake: make(chan struct{}, 1)}
-		l.links[peer] = k
+	if k := l.links[peer]; k != nil {
+		return k
 	}
+	if len(l.links) >= l.cfg.MaxLinks {
+		if evicted := l.evictLink(); !evicted {
+			return nil
+		}
+	}
+	k := &link{peer: peer, wake: make(chan struct{}, 1)}
+	l.links[peer] = k
 	return k
 }
 
@@ -83,7 +88,9 @@ func (l *Links) evictLink() bool {
 			continue
 		}
 		member := l.cfg.IsMember == nil || l.cfg.IsMember(k.peer)
-		if victim == nil || victimIsMember && !member || victimIsMember == member && k.lastUsed.Before(victim.lastUsed) {
+		firstNonMember := victimIsMember && !member
+		idleLonger := victim != nil && victimIsMember == member && k.lastUsed.Before(victim.lastUsed)
+		if victim == nil || firstNonMember || idleLonger {
 			victim, victimIsMember = k, member
 		}
 	}
@@ -113,7 +120,8 @@ func (l *Links) makeRoomOnDemand(minIdle time.Duration) bool {
 		if !k.isOnDemand() {
 			continue
 		}
-		if n++; !k.writing && !k.dialing && (victim == nil || k.lastUsed.Before(victim.lastUsed)) {
+		n++
+		if !k.writing && !k.dialing && (victim == nil || k.lastUsed.Before(victim.lastUsed)) {
 			victim = k
 		}
 	}
@@ -216,7 +224,7 @@ func (l *Links) nextBatch(k *link) (size int, done bool) {
 // stopIfIdle marks the writer as finished if there is nothing to write, and reports whether it did.
 // The caller holds l.mu.
 func (l *Links) stopIfIdle(k *link) bool {
-	if (len(k.queue) > 0 || k.heartbeatDue && k.conn != nil) && !l.closed {
+	if !l.closed && (len(k.queue) > 0 || (k.heartbeatDue && k.conn != nil)) {
 		return false
 	}
 	k.writing = false
@@ -243,7 +251,8 @@ func (l *Links) beginWrite(k *link) (size int) {
 	if n > 0 {
 		k.idleFor = 0
 	}
-	if k.quietFor = 0; k.heartbeatDue {
+	k.quietFor = 0
+	if k.heartbeatDue {
 		k.heartbeatDue = false
 		k.conn.appendHeartbeat(k.kept)
 	}

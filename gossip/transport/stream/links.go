@@ -57,7 +57,8 @@ func New(cfg Config) (*Links, error) {
 	}
 	l := &Links{cfg: cfg.withDefaults(), logs: logqueue.New(cfg.Logger), compressor: comp, links: map[string]*link{}, conns: map[net.Conn]uint64{}, changed: make(chan struct{}, 1), rekeyAfter: rekeyBytes}
 	l.keys, l.dials = keysOf(cfg), make(chan struct{}, maxDials)
-	if l.instance = cfg.Instance; l.instance == (instance{}) {
+	l.instance = cfg.Instance
+	if l.instance == (instance{}) {
 		_, _ = rand.Read(l.instance[:]) // never fails
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -84,6 +85,13 @@ func (l *Links) SendFunc(peer string, size int, encode func(b []byte) []byte) er
 	return l.send(peer, outgoing{size: size, encode: encode})
 }
 
+// isFull reports whether the queue of k has no room for a message of the given size. The limit on
+// bytes does not apply to an empty queue. The caller holds l.mu.
+func (l *Links) isFull(k *link, size int) bool {
+	tooManyBytes := len(k.queue) > 0 && k.bytes+size > l.cfg.SendBytes
+	return len(k.queue) >= l.cfg.SendQueue || tooManyBytes
+}
+
 func (l *Links) send(peer string, m outgoing) error {
 	if m.size > l.cfg.MaxMessage {
 		return fmt.Errorf("stream: %d bytes to %s, limit %d: %w", m.size, peer, l.cfg.MaxMessage, transport.ErrTooLarge)
@@ -98,7 +106,7 @@ func (l *Links) send(peer string, m outgoing) error {
 		if err := l.admitPacket(k, peer); err != nil {
 			return err
 		}
-	} else if k == nil || len(k.queue) >= l.cfg.SendQueue || len(k.queue) > 0 && k.bytes+m.size > l.cfg.SendBytes {
+	} else if k == nil || l.isFull(k, m.size) {
 		l.count.inc(dropSendFull)
 		return fmt.Errorf("stream: to %s: %w", peer, transport.ErrQueueFull)
 	} else if k.isUnused() {

@@ -34,7 +34,9 @@ func (c *conn) WriteNow(b []byte) (int, error) {
 	if w.raw == nil && !w.init(c) {
 		return 0, nil
 	}
-	w.b, w.n, w.err = b, 0, nil
+	w.b = b
+	w.n = 0
+	w.err = nil
 	err := w.raw.Write(w.call)
 	if err == nil {
 		err = w.err

@@ -31,7 +31,8 @@ func frameDatagram(msg []byte) []byte {
 // expectsReply reports whether an outgoing packet is a probe or a query.
 func expectsReply(msg []byte) bool {
 	tag := msg[len(msg)-1]
-	return mlwire.IsProbe(msg) || mlwire.IsUser(msg) && (tag == queryTag || tag == standingTag)
+	isQuery := mlwire.IsUser(msg) && (tag == queryTag || tag == standingTag)
+	return mlwire.IsProbe(msg) || isQuery
 }
 
 // outbox sends datagrams and replies to queries from its own goroutine, so that encryption and a

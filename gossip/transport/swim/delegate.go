@@ -144,7 +144,8 @@ func (t *Transport) release(n *memberlist.Node) {
 func (d *delegate) NotifyAlive(n *memberlist.Node) (err error) {
 	d.do(func(t *Transport) {
 		var isNew bool
-		switch isNew, err = t.roster.Admit(n); {
+		isNew, err = t.roster.Admit(n)
+		switch {
 		case err != nil:
 			t.socks.dedup.Invalidate() // it may be admitted next time
 		case !isNew:

@@ -71,7 +71,9 @@ func (f *failedDials) record(name string, err error) {
 	if h.heard {
 		h.contradictions++
 	}
-	h.err, h.failedAt, h.heard = err, time.Now(), false
+	h.err = err
+	h.failedAt = time.Now()
+	h.heard = false
 }
 
 // hear inspects a message from a membership connection. A member list shows that its sender is running.
@@ -106,7 +108,8 @@ func (f *failedDials) review(interval time.Duration) (faults []fault) {
 			h.seenAt = now
 		}
 		// A peer that cannot be dialed may repeatedly be declared failed, which must not end the fault.
-		isRunning := h.listedFor > detection || h.listedFor > minDialFault && h.contradictions >= minContradictions
+		heardRepeatedly := h.listedFor > minDialFault && h.contradictions >= minContradictions
+		isRunning := h.listedFor > detection || heardRepeatedly
 		hasRelays := len(p.Details.Relays) > 0 // the peer knows that it cannot be dialed, and uses relays
 		if isRunning && now.Sub(h.seenAt) <= dialMemory && !hasRelays {
 			faults = append(faults, linkFault(name, p.Addr, h.err))

@@ -207,7 +207,8 @@ func (t *pathTable) recordEcho(peer roster.Peer, stamp time.Duration, overLink b
 		return 0
 	case overLink:
 		p.rtt = min(time.Since(t.start)-stamp, t.timeout)
-		if p.misses++; p.misses == 1 {
+		p.misses++
+		if p.misses == 1 {
 			p.missed = time.Now()
 		}
 		return p.misses
@@ -225,7 +226,9 @@ func (t *pathTable) recordLate(by time.Duration) {
 	t.lag.observe(by)
 	for _, p := range t.detours {
 		if p.state == pathBlocked && time.Since(p.missed) < lagFactor*min(by, t.lag.limit) {
-			p.state, p.anchor, p.tested = pathDoubted, false, time.Time{}
+			p.state = pathDoubted
+			p.anchor = false
+			p.tested = time.Time{}
 		}
 	}
 }
@@ -265,7 +268,8 @@ func (t *pathTable) review(linked func(name string) (roster.Peer, bool)) (v verd
 	for name, p := range t.detours {
 		peer, ok := linked(name)
 		if !ok || t.lookup(peer) != p {
-			if p.anchor = false; now.Sub(p.used) > t.timeout {
+			p.anchor = false
+			if now.Sub(p.used) > t.timeout {
 				delete(t.detours, name)
 			}
 			continue
@@ -326,7 +330,8 @@ func (t *pathTable) chooseAnchors(now time.Time, blocked []candidate, v *verdict
 	var names []string
 	unreached := false
 	for i, c := range blocked {
-		if c.anchor = t.lacksUDP && i < meta.MaxRelays; !c.anchor {
+		c.anchor = t.lacksUDP && i < meta.MaxRelays
+		if !c.anchor {
 			c.tested = time.Time{}
 			continue
 		}
@@ -344,7 +349,8 @@ func (t *pathTable) chooseAnchors(now time.Time, blocked []candidate, v *verdict
 			v.test = append(v.test, c.peer)
 		}
 	}
-	if t.isRelayed = unreached; unreached {
+	t.isRelayed = unreached
+	if unreached {
 		slices.Sort(names)
 		v.relays = names
 	}

@@ -149,8 +149,10 @@ func (f *fallback) run(seq uint32) error {
 	p, rtt := s.probes.begin(seq, name), s.probes.history(name).rtt
 	p.awaited.Store(true)
 	defer p.awaited.Store(false)
-	if lag := f.lag(); lag > 0 && f.await(p, lag) {
-		return nil // a connection would have slowed this node further
+	if lag := f.lag(); lag > 0 {
+		if answered := f.await(p, lag); answered {
+			return nil // a connection would have slowed this node further
+		}
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, max(f.timeout, s.minProbeTimeout(rtt)))
 	defer context.AfterFunc(p.answered, cancel)()
@@ -172,7 +174,10 @@ func (f *fallback) run(seq uint32) error {
 	}
 	alive := p.answered.Err() != nil
 	s.withRouter(func(r *router) { alive = alive || r.isBusyWith(name) })
-	if alive || isTimeout(err) && f.awaitLate(p) {
+	if !alive && isTimeout(err) {
+		alive = f.awaitLate(p)
+	}
+	if alive {
 		return nil
 	}
 	return err
@@ -205,7 +210,8 @@ func (f *fallback) lag() (d time.Duration) {
 	begin := time.Now()
 	runtime.Gosched() // measures the wait in the run queue, which a goroutine woken by a timer skips
 	f.s.withRouter(func(r *router) {
-		if r.paths.lag.observe(time.Since(begin)); r.paths.isSlow() {
+		r.paths.lag.observe(time.Since(begin))
+		if r.paths.isSlow() {
 			d = r.paths.lag.current()
 		}
 	})
@@ -214,8 +220,11 @@ func (f *fallback) lag() (d time.Duration) {
 
 // isTimeout reports whether an error from pingTCP is a timeout, as opposed to a refused connection.
 func isTimeout(err error) bool {
+	if errors.Is(err, net.ErrClosed) {
+		return true
+	}
 	var timeout net.Error
-	return errors.Is(err, net.ErrClosed) || errors.As(err, &timeout) && timeout.Timeout()
+	return errors.As(err, &timeout) && timeout.Timeout()
 }
 
 // repeat sends the ping over a detour until ctx is done, starting when the answer is overdue.

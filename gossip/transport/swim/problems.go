@@ -83,9 +83,13 @@ func (l *problemList) set(kind transport.ProblemKind, grace time.Duration, fault
 	case len(faults) == 0 && g.logged != nil:
 		l.log.Info("swim: a problem has ended", "problem", string(kind))
 		g = problemGroup{}
-	case count > 0 && (g.reminder.IsDue(now) || anyNew && now.Sub(g.loggedAt) >= newProblemDelay):
-		l.log.Warn(warnings[kind], "problem", string(kind), "causes", describe(g.listed), "count", count)
-		g.logged, g.loggedAt = g.listed, now
+	case count > 0:
+		reminderDue := g.reminder.IsDue(now) // also schedules the next reminder
+		newProblemDue := anyNew && now.Sub(g.loggedAt) >= newProblemDelay
+		if reminderDue || newProblemDue {
+			l.log.Warn(warnings[kind], "problem", string(kind), "causes", describe(g.listed), "count", count)
+			g.logged, g.loggedAt = g.listed, now
+		}
 	}
 	l.kinds[kind] = g
 }

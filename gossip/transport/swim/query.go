@@ -67,7 +67,11 @@ func (c *conflicts) handleQuery(b []byte, tag byte) bool {
 	if len(b) < head || len(b) < head+int(b[head-1]) {
 		return false
 	}
-	nonce, theirs, name, from := b[:nonceBytes], b[nonceBytes:head-1], b[head:head+int(b[head-1])], b[head+int(b[head-1]):]
+	nameEnd := head + int(b[head-1])
+	nonce := b[:nonceBytes]
+	theirs := b[nonceBytes : head-1]
+	name := b[head:nameEnd]
+	from := b[nameEnd:]
 	addr, err := netip.ParseAddrPort(string(from))
 	if err != nil {
 		return false

@@ -59,7 +59,15 @@ func (r *router) route(msg []byte, to memberlist.Address) (udp bool) {
 	}
 	state := r.paths.state(p)
 	lacksUDP := r.publisher.current().LacksUDP
-	if state == pathDirect || lacksUDP && r.redirect(p, msg) || !r.detour(p, msg) {
+	if state == pathDirect {
+		return true
+	}
+	if lacksUDP {
+		if redirected := r.redirect(p, msg); redirected {
+			return true
+		}
+	}
+	if sent := r.detour(p, msg); !sent {
 		return true
 	}
 	// If a request arrived first over UDP, the peer would also answer that way.
@@ -96,14 +104,23 @@ func (r *router) detour(p roster.Peer, msg []byte) (sent bool) {
 	}
 	r.paths.doubt(p, 0)
 	r.check(p, linked)
-	return !linked && r.relay(p, msg) || r.sendLink(p, msg)
+	if !linked {
+		if relayed := r.relay(p, msg); relayed {
+			return true
+		}
+	}
+	return r.sendLink(p, msg)
 }
 
 // needsLink reports whether a packet to a peer is worth a new link. That takes evidence that UDP does
 // not work. A late answer is none: links would slow down an overloaded cluster further, and so cause
 // more late answers.
 func (r *router) needsLink(p roster.Peer) bool {
-	return r.paths.state(p) == pathBlocked || (p.Details.LacksUDP || r.publisher.current().LacksUDP) && !r.paths.isSlow()
+	if r.paths.state(p) == pathBlocked {
+		return true
+	}
+	eitherLacksUDP := p.Details.LacksUDP || r.publisher.current().LacksUDP
+	return eitherLacksUDP && !r.paths.isSlow()
 }
 
 // sendLink sends a packet over the link to a peer, which it opens if necessary. It reports whether it
@@ -207,7 +224,8 @@ func (r *router) handle(c control, overLink bool) {
 	switch c.kind {
 	case kindCheck:
 		echo := control{kind: kindEcho, stamp: c.stamp, name: r.name}.encode()
-		if r.paths.recordCheck(p, c.stamp, overLink); overLink {
+		r.paths.recordCheck(p, c.stamp, overLink)
+		if overLink {
 			r.sendLink(p, echo)
 		} else {
 			r.sendUDP(p, echo)

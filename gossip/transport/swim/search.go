@@ -230,7 +230,11 @@ func (s *search) visit(p pass, n *seedName) {
 		release()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		n.lookup, n.resolved, n.names, n.addrs, n.err = nil, true, namesFor(texts, n.names), addrs, err
+		n.lookup = nil
+		n.resolved = true
+		n.names = namesFor(texts, n.names)
+		n.addrs = addrs
+		n.err = err
 		n.resolvedAt = time.Now()
 		for _, next := range n.names {
 			s.visit(p, next)
@@ -319,7 +323,9 @@ func (s *search) contact(p pass, at *seedAddr) {
 		}
 		s.mu.Lock()
 		if at.exchange == done {
-			at.exchange, at.latest, at.latestAt = nil, g, time.Now()
+			at.exchange = nil
+			at.latest = g
+			at.latestAt = time.Now()
 		} else if g.answered { // a failure is outdated once lastCall has begun another exchange
 			at.latest = g
 		}

@@ -153,7 +153,10 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 
 // attach connects the sockets to the components that are created after them.
 func (s *sockets) attach(peers *roster.Roster, d *delegate) {
-	s.roster, s.withRouter, s.withScreen, s.onMessage = peers, d.withRouter, d.withScreen, d.hear
+	s.roster = peers
+	s.withRouter = d.withRouter
+	s.withScreen = d.withScreen
+	s.onMessage = d.hear
 }
 
 // run starts reading. It passes links to serve, calls to serveCall, and all other connections and

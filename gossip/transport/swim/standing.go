@@ -24,7 +24,9 @@ type standing struct {
 // the name unless the later one has replaced it. Both ends reach the same result.
 func (s standing) yieldsTo(other standing) bool {
 	isLater := bytes.Compare(s.incarnation, other.incarnation) > 0
-	if other.supersedes && other.successor || other.superseded && s.successor {
+	otherIsSuccessor := other.supersedes && other.successor
+	isSuccessor := other.superseded && s.successor
+	if otherIsSuccessor || isSuccessor {
 		isLater = other.superseded // whatever their clocks say
 	}
 	if isLater {
@@ -35,7 +37,8 @@ func (s standing) yieldsTo(other standing) bool {
 
 // replaces reports whether this process has taken the place of an earlier one.
 func (s standing) replaces(earlier standing) bool {
-	return s.settled && (earlier.returned || s.successor && earlier.defers)
+	handedOver := s.successor && earlier.defers
+	return s.settled && (earlier.returned || handedOver)
 }
 
 const (
@@ -73,7 +76,8 @@ func (t *standingTracker) update(now time.Time) {
 
 	live, failed := t.counts()
 	t.serving = t.serving || live > 0
-	if t.minority > 0 || failed > 0 && failed >= live {
+	halfFailed := failed > 0 && failed >= live
+	if t.minority > 0 || halfFailed {
 		t.away = now
 	}
 	// A partition can outlast the memory of the failed peers. It ends only when a peer joins.

@@ -397,8 +397,11 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	cfg := t.cfg                                                  // no longer modified
-	cfg.Name, cfg.Key, cfg.Join, cfg.Logger = name, nil, nil, nil // Keys includes Key, and the log queue is closed
+	cfg := t.cfg // no longer modified
+	cfg.Name = name
+	cfg.Key = nil // Keys includes it
+	cfg.Join = nil
+	cfg.Logger = nil // the log queue is closed
 	cfg.Discover = nil
 	renamed, err := Start(ctx, cfg)
 	if err != nil {

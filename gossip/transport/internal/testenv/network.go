@@ -58,7 +58,8 @@ func (n *Network) SetLag(tcp, udp time.Duration) {
 func (n *Network) NewAddr() netip.AddrPort {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.lastPort++; n.lastPort == 0 {
+	n.lastPort++
+	if n.lastPort == 0 {
 		panic("testenv: out of ports")
 	}
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), n.lastPort)
@@ -180,7 +181,8 @@ func (q *queue) head(deadline *time.Time) (*chunk, error) {
 // consume removes n bytes from the first chunk.
 func (q *queue) consume(n int) {
 	q.size -= n
-	if q.chunks[0].data = q.chunks[0].data[n:]; len(q.chunks[0].data) == 0 {
+	q.chunks[0].data = q.chunks[0].data[n:]
+	if len(q.chunks[0].data) == 0 {
 		q.chunks = q.chunks[1:]
 	}
 	q.changed.Broadcast()

@@ -48,7 +48,8 @@ func IsSRV(seed string) bool {
 func IsName(seed string) bool {
 	host, _, _ := split(seed)
 	_, err := netip.ParseAddr(host)
-	return IsSRV(seed) || host != "" && err != nil
+	isHostName := host != "" && err != nil
+	return IsSRV(seed) || isHostName
 }
 
 // ResolveHost returns the addresses of a seed that can be dialed. The seed must not name SRV records.

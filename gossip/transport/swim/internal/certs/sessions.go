@@ -180,7 +180,8 @@ func (t *Sessions) connect(to meta.Contact) bool {
 			if err != nil && t.ctx.Err() == nil {
 				t.count.Log.Limited("session", slog.LevelDebug, "swim: cannot establish a session", "error", err)
 			}
-			if !t.flush(to.Addr) || err != nil {
+			flushed := t.flush(to.Addr)
+			if !flushed || err != nil {
 				select {
 				case <-time.After(t.backoff):
 				case <-t.ctx.Done():

@@ -72,7 +72,8 @@ func (b *Inbox) Put(p transport.Packet) bool {
 // full reports whether p would exceed the given limits. An empty inbox accepts a packet of any
 // size. The caller holds b.mu.
 func (b *Inbox) full(p transport.Packet, packets, bytes int) bool {
-	return b.n >= packets || b.bytes > 0 && b.bytes+len(p.Bytes) > bytes
+	tooManyBytes := b.bytes > 0 && b.bytes+len(p.Bytes) > bytes
+	return b.n >= packets || tooManyBytes
 }
 
 // add queues p. The caller holds b.mu.
@@ -99,7 +100,8 @@ func (b *Inbox) Next() (transport.Packet, bool) {
 	p := b.ring[b.head]
 	b.ring[b.head] = transport.Packet{}
 	b.head = (b.head + 1) % len(b.ring)
-	if b.n--; b.n == 0 {
+	b.n--
+	if b.n == 0 {
 		b.head = 0 // a mostly empty inbox then stays in the processor's cache
 	}
 	b.bytes -= len(p.Bytes)

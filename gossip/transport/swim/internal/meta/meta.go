@@ -180,7 +180,9 @@ func DetailsOf(meta []byte) (d Details) {
 	if len(b) == 0 {
 		return d
 	}
-	d.Routes, d.LacksUDP, d.Tracks = b[0]&flagRoutes != 0, b[0]&flagLacksUDP != 0, b[0]&flagTracks != 0
+	d.Routes = b[0]&flagRoutes != 0
+	d.LacksUDP = b[0]&flagLacksUDP != 0
+	d.Tracks = b[0]&flagTracks != 0
 	d.Calls = b[0]&flagCalls != 0
 	d.Zone, b, _ = cutString(b[1:])
 	for len(d.Relays) < MaxRelays {

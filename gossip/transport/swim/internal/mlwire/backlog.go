@@ -24,7 +24,9 @@ func BacklogOf(m *memberlist.Memberlist) Backlog {
 		return Backlog{}
 	}
 	q := reflect.ValueOf(queue).Elem()
-	mu, byName, tree := q.FieldByName("mu"), q.FieldByName("tm"), q.FieldByName("tq")
+	mu := q.FieldByName("mu")
+	byName := q.FieldByName("tm")
+	tree := q.FieldByName("tq")
 	if !mu.IsValid() || mu.Type() != reflect.TypeFor[sync.Mutex]() || tree.Kind() != reflect.Pointer ||
 		byName.Kind() != reflect.Map || byName.Type().Key() != reflect.TypeFor[string]() {
 		return Backlog{}

@@ -63,7 +63,8 @@ func (d *Dedup) Filter(now time.Time, msg []byte, maxDatagram int, keep func(New
 // Strip returns a packet's message without the parts that were seen recently, or nil if nothing is
 // left.
 func (d *Dedup) Strip(now time.Time, msg []byte) []byte {
-	if d.stale.Swap(false) || now.Sub(d.since) >= dedupWindow {
+	wasStale := d.stale.Swap(false)
+	if wasStale || now.Sub(d.since) >= dedupWindow {
 		d.seen, d.since = [dedupSlots]uint64{}, now
 		d.clears++
 	}

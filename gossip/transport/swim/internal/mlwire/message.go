@@ -159,7 +159,8 @@ func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 			err = d.Skip()
 		default: // DecodeInt64 rejects everything but integers
 			var v int64
-			if v, err = d.DecodeInt64(); numbers[string(name[:size])] != nil {
+			v, err = d.DecodeInt64()
+			if numbers[string(name[:size])] != nil {
 				*numbers[string(name[:size])] = v
 			}
 		}

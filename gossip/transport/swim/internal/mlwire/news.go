@@ -66,7 +66,8 @@ func SelectNews(msg []byte, keep func(News) bool) []byte {
 func deleteParts(msg, body []byte, del func(part []byte) bool) []byte {
 	parts, _ := splitCompound(body)
 	n := len(parts)
-	switch parts = slices.DeleteFunc(parts, del); len(parts) {
+	parts = slices.DeleteFunc(parts, del)
+	switch len(parts) {
 	case n:
 		return msg
 	case 0:

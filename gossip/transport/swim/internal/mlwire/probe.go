@@ -14,7 +14,8 @@ func PingSeq(msg []byte) (seq uint32, ok bool) { return seqOf(msg, typePing) }
 func AckSeq(msg []byte) (seq uint32, ok bool) { return seqOf(msg, typeAck) }
 
 func seqOf(msg []byte, typ byte) (seq uint32, ok bool) {
-	if msg = firstPart(msg); len(msg) == 0 || msg[0] != typ {
+	msg = firstPart(msg)
+	if len(msg) == 0 || msg[0] != typ {
 		return 0, false
 	}
 	var n int64

@@ -105,7 +105,8 @@ func (e *Envelope) ReadStream(r *Reader, dialed, inTLS bool, self []byte, maxMem
 	typ, err := r.ReadByte()
 	if err == nil && typ == markType && !dialed {
 		var id []byte
-		if id, err = r.next(idBytes); err == nil && !bytes.HasSuffix(self, id) {
+		id, err = r.next(idBytes)
+		if err == nil && !bytes.HasSuffix(self, id) {
 			return nil, ErrWrongRecipient
 		}
 		if err == nil {
@@ -116,7 +117,8 @@ func (e *Envelope) ReadStream(r *Reader, dialed, inTLS bool, self []byte, maxMem
 		return nil, err
 	}
 	_ = r.UnreadByte()
-	if inTLS || typ != encryptedType && e.allowsPlain() {
+	isPlain := typ != encryptedType
+	if inTLS || (isPlain && e.allowsPlain()) {
 		begin := r.pos
 		err := checkStream(r, maxNodes, types...)
 		return r.b[begin:r.pos], err

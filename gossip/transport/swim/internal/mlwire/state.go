@@ -73,7 +73,9 @@ func Revision(m *memberlist.Memberlist, name string) uint32 {
 // that the announcement is applied before anything else can see the entry.
 func Vacate(m *memberlist.Memberlist, n *memberlist.Node) {
 	if e, ok := entry(m, n.Name); ok {
-		*field[net.IP](e, "Addr"), *field[uint16](e, "Port"), *field[uint32](e, "Incarnation") = n.Addr, n.Port, 0
+		*field[net.IP](e, "Addr") = n.Addr
+		*field[uint16](e, "Port") = n.Port
+		*field[uint32](e, "Incarnation") = 0
 	}
 }
 

@@ -62,7 +62,9 @@ func (d *departures) merge(b []byte) (changed bool) {
 }
 
 func (d *departures) record(id uint64, e departure) (changed bool) {
-	if old, ok := d.byID[id]; id == 0 || ok && old.revision >= e.revision {
+	old, ok := d.byID[id]
+	known := ok && old.revision >= e.revision
+	if id == 0 || known {
 		return false
 	}
 	if d.byID == nil {

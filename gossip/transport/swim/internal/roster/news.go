@@ -44,7 +44,11 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	defer r.mu.Unlock()
 	p := r.peers[n.Name]
 	if n.Accusation {
-		if p == nil || p.revision != 0 && n.Revision-p.revision >= RevisionWindow { // a lower revision wraps around
+		if p == nil {
+			return Verdict{}
+		}
+		outsideWindow := p.revision != 0 && n.Revision-p.revision >= RevisionWindow // a lower revision wraps around
+		if outsideWindow {
 			return Verdict{}
 		}
 		n.Meta = p.Node.Meta
@@ -59,7 +63,9 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	}
 	switch {
 	case p == nil:
-		if last := r.former[n.Name]; last != nil && n.State == memberlist.StateAlive && !last.is(n.Meta) && !last.admits(meta.ProcessOf(n.Meta), n.Addr) {
+		last := r.former[n.Name]
+		announcesOther := last != nil && n.State == memberlist.StateAlive && !last.is(n.Meta)
+		if announcesOther && !last.admits(meta.ProcessOf(n.Meta), n.Addr) {
 			return Verdict{Outranked: true, Correction: new(last.news())}
 		}
 		return Verdict{Pass: n.State == memberlist.StateAlive}
@@ -123,14 +129,20 @@ func (p *Peer) judgeOther(n mlwire.News) (v Verdict) {
 // not enough while p may be running, because the other process may be a duplicate.
 func (p *Peer) yieldsTo(other meta.Process, addr netip.AddrPort) bool {
 	listed := p.process()
-	return other.Supersedes(listed) || other.Rank() >= listed.Rank() && (!p.isLive() || addr == p.Addr)
+	if other.Supersedes(listed) {
+		return true
+	}
+	mayBeRunning := p.isLive() && addr != p.Addr
+	return other.Rank() >= listed.Rank() && !mayBeRunning
 }
 
 // admits reports whether memberlist may see the announcement of another process with p's name. A
 // process of an earlier release cannot raise its rank if its clock is behind. Its announcement is
 // therefore left to memberlist's own rules, unless p is live and could have superseded it.
 func (p *Peer) admits(other meta.Process, addr netip.AddrPort) bool {
-	return p.yieldsTo(other, addr) || !other.Tracks && (!p.isLive() || !p.Details.Tracks)
+	couldSupersede := p.isLive() && p.Details.Tracks
+	leftToMemberlist := !other.Tracks && !couldSupersede
+	return p.yieldsTo(other, addr) || leftToMemberlist
 }
 
 // is reports whether the metadata is that of p's process.

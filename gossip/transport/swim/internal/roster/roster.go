@@ -90,13 +90,15 @@ func New(self transport.Member, maxPeers int, removeAfter time.Duration, maxSusp
 // Admit returns an error if memberlist must not add or keep n. The isNew result reports that n is
 // not the listed process of its name.
 func (r *Roster) Admit(n *memberlist.Node) (isNew bool, err error) {
-	if n.Name == "" || len(n.Name) > MaxName || n.Port == 0 || len(n.Addr) != 4 && len(n.Addr) != 16 {
+	validName := n.Name != "" && len(n.Name) <= MaxName
+	validIP := len(n.Addr) == 4 || len(n.Addr) == 16
+	if !validName || !validIP || n.Port == 0 {
 		return false, errBadMember
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch p := r.peers[n.Name]; {
-	case n.Name == r.self.Name || p != nil && p.is(n.Meta):
+	case n.Name == r.self.Name, p != nil && p.is(n.Meta):
 		return false, nil
 	case p == nil && len(r.peers) >= r.max && r.gone.Len() == 0: // Join evicts a gone peer
 		return false, errTooMany
@@ -147,7 +149,10 @@ func (r *Roster) put(n *memberlist.Node, revision uint32, s transport.State) {
 	if addr := addrOf(n); addr != p.Addr {
 		p.Addr, p.addrText = addr, addr.String()
 	}
-	p.Node, p.Details, p.revision, p.accepted = *n, meta.DetailsOf(n.Meta), revision, revision
+	p.Node = *n
+	p.Details = meta.DetailsOf(n.Meta)
+	p.revision = revision
+	p.accepted = revision
 	if len(p.Details.Zone) > transport.MaxZone {
 		p.Details.Zone = ""
 	}
@@ -224,7 +229,8 @@ func (r *Roster) unindex(p *Peer) {
 		if !meta.HasSerial(p.Node.Meta) {
 			r.earlier--
 		}
-		if r.liveAt[p.Addr]--; r.liveAt[p.Addr] == 0 {
+		r.liveAt[p.Addr]--
+		if r.liveAt[p.Addr] == 0 {
 			delete(r.liveAt, p.Addr)
 		}
 	}
