@@ -231,7 +231,8 @@ func ReadRecord(b []byte) (t Type, data, rest []byte, err error) {
 	kind, n := binary.Uvarint(b)
 	if n > 0 {
 		size, m := binary.Uvarint(b[n:])
-		if rest = b[n+max(m, 0):]; m > 0 && size <= uint64(len(rest)) {
+		rest = b[n+max(m, 0):]
+		if m > 0 && size <= uint64(len(rest)) {
 			return Type(kind), rest[:size:size], rest[size:], nil
 		}
 	}

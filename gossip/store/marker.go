@@ -39,7 +39,9 @@ func markers(files Files) ([]marker, error) {
 // furthest returns the marker that reaches furthest in a chain, or the zero marker if it has none.
 func furthest(all []marker, chain uint64) (best marker) {
 	for _, m := range all {
-		if m.chain == chain && (m.number > best.number || m.number == best.number && m.end > best.end) {
+		laterLog := m.number > best.number
+		laterInLog := m.number == best.number && m.end > best.end
+		if m.chain == chain && (laterLog || laterInLog) {
 			best = m
 		}
 	}
@@ -77,7 +79,13 @@ func (s *Store) mark(p position) error {
 // markLog makes sure that a marker names the current log. An empty log is marked only if its chain
 // has no marker yet, so that Open can remove the logs of interrupted snapshots.
 func (s *Store) markLog() error {
-	if s.log == nil || s.marked.chain == s.chain && (s.marked.number == s.log.number || s.log.end == headerLen) {
+	if s.log == nil {
+		return nil
+	}
+	chainMarked := s.marked.chain == s.chain
+	logMarked := s.marked.number == s.log.number
+	logEmpty := s.log.end == headerLen
+	if chainMarked && (logMarked || logEmpty) {
 		return nil
 	}
 	return s.mark(position{number: s.log.number, end: headerLen})

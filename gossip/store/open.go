@@ -53,7 +53,9 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if err != nil {
 		return nil, err
 	}
-	s.chain, s.snapshotSize, s.marked = h.chain, r.bytesRead, furthest(marks, h.chain)
+	s.chain = h.chain
+	s.snapshotSize = r.bytesRead
+	s.marked = furthest(marks, h.chain)
 	logs, err := s.loadLogs(&r, all, h)
 	if err == nil && cfg.Loaded != nil {
 		err = cfg.Loaded()

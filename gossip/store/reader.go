@@ -250,7 +250,8 @@ func readPart(in io.Reader, tag, n uint64) (frame, error) {
 		}
 		if next < 0 {
 			// The checksum rules out records that merely contain the same bytes.
-			if next = p.find(nextHead); next >= 0 && p.hasLength(next) {
+			next = p.find(nextHead)
+			if next >= 0 && p.hasLength(next) {
 				break
 			}
 		}

@@ -59,7 +59,8 @@ func findOwner(files store.Files, find func(records []byte) string) (owner strin
 	}
 	stop := errors.New("stop") // ends Open before it changes any file
 	_, err = store.Open(files, store.Config{Rand: rand.Uint64, Loaded: func() error { return stop }}, func(records []byte) error {
-		if owner = cmp.Or(owner, find(records)); owner != "" {
+		owner = cmp.Or(owner, find(records))
+		if owner != "" {
 			return stop
 		}
 		return nil

@@ -30,7 +30,10 @@ type entry struct {
 // Decode replaces the contents of buf with the values encoded in b. It returns the same errors as the
 // function [Decode].
 func (buf *Buffer) Decode(b []byte) error {
-	buf.entries, buf.went, buf.came, buf.marks = buf.entries[:0], buf.went[:0], buf.came[:0], buf.marks[:0]
+	buf.entries = buf.entries[:0]
+	buf.went = buf.went[:0]
+	buf.came = buf.came[:0]
+	buf.marks = buf.marks[:0]
 	var c Changes
 	next := func() *Changes {
 		c = Changes{Went: c.Went[:0], Came: c.Came[:0], Marks: c.Marks[:0]}
@@ -40,12 +43,16 @@ func (buf *Buffer) Decode(b []byte) error {
 }
 
 func (buf *Buffer) add(c *Changes) error {
-	e, rest := entry{went: len(c.Went), came: len(c.Came), marks: len(c.Marks)}, *c
-	if rest.Went, rest.Came, rest.Marks = nil, nil, nil; !rest.IsEmpty() {
+	e := entry{went: len(c.Went), came: len(c.Came), marks: len(c.Marks)}
+	rest := *c
+	rest.Went, rest.Came, rest.Marks = nil, nil, nil
+	if !rest.IsEmpty() {
 		e.rest = new(rest)
 	}
 	buf.entries = push(buf.entries, e)
-	buf.went, buf.came, buf.marks = push(buf.went, c.Went...), push(buf.came, c.Came...), push(buf.marks, c.Marks...)
+	buf.went = push(buf.went, c.Went...)
+	buf.came = push(buf.came, c.Came...)
+	buf.marks = push(buf.marks, c.Marks...)
 	return nil
 }
 
@@ -55,12 +62,17 @@ func (buf *Buffer) add(c *Changes) error {
 func (buf *Buffer) All() iter.Seq[*Changes] {
 	return func(yield func(*Changes) bool) {
 		var c Changes
-		went, came, marks := buf.went, buf.came, buf.marks
+		went := buf.went
+		came := buf.came
+		marks := buf.marks
 		for _, e := range buf.entries {
-			if c = (Changes{}); e.rest != nil {
+			c = Changes{}
+			if e.rest != nil {
 				c = *e.rest
 			}
-			c.Went, c.Came, c.Marks = cut(&went, e.went), cut(&came, e.came), cut(&marks, e.marks)
+			c.Went = cut(&went, e.went)
+			c.Came = cut(&came, e.came)
+			c.Marks = cut(&marks, e.marks)
 			if !yield(&c) {
 				return
 			}

@@ -202,7 +202,8 @@ func (d *decoder) count(skip func()) int {
 	n := d.uint()
 	elements := d.b
 	for range n { // each element has at least one byte
-		if skip(); d.bad {
+		skip()
+		if d.bad {
 			return 0
 		}
 	}
@@ -261,7 +262,8 @@ func (d *decoder) updates(c *Changes) {
 	var u model.Update
 	for d.more() {
 		flags := d.uint()
-		if flags >= flagsEnd || len(c.Came) == 0 && flags&(flagReplica|flagSpace) != flagReplica|flagSpace {
+		needsPrevious := flags&(flagReplica|flagSpace) != flagReplica|flagSpace
+		if flags >= flagsEnd || (needsPrevious && len(c.Came) == 0) {
 			d.fail()
 		}
 		if kind := d.take(1); kind != nil {

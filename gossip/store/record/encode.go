@@ -230,7 +230,9 @@ func (e *Encoder) updates(all []*model.Update) {
 		if flags&flagRefs != 0 {
 			e.refs(u)
 		}
-		last.Dot, last.Space, last.Time = u.Dot, u.Space, u.Time
+		last.Dot = u.Dot
+		last.Space = u.Space
+		last.Time = u.Time
 	}
 }
 
