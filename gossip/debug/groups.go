@@ -37,12 +37,15 @@ func serveGroups(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusNotFound, "this node cannot list the groups, because it has no group.Host")
 		return
 	}
-	groups, more, prefix := []Group{}, false, r.FormValue("prefix")
+	groups := []Group{}
+	more := false
+	prefix := r.FormValue("prefix")
 	for _, name := range host.Groups() {
 		if !strings.HasPrefix(name, prefix) {
 			continue
 		}
-		if more = len(groups) == limit; more {
+		more = len(groups) == limit
+		if more {
 			break
 		}
 		g := Group{Name: name, Members: []GroupMember{}}

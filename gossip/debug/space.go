@@ -113,7 +113,8 @@ func writeEntries(w http.ResponseWriter, kind model.Typed, list model.Lister, pr
 		if !strings.HasPrefix(name, prefix) {
 			continue
 		}
-		if more = written == limit; more {
+		more = written == limit
+		if more {
 			break
 		}
 		if written > 0 {

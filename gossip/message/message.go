@@ -185,7 +185,8 @@ const CreditNarrow = 1<<32 - 1
 
 // IsNarrow reports whether the updates in the reply to m must fit in a datagram.
 func (m *Message) IsNarrow() bool {
-	return (m.Kind == Syn || m.Kind == Pull && !m.CatchUp) && m.Credit == CreditNarrow
+	routinePull := m.Kind == Pull && !m.CatchUp
+	return (m.Kind == Syn || routinePull) && m.Credit == CreditNarrow
 }
 
 // SaysEqual reports whether m is an ACK whose sender has the same vector as the SYN. Such an ACK

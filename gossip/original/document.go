@@ -59,8 +59,12 @@ func (d *document) bind(h model.Host, s scope) error {
 	if !ok {
 		return errors.New("original: cannot attach: the host does not implement model.SelfHost")
 	}
-	d.host, d.self, d.scope = h, self, s
-	d.names, d.invalid, d.sources = make(map[string][]*entry), make(map[clock.Dot]bool), make(map[string]latest)
+	d.host = h
+	d.self = self
+	d.scope = s
+	d.names = make(map[string][]*entry)
+	d.invalid = make(map[clock.Dot]bool)
+	d.sources = make(map[string]latest)
 	if d.now == nil {
 		d.now = time.Now
 	}
@@ -260,7 +264,10 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 		batch := make(map[string]float64) // the latest timestamp of each source in this transaction
 		for _, u := range updates {
 			l, known := d.sources[u.source]
-			if at, ok := batch[u.source]; known && l.time >= u.time || ok && at >= u.time {
+			at, inBatch := batch[u.source]
+			seenBefore := known && l.time >= u.time
+			seenInBatch := inBatch && at >= u.time
+			if seenBefore || seenInBatch {
 				continue
 			}
 			batch[u.source] = u.time

@@ -94,7 +94,8 @@ var errInvalidText = errors.New("text is not valid UTF-8")
 // decodeEscape decodes the \u escape, or the escaped surrogate pair, at the start of b. The size is
 // 0 if there is none.
 func decodeEscape(b []byte) (r rune, size int) {
-	if r, size = decodeUnit(b); utf16.IsSurrogate(r) {
+	r, size = decodeUnit(b)
+	if utf16.IsSurrogate(r) {
 		low, _ := decodeUnit(b[size:])
 		if pair := utf16.DecodeRune(r, low); pair != utf8.RuneError {
 			return pair, 2 * escapeLen
@@ -127,7 +128,8 @@ func appendEscape(b []byte, r rune) []byte {
 func appendASCII(b, line []byte) []byte {
 	for len(line) > 0 {
 		r, size := utf8.DecodeRune(line)
-		if line = line[size:]; r < utf8.RuneSelf {
+		line = line[size:]
+		if r < utf8.RuneSelf {
 			b = append(b, byte(r))
 		} else {
 			b = appendEscape(b, r)
@@ -174,11 +176,13 @@ func unquote(b []byte) string {
 	for len(in) > 0 {
 		r, size := utf8.DecodeRune(in)
 		if r == '\\' {
-			if r, size = decodeEscape(in); size == 0 {
+			r, size = decodeEscape(in)
+			if size == 0 {
 				r, size = rune("\"\\/\b\f\n\r\t"[bytes.IndexByte([]byte(`"\/bfnrt`), in[1])]), 2
 			}
 		}
-		if in = in[size:]; utf16.IsSurrogate(r) {
+		in = in[size:]
+		if utf16.IsSurrogate(r) {
 			out.Write([]byte{0xed, 0x80 | byte(r>>6)&0x3f, 0x80 | byte(r)&0x3f})
 		} else {
 			out.WriteRune(r)
@@ -211,7 +215,8 @@ func quote(name string) (json.RawMessage, error) {
 	for _, unit := range units(name) {
 		b = appendEscape(b, rune(unit))
 	}
-	if b = append(b, '"'); unquote(b) != name {
+	b = append(b, '"')
+	if unquote(b) != name {
 		return nil, fmt.Errorf("the name %.80q: %w", name, errInvalidText)
 	}
 	return b, nil
@@ -244,7 +249,7 @@ func encodeValue(v any) ([]byte, error) {
 		return nil, err
 	}
 	replaced := bytes.Contains(b, []byte(`\ufffd`)) || bytes.ContainsRune(b, utf8.RuneError)
-	if !utf8.Valid(b) || replaced && hasInvalidText(reflect.ValueOf(v), 0) {
+	if !utf8.Valid(b) || (replaced && hasInvalidText(reflect.ValueOf(v), 0)) {
 		return nil, fmt.Errorf("a value's %w; use a []byte for binary data", errInvalidText)
 	}
 	return b, nil
@@ -255,7 +260,8 @@ const maxDepth = 1000
 
 // hasInvalidText reports whether a string that encoding/json takes from v is invalid UTF-8.
 func hasInvalidText(v reflect.Value, depth int) bool {
-	if !v.IsValid() || depth > maxDepth || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
+	isNil := (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil()
+	if !v.IsValid() || depth > maxDepth || isNil {
 		return false
 	}
 	if v.CanInterface() {

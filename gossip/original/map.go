@@ -124,7 +124,8 @@ func (m *Map[V]) List() iter.Seq2[string, any] {
 		for _, key := range slices.Sorted(maps.Keys(all)) {
 			var shown any
 			v, ok, err := decodeKey[V](key, all[key])
-			if shown = v; err != nil {
+			shown = v
+			if err != nil {
 				shown = err
 			}
 			if ok && !yield(key, shown) {

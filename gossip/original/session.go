@@ -146,7 +146,9 @@ func (s *session) stopReason(ctx context.Context) error {
 func (s *session) readDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended = true; s.sent || !s.hasHeader() && !s.cfg.WriteOnly {
+	s.ended = true
+	lacksHeader := !s.hasHeader() && !s.cfg.WriteOnly
+	if s.sent || lacksHeader {
 		s.stop()
 	}
 }
@@ -355,7 +357,8 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 			}
 			all = append(make([]byte, 0, size), all...)
 		}
-		if all = append(all, line...); len(all) > MaxLine {
+		all = append(all, line...)
+		if len(all) > MaxLine {
 			all = unescape(all)
 		}
 		if len(all) > MaxLine {
@@ -380,7 +383,9 @@ func (s *session) handleLine(line []byte) (u update, ok bool, err error) {
 	case s.awaitsCheck() && (line[0] == '[' || string(line) == syncMarker):
 		return update{}, false, fmt.Errorf("%w: got %#.80q", errNoHeader, line)
 	case line[0] == '[':
-		if u, err = parsePeerLine(line); errors.Is(err, errInvalidUpdate) || err == nil && s.cfg.WriteOnly {
+		u, err = parsePeerLine(line)
+		unwanted := err == nil && s.cfg.WriteOnly
+		if errors.Is(err, errInvalidUpdate) || unwanted {
 			return update{}, false, nil
 		}
 		if err == nil {

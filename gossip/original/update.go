@@ -40,7 +40,9 @@ func parse(line []byte) (update, error) {
 		return update{}, errInvalidUpdate
 	}
 	parts := elements(line)
-	change, timestamp, quoted := parts.next(), parts.next(), parts.next()
+	change := parts.next()
+	timestamp := parts.next()
+	quoted := parts.next()
 	if quoted == nil || quoted[0] != '"' {
 		return update{}, errInvalidUpdate
 	}
@@ -121,7 +123,13 @@ func (e *entry) isCopy(o *entry) bool { return e.time == o.time && e.source == o
 
 // supersedes reports whether e is later than o and overwrites all of it.
 func (e *entry) supersedes(o *entry) bool {
-	return e.follows(o) && (e.columns == nil || o.columns != nil && !slices.ContainsFunc(o.columns, e.lacks))
+	if !e.follows(o) {
+		return false
+	}
+	if e.columns == nil {
+		return true
+	}
+	return o.columns != nil && !slices.ContainsFunc(o.columns, e.lacks)
 }
 
 // follows reports whether e is later than o, and not a copy of it.

@@ -98,7 +98,10 @@ func (l *leafCache) fill(nodes []hash, updates []*model.Update, salt []byte) {
 	for i, u := range updates {
 		x := &l.latest[u.Version%message.MaxProved]
 		if x.salt != n || x.epoch != u.Replica.Epoch || x.version != uint64(u.Version) {
-			x.salt, x.epoch, x.version, x.hash = n, u.Replica.Epoch, uint64(u.Version), l.hasher.leaf(u, salt)
+			x.salt = n
+			x.epoch = u.Replica.Epoch
+			x.version = uint64(u.Version)
+			x.hash = l.hasher.leaf(u, salt)
 		}
 		nodes[i] = x.hash
 	}

@@ -62,7 +62,9 @@ func parse(proof []byte) (p parsedProof, ok bool) {
 	if len(proof) < headerSize {
 		return p, false
 	}
-	p.index, p.height, p.salt = int(proof[0])|int(proof[1]>>4)<<8, int(proof[1]&15), proof[2:headerSize]
+	p.index = int(proof[0]) | int(proof[1]>>4)<<8
+	p.height = int(proof[1] & 15)
+	p.salt = proof[2:headerSize]
 	if p.height > maxHeight || p.index >= 1<<p.height || len(proof) <= headerSize+p.height*len(hash{}) {
 		return p, false
 	}
@@ -89,7 +91,9 @@ func (r *Reader) Check(u *model.Update) error {
 	}
 	t := &r.last
 	if t.node != u.Replica.Node || t.height != p.height || !bytes.Equal(t.salt[:], p.salt) || !bytes.Equal(t.signature, p.signature) {
-		t.node, t.height, t.signature = u.Replica.Node, p.height, append(t.signature[:0], p.signature...)
+		t.node = u.Replica.Node
+		t.height = p.height
+		t.signature = append(t.signature[:0], p.signature...)
 		copy(t.salt[:], p.salt)
 		clear(t.verified[:])
 	}
@@ -178,7 +182,8 @@ func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error
 		if m.Kind == message.Live {
 			continue // the gap shows that updates are missing, and the receiver fetches them immediately
 		}
-		if b.Through = b.From; n > 0 {
+		b.Through = b.From
+		if n > 0 {
 			b.Through = b.Updates[n-1].Version
 		}
 	}

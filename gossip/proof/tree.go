@@ -90,7 +90,8 @@ func (h *hasher) leaf(u *model.Update, salt []byte) hash {
 		b = appendDot(b, d)
 	}
 	sum := sha256.Sum256(b)
-	if h.b = b; cap(b) > 64<<10 {
+	h.b = b
+	if cap(b) > 64<<10 {
 		h.b = nil // don't keep a large buffer for the sake of one update
 	}
 	return hash(sum[:len(hash{})])

@@ -100,11 +100,14 @@ func (m *Map[V]) Create(ctx context.Context, key string, value V) error {
 func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) error {
 	want, unencodable := m.encode(key, old)
 	return m.Edit(ctx, func(e *Edit[V]) error {
-		switch current, ok, err := e.Lookup(key); {
+		current, ok, err := e.Lookup(key)
+		// Compare only the encodings where that is enough: holds takes constant time, and DeepEqual does not.
+		encodingDecides := unencodable == nil && m.encoding != encodingCustom
+		switch {
 		case err != nil:
 			return err
 		case unencodable == nil && e.holds(key, want):
-		case !ok || unencodable == nil && m.encoding != encodingCustom || !reflect.DeepEqual(current.Value, old): // holds takes constant time, and DeepEqual does not
+		case !ok || encodingDecides || !reflect.DeepEqual(current.Value, old):
 			return cmp.Or(unencodable, model.ErrChanged)
 		}
 		return e.Set(key, value)

@@ -81,7 +81,8 @@ func (k *Keys) Verify(node string, message, signature []byte) error {
 		return nil
 	}
 	if newer := k.newerThan(maxAgeToReject); newer != s {
-		if s = newer; s.verifies(node, message, signature) {
+		s = newer
+		if s.verifies(node, message, signature) {
 			return nil
 		}
 	}

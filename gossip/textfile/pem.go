@@ -109,7 +109,8 @@ func (f File) block(lines []Line) (b Block, rest []Line, err error) {
 		if !ok {
 			break
 		}
-		if b.Bytes, err = base64.StdEncoding.DecodeString(body.String()); err != nil || len(b.Bytes) == 0 {
+		b.Bytes, err = base64.StdEncoding.DecodeString(body.String())
+		if err != nil || len(b.Bytes) == 0 {
 			return b, nil, f.Errorf(b.Line, "the PEM block is damaged: its base64 text is incomplete")
 		}
 		lines[i].Text = strings.TrimSpace(after)
@@ -128,7 +129,8 @@ func isDER(data []byte) bool {
 		if err != nil || v.Tag != asn1.TagSequence || !v.IsCompound {
 			return false
 		}
-		if data = rest; len(data) == 0 {
+		data = rest
+		if len(data) == 0 {
 			return true
 		}
 	}

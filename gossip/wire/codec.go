@@ -186,7 +186,10 @@ func (s *sizer) Add(u *model.Update) int {
 // Undo implements [message.Sizer].
 func (s *sizer) Undo() {
 	m := s.saved
-	s.w.size, s.batches, s.updates, s.w.run = m.size, m.batches, m.updates, m.run
+	s.w.size = m.size
+	s.batches = m.batches
+	s.updates = m.updates
+	s.w.run = m.run
 	s.w.replicas.others.truncate(m.replicas)
 	s.w.spaces.truncate(m.spaces)
 }

@@ -60,9 +60,14 @@ func (r *reader) message(cluster string, m *message.Message) {
 	m.Digest = r.digest()
 	m.Exceptions = r.exceptions()
 	f := r.upTo(maxFlags(m.Format), "flags")
-	m.Same, m.Joining, m.Admits, m.Relays = f&flagSame != 0, f&flagJoining != 0, f&flagAdmits != 0, f&flagRelays != 0
+	m.Same = f&flagSame != 0
+	m.Joining = f&flagJoining != 0
+	m.Admits = f&flagAdmits != 0
+	m.Relays = f&flagRelays != 0
 	m.Unsure, m.CatchUp = f&flagUnsure != 0, f&flagCatchUp != 0
-	m.Starting, m.Incomplete, m.Leaving = f&flagStarting != 0, f&flagIncomplete != 0, f&flagLeaving != 0
+	m.Starting = f&flagStarting != 0
+	m.Incomplete = f&flagIncomplete != 0
+	m.Leaving = f&flagLeaving != 0
 	m.Clean, m.Stale = f&flagClean != 0, f&flagStale != 0
 	r.clone = r.cloneCatchUp && m.CatchUp && m.Kind == message.Push
 	m.Cleaning = r.bool("cleaning")
@@ -241,7 +246,8 @@ func (r *reader) hashes() []message.SpaceHash {
 	hashes := reserve[message.SpaceHash](r.maxItems(l, 3, 2+minHash))
 	for r.more(l) {
 		h := message.SpaceHash{Space: r.space(), Hash: r.hash("state hash")}
-		if h.Relayed = r.null(); !h.Relayed {
+		h.Relayed = r.null()
+		if !h.Relayed {
 			h.Type = string(r.name("type of a model"))
 		}
 		hashes = append(hashes, h)
@@ -502,7 +508,8 @@ func (r *reader) updates(out []*model.Update, replica clock.Replica, from, throu
 		out = refs
 	}
 	for i := range slab {
-		if r.update(&slab[i], replica, through); r.err != nil {
+		r.update(&slab[i], replica, through)
+		if r.err != nil {
 			break
 		}
 		out = append(out, &slab[i])
@@ -515,7 +522,8 @@ func (r *reader) clonedUpdates(n int, replica clock.Replica, through clock.Versi
 	begin := len(r.cloned)
 	for range n {
 		var u model.Update
-		if r.update(&u, replica, through); r.err != nil {
+		r.update(&u, replica, through)
+		if r.err != nil {
 			break
 		}
 		r.cloned = append(r.cloned, u.Clone())

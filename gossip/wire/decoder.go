@@ -36,18 +36,25 @@ func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	r := reader{b: b, slab: d.slab, cloneCatchUp: true, cloned: d.cloned, values: d.values, replicas: d.replicas, spaces: d.spaces}
 	m, err := d.codec.decode(&r, d.message)
 	d.used = len(d.slab.updates) - len(r.slab.updates)
-	if d.cloned = r.cloned; cap(d.cloned) > maxSlab {
+	d.cloned = r.cloned
+	if cap(d.cloned) > maxSlab {
 		d.cloned = nil
 	}
-	if d.values = r.values[:0]; cap(d.values) > maxValues {
+	d.values = r.values[:0]
+	if cap(d.values) > maxValues {
 		d.values = nil
 	}
-	if d.replicas, d.spaces = r.replicas[:0], r.spaces[:0]; cap(d.replicas)+cap(d.spaces) > maxNames {
+	d.replicas = r.replicas[:0]
+	d.spaces = r.spaces[:0]
+	if cap(d.replicas)+cap(d.spaces) > maxNames {
 		d.replicas, d.spaces = nil, nil
 	}
 	switch {
 	case err == nil && m.Digest.Parts > 1:
-		d.message, d.slab, d.used, d.values = new(message.Message), slab{}, 0, nil
+		d.message = new(message.Message)
+		d.slab = slab{}
+		d.used = 0
+		d.values = nil
 	case r.slab.overflow > 0:
 		n := min(len(d.slab.updates)+r.slab.overflow, maxSlab)
 		d.slab, d.used = slab{updates: make([]model.Update, n), refs: make([]*model.Update, n)}, 0

@@ -15,7 +15,8 @@ func Header(msg []byte) (kind uint8, size int) {
 	for i := 0; size < len(msg); i++ {
 		c := msg[size]
 		if i == kindElement {
-			if kind = c; message.Kind(c) != message.Live && message.Kind(c) != message.Receipt {
+			kind = c
+			if message.Kind(c) != message.Live && message.Kind(c) != message.Receipt {
 				return 0, 0
 			}
 		}
@@ -37,7 +38,8 @@ func Header(msg []byte) (kind uint8, size int) {
 // the contents of a bin or of a str that has a separate length.
 var headSizes = func() (sizes [256]uint8) {
 	for c := range sizes {
-		switch sizes[c] = 1; c {
+		sizes[c] = 1
+		switch c {
 		case codeUint8, codeInt8, codeStr8, codeBin8:
 			sizes[c]++
 		case codeUint16, codeInt16, codeArray16, codeBin16:

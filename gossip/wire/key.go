@@ -58,7 +58,8 @@ func (r *reader) key() (key []byte, shared int) {
 	l := r.open("key")
 	shared = keyBlock * int(r.upTo(uint64(min(len(r.run.key), r.run.keyCredit)/keyBlock), "prefix of a key"))
 	key = r.bin("key")
-	if r.close(l, "key"); shared == 0 || r.err != nil {
+	r.close(l, "key")
+	if shared == 0 || r.err != nil {
 		return key, 0
 	}
 	return r.expand(r.run.key[:shared], key), shared

@@ -200,7 +200,8 @@ func (w *writer) proof(u *model.Update) (proof []byte, size, shared int) {
 			w.unsigned = w.unsigned[n:]
 		}
 	}
-	if size = max(size, len(proof)); size == 0 {
+	size = max(size, len(proof))
+	if size == 0 {
 		return nil, 0, 0
 	}
 	w.run.proof = proof // nil when measuring an update that is not signed yet
@@ -275,7 +276,9 @@ func (r *reader) update(u *model.Update, replica clock.Replica, through clock.Ve
 			limit = 1<<(kindBits+2*proofBits) - 1
 		}
 		kind := r.upTo(limit, "kind of an update")
-		u.Kind, proof, shared = model.Kind(kind), int(kind>>kindBits&model.MaxProof), int(kind>>(kindBits+proofBits))
+		u.Kind = model.Kind(kind)
+		proof = int(kind >> kindBits & model.MaxProof)
+		shared = int(kind >> (kindBits + proofBits))
 	}
 	if head&flagExpires != 0 {
 		u.Expires = r.farTime(u.Time, false)
@@ -288,7 +291,9 @@ func (r *reader) update(u *model.Update, replica clock.Replica, through clock.Ve
 	u.Key = key
 	r.value(u, proof, shared)
 	r.run.recordKey(key, prefix, len(u.Value))
-	r.run.version, r.run.time, r.run.back = u.Version, u.Time, false
+	r.run.version = u.Version
+	r.run.time = u.Time
+	r.run.back = false
 }
 
 // value reads an update's value and its proof. The proof is proof bytes long, and its last shared
@@ -299,7 +304,11 @@ func (r *reader) value(u *model.Update, proof, shared int) {
 		u.Value = value
 		return
 	}
-	if mayOmit := r.run.mayOmitSuffix(len(value) + shared); shared > min(proof, len(r.run.proof)) || proof-shared > len(value) || shared > 0 && !mayOmit {
+	mayOmit := r.run.mayOmitSuffix(len(value) + shared)
+	sharesTooMuch := shared > min(proof, len(r.run.proof))
+	exceedsValue := proof-shared > len(value)
+	sharingForbidden := shared > 0 && !mayOmit
+	if sharesTooMuch || exceedsValue || sharingForbidden {
 		r.fail("signature of an update")
 		return
 	}
@@ -365,7 +374,9 @@ func (r *reader) context() clock.Vector {
 	entries := make([]clock.Entry, 0, l.len/2)
 	for r.more(l) {
 		e := clock.Entry{Replica: r.replica(), Version: clock.Version(r.uint("version in a context"))}
-		if n := len(entries); e.Version == 0 || n > 0 && entries[n-1].Replica.Compare(e.Replica) >= 0 {
+		n := len(entries)
+		outOfOrder := n > 0 && entries[n-1].Replica.Compare(e.Replica) >= 0
+		if e.Version == 0 || outOfOrder {
 			r.fail("order of a context")
 		}
 		entries = append(entries, e)

@@ -45,7 +45,11 @@ type run struct {
 
 // start begins a run of updates that follow the version from, in a message with the given HLC.
 func (r *run) start(from clock.Version, hlc clock.Timestamp) {
-	r.version, r.time, r.back, r.key, r.keyCredit = from, hlc, true, nil, 0
+	r.version = from
+	r.time = hlc
+	r.back = true
+	r.key = nil
+	r.keyCredit = 0
 }
 
 // arrayWriter is the state of an array that is being written.
