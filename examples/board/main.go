@@ -76,7 +76,8 @@ func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page s
 		return nil, "", err
 	}
 	cmdline.Warn(fs, args, stderr)
-	if addrs = cmdline.SplitList(list); len(addrs) == 0 {
+	addrs = cmdline.SplitList(list)
+	if len(addrs) == 0 {
 		return nil, "", errors.New("-http: needs at least one address")
 	}
 	for _, a := range addrs {

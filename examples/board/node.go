@@ -101,7 +101,8 @@ func localPages(next http.HandlerFunc) http.HandlerFunc {
 		if origin := r.Header.Get("Origin"); origin != "" {
 			page, err := url.Parse(origin)
 			own := url.URL{Host: r.Host}
-			if err != nil || !isLoopback(page.Hostname()) && !strings.EqualFold(page.Hostname(), own.Hostname()) {
+			isLocal := err == nil && (isLoopback(page.Hostname()) || strings.EqualFold(page.Hostname(), own.Hostname()))
+			if !isLocal {
 				http.Error(w, fmt.Sprintf("origin %q is not on this machine", origin), http.StatusForbidden)
 				return
 			}

@@ -234,7 +234,8 @@ func differences(f fleet, l *ledger) []string {
 	for _, m := range f {
 		n := 0
 		differ := func(format string, args ...any) {
-			if n++; n <= maxDifferences {
+			n++
+			if n <= maxDifferences {
 				diffs = append(diffs, m.name+": "+fmt.Sprintf(format, args...))
 			}
 		}

@@ -105,7 +105,10 @@ func (f fleet) start(ctx context.Context, m *member) error {
 	if err := node.Attach(space, keys); err != nil {
 		return cmp.Or(err, node.Close())
 	}
-	m.node, m.keys, m.metrics, m.lastSample = node, keys, registry, sample{}
+	m.node = node
+	m.keys = keys
+	m.metrics = registry
+	m.lastSample = sample{}
 	m.addr = node.Status().Addr
 	return nil
 }

@@ -133,7 +133,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		return o, err
 	case o.nodes < 2 || o.nodes > maxNodes:
 		return o, fmt.Errorf("-n: %d nodes, want 2 to %d", o.nodes, maxNodes)
-	case o.duration < 0 || o.duration == 0 && set["for"]:
+	case set["for"] && o.duration == 0, o.duration < 0:
 		return o, fmt.Errorf("-for: %v, want more than 0", o.duration)
 	case o.rate != 0 && !(o.rate >= 0.01 && o.rate <= 1e6):
 		return o, fmt.Errorf("-rate: %v, want 0.01 to 1,000,000 writes per second", o.rate)

@@ -53,8 +53,12 @@ func newMonitor(f fleet, l *ledger, network *faults, v view) *monitor {
 
 // start sets the start time and shows the initial board.
 func (mon *monitor) start(now time.Time, title string) {
-	mon.begin, mon.sampledAt, mon.board.title = now, now, title
-	mon.nextRefresh, mon.nextSecond, mon.nextFrame = now, now.Add(time.Second), now.Add(mon.view.interval())
+	mon.begin = now
+	mon.sampledAt = now
+	mon.board.title = title
+	mon.nextRefresh = now
+	mon.nextSecond = now.Add(time.Second)
+	mon.nextFrame = now.Add(mon.view.interval())
 	mon.tick(now)
 	mon.view.begin(&mon.board)
 }
@@ -92,14 +96,19 @@ func (mon *monitor) refresh(now time.Time) {
 	running := mon.fleet.running()
 	for i, m := range mon.fleet {
 		r := &b.rows[i]
-		if r.up = m.up(); !r.up {
+		r.up = m.up()
+		if !r.up {
 			r.state, mon.worst[i] = "down", 0
 			continue
 		}
 		status := m.node.Status()
 		missing, behind := mon.ledger.lag(now, status.Vector)
 		mon.worst[i] = max(mon.worst[i], behind)
-		r.state, r.keys, r.missing, r.clean, r.seen = "up", m.keys.Len(), missing, status.Clean, status.Peers+1
+		r.state = "up"
+		r.keys = m.keys.Len()
+		r.missing = missing
+		r.clean = status.Clean
+		r.seen = status.Peers + 1
 		r.running = running
 		if side, ok := sides[m.addr]; ok {
 			r.state = "side " + side
@@ -145,7 +154,8 @@ func (mon *monitor) endSecond(now time.Time) {
 			r.setRates(m.lastSample, counted, elapsed)
 			m.lastSample = counted
 		}
-		if r.history = append(r.history, behind); len(r.history) > maxHistory {
+		r.history = append(r.history, behind)
+		if len(r.history) > maxHistory {
 			r.history = slices.Delete(r.history, 0, len(r.history)-maxHistory)
 		}
 	}
@@ -168,7 +178,8 @@ func (r *row) setRates(from, to sample, elapsed time.Duration) {
 func (mon *monitor) addEvent(now time.Time, text string) {
 	b := &mon.board
 	b.at = now.Sub(mon.begin)
-	if b.events = append(b.events, event{b.at, text}); len(b.events) > maxEvents {
+	b.events = append(b.events, event{b.at, text})
+	if len(b.events) > maxEvents {
 		b.events = slices.Delete(b.events, 0, 1)
 	}
 	mon.nextRefresh = now // the event may have changed the rows

@@ -44,7 +44,9 @@ func (p plan) entry(i int) (key int, e entry) {
 // reached reports whether the given fraction of the run has passed before write i, by either count
 // or time.
 func (p plan) reached(part float64, i int, elapsed time.Duration) bool {
-	return i >= int(part*float64(p.total)) || p.limit > 0 && elapsed.Seconds() >= part*p.limit.Seconds()
+	byCount := i >= int(part*float64(p.total))
+	byTime := p.limit > 0 && elapsed.Seconds() >= part*p.limit.Seconds()
+	return byCount || byTime
 }
 
 // expired reports whether the time limit has passed. On a slow machine, that happens before all

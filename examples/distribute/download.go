@@ -80,7 +80,8 @@ func (d *downloader) save(ctx context.Context, name string, ref blob.Ref) error 
 		if err != nil {
 			return err
 		}
-		if left -= n; left > 0 {
+		left -= n
+		if left > 0 {
 			d.progress.show(name, int(100*(ref.Size-left)/ref.Size))
 		}
 		if d.limit > 0 {

@@ -287,7 +287,8 @@ func warnIfExposed(o options, log *slog.Logger) {
 func isLoopback(addr string) bool {
 	host, _, _ := net.SplitHostPort(addr) // parseFlags has validated it
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+	isLoopbackIP := err == nil && ip.IsLoopback()
+	return host == "localhost" || isLoopbackIP
 }
 
 // keyReloader reloads -key-file. Unlike other files, it is reloaded only on SIGHUP: half of a key

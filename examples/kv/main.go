@@ -133,7 +133,9 @@ func commandFirst(args []string) ([]string, bool) {
 		}
 		name = strings.TrimPrefix(name, "-")
 		f := cmp.Or(daemon.Lookup(name), commands.Lookup(name))
-		alone := name == "" || name == "h" || name == "help" || strings.Contains(name, "=") || f != nil && flagutil.IsBool(f.Value)
+		isHelp := name == "h" || name == "help"
+		isBool := f != nil && flagutil.IsBool(f.Value)
+		alone := name == "" || isHelp || isBool || strings.Contains(name, "=")
 		if !alone {
 			i++ // skip the flag's value
 		}

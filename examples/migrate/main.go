@@ -36,7 +36,8 @@ func main() {
 	flag.Usage = func() {
 		log.Print("usage: migrate\n\nmigrate runs the same program on memberlist and on scuttlebutt. It has no flags.")
 	}
-	if flag.Parse(); flag.NArg() > 0 {
+	flag.Parse()
+	if flag.NArg() > 0 {
 		flag.Usage()
 		os.Exit(2)
 	}

@@ -39,7 +39,8 @@ func Warn(fs *flag.FlagSet, args []string, stderr io.Writer, repeatable ...strin
 			if seen && !slices.Contains(repeatable, f.Name) {
 				fmt.Fprintf(stderr, "%s: warning: -%s is given more than once; only the last value is used\n", fs.Name(), f.Name)
 			}
-			if seen = true; strings.TrimSpace(value) == "" {
+			seen = true
+			if strings.TrimSpace(value) == "" {
 				fmt.Fprintf(stderr, "%s: warning: -%s has an empty value\n", fs.Name(), f.Name)
 			}
 			return nil
@@ -71,7 +72,8 @@ func ParseDuration(text string) (time.Duration, error) {
 // SplitList splits text at commas and white space, and ignores them at either end. Two commas in a
 // row yield an empty item for the caller to reject.
 func SplitList(text string) []string {
-	if text = strings.Trim(text, ", \t\r\n"); text == "" {
+	text = strings.Trim(text, ", \t\r\n")
+	if text == "" {
 		return nil
 	}
 	return regexp.MustCompile(`\s*,\s*|\s+`).Split(text, -1)

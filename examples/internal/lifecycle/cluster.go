@@ -112,7 +112,8 @@ func (c *Cluster) do(m *Member, result any, commands ...command) {
 		c.t.Fatalf("%s: %v", m.name, err)
 	}
 	defer resp.Body.Close()
-	if body, err = io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusOK {
+	body, err = io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
 		c.t.Fatalf("%s: %s: %.2000s (%v)", m.name, resp.Status, body, err)
 	}
 	if err := json.Unmarshal(body, &result); err != nil {

@@ -70,7 +70,8 @@ func (c *Cluster) Check() {
 	for _, m := range c.Members {
 		for name, put := range c.blobs {
 			var got []byte
-			if c.do(m, &got, command{Op: "Get", Key: name}); !bytes.Equal(got, put.Content) {
+			c.do(m, &got, command{Op: "Get", Key: name})
+			if !bytes.Equal(got, put.Content) {
 				c.t.Fatalf("%s: %s has %d bytes of %.12q, want %d of %.12q", m.name, name, len(got), got, len(put.Content), put.Content)
 			}
 		}

@@ -65,6 +65,8 @@ func (s *Screen) Draw(frame func(cols, rows int) []string) {
 		out.WriteString(l + clearLine + "\n")
 	}
 	out.WriteString(clearBelow)
-	s.cols, s.rows, s.drawn = cols, rows, len(lines)
+	s.cols = cols
+	s.rows = rows
+	s.drawn = len(lines)
 	_, _ = s.Terminal.Write(out.Bytes()) // fails only if the terminal is closed
 }

@@ -30,7 +30,10 @@ type Board struct {
 func Start(_ context.Context, name, game string, onMember func(name, game string, live bool)) (*Board, error) {
 	b := &Board{game: game, onMember: onMember, best: map[string]int{}}
 	cfg := memberlist.DefaultLANConfig()
-	cfg.Name, cfg.BindAddr, cfg.BindPort, cfg.LogOutput = name, "127.0.0.1", 0, io.Discard
+	cfg.Name = name
+	cfg.BindAddr = "127.0.0.1"
+	cfg.BindPort = 0
+	cfg.LogOutput = io.Discard
 	cfg.Delegate, cfg.Events = b, b
 	b.queue.RetransmitMult = cfg.RetransmitMult
 	b.queue.NumNodes = func() int { return int(b.live.Load()) }

@@ -22,7 +22,8 @@ func offersBasic(r *http.Request) bool {
 // origin caused the request. Browsers reveal that only over HTTPS and to loopback addresses, so
 // basicToken also adds headers that forbid other pages to embed the response.
 func basicToken(w http.ResponseWriter, r *http.Request) (token string, ok bool) {
-	if _, token, ok = r.BasicAuth(); !ok || fromOtherOrigin(r) {
+	_, token, ok = r.BasicAuth()
+	if !ok || fromOtherOrigin(r) {
 		return "", false
 	}
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")

@@ -120,7 +120,8 @@ func credentialsOf(r *http.Request) credentials {
 	if r.TLS != nil {
 		c.chain = r.TLS.PeerCertificates
 	}
-	if c.verifier, _ = r.Context().Value(verifierKey{}).(*certVerifier); c.verifier == nil {
+	c.verifier, _ = r.Context().Value(verifierKey{}).(*certVerifier)
+	if c.verifier == nil {
 		c.verifier = new(certVerifier)
 	}
 	return c

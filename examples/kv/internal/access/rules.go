@@ -92,7 +92,9 @@ func parseRule(line textfile.Line, hasCAs bool) (subject, role, error) {
 	if len(words) != 3 {
 		return subject{}, roleNone, fmt.Errorf("want ROLE token TOKEN or ROLE cert NAME, got %d words; a token has no spaces, and a comment starts with #", len(words))
 	}
-	granted, kind, value := roles[strings.ToLower(words[0])], strings.ToLower(words[1]), parse.Unquote(words[2])
+	granted := roles[strings.ToLower(words[0])]
+	kind := strings.ToLower(words[1])
+	value := parse.Unquote(words[2])
 	var err error
 	switch {
 	case granted == roleNone:

@@ -220,7 +220,9 @@ func (c *caller) parse(cmd command, args []string) error {
 		args = rest
 	}
 	words := strings.Fields(cmd.args)
-	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) && !strings.HasSuffix(cmd.args, "...") {
+	required := len(words) - strings.Count(cmd.args, "[")
+	tooMany := len(c.args) > len(words) && !strings.HasSuffix(cmd.args, "...")
+	if len(c.args) < required || tooMany {
 		return usageError(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
 	}
 	skip := []string{"unreachable"} // retiring cannot be undone, so it takes an explicit flag

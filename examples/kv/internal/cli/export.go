@@ -53,7 +53,8 @@ func (c *caller) export(ctx context.Context) error {
 // exportTo writes the keys to w, one whole page at a time, and returns their number.
 func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 	screen, onTerminal := c.stderr, isTerminal(w)
-	if onTerminal || w == c.stdout && isPipe(w) { // the next program, such as kv import or a pager, may be using the terminal
+	piped := w == c.stdout && isPipe(w) // the next program, such as kv import or a pager, may be using the terminal
+	if onTerminal || piped {
 		screen = io.Discard
 	}
 	progress := startProgress(screen, func(n int64) string { return fmt.Sprintf("export: wrote %d keys", n) })
@@ -84,7 +85,8 @@ func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 			return 0, err
 		}
 		progress.done.Add(int64(bytes.Count(page, []byte("\n"))))
-		if after, err = c.nextAfter(header, after); err != nil || after == "" {
+		after, err = c.nextAfter(header, after)
+		if err != nil || after == "" {
 			return progress.done.Load(), err
 		}
 	}

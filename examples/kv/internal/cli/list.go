@@ -47,7 +47,8 @@ func (c *caller) list(ctx context.Context) error {
 // nextAfter returns the after parameter for the next page, or "" if this page is the last.
 func (c *caller) nextAfter(header http.Header, previous string) (string, error) {
 	after, err := url.QueryUnescape(header.Get("X-Next-After"))
-	if err != nil || after != "" && after <= previous {
+	noProgress := after != "" && after <= previous
+	if err != nil || noProgress {
 		return "", fmt.Errorf("%s sent an invalid X-Next-After header", c.addr)
 	}
 	return after, nil

@@ -118,7 +118,8 @@ func escapeText(text string) string {
 	for text != "" {
 		r, size := utf8.DecodeRuneInString(text)
 		char := text[:size]
-		if isControl(r) || r == utf8.RuneError && size == 1 {
+		invalid := r == utf8.RuneError && size == 1
+		if isControl(r) || invalid {
 			char = strings.Trim(strconv.Quote(char), `"`)
 		}
 		b.WriteString(char)

@@ -61,7 +61,8 @@ func (u *utf16Reader) readRune() (rune, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
-	if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
+	r = utf16.DecodeRune(r, low)
+	if r == utf8.RuneError {
 		return 0, errUTF16
 	}
 	return r, nil

@@ -66,7 +66,8 @@ func (f *fields) decode(object []byte, consul bool) error {
 		return fmt.Errorf("invalid JSON: %w", json.Unmarshal(object, new(struct{})))
 	}
 	for rest := object[1:]; ; {
-		if rest = bytes.TrimLeft(rest, space+","); rest[0] == '}' {
+		rest = bytes.TrimLeft(rest, space+",")
+		if rest[0] == '}' {
 			return nil
 		}
 		name, after, err := cutString(rest)
@@ -177,7 +178,8 @@ func (f *fields) entry() (e Entry, err error) {
 		return e, fmt.Errorf("a value must be at most %d bytes long, got %d", api.MaxValue, len(e.Value))
 	}
 	if f.ttl.set {
-		if e.TTL, err = parse.Duration(f.ttl.text); err != nil || e.TTL < api.MinTTL || e.TTL > api.MaxTTL {
+		e.TTL, err = parse.Duration(f.ttl.text)
+		if err != nil || e.TTL < api.MinTTL || e.TTL > api.MaxTTL {
 			return e, fmt.Errorf(`"ttl": want a duration from 1ms to 3650d, such as 30s or 7d, got %.40q`, f.ttl.text)
 		}
 	}

@@ -113,7 +113,8 @@ func (r *Reader) readEntry(first byte) error {
 	}
 	for {
 		part, err := r.in.ReadSlice('\n')
-		if r.text = append(r.text, part...); len(r.text) > maxObject {
+		r.text = append(r.text, part...)
+		if len(r.text) > maxObject {
 			return errTooLong
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {
@@ -197,14 +198,16 @@ func (r *Reader) emit(consul bool, yield func(Entry) bool) error {
 	}
 	if consul {
 		scope := cmp.Or(f.partition.text, "default") + "/" + cmp.Or(f.namespace.text, "default")
-		if r.scope = cmp.Or(r.scope, scope); scope != r.scope {
+		r.scope = cmp.Or(r.scope, scope)
+		if scope != r.scope {
 			return fmt.Errorf("the partition and namespace change from %.80q to %.80q, so keys could collide; export one at a time", r.scope, scope)
 		}
 		if f.flags.set && f.flags.text != "0" {
 			r.Flagged++
 		}
 	}
-	if e.Line = r.line; !yield(e) {
+	e.Line = r.line
+	if !yield(e) {
 		return errStopped
 	}
 	return nil

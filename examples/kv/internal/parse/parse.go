@@ -23,7 +23,8 @@ const ListSeparators = ", \t\r\n"
 // List splits text at commas and white space, and ignores them at either end. Two commas in a
 // row suggest an unset variable, so they yield an empty item for the caller to reject.
 func List(text string) (items []string) {
-	if text = strings.Trim(text, ListSeparators); text == "" {
+	text = strings.Trim(text, ListSeparators)
+	if text == "" {
 		return nil
 	}
 	for part := range strings.SplitSeq(text, ",") {
@@ -57,7 +58,8 @@ func Unquote(s string) string {
 // so where a token is expected, one such word is a token. A real comment may follow it.
 func HashToken(text string) (token string, ok bool) {
 	words := strings.Fields(text)
-	if len(words) == 0 || strings.Trim(words[0], "#") == "" || len(words) > 1 && words[1][0] != '#' {
+	textFollows := len(words) > 1 && words[1][0] != '#'
+	if len(words) == 0 || strings.Trim(words[0], "#") == "" || textFollows {
 		return "", false
 	}
 	return words[0], true
@@ -123,7 +125,8 @@ func Size(text string) (int64, error) {
 	size, _ := new(big.Rat).SetString(parts[1]) // sizeSyntax has matched a decimal number
 	size.Mul(size, big.NewRat(sizeUnits[parts[2]], 1))
 	n, rest := new(big.Int).QuoRem(size.Num(), size.Denom(), new(big.Int))
-	if n.Add(n, big.NewInt(int64(rest.Sign()))); !n.IsInt64() {
+	n.Add(n, big.NewInt(int64(rest.Sign())))
+	if !n.IsInt64() {
 		return 0, errors.New("the size is out of range")
 	}
 	return n.Int64(), nil
@@ -146,7 +149,8 @@ func Addr(text string, minPort int) (a Address, err error) {
 	hostPort := text
 	if strings.Contains(text, "://") {
 		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+		if !isHTTP || u.Host == "" {
 			return a, fmt.Errorf("%q is not a valid http or https URL", text)
 		}
 		if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
@@ -155,7 +159,8 @@ func Addr(text string, minPort int) (a Address, err error) {
 		a.Scheme, hostPort = u.Scheme, u.Host
 	}
 	if a.Host, a.Port, err = net.SplitHostPort(hostPort); err != nil {
-		if a.Host = Unbracket(hostPort); !isHost(a.Host) {
+		a.Host = Unbracket(hostPort)
+		if !isHost(a.Host) {
 			return a, fmt.Errorf("%q is not host:port", text)
 		}
 		return a, nil
@@ -178,7 +183,8 @@ func Seed(text string) (Address, error) {
 	if !ok || !strings.EqualFold(scheme, SRV) || strings.Contains(name, "@") { // Addr rejects a password
 		return Addr(text, 1)
 	}
-	if name = strings.TrimSuffix(name, "/"); IsIP(name) || !isHost(name) {
+	name = strings.TrimSuffix(name, "/")
+	if IsIP(name) || !isHost(name) {
 		return Address{}, fmt.Errorf("%q: srv:// must be followed by a DNS name without a port", text)
 	}
 	return Address{Scheme: SRV, Host: name}, nil
@@ -211,5 +217,9 @@ func IsIP(host string) bool {
 // isHost reports whether text is an IP address or could be a host name. A name of only digits and
 // dots is a mistyped IP address or a port.
 func isHost(text string) bool {
-	return IsIP(text) || strings.Trim(text, "0123456789.") != "" && !strings.ContainsAny(text, ` /\:,[]*?#"'`) && IsPrintable(text)
+	if IsIP(text) {
+		return true
+	}
+	numeric := strings.Trim(text, "0123456789.") == ""
+	return !numeric && !strings.ContainsAny(text, ` /\:,[]*?#"'`) && IsPrintable(text)
 }

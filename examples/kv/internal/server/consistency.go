@@ -90,7 +90,8 @@ func (h *handler) awaitTokens(w http.ResponseWriter, r *http.Request) bool {
 	var tokens []string
 	for _, line := range r.Header.Values(api.TokenHeader) {
 		for token := range strings.SplitSeq(line, ",") {
-			if token = strings.TrimSpace(token); token != "" {
+			token = strings.TrimSpace(token)
+			if token != "" {
 				tokens = append(tokens, token)
 			}
 		}

@@ -54,7 +54,10 @@ func newHandler(cfg Config) *handler {
 		log: cfg.Log, heartbeat: cfg.Heartbeat, pprof: cfg.Pprof, metrics: promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}),
 		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout, attached: make(chan struct{}),
 	}
-	h.valueBytes.limit, h.lists.limit, h.backups.limit, h.joins.limit = maxBytesInFlight, maxLists, maxBackups, maxJoins
+	h.valueBytes.limit = maxBytesInFlight
+	h.lists.limit = maxLists
+	h.backups.limit = maxBackups
+	h.joins.limit = maxJoins
 	h.sizedPages.limit = maxSizedPages
 	h.warner.log, h.clockLog.Interval = cfg.Log, time.Second
 	h.shutdown, h.beginShutdown = context.WithCancel(context.Background())
@@ -65,7 +68,9 @@ func newHandler(cfg Config) *handler {
 }
 
 func (h *handler) attach(node *gossip.Node, keys *model.Map[[]byte]) {
-	h.node, h.keys, h.page = node, keys, debug.Handler(node)
+	h.node = node
+	h.keys = keys
+	h.page = debug.Handler(node)
 	h.streams = newStreamTable(h.shutdown, keys, node.Synced)
 	close(h.attached)
 }

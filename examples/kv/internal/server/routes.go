@@ -70,8 +70,13 @@ func Routes() []Route {
 // dot segments, which are valid keys.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.EscapedPath()
-	if path != healthPath && (!h.awaitStart(w, r) || !h.awaitTokens(w, r)) {
-		return
+	if path != healthPath {
+		if !h.awaitStart(w, r) {
+			return
+		}
+		if !h.awaitTokens(w, r) {
+			return
+		}
 	}
 	method := r.Method
 	if method == http.MethodHead {

@@ -135,7 +135,10 @@ func drainBodies(next http.Handler) http.Handler {
 			return
 		}
 		rc := http.NewResponseController(w)
-		if rc.SetReadDeadline(time.Now().Add(maxDrainTime)) == nil && rc.Flush() == nil {
+		if err := rc.SetReadDeadline(time.Now().Add(maxDrainTime)); err != nil {
+			return
+		}
+		if err := rc.Flush(); err == nil {
 			_, _ = io.CopyN(io.Discard, body, maxDrainBytes) // if any is left, the server closes the connection
 		}
 	})

@@ -174,7 +174,8 @@ func (s *streamTable) oldestDetached() (oldest *stream, n int) {
 		if st.detach != nil {
 			continue
 		}
-		if n++; oldest == nil || st.detachedAt.Before(oldest.detachedAt) {
+		n++
+		if oldest == nil || st.detachedAt.Before(oldest.detachedAt) {
 			oldest = st
 		}
 	}
@@ -225,7 +226,8 @@ func (st *stream) add(e event) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	size := len(e.Value())
-	if st.unsent >= maxUnsent || st.unsent > 0 && st.unsentBytes+size > maxBufferedBytes {
+	tooManyBytes := st.unsent > 0 && st.unsentBytes+size > maxBufferedBytes
+	if st.unsent >= maxUnsent || tooManyBytes {
 		return false
 	}
 	st.last++
@@ -266,7 +268,12 @@ func (cur *cursor) next(text []string) (all []string, more bool) {
 	st.sentBytes += st.unsentBytes
 	st.unsentBytes, st.unsent = 0, 0
 	drop := 0
-	for len(st.events)-drop > maxSent || st.sentBytes > maxBufferedBytes && len(st.events)-drop > 1 {
+	for {
+		kept := len(st.events) - drop
+		tooManyBytes := kept > 1 && st.sentBytes > maxBufferedBytes
+		if kept <= maxSent && !tooManyBytes {
+			break
+		}
 		st.sentBytes -= len(st.events[drop].Value())
 		drop++
 	}

@@ -83,7 +83,12 @@ func (h *handler) sendEvents(ctx context.Context, out *streamWriter, cur *cursor
 	for {
 		var more bool
 		text, more = cur.next(text[:0])
-		if len(text) > 0 && out.write(text...) != nil || !more {
+		if len(text) > 0 {
+			if err := out.write(text...); err != nil {
+				return
+			}
+		}
+		if !more {
 			return
 		}
 		select {

@@ -162,7 +162,9 @@ func (r *Request) drafts() []model.Draft {
 	all := make([]model.Draft, 1+r.More)
 	for i := range all {
 		d := &all[i]
-		if d.Key, d.Value = []byte(r.Key), []byte(r.Value); r.Value == "" {
+		d.Key = []byte(r.Key)
+		d.Value = []byte(r.Value)
+		if r.Value == "" {
 			d.Value, d.Kind = nil, model.Tombstone
 		}
 		if i > 0 {
