@@ -51,7 +51,9 @@ func parse(args []string, stdout io.Writer) (o options, err error) {
 		return o, err
 	}
 	if *quick {
-		o.mebibytes, o.runs, o.duration = 8, 1, 50*time.Millisecond
+		o.mebibytes = 8
+		o.runs = 1
+		o.duration = 50 * time.Millisecond
 		_ = fs.Parse(args) // explicit flags win; it has succeeded before
 	}
 	switch {

@@ -58,7 +58,10 @@ type Entry struct {
 
 // wins reports whether e is later than old; the larger value wins a tie.
 func (e Entry) wins(old Entry) bool {
-	return e.Time > old.Time || e.Time == old.Time && bytes.Compare(e.Value, old.Value) > 0
+	if e.Time != old.Time {
+		return e.Time > old.Time
+	}
+	return bytes.Compare(e.Value, old.Value) > 0
 }
 
 // A codec encodes single writes and whole maps.
@@ -117,7 +120,11 @@ func openMemberlistWith(name string, join []string, v Variant, c *memberlist.Con
 		return nil, err
 	}
 	n := &memberlistNode{codec: enc, delivery: d, join: join, variant: v, watch: v.StartWatch(), table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
-	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, Name, quiet, n.net, n
+	c.Name = name
+	c.Label = Name
+	c.Logger = quiet
+	c.Transport = n.net
+	c.Delegate = n
 	c.BindAddr, c.BindPort = "127.0.0.1", sockets.GetAutoBindPort()
 	if n.list, err = memberlist.Create(c); err != nil {
 		n.watch.Close()

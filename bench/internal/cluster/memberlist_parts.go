@@ -47,7 +47,8 @@ func (n *memberlistNode) sendParts(to string) {
 	count := 0
 	for key, e := range n.table {
 		part = RawCodec{}.Append(part, key, e)
-		if count++; count%partRecords == 0 || count == len(n.table) {
+		count++
+		if count%partRecords == 0 || count == len(n.table) {
 			n.send(to, part)
 			part = part[:len(header)]
 		}

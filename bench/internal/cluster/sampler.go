@@ -105,7 +105,9 @@ func (s *Sampler) Stop() []float64 {
 }
 
 func (s *Sampler) loop() {
-	busy, used, since := false, CPUSeconds(), time.Now()
+	busy := false
+	used := CPUSeconds()
+	since := time.Now()
 	for {
 		if len(s.pending) == 0 {
 			<-s.wake
@@ -178,7 +180,8 @@ func (s *Sampler) isVisible(t *trackedKey) bool {
 			continue
 		}
 		value, _ := s.nodes[i].Get(oldest.key)
-		if t.seen[i] = Seq(value); t.seen[i] < oldest.seq {
+		t.seen[i] = Seq(value)
+		if t.seen[i] < oldest.seq {
 			return false
 		}
 	}

@@ -97,7 +97,9 @@ func (p panel) draw(b *strings.Builder, groups [][]result) {
 	fmt.Fprintf(b, `<text font-weight="bold" font-size="14">%s</text>`+"\n", p.title)
 	for i, bar := range bars {
 		x := func(v float64) float64 { return labelWidth + barWidth*v/longest }
-		y, color, label := 12+i*rowHeight, "#afb8c1", bar.system
+		y := 12 + i*rowHeight
+		color := "#afb8c1"
+		label := bar.system
 		if bar.system == ourSystem {
 			color = "#54aeff"
 		} else if known, ok := systemLabels[bar.system]; ok {

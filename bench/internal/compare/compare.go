@@ -259,8 +259,11 @@ func (o options) alternate(ctx context.Context, name string, s series, stdout io
 		for _, r := range pairedRatios(results, s.ratios) {
 			estimates = append(estimates, r.estimate)
 		}
-		if err != nil || run == o.runs || o.runs == 0 && report.Enough(run, len(systems), time.Since(begin), estimates) {
+		if err != nil || run == o.runs {
 			return results, err
+		}
+		if o.runs == 0 && report.Enough(run, len(systems), time.Since(begin), estimates) {
+			return results, nil
 		}
 		slices.Reverse(systems)
 	}

@@ -54,7 +54,8 @@ func (o options) measureIdle(ctx context.Context, s cluster.System) (r result, e
 	if err := w.Fill(ctx); err != nil {
 		return r, err
 	}
-	if r.Converged = w.AwaitVisible(ctx, fillTimeout); !r.Converged {
+	r.Converged = w.AwaitVisible(ctx, fillTimeout)
+	if !r.Converged {
 		fmt.Fprintf(o.progress, "idle: %s: the nodes have not converged after %v\n", s.Name, fillTimeout)
 	}
 	if err := cluster.Sleep(ctx, min(settleTime, o.duration)); err != nil {

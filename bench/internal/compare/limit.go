@@ -74,7 +74,9 @@ func measure(n int, f func() (int, error)) (result, error) {
 	size, err := f()
 	took := time.Since(begin)
 	m.finish(&r)
-	r.Seconds, r.Rate, r.Converged = report.Number(took.Seconds()), report.Number(float64(n)/took.Seconds()), err == nil
+	r.Seconds = report.Number(took.Seconds())
+	r.Rate = report.Number(float64(n) / took.Seconds())
+	r.Converged = err == nil
 	r.Bytes, r.Payload = report.Number(size), report.Number(size)
 	return r, err
 }

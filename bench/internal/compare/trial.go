@@ -47,7 +47,9 @@ func (o options) isolate(ctx context.Context, s cluster.System, t trial) (result
 	if o.profile != "" {
 		return t.run(ctx, s, o.progress)
 	}
-	t.System, t.Variant, t.Network = s.Name, s.Variant, o.network
+	t.System = s.Name
+	t.Variant = s.Variant
+	t.Network = o.network
 	r := newResult("", s.Name, t.Nodes, t.Keys) // decoding a null leaves the value missing
 	self, err := os.Executable()
 	if err != nil {
@@ -62,7 +64,9 @@ func (o options) isolate(ctx context.Context, s cluster.System, t trial) (result
 	if err != nil {
 		return r, err
 	}
-	cmd.Stderr, cmd.Cancel, cmd.WaitDelay = o.progress, stdin.Close, 10*time.Second
+	cmd.Stderr = o.progress
+	cmd.Cancel = stdin.Close
+	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.Output()
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("measuring %s: %w", s.Name, err), context.Cause(ctx))

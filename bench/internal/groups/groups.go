@@ -53,7 +53,11 @@ func parse(args []string, stdout io.Writer) (o options, err error) {
 		return o, err
 	}
 	if *quick {
-		o.idle, o.stored, o.settle, o.duration, o.megabytes = 10, 2, 0, 200*time.Millisecond, 1
+		o.idle = 10
+		o.stored = 2
+		o.settle = 0
+		o.duration = 200 * time.Millisecond
+		o.megabytes = 1
 		_ = fs.Parse(args) // explicit flags win; it has succeeded before
 	}
 	o.cases = strings.Split(*cases, ",")

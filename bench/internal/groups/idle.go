@@ -81,14 +81,17 @@ func (o options) measureIdle(ctx context.Context, count int, stored bool) (r idl
 	if err != nil {
 		return r, err
 	}
-	begin, cpu, sent := time.Now(), cluster.CPUSeconds(), all.sent()
+	begin := time.Now()
+	cpu := cluster.CPUSeconds()
+	sent := all.sent()
 	err = cluster.Sleep(ctx, o.duration)
 	nodeSeconds := time.Since(begin).Seconds() * nodeCount
 	r.cpu, r.sent = 100*(cluster.CPUSeconds()-cpu)/nodeSeconds, float64(all.sent()-sent)/nodeSeconds
 	if err = errors.Join(err, stopProfile()); err != nil {
 		return r, err
 	}
-	if r.after, err = measureFootprint(dir); err != nil || o.memProfile == "" {
+	r.after, err = measureFootprint(dir)
+	if err != nil || o.memProfile == "" {
 		return r, err
 	}
 	var profile bytes.Buffer
@@ -128,7 +131,9 @@ func (r idleResult) subject() string {
 
 // perGroup returns the resources that one group adds to one node.
 func (r idleResult) perGroup() footprint {
-	a, b, copies := r.after, r.before, float64(r.groups*nodeCount)
+	a := r.after
+	b := r.before
+	copies := float64(r.groups * nodeCount)
 	return footprint{
 		heap: (a.heap - b.heap) / copies, stacks: (a.stacks - b.stacks) / copies, goroutines: (a.goroutines - b.goroutines) / copies,
 		descriptors: (a.descriptors - b.descriptors) / copies, disk: (a.disk - b.disk) / copies,

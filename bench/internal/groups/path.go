@@ -68,7 +68,8 @@ func (p *path) cross(size int) { time.Sleep(time.Until(p.reserve(time.Now(), siz
 // startBehindProxy starts a transport that advertises a new proxy of p.
 func (p *path) startBehindProxy(ctx context.Context, cfg swim.Config) (t *swim.Transport, err error) {
 	for range bindAttempts {
-		if t, err = p.tryStart(ctx, cfg); err == nil || ctx.Err() != nil {
+		t, err = p.tryStart(ctx, cfg)
+		if err == nil || ctx.Err() != nil {
 			break
 		}
 	}

@@ -45,7 +45,8 @@ func (m *meter) observe(l *lockMeter) func(held bool) {
 
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if m.longest.writes = max(m.longest.writes, hold); l == &m.write {
+		m.longest.writes = max(m.longest.writes, hold)
+		if l == &m.write {
 			m.longest.reads = max(m.longest.reads, hold)
 		}
 	}

@@ -93,7 +93,9 @@ func measure(ctx context.Context, f func() error, write func(context.Context) er
 			return nil, err
 		}
 		mu.Lock()
-		shown, ended, err := latencies, end, failure
+		shown := latencies
+		ended := end
+		err := failure
 		mu.Unlock()
 		isDue := ended.IsZero() || !due(tick).After(ended)
 		switch {

@@ -131,7 +131,8 @@ func (c *controlResult) lowestRate() float64 { return slices.Min(c.rate.between(
 func (c *controlResult) fairness() float64 {
 	lowest := 1.0
 	for t, rates := range c.rates {
-		if t >= beforeHalving && t <= halveAt || t >= finalStart {
+		justBeforeHalving := t >= beforeHalving && t <= halveAt
+		if justBeforeHalving || t >= finalStart {
 			lowest = min(lowest, report.Jain(rates))
 		}
 	}
@@ -152,7 +153,9 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 				"A rate is the mean of the writes/s allowed per participant. AIMD has random partners, and plain quota has the engine's schedule.", size.nodes, size.budget, halveAt),
 			Header: []string{"measurement", "paper", "AIMD", "vs. paper", "quota, random partners", "of capacity", "quota", "of capacity"},
 		}
-		aimd, randomQuota, quota := &p.controls[i][aimdIndex], &p.controls[i][randomQuotaIndex], &p.controls[i][quotaIndex]
+		aimd := &p.controls[i][aimdIndex]
+		randomQuota := &p.controls[i][randomQuotaIndex]
+		quota := &p.controls[i][quotaIndex]
 		pub, ok := publishedRates[size.nodes]
 		pubSteady, pubSpike := "5 s", "13–22 s"
 		if !ok || p.quick {
@@ -160,7 +163,9 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 			pub.t30, pub.t60, pub.t90, pub.dip, pub.last = math.NaN(), math.NaN(), math.NaN(), math.NaN(), math.NaN()
 		}
 		rateRow := func(label string, published float64, capacity float64, value func(*controlResult) float64) {
-			a, r, q := value(aimd), value(randomQuota), value(quota)
+			a := value(aimd)
+			r := value(randomQuota)
+			q := value(quota)
 			ofCapacity := func(rate float64) string { return report.Fixed(100*rate/capacity, 0) + " %" }
 			t.Add(label, report.Fixed(published, 2), report.Fixed(a, 2), report.Deviation(a, published), report.Fixed(r, 2), ofCapacity(r), report.Fixed(q, 2), ofCapacity(q))
 		}

@@ -219,7 +219,9 @@ func (f figure) addCurve(p *plot.Plot, c curve, style lineStyle) error {
 	if err != nil {
 		return err
 	}
-	line.Color, line.Dashes, line.Width = style.color, style.dashes, vg.Points(float64(style.width))
+	line.Color = style.color
+	line.Dashes = style.dashes
+	line.Width = vg.Points(float64(style.width))
 	p.Add(line)
 	p.Legend.Add(c.name, line)
 	return nil

@@ -22,7 +22,8 @@ func EstimateMedian(values []float64) Estimate {
 	// probability that there are k, and tail is the probability that there are at most k.
 	logP, tail := -float64(n)*math.Ln2, 0.0
 	for k := range n {
-		if tail += math.Exp(logP); tail > 0.025 {
+		tail += math.Exp(logP)
+		if tail > 0.025 {
 			break
 		}
 		e.Low, e.High = sorted[k], sorted[n-1-k]

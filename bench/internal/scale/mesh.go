@@ -105,7 +105,9 @@ func simulateLoads(ctx context.Context, cfg meshConfig) (results []loadResult, e
 		r := loadResult{Case: "simulated load", Nodes: cfg.nodes, Digest: cfg.digest, Writers: writers}
 		rows := m.byGroup(r, span, cluster.CPUSeconds()-cpu, liveBytes()-before)
 		for _, r := range rows {
-			r.P50, r.P99, r.Max = report.Number(report.Quantile(m.latencies, .5)), report.Number(report.Quantile(m.latencies, .99)), report.Number(report.Quantile(m.latencies, 1))
+			r.P50 = report.Number(report.Quantile(m.latencies, .5))
+			r.P99 = report.Number(report.Quantile(m.latencies, .99))
+			r.Max = report.Number(report.Quantile(m.latencies, 1))
 			results = append(results, r)
 		}
 	}
@@ -122,7 +124,8 @@ func (m *mesh) byGroup(r loadResult, d time.Duration, cpu, memory float64) (all 
 		}
 		r.setCosts(g.nodes, d, cpu*float64(g.busy)/float64(busy), cluster.Traffic{}, g.sent)
 		r.Memory = report.Number((memory - m.memberBytes) / float64(len(m.nodes)))
-		if r.Partial = g == &m.partialView; !r.Partial {
+		r.Partial = g == &m.partialView
+		if !r.Partial {
 			r.Memory += report.Number(m.memberBytes / float64(g.nodes))
 		}
 		all = append(all, r)
@@ -182,7 +185,9 @@ func (m *mesh) run(ctx context.Context, until time.Time) error {
 			handle(m.toFeed[i], m.toFeed[i].Feed(m.now, m.toFeed[i].links))
 		}
 		arrived := m.inFlight
-		m.now, m.inFlight, m.toFeed = m.now.Add(hopDelay), nil, nil
+		m.now = m.now.Add(hopDelay)
+		m.inFlight = nil
+		m.toFeed = nil
 		for _, p := range arrived {
 			msg, err := m.codec.Decode(p.encoded)
 			if err != nil {
@@ -228,7 +233,8 @@ func (m *mesh) handle(n *meshNode, out engine.Output) {
 func (m *mesh) recordArrival(c model.Change) {
 	for d := c.New.Dot; m.pending[d] != nil && (c.Old == nil || d.Version > c.Old.Version); d.Version-- {
 		w := m.pending[d]
-		if w.missing--; w.missing == 0 {
+		w.missing--
+		if w.missing == 0 {
 			m.latencies = append(m.latencies, report.Milliseconds(m.now.Sub(w.at)))
 			delete(m.pending, d)
 		}

@@ -88,7 +88,8 @@ func (f fleet) restart(ctx context.Context, from int) error {
 		f[i], errs[i] = startMember(ctx, i, seeds)
 	}
 	if from == 0 {
-		if start(0); errs[0] != nil {
+		start(0)
+		if errs[0] != nil {
 			return errs[0]
 		}
 	}
@@ -171,7 +172,8 @@ func (f fleet) measureRecovery(ctx context.Context, disturb func() error, idle *
 	for running := true; running; sample() {
 		select {
 		case err := <-ended:
-			if running = false; err != nil {
+			running = false
+			if err != nil {
 				return r, err
 			}
 		case <-time.After(sampleEvery):

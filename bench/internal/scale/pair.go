@@ -104,7 +104,9 @@ func newPair(ctx context.Context, nodes int, digest digestKind) (*pair, error) {
 		}
 		all[i], p.replicas[e.Self().Node] = e, e.Self()
 	}
-	p.first, p.second, p.others = all[0], all[1], all[2:]
+	p.first = all[0]
+	p.second = all[1]
+	p.others = all[2:]
 	var writes []*engine.Message
 	for _, e := range p.others {
 		e.SetPeer(p.now, p.second.Self().Node, engine.PeerAlive)

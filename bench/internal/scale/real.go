@@ -107,7 +107,9 @@ func (o options) measureReal(ctx context.Context, digest digestKind) (r realResu
 		l.Digest, l.Memory = digest, report.Number((liveBytes()-before)/float64(n))
 		r.loads = append(r.loads, l)
 	}
-	r.CPU, r.Bytes, r.Memory = r.loads[0].CPU, r.loads[0].Bytes, r.loads[0].Memory
+	r.CPU = r.loads[0].CPU
+	r.Bytes = r.loads[0].Bytes
+	r.Memory = r.loads[0].Memory
 	times, err := timeWrites(ctx, nodes, timedWrites, d/100)
 	if err != nil {
 		return r, err
@@ -144,7 +146,9 @@ func verify(nodes cluster.Nodes) error {
 func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.Duration) (r realLoadResult, err error) {
 	r.loadResult = loadResult{Case: "real load", Nodes: len(nodes), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
 	keys := nodes[0].Len()
-	cpu, sent, begin := cluster.CPUSeconds(), nodes.Traffic(), time.Now()
+	cpu := cluster.CPUSeconds()
+	sent := nodes.Traffic()
+	begin := time.Now()
 	for at, node := range writeSchedule(writers, len(nodes), d) {
 		if err := cluster.Sleep(ctx, at-time.Since(begin)); err != nil {
 			return r, err

@@ -123,7 +123,8 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	if o.profile != "" && (o.real == 0 || len(o.digests) != 1) {
 		return o, cli.Usagef("scale: -cpuprofile needs real nodes and exactly one kind in -digests")
 	}
-	if o.overload < 0 || o.overload > 0 && o.real == 0 {
+	lacksNodes := o.overload > 0 && o.real == 0
+	if o.overload < 0 || lacksNodes {
 		return o, cli.Usagef("scale: -overload: %v, want 0, or a positive duration and real nodes", o.overload)
 	}
 	if o.duration <= 0 {
@@ -275,7 +276,9 @@ func (r loadResult) costs() []string {
 // setCosts converts the total CPU seconds and traffic of some nodes during d to rates per node.
 func (r *loadResult) setCosts(nodes int, d time.Duration, cpu float64, before, after cluster.Traffic) {
 	total := report.Number(d.Seconds() * float64(nodes))
-	r.CPU, r.Messages, r.Bytes = report.Number(cpu)/total, report.Number(after.Messages-before.Messages)/total, report.Number(after.Wire-before.Wire)/total
+	r.CPU = report.Number(cpu) / total
+	r.Messages = report.Number(after.Messages-before.Messages) / total
+	r.Bytes = report.Number(after.Wire-before.Wire) / total
 }
 
 // writerCounts returns the number of writers under each load.

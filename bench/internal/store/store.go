@@ -150,7 +150,8 @@ func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers 
 	for w := range writers {
 		all.Go(func() {
 			value := make([]byte, 100)
-			for i := w; i == w || !done.Load() && errs[w] == nil; i += writers {
+			mayContinue := func() bool { return !done.Load() && errs[w] == nil }
+			for i := w; i == w || mayContinue(); i += writers {
 				begin := time.Now()
 				errs[w] = b.put(ctx, keyOf(i%keyCount), value)
 				took[w] = append(took[w], report.Milliseconds(time.Since(begin)))
@@ -255,7 +256,8 @@ func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ [
 				continue
 			}
 			at := time.Duration(binary.LittleEndian.Uint64(c.Value))
-			if times = append(times, report.Milliseconds(time.Since(began)-at)); len(times) == writes {
+			times = append(times, report.Milliseconds(time.Since(began)-at))
+			if len(times) == writes {
 				return
 			}
 		}
@@ -353,7 +355,8 @@ func (o storeOptions) measureDisk(stdout io.Writer) error {
 	defer f.Close()
 	block, written := make([]byte, 1<<20), 0
 	begin := time.Now()
-	for written == 0 || time.Since(begin) < o.duration && written < 1<<30 {
+	withinLimits := func() bool { return time.Since(begin) < o.duration && written < 1<<30 }
+	for written == 0 || withinLimits() {
 		n, err := f.Write(block)
 		if err != nil {
 			return err

@@ -312,7 +312,8 @@ func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
 	// Flow control does not limit a node before its first exchange, so wait for that too.
 	notReady := func(n *gossip.Node) bool {
 		s := n.Status()
-		return s.Peers < o.nodes-1 || flow && math.IsInf(s.Rates.Maximum, 1)
+		awaitsExchange := flow && math.IsInf(s.Rates.Maximum, 1)
+		return s.Peers < o.nodes-1 || awaitsExchange
 	}
 	for slices.ContainsFunc(c.nodes, notReady) {
 		if err := cluster.Sleep(ctx, joinPollInterval); err != nil {

@@ -50,9 +50,13 @@ func compare(tree, release *side, benchmark, metric string) comparison {
 	}
 	quantile := func(values []float64, q float64) report.Number { return report.Number(report.Quantile(values, q)) }
 	c.Old, c.New = quantile(olds, 0.5), quantile(news, 0.5)
-	c.Ratio, c.Min, c.Max = quantile(ratios, 0.5), quantile(ratios, 0), quantile(ratios, 1)
+	c.Ratio = quantile(ratios, 0.5)
+	c.Min = quantile(ratios, 0)
+	c.Max = quantile(ratios, 1)
 	e := report.EstimateMedian(ratios)
-	c.Low, c.High, c.Rounds = report.Number(e.Low), report.Number(e.High), e.N
+	c.Low = report.Number(e.Low)
+	c.High = report.Number(e.High)
+	c.Rounds = e.N
 	return c
 }
 
@@ -122,7 +126,9 @@ func table(tree, release *side, benchmarks []string) *report.Table {
 			t.Add(name, label, report.Fixed(c.Old, 0), report.Fixed(c.New, 0), report.Fixed(c.Ratio, 2), spread, report.Fixed(c.Rounds, 0),
 				get(probe.Allocs).change(1), get(probe.Bytes).change(0))
 		}
-		elapsed, cpu, heap := get(probe.Elapsed), get(probe.CPU), get(probe.Heap)
+		elapsed := get(probe.Elapsed)
+		cpu := get(probe.CPU)
+		heap := get(probe.Heap)
 		if elapsed.measured() && (name == "catchup" || !cpu.measured()) {
 			add("elapsed ns", elapsed)
 		}

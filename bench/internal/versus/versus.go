@@ -174,7 +174,9 @@ func runProbe(ctx context.Context, program, tmp, caseName string, keys int) (res
 // one round to the next, so that a drift in the machine's speed affects them equally.
 // A case drops out when it has had enough rounds.
 func (o options) alternate(sides []*side, progress io.Writer) error {
-	order, cases, spent := slices.Clone(sides), slices.Clone(o.cases), map[string]time.Duration{}
+	order := slices.Clone(sides)
+	cases := slices.Clone(o.cases)
+	spent := map[string]time.Duration{}
 	for round := 1; len(cases) > 0; round++ {
 		for _, s := range sides {
 			s.rounds = append(s.rounds, probe.Results{})
@@ -193,7 +195,10 @@ func (o options) alternate(sides []*side, progress io.Writer) error {
 		}
 		slices.Reverse(order)
 		cases = slices.DeleteFunc(cases, func(c probe.Case) bool {
-			return round == o.rounds || o.rounds == 0 && report.Enough(round, len(sides), spent[c.Name], timeRatios(sides[0], sides[1:], c))
+			if round == o.rounds {
+				return true
+			}
+			return o.rounds == 0 && report.Enough(round, len(sides), spent[c.Name], timeRatios(sides[0], sides[1:], c))
 		})
 	}
 	return nil

@@ -79,7 +79,9 @@ func live(s *session) error {
 		if err != nil {
 			return err
 		}
-		nodes, tables, keys = append(nodes, node), append(tables, t), append(keys, newKeys(i, writes))
+		nodes = append(nodes, node)
+		tables = append(tables, t)
+		keys = append(keys, newKeys(i, writes))
 		join = append(join, node.Status().Addr)
 	}
 	err := await("links between all nodes", func() bool {
@@ -259,7 +261,10 @@ func attach(s *session) error {
 
 // keyedCase returns the case that measures inserts, memory, reads, and overwrites of one data type.
 func keyedCase(name string, newTable func() table) Case {
-	insert, memory, read, overwrite := name+"/insert", name+"/memory", name+"/read", name+"/overwrite"
+	insert := name + "/insert"
+	memory := name + "/memory"
+	read := name + "/read"
+	overwrite := name + "/overwrite"
 	return Case{name, []string{insert, overwrite, read, memory}, func(s *session) error {
 		t, keys := newTable(), newKeys(0, s.n)
 		if _, err := start(config(0), t); err != nil {
