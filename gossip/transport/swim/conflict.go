@@ -20,7 +20,7 @@ import (
 )
 
 // conflicts decides what to do about other processes with this node's name. It supersedes one that
-// has ended. It asks any other for its standing, from which both ends conclude which of them must stop.
+// has ended. It asks any other for its tenure, from which both ends conclude which of them must stop.
 type conflicts struct {
 	ctx          context.Context // canceled when the transport stops
 	name         string
@@ -41,7 +41,7 @@ type conflicts struct {
 	pingTCP      func(ctx context.Context, to memberlist.Address, seq uint32) error
 	announce     func(predecessor mlwire.News)
 
-	standings   standingTracker
+	tenure      tenureTracker
 	claims      chan claim                   // capacity 1
 	pending     atomic.Pointer[query]        // the query that waits for a reply, if any
 	replacement atomic.Pointer[meta.Contact] // the later process that took this node's name, if any
@@ -102,7 +102,7 @@ func (c *conflicts) supersede(cl claim) {
 // only be out of reach and ask the same question, so for two processes that are listed as live, at most
 // one answer is yes, except during Start.
 func (c *conflicts) mayTakeOver(cl claim) bool {
-	return c.standings.isStarting() || !cl.news.IsLive() || cl.process.Rank() < c.process().Rank()
+	return c.tenure.isStarting() || !cl.news.IsLive() || cl.process.Rank() < c.process().Rank()
 }
 
 // hasClaim reports whether a claim is waiting.
@@ -139,7 +139,7 @@ func (c *conflicts) mustYield(cl claim) bool {
 	switch {
 	case c.ctx.Err() != nil:
 		return false
-	case answered && c.standings.yieldTo(time.Now(), c.self.Incarnation, other):
+	case answered && c.tenure.yieldTo(time.Now(), c.self.Incarnation, other):
 		c.recordReplacement(meta.Contact{Addr: addr, Incarnation: other.incarnation})
 		return true
 	case answered:
@@ -147,8 +147,8 @@ func (c *conflicts) mustYield(cl claim) bool {
 		c.supersede(cl)
 		_ = c.pushPull(addr.String()) // lets the other process discover the conflict, so that it yields
 		return false
-	case running && c.standings.isStarting():
-		return true // whatever its standing, because this process is not settled
+	case running && c.tenure.isStarting():
+		return true // whatever its tenure, because this process is not settled
 	case running || !c.mayTakeOver(cl):
 		return c.isUsurped(cl)
 	}
@@ -160,19 +160,19 @@ func (c *conflicts) mustYield(cl claim) bool {
 	return false
 }
 
-// ask returns the standing of the process that a claim is about, and whether it answered. Queries
+// ask returns the tenure of the process that a claim is about, and whether it answered. Queries
 // need UDP, so if the process lacks that, ask also reports whether it answered a probe over TCP.
-func (c *conflicts) ask(cl claim) (other standing, answered, running bool) {
+func (c *conflicts) ask(cl claim) (other tenure, answered, running bool) {
 	addr := cl.news.Addr
 	if c.isOwn(addr) { // two hosts behind different NATs can have the same address
-		return standing{}, false, false
+		return tenure{}, false, false
 	}
 	c.sessions.Retire(addr) // they may belong to an earlier process at that address
 	ctx, cancel := context.WithCancel(c.ctx)
 	var probe sync.WaitGroup
 	tag, queries := byte(queryTag), 1
 	if meta.Incarnation(cl.news.Meta) != nil {
-		tag = standingTag
+		tag = tenureTag
 	}
 	if meta.DetailsOf(cl.news.Meta).LacksUDP {
 		to := memberlist.Address{Addr: addr.String(), Name: mlwire.ProcessName(cl.process.Incarnation[:])}
@@ -201,7 +201,7 @@ func (c *conflicts) isUsurped(cl claim) bool {
 	}
 	addr := cl.news.Addr.String()
 	c.problems.set(transport.ProblemName, 0, fault{addr: addr, text: "the process at " + addr + " has taken this node's name and cannot be reached; this node will stop unless that process fails"})
-	if live, _ := c.standings.counts(); time.Since(c.usurpedSince) < 2*c.maxSuspicion(live+1) {
+	if live, _ := c.tenure.counts(); time.Since(c.usurpedSince) < 2*c.maxSuspicion(live+1) {
 		return false
 	}
 	c.recordReplacement(meta.Contact{Addr: cl.news.Addr, Incarnation: cl.process.Incarnation[:]})

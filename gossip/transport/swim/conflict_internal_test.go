@@ -16,7 +16,7 @@ func TestQueries(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = tr.Close(doneContext()) }()
-	pending := &query{nonce: bytes.Repeat([]byte{7}, nonceBytes), reply: make(chan standing, 1)}
+	pending := &query{nonce: bytes.Repeat([]byte{7}, nonceBytes), reply: make(chan tenure, 1)}
 	tr.conflicts.pending.Store(pending)
 	fixed := func(nonce byte) []byte {
 		return append(bytes.Repeat([]byte{nonce}, nonceBytes), bytes.Repeat([]byte{9}, meta.IncarnationSize)...)

@@ -17,7 +17,7 @@ import (
 const (
 	datagramTag = 'd'
 	queryTag    = 'q' // asks a process for its incarnation
-	standingTag = 's' // asks for its standing as well
+	tenureTag   = 's' // asks for its tenure as well
 	replyTag    = 'a'
 )
 
@@ -31,7 +31,7 @@ func frameDatagram(msg []byte) []byte {
 // expectsReply reports whether an outgoing packet is a probe or a query.
 func expectsReply(msg []byte) bool {
 	tag := msg[len(msg)-1]
-	isQuery := mlwire.IsUser(msg) && (tag == queryTag || tag == standingTag)
+	isQuery := mlwire.IsUser(msg) && (tag == queryTag || tag == tenureTag)
 	return mlwire.IsProbe(msg) || isQuery
 }
 
@@ -95,7 +95,7 @@ func (t *Transport) handlePayload(b []byte) {
 	}
 	ok := true
 	switch tag {
-	case queryTag, standingTag:
+	case queryTag, tenureTag:
 		ok = t.conflicts.handleQuery(body, tag)
 	case replyTag:
 		ok = t.conflicts.handleReply(body)

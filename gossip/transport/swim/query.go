@@ -20,10 +20,10 @@ const nonceBytes = 16
 // nonce, which the reply repeats.
 //
 //	query  nonce, the sender's incarnation, length of its name, its name, its address
-//	reply  nonce, the replier's incarnation, and the flags of its standing if they were requested
+//	reply  nonce, the replier's incarnation, and the flags of its tenure if they were requested
 type query struct {
 	nonce []byte
-	reply chan standing // capacity 1
+	reply chan tenure // capacity 1
 }
 
 // reply is the reply to a query, waiting to be sent.
@@ -32,10 +32,10 @@ type reply struct {
 	payload []byte
 }
 
-// query returns the standing of the process at addr, and whether one with this node's name replied
+// query returns the tenure of the process at addr, and whether one with this node's name replied
 // in time. The key is its packet key, or nil. Calls must not be concurrent.
-func (c *conflicts) query(addr netip.AddrPort, key []byte, tag byte) (other standing, ok bool) {
-	q := &query{nonce: make([]byte, nonceBytes), reply: make(chan standing, 1)}
+func (c *conflicts) query(addr netip.AddrPort, key []byte, tag byte) (other tenure, ok bool) {
+	q := &query{nonce: make([]byte, nonceBytes), reply: make(chan tenure, 1)}
 	_, _ = rand.Read(q.nonce) // never fails
 	c.pending.Store(q)
 	defer c.pending.Store(nil)
@@ -47,7 +47,7 @@ func (c *conflicts) query(addr netip.AddrPort, key []byte, tag byte) (other stan
 		to.Name = mlwire.KeyName(key)
 	}
 	if err := c.list.Load().SendToAddress(to, append(msg, tag)); err != nil {
-		return standing{}, false
+		return tenure{}, false
 	}
 	timeout := time.NewTimer(c.timeout)
 	defer timeout.Stop()
@@ -57,7 +57,7 @@ func (c *conflicts) query(addr netip.AddrPort, key []byte, tag byte) (other stan
 	case <-timeout.C:
 	case <-c.ctx.Done():
 	}
-	return standing{}, false
+	return tenure{}, false
 }
 
 // handleQuery replies to a query from another process with this node's name. It reports whether b
@@ -79,7 +79,7 @@ func (c *conflicts) handleQuery(b []byte, tag byte) bool {
 	if string(name) != c.name || bytes.Equal(theirs, c.self.Incarnation) {
 		return true
 	}
-	mine := c.standings.standing(time.Now(), c.self.Incarnation, theirs).encode()
+	mine := c.tenure.toward(time.Now(), c.self.Incarnation, theirs).encode()
 	if tag == queryTag {
 		mine = c.self.Incarnation
 	}
@@ -97,7 +97,7 @@ func (c *conflicts) handleReply(b []byte) bool {
 	if len(b) < nonceBytes {
 		return false
 	}
-	other, ok := decodeStanding(b[nonceBytes:])
+	other, ok := decodeTenure(b[nonceBytes:])
 	if !ok {
 		return false
 	}

@@ -32,7 +32,7 @@ func (t *Transport) parts() testhook.Parts {
 			return t.socks.conns.buffered
 		},
 		Standing: func() (settled, returned bool) {
-			s := t.conflicts.standings.standing(time.Now(), t.incarnation, meta.NewIncarnation(time.Now()))
+			s := t.conflicts.tenure.toward(time.Now(), t.incarnation, meta.NewIncarnation(time.Now()))
 			return s.settled, s.returned
 		},
 	}

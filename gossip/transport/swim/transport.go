@@ -165,7 +165,7 @@ func (t *Transport) start(ctx context.Context) error {
 			return ErrNameTaken
 		}
 	}
-	t.conflicts.standings.start(time.Now(), t.conflicts.process())
+	t.conflicts.tenure.start(time.Now(), t.conflicts.process())
 	t.wg.Go(t.joiner.run)
 	t.wg.Go(func() { t.diagnosis.run(t.ctx) })
 	t.wg.Go(func() {
@@ -220,7 +220,7 @@ func (t *Transport) newComponents() {
 		sessions: t.socks.sessions, isOwn: t.socks.isOwn, markUnlisted: t.joiner.markUnlisted, pushPull: t.joiner.pushPull,
 		publisher: t.publisher, announce: t.joiner.announceSuccession, pingTCP: t.socks.pingTCP,
 		count: t.count, problems: t.problems, maxSuspicion: maxSuspicion,
-		standings: standingTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
+		tenure: tenureTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
 	}
 	failures := &failureChecker{ctx: t.ctx, roster: t.roster, socks: t.socks, hasDetour: t.router.hasDetour, spawn: t.joiner.spawn}
 	introducer := &introducer{
@@ -318,7 +318,7 @@ func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.r
 
 // MarkReady records that the node serves clients, so that it counts as a replacement in a name
 // conflict even if it has never had a peer. It implements [transport.ReadyMarker].
-func (t *Transport) MarkReady() { t.conflicts.standings.markReady() }
+func (t *Transport) MarkReady() { t.conflicts.tenure.markReady() }
 
 // Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
 // stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
@@ -483,7 +483,7 @@ func (t *Transport) sweep() {
 		select {
 		case now := <-tick.C:
 			t.roster.Sweep(now)
-			if t.conflicts.standings.tick(time.Now()) { // after a suspension, now is the time of a missed tick
+			if t.conflicts.tenure.tick(time.Now()) { // after a suspension, now is the time of a missed tick
 				t.joiner.markUnlisted() // others may have found this node failed
 			}
 		case <-t.ctx.Done():

@@ -57,7 +57,7 @@ func Encode(incarnation []byte, format uint8) []byte {
 }
 
 // Incarnation returns the incarnation in a node's metadata. It returns nil for nodes of a release
-// that does not support recipient marks, heartbeats, or standings.
+// that does not support recipient marks, heartbeats, or tenures.
 func Incarnation(meta []byte) []byte {
 	if len(meta) <= IncarnationSize {
 		return nil

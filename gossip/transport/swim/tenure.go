@@ -8,8 +8,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 )
 
-// standing is what a process reports about itself to another process with the same name.
-type standing struct {
+// tenure is what a process reports about itself to another process with the same name: when
+// it started, and how firmly it holds the name. Their tenures decide which of the two keeps it.
+type tenure struct {
 	incarnation []byte
 	settled     bool // it has started, and has had a peer or serves alone, so clients may depend on it
 	returned    bool // it was suspended or cut off around or after the time the other one started
@@ -22,7 +23,7 @@ type standing struct {
 
 // yieldsTo reports whether a process gives up its name to another one. The earlier process keeps
 // the name unless the later one has replaced it. Both ends reach the same result.
-func (s standing) yieldsTo(other standing) bool {
+func (s tenure) yieldsTo(other tenure) bool {
 	isLater := bytes.Compare(s.incarnation, other.incarnation) > 0
 	otherIsSuccessor := other.supersedes && other.successor
 	isSuccessor := other.superseded && s.successor
@@ -36,7 +37,7 @@ func (s standing) yieldsTo(other standing) bool {
 }
 
 // replaces reports whether this process has taken the place of an earlier one.
-func (s standing) replaces(earlier standing) bool {
+func (s tenure) replaces(earlier tenure) bool {
 	handedOver := s.successor && earlier.defers
 	return s.settled && (earlier.returned || handedOver)
 }
@@ -50,9 +51,9 @@ const (
 	clockMargin = time.Minute
 )
 
-// standingTracker tracks the facts behind this process's standing. It brings them up to date on
+// tenureTracker tracks the facts behind this process's tenure. It brings them up to date on
 // every call, because a name conflict can come up right after Start returns or the process resumes.
-type standingTracker struct {
+type tenureTracker struct {
 	counts func() (live, failed int) // of peers
 
 	mu        sync.Mutex
@@ -67,7 +68,7 @@ type standingTracker struct {
 }
 
 // update records that the process is running at the given time. The caller holds t.mu.
-func (t *standingTracker) update(now time.Time) {
+func (t *tenureTracker) update(now time.Time) {
 	now = now.Round(0) // use the wall clock, because the monotonic one stops while a machine sleeps
 	if !t.seen.IsZero() && now.Sub(t.seen) > maxStall {
 		t.away, t.suspended = now, true
@@ -90,7 +91,7 @@ func (t *standingTracker) update(now time.Time) {
 
 // tick must be called at least once a second. It reports whether the process was suspended since
 // the previous call.
-func (t *standingTracker) tick(now time.Time) (suspended bool) {
+func (t *tenureTracker) tick(now time.Time) (suspended bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.update(now)
@@ -100,7 +101,7 @@ func (t *standingTracker) tick(now time.Time) (suspended bool) {
 
 // start records that Start is about to return successfully. Until then the process is not settled,
 // so a duplicate is refused even if the earlier process was away a moment ago.
-func (t *standingTracker) start(now time.Time, p meta.Process) {
+func (t *tenureTracker) start(now time.Time, p meta.Process) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.update(now)
@@ -108,33 +109,33 @@ func (t *standingTracker) start(now time.Time, p meta.Process) {
 }
 
 // isStarting reports whether Start has not yet accepted the name.
-func (t *standingTracker) isStarting() bool {
+func (t *tenureTracker) isStarting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return !t.started
 }
 
 // markReady records that the process serves clients, even if it has no peers.
-func (t *standingTracker) markReady() {
+func (t *tenureTracker) markReady() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.serving = true
 }
 
-// standing returns the standing of this process toward another one, given both incarnations.
-func (t *standingTracker) standing(now time.Time, own, other []byte) standing {
+// toward returns the tenure of this process toward another one, given both incarnations.
+func (t *tenureTracker) toward(now time.Time, own, other []byte) tenure {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.standingLocked(now, own, other)
+	return t.towardLocked(now, own, other)
 }
 
-func (t *standingTracker) standingLocked(now time.Time, own, other []byte) standing {
+func (t *tenureTracker) towardLocked(now time.Time, own, other []byte) tenure {
 	t.update(now)
 	since := meta.StartTime(other)
 	if since.After(t.seen) { // the other clock is ahead
 		since = t.seen
 	}
-	return standing{
+	return tenure{
 		incarnation: own,
 		settled:     t.started && t.serving && !t.yielded,
 		returned:    !t.away.IsZero() && since.Sub(t.away) < clockMargin,
@@ -145,14 +146,14 @@ func (t *standingTracker) standingLocked(now time.Time, own, other []byte) stand
 
 // yieldTo decides whether this process gives up its name to the other one. A process that has
 // yielded never becomes settled, which could make the other one yield as well.
-func (t *standingTracker) yieldTo(now time.Time, incarnation []byte, other standing) bool {
+func (t *tenureTracker) yieldTo(now time.Time, incarnation []byte, other tenure) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.yielded = t.yielded || t.standingLocked(now, incarnation, other.incarnation).yieldsTo(other)
+	t.yielded = t.yielded || t.towardLocked(now, incarnation, other.incarnation).yieldsTo(other)
 	return t.yielded
 }
 
-// The flags that encode a standing in a reply.
+// The flags that encode a tenure in a reply.
 const (
 	flagSettled   = 1 << 0
 	flagReturned  = 1 << 1
@@ -160,7 +161,7 @@ const (
 	flagDefers    = 1 << 3
 )
 
-func (s standing) encode() []byte {
+func (s tenure) encode() []byte {
 	flags := byte(0)
 	if s.settled {
 		flags |= flagSettled
@@ -177,10 +178,10 @@ func (s standing) encode() []byte {
 	return append(bytes.Clone(s.incarnation), flags)
 }
 
-// decodeStanding parses a reply. Replies from a release without standings have no flags.
-func decodeStanding(b []byte) (s standing, ok bool) {
+// decodeTenure parses a reply. Replies from a release without tenures have no flags.
+func decodeTenure(b []byte) (s tenure, ok bool) {
 	if len(b) != meta.IncarnationSize && len(b) != meta.IncarnationSize+1 {
-		return standing{}, false
+		return tenure{}, false
 	}
 	s.incarnation = bytes.Clone(b[:meta.IncarnationSize])
 	if len(b) > meta.IncarnationSize {

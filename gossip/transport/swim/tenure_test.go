@@ -9,12 +9,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 )
 
-// For every combination of standings, exactly one of two processes with the same name yields.
-// Standings survive encoding.
-func TestStanding(t *testing.T) {
+// For every combination of tenures, exactly one of two processes with the same name yields.
+// Tenures survive encoding.
+func TestTenure(t *testing.T) {
 	earlier, later := bytes.Repeat([]byte{1}, meta.IncarnationSize), bytes.Repeat([]byte{2}, meta.IncarnationSize)
-	with := func(incarnation []byte, flags int) standing {
-		return standing{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0, false, false}
+	with := func(incarnation []byte, flags int) tenure {
+		return tenure{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0, false, false}
 	}
 	for flags := range 256 {
 		a, b := with(earlier, flags), with(later, flags>>4)
@@ -26,7 +26,7 @@ func TestStanding(t *testing.T) {
 		if replaced := a.returned && b.settled; released && a.yieldsTo(b) != replaced {
 			t.Errorf("the earlier %+v yields to %+v: %v, want %v", a, b, !replaced, replaced)
 		}
-		if got, ok := decodeStanding(a.encode()); !ok || !reflect.DeepEqual(got, a) {
+		if got, ok := decodeTenure(a.encode()); !ok || !reflect.DeepEqual(got, a) {
 			t.Errorf("%+v was decoded as %+v, %v", a, got, ok)
 		}
 		if a.supersedes, b.superseded = true, true; a.yieldsTo(b) == b.yieldsTo(a) {
@@ -37,7 +37,7 @@ func TestStanding(t *testing.T) {
 
 // testTracker is an attendance with a clock and peers that a test controls.
 type testTracker struct {
-	standingTracker
+	tenureTracker
 	now             time.Time
 	present, failed int
 }
@@ -61,7 +61,7 @@ func (a *testTracker) run(d time.Duration, live, failed int) {
 
 func (a *testTracker) pause(d time.Duration) { a.now = a.now.Add(d) }
 
-func TestStandingTracker(t *testing.T) {
+func TestTenureTracker(t *testing.T) {
 	const second, long = time.Second, 2 * clockMargin
 	for _, tt := range []struct {
 		name              string
@@ -86,7 +86,7 @@ func TestStandingTracker(t *testing.T) {
 	} {
 		a := newTestTracker(tt.peers)
 		tt.then(a)
-		if s := a.standing(a.now, nil, meta.NewIncarnation(a.now)); s.settled != tt.settled || s.returned != tt.returned {
+		if s := a.toward(a.now, nil, meta.NewIncarnation(a.now)); s.settled != tt.settled || s.returned != tt.returned {
 			t.Errorf("%s: got %+v, want settled %t and returned %t", tt.name, s, tt.settled, tt.returned)
 		}
 	}
@@ -98,16 +98,16 @@ func TestAbsenceDoesNotExpire(t *testing.T) {
 	a.pause(time.Hour)
 	replacement := meta.NewIncarnation(a.now.Add(-time.Minute))
 	a.run(time.Hour, 1, 0)
-	if s := a.standing(a.now, nil, replacement); !s.returned {
+	if s := a.toward(a.now, nil, replacement); !s.returned {
 		t.Errorf("got %+v, want returned", s)
 	}
 }
 
-// The tick reports a suspension once, even if a request for the standing noticed it first.
+// The tick reports a suspension once, even if a request for the tenure noticed it first.
 func TestTickReportsSuspension(t *testing.T) {
 	a := newTestTracker(1)
 	a.pause(maxStall + time.Second)
-	a.standing(a.now, nil, meta.NewIncarnation(a.now))
+	a.toward(a.now, nil, meta.NewIncarnation(a.now))
 	if first, second := a.tick(a.now), a.tick(a.now); !first || second {
 		t.Errorf("ticks reported %t and %t, want true and false", first, second)
 	}
@@ -115,14 +115,14 @@ func TestTickReportsSuspension(t *testing.T) {
 
 // A process that has yielded does not make the other one yield as well by finding a peer.
 func TestYieldIsFinal(t *testing.T) {
-	earlier := standing{incarnation: bytes.Repeat([]byte{1}, meta.IncarnationSize), returned: true}
+	earlier := tenure{incarnation: bytes.Repeat([]byte{1}, meta.IncarnationSize), returned: true}
 	later := bytes.Repeat([]byte{2}, meta.IncarnationSize)
 	a := newTestTracker(0)
 	if !a.yieldTo(a.now, later, earlier) {
 		t.Fatal("the later process keeps the name without any peer")
 	}
 	a.present = 1
-	if earlier.yieldsTo(a.standing(a.now, later, earlier.incarnation)) {
+	if earlier.yieldsTo(a.toward(a.now, later, earlier.incarnation)) {
 		t.Error("both processes yield")
 	}
 }
