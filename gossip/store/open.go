@@ -40,6 +40,7 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 		}
 	}
 	r := reader{files: files, load: load}
+	// Without a snapshot, the store is new, unless a marker or a log with records shows otherwise.
 	if newest.number == 0 {
 		if len(marks) > 0 {
 			return nil, fmt.Errorf("%w: the snapshot is missing, but %v shows that there was one", ErrDamaged, marks[0])
@@ -49,6 +50,8 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 		}
 		return s, nil
 	}
+	// Load and check everything before reclaim changes any file, so that a store that is damaged
+	// or too new stays as it was found.
 	h, err := r.snapshot(newest)
 	if err != nil {
 		return nil, err
@@ -77,17 +80,22 @@ func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]position, e
 		return nil, err
 	}
 	var logs []position
+	// Each log but the last ends where the next one's header says. Any frames beyond that are ignored.
 	for i, next := range chain[1:] {
 		if err := r.log(chain[i].file, next.prev.end); err != nil {
 			return nil, err
 		}
 		logs = append(logs, next.prev)
 	}
+	// The last frames may be readable although they were never synced. Their records go to s.pending,
+	// so that the next log, which continues from the durable offset, stores them again.
 	last := chain[len(chain)-1]
 	durable, end, err := r.lastLog(last.file, &s.pending)
 	if err != nil {
 		return nil, err
 	}
+	// A log that has lost its end looks like one that a crash cut short. The snapshot and the marker
+	// tell the two apart, because each records a position that was durable.
 	reached := position{number: last.number, end: end}
 	if err := cmp.Or(reached.covers(snapshot.prev, snapshot.file), reached.covers(s.marked.position, s.marked)); err != nil {
 		return nil, err
@@ -97,6 +105,7 @@ func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]position, e
 		return logs, nil
 	}
 	s.prev = position{number: last.number, end: durable}
+	// Keep the log up to its end: until the next log exists, it has the only copy of the last frames.
 	return append(logs, reached), nil
 }
 

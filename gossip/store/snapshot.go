@@ -33,10 +33,14 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 		if err := removeFiles(s.files, func(f file) bool { return f.number > s.lastValid }); err != nil {
 			return nil, err
 		}
+		// Records were lost, so the new log must not appear to continue the old snapshot. The old chain
+		// stays on disk, and Open uses it if the process crashes before Publish.
 		s.chain = s.cfg.Rand()
 	} else if err := s.endLog(); err != nil {
 		return nil, err
 	}
+	// Start the log before the caller reads its state. Every change that the snapshot misses is then
+	// in this log or a later one, so the earlier logs can be removed after Publish.
 	if err := s.startLog(expected); err != nil {
 		return nil, err
 	}
@@ -117,6 +121,8 @@ func (s *Store) publish(p *Snapshot) error {
 	if s.snapshot != p {
 		return ErrOvertaken
 	}
+	// The log must be durable before the snapshot gets its final name. Open reports damage if the
+	// log ends before p.prev.
 	if err := s.write(); err != nil {
 		return err
 	}

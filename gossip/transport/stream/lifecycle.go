@@ -208,6 +208,7 @@ func (l *Links) attach(c *conn) {
 	k.backoff = 0
 	// The delay prevents a tight dial loop if connections keep breaking immediately.
 	k.retry = now.Add(l.cfg.RetryMin)
+	// There are two connections if both ends dialed at once, or if the peer has reconnected.
 	if old == nil || c.replaces(old, l.cfg.Name) {
 		l.lastConnID++
 		k.conn = c
@@ -219,6 +220,8 @@ func (l *Links) attach(c *conn) {
 			l.sendHeartbeat(k)
 		}
 	}
+	// Retire the other connection instead of closing it. The peer may already have sent messages on
+	// it, and those must still be read.
 	for _, loser := range []*conn{old, c} {
 		if loser != nil && loser != k.conn {
 			l.count.inc(linksDuplicate)

@@ -133,11 +133,14 @@ func (c *conflicts) mustYield(cl claim) bool {
 	c.markUnlisted() // peers that believe the claim do not list this process
 	addr := cl.news.Addr
 	other, answered, running := c.ask(cl)
+	// The announcement says which process supersedes which. It applies only if the reply came from
+	// the announced process, and not from another one at the same address.
 	if self := c.process(); meta.IDOf(other.incarnation) == cl.process.Incarnation && cl.process.Tracks {
 		other.supersedes, other.superseded = cl.process.Supersedes(self), self.Supersedes(cl.process)
 	}
 	switch {
 	case c.ctx.Err() != nil:
+		// The queries were cut short, so the lack of an answer proves nothing.
 		return false
 	case answered && c.tenure.yieldTo(time.Now(), c.self.Incarnation, other):
 		c.recordReplacement(meta.Contact{Addr: addr, Incarnation: other.incarnation})
@@ -150,6 +153,8 @@ func (c *conflicts) mustYield(cl claim) bool {
 	case running && c.tenure.isStarting():
 		return true // whatever its tenure, because this process is not settled
 	case running || !c.mayTakeOver(cl):
+		// The other process may be running, but without its tenure the two cannot agree on a winner.
+		// Keep running without superseding it, unless it has taken the name for good.
 		return c.isUsurped(cl)
 	}
 	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr.String())

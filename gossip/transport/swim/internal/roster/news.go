@@ -43,6 +43,8 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.peers[n.Name]
+	// An accusation has no metadata, which the steps below need to identify the process. Attribute it
+	// to the listed process if its revision fits, and drop it otherwise.
 	if n.Accusation {
 		if p == nil {
 			return Verdict{}
@@ -53,6 +55,8 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 		}
 		n.Meta = p.Node.Meta
 	}
+	// Departures come before the member list, because they also cover processes that are no longer
+	// listed. Otherwise, a delayed announcement would bring such a process back.
 	last, left := r.departed.find(n.Meta, n.Revision)
 	switch {
 	case n.State == memberlist.StateLeft:
@@ -63,6 +67,8 @@ func (r *Roster) Judge(n mlwire.News) Verdict {
 	}
 	switch {
 	case p == nil:
+		// Only an announcement can add a name. If the name was listed before, the new process must
+		// pass the same test as if its predecessor were still listed.
 		last := r.former[n.Name]
 		announcesOther := last != nil && n.State == memberlist.StateAlive && !last.is(n.Meta)
 		if announcesOther && !last.admits(meta.ProcessOf(n.Meta), n.Addr) {
