@@ -169,8 +169,9 @@ type Message struct {
 	// started. It lists the entries in which that vector is below the ACK's own, and at least one entry. It is
 	// empty in all other messages, and before [FormatPages].
 	Checkpoint []clock.Entry
-	// Doubts holds the sender's doubts, in a resync or a message that may have a doubted hole. If it is empty, they
-	// did not fit, and any hole may be in doubt. It is nil in all other messages, and before [FormatPages].
+	// Doubts describes the holes whose superseding updates the sender has stopped waiting for. It is set in a
+	// resync, and in a message that may contain such a hole. An empty value means that the description did not
+	// fit, so any hole may be affected. It is nil in all other messages, and before [FormatPages].
 	Doubts *Doubts
 	// Repair is the payload of a REPAIR. It is nil in all other kinds.
 	Repair *RepairStep

@@ -142,7 +142,8 @@ func (p *watchedPeer) show() error {
 	return p.awaitShown(p.fixture.size)
 }
 
-// free includes hiding, because the two may overlap.
+// free hides the peer's entries and waits until they are collected. The two steps are measured
+// together, because they may overlap.
 func (p *watchedPeer) free() error {
 	if err := p.hide(); err != nil {
 		return err

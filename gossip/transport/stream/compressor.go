@@ -75,6 +75,8 @@ func (c *compressor) expand(body []byte, limit int, s *bufferPool) ([]byte, erro
 	if err != nil || int64(len(msg)) != size {
 		return nil, errMalformed
 	}
-	copy(room, msg) // free if msg is already there; room has the capacity that the pool needs
+	// Return room, because the pool recognizes its buffers by their capacity. The copy costs nothing
+	// if the message was decoded in place.
+	copy(room, msg)
 	return room, nil
 }
