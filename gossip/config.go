@@ -478,10 +478,16 @@ func (c Config) withDefaults() Config {
 		Interval: c.Interval, MinInterval: c.MinInterval, MaxInterval: c.MaxInterval, Budget: c.Budget, MaxUpdate: c.MaxUpdate,
 		RemoveAfter: c.RemoveAfter, ReportInterval: c.ReportInterval,
 	}.WithDefaults()
-	c.Interval, c.MinInterval, c.MaxInterval, c.Budget, c.MaxUpdate = e.Interval, e.MinInterval, e.MaxInterval, e.Budget, e.MaxUpdate
-	c.RemoveAfter, c.ReportInterval = e.RemoveAfter, e.ReportInterval
+	c.Interval = e.Interval
+	c.MinInterval = e.MinInterval
+	c.MaxInterval = e.MaxInterval
+	c.Budget = e.Budget
+	c.MaxUpdate = e.MaxUpdate
+	c.RemoveAfter = e.RemoveAfter
+	c.ReportInterval = e.ReportInterval
 	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
-	if c.Window = cmp.Or(c.Window, 16<<20); c.RoundsOnly {
+	c.Window = cmp.Or(c.Window, 16<<20)
+	if c.RoundsOnly {
 		c.Window = 0 // catch-ups use rounds, and keep to Budget
 	}
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1200)

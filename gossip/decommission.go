@@ -42,7 +42,7 @@ func (n *Node) Decommission(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotHandedOver, err)
 	}
-	if !n.departure.begin() {
+	if first := n.departure.begin(); !first {
 		return n.awaitDeparture(ctx)
 	}
 	n.departure.report(nil)

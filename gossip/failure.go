@@ -17,7 +17,7 @@ import (
 func (n *Node) stopAfterFailure() {
 	cause := transportFailure(n.transport)
 	var handed, left int
-	if n.departure.begin() {
+	if first := n.departure.begin(); first {
 		defer n.departure.end(nil)
 		handed, left = n.handOffReplaced(cause)
 		var loss error
@@ -83,9 +83,26 @@ func (n *Node) handOffReplaced(cause error) (handed, left int) {
 // startHandoffNode starts the handoff node for a replaced node with the given configuration.
 func startHandoffNode(ctx context.Context, cfg Config, t transport.Renamer) (*Node, error) {
 	cfg.Name = strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), engine.MaxName-len(verify.ReplacedSuffix))], "") + verify.ReplacedSuffix
-	cfg.Bind, cfg.Advertise, cfg.Join, cfg.Key, cfg.Keys, cfg.CompressAbove = "", "", nil, nil, nil, 0
-	cfg.Discover, cfg.Detector, cfg.TLS, cfg.TLSSharedName = nil, Detector{}, nil, ""
-	cfg.Metadata, cfg.Tags, cfg.Metrics, cfg.Logger, cfg.Flow, cfg.Seed = nil, nil, nil, nil, FlowOff, 0
+
+	// The renamed transport replaces the network settings.
+	cfg.Bind = ""
+	cfg.Advertise = ""
+	cfg.Join = nil
+	cfg.Key = nil
+	cfg.Keys = nil
+	cfg.CompressAbove = 0
+	cfg.Discover = nil
+	cfg.Detector = Detector{}
+	cfg.TLS = nil
+	cfg.TLSSharedName = ""
+
+	cfg.Metadata = nil
+	cfg.Tags = nil
+	cfg.Metrics = nil
+	cfg.Logger = nil
+	cfg.Flow = FlowOff
+	cfg.Seed = 0
+
 	var err error
 	if cfg.Transport, err = t.Rename(ctx, cfg.Name); err != nil {
 		return nil, err

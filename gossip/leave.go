@@ -44,7 +44,10 @@ const (
 // A second call waits for the first. Its error wraps [ErrClosed], and also ErrNotHandedOver if the first
 // call reports a loss, or is still handing off when the second call's context ends.
 func (n *Node) Leave(ctx context.Context) error {
-	if n.Err() != nil || !n.departure.begin() {
+	if n.Err() != nil {
+		return n.awaitDeparture(ctx)
+	}
+	if first := n.departure.begin(); !first {
 		return n.awaitDeparture(ctx)
 	}
 	n.suspend()
@@ -159,7 +162,8 @@ func (n *Node) HandOff(ctx context.Context) error {
 	h := n.beginHandoff()
 	for {
 		_, left := n.parts.HandOff(ctx, false)
-		if h.Complete(ctx) && left == nil {
+		spacesDone := h.Complete(ctx)
+		if spacesDone && left == nil {
 			return nil
 		}
 		select {

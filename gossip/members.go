@@ -126,7 +126,9 @@ func (n *Node) hasPeers() bool {
 // intermediate states, but always sees the latest one.
 func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 	return func(yield func(MemberEvent) bool) {
-		tracker, values, profiles := roster.Track(n.transport), n.metadata.Subscribe(), n.profiles.Subscribe()
+		tracker := roster.Track(n.transport)
+		values := n.metadata.Subscribe()
+		profiles := n.profiles.Subscribe()
 		defer tracker.Stop()
 		defer values.Stop()
 		defer profiles.Stop()

@@ -86,7 +86,9 @@ func chooseOwners(members []transport.Member, key string, count int, acrossZones
 	for len(owners) < count && len(candidates) > 0 {
 		best := 0
 		for i, c := range candidates {
-			if b := candidates[best]; c.inZone < b.inZone || c.inZone == b.inZone && c.score > b.score {
+			b := candidates[best]
+			winsTie := c.inZone == b.inZone && c.score > b.score
+			if c.inZone < b.inZone || winsTie {
 				best = i
 			}
 		}

@@ -24,12 +24,13 @@ func (n *Node) issueReceipt() *receipt {
 	ctx, cancel := context.WithTimeout(n.graceful, receiptTimeout)
 	defer cancel()
 	r := &receipt{From: n.self(), OnDisk: n.store.OnDisk()}
-	switch err := n.Flush(ctx); {
+	err := n.Flush(ctx)
+	switch {
 	case n.core.Available() != nil:
 		r.Refusal = "is leaving"
 	case err != nil:
 		r.Refusal = "cannot write to its disk"
-	case !n.startup.IsSynced() || n.cfg.isHolder != nil && !n.cfg.isHolder():
+	case !n.startup.IsSynced() || (n.cfg.isHolder != nil && !n.cfg.isHolder()):
 		r.Refusal = "is not synced"
 	}
 	return r
@@ -60,7 +61,8 @@ func (n *Node) askReceipt(ctx context.Context, member string, terms handoff.Term
 			return nil, err
 		}
 		// Only the incarnation that a request names can answer it, so a second answer rules out a restart.
-		if r, err = n.ask(ctx, member, request{Receipt: true}); r.Error != "" {
+		r, err = n.ask(ctx, member, request{Receipt: true})
+		if r.Error != "" {
 			return &receipt{From: n.contact(member).Life, OnDisk: terms.OnDisk}, nil
 		}
 	}

@@ -108,7 +108,8 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 		}
 		n.spaces[space] = h // the model needs the changes of membership from now on
 		err := e.AttachInSteps(space, m, func(work func()) {
-			if pause(work); n.core.IsClosed() {
+			pause(work)
+			if n.core.IsClosed() {
 				abandoned = h.detach(e)
 			}
 		})
@@ -147,7 +148,8 @@ func (h *host) checkTotals(totals int) {
 // node is closed meanwhile. It must be called in core.DoInSteps.
 func (n *Node) awaitSpace(space string, pause func(work func())) error {
 	for h := n.spaces[space]; h != nil && h.isBusy(); h = n.spaces[space] {
-		if pause(h.await); n.core.IsClosed() {
+		pause(h.await)
+		if n.core.IsClosed() {
 			return ErrClosed
 		}
 	}
@@ -201,7 +203,8 @@ func (n *Node) Detach(space string) error {
 		if err := n.awaitSpace(space, pause); err != nil {
 			return err
 		}
-		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, core.ReservedPrefix) {
+		h = n.spaces[space]
+		if h == nil || strings.HasPrefix(space, core.ReservedPrefix) {
 			return fmt.Errorf("%w: %q", ErrNotAttached, space)
 		}
 		retained = h.detach(e)

@@ -206,8 +206,11 @@ func (n *Node) status(more func(*Status, core.Reader)) (s Status) {
 	if t, ok := n.transport.(transport.Diagnoser); ok {
 		s.Problems = t.Problems()
 	}
-	s.Cluster, s.Zone, s.Unreachable = n.cfg.Cluster, n.cfg.Zone, n.router.Unreachable()
-	s.Store, s.Calls = StoreStatus(n.store.Status()), CallStatus(n.calls.Stats())
+	s.Cluster = n.cfg.Cluster
+	s.Zone = n.cfg.Zone
+	s.Unreachable = n.router.Unreachable()
+	s.Store = StoreStatus(n.store.Status())
+	s.Calls = CallStatus(n.calls.Stats())
 	for source, err := range n.reloads.Results() {
 		if err != nil {
 			s.FailedReloads = append(s.FailedReloads, ReloadFailure{Source: source, Cause: err.Error()})
@@ -235,7 +238,8 @@ func (n *Node) status(more func(*Status, core.Reader)) (s Status) {
 		s.Problems = append(slices.Clip(s.Problems), transport.Problem{Kind: transport.ProblemLimit, Text: text})
 	}
 	stable, waiting := e.Stable()
-	if s.Waiting = waiting; stable > 0 {
+	s.Waiting = waiting
+	if stable > 0 {
 		s.Stable = stable.Time()
 	}
 	s.WaitingFor = e.Awaited()

@@ -132,7 +132,8 @@ func (n *Node) Sync(ctx context.Context, stream io.ReadWriter, cfg SyncConfig) e
 		streamio.Close(stream)
 		return err
 	}
-	switch err = errors.Join(ctx.Err(), n.core.Available()); {
+	err = errors.Join(ctx.Err(), n.core.Available())
+	switch {
 	case err != nil:
 		streamio.Close(stream)
 	case cfg.WriteOnly && !cfg.Live:

@@ -126,7 +126,10 @@ func (n *Node) Views(ctx context.Context) []View {
 			} else {
 				views[i].Retired = n.isRetired(m.Name)
 			}
-			views[i].Name, views[i].Addr, views[i].Zone, views[i].State = m.Name, m.Addr, m.Zone, m.State.String()
+			views[i].Name = m.Name
+			views[i].Addr = m.Addr
+			views[i].Zone = m.Zone
+			views[i].State = m.State.String()
 			views[i].Release = releaseOf(m)
 		})
 	}

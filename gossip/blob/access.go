@@ -69,7 +69,12 @@ func (f readOnlyFile) WriteAt([]byte, int64) (int, error) { return 0, f.cause }
 
 // setAccess records whether the file of a copy can be opened. The caller holds d.mu.
 func (d *directory) setAccess(ref Ref, err error) {
-	if e := d.copies[ref]; e != nil && !e.condition.unreadable.Swap(err != nil) && err != nil {
+	e := d.copies[ref]
+	if e == nil {
+		return
+	}
+	wasUnreadable := e.condition.unreadable.Swap(err != nil)
+	if err != nil && !wasUnreadable {
 		d.log.Warn("blob: a copy cannot be read, and no longer counts as complete", "blob", ref.String(), "error", err)
 	}
 }
@@ -119,7 +124,8 @@ func (d *directory) release(f *file) {
 // removeUser undoes acquire. It removes a new copy that could not be written. The caller holds d.mu.
 func (d *directory) removeUser(e *entry, f *file) {
 	e.usedAt = time.Now()
-	if e.users--; e.users > 0 {
+	e.users--
+	if e.users > 0 {
 		return
 	}
 	e.file = nil

@@ -49,10 +49,16 @@ func (c *collector) classify() (unpinned []listing, pinned []pinnedCopy) {
 func (c *collector) expire() {
 	c.plan.Store(nil) // it is getting stale
 	unpinned, _ := c.classify()
-	now, since := time.Now(), map[Ref]time.Time{}
+	now := time.Now()
+	since := map[Ref]time.Time{}
 	for _, l := range unpinned {
 		first := cmp.Or(c.unpinnedSince[l.ref], now)
-		if now.Sub(first) < c.keep || now.Sub(l.usedAt) < c.keep || !c.dir.removeUnused(l) {
+		isDue := now.Sub(first) >= c.keep && now.Sub(l.usedAt) >= c.keep
+		removed := false
+		if isDue {
+			removed = c.dir.removeUnused(l)
+		}
+		if !removed {
 			since[l.ref] = first
 		}
 	}

@@ -17,7 +17,11 @@ type copier struct {
 // withRoom calls write. As long as write returns ErrFull, withRoom deletes an unneeded copy and tries again.
 func (c copier) withRoom(ctx context.Context, write func() error) error {
 	for {
-		if err := write(); !errors.Is(err, ErrFull) || !c.evict(ctx) {
+		err := write()
+		if !errors.Is(err, ErrFull) {
+			return err
+		}
+		if evicted := c.evict(ctx); !evicted {
 			return err
 		}
 	}

@@ -101,7 +101,8 @@ func (d *dialer) awaitProbe(ctx context.Context, node string, patient bool) (rou
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r = d.routes[node]; r.silent {
+	r = d.routes[node]
+	if r.silent {
 		return r, errSilent
 	}
 	return r, nil
@@ -132,8 +133,10 @@ func (d *dialer) attempt(ctx context.Context, node string, timeout time.Duration
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := d.node.Dial(limited, node, service)
-	switch took := time.Since(began); {
-	case err == nil || took < dialTimeout && ctx.Err() == nil: // a prompt refusal delays nobody
+	took := time.Since(began)
+	refusedPromptly := err != nil && took < dialTimeout && ctx.Err() == nil
+	switch {
+	case err == nil || refusedPromptly: // a prompt refusal delays nobody
 		d.update(node, func(r *route) { r.took, r.silent = took, false })
 	case ctx.Err() == nil:
 		d.update(node, func(r *route) { r.silent = r.silent || timeout == stallTimeout })

@@ -120,7 +120,8 @@ func (d *directory) load(name string) {
 		d.add(ref)
 	case isRef && suffix == completeSuffix:
 		info, err := os.Stat(d.name(ref, dataSuffix))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < ref.fileLen() {
+		truncated := err == nil && info.Size() < ref.fileLen()
+		if errors.Is(err, fs.ErrNotExist) || truncated {
 			d.log.Warn("blob: a copy is missing or truncated", "blob", ref.String())
 			_ = os.Remove(d.name(ref, completeSuffix))
 			return
@@ -268,7 +269,8 @@ func (d *directory) bytes() int64 {
 func (d *directory) adopt(ref Ref, name string) (f *file, moved bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if moved = d.copies[ref] == nil; moved {
+	moved = d.copies[ref] == nil
+	if moved {
 		if err := os.Rename(name, d.name(ref, dataSuffix)); err != nil {
 			return nil, false, diskError(err)
 		}

@@ -70,7 +70,8 @@ func (d *download) hashList(ctx context.Context) (list []byte, err error) {
 		}
 		defer body.close()
 		list = make([]byte, d.ref.listLen())
-		if _, err = io.ReadFull(body, list); err == nil && refOf(list, d.ref.Size) != d.ref {
+		_, err = io.ReadFull(body, list)
+		if err == nil && refOf(list, d.ref.Size) != d.ref {
 			return errors.New("the hash list is damaged")
 		}
 		return err
@@ -106,7 +107,8 @@ func (d *download) receive(ctx context.Context, node string, list []byte, i int,
 		n, err = io.ReadFull(d.stream, buf)
 	}
 	d.fetched.Add(skipped + int64(n))
-	if d.next = i + 1; err == nil && matches(list, i, buf) {
+	d.next = i + 1
+	if err == nil && matches(list, i, buf) {
 		return nil
 	}
 	d.close()
@@ -163,7 +165,8 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node member) erro
 // the stores that are stuck or have failed most recently come last.
 func (d *download) candidates() members {
 	// A local Put may have stored the blob while the download waited.
-	stores := d.located.then(d.peers.members().filter(func(m member) bool { return isOtherStore(m) || m.self && d.dir.has(d.ref) }).rank(d.ref))
+	mayHold := func(m member) bool { return isOtherStore(m) || (m.self && d.dir.has(d.ref)) }
+	stores := d.located.then(d.peers.members().filter(mayHold).rank(d.ref))
 	stores = stores.filter(func(m member) bool { return !d.peers.dialer.isStuck(m.name) }).then(stores)
 	slices.SortStableFunc(stores, func(a, b member) int { return cmp.Compare(d.failedAt[a.name], d.failedAt[b.name]) })
 	if d.holder == "" {

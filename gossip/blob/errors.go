@@ -54,7 +54,8 @@ func (e accessError) Unwrap() error { return e.error }
 
 // failedAccess is like diskError, but returns any other error as an accessError.
 func failedAccess(err error) error {
-	if err = diskError(err); err == nil || errors.Is(err, ErrFull) {
+	err = diskError(err)
+	if err == nil || errors.Is(err, ErrFull) {
 		return err
 	}
 	return accessError{err}
@@ -66,7 +67,8 @@ func isFailedAccess(err error) bool { return errors.As(err, new(accessError)) }
 func diskError(err error) error {
 	const handleDiskFull, diskFull = 39, 112 // the error codes of Windows
 	errno, _ := errors.AsType[syscall.Errno](err)
-	if errno == syscall.ENOSPC || errno == syscall.EDQUOT || runtime.GOOS == "windows" && (errno == handleDiskFull || errno == diskFull) {
+	fullOnWindows := runtime.GOOS == "windows" && (errno == handleDiskFull || errno == diskFull)
+	if errno == syscall.ENOSPC || errno == syscall.EDQUOT || fullOnWindows {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err

@@ -179,7 +179,8 @@ func (f *file) setState(i int, to chunkState) {
 	if f.states[i] == verified {
 		f.count--
 	}
-	if f.states[i] = to; to == verified {
+	f.states[i] = to
+	if to == verified {
 		f.count++
 	}
 }
@@ -196,7 +197,8 @@ func (f *file) finish() error {
 		return err
 	}
 	err = diskError(f.disk.Sync())
-	if f.condition.syncFailed.Store(err != nil); err != nil {
+	f.condition.syncFailed.Store(err != nil)
+	if err != nil {
 		for i := range f.states {
 			f.setState(i, absent)
 		}

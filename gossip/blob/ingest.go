@@ -91,7 +91,8 @@ func readUpTo(ctx context.Context, r io.Reader, buf []byte) (n int, err error) {
 			return 0, context.Cause(ctx)
 		}
 		m, err := r.Read(buf[n:])
-		if n += m; err == io.EOF {
+		n += m
+		if err == io.EOF {
 			break
 		} else if err != nil {
 			return 0, fmt.Errorf("reading the content: %w", err)
@@ -101,7 +102,9 @@ func readUpTo(ctx context.Context, r io.Reader, buf []byte) (n int, err error) {
 }
 
 func (u *upload) append(ctx context.Context, data []byte) error {
-	c, offset, n := u.copier, u.reserved, int64(len(data))
+	c := u.copier
+	offset := u.reserved
+	n := int64(len(data))
 	if err := c.checkSize(offset + n); err != nil {
 		return err
 	}

@@ -53,7 +53,8 @@ func openJournal(dir *directory) *journal {
 	listed := map[Ref]bool{}
 	for line := range bytes.Lines(content) {
 		r := record{inDoubt: true}
-		if j.lines++; json.Unmarshal(line, &r) == nil {
+		j.lines++
+		if err := json.Unmarshal(line, &r); err == nil {
 			j.apply(r)
 			listed[r.Ref] = true
 		} else {
@@ -62,18 +63,23 @@ func openJournal(dir *directory) *journal {
 		}
 	}
 	for _, l := range dir.list() {
-		if _, known := j.records[l.ref]; l.complete && (!ok && !known || closed && !listed[l.ref]) {
+		_, known := j.records[l.ref]
+		recordMayBeLost := !ok && !known
+		addedAfterClose := closed && !listed[l.ref]
+		if l.complete && (recordMayBeLost || addedAfterClose) {
 			j.apply(record{Ref: l.ref, Pinned: markerID(dir), inDoubt: true})
 		}
 	}
-	j.stale = j.stale || !ok || closed || len(content) > 0 && content[len(content)-1] != '\n'
+	endsMidLine := len(content) > 0 && content[len(content)-1] != '\n'
+	j.stale = j.stale || !ok || closed || endsMidLine
 	return j
 }
 
 func (j *journal) path() string { return filepath.Join(j.dir.path, j.dir.id+idSuffix) }
 
 func (j *journal) apply(r record) {
-	if j.records[r.Ref] = r; r.Pinned == "" {
+	j.records[r.Ref] = r
+	if r.Pinned == "" {
 		delete(j.records, r.Ref)
 	}
 }
@@ -102,12 +108,19 @@ func (j *journal) update(records []record, before map[Ref]record) (err error) {
 		if before != nil && old != before[r.Ref] {
 			continue
 		}
-		if j.apply(r); r.Pinned != old.Pinned || r.Recovered != old.Recovered {
+		j.apply(r)
+		if r.Pinned != old.Pinned || r.Recovered != old.Recovered {
 			changed = append(changed, r)
 		}
 	}
 	j.lines += len(changed)
-	if j.stale || j.lines > 2*len(j.records)+1000 || changed != nil && writeRecords(j.path(), os.O_APPEND, "", changed) != nil {
+	tooLong := j.lines > 2*len(j.records)+1000
+	mustRewrite := j.stale || tooLong
+	if !mustRewrite && changed != nil {
+		appendErr := writeRecords(j.path(), os.O_APPEND, "", changed)
+		mustRewrite = appendErr != nil
+	}
+	if mustRewrite {
 		err = j.rewrite(journalHeader, slices.Collect(maps.Values(j.records)))
 	}
 	j.stale = err != nil

@@ -195,9 +195,12 @@ func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinn
 }
 
 func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g goal) error {
-	pin, want, r := c.pin, c.pin.Copies, c.pin.request(opStore)
+	pin := c.pin
+	want := c.pin.Copies
+	r := c.pin.request(opStore)
 	if g == oneCopy {
-		want, r.Chunk = 1, flagQuick
+		want = 1
+		r.Chunk = flagQuick
 	}
 	others := census.members.filter(isOther).rank(c.ref)
 	isPinned := func() bool { return s.pins.holds(c.pin.name, c.ref) }

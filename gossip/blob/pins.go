@@ -88,7 +88,8 @@ func (p *pinSet) index(c model.MapChange[Pin]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := c.Old.Ref
-	if p.names[old] = slices.DeleteFunc(p.names[old], func(name string) bool { return name == c.Key }); len(p.names[old]) == 0 {
+	p.names[old] = slices.DeleteFunc(p.names[old], func(name string) bool { return name == c.Key })
+	if len(p.names[old]) == 0 {
 		delete(p.names, old)
 	}
 	if !c.Deleted {
@@ -134,7 +135,8 @@ func (p *pinSet) all() iter.Seq2[string, Pin] {
 			if name == previous || name == "" || strings.HasSuffix(key, pendingSuffix) || p.isVoid(key) {
 				continue
 			}
-			if previous = name; !yield(name, p.withPending(name, pin)) {
+			previous = name
+			if !yield(name, p.withPending(name, pin)) {
 				return
 			}
 		}
@@ -211,7 +213,8 @@ func (p namedPin) label() string {
 func (p *pinSet) byRef() (pins map[Ref]namedPin, staged map[Ref]int) {
 	pins, staged = map[Ref]namedPin{}, map[Ref]int{}
 	for name, pin := range p.m.All() {
-		switch pin.Copies = max(pin.Copies, 1); {
+		pin.Copies = max(pin.Copies, 1)
+		switch {
 		case strings.HasPrefix(name, stagedPrefix):
 			staged[pin.Ref] = max(staged[pin.Ref], pin.Copies)
 		case strings.HasPrefix(name, hiddenPrefix), strings.HasSuffix(name, pendingSuffix) && p.isVoid(name):

@@ -96,7 +96,8 @@ const (
 func writeStatus(to io.Writer, result error) error {
 	b := []byte{statusOK}
 	if result != nil {
-		if b = append([]byte{statusFailed}, result.Error()...); errors.Is(result, ErrFull) {
+		b = append([]byte{statusFailed}, result.Error()...)
+		if errors.Is(result, ErrFull) {
 			b[0] = statusFull
 		}
 	}

@@ -45,7 +45,8 @@ func (s *Store) Get(ctx context.Context, ref Ref) (*Reader, error) {
 	r := &Reader{store: s, ctx: ctx, cancel: cancel, turn: make(chan struct{}, 1), from: s.newDownload(ref), loaded: -1}
 	r.from.patient = true
 	if err := s.life.do(ctx, func(ctx context.Context) (err error) {
-		if r.file, err = s.copier.open(ctx, ref, r.from); isFailedAccess(err) {
+		r.file, err = s.copier.open(ctx, ref, r.from)
+		if isFailedAccess(err) {
 			r.list, err = r.from.hashList(ctx)
 		}
 		return err
@@ -100,7 +101,8 @@ func (r *Reader) load(i int) error {
 	if err := r.fetch(i); err != nil {
 		return err
 	}
-	if r.loaded = i; i == ref.chunks()-1 {
+	r.loaded = i
+	if i == ref.chunks()-1 {
 		r.from.close()
 	}
 	return nil

@@ -109,7 +109,8 @@ func (r *recovery) review(ctx context.Context) (err error) {
 			if err == nil {
 				pin, err = r.repin(ctx, old)
 			}
-			if ok = err == nil; ok {
+			ok = err == nil
+			if ok {
 				recovered++
 			} else {
 				after[l.ref] = old
@@ -139,7 +140,10 @@ func (r *recovery) repin(ctx context.Context, lost record) (namedPin, error) {
 // withdraw deletes the void claims, and reports whether it has deleted all of them.
 func (r *recovery) withdraw(ctx context.Context) bool {
 	for key := range r.pins.m.Prefix(recoveredPrefix) {
-		if r.pins.isVoid(key) && r.pins.m.Delete(ctx, key) != nil {
+		if !r.pins.isVoid(key) {
+			continue
+		}
+		if err := r.pins.m.Delete(ctx, key); err != nil {
 			return false
 		}
 	}

@@ -41,7 +41,9 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 		stores = stores.filter(isOther)
 	}
 	var due []shortage
-	lacking, short, zones := map[Ref]int{}, 0, stores.zones()
+	lacking = map[Ref]int{}
+	short := 0
+	zones := stores.zones()
 	for ref, pin := range pins {
 		holders := census.holders(ctx, stores.rank(ref), ref, pin.Copies)
 		if len(holders) < pin.Copies {
@@ -49,7 +51,8 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 		} else if holders.zones() >= min(pin.Copies, zones) {
 			continue
 		}
-		if lacking[ref] = before[ref] + 1; before[ref] > 0 {
+		lacking[ref] = before[ref] + 1
+		if before[ref] > 0 {
 			due = append(due, shortage{pin, holders})
 		}
 	}

@@ -39,13 +39,17 @@ func (s scanner) scan(ctx context.Context, ref Ref) {
 	if ctx.Err() != nil || !s.dir.has(ref) {
 		return
 	}
-	list, buf := make([]byte, ref.listLen()), make([]byte, ref.chunkLen(0))
-	if !s.read(ctx, ref, list, ref.Size) || refOf(list, ref.Size) != ref {
+	list := make([]byte, ref.listLen())
+	buf := make([]byte, ref.chunkLen(0))
+	ok := s.read(ctx, ref, list, ref.Size)
+	if !ok || refOf(list, ref.Size) != ref {
 		s.dir.check(ref, -1)
 		return
 	}
 	for i := 0; i < ref.chunks() && ctx.Err() == nil && s.dir.has(ref); i++ {
-		if buf = buf[:ref.chunkLen(i)]; !s.read(ctx, ref, buf, offsetOf(i)) || !matches(list, i, buf) {
+		buf = buf[:ref.chunkLen(i)]
+		ok = s.read(ctx, ref, buf, offsetOf(i))
+		if !ok || !matches(list, i, buf) {
 			s.dir.check(ref, i)
 		}
 	}
@@ -70,7 +74,8 @@ func (d *directory) check(ref Ref, i int) {
 		return
 	}
 	defer d.release(f)
-	if f.checkList(); i >= 0 {
+	f.checkList()
+	if i >= 0 {
 		f.readChunk(i, make([]byte, ref.chunkLen(i)))
 	}
 }

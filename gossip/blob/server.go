@@ -130,7 +130,8 @@ func (s *Store) takeCopy(ctx context.Context, r request, from source) error {
 // sendPart answers a request for the hash list or for chunks.
 func sendPart(to io.Writer, f *file, r request) {
 	list := f.hashList()
-	if list == nil || r.Op != opList && int64(r.Chunk) >= int64(f.ref.chunks()) {
+	pastEnd := r.Op != opList && int64(r.Chunk) >= int64(f.ref.chunks())
+	if list == nil || pastEnd {
 		_ = writeStatus(to, errMissing)
 		return
 	}
@@ -166,10 +167,12 @@ func sendVerified(to io.Writer, f *file, first int) {
 	}
 	err := writeStatus(to, nil)
 	for i := first + 1; err == nil; i++ {
-		if _, err = to.Write(buf); i == f.ref.chunks() {
+		_, err = to.Write(buf)
+		if i == f.ref.chunks() {
 			return
 		}
-		if buf = buf[:f.ref.chunkLen(i)]; !f.readChunk(i, buf) {
+		buf = buf[:f.ref.chunkLen(i)]
+		if !f.readChunk(i, buf) {
 			return
 		}
 	}

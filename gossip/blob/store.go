@@ -67,7 +67,8 @@ func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, node: node, life: newLifetime(), closed: make(chan struct{})}
 	s.pins = &pinSet{node: node, names: map[Ref][]string{}}
 	s.peers = &peers{node: node, life: s.life, dialer: &dialer{node: node, life: s.life, stores: s.Stores, routes: map[string]route{}}}
-	if s.listener, err = parts.Of(node).Listen(service); errors.Is(err, gossip.ErrListening) {
+	s.listener, err = parts.Of(node).Listen(service)
+	if errors.Is(err, gossip.ErrListening) {
 		return nil, errors.New("the node already has a store")
 	} else if err != nil {
 		return nil, err

@@ -116,7 +116,8 @@ func (s *Store) answerSurvey(c *call, n uint32) {
 		}
 		return nil
 	})
-	if writeStatus(c, err) == nil && err == nil {
+	writeErr := writeStatus(c, err)
+	if err == nil && writeErr == nil {
 		_, _ = c.Write(answers)
 	}
 }

@@ -90,7 +90,8 @@ func openEnvelope(b []byte) (group, msg []byte, ok bool) {
 // header is a transport.HeaderFunc for messages in envelopes.
 func header(b []byte) (kind uint8, size int) {
 	if _, msg, ok := openEnvelope(b); ok {
-		if kind, size = wire.Header(msg); size > 0 {
+		kind, size = wire.Header(msg)
+		if size > 0 {
 			return kind, len(b) - len(msg) + size
 		}
 	}
@@ -131,7 +132,8 @@ func (c *carrier) keep(before, after []string) {
 		differs = differs || c.kept[peer] == 1
 	}
 	for _, peer := range before {
-		if c.kept[peer]--; c.kept[peer] == 0 {
+		c.kept[peer]--
+		if c.kept[peer] == 0 {
 			delete(c.kept, peer)
 			differs = true
 		}

@@ -101,7 +101,9 @@ func (h *Host) nodeConfig(group string, cfg Config) (gossip.Config, error) {
 	case cfg.Admit != nil && !cfg.Admit(h.self.Name):
 		return c, ErrNotAdmitted
 	}
-	c.Name, c.Cluster, c.Zone = h.self.Name, clusterOf(group), h.self.Zone
+	c.Name = h.self.Name
+	c.Cluster = clusterOf(group)
+	c.Zone = h.self.Zone
 	c.MaxInterval = cmp.Or(c.MaxInterval, max(30*time.Second, 4*c.Interval))
 	if c.Logger == nil {
 		c.Logger = h.cfg.Logger.With("group", group)

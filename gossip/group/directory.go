@@ -111,10 +111,11 @@ type sweeper struct {
 
 // sweep checks all entries. An entry that it fails to delete is due again in the next call.
 func (s *sweeper) sweep(ctx context.Context) {
-	now, since := time.Now(), map[string]time.Time{}
+	now := time.Now()
+	since := map[string]time.Time{}
 	for key, e := range s.directory.All() {
 		group, node := splitKey(key)
-		if s.isLive(node, e) || e.Stored && (!e.Lost || s.directory.holders(group, node, false) != nil) {
+		if !s.isStale(group, node, e) {
 			continue
 		}
 		first, ok := s.since[key]
@@ -125,9 +126,23 @@ func (s *sweeper) sweep(ctx context.Context) {
 		if !e.Lost {
 			staleFor = max(staleFor, s.excludedFor(node)) // no process may live long enough to count for itself
 		}
-		if staleFor < s.after || s.directory.remove(ctx, key, e) != nil {
+		if staleFor < s.after {
+			since[key] = first
+			continue
+		}
+		if err := s.directory.remove(ctx, key, e); err != nil {
 			since[key] = first
 		}
 	}
 	s.since = since
+}
+
+func (s *sweeper) isStale(group, node string, e entry) bool {
+	if s.isLive(node, e) {
+		return false
+	}
+	if !e.Stored {
+		return true
+	}
+	return e.Lost && s.directory.holders(group, node, false) == nil
 }

@@ -186,7 +186,9 @@ func (e *endpoint) Close(context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.carrier.keep(e.kept, nil)
-	e.closed, e.kept, e.queue = true, nil, nil
+	e.closed = true
+	e.kept = nil
+	e.queue = nil
 	e.arrived.Broadcast()
 	return nil
 }

@@ -67,7 +67,9 @@ func (g *Group) refresh() {
 	g.refreshing.Lock()
 	defer g.refreshing.Unlock()
 	h := g.host
-	members, runs, otherHolder := []transport.Member{inRun(h.self, g.run)}, map[string]uint64{}, false
+	members := []transport.Member{inRun(h.self, g.run)}
+	runs := map[string]uint64{}
+	otherHolder := false
 	var lost []string
 	listed := map[string]entry{}
 	for node, e := range h.directory.entries(g.name) {
@@ -102,7 +104,8 @@ func (g *Group) refresh() {
 	known := g.lost
 	g.lost = make(map[string]bool, len(lost))
 	for _, node := range lost {
-		if g.lost[node] = true; !known[node] {
+		g.lost[node] = true
+		if !known[node] {
 			g.wakeSupervisor()
 		}
 	}

@@ -123,7 +123,8 @@ func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
 
 // start loads the stored groups, and connects h to its parent.
 func (h *Host) start(ctx context.Context) (err error) {
-	if h.carrier, err = newCarrier(h.node, h.self.Name); errors.Is(err, gossip.ErrListening) {
+	h.carrier, err = newCarrier(h.node, h.self.Name)
+	if errors.Is(err, gossip.ErrListening) {
 		return errors.New("the node already has a host")
 	} else if err != nil {
 		return err

@@ -177,7 +177,9 @@ func (h *Host) relinquish(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.copies[name]
-	if c.inUse, c.group = false, nil; !c.stored {
+	c.inUse = false
+	c.group = nil
+	if !c.stored {
 		delete(h.copies, name)
 	}
 	h.active--

@@ -34,7 +34,8 @@ func (g *Group) leave(ctx context.Context) error {
 	if err := errors.Join(g.Err(), ctx.Err()); err != nil {
 		return err
 	}
-	if g.refresh(); g.isNeeded() && !g.endpoint.hasLivePeer() {
+	g.refresh()
+	if g.isNeeded() && !g.endpoint.hasLivePeer() {
 		return ErrLastMember
 	}
 	resume := parts.Of(g.Node).Suspend()
@@ -59,9 +60,11 @@ func (g *Group) isNeeded() bool {
 
 // hasData reports whether losing the copy could lose a key, or let another copy revive a deleted one.
 func (g *Group) hasData() bool {
-	s, hasOthers := g.Status(), len(g.host.Members(g.name)) > 1
+	s := g.Status()
+	hasOthers := len(g.host.Members(g.name)) > 1
 	for _, space := range s.Spaces {
-		if space.Keys() > 0 || hasOthers && space.Updates > 0 {
+		othersMayNeed := hasOthers && space.Updates > 0
+		if space.Keys() > 0 || othersMayNeed {
 			return true
 		}
 	}
@@ -83,7 +86,8 @@ func (g *Group) hasStoredPeer() bool {
 
 // transfer hands off a suspended copy, if it is needed.
 func (g *Group) transfer(ctx context.Context, terms handoff.Terms) error {
-	if g.refresh(); !g.isNeeded() {
+	g.refresh()
+	if !g.isNeeded() {
 		return nil
 	}
 	terms.AskOld = func(ctx context.Context, member string) error { return g.askReceipt(ctx, member, terms.OnDisk) }

@@ -67,7 +67,8 @@ func (c collector) Collect(metrics chan<- prometheus.Metric) {
 		for _, space := range s.Spaces {
 			updates += float64(space.Updates)
 		}
-		if lag = max(lag, s.Lag.Time.Seconds()); s.Peers == 0 {
+		lag = max(lag, s.Lag.Time.Seconds())
+		if s.Peers == 0 {
 			alone++
 		}
 	}

@@ -81,7 +81,8 @@ func (h *Host) watchMembers(started chan<- struct{}) {
 	note := func(m transport.Member) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.live[m.Name] = m; !m.Live() {
+		h.live[m.Name] = m
+		if !m.Live() {
 			delete(h.live, m.Name)
 		}
 	}

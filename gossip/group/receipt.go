@@ -119,10 +119,12 @@ func requestReceipt(ctx context.Context, node *gossip.Node, member, group string
 // issueReceipt is the host's issuer.
 func (h *Host) issueReceipt(ctx context.Context, caller, group string, run uint64) receipt {
 	g := h.Group(group)
-	switch {
-	case g == nil || g.run != run || !g.admit(caller):
+	if g == nil || g.run != run || !g.admit(caller) {
 		return notRunning
-	case g.Flush(ctx) != nil && g.Err() == nil:
+	}
+	err := g.Flush(ctx)
+	switch {
+	case err != nil && g.Err() == nil:
 		return notStored
 	case g.Err() != nil:
 		return notRunning

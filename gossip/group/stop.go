@@ -168,7 +168,11 @@ func (g *Group) isErased() bool {
 // background, because closing or erasing its files can take any time.
 func (g *Group) startDeparture(ctx context.Context, permanent bool) {
 	h := g.host
-	erases := permanent && g.markForErasure() == nil
+	erases := false
+	if permanent {
+		err := g.markForErasure()
+		erases = err == nil
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.copies[g.name]; c != nil && c.group == g { // the group counts in h.loops, so shutdown is still waiting

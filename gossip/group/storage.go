@@ -35,7 +35,9 @@ type storage string
 func escape(group string) string {
 	var b strings.Builder
 	for _, c := range []byte(group) {
-		if 'a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_' {
+		isLower := 'a' <= c && c <= 'z'
+		isDigit := '0' <= c && c <= '9'
+		if isLower || isDigit || c == '-' || c == '_' {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, "%%%02x", c)
@@ -142,7 +144,11 @@ func (s storage) savePeers(group string, nodes []string) error {
 
 // peers returns the nodes that savePeers has recorded, or nil if they cannot be read.
 func (s storage) peers(group string) (nodes []string) {
-	if b, err := os.ReadFile(s.path(group, "peers")); err != nil || json.Unmarshal(b, &nodes) != nil {
+	b, err := os.ReadFile(s.path(group, "peers"))
+	if err == nil {
+		err = json.Unmarshal(b, &nodes)
+	}
+	if err != nil {
 		return nil
 	}
 	return nodes

@@ -49,7 +49,8 @@ func (g *Group) supervise() {
 		case <-retry:
 		}
 		g.host.rememberHolders(g.name)
-		if retry = nil; !g.retireLost(ctx, retired) {
+		retry = nil
+		if done := g.retireLost(ctx, retired); !done {
 			retry = time.After(retryPeriod)
 		}
 	}

@@ -37,7 +37,8 @@ type limiter struct {
 func (l *limiter) enter() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.bubbles++; l.bubbles == 1 {
+	l.bubbles++
+	if l.bubbles == 1 {
 		l.procs = runtime.GOMAXPROCS(1)
 	}
 }
@@ -45,7 +46,8 @@ func (l *limiter) enter() {
 func (l *limiter) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.bubbles--; l.bubbles == 0 {
+	l.bubbles--
+	if l.bubbles == 0 {
 		runtime.GOMAXPROCS(l.procs)
 	}
 }

@@ -192,7 +192,8 @@ func (t *Table) connectSelf() net.Conn {
 // stream is incoming and too many others wait for an answer.
 func (t *Table) track(raw net.Conn, member string, incoming bool) *conn {
 	t.mu.Lock()
-	if t.closed || incoming && t.unanswered >= maxUnanswered {
+	tooMany := incoming && t.unanswered >= maxUnanswered
+	if t.closed || tooMany {
 		if !t.closed {
 			t.stats.TooMany++
 		}
@@ -281,7 +282,10 @@ func (t *Table) admit(c *conn, service string) (*listener, byte) {
 	}
 	t.mu.Unlock()
 	// A call that waits for a slow listener does not count toward MaxCalls, so it blocks no other service.
-	reserved := mayWait && l.reserve()
+	reserved := false
+	if mayWait {
+		reserved = l.reserve()
+	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -27,7 +27,8 @@ func (c *conn) countIn(count *int) {
 	if c.count != nil {
 		*c.count--
 	}
-	if c.count = count; count != nil {
+	c.count = count
+	if count != nil {
 		*count++
 	}
 }

@@ -145,7 +145,9 @@ func (c *Core) ObserveLocks(order, write, read func(held bool)) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	c.Mu.onWrite.tell(false) // this hold passes from the old observer to the new one
-	c.onOrder, c.Mu.onWrite, c.Mu.onRead = order, write, read
+	c.onOrder = order
+	c.Mu.onWrite = write
+	c.Mu.onRead = read
 	c.Mu.onWrite.tell(true)
 }
 
@@ -165,7 +167,8 @@ func (c *Core) Poll(now time.Time, f func(now time.Time, e *engine.Engine) (due 
 
 func (c *Core) runPoll(now time.Time) {
 	var done bool
-	if c.pollDue, done = c.poll(now, c.engine); done {
+	c.pollDue, done = c.poll(now, c.engine)
+	if done {
 		c.poll, c.pollDue = nil, time.Time{}
 	}
 }

@@ -50,8 +50,12 @@ func leaveRecord(dir string, r record) error {
 func takeRecord(dir string) (r record, ok bool) {
 	data, readErr := os.ReadFile(filepath.Join(dir, recordName))
 	seal, sealErr := sealID(dir)
-	err := errors.Join(readErr, sealErr, os.Remove(filepath.Join(dir, sealName)), os.Remove(filepath.Join(dir, recordName)))
-	if err != nil || dirs.Sync(dir) != nil {
+	removeSealErr := os.Remove(filepath.Join(dir, sealName))
+	removeRecordErr := os.Remove(filepath.Join(dir, recordName))
+	if errors.Join(readErr, sealErr, removeSealErr, removeRecordErr) != nil {
+		return record{}, false
+	}
+	if err := dirs.Sync(dir); err != nil {
 		return record{}, false
 	}
 	return decode(data, seal)

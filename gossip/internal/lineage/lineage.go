@@ -55,8 +55,13 @@ func (l *Lineage) Open(dir string, e core.Reader) {
 
 // Synced decides whether the lineage continues. Call it when the initial sync is complete.
 func (l *Lineage) Synced(now time.Time, e core.Reader, hasSeeds bool) {
+	hasRecord := l.previous != record{}
+	if !hasRecord || !e.Succeeds(now, l.previous.Last) {
+		l.continued = false
+		return
+	}
 	answered, _ := e.SyncSources()
-	l.continued = l.previous != record{} && e.Succeeds(now, l.previous.Last) && (answered || !hasSeeds && isAlone(e))
+	l.continued = answered || (!hasSeeds && isAlone(e))
 }
 
 // isAlone reports whether e has no updates of other nodes. Such nodes may be stream peers, which

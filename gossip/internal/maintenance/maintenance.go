@@ -85,7 +85,8 @@ func (s *Scheduler) Wake() {
 
 // Hurry reports whether a pass that Wake scheduled has yet to finish, and if so, skips its delay.
 func (s *Scheduler) Hurry() (pending bool) {
-	if pending = s.served.Load() != s.wakeups.Load(); pending {
+	pending = s.served.Load() != s.wakeups.Load()
+	if pending {
 		s.job.RunIn(0)
 	}
 	return pending

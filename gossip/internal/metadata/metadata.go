@@ -176,7 +176,9 @@ func (t *Table) propose(tx *model.Tx, value []byte) {
 
 // setOwn changes this process's metadata. The caller holds the node's lock and t.mu.
 func (t *Table) setOwn(value []byte) {
-	t.own, t.unwritten, t.proposed = value, false, nil
+	t.own = value
+	t.unwritten = false
+	t.proposed = nil
 	t.notify(t.self.Self().Node)
 }
 
@@ -285,7 +287,8 @@ func (s *Subscription) Take(all iter.Seq[string]) iter.Seq[string] {
 	s.table.mu.Lock()
 	defer s.table.mu.Unlock()
 	changed := s.changed
-	if s.changed = map[string]bool{}; len(changed) == maxChanged {
+	s.changed = map[string]bool{}
+	if len(changed) == maxChanged {
 		return all
 	}
 	return maps.Keys(changed)

@@ -85,7 +85,8 @@ func (c *Collector) registerAs(r prometheus.Registerer, label string) error {
 			return err
 		}
 		other, ok := taken.ExistingCollector.(*Collector)
-		if !ok || other.name == c.name && other.cluster == c.cluster {
+		sameNode := ok && other.name == c.name && other.cluster == c.cluster
+		if !ok || sameNode {
 			return err
 		}
 	}

@@ -50,7 +50,8 @@ func (m *Monitor) CompareVectors(now time.Time, e *engine.Engine, msg *engine.Me
 	if !ok {
 		return
 	}
-	if delete(t.peers, peer); c.Peer.Time >= minPeerLag {
+	delete(t.peers, peer)
+	if c.Peer.Time >= minPeerLag {
 		maps.DeleteFunc(t.peers, func(_ string, l peerLag) bool { return now.Sub(l.at) >= peerLagLifetime })
 		t.peers[peer] = peerLag{c.Peer, now}
 	}

@@ -144,7 +144,8 @@ func (m *Monitor) logClock(ahead time.Duration, hasMajority bool) {
 	if m.clockWrong.IsZero() {
 		m.clockWrong = now
 	}
-	if now.Sub(m.clockWrong) < clockGrace || !m.clockLogged.IsZero() && now.Sub(m.clockLogged) < clockRepeat {
+	loggedRecently := !m.clockLogged.IsZero() && now.Sub(m.clockLogged) < clockRepeat
+	if now.Sub(m.clockWrong) < clockGrace || loggedRecently {
 		return
 	}
 	m.clockLogged = now

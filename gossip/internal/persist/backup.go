@@ -29,7 +29,8 @@ type backlog struct {
 func (b *backlog) add(changes []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.overflowed = b.overflowed || len(b.records)+len(changes) > maxBacklog; b.overflowed {
+	b.overflowed = b.overflowed || len(b.records)+len(changes) > maxBacklog
+	if b.overflowed {
 		b.records = nil
 	} else {
 		b.records = append(b.records, changes...)
@@ -96,7 +97,8 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, sign func(records []byt
 func (s *Store) addBacklog(b *backlog) {
 	s.core.LockOrder()
 	defer s.core.UnlockOrder()
-	if s.backups = append(s.backups, b); len(s.backups) == 1 {
+	s.backups = append(s.backups, b)
+	if len(s.backups) == 1 {
 		s.setRecording(true)
 	}
 }
@@ -104,7 +106,8 @@ func (s *Store) addBacklog(b *backlog) {
 func (s *Store) removeBacklog(b *backlog) {
 	s.core.LockOrder()
 	defer s.core.UnlockOrder()
-	if s.backups = slices.DeleteFunc(s.backups, func(o *backlog) bool { return o == b }); len(s.backups) == 0 {
+	s.backups = slices.DeleteFunc(s.backups, func(o *backlog) bool { return o == b })
+	if len(s.backups) == 0 {
 		s.setRecording(false)
 	}
 }

@@ -78,7 +78,8 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 		if foreign != nil { // the position in a file that err adds would suggest damage
 			return fmt.Errorf("gossip: Config.Dir: %s: %w; gossip.StableName returns the stored node name", cfg.Dir, foreign)
 		}
-		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, store.ErrDamaged) && !cfg.Refill {
+		err = fmt.Errorf("gossip: Config.Dir: %w", err)
+		if errors.Is(err, store.ErrDamaged) && !cfg.Refill {
 			err = fmt.Errorf("%w; set Config.Refill to move the damaged files aside and fetch the state from other nodes", err)
 		}
 		return err

@@ -62,7 +62,8 @@ func (s *Store) snapshot(yield func([]byte) bool) (scan uint64) {
 		if len(updates) == 0 {
 			break
 		}
-		if updates, after = nextPart(updates, known); len(updates) == 0 {
+		updates, after = nextPart(updates, known)
+		if len(updates) == 0 {
 			continue
 		}
 		b = encoder.Append(b[:0], &record.Changes{Came: updates})
@@ -88,7 +89,8 @@ func nextPart(updates []*model.Update, known map[clock.Replica]clock.Version) (p
 		if u.Version > known[u.Replica] {
 			return updates[:i], clock.Dot{Replica: u.Replica, Version: math.MaxUint64}
 		}
-		if size += len(u.Key) + len(u.Value); i > 0 && size > maxPartSize {
+		size += len(u.Key) + len(u.Value)
+		if i > 0 && size > maxPartSize {
 			return updates[:i], after
 		}
 		after = u.Dot

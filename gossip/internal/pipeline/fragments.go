@@ -102,7 +102,9 @@ func (a *assembler) add(now time.Time, f []byte) ([]byte, error) {
 	if len(f) < fragmentHeaderSize {
 		return nil, fmt.Errorf("%w: a fragment has only %d bytes", wire.ErrMalformed, len(f))
 	}
-	id, index, count := binary.BigEndian.Uint64(f[1:]), int(binary.BigEndian.Uint16(f[9:])), int(binary.BigEndian.Uint16(f[11:]))
+	id := binary.BigEndian.Uint64(f[1:])
+	index := int(binary.BigEndian.Uint16(f[9:]))
+	count := int(binary.BigEndian.Uint16(f[11:]))
 	if index >= count || count > maxFragments {
 		return nil, fmt.Errorf("%w: fragment %d of %d is out of range", wire.ErrMalformed, index, count)
 	}
@@ -135,7 +137,12 @@ func (a *assembler) add(now time.Time, f []byte) ([]byte, error) {
 
 // trim discards the oldest messages while they have timed out or a limit is exceeded.
 func (a *assembler) trim(now time.Time) {
-	for len(a.partial) > maxPartial || a.bytes > maxPartialBytes || len(a.partial) > 0 && now.Sub(a.partial[0].updated) > partialTimeout {
+	for {
+		overLimit := len(a.partial) > maxPartial || a.bytes > maxPartialBytes
+		timedOut := len(a.partial) > 0 && now.Sub(a.partial[0].updated) > partialTimeout
+		if !overLimit && !timedOut {
+			return
+		}
 		a.remove(0)
 	}
 }

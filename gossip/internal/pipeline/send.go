@@ -43,7 +43,8 @@ func (s *Sender) Send(e engine.Envelope) {
 	if s.Streams.Send(e) {
 		return
 	}
-	if t, ok := s.Transport.(transport.FuncSender); ok && e.Stream && (e.Size > 0 || s.Signs && len(e.Message.Batches) > 0) {
+	hasSignedUpdates := s.Signs && len(e.Message.Batches) > 0
+	if t, ok := s.Transport.(transport.FuncSender); ok && e.Stream && (e.Size > 0 || hasSignedUpdates) {
 		err := s.sendLazily(t, e)
 		if err == nil {
 			return

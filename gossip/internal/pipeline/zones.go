@@ -24,7 +24,8 @@ func (c *Counters) SetZones(own string, changed []transport.Member) {
 		z.remote = map[string]bool{}
 	}
 	for _, m := range changed {
-		if delete(z.remote, m.Name); m.Zone != own && m.State != transport.Left {
+		delete(z.remote, m.Name)
+		if m.Zone != own && m.State != transport.Left {
 			z.remote[m.Name] = true
 		}
 	}

@@ -135,7 +135,8 @@ func (r *Router) unwrap(pk packet, via string) (*engine.Message, error) {
 	if err != nil {
 		return nil, fmt.Errorf("relayed message from %v: %w", pk.From, err)
 	}
-	if !isRequest(m) && !isReply(m) || m.From.Node != pk.From.Node {
+	mayBeRelayed := isRequest(m) || isReply(m)
+	if !mayBeRelayed || m.From.Node != pk.From.Node {
 		return nil, fmt.Errorf("%w: %v cannot relay a %v message of %v", engine.ErrMessage, pk.From, m.Kind, m.From)
 	}
 	if m.IsInquiry() {
@@ -184,16 +185,22 @@ func (r *Router) arrive(pk packet, inner *engine.Message) (current bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, back, p := time.Now(), reversed(pk.Path), r.peers[pk.From.Node]
+	now := time.Now()
+	back := reversed(pk.Path)
+	p := r.peers[pk.From.Node]
 	switch {
 	case pk.Op == opPing:
 		r.sendAlong(back, opPong, nil)
 	case inner != nil && isRequest(inner):
 		p = r.peer(now, pk.From.Node)
-		p.back, p.active = back, now
+		p.back = back
+		p.active = now
 	case p == nil: // it has replied directly meanwhile
 	case inner != nil:
-		p.active, p.waitingSince, p.searchAt, p.searches = now, time.Time{}, time.Time{}, 0
+		p.active = now
+		p.waitingSince = time.Time{}
+		p.searchAt = time.Time{}
+		p.searches = 0
 		p.probes.recordReply(now, pk.From.Epoch)
 	case pk.Op == opPong:
 		p.active = now
@@ -201,7 +208,8 @@ func (r *Router) arrive(pk packet, inner *engine.Message) (current bool) {
 		if !p.searching {
 			break
 		}
-		p.route, p.searching = back, false
+		p.route = back
+		p.searching = false
 		if p.retry != nil && now.Sub(p.lastRequest) <= maxRequestGap {
 			r.relay(p.route, p.retry)
 		}

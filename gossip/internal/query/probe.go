@@ -60,7 +60,10 @@ func (s *probeState) recordReply(now time.Time, epoch uint64) {
 	if epoch != s.epoch && !s.isUnreachable() {
 		s.proofs = 0 // a node that has just restarted needs time to connect
 	}
-	s.unanswered, s.replied, s.epoch, s.fresh = time.Time{}, now, epoch, true
+	s.unanswered = time.Time{}
+	s.replied = now
+	s.epoch = epoch
+	s.fresh = true
 }
 
 func (s *probeState) endInterval(now time.Time) {
@@ -132,7 +135,8 @@ func (r *Router) chooseProbed(now time.Time) (names []string) {
 		if p.since.IsZero() || now.Sub(p.since) < probeAfter {
 			continue
 		}
-		switch p.probes.endInterval(now); {
+		p.probes.endInterval(now)
+		switch {
 		case p.route != nil:
 			names = append(names, name)
 		case c.Failed.IsZero() && (c.ReadsAsk || p.requests >= minUnpinged):

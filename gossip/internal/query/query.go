@@ -163,7 +163,9 @@ func (s *Service) release(r requestID) {
 
 // Handle processes an ASK or ANSWER message. It does not wait for the answer, and does not retain m.
 func (s *Service) Handle(m *engine.Message) {
-	from, id, body := m.From, m.Exchange, bytes.Clone(m.Note)
+	from := m.From
+	id := m.Exchange
+	body := bytes.Clone(m.Note)
 	if m.Kind == message.Answer {
 		if c := s.unregister(id); c != nil {
 			c <- body

@@ -149,7 +149,8 @@ func (r *Router) Send(e engine.Envelope) {
 	if m.Kind == message.Syn {
 		return
 	}
-	if p.retry = m; p.route != nil {
+	p.retry = m
+	if p.route != nil {
 		r.relay(p.route, m)
 	}
 	r.keepWaiting(now, e.To, p)
@@ -176,7 +177,11 @@ func (r *Router) keepWaiting(now time.Time, name string, p *silentPeer) {
 		return
 	}
 	c := r.contact(name)
-	if !c.Member || waited < 3*c.RTT || c.RTT == 0 && waited < 2*minPatience {
+	timeout := 3 * c.RTT
+	if c.RTT == 0 {
+		timeout = 2 * minPatience
+	}
+	if !c.Member || waited < timeout {
 		return
 	}
 	if c.ReadsAsk {
@@ -224,7 +229,7 @@ func (r *Router) startSearch(now time.Time) (more bool) {
 func (r *Router) Receive(m *engine.Message) (handled bool, err error) {
 	if m.Kind == message.Ask && m.Exchange == 0 {
 		var pk packet
-		if json.Unmarshal(m.Note, &pk) == nil && pk.Op != "" {
+		if err := json.Unmarshal(m.Note, &pk); err == nil && pk.Op != "" {
 			return true, r.handle(m, pk)
 		}
 	}
@@ -260,7 +265,8 @@ func (r *Router) peer(now time.Time, name string) *silentPeer {
 // expectReply records that a peer was sent a request directly. r.mu is held.
 func (r *Router) expectReply(now time.Time, name string) *silentPeer {
 	p := r.peer(now, name)
-	if p.requests++; p.since.IsZero() {
+	p.requests++
+	if p.since.IsZero() {
 		p.since = now
 	}
 	return p

@@ -129,7 +129,8 @@ func (s *source) run(log *slog.Logger, done <-chan struct{}) {
 			select {
 			case err := <-result:
 				s.record(log, err)
-				if result = nil; requester != nil {
+				result = nil
+				if requester != nil {
 					requester <- err
 				}
 			case <-timeout:

@@ -44,7 +44,8 @@ func (*listTracker) Stop() {}
 func (l *listTracker) compare(all []transport.Member) (c transport.Changes) {
 	next := make(map[string]transport.Member, len(all))
 	for _, m := range all {
-		if next[m.Name] = m; l.last[m.Name] != m {
+		next[m.Name] = m
+		if l.last[m.Name] != m {
 			c.Members = append(c.Members, m)
 		}
 		delete(l.last, m.Name)
@@ -112,7 +113,8 @@ func (r *Roster) Update(now time.Time, changed []transport.Member) (changes []Ch
 		if r.peers[m.Name] == nil {
 			r.peers[m.Name] = &peer{name: m.Name, state: engine.PeerRemoved}
 		}
-		if observe(r.peers[m.Name], m.State); m.State == transport.Left {
+		observe(r.peers[m.Name], m.State)
+		if m.State == transport.Left {
 			delete(r.peers, m.Name)
 		}
 	}
@@ -130,7 +132,9 @@ func (r *Roster) setState(p *peer, to engine.PeerState) {
 	case engine.PeerFailed:
 		r.failed.Remove(p.element)
 	}
-	switch p.state, p.element = to, nil; to {
+	p.state = to
+	p.element = nil
+	switch to {
 	case engine.PeerAlive:
 		r.alive++
 	case engine.PeerFailed:
@@ -149,7 +153,9 @@ func (r *Roster) NewDetails(members []transport.Member) (all []transport.Member)
 			p.format = 0 // the engine may forget a peer that is not alive
 			p.staleZone = p.staleZone || p.zone != ""
 		case p.format != m.Format || p.zone != m.Zone || p.staleZone:
-			p.format, p.zone, p.staleZone = m.Format, m.Zone, false
+			p.format = m.Format
+			p.zone = m.Zone
+			p.staleZone = false
 			all = append(all, m)
 		}
 	}

@@ -56,7 +56,8 @@ func (s *Standings) Of(node string, heard clock.Timestamp) model.Standing {
 	}
 	// A node's updates can arrive before membership reports it, or long after it was forgotten.
 	now := time.Now()
-	knowsMembers := s.synced && s.present > 0 || !now.Before(s.settled)
+	syncedWithPeers := s.synced && s.present > 0
+	knowsMembers := syncedWithPeers || !now.Before(s.settled)
 	if !knowsMembers || now.Before(heard.Time().Add(s.removeAfter)) {
 		return model.Absent
 	}
@@ -117,7 +118,8 @@ func (s *Standings) Set(c Change) {
 		case ok && standing == model.Removed:
 			s.removed += sign
 		case ok && standing == model.Present:
-			if s.present += sign; c.Name < s.self {
+			s.present += sign
+			if c.Name < s.self {
 				s.before += sign
 			}
 		}
@@ -131,7 +133,8 @@ func (s *Standings) Set(c Change) {
 	default:
 		s.of[c.Name] = model.Removed
 	}
-	if count(+1); s.removed > maxRemoved {
+	count(+1)
+	if s.removed > maxRemoved {
 		maps.DeleteFunc(s.of, func(_ string, s model.Standing) bool { return s == model.Removed })
 		s.removed = 0
 	}

@@ -128,7 +128,10 @@ func certificate(given *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificat
 // [LocalAlert] or [RemoteAlert].
 func IsAlert(err error, where string) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == where || where == LocalAlert && errors.As(err, new(tls.RecordHeaderError))
+	if ok && op.Op == where {
+		return true
+	}
+	return where == LocalAlert && errors.As(err, new(tls.RecordHeaderError))
 }
 
 // The ends at which TLS can detect a failure.

@@ -167,7 +167,8 @@ func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done boo
 
 // isComplete reports whether the initial sync is complete, and otherwise when a timeout may end it.
 func (t *Tracker) isComplete(now time.Time, e *engine.Engine) (ok bool, due time.Time) {
-	if ok, due = e.Synced(now); !ok {
+	ok, due = e.Synced(now)
+	if !ok {
 		return false, due
 	}
 	// If no member is synced, a seed or a stored member that has not answered may hold the state.

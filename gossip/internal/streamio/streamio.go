@@ -56,7 +56,8 @@ func (s *Stream) Write(b []byte) (written int, err error) {
 		}
 		s.out = append(s.out[:0], b[written:min(len(b), written+maxCall)]...)
 		var n int
-		if n, err = s.call(io.ReadWriter.Write, s.out); err == nil && n < len(s.out) {
+		n, err = s.call(io.ReadWriter.Write, s.out)
+		if err == nil && n < len(s.out) {
 			err = io.ErrShortWrite
 		}
 		written += n

@@ -22,7 +22,8 @@ func (r *Router) Read(ctx context.Context, stream io.ReadWriter, opts Options, l
 	err := r.Guard(ctx, stream, func(stream io.ReadWriter) error {
 		n, err := io.ReadFull(stream, start)
 		start = start[:n]
-		if isDump = string(start) != preface; !isDump {
+		isDump = string(start) != preface
+		if !isDump {
 			return nil
 		}
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {

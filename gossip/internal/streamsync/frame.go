@@ -79,7 +79,8 @@ func (w *frameWriter) add(kind frameKind, encode func([]byte) []byte) {
 // flush writes the buffered frames.
 func (w *frameWriter) flush(to io.Writer) error {
 	b := w.buf
-	if w.buf = b[:0]; cap(b) > 2*chunkSize {
+	w.buf = b[:0]
+	if cap(b) > 2*chunkSize {
 		w.buf = nil // do not keep the memory of one large message
 	}
 	_, err := to.Write(b)
@@ -155,7 +156,8 @@ func (r *frameReader) content(buf []byte, length int) ([]byte, error) {
 		}
 		n, err := io.ReadFull(&r.in, buf[:size])
 		read += n
-		switch err = noEOF(err); {
+		err = noEOF(err)
+		switch {
 		case errors.Is(err, io.ErrUnexpectedEOF):
 			return nil, fmt.Errorf("%w: frame %d has a length of %d, but only %d bytes follow: either the stream ended early or the length is corrupt", err, r.number, length, read)
 		case err != nil:
@@ -163,7 +165,8 @@ func (r *frameReader) content(buf []byte, length int) ([]byte, error) {
 		case size == length:
 			return buf[:size], nil
 		}
-		if pieces = append(pieces, buf[:size]); read == length {
+		pieces = append(pieces, buf[:size])
+		if read == length {
 			return slices.Concat(pieces...), nil
 		}
 	}

@@ -55,7 +55,7 @@ func (s *session) handshake(ctx context.Context) (fullState bool, err error) {
 		return false, err
 	}
 	// The sending end of a one-way stream catches up before it answers.
-	fullState = s.dir == receiveOnly || s.dir == twoWay && !theirs.CatchingUp
+	fullState = s.dir == receiveOnly || (s.dir == twoWay && !theirs.CatchingUp)
 	err = s.cfg.Core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		s.peer = theirs.Node
 		if s.dir != sendOnly {
@@ -92,7 +92,9 @@ func (s *session) ownHeader() (h header, live []clock.Replica) {
 		live = slices.DeleteFunc(live, func(id clock.Replica) bool { return strings.HasPrefix(id.Node, DumpPrefix) })
 	}
 	if !h.ReadOnly { // an end that gets no updates need not know which nodes have them
-		h.Living, h.Others, h.history = live, others, historyOf(c.Engine)
+		h.Living = live
+		h.Others = others
+		h.history = historyOf(c.Engine)
 	}
 	return h, live
 }

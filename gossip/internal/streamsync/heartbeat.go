@@ -41,7 +41,8 @@ func (s *watchedStream) Write(b []byte) (written int, err error) {
 		s.writes.Add(1)
 		n, err = s.w.Write(piece)
 		s.writes.Add(1)
-		if written += n; err == nil && n < len(piece) {
+		written += n
+		if err == nil && n < len(piece) {
 			err = io.ErrShortWrite
 		}
 	}

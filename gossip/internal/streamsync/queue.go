@@ -90,7 +90,8 @@ func (q *frameQueue) take() []frame {
 		if drained {
 			q.reportedBusy = false
 		}
-		if q.writing = n > 0; len(q.frames) > 0 {
+		q.writing = n > 0
+		if len(q.frames) > 0 {
 			core.Signal(q.ready)
 		}
 		q.mu.Unlock()
@@ -128,6 +129,8 @@ func (q *frameQueue) isBusy() bool {
 func (q *frameQueue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.frames, q.bytes, q.closed = nil, 0, true
+	q.frames = nil
+	q.bytes = 0
+	q.closed = true
 	core.Signal(q.ready)
 }

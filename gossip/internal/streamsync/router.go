@@ -148,12 +148,13 @@ func (r *Router) WithoutStreamPeers(peers []string) []string {
 func (r *Router) SetMember(now time.Time, e *engine.Engine, name string, state engine.PeerState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.members[name] = state; state == engine.PeerRemoved {
+	r.members[name] = state
+	if state == engine.PeerRemoved {
 		delete(r.members, name)
 	}
 	if s := r.routeLocked(name); s != nil {
 		s.dir.open(now, e, name)
-	} else if s = r.sessions[name]; s != nil && s.dir != twoWay {
+	} else if s := r.sessions[name]; s != nil && s.dir != twoWay {
 		s.dir.close(now, e, name)
 		if !s.oneWayPhase {
 			s.fail(errMember)

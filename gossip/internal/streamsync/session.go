@@ -156,7 +156,8 @@ func (s *session) endOneWayPhase() {
 // then, with Live, new writes. fullState reports that the other end sends its cluster's complete
 // state.
 func (s *session) exchange(ctx context.Context, fullState bool) error {
-	ticker, progress := time.NewTicker(s.cfg.MinInterval), time.NewTicker(s.cfg.Interval/4+1)
+	ticker := time.NewTicker(s.cfg.MinInterval)
+	progress := time.NewTicker(s.cfg.Interval/4 + 1)
 	defer ticker.Stop()
 	defer progress.Stop()
 	var read uint64                      // the number of reads at the last progress check
@@ -184,7 +185,8 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 				s.opts.InSync()
 			}
 		}
-		if !ended && (theyEnded || inSync && !s.opts.Live) {
+		nothingLeft := inSync && !s.opts.Live
+		if !ended && (theyEnded || nothingLeft) {
 			ended = true
 			_ = s.queue.push(frame{kind: endFrame})
 		}
@@ -193,7 +195,8 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 		}
 		select {
 		case kind := <-s.control:
-			delivered, theyEnded = delivered || kind == syncedFrame, kind == endFrame
+			delivered = delivered || kind == syncedFrame
+			theyEnded = kind == endFrame
 		case <-s.applied:
 		case <-ticker.C:
 		case <-progress.C:

@@ -108,8 +108,10 @@ func New(cfg Config) *Throttle {
 
 // reset discards the rates that were negotiated with peers.
 func (t *Throttle) reset() {
-	t.exchanged, t.laggards = false, laggards{}
-	if t.controller = (&flowcontrol.Quota{Rate: t.maxExchanges, Budget: t.budget}); t.aimd {
+	t.exchanged = false
+	t.laggards = laggards{}
+	t.controller = &flowcontrol.Quota{Rate: t.maxExchanges, Budget: t.budget}
+	if t.aimd {
 		t.controller = &flowcontrol.AIMD{}
 	}
 	t.participant = flowcontrol.NewParticipant(t.controller)
@@ -228,7 +230,13 @@ func (t *Throttle) Stats(now time.Time) Stats {
 // IsFree to let a free write pass, and otherwise calls Refuse and then Wait or CountRejected. These
 // methods require a non-nil Throttle.
 func (t *Throttle) IsOpen(now time.Time) bool {
-	return t == nil || t.waiting.Load() == 0 && !t.full.Load() && (t.limiter.Limit() == rate.Inf || t.limiter.TokensAt(now) >= 1)
+	if t == nil {
+		return true
+	}
+	if t.waiting.Load() != 0 || t.full.Load() {
+		return false
+	}
+	return t.limiter.Limit() == rate.Inf || t.limiter.TokensAt(now) >= 1
 }
 
 // HasUnsent reports whether any write could be free.
@@ -261,7 +269,9 @@ func (t *Throttle) Charge(now time.Time, e *engine.Engine, changed []model.Chang
 	if t == nil {
 		return
 	}
-	cost, bytes, self, sent := 0, 0, e.Self(), t.sentVersion(e)
+	cost, bytes := 0, 0
+	self := e.Self()
+	sent := t.sentVersion(e)
 	for _, c := range changed {
 		t.written = c.New.Dot
 		bytes += len(c.New.Key) + len(c.New.Value)

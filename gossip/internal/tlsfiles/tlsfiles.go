@@ -67,7 +67,8 @@ func Reloader(c *tls.Config, log *slog.Logger) func() error {
 	return func() error {
 		current, err := r.reload()
 		if err == nil && !current.is(seen) {
-			if seen = current; r.files.Logger == nil {
+			seen = current
+			if r.files.Logger == nil {
 				r.logLoaded(log, current)
 			}
 		}
@@ -153,8 +154,15 @@ func (r *reader) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error
 // isClone reports whether c was cloned from r.config, as opposed to a separate configuration that
 // only calls its GetConfigForClient.
 func (r *reader) isClone(c *tls.Config) bool {
-	return c != nil && reflect.ValueOf(c.GetClientCertificate).Pointer() == reflect.ValueOf(r.clientCertificate).Pointer() &&
-		(r.initial.has(c.Certificates) || r.initial.pool != nil && (c.RootCAs == r.initial.pool || c.ClientCAs == r.initial.pool))
+	if c == nil {
+		return false
+	}
+	sameCallback := reflect.ValueOf(c.GetClientCertificate).Pointer() == reflect.ValueOf(r.clientCertificate).Pointer()
+	if !sameCallback {
+		return false
+	}
+	samePool := r.initial.pool != nil && (c.RootCAs == r.initial.pool || c.ClientCAs == r.initial.pool)
+	return r.initial.has(c.Certificates) || samePool
 }
 
 func (r *reader) clientCertificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -227,7 +235,8 @@ func (r *reader) loadCAs() error {
 		r.trust(cas)
 		return nil
 	}
-	if r.caText = ""; r.caBroken.IsZero() {
+	r.caText = ""
+	if r.caBroken.IsZero() {
 		r.caBroken = time.Now()
 	}
 	if time.Since(r.caBroken) < caGrace {

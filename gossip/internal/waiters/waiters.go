@@ -58,7 +58,11 @@ func (s *Set) Check(now time.Time, e *engine.Engine, m *engine.Message) {
 			return done
 		})
 	}
-	if len(s.confirms) == 0 || m != nil && !m.IsConfirmation() && m.Kind != engine.Ack {
+	if len(s.confirms) == 0 {
+		return
+	}
+	mayConfirm := m == nil || m.IsConfirmation() || m.Kind == engine.Ack
+	if !mayConfirm {
 		return
 	}
 	var unmet []engine.Copies // if a call lacks these copies, so do all later calls
@@ -114,7 +118,8 @@ type Shortfall struct {
 func (s *Set) Confirm(ctx context.Context, copies engine.Copies) (*Shortfall, error) {
 	c := &confirmCall{copies: copies, done: make(chan struct{})}
 	err := s.core.Do(func(now time.Time, e *engine.Engine) (out engine.Output, _ error) {
-		if c.request, out = e.Inquire(now, copies); e.IsConfirmed(now, c.request) {
+		c.request, out = e.Inquire(now, copies)
+		if e.IsConfirmed(now, c.request) {
 			close(c.done)
 		} else {
 			c.started = now
@@ -179,7 +184,10 @@ func (s *Set) Await(ctx context.Context, tokens ...string) error {
 	reader := s.core.Mu.RLock() // usually the writes have arrived, and a read lock is enough
 	done := s.advance(a, true)
 	s.core.Mu.RUnlock(reader)
-	if done || !s.addAwait(a) {
+	if done {
+		return a.err
+	}
+	if added := s.addAwait(a); !added {
 		return a.err
 	}
 	select {

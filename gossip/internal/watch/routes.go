@@ -46,7 +46,8 @@ func (r *routes) countLength(length, delta int) {
 	if !ok {
 		r.lengths = slices.Insert(r.lengths, i, prefixLength{length: length})
 	}
-	if r.lengths[i].count += delta; r.lengths[i].count == 0 {
+	r.lengths[i].count += delta
+	if r.lengths[i].count == 0 {
 		r.lengths = slices.Delete(r.lengths, i, i+1)
 	}
 }

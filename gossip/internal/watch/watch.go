@@ -102,7 +102,8 @@ func (h *Hub) remove(w *watch) {
 	case <-w.ended: // End has removed it, and the space may have been attached again
 	default:
 		r := h.spaces[w.space]
-		if r.remove(w); len(r.byPrefix) == 0 {
+		r.remove(w)
+		if len(r.byPrefix) == 0 {
 			delete(h.spaces, w.space)
 		}
 	}
