@@ -66,7 +66,8 @@ func (n *Node) transferPermanently(ctx context.Context) error {
 		return nil
 	}
 	keys := n.countKeys()
-	if errors.Is(err, handoff.ErrAlone) && keys == 0 && n.outcome() == lastNode {
+	aloneAndEmpty := errors.Is(err, handoff.ErrAlone) && keys == 0
+	if aloneAndEmpty && n.outcome() == lastNode {
 		return nil
 	}
 	return fmt.Errorf("the node's own spaces, with %d keys: %w", keys, err)
@@ -80,7 +81,9 @@ func (n *Node) announceRemoval() error {
 	hasWritten := n.Token() != before
 	n.monitor.CheckDeparture()
 	retired := n.beginHandoff().Depart(n.graceful)
-	if err == nil && (retired || !hasWritten || n.outcome() == lastNode) {
+	// The node retires only once a peer has all of its writes, including those of Remove.
+	nothingToAnnounce := retired || !hasWritten
+	if err == nil && (nothingToAnnounce || n.outcome() == lastNode) {
 		return nil
 	}
 	return parts.Join(errNotAnnounced, err)

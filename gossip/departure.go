@@ -13,16 +13,7 @@ import (
 )
 
 // An outcome is the state in which a stopping node leaves its cluster. It decides whether data that has not
-// been handed off is an error:
-//
-//	outcome      Leave reports      Decommission fails
-//	peersRemain  what is left       yes
-//	allLeaving   nothing            yes, because the others may stay after all
-//	lastNode     nothing            if the node has keys
-//	cutOff       all keys           yes
-//	interrupted  what is left       yes
-//
-// HandOff fails in every outcome if data is left.
+// been handed off is an error; see the table in leave.go.
 type outcome int
 
 const (

@@ -10,6 +10,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
+// A node hands off its data before it stops. If data is left afterward, the result depends on the rest of the
+// cluster, which Node.outcome classifies:
+//
+//	outcome      other members                       Leave reports  Decommission fails
+//	peersRemain  a live one is staying               what is left   yes
+//	allLeaving   all are leaving, none is missing    no loss        yes, because they may stay after all
+//	lastNode     none is live, none is missing       no loss        if the node has keys
+//	cutOff       none is staying, some are missing   all keys       yes
+//	interrupted  unknown, because the node stopped   what is left   yes
+//
+// Leave never reports the keys in a working Config.Dir, and closes the node in every outcome. Decommission also
+// fails if a group or a blob is left, and a failed handoff does not make it close the node. HandOff fails in
+// every outcome if data is left.
+
 const (
 	// announceGrace is how long the announcement of a departure may outlast the context of Leave.
 	announceGrace = time.Second
@@ -96,7 +110,8 @@ func (n *Node) handOffAll(ctx context.Context) (cutShort, loss error) {
 	n.monitor.CheckDeparture()
 	retired := h.Depart(ctx)
 	o := n.outcome()
-	if !retired && (n.hasPeers() || o == interrupted) {
+	wasStillWaiting := !retired && (n.hasPeers() || o == interrupted) // a node that is alone has nobody to wait for
+	if wasStillWaiting {
 		cutShort = ctx.Err()
 	}
 
