@@ -36,7 +36,7 @@ func (n *Node) Close() error {
 func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
 	// The announcement comes before any wait for a disk, which may hang.
 	first, err = n.stop(ctx, ErrClosed)
-	<-n.stopped
+	<-n.stopped // another call may still be closing the transport
 	err = errors.Join(err, n.parts.Close())
 	n.loops.Wait()
 	n.queries.Wait()
@@ -44,6 +44,8 @@ func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
 		<-n.departure.reported // an interrupted Leave needs the store and the log to report its loss
 	}
 	n.core.Flush() // a writer may still be sending
+	// The lineage record lets the next incarnation continue this one's counter totals from the stored state. It is
+	// therefore written only after the store has saved everything.
 	unsaved := n.store.Close()
 	if unsaved == nil {
 		n.core.Mu.Lock()
@@ -51,7 +53,7 @@ func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
 		n.core.Mu.Unlock()
 		leave()
 	}
-	n.logs.Close()
+	n.logs.Close() // last, because the steps above may log
 	switch {
 	case err != nil:
 		return first, fmt.Errorf("gossip: close: %w", err)

@@ -42,11 +42,15 @@ func (n *Node) Decommission(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotHandedOver, err)
 	}
+
+	// Everything up to here can be undone by the deferred calls. A departure cannot, so it begins only now,
+	// and another call may have begun one during the handoff.
 	if first := n.departure.begin(); !first {
 		return n.awaitDeparture(ctx)
 	}
 	n.departure.report(nil)
 
+	// The removal travels by gossip, so it must precede the shutdown, which closes the transport.
 	err = n.announceRemoval()
 	first, closeErr := n.shutdown(n.graceful)
 	n.departure.end(nil)

@@ -163,6 +163,8 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	if err := n.store.Err(); err != nil && !h.urgent && !h.forPart {
 		return disk.Position{}, err
 	}
+	// The ordering lock is held until publish returns, so that the store and the watches get the writes in the
+	// engine's order. Call releases core.Mu before that, so readers don't wait for publish.
 	n.core.LockOrder()
 	defer n.core.UnlockOrder()
 	out, changes, err := n.core.Call(func(now time.Time, e *engine.Engine) (engine.Output, error) {
@@ -174,6 +176,9 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		case h.isBusy():
 			return engine.Output{}, errBusy
 		}
+		// A closed throttle still admits a free write: one that only replaces updates that most peers have not been
+		// sent. Only the drafts can show that, so the throttle is checked twice. The first check avoids running the
+		// write's function if no write could be free.
 		open := waited || h.urgent || h.forPart || n.throttle.IsOpen(now)
 		if !open && !n.throttle.HasUnsent(e) {
 			return engine.Output{}, n.throttle.Refuse(now)
@@ -190,6 +195,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}
 		out, err := e.Write(now, h.space, drafts)
+		// A Map.Edit that exceeds a limit may fit without the drafts that change nothing on this node.
 		for err != nil && exceedsLimit(err) && h.tx.Shrink() {
 			out, err = e.Write(now, h.space, h.tx.Drafts())
 		}

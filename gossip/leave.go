@@ -70,14 +70,16 @@ func (n *Node) Leave(ctx context.Context) error {
 	stop := context.AfterFunc(n.graceful, cancel)
 	defer stop()
 
+	// The loss must be reported before the shutdown, which waits for that report.
 	cutShort, loss := n.handOffAll(ctx)
 	n.departure.report(loss)
 
+	// The handoff may have used up ctx. Without an announcement, the members would see the node as failed.
 	announcing, release := n.withGrace(ctx)
 	defer release()
 	first, err := n.shutdown(announcing)
 	n.departure.end(err)
-	if !first {
+	if !first { // Close or a failure has stopped the node meanwhile
 		err = errors.Join(n.Err(), err)
 	}
 	switch {

@@ -24,6 +24,8 @@ func (n *Node) issueReceipt() *receipt {
 	ctx, cancel := context.WithTimeout(n.graceful, receiptTimeout)
 	defer cancel()
 	r := &receipt{From: n.self(), OnDisk: n.store.OnDisk()}
+	// The member may erase its data once it has the receipt. The flush can take seconds, during which this node
+	// may begin to leave too, so the checks come after it.
 	err := n.Flush(ctx)
 	switch {
 	case n.core.Available() != nil:

@@ -107,6 +107,9 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 			c.OnNewTotal(h.checkTotals)
 		}
 		n.spaces[space] = h // the model needs the changes of membership from now on
+		// Each pause releases the locks, so the node may close while the model is only partly filled. Detaching the
+		// space then makes AttachInSteps return, and the partial contents are discarded below, after DoInSteps has
+		// released the locks.
 		err := e.AttachInSteps(space, m, func(work func()) {
 			pause(work)
 			if n.core.IsClosed() {

@@ -71,6 +71,8 @@ func openJournal(dir *directory) *journal {
 		}
 	}
 	endsMidLine := len(content) > 0 && content[len(content)-1] != '\n'
+	// Records can be appended only to an intact file. After a partial line, the next record would be unreadable,
+	// and closedLine would go on claiming that the file lists every copy.
 	j.stale = j.stale || !ok || closed || endsMidLine
 	return j
 }
@@ -118,7 +120,7 @@ func (j *journal) update(records []record, before map[Ref]record) (err error) {
 	mustRewrite := j.stale || tooLong
 	if !mustRewrite && changed != nil {
 		appendErr := writeRecords(j.path(), os.O_APPEND, "", changed)
-		mustRewrite = appendErr != nil
+		mustRewrite = appendErr != nil // the file may now end in a partial line
 	}
 	if mustRewrite {
 		err = j.rewrite(journalHeader, slices.Collect(maps.Values(j.records)))

@@ -52,7 +52,7 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	defer cancel() // runs before requests.Wait, and ends the requests that are still being retried
 	var (
 		answers            = make(chan answer)
 		asked              = map[clock.Replica]bool{}
@@ -61,6 +61,8 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		issued, allLeaving bool
 		refusal            error
 	)
+	// isDone runs with the engine locked, so it must not block. It starts a goroutine to ask each member that has
+	// the whole state, and takes at most one answer per call.
 	isDone := func(now time.Time, e *engine.Engine) bool {
 		receivers = e.HandoffReceivers()
 		for _, r := range receivers {
@@ -84,6 +86,9 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		return issued || allLeaving
 	}
 	h.gossipUntil(ctx, isDone)
+
+	// Several of these cases can hold at once. A receipt counts even if the node or the context has ended since.
+	// A closed node has no peers, so that case must come before the one for a node that is alone.
 	err := context.Cause(ctx)
 	switch {
 	case issued:
@@ -94,7 +99,7 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		err = ErrAllLeaving
 	case allLeaving || !h.hasPeers() || err == nil: // without an error, the last peer was gone a moment ago
 		return ErrAlone
-	case !terms.Permanent && len(receivers) > 0:
+	case !terms.Permanent && len(receivers) > 0: // nothing will be erased, so a copy in memory is enough
 		return nil
 	case !errors.Is(err, ErrStalled):
 		err = ctx.Err()

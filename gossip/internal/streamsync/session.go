@@ -163,6 +163,9 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 	var read uint64                      // the number of reads at the last progress check
 	var received, delivered, inSync bool // this end has the other's updates; the reverse; both
 	var ended, theyEnded bool            // this end has sent its last frame; the other one has
+	// Each end sends a synced frame once it has the other's updates, and an end frame as its last. One event can
+	// complete several steps, so they are checked in that order before each wait. In particular, this end queues
+	// its own end frame before it acts on the other's.
 	for {
 		if !received {
 			var err error
