@@ -187,7 +187,7 @@ func (n *Node) setPeers(changes []roster.Change, members, details []transport.Me
 	var neighbors []string
 	// The only error is ErrClosed.
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
-		changed := n.standings.SetProcesses(now, members...) // a quick restart changes no state
+		changed := n.standings.SetProcesses(now, members...) // a quick restart changes a member's process, but not its state
 		for _, c := range changes {
 			changed = append(changed, c.Name)
 			e.SetPeer(now, c.Name, c.State)

@@ -11,7 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// This file draws the conclusions of Explain for a Presence or a PresenceMap. Each owner of the key gets its own.
+// This file draws the conclusions of Explain for a Presence or a PresenceMap.
+// It draws a separate conclusion for each owner of the key.
 
 // maxOwnersExplained is the number of owners that an explanation describes.
 const maxOwnersExplained = 5

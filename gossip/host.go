@@ -279,7 +279,8 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 
 func (h *host) processStanding(p model.Process, heard clock.Timestamp) model.Standing {
 	if h.detached {
-		return model.Unlisted // the model must read as empty, but would keep the values of the current process
+		// A detached model must read as empty. Otherwise, it would keep the values of the current process.
+		return model.Unlisted
 	}
 	if standing, ok := h.node.standings.OfProcess(p, heard); ok {
 		return standing

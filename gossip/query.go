@@ -18,8 +18,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// This file defines the requests that Explain and Views send to other nodes. Requests and responses
-// are JSON, so their field names are part of the wire format. Unknown fields are ignored.
+// This file defines the requests that nodes send each other. Those of Explain and Views are diagnostic. The others
+// announce a drain, ask whether a member's state is intact, and fetch the receipts that permit erasing data.
+// Requests and responses are JSON, so their field names are part of the wire format. Unknown fields are ignored.
 
 const (
 	// membersTimeout limits the wait for a request that goes to all members.

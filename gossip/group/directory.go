@@ -124,7 +124,9 @@ func (s *sweeper) sweep(ctx context.Context) {
 		}
 		staleFor := now.Sub(first)
 		if !e.Lost {
-			staleFor = max(staleFor, s.excludedFor(node)) // no process may live long enough to count for itself
+			// A restart resets s.since, so nodes that restart often would never delete the entry. The time since the
+			// node's exclusion counts too.
+			staleFor = max(staleFor, s.excludedFor(node))
 		}
 		if staleFor < s.after {
 			since[key] = first

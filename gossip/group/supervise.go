@@ -72,7 +72,7 @@ func (g *Group) awaitSynced(ctx context.Context) bool {
 	return true
 }
 
-// endStartIfAlone spares a starting copy its timeouts if all other members leave before they have answered.
+// endStartIfAlone stops a starting copy from waiting for answers if all other members have left.
 func (g *Group) endStartIfAlone(ctx context.Context) {
 	for parts.Of(g.Node).IsStarting() {
 		members, changed := g.endpoint.Members()

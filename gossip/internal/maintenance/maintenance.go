@@ -155,7 +155,7 @@ func (s *Scheduler) run() {
 
 func (s *Scheduler) pass(ctx context.Context) error {
 	s.core.LockOrder()
-	// In a fixed order, no model runs twice while another waits.
+	// Every pass uses the same order, so that no model runs twice while another waits.
 	models := make([]model.Tender, 0, len(s.models))
 	for _, space := range slices.Sorted(maps.Keys(s.models)) {
 		models = append(models, s.models[space])

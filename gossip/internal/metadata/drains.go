@@ -55,7 +55,7 @@ func (t *Table) hasDrainNotice(m transport.Member) bool {
 	if !ok || !m.Live() {
 		return false
 	}
-	// Without incarnations, Apply drops the notice once a later process has written.
+	// If the transport reports no incarnations, Apply drops the notice once a later process has written.
 	return model.Process{Node: m.Name, ID: n.Process}.Matches(m.Incarnation)
 }
 

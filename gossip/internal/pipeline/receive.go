@@ -117,7 +117,7 @@ func (r *Receiver) Receive(src Source) {
 			buf = <-free
 		}
 		d := decode(p, buf, src.Check, filter)
-		// On one core, a queued message would only drop out of the processor's cache.
+		// With one core, queuing adds no parallelism, and the message may leave the processor's cache while it waits.
 		worthQueuing := len(p.Bytes) >= largeMessage && runtime.GOMAXPROCS(0) > 1
 		if !worthQueuing && queued.Load() == 0 {
 			finish(d)

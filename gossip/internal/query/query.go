@@ -1,5 +1,6 @@
 // Package query is the RPC mechanism with which nodes send each other small requests. Requests and
 // responses are opaque bytes. They travel in ASK and ANSWER messages, which bypass the engine.
+// Besides diagnostics, they carry the receipts that permit a leaving node to erase its data.
 //
 // A [Router] relays those messages, and the engine's ack requests, between members that cannot reach
 // each other.
