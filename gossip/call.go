@@ -20,11 +20,13 @@ import (
 //	go http.Serve(listener, handler)
 //
 // The remote address of each connection, such as Request.RemoteAddr, is the caller's node name. Only
-// [Config.TLS] without [Config.TLSSharedName] proves that name. See gossip/docs/services.md.
+// [Config.TLS] without [Config.TLSSharedName] proves that name. See [Services].
 //
 // Closing the listener frees the service's name, and leaves the accepted connections open. Closing the
 // node closes both. Listen returns [ErrListening] if the service already has a listener, and
 // [ErrClosed] if the node is closed.
+//
+// [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md
 func (n *Node) Listen(service string) (net.Listener, error) {
 	l, err := n.calls.Listen(service)
 	if err != nil {

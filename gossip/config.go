@@ -36,8 +36,8 @@ type Config struct {
 	// Zone names the availability zone or region of the node, in at most 64 bytes of valid UTF-8.
 	// Nodes keep their traffic within their zone where they can, and each update enters each other
 	// zone about once. A node without a zone may have links to any zone, and works with nodes that
-	// have one. A custom Transport must be a [transport.Zoner]. The default is no zone. See
-	// gossip/docs/zones.md.
+	// have one. A custom Transport must be a [transport.Zoner]. The default is no zone.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/zones.md.
 	Zone string
 
 	// Metadata is the node's initial metadata, which other nodes receive as opaque bytes in
@@ -54,8 +54,8 @@ type Config struct {
 	// port, and an empty host, as in ":7946", listens on all local addresses. The default is
 	// "127.0.0.1:7946", which other machines cannot reach.
 	//
-	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10). See
-	// gossip/docs/networking.md.
+	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10).
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md.
 	Bind string
 
 	// Advertise is the host:port at which other nodes reach this node. An empty host or a port of 0
@@ -95,7 +95,8 @@ type Config struct {
 	// Key is a secret, shared by all nodes, that encrypts their traffic and prevents non-members
 	// from connecting. It must be an AES key of 16, 24, or 32 bytes. If Key, Keys, and TLS are all
 	// unset, which is the default, traffic is not encrypted and anyone who can reach the port can
-	// join. See gossip/docs/security.md.
+	// join.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/security.md.
 	//
 	// Start rejects a key if the process runs with GODEBUG=fips140=only. A key does work with
 	// fips140=on.
@@ -109,7 +110,8 @@ type Config struct {
 	// TLS enables mutual TLS between nodes. It holds this node's certificate, which must be issued
 	// for Name, and the CAs that sign the certificates of other nodes. [TLSFiles] builds it from
 	// PEM files. When TLS is set, nodes without a certificate are rejected unless they have Key or
-	// one of Keys. The default is nil, for no certificates. See gossip/docs/security.md.
+	// one of Keys. The default is nil, for no certificates.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/security.md.
 	TLS *tls.Config
 
 	// TLSSharedName lets all nodes share one certificate. If it is set, the certificates of this node
@@ -121,7 +123,8 @@ type Config struct {
 	// Sign returns this node's signature of message, or nil if it cannot sign at the moment. If
 	// Sign is set, the node signs the updates that it writes. Package signing provides
 	// implementations of Sign and Verify. Both must be safe for concurrent use, and neither blocks
-	// reads while it runs. By default updates are not signed. See gossip/docs/signing.md.
+	// reads while it runs. By default updates are not signed.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/signing.md.
 	Sign func(message []byte) []byte
 
 	// Verify returns nil if signature is the named node's signature of message, and an error
@@ -143,7 +146,7 @@ type Config struct {
 	//
 	// All nodes must use the same rules, and the result for a time in the past must never change.
 	// The whole node is blocked while MayWrite runs, so it must be fast and must not call the node.
-	// See gossip/docs/signing.md.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/signing.md.
 	MayWrite func(node, space string, at time.Time) bool
 
 	// Reload maps the name of each source of configuration, such as a key file, to a function that
@@ -230,7 +233,8 @@ type Config struct {
 
 	// RemoveAfter is how long a failed node still counts as a member. Tombstones younger than
 	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns. The
-	// default is 10 minutes. See gossip/design/tombstone-gc.md.
+	// default is 10 minutes.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md.
 	RemoveAfter time.Duration
 
 	// ReportInterval is the minimum time between the reports in which this node tells the other
@@ -240,8 +244,8 @@ type Config struct {
 
 	// Dir is the directory in which the node stores its state, so that the state survives a
 	// restart. The node creates the directory if necessary, and nothing else may write to it. Start
-	// resolves a relative path once. By default the state is kept only in memory. See
-	// gossip/docs/persistence.md.
+	// resolves a relative path once. By default the state is kept only in memory.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md.
 	Dir string
 
 	// Sync controls whether a write waits for the disk. Any value other than the default, [SyncAlways],
@@ -267,8 +271,8 @@ type Config struct {
 	Logger *slog.Logger
 
 	// Metrics is the registerer with which the node registers its Prometheus metrics until it
-	// closes. Start and Close call it with no locks held. By default no metrics are registered. See
-	// gossip/docs/monitoring.md.
+	// closes. Start and Close call it with no locks held. By default no metrics are registered.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md.
 	//
 	// Several nodes can share a registry, because each metric has a "node" label. Its value is
 	// Name, or "Cluster/Name" if a node of another cluster has already registered that name. To
@@ -291,7 +295,9 @@ type Config struct {
 }
 
 // FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See
-// package [flowcontrol] and gossip/docs/limits.md#overload.
+// package [flowcontrol] and [Overload].
+//
+// [Overload]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/limits.md#overload
 type FlowControl uint8
 
 // The flow control algorithms. All nodes of a cluster should use the same one, because a node with

@@ -12,10 +12,11 @@ import (
 //
 // Shorter times detect a crash sooner, but also mistake shorter pauses for one. A member that was
 // declared failed by mistake returns by itself. Nodes with different settings work together, but any
-// node can declare a member failed for the whole cluster, so the fastest settings prevail. See
-// gossip/docs/networking.md.
+// node can declare a member failed for the whole cluster, so the fastest settings prevail. See [Networking].
 //
 // Each duration must be between 10 milliseconds and 1 hour.
+//
+// [Networking]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md
 type Detector struct {
 	// ProbeInterval is the time between probes. Each probe checks one member. The default is 1
 	// second.

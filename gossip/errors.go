@@ -15,11 +15,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Errors returned by a node and by writes to its models. Test for them with [errors.Is]. See
-// gossip/docs/errors.md.
+// Errors returned by a node and by writes to its models. Test for them with [errors.Is]. See [Errors].
 //
 // A large removal, such as [model.Set.Delete] or [model.Log.Truncate], takes several writes. If one
 // of them fails, the earlier ones remain in effect.
+//
+// [Errors]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/errors.md
 var (
 	// ErrClosed means that the node is closed or is leaving the cluster. If the node stopped by
 	// itself, the error wraps both ErrClosed and the cause. Models can still be read.
@@ -82,7 +83,9 @@ var (
 	ErrNotHandedOver = errors.New("gossip: no other member received the handoff")
 )
 
-// Errors related to [Config.Dir] and backups. See gossip/docs/persistence.md.
+// Errors related to [Config.Dir] and backups. See [Persistence].
+//
+// [Persistence]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md
 var (
 	// ErrStore is returned by a write, together with the cause, while the node cannot write to its
 	// disk. The write has no effect, but a large removal that takes several writes may be partial.
@@ -115,7 +118,9 @@ var (
 	ErrOwner = engine.ErrOwner
 )
 
-// Errors returned by [Node.Dial] and [Node.Listen]. See gossip/docs/services.md.
+// Errors returned by [Node.Dial] and [Node.Listen]. See [Services].
+//
+// [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md
 var (
 	// ErrNoService means that the member is running, but does not listen for the service.
 	ErrNoService = calls.ErrNoService

@@ -72,8 +72,9 @@ type MemberEvent struct {
 }
 
 // Members returns all known nodes, including this one, sorted by name. Nodes that have left or
-// failed stay in the list for some time. Members returns nil if the node is closed. See
-// gossip/docs/membership.md.
+// failed stay in the list for some time. Members returns nil if the node is closed. See [Membership].
+//
+// [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
 func (n *Node) Members() []Member { return n.describeAll(n.members()) }
 
 func (n *Node) describeAll(members []transport.Member) []Member {
@@ -254,13 +255,15 @@ func (n *Node) initMetadata() error {
 // when too few nodes remain to form a majority, or to let the cluster prune the version vector
 // entry of a name that will not be used again. [Node.RetireUnreachable] retires all such nodes at once.
 //
-// Retire does not remove writes that some node still holds; see gossip/docs/membership.md for the
+// Retire does not remove writes that some node still holds; see [Membership] for the
 // limits. If this node is not part of a majority, all existing replicas stay in the version vector
 // permanently, because unreachable nodes may hold more of their writes. If the retired node turns
 // out to be running, it continues as a new incarnation and keeps its writes.
 //
 // Retire returns [ErrAlive] if the named node is alive, [ErrUnknownNode] if the name is unknown,
 // [ErrClosed], or the context's error. It also fails at the limit on node names.
+//
+// [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
 func (n *Node) Retire(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err

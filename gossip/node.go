@@ -398,12 +398,14 @@ func (n *Node) run(t transport.Transport) (err error) {
 // [Config.JoinTimeout]. One that has neither does so immediately. It keeps waiting, however, if a
 // seed has a different key or cluster name, if a certificate is rejected (see
 // [Status.FailedSeeds]), or if [Config.Refill] has emptied its store. A synced node stays synced
-// during a later [Node.Join]. See gossip/docs/membership.md for the updates that Synced does not
+// during a later [Node.Join]. See [Membership] for the updates that Synced does not
 // wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
 // or leaving. It returns [ErrStalled] if the repair that removes deleted keys keeps failing, or if the
 // limit on replicas stops the transfer. The node then keeps trying, and Synced can be called again.
+//
+// [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],

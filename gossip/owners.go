@@ -22,7 +22,9 @@ import (
 // disagree. This node always counts as live; see [Member.Live].
 //
 // If fewer than count members are live, Owners returns them all. It returns nil if count is not
-// positive or the node is closed. See gossip/docs/membership.md.
+// positive or the node is closed. See [Membership].
+//
+// [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
 func (n *Node) Owners(key string, count int) []Member {
 	return n.describeAll(chooseOwners(n.members(), key, count, false, nil))
 }
@@ -42,7 +44,9 @@ func (n *Node) OwnersAcrossZones(key string, count int) []Member {
 //
 // The members are in the same order as in Owners. The result is empty if no member qualifies; it does
 // not fall back to this node. ReadyOwners calls match with no locks held, and only for as many members
-// as it needs. See gossip/docs/services.md.
+// as it needs. See [Services].
+//
+// [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md
 func (n *Node) ReadyOwners(key string, count int, match func(Member) bool) []Member {
 	return n.readyOwners(key, count, false, match)
 }

@@ -7,7 +7,9 @@ import (
 )
 
 // Release is the release number of this library, such as "0.6". [Member.Release] reports each member's release.
-// See gossip/docs/upgrading.md.
+// See [Upgrading].
+//
+// [Upgrading]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/upgrading.md
 const Release = release.Current
 
 // releaseOf returns the release of a member, or "" if it is unknown. If the transport reports only the

@@ -52,11 +52,13 @@ func (n *Node) SetKeys(keys ...[]byte) error {
 //
 // The files can be replaced at any time, one after another. Each new connection uses their current
 // contents, and a node disconnects the peers of a CA that was removed. Replacing the CA takes three
-// steps; see gossip/docs/security.md.
+// steps; see [Security].
 //
 // If the certificate or key becomes unusable, the previous pair stays in use. If the CA file becomes
 // unusable, the previous CAs stay trusted for 10 seconds, and after that only those that are still
 // intact in the file. A node reports either failure as the source "tls" in [Status.FailedReloads].
+//
+// [Security]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/security.md
 type TLSFiles struct {
 	// Cert is the path of the certificate, followed by any intermediate certificates.
 	Cert string

@@ -19,7 +19,9 @@ import (
 )
 
 // Status is a snapshot of a node's replication state. It can be encoded as JSON, with the field
-// names as keys. See gossip/docs/monitoring.md.
+// names as keys. See [Monitoring].
+//
+// [Monitoring]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md
 type Status struct {
 	// Self is the node's replica ID: its name and its current incarnation.
 	Self clock.Replica
@@ -111,7 +113,8 @@ type Status struct {
 	Retired int
 
 	// Limits reports the usage of each limit that a cluster can reach as it ages. At 80% or more, a limit also appears in
-	// Problems. See gossip/docs/limits.md.
+	// Problems.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/limits.md.
 	Limits []Limit
 
 	// ClockAhead is how far this node's clock is ahead of the cluster's time. It is negative if the

@@ -106,7 +106,7 @@ func (c SyncConfig) options() streamsync.Options {
 
 // Sync replicates with another node over a byte stream, such as a pipe, an SSH session, or a
 // WebSocket. The other node must also call Sync, and must have the same [Config.Cluster]. Sync neither
-// encrypts the stream nor authenticates the other end. See gossip/docs/streams.md.
+// encrypts the stream nor authenticates the other end. See [Streams].
 //
 // To wait for a new node to catch up, use [Node.Synced] instead.
 //
@@ -126,6 +126,8 @@ func (c SyncConfig) options() streamsync.Options {
 //   - [ErrDamaged], if a dump is damaged or incomplete
 //
 // A slow stream does not block the node. Sync queues at most 16 MiB for it, or one larger message.
+//
+// [Streams]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/streams.md
 func (n *Node) Sync(ctx context.Context, stream io.ReadWriter, cfg SyncConfig) error {
 	err := cfg.Validate()
 	if err != nil {

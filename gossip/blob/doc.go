@@ -15,5 +15,7 @@
 // and eventually delete a blob that has no pin. A store stops with its node. To remove a node
 // permanently, call [gossip.Node.Decommission].
 //
-// See gossip/docs/blobs.md.
+// See [Blobs].
+//
+// [Blobs]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/blobs.md
 package blob
