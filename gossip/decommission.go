@@ -43,8 +43,8 @@ func (n *Node) Decommission(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrNotHandedOver, err)
 	}
 
-	// Everything up to here can be undone by the deferred calls. A departure cannot, so it begins only now,
-	// and another call may have begun one during the handoff.
+	// If the handoff fails, the deferred calls resume the node. A departure cannot be undone, so it begins only now.
+	// Another call may have begun one during the handoff.
 	if first := n.departure.begin(); !first {
 		return n.awaitDeparture(ctx)
 	}

@@ -176,8 +176,8 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		case h.isBusy():
 			return engine.Output{}, errBusy
 		}
-		// A closed throttle still admits a free write: one that only replaces updates that most peers have not been
-		// sent. Only the drafts can show that, so the throttle is checked twice. The first check avoids running the
+		// A closed throttle still admits a free write: one that replaces only updates not yet sent to most
+		// peers. Only the drafts can show that, so the throttle is checked twice. The first check avoids running the
 		// write's function if no write could be free.
 		open := waited || h.urgent || h.forPart || n.throttle.IsOpen(now)
 		if !open && !n.throttle.HasUnsent(e) {

@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: # together, all steps of .ci/run
+        steps: # together, these cover every step of .ci/run
           - format vet lint
           - demo test
           - browser alerts walkthrough

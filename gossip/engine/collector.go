@@ -75,8 +75,8 @@ func (e *Engine) runCollection(now time.Time) {
 	e.collector.unfinished = false
 	e.state.releasePruned()
 
-	// A follower repeats the collections of its upstreams. One that is unfinished has used up this call's
-	// batch.
+	// A follower repeats the collections of its upstreams. If such a collection is unfinished, it has used up
+	// this call's batch.
 	if e.upstreams.collect(now) {
 		e.collector.collectSoon(now)
 		return

@@ -95,8 +95,8 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 	}
 	rc.beginSurvey() // a node without members has no resyncs
 
-	// Give up only the horizons that the survey has covered. One that has risen since it began may still
-	// be reached, and so may one of a member's current incarnation, which can deliver its own updates.
+	// Give up only the horizons that the survey has covered. A horizon that has risen since the survey began may still
+	// be reached. So may that of a member's current incarnation, because the member can deliver its own updates.
 	var abandoned []clock.Entry
 	for _, r := range slices.Clone(rc.state.lagging) {
 		if r.isBehind() && r.horizon <= rc.survey.horizon[r] && !rc.voters.isCurrent(now, r) {

@@ -124,8 +124,8 @@ func (s *sweeper) sweep(ctx context.Context) {
 		}
 		staleFor := now.Sub(first)
 		if !e.Lost {
-			// A restart resets s.since, so nodes that restart often would never delete the entry. The time since the
-			// node's exclusion counts too.
+			// Also count the time since the node's exclusion. Otherwise, nodes that restart often would never delete
+			// the entry, because a restart resets s.since.
 			staleFor = max(staleFor, s.excludedFor(node))
 		}
 		if staleFor < s.after {

@@ -154,7 +154,7 @@ func (c *conflicts) mustYield(cl claim) bool {
 		return true // whatever its tenure, because this process is not settled
 	case running || !c.mayTakeOver(cl):
 		// The other process may be running, but without its tenure the two cannot agree on a winner.
-		// Keep running without superseding it, unless it has taken the name for good.
+		// Keep running without superseding it, unless it has superseded this process and peers keep listing it as alive.
 		return c.isUsurped(cl)
 	}
 	c.log.Info("swim: replacing an earlier process with this node's name, which does not answer", "addr", addr.String())

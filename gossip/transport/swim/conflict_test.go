@@ -137,7 +137,7 @@ func TestReplaced(t *testing.T) {
 		await(t, old, "b", transport.Failed)
 		testutil.Eventually(t, "the old x notices that it is cut off", old.returned)
 		replacement := start(t, nw.config("x", a.Addr()))
-		if settled, _ := replacement.parts.Standing(); !settled {
+		if settled, _ := replacement.parts.Tenure(); !settled {
 			t.Error("the replacement is not settled when Start returns")
 		}
 		for _, tr := range []*testNode{a, b} {

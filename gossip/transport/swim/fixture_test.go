@@ -107,7 +107,7 @@ func (n *testNode) known() int {
 
 // returned reports whether the node knows that it was recently suspended or cut off.
 func (n *testNode) returned() bool {
-	_, returned := n.parts.Standing()
+	_, returned := n.parts.Tenure()
 	return returned
 }
 

@@ -122,7 +122,7 @@ func (t *tenureTracker) markReady() {
 	t.serving = true
 }
 
-// toward returns the tenure of this process toward another one, given both incarnations.
+// toward returns the tenure that this process reports to another one, given both incarnations.
 func (t *tenureTracker) toward(now time.Time, own, other []byte) tenure {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -35,7 +35,7 @@ func TestTenure(t *testing.T) {
 	}
 }
 
-// testTracker is an attendance with a clock and peers that a test controls.
+// testTracker is a tenureTracker with a clock and peers that a test controls.
 type testTracker struct {
 	tenureTracker
 	now             time.Time

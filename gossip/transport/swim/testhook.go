@@ -31,7 +31,7 @@ func (t *Transport) parts() testhook.Parts {
 			defer t.socks.conns.mu.Unlock()
 			return t.socks.conns.buffered
 		},
-		Standing: func() (settled, returned bool) {
+		Tenure: func() (settled, returned bool) {
 			s := t.conflicts.tenure.toward(time.Now(), t.incarnation, meta.NewIncarnation(time.Now()))
 			return s.settled, s.returned
 		},

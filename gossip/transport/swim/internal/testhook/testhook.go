@@ -57,7 +57,7 @@ type Parts struct {
 	Suspect  func(name string)               // repeats memberlist's report that its latest probe has failed
 	Unlisted func() bool                     // whether peers may list this node's name at another address
 	Buffered func() int                      // bytes held for incoming membership messages
-	Standing func() (settled, returned bool) // toward a process that starts now
+	Tenure   func() (settled, returned bool) // toward a process that starts now
 
 	ObserveLag func(time.Duration) // reports a delay in handling input
 }
