@@ -274,7 +274,7 @@ func (p *pinSet) catchUp(ctx context.Context, r request) {
 	fetcher.Go(func() {
 		defer stop()
 		if pause(behind, catchUpDelay) {
-			parts.Of(p.node).CatchUp(behind)
+			_ = parts.Of(p.node).CatchUp(behind) // the caller checks for the pin in any case
 		}
 	})
 	p.poll(behind, r.name, r.Ref, func() {})

@@ -93,7 +93,7 @@ func (h *Host) awaitDirectory(ctx context.Context, atRisk bool) {
 		timer := time.AfterFunc(directoryTimeout, watchdog.Stop)
 		defer timer.Stop()
 	}
-	h.parent.CatchUp(limited)
+	_ = h.parent.CatchUp(limited) // after an error, the handoff uses the directory as it is
 }
 
 // isAtRisk reports whether stopping without a handoff may lose data.
