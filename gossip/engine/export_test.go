@@ -146,7 +146,7 @@ func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
 // RaiseHorizon raises the horizon of a replica, as an open hole does.
 func (e *Engine) RaiseHorizon(now time.Time, d clock.Dot) {
 	e.state.dirtySince = now
-	e.state.raiseHorizon(e.state.lookup(d.Replica), d.Version)
+	e.state.raiseHorizon(e.state.getOrAddReplica(d.Replica), d.Version)
 }
 
 // Report returns the report of a member that shares this node's view and has all updates up to now.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
@@ -84,5 +85,45 @@ func TestHandoffProgressesDuringResync(t *testing.T) {
 	}
 	if progresses(200) {
 		t.Error("a step still counts as progress after 100 resyncs")
+	}
+}
+
+// A new node has copied the leaving node's state while that node was dirty. It lacks the deleted value, but
+// cannot tell that it is dead, and would accept it from the member that missed the delete.
+func TestHandoffWaitsUntilReceiverIsInformed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // the horizon below is above every written version
+	leaver, fresh, away := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.mustWrite(away, "s", "k", "value")
+	w.converge(time.Minute)
+	w.isolate(away)
+	w.markFailed(away)
+	w.mustWrite(leaver, "s", "k", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+	fresh = w.restart(fresh, fresh.e.Self().Epoch+1)
+	w.connectOnly(leaver, fresh)
+	w.announce()
+	leaver.e.RaiseHorizon(w.now, clock.Dot{Replica: fresh.e.Self(), Version: 1})
+	w.run(2 * time.Second)
+
+	// The leaving node becomes clean, but the next resync is delayed.
+	resumeAt := w.now.Add(3 * time.Second)
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		return m.Kind != engine.Syn || m.From != fresh.e.Self() || w.now.After(resumeAt)
+	}
+	w.mustWrite(fresh, "s", "other", "value")
+	leaver.e.Hurry(w.now)
+	w.until(2*time.Second, "the leaving node is clean", leaver.e.Clean)
+	leaver.e.BeginHandoff(w.now)
+	w.until(time.Minute, "the node departs", func() bool { return leaver.e.TryDepart(w.now) })
+
+	w.crash(leaver)
+	w.remove(leaver.name)
+	w.connectOnly(fresh, away)
+	w.converge(5 * time.Minute)
+	if got := away.valueOf("k"); got != "" {
+		t.Errorf("k = %q after the handoff, want it to stay deleted", got)
 	}
 }
