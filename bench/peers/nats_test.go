@@ -64,7 +64,7 @@ func TestNATSAcknowledgments(t *testing.T) {
 	t.Parallel()
 	const keys = 3 * maxInFlight
 	nodes, err := natsSystem("nats-single", 1).Launch(t.Context(), 1)
-	defer nodes.Close()
+	t.Cleanup(func() { nodes.Close() })
 	if err != nil {
 		t.Fatal(err)
 	}
