@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -37,7 +39,11 @@ func (f forParts) Available() error { return f.node.core.Available() }
 
 func (f forParts) CatchUp(ctx context.Context) error {
 	f.node.flushMembers()
-	return f.node.startup.CatchUpInTurn(ctx)
+	err := f.node.startup.CatchUpInTurn(ctx)
+	if errors.Is(err, startup.ErrAlone) {
+		return nil
+	}
+	return err
 }
 
 func (f forParts) IsStarting() bool { return !f.node.startup.IsSynced() || f.node.startup.IsJoining() }

@@ -35,7 +35,8 @@ func (e entry) equal(other entry) bool {
 // A directory holds the entries of all groups and nodes. It is the model of Space.
 type directory struct {
 	model.Map[entry]
-	host *Host // for HostOf
+	host      *Host // for HostOf
+	vacancies vacancies
 }
 
 // keyOf returns the key of an entry. The name of a group has no zero byte.

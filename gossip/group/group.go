@@ -33,6 +33,9 @@ type Group struct {
 
 	handedOff atomic.Bool // a call of Leave has completed its handoff
 
+	checkedVacancy atomic.Uint64 // the newest vacancy after which the parent has caught up
+	mayMissHolder  atomic.Bool   // there is a newer vacancy, and no other holder is listed
+
 	unlisted []string // the voters without an entry at the last check; used only by Host.maintain
 
 	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
@@ -72,6 +75,7 @@ func (g *Group) refresh() {
 	otherHolder := false
 	var lost []string
 	listed := map[string]entry{}
+	checked := g.checkedVacancy.Load() // before the entries, so that they include what that catch-up delivered
 	for node, e := range h.directory.entries(g.name) {
 		if node == h.self.Name || !g.admit(node) {
 			continue
@@ -92,7 +96,9 @@ func (g *Group) refresh() {
 	}
 	slices.SortFunc(members, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	isHolder := h.copyOf(g.name).holder
-	g.endpoint.setMembers(members, runs, otherHolder && !isHolder)
+	mayMissHolder := !otherHolder && h.directory.vacancies.latest(g.name) > checked
+	g.mayMissHolder.Store(mayMissHolder) // before setMembers wakes superviseStart
+	g.endpoint.setMembers(members, runs, !isHolder && (otherHolder || mayMissHolder))
 	if isHolder {
 		g.sources = sources{}
 	} else {

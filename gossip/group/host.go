@@ -13,6 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A Host runs the groups of one node, and knows the members of all groups in the cluster. All methods are
@@ -115,6 +116,10 @@ func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
 		cfg: cfg, node: node, parent: parts.Of(node), self: members[i].Member, storage: storage(cfg.Dir), fetches: make(chan struct{}, maxFetches),
 		closed: make(chan struct{}),
 		copies: map[string]*localCopy{}, live: map[string]transport.Member{},
+	}
+	h.directory.Codec, err = model.DefaultCodec[entry]() // directory.Apply decodes entries too
+	if err != nil {
+		return nil, err
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	h.directory.host, h.parentIsStored = h, node.Status().Store.Dir != ""

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -123,4 +124,46 @@ func TestJoinWhileParentIsThrottled(t *testing.T) {
 			t.Errorf("Join took %v, want at most a second", took)
 		}
 	})
+}
+
+// The only holder hands off while x is cut off. Afterward, x learns of the departure long before it learns of the
+// successor, whose entry follows an import into the parents.
+func TestDepartureOvertakesSuccessor(t *testing.T) {
+	for name, joinsEarly := range map[string]bool{"join before the departure": true, "join after the departure": false} {
+		t.Run(name, func(t *testing.T) {
+			inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+				a, b, x := c.start("a"), c.start("b"), c.start("x")
+				holder := a.sync("g", cfg)
+				want := holder.fill("k", 10)
+				x.awaitMembers("g", "a+*")
+				c.net.Partition([]string{"x"})
+				x.awaitMembers("g", "a*")
+				var newcomer *replica
+				if joinsEarly {
+					newcomer = x.join("g", cfg)
+				}
+
+				var small, imported model.Map[string]
+				fixture.Must(t, a.node.Attach("small", &small))
+				for i := range 1000 { // the writer with the most missing updates is sent first
+					fixture.Must(t, small.Set(t.Context(), fmt.Sprint(i), "v"))
+				}
+				fixture.Must(t, b.node.Attach("imported", &imported))
+				fillLarge(t, &imported, 300)
+				b.sync("g", cfg)
+				fixture.Must(t, holder.Leave(within(t, time.Minute)))
+
+				c.slowDown("x", 1_000_000)
+				c.net.Partition()
+				if joinsEarly {
+					x.awaitMembers("g", "x+")
+				} else {
+					x.awaitMembers("g", "")
+					newcomer = x.joinNow("g", cfg)
+				}
+				fixture.Must(t, newcomer.Synced(within(t, 5*time.Minute)))
+				newcomer.mustHave(want)
+			})
+		})
+	}
 }

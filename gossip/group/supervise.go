@@ -40,7 +40,7 @@ func (g *Group) supervise() {
 			g.becomeHolder(ctx)
 		}
 	})
-	tasks.Go(func() { g.endStartIfAlone(ctx) })
+	tasks.Go(func() { g.superviseStart(ctx) })
 	retired := map[string]bool{}
 	for retry := (<-chan time.Time)(nil); g.Err() == nil; {
 		select {
@@ -72,15 +72,14 @@ func (g *Group) awaitSynced(ctx context.Context) bool {
 	return true
 }
 
-// endStartIfAlone stops a starting copy from waiting for answers if all other members have left.
-func (g *Group) endStartIfAlone(ctx context.Context) {
-	for parts.Of(g.Node).IsStarting() {
+// superviseStart stops a starting copy from waiting for members that have left.
+func (g *Group) superviseStart(ctx context.Context) {
+	node := parts.Of(g.Node)
+	for node.IsStarting() {
+		g.checkVacancy(ctx)
 		members, changed := g.endpoint.Members()
-		if len(members) == 1 {
-			if g.confirmAlone(ctx) {
-				parts.Of(g.Node).NoteAlone()
-			}
-			return
+		if len(members) == 1 && !g.mayMissHolder.Load() {
+			node.NoteAlone()
 		}
 		select {
 		case <-ctx.Done():
@@ -89,17 +88,6 @@ func (g *Group) endStartIfAlone(ctx context.Context) {
 		case <-time.After(retryPeriod):
 		}
 	}
-}
-
-// confirmAlone reports whether the directory lists no other member after the parent has caught up. Until then,
-// the departure of a member may have overtaken the entry of the successor that has its data.
-func (g *Group) confirmAlone(ctx context.Context) bool {
-	if err := g.host.parent.CatchUp(ctx); err != nil {
-		return false
-	}
-	g.refresh()
-	members, _ := g.endpoint.Members()
-	return len(members) == 1
 }
 
 // awaitFetch returns when the group is synced or closed, or is not fetching. Its messages can wait behind those

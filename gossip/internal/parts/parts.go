@@ -48,8 +48,8 @@ type Node interface {
 	// Available returns an error if the node is closed or leaving.
 	Available() error
 
-	// CatchUp waits until the node has the writes that its live peers have now. It notes its progress in
-	// ctx. See startup.Tracker.CatchUp for the errors.
+	// CatchUp waits until the node has the writes that its live peers have now, or no live peer is left. It notes
+	// its progress in ctx. It fails if ctx ends, if the sync stalls, or if the node closes.
 	CatchUp(ctx context.Context) error
 
 	// IsStarting reports whether the node is waiting for its admission or its initial sync.

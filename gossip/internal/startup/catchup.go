@@ -11,7 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
-var errAlone = errors.New("all other members have failed or left")
+// ErrAlone is the error of a catch-up that has no live peer left.
+var ErrAlone = errors.New("all other members have failed or left")
 
 // A catchUp repeats the initial sync on a node that is already synced. The node stays synced
 // meanwhile.
@@ -82,7 +83,7 @@ func (t *Tracker) pollCatchUp(now time.Time, e *engine.Engine) (due time.Time) {
 	switch {
 	case ok && answered:
 	case t.alive == 0:
-		t.catchUp.err = errAlone
+		t.catchUp.err = ErrAlone
 		e.SetStarting(false) // ends the sync
 	case !ok:
 		return due
