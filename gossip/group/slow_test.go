@@ -151,6 +151,7 @@ func TestDepartureOvertakesSuccessor(t *testing.T) {
 				fixture.Must(t, b.node.Attach("imported", &imported))
 				fillLarge(t, &imported, 300)
 				b.sync("g", cfg)
+				a.awaitMembers("g", "a+* b+*")
 				fixture.Must(t, holder.Leave(within(t, time.Minute)))
 
 				c.slowDown("x", 1_000_000)
