@@ -127,3 +127,35 @@ func TestHandoffWaitsUntilReceiverIsInformed(t *testing.T) {
 		t.Errorf("k = %q after the handoff, want it to stay deleted", got)
 	}
 }
+
+// A leaving node that is dirty cannot inform the receiver, so its handoff must wait.
+func TestDirtyNodeKeepsCollectedDeletes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // the horizon below is above every written version
+	leaver, fresh, away := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.mustWrite(away, "s", "k", "value")
+	w.converge(time.Minute)
+	w.isolate(away)
+	w.markFailed(away)
+	w.mustWrite(leaver, "s", "k", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+	fresh = w.restart(fresh, fresh.e.Self().Epoch+1)
+	w.connectOnly(leaver, fresh)
+	w.announce()
+	leaver.e.RaiseHorizon(w.now, clock.Dot{Replica: fresh.e.Self(), Version: 1})
+	leaver.e.BeginHandoff(w.now)
+	cleanAt := w.now.Add(20 * time.Second)
+	w.until(time.Minute, "the node departs or has waited", func() bool { return leaver.e.TryDepart(w.now) || w.now.After(cleanAt) })
+
+	w.mustWrite(fresh, "s", "other", "value") // the leaving node can now reach its horizon
+	w.until(time.Minute, "the node departs", func() bool { return leaver.e.TryDepart(w.now) })
+	w.crash(leaver)
+	w.remove(leaver.name)
+	w.connectOnly(fresh, away)
+	w.converge(5 * time.Minute)
+	if got := away.valueOf("k"); got != "" {
+		t.Errorf("k = %q after the handoff, want it to stay deleted", got)
+	}
+}

@@ -30,13 +30,12 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 	syn.Same = syn.Cleaning && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
 }
 
-// addResyncStatus makes an ACK say whether this node is clean, and whether it has yet to resync with p.
-func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
+// addResyncStatus makes an ACK say whether this node is clean, and whether it may lack deletes that p has collected.
+func (e *Engine) addResyncStatus(now time.Time, p *peer, ack *Message) {
 	if ack.Format >= message.FormatPrunings {
 		// A resync that only merged the two states leaves this node uninformed: it would still accept deleted
-		// values from a third node. Another resync can change that, unless p needs one itself.
-		mayLearnMore := !syn.Cleaning && e.state.isUninformed()
-		ack.Stale = mayLearnMore || e.recovery.wantsToSurvey(now, p)
+		// values from a third node.
+		ack.Stale = e.state.isUninformed() || e.recovery.wantsToSurvey(now, p)
 		ack.Clean = e.Clean()
 	}
 	if e.recovery.isComparingElsewhere(now, p) {

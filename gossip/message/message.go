@@ -120,7 +120,8 @@ type Message struct {
 	// Clean indicates, in an ACK of [FormatPrunings] or later, that the sender is clean.
 	Clean bool
 	// Stale indicates, in an ACK of [FormatPrunings] or later, that the sender has yet to resync with
-	// the receiver. It may lack live updates or deletes that the receiver has, whatever its vector says.
+	// the receiver, or has missed collected deletes. It may lack live updates or deletes that the receiver
+	// has, whatever its vector says.
 	Stale bool
 	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
 	// This admits a receiver that is joining.
