@@ -159,3 +159,33 @@ func TestDirtyNodeKeepsCollectedDeletes(t *testing.T) {
 		t.Errorf("k = %q after the handoff, want it to stay deleted", got)
 	}
 }
+
+// Two new nodes are cut off from the only node that knows of a collected delete. Neither can inform the other, so
+// one can leave once the other has its updates.
+func TestHandoffBetweenUninformedNodes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // the horizon below is above every written version
+	informed, leaver, receiver := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.mustWrite(informed, "s", "k", "value")
+	w.mustWrite(informed, "s", "k", "")
+	w.converge(time.Minute)
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+	leaver = w.restart(leaver, leaver.e.Self().Epoch+1)
+	receiver = w.restart(receiver, receiver.e.Self().Epoch+1)
+	w.announce()
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	informed.e.RaiseHorizon(w.now, clock.Dot{Replica: receiver.e.Self(), Version: 1})
+	w.until(time.Minute, "both need a resync", func() bool { return leaver.e.IsUnsure() && receiver.e.IsUnsure() })
+	w.isolate(informed)
+	w.markFailed(informed)
+	w.intercept = nil
+
+	w.mustWrite(leaver, "s", "own", "value")
+	leaver.e.BeginHandoff(w.now)
+	w.until(time.Minute, "the handoff is done", func() bool { return leaver.e.Handoff().Done })
+	if got := receiver.valueOf("own"); got != "value" || receiver.e.Clean() {
+		t.Errorf("the receiver has own = %q, and Clean = %t; want value, false", got, receiver.e.Clean())
+	}
+}

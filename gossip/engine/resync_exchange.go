@@ -31,11 +31,13 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 }
 
 // addResyncStatus makes an ACK say whether this node is clean, and whether it may lack deletes that p has collected.
-func (e *Engine) addResyncStatus(now time.Time, p *peer, ack *Message) {
+func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
 	if ack.Format >= message.FormatPrunings {
 		// A resync that only merged the two states leaves this node uninformed: it would still accept deleted
-		// values from a third node.
-		ack.Stale = e.state.isUninformed() || e.recovery.wantsToSurvey(now, p)
+		// values from a third node. That does not matter if p has missed a collection too, because the nodes
+		// that took part in it know of every delete that p has collected.
+		mayKnowLess := e.state.isUninformed() && !syn.Unsure
+		ack.Stale = mayKnowLess || e.recovery.wantsToSurvey(now, p)
 		ack.Clean = e.Clean()
 	}
 	if e.recovery.isComparingElsewhere(now, p) {

@@ -130,7 +130,8 @@ type Message struct {
 	// cannot tell which of them are dead.
 	Relays bool
 	// Unsure indicates that the open holes in this message may hide live updates, so a node that
-	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync.
+	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync. In a SYN, it
+	// indicates that the sender is leaving and has missed collected deletes; releases up to 0.5 ignore it there.
 	Unsure bool
 	// Cleaning, in a SYN, requests a snapshot for a resync: everything that the sender lacks up to
 	// a clean peer's vector, without truncation. In the ACK, it indicates that the peer agrees.
