@@ -81,6 +81,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
 	e.findHandoffPeers(now, &out)
+	e.allowForRecovery(now)
 	e.allowForQueues(now)
 	e.broadcast.preferLinks(&out)
 	return out
