@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
@@ -262,4 +263,65 @@ func TestInformedMemberConcludesSurvey(t *testing.T) {
 	w.announce()
 	w.converge(2 * time.Minute)
 	w.wantEverywhere("k", "")
+}
+
+// All nodes that a stale node knew have left, and it has only heard of their successor. That successor knows of
+// the collected delete, so it is a voter even though none of its updates has arrived.
+func TestSurveyWaitsForVoterWithoutUpdates(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	w.skipChecks = true // the oracle does not know prunings
+	stale, former := w.nodes[0], []*node{w.nodes[1], w.nodes[2]}
+	w.mustWrite(stale, "s", "k", "value")
+	w.converge(time.Minute)
+	w.isolate(stale)
+	w.markFailed(stale)
+	w.mustWrite(former[0], "s", "k", "")
+	introduce := func(a, b *node) {
+		w.setPeerState(a, engine.PeerAlive, b)
+		w.setPeerState(b, engine.PeerAlive, a)
+	}
+
+	successor := w.add("successor")
+	for _, n := range former {
+		introduce(successor, n)
+	}
+	w.mustWrite(successor, "s", "own", "value")
+	w.run(time.Minute)
+	for _, n := range former {
+		n.e.Depart(w.now)
+		w.until(time.Minute, "the node has departed", n.e.HasDeparted)
+		w.crash(n)
+		w.remove(n.name)
+	}
+	w.until(time.Minute, "the deleter is pruned", func() bool { return successor.e.IsVanished(former[0].e.Self()) })
+
+	// A new node gets the successor's records and vector, but no updates, and takes them to the stale node.
+	messenger := w.add("messenger")
+	introduce(messenger, successor)
+	w.intercept = func(m *engine.Message, d *delivery) bool {
+		stripped := *m
+		stripped.Batches = nil
+		stripped.Reports = nil
+		d.bytes = w.codec.Encode(&stripped)
+		return m.Kind != engine.Repair
+	}
+	w.run(10 * time.Second)
+	messenger.e.RaiseHorizon(w.now, clock.Dot{Replica: successor.e.Self(), Version: 1})
+	w.intercept = nil
+	w.queue = nil
+	w.connectOnly(messenger, stale)
+	w.setPeerState(successor, engine.PeerFailed, messenger)
+	introduce(messenger, stale)
+	w.run(2 * time.Minute)
+	if !stale.e.IsVanished(former[0].e.Self()) {
+		t.Fatal("the stale node has not learned of the pruning")
+	}
+	wantDirtyOrDeleted(t, stale, "k")
+
+	w.crash(successor)
+	if err := stale.e.Retire(w.now, successor.name); err != nil {
+		t.Fatal(err)
+	}
+	w.until(time.Minute, "the stale node is clean", stale.e.Clean)
 }

@@ -41,6 +41,7 @@ func (e *Engine) Tick(now time.Time) Output {
 		out.Fresh = true
 	}
 	e.retryAckRequests(now, &out)
+	e.voters.addUnseen() // before the steps that need a majority
 	if now.Before(e.rounds.Next()) {
 		if e.collector.unfinished {
 			e.runCollection(now)

@@ -96,6 +96,27 @@ func (vs *voters) view(now time.Time) members.View {
 	return v
 }
 
+// addUnseen makes an uninformed node count the voters that it has heard of, but has no updates from. One of them may
+// be the only node that knows of the missed deletes. The census counts such a node once it has a replica.
+func (vs *voters) addUnseen() {
+	st := vs.state
+	if len(st.heads) == 0 || !st.isUninformed() {
+		return
+	}
+	var unseen []clock.Replica
+	for id := range st.heads { // order: sorted below
+		p := vs.peers.byName[id.Node]
+		isLive := id.Node == st.self.Node || (p != nil && p.state == PeerAlive)
+		if !isLive && !vs.seats.IsExcluded(id.Node) && !st.retired.HasLeft(id) {
+			unseen = append(unseen, id)
+		}
+	}
+	slices.SortFunc(unseen, clock.Replica.Compare)
+	for _, id := range unseen {
+		st.getOrAddReplica(id)
+	}
+}
+
 // HasMajority reports whether the members are a majority of the voters (R16). Without one, this node
 // neither collects tombstones nor concludes a survey. It is not safe for concurrent readers.
 func (e *Engine) HasMajority(now time.Time) bool { return e.voters.view(now).HasMajority() }
