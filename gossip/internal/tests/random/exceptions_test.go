@@ -3,6 +3,9 @@ package random
 import (
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // An exception names a case in gossip/design/exceptions.md that excuses a finding.
@@ -60,12 +63,23 @@ func unseenWrite(it *item) exception {
 	return noException
 }
 
-// minCollectionTime is less than the age of any collected tombstone. Collection takes two reports.
-const minCollectionTime = reportInterval / 2
+// minCollectionTime returns a time that is less than the age of any tombstone that n collects. Collection takes two
+// reports, unless n has no other member to wait for.
+func minCollectionTime(n *node) time.Duration {
+	isOther := func(m gossip.Member) bool { return !m.Self && m.State != transport.Left }
+	if slices.ContainsFunc(n.Members(), isOther) {
+		return reportInterval / 2
+	}
+	return 0
+}
 
 // noteMissedTombstones finds the items that meet the conditions of D5: a node has had a later delete
 // of the key for long enough to collect it, and still lacks the item.
 func noteMissedTombstones(h *history, running []*node) {
+	minAge := map[*node]time.Duration{}
+	for _, n := range running {
+		minAge[n] = minCollectionTime(n)
+	}
 	for _, it := range h.items {
 		if len(it.overwrites) == 0 || it.missedTombstone {
 			continue
@@ -73,7 +87,7 @@ func noteMissedTombstones(h *history, running []*node) {
 		for _, n := range running {
 			it.missedTombstone = it.missedTombstone || !n.holds(it.write) && slices.ContainsFunc(it.overwrites, func(w *write) bool {
 				since, ok := w.tombstoneTime()
-				return ok && time.Since(since) >= minCollectionTime && n.holds(w)
+				return ok && time.Since(since) >= minAge[n] && n.holds(w)
 			})
 		}
 	}
