@@ -35,8 +35,12 @@ func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
 	if ack.Format >= message.FormatPrunings {
 		// A resync that only merged the two states leaves this node uninformed: it would still accept deleted
 		// values from a third node. That does not matter if p has missed a collection too, because the nodes
-		// that took part in it know of every delete that p has collected.
-		mayKnowLess := e.state.isUninformed() && !syn.Unsure
+		// that took part in that collection know of every delete that p has collected.
+		peerIsUninformed := syn.Unsure
+		if ack.Format < message.FormatPages { // an earlier release says only that it needs a resync
+			peerIsUninformed = syn.Cleaning
+		}
+		mayKnowLess := e.state.isUninformed() && !peerIsUninformed
 		ack.Stale = mayKnowLess || e.recovery.wantsToSurvey(now, p)
 		ack.Clean = e.Clean()
 	}

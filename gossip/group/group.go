@@ -33,8 +33,9 @@ type Group struct {
 
 	handedOff atomic.Bool // a call of Leave has completed its handoff
 
-	checkedVacancy atomic.Uint64 // the newest vacancy after which the parent has caught up
+	checkedVacancy atomic.Uint64 // the sequence number of the newest vacancy that a catch-up of the parent has covered
 	mayMissHolder  atomic.Bool   // there is a newer vacancy, and no other holder is listed
+	stallWarning   sync.Once     // logs that such a catch-up has stalled
 
 	unlisted []string // the voters without an entry at the last check; used only by Host.maintain
 
@@ -75,7 +76,7 @@ func (g *Group) refresh() {
 	otherHolder := false
 	var lost []string
 	listed := map[string]entry{}
-	checked := g.checkedVacancy.Load() // before the entries, so that they include what that catch-up delivered
+	checked := g.checkedVacancy.Load() // first, so that the entries include everything that the parent's catch-up delivered
 	for node, e := range h.directory.entries(g.name) {
 		if node == h.self.Name || !g.admit(node) {
 			continue

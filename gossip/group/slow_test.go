@@ -127,7 +127,7 @@ func TestJoinWhileParentIsThrottled(t *testing.T) {
 }
 
 // The only holder hands off while x is cut off. Afterward, x learns of the departure long before it learns of the
-// successor, whose entry follows an import into the parents.
+// successor, whose entry is queued behind a large import in the parent cluster.
 func TestDepartureOvertakesSuccessor(t *testing.T) {
 	for name, joinsEarly := range map[string]bool{"join before the departure": true, "join after the departure": false} {
 		t.Run(name, func(t *testing.T) {

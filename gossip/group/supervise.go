@@ -72,7 +72,8 @@ func (g *Group) awaitSynced(ctx context.Context) bool {
 	return true
 }
 
-// superviseStart stops a starting copy from waiting for members that have left.
+// superviseStart stops a starting copy from waiting for members that have left. If a holder's entry may be missing,
+// it first makes the parent catch up.
 func (g *Group) superviseStart(ctx context.Context) {
 	node := parts.Of(g.Node)
 	for node.IsStarting() {

@@ -2,9 +2,11 @@ package group
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -12,8 +14,9 @@ import (
 // a third node can receive the departure first. Its directory then lists no holder, although the group has one.
 // A new copy therefore trusts the absence of holders only once the parent has caught up after the last departure.
 
-// vacancies records the entries of the directory that a holder may have given up. A record lasts until its node is
-// a holder again, or the entry's tombstone is collected. By then, this node has every earlier update.
+// vacancies records the entries of other nodes that were deleted or no longer list a holder. A record lasts until
+// its node is a holder again, or the entry is discarded. By the time a tombstone is collected, this node has every
+// earlier update.
 type vacancies struct {
 	mu      sync.Mutex
 	last    uint64                       // the sequence number of the newest record
@@ -62,6 +65,7 @@ func (d *directory) Apply(u *model.Update) model.Effect {
 	case effect.Redundant:
 	case d.listsHolder(u):
 		d.vacancies.remove(u.Key)
+	case d.isOwn(u): // this node knows its own successor
 	case u.IsTombstone(), slices.ContainsFunc(effect.Superseded, d.listsHolder):
 		d.vacancies.add(u.Key)
 	}
@@ -74,6 +78,12 @@ func (d *directory) Discard(u *model.Update) {
 	defer d.vacancies.mu.Unlock()
 	d.Map.Discard(u)
 	d.vacancies.remove(u.Key)
+}
+
+// isOwn reports whether u changes an entry of this node.
+func (d *directory) isOwn(u *model.Update) bool {
+	_, node := splitKey(string(u.Key))
+	return node == d.host.self.Name
 }
 
 // listsHolder reports whether u sets the entry of a holder.
@@ -91,7 +101,13 @@ func (g *Group) checkVacancy(ctx context.Context) {
 	for g.mayMissHolder.Load() {
 		// Read the number first, because the catch-up does not cover a departure that arrives after it begins.
 		seq := g.host.directory.vacancies.latest(g.name)
-		if err := g.host.parent.CatchUp(ctx); err != nil {
+		err := g.host.parent.CatchUp(ctx)
+		if errors.Is(err, gossip.ErrStalled) {
+			g.stallWarning.Do(func() {
+				g.host.cfg.Logger.Warn("group: cannot tell whether a holder is left until the parent has caught up", "group", g.name, "error", err)
+			})
+		}
+		if err != nil {
 			return
 		}
 		g.checkedVacancy.Store(seq)

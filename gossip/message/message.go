@@ -120,8 +120,8 @@ type Message struct {
 	// Clean indicates, in an ACK of [FormatPrunings] or later, that the sender is clean.
 	Clean bool
 	// Stale indicates, in an ACK of [FormatPrunings] or later, that the sender has yet to resync with
-	// the receiver, or has missed collected deletes. It may lack live updates or deletes that the receiver
-	// has, whatever its vector says.
+	// the receiver, or may have missed collected deletes while the SYN lacks Unsure. It may lack live updates or
+	// deletes that the receiver has, whatever its vector says.
 	Stale bool
 	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
 	// This admits a receiver that is joining.
@@ -131,7 +131,7 @@ type Message struct {
 	Relays bool
 	// Unsure indicates that the open holes in this message may hide live updates, so a node that
 	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync. In a SYN, it
-	// indicates that the sender is leaving and has missed collected deletes; releases up to 0.5 ignore it there.
+	// indicates that the sender is leaving and may have missed collected deletes; releases up to 0.5 ignore it there.
 	Unsure bool
 	// Cleaning, in a SYN, requests a snapshot for a resync: everything that the sender lacks up to
 	// a clean peer's vector, without truncation. In the ACK, it indicates that the peer agrees.

@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
-// ErrAlone is the error of a catch-up that has no live peer left.
+// ErrAlone is returned by a catch-up when no live peer is left.
 var ErrAlone = errors.New("all other members have failed or left")
 
 // A catchUp repeats the initial sync on a node that is already synced. The node stays synced
