@@ -266,3 +266,22 @@ func TestUninformedSurvivesRestart(t *testing.T) {
 		}
 	}
 }
+
+// A catch-up gives a fetch a long deadline. If its exchange ends early, the next resync need not wait for that.
+func TestFetchEndsWithItsExchange(t *testing.T) {
+	n := newResyncFixture(t, Config{})
+	n.state.requireResync()
+	x, _ := n.openOutgoing(n.now, n.peer)
+	ack := &Message{Exchange: x.id, Hashes: n.state.hashes()}
+	n.recovery.startResync(n.now, n.peer, fetching, vector.Of(n.digest(9)), ack)
+	n.recovery.extendFetch(n.peer, x.id, n.now.Add(maxLinkStall))
+	n.retryResync(n.now, new(Output))
+	if !n.recovery.isFetching(n.now) {
+		t.Fatal("the fetch has ended before its exchange")
+	}
+	n.endExchange(n.peer)
+	n.retryResync(n.now, new(Output))
+	if !n.recovery.wantsResync(n.now, false) {
+		t.Error("the node still waits for the fetch after its exchange has ended")
+	}
+}

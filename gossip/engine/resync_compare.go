@@ -95,12 +95,16 @@ func (e *Engine) continueRepair(now time.Time, out *Output) {
 	}
 }
 
-// retryResync repeats the requests that the resync's peer has not answered in time.
+// retryResync repeats the requests that the resync's peer has not answered in time. It abandons a fetch whose
+// exchange has ended.
 func (e *Engine) retryResync(now time.Time, out *Output) {
+	rs := &e.recovery.resync
+	if rs.stage == fetching && e.exchangeWith(rs.peer, rs.exchange) == nil {
+		e.recovery.endResync() // the rest of the snapshot would be refused, so there is no point in waiting for it
+	}
 	if !e.recovery.retry(now, e.broadcast.hasLink) {
 		return
 	}
-	rs := &e.recovery.resync
 	if rs.stage == asking {
 		e.startExchange(now, rs.peer, out)
 		return
