@@ -157,8 +157,9 @@ func (s *swarm) replaceUnderNewName() {
 	for i := 0; i < 20 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
 		s.work(time.Second) // a majority must outlive the next round of reports
 	}
-	// On a distant, lossy network, each lost message delays that round by a Timeout.
-	for i := 0; s.far && i < 100 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
+	// On a lossy network, the new node's resync can take much longer. If the next crash came first, it could cost
+	// the majority, or the last node that knows of the collected deletes. Only Retire helps then.
+	for i := 0; i < 300 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
 		_ = s.Run(time.Second)
 	}
 }
