@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
@@ -26,8 +27,9 @@ const closedLine = "closed\n"
 // A record says why a copy is kept. A copy without one is a cache, or has been unpinned.
 type record struct {
 	Ref       Ref
-	Pinned    writeID `json:",omitempty"` // a write that pinned the blob; if it is empty, the record is removed
-	Recovered writeID `json:",omitempty"` // the write of the pin that replaced it, if it was lost
+	Pinned    writeID         `json:",omitempty"` // a write that pinned the blob; if it is empty, the record is removed
+	Recovered writeID         `json:",omitempty"` // the write of the pin that replaced it, if it was lost
+	Time      clock.Timestamp `json:",omitempty"` // the timestamp of Pinned, or 0 if it is unknown
 
 	inDoubt bool // the record is from an earlier run, and this node is not known to have either write
 }

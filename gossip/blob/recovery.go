@@ -15,7 +15,7 @@ import (
 // A recovery tells a pin that was removed from one that was lost, as when a cluster without gossip.Config.Dir
 // restarts, or is restored from an older backup.
 //
-// The journal records the write that pinned each copy. If the node has seen that write and the pin is gone,
+// The journal records the latest write that pinned each copy. If the node has seen that write and the pin is gone,
 // it was removed. Otherwise the store pins the blob again with a claim, whose key names the missing write.
 // A claim is void on every node that has that write, so a store that finds its cluster late revives nothing.
 type recovery struct {
@@ -60,10 +60,16 @@ func (r *recovery) recordOf(pin namedPin, old record) record {
 	case id == "":
 		return old
 	case pin.isClaim() && old.Pinned != "":
-		return record{Ref: pin.Ref, Pinned: old.Pinned, Recovered: id}
+		return record{Ref: pin.Ref, Pinned: old.Pinned, Recovered: id, Time: old.Time}
 	default:
-		return record{Ref: pin.Ref, Pinned: id}
+		return record{Ref: pin.Ref, Pinned: id, Time: r.pins.timeOf(pin.name)}
 	}
+}
+
+// replaces reports whether a pin makes up for the loss of a recorded one. An older pin does not, because the program
+// may remove it and rely on the newer one.
+func (r *recovery) replaces(pin namedPin, lost record) bool {
+	return !pin.isClaim() && r.pins.timeOf(pin.name) >= lost.Time
 }
 
 // note durably records that a copy is kept for a pin, unless the pin is temporary.
@@ -80,9 +86,9 @@ func (r *recovery) awaitEvidence(ctx context.Context) {
 	if r.pins.node.Status().Clean {
 		return
 	}
-	pins, _ := r.pins.byRef()
-	for ref := range r.journal.all() {
-		if pin, ok := pins[ref]; !ok || pin.isClaim() {
+	pins := r.pins.newestByRef()
+	for ref, old := range r.journal.all() {
+		if pin, ok := pins[ref]; !ok || !r.replaces(pin, old) {
 			_ = parts.Of(r.pins.node).CatchUp(ctx) // continue with the writes that have arrived
 			return
 		}
@@ -97,7 +103,7 @@ func (r *recovery) review(ctx context.Context) (err error) {
 		missing[ref] = old.inDoubt && !r.pins.hasSeen(old.Pinned) && !r.pins.hasSeen(old.Recovered)
 		after[ref] = record{Ref: ref}
 	}
-	pins, _ := r.pins.byRef()
+	pins := r.pins.newestByRef()
 	if !r.pins.isAttached() {
 		return nil
 	}
@@ -105,7 +111,7 @@ func (r *recovery) review(ctx context.Context) (err error) {
 	for _, l := range r.dir.list() {
 		old := before[l.ref]
 		pin, ok := pins[l.ref]
-		if missing[l.ref] && (!ok || pin.isClaim()) {
+		if missing[l.ref] && (!ok || !r.replaces(pin, old)) {
 			if err == nil {
 				pin, err = r.repin(ctx, old)
 			}

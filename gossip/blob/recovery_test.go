@@ -177,3 +177,22 @@ func TestRestartAfterUnpinRecoversNothing(t *testing.T) {
 		}
 	})
 }
+
+// A blob's second name is lost with the only node that knew it. Removing the first name must not delete the blob.
+func TestLostSecondNameKeepsBlob(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, data := c.start("a", keepBriefly), c.start("b", keepBriefly), content(1, 100)
+		ref := b.put("first", data, 2)
+		c.net.Partition([]string{"a"})
+		time.Sleep(repairTime)
+		fixture.Must(t, a.Pin(t.Context(), "second", ref, 1))
+		time.Sleep(repairTime)
+		a.crash()
+		c.net.Heal()
+		c.start("a", keepBriefly)
+		time.Sleep(repairTime)
+		fixture.Must(t, b.Unpin(t.Context(), "first"))
+		time.Sleep(repairTime)
+		b.mustReadName("recovered/"+ref.String(), data)
+	})
+}
