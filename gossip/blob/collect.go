@@ -27,7 +27,7 @@ type collector struct {
 // classify lists the copies by whether they are pinned. It omits the copies of a Put in progress, and those
 // whose pins may have been lost.
 func (c *collector) classify() (unpinned []listing, pinned []pinnedCopy) {
-	copies := slices.DeleteFunc(c.dir.list(), func(l listing) bool { return c.journal.get(l.ref).inDoubt })
+	copies := slices.DeleteFunc(c.dir.list(), func(l listing) bool { return c.journal.isInDoubt(l.ref) })
 	slices.SortFunc(copies, func(a, b listing) int { return cmp.Compare(a.lastUse, b.lastUse) })
 	pins, staged := c.pins.byRef()
 	if !c.pins.isAttached() {

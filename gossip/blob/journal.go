@@ -2,7 +2,6 @@ package blob
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -10,44 +9,53 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 )
 
 // journalHeader is the first line of a journal. Each other line is a record in JSON, which replaces the
-// earlier ones for its blob. Release 0.4 leaves the file empty, and ignores its content.
+// earlier ones for its blob and name. Release 0.4 leaves the file empty, and ignores its content.
 const journalHeader = "pins 1\n"
 
 // closedLine follows the header if the store was closed. The journal then has a line for every complete copy,
 // so any other copy was added later, by release 0.4 or from a backup.
 const closedLine = "closed\n"
 
-// A record says why a copy is kept. A copy without one is a cache, or has been unpinned.
+// A record names one pin for which a copy is kept. A copy without records is a cache, or has been unpinned.
 type record struct {
 	Ref       Ref
-	Pinned    writeID         `json:",omitempty"` // a write that pinned the blob; if it is empty, the record is removed
-	Recovered writeID         `json:",omitempty"` // the write of the pin that replaced it, if it was lost
-	Time      clock.Timestamp `json:",omitempty"` // the timestamp of Pinned, or 0 if it is unknown
+	Name      quotedName `json:",omitempty"` // empty if it is unknown, as in a journal of release 0.5
+	Pinned    writeID    `json:",omitempty"` // the write of the pin; if it is empty, all records of the blob are removed
+	Recovered writeID    `json:",omitempty"` // the write of the pin that replaced it, if it was lost
 
 	inDoubt bool // the record is from an earlier run, and this node is not known to have either write
 }
+
+// A quotedName is the key of a pin in Go syntax. JSON alone would alter a key that is not valid UTF-8.
+type quotedName string
+
+func quoteName(name string) quotedName { return quotedName(strconv.Quote(name)) }
+
+// A recordSet holds the records of one copy.
+type recordSet map[quotedName]record
 
 // A journal stores the records of a directory in its ID file. It is safe for concurrent use.
 type journal struct {
 	dir *directory
 
 	mu      sync.Mutex
-	records map[Ref]record
-	lines   int  // in the file
-	stale   bool // the file must be rewritten
+	records map[Ref]recordSet // no set is empty
+	count   int               // of records
+	lines   int               // in the file
+	stale   bool              // the file must be rewritten
 }
 
 // openJournal loads a journal. Each complete copy for which it cannot account gets a record that refers to
 // the directory's marker; see markerID.
 func openJournal(dir *directory) *journal {
-	j := &journal{dir: dir, records: map[Ref]record{}}
+	j := &journal{dir: dir, records: map[Ref]recordSet{}}
 	content, _ := os.ReadFile(j.path()) // without the content, all copies are in doubt
 	content, ok := bytes.CutPrefix(content, []byte(journalHeader))
 	content, closed := bytes.CutPrefix(content, []byte(closedLine))
@@ -81,51 +89,113 @@ func openJournal(dir *directory) *journal {
 
 func (j *journal) path() string { return filepath.Join(j.dir.path, j.dir.id+idSuffix) }
 
-func (j *journal) apply(r record) {
-	j.records[r.Ref] = r
+// apply changes the records in memory, and reports whether r must also be written.
+func (j *journal) apply(r record) bool {
+	set := j.records[r.Ref]
 	if r.Pinned == "" {
+		j.count -= len(set)
 		delete(j.records, r.Ref)
+		return set != nil
 	}
+	if set == nil {
+		set = recordSet{}
+		j.records[r.Ref] = set
+	}
+	old, exists := set[r.Name]
+	if !exists {
+		j.count++
+	}
+	set[r.Name] = r
+	return r.Pinned != old.Pinned || r.Recovered != old.Recovered
 }
 
-// get returns the record of a copy, which is zero if there is none.
-func (j *journal) get(ref Ref) record {
+// isInDoubt reports whether a pin of a copy may have been lost.
+func (j *journal) isInDoubt(ref Ref) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.records[ref]
-}
-
-func (j *journal) all() map[Ref]record {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return maps.Clone(j.records)
-}
-
-// update durably stores records. If before is not nil, it skips those that have changed since that snapshot.
-// After an error, the records apply anyway, and the next call stores them.
-func (j *journal) update(records []record, before map[Ref]record) (err error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	var changed []record
-	for _, r := range records {
-		old := j.records[r.Ref]
-		if before != nil && old != before[r.Ref] {
-			continue
-		}
-		j.apply(r)
-		if r.Pinned != old.Pinned || r.Recovered != old.Recovered {
-			changed = append(changed, r)
+	for _, r := range j.records[ref] {
+		if r.inDoubt {
+			return true
 		}
 	}
-	j.lines += len(changed)
-	tooLong := j.lines > 2*len(j.records)+1000
+	return false
+}
+
+// all returns a snapshot of the records.
+func (j *journal) all() map[Ref]recordSet {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	snapshot := map[Ref]recordSet{}
+	for ref, set := range j.records {
+		snapshot[ref] = maps.Clone(set)
+	}
+	return snapshot
+}
+
+// add durably stores a record.
+func (j *journal) add(r record) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var lines []record
+	changed := j.apply(r)
+	if changed {
+		lines = append(lines, r)
+	}
+	return j.flush(lines)
+}
+
+// replace durably replaces the records in the snapshot before with those in after. It skips each record that has
+// changed since the snapshot.
+func (j *journal) replace(before, after map[Ref]recordSet) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var lines []record
+	for ref, set := range after {
+		for name, r := range set {
+			if j.records[ref][name] != before[ref][name] {
+				continue
+			}
+			changed := j.apply(r)
+			if changed {
+				lines = append(lines, r)
+			}
+		}
+	}
+	for ref, set := range before {
+		for name, old := range set {
+			_, remains := after[ref][name]
+			if remains || j.records[ref][name] != old {
+				continue
+			}
+			delete(j.records[ref], name)
+			j.count--
+			if len(j.records[ref]) == 0 {
+				delete(j.records, ref)
+				lines = append(lines, record{Ref: ref})
+			} else {
+				j.stale = true // a line cannot remove only one of a blob's records
+			}
+		}
+	}
+	return j.flush(lines)
+}
+
+// flush appends lines to the file, or rewrites it. After an error, the next call writes all records.
+// The caller holds j.mu.
+func (j *journal) flush(lines []record) (err error) {
+	j.lines += len(lines)
+	tooLong := j.lines > 2*j.count+1000
 	mustRewrite := j.stale || tooLong
-	if !mustRewrite && changed != nil {
-		appendErr := writeRecords(j.path(), os.O_APPEND, "", changed)
+	if !mustRewrite && lines != nil {
+		appendErr := writeRecords(j.path(), os.O_APPEND, "", lines)
 		mustRewrite = appendErr != nil // the file may now end in a partial line
 	}
 	if mustRewrite {
-		err = j.rewrite(journalHeader, slices.Collect(maps.Values(j.records)))
+		var records []record
+		for _, set := range j.records {
+			records = slices.AppendSeq(records, maps.Values(set))
+		}
+		err = j.rewrite(journalHeader, records)
 	}
 	j.stale = err != nil
 	return diskError(err)
@@ -137,7 +207,10 @@ func (j *journal) close() {
 	defer j.mu.Unlock()
 	var records []record
 	for _, l := range j.dir.list() {
-		records = append(records, cmp.Or(j.records[l.ref], record{Ref: l.ref}))
+		records = slices.AppendSeq(records, maps.Values(j.records[l.ref]))
+		if j.records[l.ref] == nil {
+			records = append(records, record{Ref: l.ref})
+		}
 	}
 	_ = j.rewrite(journalHeader+closedLine, records) // otherwise the next Open finds the journal as after a crash
 }
@@ -153,7 +226,7 @@ func (j *journal) rewrite(header string, records []record) error {
 		_ = os.Remove(temp) // if this fails, the next Open removes the file
 		return err
 	}
-	j.lines = len(j.records)
+	j.lines = len(records)
 	for _, id := range j.dir.otherIDs { // this journal now covers their copies
 		_ = os.Remove(filepath.Join(j.dir.path, id+idSuffix))
 	}

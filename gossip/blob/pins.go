@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
@@ -226,31 +225,25 @@ func (p *pinSet) byRef() (pins map[Ref]namedPin, staged map[Ref]int) {
 	return pins, staged
 }
 
-// isLasting reports whether a key keeps its blob until the key is removed.
+// isLasting reports whether a key pins its blob and is not temporary.
 func (p *pinSet) isLasting(name string) bool {
 	isVoidPending := strings.HasSuffix(name, pendingSuffix) && p.isVoid(name)
 	return !strings.HasPrefix(name, hiddenPrefix) && !isVoidPending
 }
 
-// newestByRef returns the lasting pin of each blob that was written last.
-func (p *pinSet) newestByRef() map[Ref]namedPin {
-	pins := map[Ref]namedPin{}
+// lasting returns the pins that are not temporary, by blob and name.
+func (p *pinSet) lasting() map[Ref]map[quotedName]namedPin {
+	pins := map[Ref]map[quotedName]namedPin{}
 	for name, pin := range p.m.All() {
 		if !p.isLasting(name) {
 			continue
 		}
-		other, ok := pins[pin.Ref]
-		if !ok || p.timeOf(name) > p.timeOf(other.name) {
-			pins[pin.Ref] = namedPin{pin, name}
+		if pins[pin.Ref] == nil {
+			pins[pin.Ref] = map[quotedName]namedPin{}
 		}
+		pins[pin.Ref][quoteName(name)] = namedPin{pin, name}
 	}
 	return pins
-}
-
-// timeOf returns the timestamp of a pin, or 0 if there is no such pin.
-func (p *pinSet) timeOf(name string) clock.Timestamp {
-	e, _, _ := p.m.Lookup(name) // an undecodable value is not a pin
-	return e.Time
 }
 
 // dropHidden removes all keys of a name except the name itself.

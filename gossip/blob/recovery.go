@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -15,7 +13,7 @@ import (
 // A recovery tells a pin that was removed from one that was lost, as when a cluster without gossip.Config.Dir
 // restarts, or is restored from an older backup.
 //
-// The journal records the latest write that pinned each copy. If the node has seen that write and the pin is gone,
+// The journal records the write of each pin of each copy. If the node has seen that write and the pin is gone,
 // it was removed. Otherwise the store pins the blob again with a claim, whose key names the missing write.
 // A claim is void on every node that has that write, so a store that finds its cluster late revives nothing.
 type recovery struct {
@@ -54,30 +52,42 @@ func (p *pinSet) hasSeen(id writeID) bool {
 	return err == nil && parts.Of(p.node).HasSeen(d)
 }
 
-// recordOf returns the record of a copy that has a pin.
-func (r *recovery) recordOf(pin namedPin, old record) record {
-	switch id := r.writeOf(pin); {
-	case id == "":
-		return old
-	case pin.isClaim() && old.Pinned != "":
-		return record{Ref: pin.Ref, Pinned: old.Pinned, Recovered: id, Time: old.Time}
-	default:
-		return record{Ref: pin.Ref, Pinned: id, Time: r.pins.timeOf(pin.name)}
+// recordOf returns the record of a pin, or false if the pin has changed.
+func (r *recovery) recordOf(pin namedPin) (record, bool) {
+	id := r.writeOf(pin)
+	rec := record{Ref: pin.Ref, Name: quoteName(pin.name), Pinned: id}
+	if _, lost, _ := strings.Cut(pin.name, claimSeparator); lost != "" {
+		rec.Pinned = writeID(lost) // if the claim is lost too, the next one must name the same write
+		rec.Recovered = id
 	}
+	return rec, id != ""
 }
 
-// replaces reports whether a pin makes up for the loss of a recorded one. An older pin does not, because the program
-// may remove it and rely on the newer one.
-func (r *recovery) replaces(pin namedPin, lost record) bool {
-	return !pin.isClaim() && r.pins.timeOf(pin.name) >= lost.Time
+// isAmong reports whether the recorded pin is one of a blob's pins. A pin with another name does not count, because
+// the program may remove it and rely on the recorded one. A record without a name matches any pin except a claim.
+func (r record) isAmong(pins map[quotedName]namedPin) bool {
+	if r.Name != "" {
+		_, ok := pins[r.Name]
+		return ok
+	}
+	for _, pin := range pins {
+		if !pin.isClaim() {
+			return true
+		}
+	}
+	return false
 }
 
-// note durably records that a copy is kept for a pin, unless the pin is temporary.
+// note durably records that a copy is kept for a pin, unless the pin is temporary or has changed.
 func (r *recovery) note(pin namedPin) error {
 	if strings.HasPrefix(pin.name, stagedPrefix) {
 		return nil
 	}
-	return r.journal.update([]record{r.recordOf(pin, r.journal.get(pin.Ref))}, nil)
+	rec, ok := r.recordOf(pin)
+	if !ok {
+		return nil
+	}
+	return r.journal.add(rec)
 }
 
 // awaitEvidence lets a dirty node repair its state if the pin of a copy is gone. Such a node cannot tell which
@@ -86,55 +96,84 @@ func (r *recovery) awaitEvidence(ctx context.Context) {
 	if r.pins.node.Status().Clean {
 		return
 	}
-	pins := r.pins.newestByRef()
-	for ref, old := range r.journal.all() {
-		if pin, ok := pins[ref]; !ok || !r.replaces(pin, old) {
-			_ = parts.Of(r.pins.node).CatchUp(ctx) // continue with the writes that have arrived
-			return
+	pins := r.pins.lasting()
+	for ref, set := range r.journal.all() {
+		for _, old := range set {
+			if !old.isAmong(pins[ref]) {
+				_ = parts.Of(r.pins.node).CatchUp(ctx) // continue with the writes that have arrived
+				return
+			}
 		}
 	}
 }
 
 // review brings the journal up to date, and recovers lost pins. It returns an error if it cannot write one.
 func (r *recovery) review(ctx context.Context) (err error) {
-	before, missing := r.journal.all(), map[Ref]bool{}
-	after := map[Ref]record{}
-	for ref, old := range before { // first, because a write may arrive after the pins are read
-		missing[ref] = old.inDoubt && !r.pins.hasSeen(old.Pinned) && !r.pins.hasSeen(old.Recovered)
-		after[ref] = record{Ref: ref}
-	}
-	pins := r.pins.newestByRef()
+	before := r.journal.all()
+	unseen := r.unseen(before) // first, because a write may arrive after the pins are read
+	pins := r.pins.lasting()
 	if !r.pins.isAttached() {
 		return nil
 	}
-	recovered := 0
+	after := map[Ref]recordSet{}
+	recovered := map[Ref]bool{}
 	for _, l := range r.dir.list() {
-		old := before[l.ref]
-		pin, ok := pins[l.ref]
-		if missing[l.ref] && (!ok || !r.replaces(pin, old)) {
+		if !l.complete && before[l.ref] == nil {
+			continue
+		}
+		set := recordSet{}
+		after[l.ref] = set
+		for name, pin := range pins[l.ref] {
+			r.addRecord(set, pin, before[l.ref][name])
+		}
+		for _, old := range unseen[l.ref] {
+			if old.isAmong(pins[l.ref]) {
+				continue
+			}
+			var claim namedPin
 			if err == nil {
-				pin, err = r.repin(ctx, old)
+				claim, err = r.repin(ctx, old)
 			}
-			ok = err == nil
-			if ok {
-				recovered++
-			} else {
-				after[l.ref] = old
+			if err != nil {
+				set[old.Name] = old // it stays in doubt, which keeps the copy
+				continue
 			}
-		}
-		if ok && (l.complete || old.Pinned != "") {
-			after[l.ref] = r.recordOf(pin, old)
+			r.addRecord(set, claim, old)
+			recovered[l.ref] = true
 		}
 	}
-	if recovered > 0 {
-		r.log.Warn(`blob: the cluster has lost its pins, so this node's copies are now pinned under "recovered/"`, "blobs", recovered)
+	if len(recovered) > 0 {
+		r.log.Warn(`blob: the cluster has lost pins, so the affected copies are now pinned under "recovered/"`, "blobs", len(recovered))
 	}
-	if failure := r.journal.update(slices.Collect(maps.Values(after)), before); failure != nil {
+	if failure := r.journal.replace(before, after); failure != nil {
 		r.log.Warn("blob: cannot record which copies are pinned", "error", failure)
 	} else if marker := markerID(r.dir); r.pins.hasSeen(marker) && r.withdraw(ctx) {
 		_ = r.pins.m.Delete(ctx, string(marker)) // the journal has replaced it; the next review tries again
 	}
 	return err
+}
+
+// unseen returns the records of earlier runs whose writes this node has not seen.
+func (r *recovery) unseen(records map[Ref]recordSet) map[Ref][]record {
+	unseen := map[Ref][]record{}
+	for ref, set := range records {
+		for _, old := range set {
+			if old.inDoubt && !r.pins.hasSeen(old.Pinned) && !r.pins.hasSeen(old.Recovered) {
+				unseen[ref] = append(unseen[ref], old)
+			}
+		}
+	}
+	return unseen
+}
+
+// addRecord adds the record of a pin to a set. If the pin has changed, it keeps the old record, if any,
+// for the next review.
+func (r *recovery) addRecord(set recordSet, pin namedPin, old record) {
+	if rec, ok := r.recordOf(pin); ok {
+		set[rec.Name] = rec
+	} else if old.Pinned != "" {
+		set[old.Name] = old
+	}
 }
 
 // repin pins a blob whose pin is missing.

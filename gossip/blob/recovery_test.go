@@ -196,3 +196,75 @@ func TestLostSecondNameKeepsBlob(t *testing.T) {
 		b.mustReadName("recovered/"+ref.String(), data)
 	})
 }
+
+// A backup lacks one name of a blob. Nothing that happens to a newer name hides that loss.
+func TestOtherNameHidesNoLoss(t *testing.T) {
+	for _, fate := range []string{"removed", "rewritten"} {
+		t.Run(fate, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				a := c.start("a")
+				b := c.start("b")
+				c.net.Partition([]string{"a"})
+				time.Sleep(repairTime)
+				data := content(1, 100)
+				ref := a.put("lost", data, 1)
+				time.Sleep(time.Second)
+				b.put("newer", data, 1)
+				var backup bytes.Buffer
+				fixture.Must(t, b.node.Backup(t.Context(), &backup))
+				c.net.Heal()
+				time.Sleep(repairTime)
+				a.crash()
+				b.crash()
+
+				dir := t.TempDir()
+				fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "restored", Dir: dir}, &backup))
+				c.options = []fixture.Option{fixture.Dir(dir)}
+				restored := c.start("restored", keepBriefly)
+				c.options = nil
+				if fate == "removed" {
+					fixture.Must(t, restored.Unpin(t.Context(), "newer"))
+				} else {
+					restored.put("newer", data, 1)
+				}
+				c.start("a", keepBriefly)
+				fixture.Must(t, restored.Unpin(t.Context(), "newer"))
+				time.Sleep(repairTime)
+				restored.mustReadName("recovered/"+ref.String(), data)
+			})
+		})
+	}
+}
+
+// One of a blob's two names is removed. The journal still has the other, although the store had no chance to close.
+func TestJournalKeepsRemainingName(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		data := content(1, 100)
+		ref := a.put("kept", data, 1)
+		a.put("removed", data, 1)
+		fixture.Must(t, a.Unpin(t.Context(), "removed"))
+		time.Sleep(repairTime)
+		synctest.Wait()
+		dir := t.TempDir()
+		fixture.Must(t, os.CopyFS(dir, os.DirFS(c.dirs["a"])))
+		a.crash()
+		c.dirs["a"] = dir
+		c.start("a").mustReadName("recovered/"+ref.String(), data)
+	})
+}
+
+// A pin that the program has written again needs no recovery.
+func TestRewrittenPinIsNotRecovered(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		const name = "not UTF-8: \xff"
+		data := content(1, 100)
+		a := c.start("a")
+		a.put(name, data, 1)
+		a.crash()
+		c.start("b").put(name, data, 1)
+		a = c.start("a")
+		time.Sleep(repairTime)
+		a.wantKeys(name)
+	})
+}
