@@ -37,7 +37,7 @@ func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
 		// values from a third node. That does not matter if p has missed a collection too, because the nodes
 		// that took part in that collection know of every delete that p has collected.
 		peerIsUninformed := syn.Unsure
-		if ack.Format < message.FormatPages { // an earlier release says only that it needs a resync
+		if ack.Format < message.FormatPages { // an earlier release says only that it wants a resync
 			peerIsUninformed = syn.Cleaning
 		}
 		mayKnowLess := e.state.isUninformed() && !peerIsUninformed

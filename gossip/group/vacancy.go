@@ -104,7 +104,7 @@ func (g *Group) checkVacancy(ctx context.Context) {
 		err := g.host.parent.CatchUp(ctx)
 		if errors.Is(err, gossip.ErrStalled) {
 			g.stallWarning.Do(func() {
-				g.host.cfg.Logger.Warn("group: cannot tell whether a holder is left until the parent has caught up", "group", g.name, "error", err)
+				g.host.cfg.Logger.Warn("group: cannot tell whether a holder remains until the parent has caught up", "group", g.name, "error", err)
 			})
 		}
 		if err != nil {

@@ -120,8 +120,9 @@ type Message struct {
 	// Clean indicates, in an ACK of [FormatPrunings] or later, that the sender is clean.
 	Clean bool
 	// Stale indicates, in an ACK of [FormatPrunings] or later, that the sender has yet to resync with
-	// the receiver, or may have missed collected deletes while the SYN lacks Unsure. It may lack live updates or
-	// deletes that the receiver has, whatever its vector says.
+	// the receiver. It is also set if the sender may have missed collected deletes, unless the SYN set
+	// Unsure (or Cleaning, before [FormatPages]). The sender may lack live updates or deletes that the
+	// receiver has, whatever its vector says.
 	Stale bool
 	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
 	// This admits a receiver that is joining.
