@@ -2,6 +2,7 @@ package blob
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -27,8 +28,8 @@ const closedLine = "closed\n"
 type record struct {
 	Ref       Ref
 	Name      quotedName `json:",omitempty"` // empty if it is unknown, as in a journal of release 0.5
-	Pinned    writeID    `json:",omitempty"` // the write of the pin; if it is empty, all records of the blob are removed
-	Recovered writeID    `json:",omitempty"` // the write of the pin that replaced it, if it was lost
+	Pinned    writeID    `json:",omitempty"` // the pin's write, or the one that a claim names; empty removes the blob's records
+	Recovered writeID    `json:",omitempty"` // the write of the claim, if the pin is one
 
 	inDoubt bool // the record is from an earlier run, and this node is not known to have either write
 }
@@ -65,6 +66,9 @@ func openJournal(dir *directory) *journal {
 		r := record{inDoubt: true}
 		j.lines++
 		if err := json.Unmarshal(line, &r); err == nil {
+			if r.Name == "" { // as in release 0.5, the line replaces all records of its blob
+				j.apply(record{Ref: r.Ref})
+			}
 			j.apply(r)
 			listed[r.Ref] = true
 		} else {
@@ -217,6 +221,8 @@ func (j *journal) close() {
 
 // rewrite replaces the file. The caller holds j.mu.
 func (j *journal) rewrite(header string, records []record) error {
+	// A record without a name must come first, because it replaces the earlier ones for its blob.
+	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.Name, b.Name) })
 	temp := filepath.Join(j.dir.path, rand.Text()+putSuffix)
 	err := writeRecords(temp, os.O_CREATE, header, records)
 	if err == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -90,7 +91,7 @@ func (r *recovery) note(pin namedPin) error {
 	return r.journal.add(rec)
 }
 
-// awaitEvidence lets a dirty node repair its state if the pin of a copy is gone. Such a node cannot tell which
+// awaitEvidence lets a dirty node repair its state if a recorded pin is gone. Such a node cannot tell which
 // writes it has seen, so it would mistake a removed pin for a lost one. Attaching the pins often makes a node dirty.
 func (r *recovery) awaitEvidence(ctx context.Context) {
 	if r.pins.node.Status().Clean {
@@ -121,24 +122,24 @@ func (r *recovery) review(ctx context.Context) (err error) {
 		if !l.complete && before[l.ref] == nil {
 			continue
 		}
-		set := recordSet{}
+		set := r.recordsOf(pins[l.ref], before[l.ref])
 		after[l.ref] = set
-		for name, pin := range pins[l.ref] {
-			r.addRecord(set, pin, before[l.ref][name])
-		}
 		for _, old := range unseen[l.ref] {
 			if old.isAmong(pins[l.ref]) {
 				continue
 			}
+			set[old.Name] = old // it stays in doubt, which keeps the copy, until a claim replaces it
 			var claim namedPin
 			if err == nil {
 				claim, err = r.repin(ctx, old)
 			}
 			if err != nil {
-				set[old.Name] = old // it stays in doubt, which keeps the copy
 				continue
 			}
-			r.addRecord(set, claim, old)
+			if rec, ok := r.recordOf(claim); ok {
+				delete(set, old.Name)
+				set[rec.Name] = rec
+			}
 			recovered[l.ref] = true
 		}
 	}
@@ -166,14 +167,22 @@ func (r *recovery) unseen(records map[Ref]recordSet) map[Ref][]record {
 	return unseen
 }
 
-// addRecord adds the record of a pin to a set. If the pin has changed, it keeps the old record, if any,
-// for the next review.
-func (r *recovery) addRecord(set recordSet, pin namedPin, old record) {
-	if rec, ok := r.recordOf(pin); ok {
-		set[rec.Name] = rec
-	} else if old.Pinned != "" {
-		set[old.Name] = old
+// recordsOf returns the records of a blob's pins. If a pin has just changed, the blob may have another one by now,
+// so the old records remain until the next review.
+func (r *recovery) recordsOf(pins map[quotedName]namedPin, old recordSet) recordSet {
+	current := recordSet{}
+	for name, pin := range pins {
+		if rec, ok := r.recordOf(pin); ok {
+			current[name] = rec
+		}
 	}
+	if len(current) == len(pins) {
+		return current
+	}
+	merged := recordSet{}
+	maps.Copy(merged, old)
+	maps.Copy(merged, current)
+	return merged
 }
 
 // repin pins a blob whose pin is missing.

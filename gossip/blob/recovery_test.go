@@ -3,6 +3,7 @@ package blob_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -266,5 +267,22 @@ func TestRewrittenPinIsNotRecovered(t *testing.T) {
 		a = c.start("a")
 		time.Sleep(repairTime)
 		a.wantKeys(name)
+	})
+}
+
+// During a rollback, release 0.5 appends a line without a name, which replaces all records of its blob.
+func TestLineWithoutNameReplacesRecords(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a := c.start("a")
+		ref := a.put("x", content(1, 100), 1).String()
+		a.crash()
+		journals, err := filepath.Glob(filepath.Join(c.dirs["a"], "*.id"))
+		fixture.Must(t, err)
+		lines, err := os.ReadFile(journals[0])
+		fixture.Must(t, err)
+		const write = `1 1 "old"`
+		lines = fmt.Appendf(lines, `{"Ref":%q,"Pinned":%q}`+"\n", ref, write)
+		fixture.Must(t, os.WriteFile(journals[0], lines, 0o600))
+		c.start("a").wantKeys("recovered/" + ref + "\x00lost " + write)
 	})
 }
