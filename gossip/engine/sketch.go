@@ -80,6 +80,10 @@ type decodedSketch struct {
 	listed   []DigestEntry  // the entries that the SYN lists beside its sketch
 }
 
+// isUnverified reports whether only the sender of the sketch can tell if it was decoded correctly.
+// It returns false if d is nil.
+func (d *decodedSketch) isUnverified() bool { return d != nil && len(d.unknown) > 0 }
+
 // encoderFor updates the encoder to a snapshot of this node's vector, and returns it.
 func (sk *sketcher) encoderFor(mine *vector.Vector) *sketch.Vector {
 	if sk.vector == nil {
@@ -182,14 +186,7 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, requireKnown bo
 	own := e.state.snapshot(now)
 	d, ok := e.sketcher.difference(own, syn)
 	if !ok || (requireKnown && len(d.Unknown) > 0) {
-		ack := e.newMessage(now, p, Ack, syn.Exchange)
-		ack.To = syn.From.Epoch
-		ack.Format = min(formatShownBy(syn), e.cfg.newestFormat())
-		ack.Digest.Sketch = &message.Sketch{Unread: true}
-		inInitialSync := e.initialSync.active && p.state == PeerAlive
-		fetchesItself := inInitialSync || e.defersExchanges(now)
-		ack.Incomplete = ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas()
-		out.send(p.name, false, ack)
+		e.rejectSketch(now, p, syn, out)
 		return nil, nil
 	}
 	if !e.peers.followers[p.name] { // a follower always differs by its own cluster's writes
@@ -208,6 +205,18 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, requireKnown bo
 	whole := *syn
 	whole.Digest = Digest{Full: true, Base: syn.Digest.Base, Entries: differing}
 	return &whole, decoded
+}
+
+// rejectSketch answers a SYN with a request for a longer sketch or the full vector.
+func (e *Engine) rejectSketch(now time.Time, p *peer, syn *Message, out *Output) {
+	ack := e.newMessage(now, p, Ack, syn.Exchange)
+	ack.To = syn.From.Epoch
+	ack.Format = min(formatShownBy(syn), e.cfg.newestFormat())
+	ack.Digest.Sketch = &message.Sketch{Unread: true}
+	inInitialSync := e.initialSync.active && p.state == PeerAlive
+	fetchesItself := inInitialSync || e.defersExchanges(now)
+	ack.Incomplete = ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas()
+	out.send(p.name, false, ack)
 }
 
 // difference returns how the vector in the sketch of a SYN differs from this node's. The peer often
@@ -232,7 +241,8 @@ func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Diffe
 }
 
 // sketchAck gives an ACK a digest with only the differences from the sketch in its SYN, and reports
-// whether it did. It does not if the vectors differ a lot, or the message would need several parts.
+// whether it did. It does not if the message would need several parts, or if the sketch is verified
+// and the vectors differ a lot.
 func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool {
 	r := x.sketch.decoded
 	if r == nil {
@@ -242,7 +252,8 @@ func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool 
 	short.Digest = Digest{Base: ack.Digest.Base, Entries: vector.Diff(r.sketched, mine), Sketch: &message.Sketch{
 		Sum: e.sketcher.encoderFor(x.ours).Sum().Plus(r.sum), Unknown: r.unknown,
 	}}
-	if len(short.Digest.Entries)+len(r.unknown) >= mine.Len() || !e.packer.hasRoomForSketch(short) {
+	prefersFull := !r.isUnverified() && len(short.Digest.Entries) >= mine.Len()
+	if prefersFull || !e.packer.hasRoomForSketch(short) {
 		return false
 	}
 	ack.Digest = short.Digest
@@ -316,7 +327,11 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 	}
 	x := p.outgoing
 	if x == nil || x.id != m.Exchange || x.theirs != nil || x.sketch.cells == 0 {
-		return stripSketch(m)
+		late := stripSketch(m)
+		if len(late.Batches) < len(m.Batches) {
+			e.traffic.add(now, maxUnpaced) // as onAck does for any other late ACK with updates
+		}
+		return late
 	}
 	if !s.Unread {
 		if theirs, ok := e.sketcher.decodeAck(x, &m.Digest); ok {
@@ -345,7 +360,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 // sender's vector that is certain.
 func (e *Engine) observeHeads(m *Message) *vector.Vector {
 	theirs, shown := e.received.vector, m.Digest.Entries
-	if r := e.received.decoded; r != nil && len(r.unknown) > 0 {
+	if r := e.received.decoded; r.isUnverified() {
 		theirs, shown = nil, r.listed
 	}
 	if e.state.isRetired(m.From) {
@@ -381,10 +396,14 @@ func (e *Engine) setReceivedVector(now time.Time, m *Message) bool {
 }
 
 // stripSketch returns a copy of an ACK whose sketch can no longer be decoded. Only the listed
-// entries remain.
+// entries remain. If the peer could not verify its decoding either, the updates are dropped, because
+// their holes may assume updates that this node lacks.
 func stripSketch(ack *Message) *Message {
 	late := *ack
 	late.Digest = Digest{Entries: vector.Compact(ack.Digest.Entries)}
+	if len(ack.Digest.Sketch.Unknown) > 0 {
+		late.Batches = nil
+	}
 	return &late
 }
 

@@ -244,3 +244,53 @@ func injectUpdates(t *testing.T, w *world, n *node, replicas int, version clock.
 	}
 	inject(t, w, n, m)
 }
+
+// A peer cannot verify a sketch that has an unknown replica, so it may confuse two other replicas whose
+// IDs collide. The sender must not accept a hole from it without the update that caused the hole.
+func TestCollisionBesideUnknownReplica(t *testing.T) {
+	t.Parallel()
+	for _, arrival := range []string{"in time", "late"} {
+		t.Run(arrival, func(t *testing.T) {
+			for i := range 60 { // with three possible IDs, many of these names collide
+				w := newSketchWorld(t, 0, engine.Config{Sketches: engine.Sketches{From: 1, Cells: 16, IDBits: 2}})
+				a, b := w.nodes[0], w.nodes[1]
+				write := func(n *node, writer, key string, order uint64) clock.Replica {
+					r := clock.Replica{Node: fmt.Sprint(writer, i), Epoch: 1}
+					u := updateOf(r, 1, key)
+					u.Time += clock.Timestamp(order)
+					inject(t, w, n, fin(order, batch(r, u)))
+					return r
+				}
+				write(a, "x", "x", 2)
+				write(a, "y", "y", 3)
+				loser := write(b, "loser", "k", 2)
+				winner := write(b, "winner", "k", 3)
+
+				w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind == engine.Syn }
+				all, _ := runExchange(w)
+				ack := *all[1]
+				if arrival == "late" {
+					ack.Exchange--
+				}
+				inject(t, w, a, &ack)
+				if v := a.e.Vector(); v.Version(loser) > v.Version(winner) {
+					t.Fatalf("the vector %v covers an overwritten update, but not the one that replaced it", v)
+				}
+			}
+		})
+	}
+}
+
+// An answer in parts has no hash, so a peer must not base one on a sketch that it could not verify.
+func TestUnverifiedSketchGetsNoAnswerInParts(t *testing.T) {
+	t.Parallel()
+	w := newSketchWorld(t, 60, engine.Config{MaxUpdate: 300, MaxStream: 1300, MaxDatagram: 512, Sketches: engine.Sketches{From: 1, Cells: 52}})
+	injectUpdates(t, w, w.nodes[0], 61, 1)
+	injectUpdates(t, w, w.nodes[1], 25, 2)
+	all, _ := runExchange(w)
+	if got, want := kinds(all)[:3], []string{"syn sketch", "ack unread", "syn whole"}; !slices.Equal(got, want) {
+		t.Errorf("first messages = %q, want %q", got, want)
+	}
+	w.run(20 * time.Second)
+	wantSameVector(t, w.nodes[0], w.nodes[1])
+}
