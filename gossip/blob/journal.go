@@ -27,9 +27,9 @@ const closedLine = "closed\n"
 // A record names one pin for which a copy is kept. A copy without records is a cache, or has been unpinned.
 type record struct {
 	Ref       Ref
-	Name      quotedName `json:",omitempty"` // empty if it is unknown, as in a journal of release 0.5
+	Name      quotedName `json:",omitempty"` // empty if unknown, as in release 0.5; such a line replaces the blob's records
 	Pinned    writeID    `json:",omitempty"` // the pin's write, or the one that a claim names; empty removes the blob's records
-	Recovered writeID    `json:",omitempty"` // the write of the claim, if the pin is one
+	Recovered writeID    `json:",omitempty"` // the pin's own write, if the pin is a claim
 
 	inDoubt bool // the record is from an earlier run, and this node is not known to have either write
 }

@@ -330,6 +330,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 		late := stripSketch(m)
 		if len(late.Batches) < len(m.Batches) {
 			e.traffic.add(now, maxUnpaced) // as onAck does for any other late ACK with updates
+			p.cells = sketch.MaxCells + 1  // the next SYN has the full vector, so even a late ACK can be applied
 		}
 		return late
 	}

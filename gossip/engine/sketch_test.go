@@ -294,3 +294,25 @@ func TestUnverifiedSketchGetsNoAnswerInParts(t *testing.T) {
 	w.run(20 * time.Second)
 	wantSameVector(t, w.nodes[0], w.nodes[1])
 }
+
+// A late answer to an unverified sketch is useless. The next SYN has the full vector, so that updates
+// arrive even if every answer is late.
+func TestLateAnswersWithUnknownReplica(t *testing.T) {
+	t.Parallel()
+	w := newSketchWorld(t, 20, engine.Config{Sketches: alwaysSketch})
+	injectUpdates(t, w, w.nodes[0], 21, 1)
+	injectUpdates(t, w, w.nodes[1], 1, 2)
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind == engine.Syn }
+	for range 20 {
+		all, _ := runExchange(w)
+		if len(all) > 1 {
+			late := *all[1]
+			late.Exchange--
+			inject(t, w, w.nodes[0], &late)
+		}
+	}
+	r := clock.Replica{Node: fmt.Sprintf("replica-%032d", 0), Epoch: 1}
+	if got := w.nodes[0].e.Vector().Version(r); got != 2 {
+		t.Errorf("version = %d, want 2", got)
+	}
+}

@@ -270,8 +270,8 @@ type Sketch struct {
 	// identify. The digest then lists the entries in which the two vectors differ, with version 0
 	// for a replica of which the responder has nothing.
 	Unknown []uint64
-	// Unread indicates, in an ACK, that the responder could not decode the sketch and needs more
-	// cells.
+	// Unread indicates, in an ACK, that the responder could not decode the sketch or answer it in one
+	// message. It needs more cells or the full vector.
 	Unread bool
 }
 
