@@ -97,7 +97,11 @@ func (g *Group) refresh() {
 	}
 	slices.SortFunc(members, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	isHolder := h.copyOf(g.name).holder
-	mayMissHolder := !otherHolder && h.directory.vacancies.latest(g.name) > checked
+	except := ""
+	if len(members) == 1 { // a successor of this node would be listed, or would have left a vacancy of its own
+		except = h.self.Name
+	}
+	mayMissHolder := !otherHolder && h.directory.vacancies.latest(g.name, except) > checked
 	g.mayMissHolder.Store(mayMissHolder) // before setMembers wakes superviseStart
 	g.endpoint.setMembers(members, runs, !isHolder && (otherHolder || mayMissHolder))
 	if isHolder {

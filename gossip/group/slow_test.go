@@ -168,3 +168,31 @@ func TestDepartureOvertakesSuccessor(t *testing.T) {
 		})
 	}
 }
+
+// A holder hands off before its successor's entry has arrived, and joins again while the successor is down.
+func TestFormerHolderWaitsForSuccessor(t *testing.T) {
+	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+		a, b, x := c.start("a"), c.start("b"), c.start("x")
+		holder := a.sync("g", cfg)
+		want := holder.fill("k", 10)
+		b.awaitMembers("g", "a+*")
+		c.slowDown("a", 200_000)
+		b.joinNow("g", cfg)
+		a.awaitMembers("g", "a+* b+")
+		var imported model.Map[string]
+		fixture.Must(t, b.node.Attach("imported", &imported))
+		fillLarge(t, &imported, 300)
+		x.awaitMembers("g", "a+* b+*")
+		fixture.Must(t, holder.Leave(within(t, time.Minute)))
+
+		c.net.Partition([]string{"b"})
+		a.awaitMembers("g", "b")
+		again := a.joinNow("g", cfg)
+		if err := again.Synced(within(t, time.Minute)); err == nil {
+			t.Fatal("the copy is synced although the only holder is unreachable")
+		}
+		c.net.Partition()
+		fixture.Must(t, again.Synced(within(t, 30*time.Minute)))
+		again.mustHave(want)
+	})
+}

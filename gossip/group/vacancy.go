@@ -11,10 +11,10 @@ import (
 )
 
 // A holder leaves only after its successor is listed as a holder. But the two entries have different writers, so
-// a third node can receive the departure first. Its directory then lists no holder, although the group has one.
+// any node, even the one that left, can have the departure first. Its directory then lists no holder, although there is one.
 // A new copy therefore trusts the absence of holders only once the parent has caught up after the last departure.
 
-// vacancies records the entries of other nodes that were deleted or no longer list a holder. A record lasts until
+// vacancies records the entries that were deleted or no longer list a holder. A record lasts until
 // its node is a holder again, or the entry is discarded. By the time a tombstone is collected, this node has every
 // earlier update.
 type vacancies struct {
@@ -23,12 +23,15 @@ type vacancies struct {
 	byGroup map[string]map[string]uint64 // sequence numbers, by group and node
 }
 
-// latest returns the sequence number of a group's newest record, or 0 if it has none.
-func (v *vacancies) latest(group string) (seq uint64) {
+// latest returns the sequence number of a group's newest record, or 0 if it has none. It skips the record of
+// the node except.
+func (v *vacancies) latest(group, except string) (seq uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, s := range v.byGroup[group] {
-		seq = max(seq, s)
+	for node, s := range v.byGroup[group] {
+		if node != except {
+			seq = max(seq, s)
+		}
 	}
 	return seq
 }
@@ -65,7 +68,6 @@ func (d *directory) Apply(u *model.Update) model.Effect {
 	case effect.Redundant:
 	case d.listsHolder(u):
 		d.vacancies.remove(u.Key)
-	case d.isOwn(u): // this node knows its own successor
 	case u.IsTombstone(), slices.ContainsFunc(effect.Superseded, d.listsHolder):
 		d.vacancies.add(u.Key)
 	}
@@ -78,12 +80,6 @@ func (d *directory) Discard(u *model.Update) {
 	defer d.vacancies.mu.Unlock()
 	d.Map.Discard(u)
 	d.vacancies.remove(u.Key)
-}
-
-// isOwn reports whether u changes an entry of this node.
-func (d *directory) isOwn(u *model.Update) bool {
-	_, node := splitKey(string(u.Key))
-	return node == d.host.self.Name
 }
 
 // listsHolder reports whether u sets the entry of a holder.
@@ -100,7 +96,7 @@ func (d *directory) listsHolder(u *model.Update) bool {
 func (g *Group) checkVacancy(ctx context.Context) {
 	for g.mayMissHolder.Load() {
 		// Read the number first, because the catch-up does not cover a departure that arrives after it begins.
-		seq := g.host.directory.vacancies.latest(g.name)
+		seq := g.host.directory.vacancies.latest(g.name, "")
 		err := g.host.parent.CatchUp(ctx)
 		if errors.Is(err, gossip.ErrStalled) {
 			g.stallWarning.Do(func() {
