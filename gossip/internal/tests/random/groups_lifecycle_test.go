@@ -57,6 +57,9 @@ func (r *groupRun) stop(h *groupHost) {
 	}
 	timeout := oneOf(r.dice, r.dice.upTo(time.Second), 10*time.Second, 30*time.Second)
 	r.report.tracef("%s stops with %s within %v", h.name, name, timeout)
+	for g := range h.copies {
+		g.hadDeparture = true
+	}
 	if h.stopping, h.last = true, false; r.staying() == nil {
 		for _, h := range r.up() {
 			h.last = true

@@ -17,6 +17,7 @@ type groupOracle struct {
 	excused       map[string]bool       // the keys whose write or delete may be lost
 	lostCopies    []string              // the nodes that have stopped without a complete handoff
 	mayLackHolder bool                  // the last synced copy may be lost, so that the group starts anew
+	hadDeparture  bool                  // a member has begun to leave
 }
 
 func newGroupOracle(name string, stored bool) *groupOracle {
@@ -54,6 +55,7 @@ func (g *groupOracle) settle(copies []*groupCopy) {
 	clear(g.excused)
 	clear(g.deleters)
 	g.mayLackHolder = false
+	g.hadDeparture = false
 	g.lostCopies = nil
 	g.settled = filter(slices.Sorted(maps.Keys(g.exists)), g.requires)
 }

@@ -67,6 +67,7 @@ func (r *groupRun) replace(h *groupHost) {
 	had := map[*groupOracle]map[string]string{}
 	for g, c := range h.copies {
 		had[g] = maps.Collect(c.data.All())
+		g.hadDeparture = true
 	}
 	r.report.tracef("%s leaves, and %s succeeds it", h.name, successor.name)
 	h.stopping = true

@@ -198,6 +198,8 @@ func (r *groupRun) join(h *groupHost, g *groupOracle) {
 		cfg.Node.Sync = gossip.SyncNever
 	}
 	knowsHolder := slices.ContainsFunc(h.host.Members(g.name), func(m group.Member) bool { return m.Holder })
+	entryMayLag := r.isSlow() && g.hadDeparture // see Host.Members; the check of Synced still applies
+	missesHolder := !knowsHolder && !entryMayLag
 	c, settled := new(groupCopy), g.settled
 	fixture.Must(r.t, r.driver.block(r.limit(time.Minute), func(ctx context.Context) (err error) {
 		if c.Group, err = h.host.Join(ctx, g.name, cfg); err != nil {
@@ -207,7 +209,7 @@ func (r *groupRun) join(h *groupHost, g *groupOracle) {
 	}))
 	h.copies[g] = c
 	r.afterStops(func() {
-		if !knowsHolder && !g.mayLackHolder && slices.ContainsFunc(settled, g.requires) {
+		if missesHolder && !g.mayLackHolder && slices.ContainsFunc(settled, g.requires) {
 			r.report.fail(falseJoin, "%s knows no holder of %s", h.name, g.name)
 		}
 	})
@@ -224,6 +226,7 @@ func (r *groupRun) join(h *groupHost, g *groupOracle) {
 func (r *groupRun) leave(h *groupHost, g *groupOracle, c *groupCopy) {
 	r.report.tracef("%s leaves %s", h.name, g.name)
 	c.leaving = true
+	g.hadDeparture = true
 	r.driver.spawn(r.dice.upTo(20*time.Second), c.Leave, func(err error) {
 		r.report.tracef("%s has left %s: %v", h.name, g.name, err)
 		if c.leaving = false; err == nil && h.copies[g] == c {
