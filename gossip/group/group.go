@@ -98,7 +98,8 @@ func (g *Group) refresh() {
 	slices.SortFunc(members, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	isHolder := h.copyOf(g.name).holder
 	except := ""
-	if len(members) == 1 { // a successor of this node would be listed, or would have left a vacancy of its own
+	// Ignore this node's own departure if no other node is listed. A successor would have an entry or a vacancy.
+	if len(listed) == 0 {
 		except = h.self.Name
 	}
 	mayMissHolder := !otherHolder && h.directory.vacancies.latest(g.name, except) > checked

@@ -249,7 +249,7 @@ type Member struct {
 
 // Members returns the members of a group, sorted by name. This node need not be one of them. The list
 // includes members that are down, and nodes that have joined although [Config.Admit] refuses them. After a
-// handoff, it may show no holder until the successor's entry arrives.
+// handoff, the list may show no holder until this node learns that the successor has become one.
 func (h *Host) Members(group string) (members []Member) {
 	for node, e := range h.directory.entries(group) {
 		if !e.Lost {

@@ -16,7 +16,8 @@ import (
 // Like [gossip.Start], Join does not wait for the data. Attach models, and then call Synced. A new copy
 // is not synced until it has the data of a holder, which is a copy that has been synced. If all holders
 // are down, it waits until one returns or none is listed; see [Host.Forget] and [HostConfig.RemoveAfter].
-// If a member has recently left and no holder is listed, it also waits for the parent to catch up.
+// If a member has recently left and no holder is listed, the copy also waits for the parent to catch up,
+// unless this node was the only member.
 //
 // Join waits while four other groups are fetching their data. It returns [ErrJoined], [ErrNotAdmitted],
 // [ErrTooManyGroups], [gossip.ErrClosed], or an error of gossip.Start.

@@ -169,7 +169,7 @@ func TestDepartureOvertakesSuccessor(t *testing.T) {
 	}
 }
 
-// A holder hands off before its successor's entry has arrived, and joins again while the successor is down.
+// A holder hands off before it sees its successor listed as a holder, and joins again while the successor is down.
 func TestFormerHolderWaitsForSuccessor(t *testing.T) {
 	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
 		a, b, x := c.start("a"), c.start("b"), c.start("x")

@@ -10,8 +10,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A holder leaves only after its successor is listed as a holder. But the two entries have different writers, so
-// any node, even the one that left, can have the departure first. Its directory then lists no holder, although there is one.
+// A holder leaves only after its successor has listed itself as a holder. But the two entries have different
+// writers, so another node, including the one that left, can apply the departure first. That node's directory then
+// lists no holder, although the group has one.
 // A new copy therefore trusts the absence of holders only once the parent has caught up after the last departure.
 
 // vacancies records the entries that were deleted or no longer list a holder. A record lasts until
@@ -23,8 +24,8 @@ type vacancies struct {
 	byGroup map[string]map[string]uint64 // sequence numbers, by group and node
 }
 
-// latest returns the sequence number of a group's newest record, or 0 if it has none. It skips the record of
-// the node except.
+// latest returns the sequence number of a group's newest record, or 0 if it has none. If except is not empty,
+// latest ignores the record of the node with that name.
 func (v *vacancies) latest(group, except string) (seq uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
