@@ -25,6 +25,7 @@ var formats = map[string][]*record.Changes{
 	"format-1":          {snapshot1, write1, retire1},
 	"format-1-627c2be":  {snapshot1, write1, signed1, recovery1, membership1},
 	"format-1-d4e7f7d0": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1},
+	"format-1-31e2fee4": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1, doubts1, noDoubts1},
 }
 
 var (
@@ -75,6 +76,13 @@ var (
 		{Node: "carol", Gone: 17, Final: 4},
 		{Node: "dave", Gone: 21, Final: 2, Prunings: []message.Pruning{{Epoch: 18, Version: 300, Turn: 1}, {Epoch: 20, Version: 5, Turn: 2}}},
 	}}
+
+	// These changes use the optional record type 37.
+	doubts1 = &record.Changes{Doubts: &message.Doubts{
+		Awaited: []clock.Entry{{Replica: bob, Version: 9}},
+		Ranges:  []message.Range{{Replica: alice, From: 3, Through: 6}, {Replica: bob, From: 0, Through: 300}},
+	}}
+	noDoubts1 = &record.Changes{Doubts: &message.Doubts{}}
 )
 
 func withProof(u *model.Update, value, proof string) *model.Update {

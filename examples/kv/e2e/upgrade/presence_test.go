@@ -55,7 +55,7 @@ func testPresenceOfTwoReleases(t *testing.T, earlier release) {
 	awaitValues("map[now:web old:db]", now)
 }
 
-// An earlier release relays the space of a PresenceMap, although it does not know the type.
+// An earlier release relays the space of a PresenceMap, even if it does not know the type.
 func TestPresenceMapIsRelayed(t *testing.T) { forEachRelease(t, testPresenceMapIsRelayed) }
 
 func testPresenceMapIsRelayed(t *testing.T, earlier release) {
