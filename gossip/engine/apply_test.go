@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -176,6 +177,74 @@ func TestDependencyTimeoutIsPerUpdate(t *testing.T) {
 	wantVersion(1, "the second one waits", batch(r, one, two))
 	w.now = w.now.Add(time.Second)
 	wantVersion(2, "the second dependency has timed out", batch(r, one, two))
+}
+
+// An update waits for a dependency, which arrives. The update is overwritten before it is sent again. The next
+// update gets a timeout of its own.
+func TestDependencyTimeoutRestartsAfterArrival(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
+	n := w.nodes[0]
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	retired := clock.Replica{Node: "retired", Epoch: 1}
+	r := clock.Replica{Node: "r"}
+	first := updateOf(r, 1, "k")
+	first.Deps = clock.NewDots([]clock.Dot{{Replica: retired, Version: 1}})
+	second := updateOf(r, 2, "k")
+	second.Deps = clock.NewDots([]clock.Dot{{Replica: retired, Version: 2}})
+	overwrite := engine.Batch{Replica: r, Through: 2, Closed: true, Updates: []*model.Update{second}}
+
+	for i, step := range []struct {
+		batch engine.Batch
+		want  clock.Version
+	}{
+		{batch(r, first), 0},
+		{batch(retired, updateOf(retired, 1, "j")), 0},
+		{overwrite, 1},
+		{overwrite, 2},
+	} {
+		m := message(engine.Push, uint64(i+1), step.batch)
+		m.Retired = []engine.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
+		inject(t, w, n, m)
+		if got := n.e.Vector().Version(r); got != step.want {
+			t.Fatalf("after message %d: got version %d, want %d", i+1, got, step.want)
+		}
+		w.now = w.now.Add(2 * time.Second)
+	}
+}
+
+// A dependency on a late update of a pruned incarnation is awaited if the incarnation can be revived.
+func TestDependencyOnPrunedIncarnation(t *testing.T) {
+	t.Parallel()
+	pruned := clock.Replica{Node: "pruned", Epoch: 1}
+	for _, tt := range []struct {
+		name       string
+		dependency clock.Version
+		turn       uint64
+		waits      bool
+	}{
+		{"within the pruning", 1, 0, false},
+		{"late", 2, 0, true},
+		{"late and sealed", 2, wiremsg.Sealed, false},
+	} {
+		w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
+		n := w.nodes[0]
+		n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+		u := updateOf(clock.Replica{Node: "r"}, 1, "k")
+		u.Deps = clock.NewDots([]clock.Dot{{Replica: pruned, Version: tt.dependency}})
+		for i, want := range []bool{!tt.waits, true} {
+			m := message(engine.Push, uint64(i+1), batch(u.Replica, u))
+			m.Format = wiremsg.FormatPrunings
+			m.Retired = []engine.Retirement{{
+				Node: pruned.Node, Vanished: []uint64{pruned.Epoch}, Prunings: []wiremsg.Pruning{{Epoch: pruned.Epoch, Version: 1, Turn: tt.turn}},
+			}}
+			inject(t, w, n, m)
+			if got := n.e.Vector().Covers(u.Dot); got != want {
+				t.Errorf("%s: applied = %t after %d timeouts, want %t", tt.name, got, i, want)
+			}
+			w.now = w.now.Add(time.Second)
+		}
+	}
 }
 
 // Many updates that wait for one dependency do not crowd it out. They are held, and peers send

@@ -87,7 +87,7 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 			if now.Before(inh.deadline) {
 				return
 			}
-			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.state.isKnown(d) }))
+			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.state.isDepMet(d) }))
 		}
 		r, s := e.state.getOrAddReplica(u.Replica), e.state.getOrAddSpace(u.Space)
 		if r == nil || s == nil {

@@ -208,7 +208,7 @@ func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
 		return Reach{Full: len(e.state.order) >= e.cfg.MaxReplicas && !e.IsVanished(id), Refused: e.state.hasRefused(id)}
 	}
 	reach := Reach{Version: r.version, Early: e.state.heldUntil(now, r), Refused: e.state.hasRefused(id)}
-	if d := r.hold.get().dependency; d != (clock.Dot{}) && !e.state.isKnown(d) {
+	if d := r.hold.get().dependency; d != (clock.Dot{}) && !e.state.isDepMet(d) {
 		reach.Awaited = d
 	}
 	return reach

@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -134,8 +135,8 @@ func (c *checker) checkTime(n *Node, r *record, reissued bool) {
 }
 
 // checkDeps checks that a node has an update's dependencies before it applies the update (Deps). A
-// dependency from a retired incarnation may be lost, so the node may proceed without it after
-// waiting for Timeout.
+// dependency from a retired or pruned incarnation may be lost, so the node may proceed without it after
+// waiting for Timeout. It need not wait if the pruning is sealed, because it will never accept the dependency.
 func (c *checker) checkDeps(n *Node, u *model.Update) {
 	w := &n.observed
 	if w.vector.Covers(u.Dot) {
@@ -145,9 +146,12 @@ func (c *checker) checkDeps(n *Node, u *model.Update) {
 	waited := waits && n.Clock().Sub(wait.since) >= n.timeout
 	v := c.knownVector(n)
 	for _, d := range u.Deps.All() {
+		turn, isPruned := w.pruned.records[d.Replica]
+		isSealed := isPruned && turn == message.Sealed
+		hasEnded := isPruned || c.isRetired(n, d.Replica)
 		switch {
 		case v.Covers(d):
-		case c.isTruncated(n, d.Replica), waited && c.isRetired(n, d.Replica):
+		case c.isTruncated(n, d.Replica), isSealed, waited && hasEnded:
 			c.sim.counts.add(countExcusedDeps, 1)
 		default:
 			_ = c.sim.violate("Deps", n, "applied %s before its dependency %v (vector %v)", describe(u), d, v)

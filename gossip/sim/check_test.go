@@ -74,6 +74,11 @@ func TestChecksDetectViolations(t *testing.T) {
 			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
 			s.check.checkDeps(n, u)
 		}},
+		{"Deps", func(s *Sim, n *Node) { // as if n had not waited for a replica that can be revived
+			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
+			n.observed.pruned.records[unknown] = 0
+			s.check.checkDeps(n, u)
+		}},
 	} {
 		s, err := New(Config{Seed: 1, Nodes: 2, Engine: engine.Config{MaxInterval: time.Second}})
 		if err != nil {
