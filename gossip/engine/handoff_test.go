@@ -189,3 +189,35 @@ func TestHandoffBetweenUninformedNodes(t *testing.T) {
 		t.Errorf("the receiver has own = %q, and Clean = %t; want value, false", got, receiver.e.Clean())
 	}
 }
+
+// A node that knows of no collected deletes has none to pass on, so an uninformed receiver can take its state.
+func TestHandoffWithoutCollectedDeletes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	informed, leaver, receiver := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.mustWrite(informed, "s", "k", "value")
+	w.mustWrite(informed, "s", "k", "")
+	w.converge(time.Minute)
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+	// The receiver refuses a hole below the floor, and is cut off before its resync.
+	leaver = w.restart(leaver, leaver.e.Self().Epoch+1)
+	receiver = w.restart(receiver, receiver.e.Self().Epoch+1)
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return !m.Cleaning }
+	w.isolate(leaver)
+	w.announce()
+	w.until(time.Minute, "the receiver needs a resync", receiver.e.IsUnsure)
+	w.connectOnly(leaver, receiver)
+	w.markFailed(informed)
+	w.intercept = nil
+	w.skipChecks = true                                                             // the horizon is above every written version
+	leaver.e.RaiseHorizon(w.now, clock.Dot{Replica: receiver.e.Self(), Version: 1}) // a clean node would make the receiver clean
+	w.run(2 * time.Second)
+
+	w.mustWrite(leaver, "s", "own", "value")
+	leaver.e.BeginHandoff(w.now)
+	w.until(time.Minute, "the handoff is done", func() bool { return leaver.e.Handoff().Done })
+	if got := receiver.valueOf("own"); got != "value" || receiver.e.Clean() {
+		t.Errorf("the receiver has own = %q, and Clean = %t; want value, false", got, receiver.e.Clean())
+	}
+}

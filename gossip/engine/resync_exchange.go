@@ -34,13 +34,13 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
 	if ack.Format >= message.FormatPrunings {
 		// A resync that only merged the two states leaves this node uninformed: it would still accept deleted
-		// values from a third node. That does not matter if p has missed a collection too, because the nodes
-		// that took part in that collection know of every delete that p has collected.
-		peerIsUninformed := syn.Unsure
+		// values from a third node. That does not matter if p knows of no collected deletes. Nor does it if p has
+		// missed a collection too, because the nodes that took part in that one know of every delete that p has collected.
+		acceptsUninformed := syn.Unsure
 		if ack.Format < message.FormatPages { // an earlier release says only that it wants a resync
-			peerIsUninformed = syn.Cleaning
+			acceptsUninformed = syn.Cleaning
 		}
-		mayKnowLess := e.state.isUninformed() && !peerIsUninformed
+		mayKnowLess := e.state.isUninformed() && !acceptsUninformed
 		ack.Stale = mayKnowLess || e.recovery.wantsToSurvey(now, p)
 		ack.Clean = e.Clean()
 	}
