@@ -146,6 +146,11 @@ func (s *swarm) replaceUnderNewName() {
 	if s.joined >= 12 {
 		return
 	}
+	// A deployment stops while a new node is not ready. Otherwise, it could kill the last node that knows of the
+	// collected deletes, and only Retire helps then.
+	if slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && n.Engine().IsUnsure() }) {
+		return
+	}
 	s.seen["replaced under a new name"]++
 	victim := s.randomUpNode()
 	s.join()
@@ -158,7 +163,7 @@ func (s *swarm) replaceUnderNewName() {
 		s.work(time.Second) // a majority must outlive the next round of reports
 	}
 	// On a lossy network, the new node's resync can take much longer. If the next crash came first, it could cost
-	// the majority, or the last node that knows of the collected deletes. Only Retire helps then.
+	// the majority.
 	for i := 0; i < 300 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
 		_ = s.Run(time.Second)
 	}
