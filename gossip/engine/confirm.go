@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // Copies is the number of nodes, including the writer, that must have a write for it to be
@@ -35,11 +36,8 @@ type Inquiry struct {
 	copies  Copies
 	written []DigestEntry
 	self    clock.Replica // this node's incarnation when written was taken
+	pruned  clock.Entry   // the entry of written that was pruned by then, or zero
 }
-
-// Written returns the highest version that this node wrote in each of its three most recent
-// incarnations that have writes and are not pruned, oldest first. The caller may modify the slice.
-func (e *Engine) Written() []DigestEntry { return e.state.writtenVersions() }
 
 // Inquire starts asking members to acknowledge everything that this node has written so far. It
 // keeps asking until [Engine.EndInquiries] is called. Call [Engine.IsConfirmed] after each Step,
@@ -64,7 +62,9 @@ func (e *Engine) EndInquiries() { e.acks.Stop() }
 
 // renewInquiry makes q cover everything that this node has written so far.
 func (e *Engine) renewInquiry(q *Inquiry) {
-	q.written, q.self = e.Written(), e.state.self
+	q.written = e.OwnVersions()
+	q.self = e.state.self
+	q.pruned = e.state.latestPruned()
 	e.acks.Want(q.written)
 }
 
@@ -80,7 +80,8 @@ func (e *Engine) IsConfirmed(now time.Time, q *Inquiry) bool {
 	if e.state.isRetired(e.state.self) && e.incarnation.phase == running {
 		return false // the next incarnation may have to reissue the writes
 	}
-	if q.self != e.state.self || slices.ContainsFunc(q.written, func(d DigestEntry) bool { return e.IsVanished(d.Replica) }) {
+	wasPrunedSince := func(d DigestEntry) bool { return d.Entry != q.pruned && e.IsVanished(d.Replica) }
+	if q.self != e.state.self || q.pruned != e.state.latestPruned() || slices.ContainsFunc(q.written, wasPrunedSince) {
 		e.renewInquiry(q)
 		e.acks.RetryAt(now)
 	}
@@ -159,11 +160,19 @@ func (e *Engine) requestAck(now time.Time, p *peer, repeat bool, out *Output) {
 	if repeat && e.hasRestarted(p) {
 		e.acks.Forget(p.name)
 	}
-	if e.acks.Ask(p.name, repeat) {
-		m := e.newMessage(now, p, Live, 0)
-		m.Same, m.Digest.Entries = true, e.acks.Wanted()
-		out.send(p.name, e.broadcast.links.To(p.name) != nil, m)
+	writes := e.acks.Ask(p.name, repeat, e.ackRequestLimit(p))
+	if len(writes) == 0 {
+		return
 	}
+	m := e.newMessage(now, p, Live, 0)
+	m.Same = true
+	m.Digest.Entries = writes
+	out.send(p.name, e.ackNeedsStream(p.name, m), m)
+}
+
+// ackNeedsStream reports whether an ack request to a peer, or the answer to one, is sent on a stream.
+func (e *Engine) ackNeedsStream(to string, m *Message) bool {
+	return e.broadcast.links.To(to) != nil || e.cfg.Codec.Size(m) > e.cfg.MaxDatagram
 }
 
 // retryAckRequests repeats the unanswered ack requests when a retry is due, and asks more members.
@@ -178,14 +187,27 @@ func (e *Engine) retryAckRequests(now time.Time, out *Output) {
 	e.requestAcks(now, true, out)
 }
 
-// onWriteAck handles a member's answer to an ack request, and sends it the next request if this
-// node has written more since.
+// onWriteAck handles a member's answer to an ack request, and sends it the next request if it has
+// more writes to acknowledge.
 func (e *Engine) onWriteAck(now time.Time, p *peer, m *Message, out *Output) {
-	e.acks.Record(p.name, e.Written(), m.Digest.Entries)
+	e.recordAck(p, m.Digest.Entries)
 	if e.acks.Answered(p.name, ignoresAckRequests(m)) && e.acks.Active() && p.state != PeerRemoved {
 		e.requestAck(now, p, false, out)
 	}
 }
+
+// recordAck records the versions that a member has acknowledged.
+func (e *Engine) recordAck(p *peer, digest []DigestEntry) {
+	own := e.OwnVersions()
+	e.acks.Record(p.name, own, digest)
+	if !acksPruned(max(p.format, p.announcedFormat)) {
+		e.acks.Record(p.name, own, []DigestEntry{{Entry: e.state.latestPruned()}}) // otherwise it would never confirm
+	}
+}
+
+// acksPruned reports whether a node whose newest format is f acknowledges pruned incarnations. Releases up to 0.6
+// leave them out of their answers.
+func acksPruned(f Format) bool { return f >= message.FormatSummaries }
 
 // ignoresAckRequests reports whether the sender of a message runs a release without ack requests.
 // Such a node takes them for ordinary LIVE messages, and answers immediately, whether or not it has
@@ -205,7 +227,7 @@ func (e *Engine) recordLegacyAck(p *peer, m *Message) {
 			digest[i].Version = p.outgoing.ours.Version(d.Replica)
 		}
 	}
-	e.acks.Record(p.name, e.Written(), digest)
+	e.recordAck(p, digest)
 }
 
 // answerAckRequests answers the ack requests whose writes this node has by now.
@@ -225,9 +247,25 @@ func (e *Engine) answerAckRequests(now time.Time, out *Output) {
 			}
 			m.Digest.Entries = append(m.Digest.Entries, d)
 		}
-		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.broadcast.links.To(q.From) != nil, Stored: true, Message: m})
+		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.ackNeedsStream(q.From, m), Stored: true, Message: m})
 	}
 }
 
-// maxAckRequestEntries limits the number of replicas in an ack request.
-const maxAckRequestEntries = 16
+// ackRequestLimit returns how many incarnations one ack request to p may name. A writer that has more sends
+// several requests, one after the other.
+func (e *Engine) ackRequestLimit(p *peer) int {
+	const (
+		maxBytes   = 16 << 10
+		minEntries = 2 // otherwise, new writes could keep the earlier incarnations out of every request
+	)
+	fit := min(maxBytes, e.packer.halfMessage()) / (len(e.state.self.Node) + dotSize)
+	return max(minEntries, min(fit, maxAckRequestEntries(max(p.format, p.announcedFormat))))
+}
+
+// maxAckRequestEntries returns how many incarnations a node whose newest format is f accepts in an ack request.
+func maxAckRequestEntries(f Format) int {
+	if f < message.FormatSummaries {
+		return 16
+	}
+	return 1024
+}

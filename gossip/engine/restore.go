@@ -148,6 +148,7 @@ func (st *state) restoreMark(m record.Mark) {
 // engine assumes the worst case.
 func (e *Engine) Restored(now time.Time) {
 	life := e.state.journal.life
+	e.state.restoredEpoch = life.Epoch
 	if life.Epoch >= e.state.self.Epoch {
 		e.state.resumeAs(e.nextEpoch(now, clock.Replica{Node: e.state.self.Node, Epoch: life.Epoch}))
 	}

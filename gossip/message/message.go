@@ -132,7 +132,8 @@ type Message struct {
 	Relays bool
 	// Unsure indicates that the open holes in this message may hide live updates, so a node that
 	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync. In a SYN, it
-	// indicates that the sender is leaving and may have missed collected deletes; releases up to 0.5 ignore it there.
+	// indicates that the sender is leaving, and either knows of no collected deletes or may have missed some;
+	// releases up to 0.5 ignore it there.
 	Unsure bool
 	// Cleaning, in a SYN, requests a snapshot for a resync: everything that the sender lacks up to
 	// a clean peer's vector, without truncation. In the ACK, it indicates that the peer agrees.
@@ -484,6 +485,10 @@ const (
 	FormatPrunings
 	// FormatPages adds Message.Checkpoint, Message.Doubts, and Message.Page.
 	FormatPages
+
+	// FormatSummaries adds no field. It shows that a node accepts tokens that summarize the writer's earlier
+	// incarnations, and ack requests that name a pruned incarnation or more than 16 incarnations.
+	FormatSummaries
 
 	// Formats is the number of formats.
 	Formats

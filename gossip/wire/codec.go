@@ -15,7 +15,7 @@ const (
 	// Version is the oldest supported wire version. Every node can read it.
 	Version = 5
 	// Newest is the newest supported wire version.
-	Newest = 14
+	Newest = 15
 )
 
 // Errors that [Codec.Decode] wraps. Test for them with [errors.Is].

@@ -68,6 +68,8 @@ func TestGolden(t *testing.T) {
 			"ce00100000ce00010000c0c090cd0600c290c09a00a16400009104009000c296040302050701c0c090",
 		message.FormatPages: "dc00150ea47465737404a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
 			"ce00100000ce00010000c0c09000c290c0c0c09501a164c3070090",
+		message.FormatSummaries: "dc00150fa47465737404a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418" +
+			"ce00100000ce00010000c0c09000c290c0c0c09501a164c3070090",
 	}
 	const withCheckpoint = "dc00150ea47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce" +
 		"00100000ce00010000c0c09000c290c0c0c096010400a162ff0090"
@@ -192,6 +194,10 @@ func samples() []*message.Message {
 		sample(message.Ack, func(m *message.Message) {
 			m.Format = message.FormatPages
 			m.Doubts = &message.Doubts{Ranges: []message.Range{{Replica: a, From: 2, Through: 9}}, Awaited: []clock.Entry{entry(a, 9)}}
+		}),
+		sample(message.Pull, func(m *message.Message) {
+			m.Format = message.FormatSummaries
+			m.Page = &message.Page{Table: message.SeatTable, After: "d", Buckets: []uint64{7, 0}, More: true}
 		}),
 	}
 }

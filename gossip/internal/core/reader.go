@@ -17,7 +17,8 @@ type Reader interface {
 	Self() clock.Replica
 	LastVersion() clock.Version
 	Published() clock.Version
-	Written() []engine.DigestEntry
+	OwnVersions() []engine.DigestEntry
+	RecoveredEpoch() uint64
 	Succeeds(now time.Time, epoch uint64) bool
 	Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int)
 	Intake() *engine.Intake
@@ -37,6 +38,8 @@ type Reader interface {
 	Early(now time.Time) (id clock.Replica, until clock.Timestamp)
 	Lacks(d clock.Dot) uint64
 	HasSeen(d clock.Dot) (seen, void bool)
+	History(node string, from, through uint64) engine.History
+	LacksUpdatesOf(node string, through uint64) bool
 	IsInDoubt(d clock.Dot) bool
 	IsForgotten(id clock.Replica) bool
 	IsVanished(id clock.Replica) bool
@@ -71,6 +74,7 @@ type Reader interface {
 	Lives() (living, others []clock.Replica)
 	Links() int
 	Upgraded() bool
+	HasPeerOlderThan(f engine.Format) bool
 	HasLeft(node string) bool
 	IsGone(node string) bool
 	IsAbsent(node string) bool

@@ -242,6 +242,29 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 		if !seen || inDoubt {
 			return false
 		}
+		switch checkEarlier(e, t.replica.Node, t.earlier) {
+		case behind:
+			return false
+		case undecided:
+			a.err = tooOldError{}
+			return true
+		case covered:
+		}
 	}
 	return true
+}
+
+// checkEarlier reports whether the engine has seen the writes of a node that a summary stands for.
+func checkEarlier(e core.Reader, node string, s summary) coverage {
+	if s.through == 0 {
+		return covered
+	}
+	if !e.Clean() {
+		return behind
+	}
+	result := s.compare(e.History(node, s.from, s.through))
+	if result == undecided && e.LacksUpdatesOf(node, s.through) {
+		return behind // the missing updates may decide it
+	}
+	return result
 }

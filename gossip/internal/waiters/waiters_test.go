@@ -90,7 +90,7 @@ func TestAwaitWaitsForDoubtedWrite(t *testing.T) {
 			{[]engine.DigestEntry{entry(first, 5), entry(second, 1)}, nil},
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if err := s.Await(ctx, encodeToken(coretest.Cluster, "writer", tt.written)); !errors.Is(err, tt.want) {
+			if err := s.Await(ctx, encodeToken(coretest.Cluster, "writer", tt.written, summary{})); !errors.Is(err, tt.want) {
 				t.Errorf("Await(%v) = %v, want %v", tt.written, err, tt.want)
 			}
 			cancel()
@@ -109,7 +109,7 @@ func TestToken(t *testing.T) {
 	}
 	name := strings.Repeat("n", 128)
 	for _, written := range [][]engine.DigestEntry{nil, {entry(1_700_000_000_000, 12_345)}, {entry(largest-2, largest), entry(largest-1, largest), entry(largest, largest)}} {
-		token := encodeToken("c", name, written)
+		token := encodeToken("c", name, written, summary{})
 		if len(token) > 110 || strings.Trim(token, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_") != "" {
 			t.Errorf("token %s has %d characters, want at most 110 that are URL-safe", token, len(token))
 		}
@@ -134,7 +134,7 @@ func TestToken(t *testing.T) {
 				t.Errorf("decodeToken(%q) = %v, want ErrToken", token[:i], err)
 			}
 		}
-		for cause, bad := range map[string]string{"another cluster": token, "newer release": "2" + token[1:], "too long": strings.Repeat(token, 20)} {
+		for cause, bad := range map[string]string{"another cluster": token, "newer release": "3" + token[1:], "too long": strings.Repeat(token, 20)} {
 			if _, err := decodeToken("d", bad); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), cause) {
 				t.Errorf("got %v, want ErrToken with %q", err, cause)
 			}

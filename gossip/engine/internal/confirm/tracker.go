@@ -2,7 +2,7 @@
 // that this node sends, and an [Inbox] holds the ones that it has received. Both only decide: the
 // engine knows who the members are, and builds the messages.
 //
-// A set of writes is a list of digest entries, one for each of the writer's recent incarnations, in
+// A set of writes is a list of digest entries, at most one for each of the writer's incarnations, in
 // ascending order.
 package confirm
 
@@ -42,9 +42,6 @@ type peer struct {
 
 // Want sets the writes that requests ask for.
 func (t *Tracker) Want(writes []message.DigestEntry) { t.wanted = writes }
-
-// Wanted returns the writes that requests ask for.
-func (t *Tracker) Wanted() []message.DigestEntry { return t.wanted }
 
 // Start records that a caller waits for acknowledgments, and that at least fanout peers are to be
 // asked. It reports whether no other caller was waiting.
@@ -90,18 +87,25 @@ func (t *Tracker) Retry(now time.Time) bool {
 	return true
 }
 
-// Ask reports whether to send a peer a request for the wanted writes, and if so records it as sent. A
-// peer has one request at a time, unless repeat is set.
-func (t *Tracker) Ask(name string, repeat bool) bool {
+// Ask returns the writes to request from a peer, and records the request as sent. These are the newest
+// wanted entries that the peer has not acknowledged, at most limit of them. It returns nil if there are none, or if
+// the peer has an unanswered request and repeat is false.
+func (t *Tracker) Ask(name string, repeat bool, limit int) []message.DigestEntry {
 	if t.Acked(name, t.wanted) {
-		return false
+		return nil
 	}
 	p := t.peer(name)
 	if p.pending != nil && !repeat {
-		return false
+		return nil
 	}
-	p.pending = t.wanted
-	return true
+	p.pending = nil
+	for _, d := range t.wanted {
+		if vector.VersionIn(p.acked, d.Replica) < d.Version {
+			p.pending = append(p.pending, d)
+		}
+	}
+	p.pending = p.pending[max(0, len(p.pending)-limit):]
+	return p.pending
 }
 
 // Record records which of the writes a peer has, according to its digest.
@@ -222,5 +226,10 @@ func (t *Tracker) search(acked []message.DigestEntry, name string) int {
 
 // covers reports whether acked includes all versions of writes.
 func covers(acked, writes []message.DigestEntry) bool {
-	return !slices.ContainsFunc(writes, func(d message.DigestEntry) bool { return vector.VersionIn(acked, d.Replica) < d.Version })
+	for _, d := range slices.Backward(writes) { // usually, only the latest incarnation is missing
+		if vector.VersionIn(acked, d.Replica) < d.Version {
+			return false
+		}
+	}
+	return true
 }

@@ -137,7 +137,7 @@ var thirdParty = map[string][]string{
 	"github.com/prometheus/client_golang": {"gossip", "gossip/group", "gossip/internal/metrics", "gossip/internal/tests/fixture", "examples/..."},
 	"github.com/klauspost/compress":       {"gossip/transport/stream"},
 	"github.com/vmihailenco/tagparser/v2": {"model/internal/value"},
-	"github.com/zeebo/xxh3":               {"gossip/engine/internal/updates", "gossip/internal/roster"},
+	"github.com/zeebo/xxh3":               {"gossip/engine/internal/updates", "gossip/internal/roster", "gossip/internal/waiters"},
 	"github.com/coder/websocket":          {"examples/board"},
 	"github.com/hashicorp/golang-lru":     {"examples/cache"},
 	"filippo.io/age":                      {"examples/secretfile"},

@@ -1,0 +1,133 @@
+package engine
+
+import (
+	"math"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// Written returns the highest version that this node wrote in each of its incarnations that have
+// writes and are not pruned, oldest first. The caller may modify the slice.
+func (e *Engine) Written() []DigestEntry {
+	return e.state.unprunedVersions(e.state.self.Node, 0, e.state.self.Epoch)
+}
+
+// OwnVersions returns the versions that another node needs in order to reflect this node's writes, oldest first:
+// those of [Engine.Written], and that of the latest pruned incarnation. The caller may modify the slice.
+//
+// No update of a pruned incarnation remains. But a node that is new or was away may lack its deletes, or the
+// writes that replaced its values. Such a node learns of all of this node's prunings in one record, and is dirty
+// until it has resynced. So the latest pruning stands for the others.
+func (e *Engine) OwnVersions() []DigestEntry {
+	all := e.Written()
+	pruned := e.state.latestPruned()
+	if pruned.Version == 0 {
+		return all
+	}
+	i, _ := slices.BinarySearchFunc(all, pruned.Replica, func(d DigestEntry, id clock.Replica) int { return d.Replica.Compare(id) })
+	return slices.Insert(all, i, DigestEntry{Entry: pruned})
+}
+
+func (st *state) unprunedVersions(node string, from, through uint64) []DigestEntry {
+	var all []DigestEntry
+	for _, r := range st.order.ofNode(node) {
+		inRange := from <= r.id.Epoch && r.id.Epoch <= through
+		if inRange && r.version > 0 && !r.pruned {
+			all = append(all, DigestEntry{Entry: clock.Entry{Replica: r.id, Version: r.version}})
+		}
+	}
+	return all
+}
+
+// latestPruned returns this node's latest pruned incarnation that had writes, or a zero entry. It skips
+// sealed prunings, because not all nodes know their versions.
+func (st *state) latestPruned() clock.Entry {
+	t := st.retired.Of(st.self.Node)
+	if t == nil {
+		return clock.Entry{}
+	}
+	for _, p := range slices.Backward(t.Prunings) {
+		if p.Epoch < st.self.Epoch && p.Version > 0 && isRevivable(p) {
+			return clock.Entry{Replica: clock.Replica{Node: t.Node, Epoch: p.Epoch}, Version: p.Version}
+		}
+	}
+	return clock.Entry{}
+}
+
+// isRevivable reports whether a pruning is in effect, and is not sealed.
+func isRevivable(p message.Pruning) bool { return !p.IsRevived() && p.Turn != message.Sealed }
+
+// A History lists the versions that this node has of one node's incarnations. It leaves out
+// incarnations without writes.
+type History struct {
+	// Unpruned and Pruned have one entry for each incarnation, oldest first. Pruning moves an entry from the
+	// first list to the second, and keeps its version.
+	Unpruned, Pruned []DigestEntry
+	// Sealed counts the epochs whose pruning is sealed. They are in neither list, because not all nodes
+	// know their versions.
+	Sealed uint64
+}
+
+// History returns the history of a node's incarnations in an inclusive range of epochs. The caller may modify
+// the result. It is safe for concurrent readers.
+func (e *Engine) History(node string, from, through uint64) History {
+	h := History{Unpruned: e.state.unprunedVersions(node, from, through)}
+	t := e.state.retired.Of(node)
+	if t == nil || from > through {
+		return h
+	}
+	// Count all pruned epochs in the range, and then subtract those that are not sealed.
+	h.Sealed = countPruned(t, through) - countPruned(t, max(from, 1)-1)
+	for _, p := range t.Prunings {
+		if p.Epoch < from || p.Epoch > through || !isRevivable(p) {
+			continue
+		}
+		h.Sealed--
+		if p.Version > 0 {
+			id := clock.Replica{Node: node, Epoch: p.Epoch}
+			h.Pruned = append(h.Pruned, DigestEntry{Entry: clock.Entry{Replica: id, Version: p.Version}})
+		}
+	}
+	return h
+}
+
+// countPruned returns how many of the epochs from 1 to through t prunes.
+func countPruned(t *Retirement, through uint64) uint64 {
+	return min(t.Before, through) - countThrough(t.Kept, through) + countThrough(t.Vanished, through)
+}
+
+// countThrough returns how many of the sorted epochs are at most through.
+func countThrough(epochs []uint64, through uint64) uint64 {
+	n, found := slices.BinarySearch(epochs, through)
+	if found {
+		n++
+	}
+	return uint64(n)
+}
+
+// LacksUpdatesOf reports whether this node knows of updates that it lacks, and that a node wrote in an
+// incarnation up to and including an epoch. It is safe for concurrent readers.
+func (e *Engine) LacksUpdatesOf(node string, through uint64) bool {
+	for id := range e.state.heads { // order: any one will do
+		if id.Node == node && id.Epoch <= through {
+			return true
+		}
+	}
+	return slices.ContainsFunc(e.state.order.ofNode(node), func(r *replica) bool {
+		return r.id.Epoch <= through && !r.pruned && r.version < r.head
+	})
+}
+
+// RecoveredEpoch returns the epoch up to which this node has recovered the writes of its earlier incarnations.
+// While it may still be fetching them from its peers, that is the epoch of its stored state, or 0 if it had none.
+// It is safe for concurrent readers.
+func (e *Engine) RecoveredEpoch() uint64 {
+	isCatchingUp := e.catchup.peer != nil || e.recovery.resync.stage == fetching
+	isFetchingOwn := isCatchingUp && e.LacksUpdatesOf(e.state.self.Node, math.MaxUint64)
+	if e.initialSync.starting || isFetchingOwn {
+		return e.state.restoredEpoch
+	}
+	return e.state.self.Epoch
+}

@@ -1,0 +1,153 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+// unsyncedDir returns an option that gives a node a directory, and does not make its writes wait for the disk.
+func unsyncedDir(t *testing.T) fixture.Option {
+	dir := t.TempDir()
+	return func(c *gossip.Config) {
+		c.Dir = dir
+		c.Sync = gossip.SyncNever
+	}
+}
+
+// restartAndWrite restarts a node several times. Each run writes a key of its own.
+func restartAndWrite(t *testing.T, net *memnet.Network, n *fixture.Node, runs int, opts ...fixture.Option) *fixture.Node {
+	for run := range runs {
+		n = restart(t, net, n, opts...)
+		n.Set(t, fmt.Sprint("run", run), "v")
+		time.Sleep(time.Second)
+	}
+	return n
+}
+
+// The writes of later incarnations overtake the backlog of the first. Confirm and Await wait for the backlog too.
+func TestBacklogOfEarlierIncarnation(t *testing.T) {
+	calls := map[string]func(ctx context.Context, writer, reader *fixture.Node) error{
+		"Confirm": func(ctx context.Context, writer, _ *fixture.Node) error { return writer.Confirm(ctx, gossip.All) },
+		"Await": func(ctx context.Context, writer, reader *fixture.Node) error {
+			return reader.Await(ctx, writer.Token())
+		},
+	}
+	for name, call := range calls {
+		for _, runs := range []int{3, 18} { // a token cannot list 18 incarnations
+			t.Run(fmt.Sprint(name, "/", runs), func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 10 * time.Millisecond}})
+					dir := unsyncedDir(t)
+					reader := fixture.Start(t, net, "reader")
+					writer := fixture.Start(t, net, "writer", dir)
+					fixture.Must(t, writer.Synced(t.Context()))
+					net.SetBandwidth("writer", 1_000_000)
+					net.Partition([]string{"writer"}, []string{"reader"})
+					random := rand.NewChaCha8([32]byte{})
+					value := make([]byte, 5000)
+					for i := range 800 {
+						_, _ = random.Read(value)
+						writer.Set(t, fmt.Sprint(i), string(value))
+					}
+					time.Sleep(5 * time.Second)
+					net.Heal()
+					writer = restartAndWrite(t, net, writer, runs, dir)
+					if reader.Map.Len() == writer.Map.Len() {
+						t.Fatal("the backlog arrived before the call")
+					}
+
+					fixture.Must(t, call(within(t, 10*time.Minute), writer, reader))
+					if got, want := reader.Map.Len(), writer.Map.Len(); got != want {
+						t.Errorf("%s returned nil while the reader had %d of %d keys", name, got, want)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Confirm and Await cover the deletes of an incarnation that was pruned while the reader was away.
+func TestDeleteOfPrunedIncarnation(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		writer := fixture.Start(t, net, "writer", collectQuickly)
+		other := fixture.Start(t, net, "other", collectQuickly)
+		reader := fixture.Start(t, net, "reader", collectQuickly)
+		other.Set(t, "k", "v")
+		fixture.Eventually(t, time.Minute, "the key spreads", fixture.HaveLen(1, writer, reader))
+		net.Partition([]string{"reader"})
+		writer.Delete(t, "k")
+		fixture.Must(t, writer.Confirm(within(t, time.Minute), 2))
+		time.Sleep(time.Minute)
+		writer = restart(t, net, writer, collectQuickly)
+		time.Sleep(time.Minute) // the first incarnation is pruned
+
+		token := writer.Token()
+		if err := reader.Await(within(t, time.Second), token); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Await during the partition = %v, want a timeout", err)
+		}
+		net.SetFaults(memnet.Faults{MinDelay: 100 * time.Millisecond})
+		net.Heal()
+		if err := writer.Confirm(within(t, time.Minute), 3); err != nil || reader.Map.Len() != 0 {
+			t.Errorf("Confirm = %v with %d keys, want nil and none", err, reader.Map.Len())
+		}
+		if err := reader.Await(within(t, time.Minute), token); err != nil || reader.Map.Len() != 0 {
+			t.Errorf("Await = %v with %d keys, want nil and none", err, reader.Map.Len())
+		}
+	})
+}
+
+// Tokens stay short and valid while their incarnations are pruned, even if the writer was still catching up.
+func TestTokensOfManyIncarnations(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 10 * time.Millisecond}})
+		reader := fixture.Start(t, net, "reader", collectQuickly)
+		writer := restartAndWrite(t, net, fixture.Start(t, net, "writer"), 30, collectQuickly)
+		writer = restart(t, net, writer, collectQuickly)
+		var tokens []string
+		for run := range 30 {
+			for range 10 {
+				tokens = append(tokens, writer.Token())
+				time.Sleep(10 * time.Millisecond)
+			}
+			reader.Delete(t, fmt.Sprint("run", run*7%30))
+			time.Sleep(3 * time.Second)
+		}
+		for i, token := range tokens {
+			if len(token) > 110 {
+				t.Fatalf("token %d has %d characters, want at most 110", i, len(token))
+			}
+		}
+		for _, n := range []*fixture.Node{reader, writer, fixture.Start(t, net, "new")} {
+			fixture.Must(t, n.Await(within(t, time.Minute), tokens...))
+		}
+	})
+}
+
+// Release 0.6 rejects a token with a summary and a long ack request, and acknowledges no pruned incarnation.
+func TestManyIncarnationsInMixedCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		fixture.Start(t, net, "other")
+		writer := restartAndWrite(t, net, fixture.Start(t, net, "writer"), 20)
+		writer.Delete(t, "run1")
+		time.Sleep(2 * time.Minute) // the key's incarnation is pruned
+		if token := writer.Token(); !strings.HasPrefix(token, "2") {
+			t.Errorf("Token = %s, want version 2", token)
+		}
+		startFakePeer(t, net, "old", 0, int(message.FormatSummaries), "writer")
+		fixture.Eventually(t, time.Minute, "tokens have version 1", func() bool { return strings.HasPrefix(writer.Token(), "1") })
+		fixture.Must(t, writer.Confirm(within(t, time.Minute), 3))
+	})
+}
