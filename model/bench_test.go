@@ -300,3 +300,31 @@ func BenchmarkSetContains(b *testing.B) {
 		})
 	}
 }
+
+func BenchmarkMapEdit(b *testing.B) {
+	b.Run("string", func(b *testing.B) { benchmarkEdit(b, [2]string{"even", "odd"}) })
+	type route struct {
+		Addr   string
+		Weight int
+	}
+	b.Run("struct", func(b *testing.B) { benchmarkEdit(b, [2]route{{"web:80", 1}, {"web:80", 2}}) })
+}
+
+// benchmarkEdit measures an edit that changes 100 keys.
+func benchmarkEdit[V any](b *testing.B, values [2]V) {
+	var m model.Map[V]
+	h := testhost.Attach(&m)
+	keys := make([]string, 100)
+	for i := range keys {
+		keys[i] = fmt.Sprint(i)
+	}
+	for i := 0; b.Loop(); i++ {
+		h.Log = h.Log[:0]
+		m.Edit(ctx, func(e *model.MapEdit[V]) error {
+			for _, key := range keys {
+				e.Set(key, values[i%2])
+			}
+			return nil
+		})
+	}
+}

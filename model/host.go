@@ -3,7 +3,6 @@ package model
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
@@ -53,8 +52,8 @@ type Tx struct {
 	// being the latest, or on the absence of an update.
 	Repairing bool
 	// MissingThrough is set by a [Host] that is catching up or repairing, and is otherwise 0. The model may lack
-	// updates with timestamps up to this one. A stored update that is no newer may thus be outdated, so the
-	// model must not skip a write because of it.
+	// updates with timestamps up to this one. A stored update that is no newer may thus be outdated.
+	// The built-in models do not use it.
 	MissingThrough clock.Timestamp
 	// NeededContext, which a [Host] may set, lets a model shorten contexts. Given a retained update, it returns the part
 	// of that update's Context that a draft must repeat when it supersedes the update. All members have seen the rest
@@ -84,30 +83,6 @@ func (tx *Tx) putGroup(drafts []Draft) {
 	} else {
 		tx.drafts = append(tx.drafts, drafts...)
 	}
-}
-
-// Shrink removes drafts of a [Map.Edit] that would not change the map on this node, and reports whether it
-// removed any. A [Host] calls it if the drafts exceed a limit, and tries again for as long as it returns
-// true. The model must not have changed since the drafts were added.
-//
-// A draft that may have to replace a missing update is not dropped. It is moved out of the atomic group, and
-// written after the group.
-func (tx *Tx) Shrink() bool {
-	if tx.edit.m == nil {
-		return false
-	}
-	size := min(1, len(tx.drafts))
-	for size < len(tx.drafts) && tx.drafts[size].Joined {
-		size++
-	}
-	group, separate := tx.edit.shrink(tx.drafts[:size])
-	before := len(tx.drafts)
-	tx.drafts = slices.Concat(group, separate, tx.drafts[size:])
-	if len(tx.drafts) > 0 {
-		tx.drafts[0].Joined = false
-	}
-	split := size > 1 && len(separate) > 0
-	return split || len(tx.drafts) < before
 }
 
 // Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.

@@ -28,7 +28,7 @@ func (h *behindHost) Write(ctx context.Context, wait bool, f func(*model.Tx) err
 	})
 }
 
-// An unchanged value is written only once, so a watch that answers each change with an edit does not spin.
+// An unchanged value is never written, so a watch that answers each change with an edit does not spin.
 func TestUnchangedEditWhileBehind(t *testing.T) {
 	var m model.Map[string]
 	h := &behindHost{Host: testhost.New(&m)}
@@ -38,19 +38,28 @@ func TestUnchangedEditWhileBehind(t *testing.T) {
 	for range 3 {
 		must(t, m.Edit(ctx, func(e *model.MapEdit[string]) error { return e.Set("k", "v") }))
 	}
-	if got := len(h.Log) - 1; got != 1 {
-		t.Errorf("three edits wrote %d updates, want 1", got)
+	if got := len(h.Log) - 1; got != 0 {
+		t.Errorf("three edits wrote %d updates, want 0", got)
 	}
 }
 
-func TestOversizedEditWhileBehind(t *testing.T) {
+func TestOversizedEditInEveryState(t *testing.T) {
+	t.Run("current", func(t *testing.T) { testOversizedEdit(t, false) })
+	t.Run("behind", func(t *testing.T) { testOversizedEdit(t, true) })
+}
+
+func testOversizedEdit(t *testing.T, behind bool) {
 	var m model.Map[string]
 	h := &behindHost{Host: testhost.New(&m), shrinks: true}
 	must(t, m.Bind(h))
 	must(t, m.Set(ctx, "same", "v"))
 	must(t, m.Set(ctx, "read", "v"))
-	h.missingThrough = h.HLC.Last()
+	must(t, m.Set(ctx, "forced", "v"))
+	if behind {
+		h.missingThrough = h.HLC.Last()
+	}
 	must(t, m.Edit(ctx, func(e *model.MapEdit[string]) error {
+		must(t, e.SetTTL("forced", "v", 0))
 		e.Get("read")
 		e.Delete("absent")
 		for _, key := range []string{"same", "new1", "read", "new2"} {
@@ -59,14 +68,14 @@ func TestOversizedEditWhileBehind(t *testing.T) {
 		return nil
 	}))
 	var groups [][]string
-	for i := 2; i < len(h.Log); i++ {
+	for i := 3; i < len(h.Log); i++ {
 		if h.Log[i].Time != h.Log[i-1].Time {
 			groups = append(groups, nil)
 		}
 		last := len(groups) - 1
 		groups[last] = append(groups[last], string(h.Log[i].Key))
 	}
-	if got, want := fmt.Sprint(groups), "[[new1 new2] [absent] [same]]"; got != want {
+	if got, want := fmt.Sprint(groups), "[[new1 new2] [forced]]"; got != want {
 		t.Errorf("the edit wrote the groups %s, want %s", got, want)
 	}
 }

@@ -241,7 +241,7 @@ type encoding struct {
 type decoder func(*Update) (any, error)
 
 // compareAndSet implements Map.CompareAndSet. The arguments from and to are the encodings of its values.
-func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder) error {
+func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder, isUnchanged func(*Update) bool) error {
 	return m.write(ctx, true, func(tx *Tx) error {
 		u := m.lookupLocked(key)
 		same := from.err == nil && m.holds(u, from.bytes)
@@ -252,8 +252,8 @@ func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, 
 		if !same {
 			return cmp.Or(from.err, ErrChanged)
 		}
-		if to.err == nil {
-			tx.putGroup(committedEdit{m: m}.resolve([]Draft{m.draft(key, to.bytes, keepExpiry)}))
+		if to.err == nil && !isUnchanged(u) {
+			tx.Put(Draft{Key: unsafeBytes(key), Value: to.bytes, Kind: m.kind, Expires: u.Expires})
 		}
 		return to.err
 	})

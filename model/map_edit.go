@@ -5,36 +5,22 @@ import (
 	"context"
 	"slices"
 	"time"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Edit calls f to read and write several keys atomically. Keys that f does not set or delete are
-// not written. If f returns an error, Edit writes nothing and returns that error. As with
-// [Map.Update], f runs with the whole node locked, must not call the node or its handles, and may
-// run twice.
+// Edit calls f to read and write several keys atomically. If f returns an error, Edit writes nothing and
+// returns that error. As with [Map.Update], f runs with the whole node locked, must not call the node or
+// its handles, and may run twice.
 //
-// An edit within the limits below writes all keys that f sets, even those whose values stay the same. The
-// exception is an edit that only calls [MapEdit.Set] with unchanged values, which writes nothing. A value
-// that was stored with other fields or in another format counts as changed, even if it decodes the same.
-// While the node is catching up or repairing, its values may be outdated, so the exception applies only to
-// keys that f has read.
+// An edit that only calls [MapEdit.Set] with unchanged values writes nothing. Any other edit writes all keys
+// that f sets or deletes. To force a write, use [MapEdit.SetTTL].
 //
-// The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
-// [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
-// state after it.
+// The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches. Of two
+// concurrent edits, the later one wins for every key that both write.
 //
-// Edits on different nodes are not isolated from each other. If two run concurrently, the later one
-// wins for every key that both write, so keys that are always written together stay consistent. If
-// a key is overwritten after the edit, other nodes may show its value from before the edit until
-// the overwrite arrives. Nodes running release 0.1 may show and forward part of an edit.
+// Edit blocks and fails as [Map.Set] does. It is limited to 2,048 keys and the size of one update, and
+// leaves out keys that don't change if it must; see the [exceptions].
 //
-// An edit can write at most 2,048 keys, and its total size must be within the limit for one update and
-// the space's quota. An edit that does not fit leaves out its unchanged values and then, if necessary, its
-// deletes of keys that have no value on this node. Concurrent writes to the omitted keys then win.
-// A node that is catching up or repairing writes those keys separately instead, except for values that f has
-// read. If the rest still does not fit, Edit writes nothing and returns gossip.ErrTooLarge or
-// gossip.ErrQuota. In other respects it blocks and fails as [Map.Set] does.
+// [exceptions]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/exceptions.md#exceptions-for-edits
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
 	return mapEdit(ctx, m, true, f)
 }
@@ -49,9 +35,6 @@ func (m *Map[V]) TryEdit(ctx context.Context, f func(e *MapEdit[V]) error) error
 func mapEdit[V any](ctx context.Context, m *Map[V], wait bool, f func(e *MapEdit[V]) error) error {
 	return m.core.write(ctx, wait, func(tx *Tx) error {
 		e := MapEdit[V]{m: m, edit: editState{room: m.core.lastEditSize}}
-		if tx.MissingThrough != 0 {
-			e.edit.reads = make(map[string]int)
-		}
 		if err := f(&e); err != nil {
 			return err
 		}
@@ -65,127 +48,32 @@ func (m *mapCore) commit(tx *Tx, e *editState) error {
 		return e.err
 	}
 	drafts := e.drafts
-	edit := committedEdit{m: m, rewritten: e.rewritten, reads: e.reads, missingThrough: tx.MissingThrough}
 	*e = editState{} // the caller may have kept e, and must not be able to change the drafts through it
 	if len(drafts) > smallEdit {
 		m.lastEditSize = min(len(drafts), maxEditSize)
 	}
-	tx.putGroup(edit.resolve(drafts))
-	tx.edit = edit
+	if !slices.ContainsFunc(drafts, func(d Draft) bool { return d.TTL != keepValue }) {
+		return nil
+	}
+	tx.edit = committedEdit{m: m}
+	for i := range drafts {
+		if drafts[i].TTL == keepValue {
+			tx.edit.unchanged = append(tx.edit.unchanged, i)
+		}
+		drafts[i].TTL = max(drafts[i].TTL, 0)
+	}
+	tx.putGroup(drafts)
 	return nil
 }
 
 // maxEditSize is the largest number of keys that an edit can write.
 const maxEditSize = 2048
 
-// keepExpiry is the TTL of a draft in a MapEdit that inherits the expiry time of the key's value.
-const keepExpiry time.Duration = -1
-
-// A committedEdit compares the drafts of an edit with the map's current values. The node must be locked.
-type committedEdit struct {
-	m              *mapCore
-	rewritten      map[string]bool // see editState
-	reads          map[string]int  // see editState
-	missingThrough clock.Timestamp // see Tx
-}
-
-// resolve fills in the inherited expiry times of an edit's drafts. It returns the drafts, or nil if they
-// only set unchanged values.
-func (e committedEdit) resolve(drafts []Draft) []Draft {
-	writes := false
-	for i := range drafts {
-		d := &drafts[i]
-		if d.TTL != keepExpiry {
-			writes = true
-			continue
-		}
-		old := e.m.lookupLocked(unsafeString(d.Key))
-		d.TTL = 0
-		if old != nil {
-			d.Expires = old.Expires
-		}
-		writes = writes || !e.isUnchanged(d, old) || e.mayReplaceMissing(d)
-	}
-	if !writes {
-		return nil
-	}
-	return drafts
-}
-
-// isUnchanged reports whether a resolved draft has the value and expiry time of old, which is the visible
-// update of its key, or nil.
-func (e committedEdit) isUnchanged(d *Draft, old *Update) bool {
-	if old == nil || d.Kind == Tombstone || d.TTL != 0 || d.Expires != old.Expires {
-		return false
-	}
-	if e.rewritten[unsafeString(d.Key)] {
-		return true
-	}
-	if bytes.Equal(d.Value, old.Value) {
-		return e.m.checkKind(old.Kind) == nil
-	}
-	return e.m.kind == kindMsgpack && e.m.holds(old, d.Value) && sameData(old.Value, d.Value)
-}
-
-// sameData reports whether two msgpack values have the same fields with the same contents. Their bytes may
-// still differ, as those of 5 and int64(5) do.
-func sameData(a, b []byte) bool {
-	codec, err := resolveCodec[any](nil)
-	if err != nil {
-		return false
-	}
-	var forms [2][]byte
-	for i, encoded := range [][]byte{a, b} {
-		v, err := codec.Decode(encoded)
-		if err != nil {
-			return false
-		}
-		forms[i], err = codec.Append(nil, v)
-		if err != nil {
-			return false
-		}
-	}
-	return bytes.Equal(forms[0], forms[1])
-}
-
-// shrink removes the drafts that set unchanged values or, if there are none, those that delete absent keys.
-// The deletes are removed last, because without them an earlier write that has yet to arrive would bring a key back.
-// It returns the rest of the group, and the removed drafts that must still be written.
-func (e committedEdit) shrink(drafts []Draft) (group, separate []Draft) {
-	for _, isNoOp := range []func(*Draft, *Update) bool{e.isUnchanged, deletesNothing} {
-		group = slices.DeleteFunc(drafts, func(d Draft) bool {
-			if !isNoOp(&d, e.m.lookupLocked(unsafeString(d.Key))) {
-				return false
-			}
-			if e.mayReplaceMissing(&d) {
-				d.Joined = false
-				separate = append(separate, d)
-			}
-			return true
-		})
-		if len(group) < len(drafts) {
-			break
-		}
-	}
-	return group, separate
-}
-
-func deletesNothing(d *Draft, old *Update) bool { return d.Kind == Tombstone && old == nil }
-
-// mayReplaceMissing reports whether a draft that changes nothing on this node must be written anyway, because
-// the node is behind, and an update that it lacks may have changed the key.
-//
-// That does not apply to a value that the edit has read and put back. Writing it would undo the missing update,
-// although the caller asked for no change.
-func (e committedEdit) mayReplaceMissing(d *Draft) bool {
-	key := unsafeString(d.Key)
-	putsBack := d.Kind != Tombstone && e.reads[key] > 0
-	if e.missingThrough == 0 || putsBack {
-		return false
-	}
-	old := tablesOf(e.m).index.Get(key)
-	return old == nil || old.Time <= e.missingThrough
-}
+// Until an edit is committed, a negative TTL marks the drafts that only MapEdit.Set has written.
+const (
+	keepExpiry time.Duration = -1 // the draft has the expiry time of the stored value
+	keepValue  time.Duration = -2 // its value is unchanged too
+)
 
 // MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
 // Edit returns.
@@ -200,9 +88,6 @@ type editState struct {
 	byKey  map[string]int // index of each key in drafts
 	room   int            // expected number of keys
 	err    error          // first error from Get
-
-	rewritten map[string]bool // the keys that only MapEdit.Rewrite has written
-	reads     map[string]int  // how often the stored value of each key was read; nil unless the node is behind
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -221,7 +106,6 @@ func (e *MapEdit[V]) Get(key string) (V, bool) {
 func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	i, ok := e.edit.byKey[key]
 	if !ok {
-		e.edit.countReads(key, +1)
 		return mapEntry(e.m, e.m.core.lookupLocked(key))
 	}
 	if e.edit.drafts[i].Kind == Tombstone {
@@ -231,15 +115,49 @@ func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	return found, true, err
 }
 
-// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not always
-// written; see [Map.Edit]. Set returns an error if value cannot be encoded.
+// Set sets the value of key and keeps the key's expiry time, if any. It returns an error if value cannot be
+// encoded.
+//
+// A value is unchanged if this node's stored value decodes to an equal one, as defined by [Map.CompareAndSet].
+// An unchanged value keeps its stored encoding, including any fields that V lacks.
 func (e *MapEdit[V]) Set(key string, value V) error {
-	return editSet(e, key, value, keepExpiry)
+	b, err := mapEncode(e.m, key, value)
+	if err != nil {
+		return err
+	}
+	old := e.m.core.lookupLocked(key)
+	e.edit.set(&e.m.core, key, b, old, mapHolds(e.m, old, value, b))
+	return nil
 }
 
+// set implements MapEdit.Set. The argument old is the visible update of key, or nil.
+func (e *editState) set(m *mapCore, key string, value []byte, old *Update, unchanged bool) {
+	d := m.draft(key, m.keep(value), keepExpiry)
+	if old != nil {
+		d.Expires = old.Expires
+	}
+	if unchanged {
+		d.Value = old.Value
+		d.Kind = old.Kind
+		d.TTL = keepValue
+	}
+	earlier := e.find(key)
+	switch {
+	case earlier == nil:
+		e.add(d)
+	case earlier.TTL < 0:
+		*earlier = d
+	case !hasValue(earlier, value): // after SetTTL or Delete, the key is written in any case, with that call's TTL
+		earlier.Value = d.Value
+		earlier.Kind = d.Kind
+	}
+}
+
+func hasValue(d *Draft, value []byte) bool { return d.Kind != Tombstone && bytes.Equal(d.Value, value) }
+
 // Rewrite is for package gossip/sealed; applications do not need it. It is like [MapEdit.Set] for a value
-// that is equivalent to the current one, and counts as unchanged even if its encoding differs. It does
-// nothing if the edit has already written key. The call of Get that compared the values does not count as a read.
+// that is equivalent to the current one, and counts as unchanged even if its encoding differs. If the key is
+// written, it gets the new encoding. Rewrite does nothing if the edit has already changed the value of key.
 func (e *MapEdit[V]) Rewrite(key string, value V) error {
 	b, err := mapEncode(e.m, key, value)
 	if err == nil {
@@ -249,69 +167,68 @@ func (e *MapEdit[V]) Rewrite(key string, value V) error {
 }
 
 func (e *editState) rewrite(m *mapCore, key string, value []byte) {
-	if _, ok := e.byKey[key]; ok {
-		return
+	old := m.lookupLocked(key)
+	if e.find(key) == nil {
+		e.set(m, key, value, old, old != nil)
 	}
-	e.set(m, key, value, keepExpiry)
-	if e.rewritten == nil {
-		e.rewritten = make(map[string]bool)
-	}
-	e.rewritten[key] = true
-	e.countReads(key, -1)
-}
-
-func (e *editState) countReads(key string, n int) {
-	if e.reads != nil {
-		e.reads[key] += n
+	if d := e.find(key); old != nil && hasValue(d, old.Value) {
+		d.Value = m.keep(value)
+		d.Kind = m.kind
 	}
 }
 
-// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It is a write
-// even if the value is unchanged, unless the edit is then too large; see [Map.Edit]. It returns an error
-// if ttl is negative or value cannot be encoded.
+// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. Like [Map.Set], it is a write
+// even if the value is unchanged, and replaces the stored encoding. It returns an error if ttl is negative or
+// value cannot be encoded.
 func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	if ttl < 0 {
 		return negativeTTL(ttl)
 	}
-	return editSet(e, key, value, ttl)
-}
-
-func editSet[V any](e *MapEdit[V], key string, value V, ttl time.Duration) error {
 	b, err := mapEncode(e.m, key, value)
 	if err == nil {
-		e.edit.set(&e.m.core, key, b, ttl)
+		e.edit.put(e.m.core.draft(key, e.m.core.keep(b), ttl))
 	}
 	return err
 }
 
-func (e *editState) set(m *mapCore, key string, value []byte, ttl time.Duration) {
+// keep returns an encoding that stays the same if the caller changes its value before the edit ends.
+func (m *mapCore) keep(encoded []byte) []byte {
 	if m.copies {
-		value = bytes.Clone(value) // the caller may change the value before the edit ends
+		return bytes.Clone(encoded)
 	}
-	e.put(m.draft(key, value, ttl))
+	return encoded
 }
 
 // Delete removes key. As with [Map.Delete], that is a write even if key has no value on this node, unless
 // the edit is then too large; see [Map.Edit].
 func (e *MapEdit[V]) Delete(key string) { e.edit.put(Draft{Key: unsafeBytes(key), Kind: Tombstone}) }
 
-func (e *editState) put(d Draft) {
-	key := unsafeString(d.Key)
+// find returns the draft of key, or nil.
+func (e *editState) find(key string) *Draft {
 	if i, ok := e.byKey[key]; ok {
-		if d.TTL == keepExpiry {
-			d.TTL = e.drafts[i].TTL
-		}
-		e.drafts[i] = d
-		delete(e.rewritten, key)
+		return &e.drafts[i]
+	}
+	return nil
+}
+
+// put adds or replaces the draft of a key.
+func (e *editState) put(d Draft) {
+	if earlier := e.find(unsafeString(d.Key)); earlier != nil {
+		*earlier = d
 		return
 	}
+	e.add(d)
+}
+
+// add adds the first draft of a key.
+func (e *editState) add(d Draft) {
 	if e.byKey == nil {
 		e.byKey = make(map[string]int)
 	}
 	if len(e.drafts) == smallEdit && e.room > smallEdit {
 		e.grow()
 	}
-	e.byKey[key] = len(e.drafts)
+	e.byKey[unsafeString(d.Key)] = len(e.drafts)
 	e.drafts = append(e.drafts, d)
 }
 

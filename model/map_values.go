@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"iter"
+	"reflect"
 	"time"
 )
 
@@ -51,6 +52,20 @@ func mapDecoder[V any](m *Map[V]) decoder {
 		v, _, err := mapDecode(m, u)
 		return v, err
 	}
+}
+
+// mapHolds reports whether u, which may be nil, decodes to value, whose encoding is given.
+func mapHolds[V any](m *Map[V], u *Update, value V, encoded []byte) bool {
+	if m.core.holds(u, encoded) {
+		return true
+	}
+	// A custom codec may encode equal values differently, as package gob does with maps.
+	isCustom := m.core.kind == 0
+	if !isCustom || u == nil || m.core.checkKind(u.Kind) != nil {
+		return false
+	}
+	stored, err := m.codec.Decode(u.Value)
+	return err == nil && reflect.DeepEqual(stored, value)
 }
 
 // mapEntry returns the Entry for a visible update. The result ok is false if u is nil.

@@ -2,6 +2,7 @@ package sealed
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -38,6 +39,10 @@ type Edit[V any] struct {
 	m     *Map[V]
 	boxes *model.MapEdit[[]byte]
 	err   error // first error from Get
+
+	// stored holds the boxes from before the edit, for the keys that it has written. It is a pointer, so that
+	// Edit is comparable.
+	stored *map[string][]byte
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -57,36 +62,70 @@ func (e *Edit[V]) Lookup(key string) (found model.Entry[V], ok bool, err error) 
 	return e.m.lookup(e.boxes.Lookup, key)
 }
 
-// Set sets the value of key and keeps the key's expiry time, if any. A value counts as unchanged even if
-// an old encryption key sealed it. An unchanged value is not always written; see [model.Map.Edit].
+// Set sets the value of key and keeps the key's expiry time, if any. It treats an unchanged value as
+// [model.MapEdit.Set] does, even if an old encryption key sealed it.
 func (e *Edit[V]) Set(key string, value V) error {
 	p, err := e.m.encode(key, value)
 	if err != nil {
 		return err
 	}
-	if !e.isUnchanged(key, p) {
+	box, written := e.remember(key)
+	if written && e.holds(key, p) {
+		return nil
+	}
+	if box == nil {
 		return e.put(key, p)
 	}
-	// Seal the value again, because the stored ciphertext may use an encryption key that is about to be removed.
-	box, err := e.m.keys.current().seal(e.m.space, key, p)
+	keys := e.m.keys.current()
+	stored, err := keys.open(e.m.space, key, box)
+	if err != nil || !e.m.isUnchanged(key, stored, value, p) {
+		return e.put(key, p)
+	}
+	// The stored plain text may have fields that V lacks. Seal it again, because its box may use an encryption
+	// key that is about to be removed.
+	resealed, err := keys.seal(e.m.space, key, stored)
 	if err != nil {
 		return err
 	}
-	return e.boxes.Rewrite(key, box)
+	if written { // undo the earlier change, which Rewrite would keep
+		if err := e.boxes.Set(key, box); err != nil {
+			return err
+		}
+	}
+	return e.boxes.Rewrite(key, resealed)
 }
 
-// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an error
-// if ttl is negative.
+// remember returns the box that key had before the edit, or nil, and reports whether the edit has written key.
+// Call it before each write that Set may follow.
+func (e *Edit[V]) remember(key string) (box []byte, written bool) {
+	if e.stored == nil {
+		e.stored = &map[string][]byte{}
+	}
+	stored := *e.stored
+	box, written = stored[key]
+	if !written {
+		box, _ = e.boxes.Get(key)
+		stored[key] = box
+	}
+	return box, written
+}
+
+// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. Like [model.MapEdit.SetTTL],
+// it is a write even if the value is unchanged. It returns an error if ttl is negative.
 func (e *Edit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	p, err := e.m.encode(key, value)
 	if err != nil {
 		return err
 	}
+	e.remember(key)
 	return e.putTTL(key, p, ttl)
 }
 
 // Delete removes key, as [model.MapEdit.Delete] does.
-func (e *Edit[V]) Delete(key string) { e.boxes.Delete(key) }
+func (e *Edit[V]) Delete(key string) {
+	e.remember(key)
+	e.boxes.Delete(key)
+}
 
 // put seals and writes p, and keeps the key's expiry time.
 func (e *Edit[V]) put(key string, p plaintext) error {
@@ -116,36 +155,17 @@ func (e *Edit[V]) open(key string) (plaintext, bool) {
 	return p, err == nil
 }
 
-// isUnchanged reports whether p has the same fields and format as the value of key, and the same contents.
-func (e *Edit[V]) isUnchanged(key string, p plaintext) bool {
-	stored, ok := e.open(key)
-	if !ok {
-		return false
-	}
-	if stored.equal(p) {
+// isUnchanged reports whether stored decodes to value, whose encoding is given.
+func (m *Map[V]) isUnchanged(key string, stored plaintext, value V, encoded plaintext) bool {
+	if m.readsAs(key, stored, encoded) {
 		return true
 	}
-	return p.encoding == encodingMsgpack && e.m.readsAs(key, stored, p) && sameData(stored, p)
-}
-
-// sameData reports whether two msgpack values have the same fields with the same contents. Their bytes may
-// still differ, as those of 5 and int64(5) do.
-func sameData(a, b plaintext) bool {
-	codec, err := model.DefaultCodec[any]()
-	if err != nil {
+	// A custom codec may encode equal values differently.
+	if m.encoding != encodingCustom {
 		return false
 	}
-	for _, p := range []*plaintext{&a, &b} {
-		v, err := codec.Decode(p.data)
-		if err != nil {
-			return false
-		}
-		p.data, err = codec.Append(nil, v)
-		if err != nil {
-			return false
-		}
-	}
-	return a.equal(b)
+	v, err := m.codec.Decode(stored.data)
+	return err == nil && reflect.DeepEqual(v, value)
 }
 
 // holds reports whether the value of key can be opened and equals want. Its own bytes may differ, for

@@ -117,7 +117,7 @@ func TestCompareAndSetAcceptsResultOfGet(t *testing.T) {
 			for _, v := range values {
 				fixture.Must(t, m.set(t.Context(), "k", v))
 				got, written := m.get("k"), c.Node("a").Token()
-				if fixture.Must(t, m.edit(func(e editor) error { return e.Set("k", got) })); codec == nil && c.Node("a").Token() != written {
+				if fixture.Must(t, m.edit(func(e editor) error { return e.Set("k", got) })); c.Node("a").Token() != written {
 					t.Errorf("an edit writes the unchanged value %v", got)
 				}
 				fixture.Must(t, m.set(t.Context(), "k", v))
@@ -128,62 +128,6 @@ func TestCompareAndSetAcceptsResultOfGet(t *testing.T) {
 			}
 		})
 	}
-}
-
-// lowercase is a codec that also reads an earlier format, in upper case.
-type lowercase struct{ writesEarlier bool }
-
-func (c *lowercase) Append(b []byte, v any) ([]byte, error) {
-	if c.writesEarlier {
-		return append(b, strings.ToUpper(v.(string))...), nil
-	}
-	return append(b, v.(string)...), nil
-}
-
-func (*lowercase) Decode(b []byte) (any, error) { return strings.ToLower(string(b)), nil }
-
-// A program migrates its values by setting each to the result of reading it.
-func TestEditRewritesEarlierEncoding(t *testing.T) {
-	codec := new(lowercase)
-	withBothMaps(t, codec, func(t *testing.T, c *gossiptest.Cluster, m, _ anyMap) {
-		codec.writesEarlier = true
-		fixture.Must(t, m.set(t.Context(), "k", "v"))
-		codec.writesEarlier = false
-		for _, want := range []int{1, 0} {
-			before, v := writesOf(c.Node("a")), m.get("k")
-			fixture.Must(t, m.edit(func(e editor) error { return e.Set("k", v) }))
-			if got := writesOf(c.Node("a")) - before; got != want {
-				t.Errorf("the edit wrote %d updates, want %d", got, want)
-			}
-		}
-	})
-}
-
-// Setting a value that was read with a newer type removes the stored field that the newer type lacks.
-func TestEditDropsRemovedField(t *testing.T) {
-	type user struct{ Name string }
-	bubble.Test(t, func(t *testing.T) {
-		c := gossiptest.Start(t, "old", "new")
-		keys, err := sealed.NewKeyring(bytes.Repeat([]byte{1}, 32))
-		fixture.Must(t, err)
-		newSealed, err := sealed.Attach[user](c.Node("new"), "s", keys, nil)
-		fixture.Must(t, err)
-		oldSealed := attachAny(t, c.Node("old"), nil)
-		var oldPlain model.Map[any]
-		var newPlain model.Map[user]
-		fixture.Must(t, errors.Join(c.Node("old").Attach("p", &oldPlain), c.Node("new").Attach("p", &newPlain)))
-		stored := map[string]any{"Name": "amy", "Password": "secret"}
-		fixture.Must(t, errors.Join(oldPlain.Set(t.Context(), "k", stored), oldSealed.Set(t.Context(), "k", stored)))
-		c.Agree()
-		fixture.Must(t, newPlain.Edit(t.Context(), func(e *model.MapEdit[user]) error { return e.Set("k", user{"amy"}) }))
-		fixture.Must(t, newSealed.Edit(t.Context(), func(e *sealed.Edit[user]) error { return e.Set("k", user{"amy"}) }))
-		c.Agree()
-		plain, _ := oldPlain.Get("k")
-		opened, _, _ := oldSealed.Get("k")
-		if got, want := fmt.Sprint(plain, opened), "map[Name:amy] map[Name:amy]"; got != want {
-			t.Errorf("the plain and the sealed value are %s, want %s", got, want)
-		}
-	})
 }
 
 // A node without the key can copy sealed values.

@@ -86,8 +86,8 @@ func mapScripts(ctx context.Context) []writeScript {
 		return func(p *scriptedNode, key string) error { return p.Map.Set(ctx, key, v) }
 	}
 	remove := func(p *scriptedNode, key string) error { return p.Map.Delete(ctx, key) }
-	edit := func(p *scriptedNode, key string) error {
-		return p.Map.Edit(ctx, func(e *model.MapEdit[string]) error { return e.Set(key, "x") })
+	force := func(p *scriptedNode, key string) error {
+		return p.Map.Edit(ctx, func(e *model.MapEdit[string]) error { return e.SetTTL(key, "x", 0) })
 	}
 	putBack := func(p *scriptedNode, key string) error {
 		return p.Map.Edit(ctx, func(e *model.MapEdit[string]) error {
@@ -105,8 +105,8 @@ func mapScripts(ctx context.Context) []writeScript {
 		{set("x"), remove, set("x"), read, "x"},
 		{remove, set("y"), remove, read, ""},
 		{set("x"), set("y"), putBack, read, "y"},
-		{set("x"), set("y"), edit, read, "x"},
-		{set("x"), remove, edit, read, "x"},
+		{set("x"), set("y"), force, read, "x"},
+		{set("x"), remove, force, read, "x"},
 	}
 }
 
@@ -114,8 +114,8 @@ func sealedScripts(ctx context.Context) []writeScript {
 	set := func(v string) scriptStep {
 		return func(p *scriptedNode, key string) error { return p.secrets.Set(ctx, key, v) }
 	}
-	edit := func(p *scriptedNode, key string) error {
-		return p.secrets.Edit(ctx, func(e *sealed.Edit[string]) error { return e.Set(key, "x") })
+	force := func(p *scriptedNode, key string) error {
+		return p.secrets.Edit(ctx, func(e *sealed.Edit[string]) error { return e.SetTTL(key, "x", 0) })
 	}
 	putBack := func(p *scriptedNode, key string) error {
 		return p.secrets.Edit(ctx, func(e *sealed.Edit[string]) error {
@@ -132,7 +132,7 @@ func sealedScripts(ctx context.Context) []writeScript {
 	return []writeScript{
 		{set("x"), set("y"), set("x"), read, "x"},
 		{set("x"), set("y"), putBack, read, "y"},
-		{set("x"), set("y"), edit, read, "x"},
+		{set("x"), set("y"), force, read, "x"},
 	}
 }
 
