@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -18,6 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A Member describes a node of the cluster, as seen by the local node.
@@ -220,8 +220,7 @@ func (n *Node) initProcess() {
 	n.core.Mu.Lock()
 	defer n.core.Mu.Unlock()
 	if id == [len(id)]byte{} {
-		binary.BigEndian.PutUint64(id[:], n.core.Engine.Self().Epoch) // a PresenceMap prefers the greater ID
-		binary.BigEndian.PutUint64(id[8:], rand.Uint64())
+		id = model.InventProcessID(n.core.Engine.Self().Epoch, rand.Uint32())
 	}
 	n.processID = id
 	n.standings.SetProcesses(n.started, transport.Member{Name: n.cfg.Name, State: transport.Alive, Incarnation: id})

@@ -92,12 +92,8 @@ func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
 		return fmt.Errorf("model: encode value: %w", err)
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		d := Draft{Value: b, Kind: kindOf(m.values.codec)}
 		own := m.members.begin(tx)
-		if own.hasID() {
-			d.Key = own.ID[:]
-		}
-		tx.Put(d)
+		tx.Put(Draft{Key: valueKey(own), Value: b, Kind: kindOf(m.values.codec)})
 		return nil
 	})
 }
@@ -426,6 +422,18 @@ func (p *presenceCodec[V]) decode(u *Update) (v V, ok bool) {
 // tombstone that any node may write. Its key is the node's name, and its value is the rank of the
 // last update that it withdraws.
 
+// valueKey returns the key of the values that p sets. An invented ID is followed by a zero byte. Release 0.6 then
+// ignores it, instead of waiting for membership to list it.
+func valueKey(p Process) []byte {
+	switch {
+	case !p.hasID():
+		return nil
+	case p.hasInventedID():
+		return append(p.ID[:], 0)
+	}
+	return p.ID[:]
+}
+
 func withdrawal(u *Update) Draft {
 	r := rankOf(u)
 	value := binary.AppendUvarint(binary.AppendUvarint(nil, r.epoch), uint64(r.version))
@@ -436,7 +444,8 @@ func withdrawal(u *Update) Draft {
 // The ID is zero if the update does not include one. The node's name may keep u in memory.
 func PresenceOwner(u *Update) Process {
 	p := Process{Node: nodeOf(u)}
-	if !u.IsTombstone() && len(u.Key) == processIDLen {
+	hasID := len(u.Key) == processIDLen || len(u.Key) == processIDLen+1 // see valueKey
+	if hasID && !u.IsTombstone() {
 		copy(p.ID[:], u.Key)
 	}
 	return p

@@ -233,3 +233,16 @@ func TestPresenceMapNeedsHost(t *testing.T) {
 		t.Error("second Bind, or Bind to a host without Self, succeeded; want errors")
 	}
 }
+
+// Release 0.6 hides a value whose key has 16 bytes until membership lists that ID.
+func TestPresenceKeyOfInventedID(t *testing.T) {
+	h := newProcessHost(t, "a", 1)
+	h.process.ID = model.InventProcessID(1, 2)
+	var m model.Presence[string]
+	h.Model = &m
+	must(t, m.Bind(h))
+	must(t, m.Set(ctx, "v"))
+	if u := h.Log[0]; len(u.Key) == 16 || model.PresenceOwner(u) != h.process {
+		t.Errorf("the key is %x, want the ID %x in a key of another length", u.Key, h.process.ID)
+	}
+}

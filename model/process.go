@@ -1,6 +1,7 @@
 package model
 
 import (
+	"encoding/binary"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -15,6 +16,20 @@ type Process struct {
 }
 
 const processIDLen = len(Process{}.ID)
+
+// inventedMark ends every result of InventProcessID.
+const inventedMark = "\xf5inv"
+
+// InventProcessID returns a value of [Tx.ProcessID] for a host whose membership has no ID for the local process.
+// It tells the process from others of its node, but membership never lists it; see [Process.Matches].
+func InventProcessID(firstEpoch uint64, random uint32) (id [16]byte) {
+	binary.BigEndian.PutUint64(id[:], firstEpoch) // a PresenceMap prefers the greater ID
+	binary.BigEndian.PutUint32(id[8:], random)
+	copy(id[12:], inventedMark)
+	return id
+}
+
+func (p Process) hasInventedID() bool { return string(p.ID[12:]) == inventedMark }
 
 // processMark begins the name of a process. A node's name is valid UTF-8, so it never has this byte.
 const processMark = "\xff"
@@ -35,10 +50,11 @@ func ParseProcess(name string) (p Process, ok bool) {
 
 // Matches reports whether the values of p belong to the process that membership lists for its node.
 // Membership and data travel separately, so either can be the first to report a restart. If either ID is
-// unknown, the node's name has to suffice, and the result is true.
+// unknown, or that of p is invented, the node's name has to suffice, and the result is true.
 func (p Process) Matches(listed [16]byte) bool {
 	var unknown [processIDLen]byte
-	return p.ID == listed || p.ID == unknown || listed == unknown
+	canCompare := p.hasID() && !p.hasInventedID() && listed != unknown
+	return !canCompare || p.ID == listed
 }
 
 // Standing returns the standing of p: [Current], [Unlisted], or [Replaced] if its node is present and h can

@@ -60,10 +60,11 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 			e.correctExpiry(at, u)
 		}
 		n := e.cfg.Codec.UpdateSize(u)
-		if n > e.cfg.MaxUpdate {
-			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, n, e.cfg.MaxUpdate)
+		counted := n - int(s.exemptBytes(u))
+		if counted > e.cfg.MaxUpdate {
+			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, counted, e.cfg.MaxUpdate)
 		}
-		if err := joined.add(d.Joined, n); err != nil {
+		if err := joined.add(d.Joined, counted); err != nil {
 			return out, err
 		}
 		if e.cfg.Rights != nil && e.cfg.Rights.Refuses(u) {

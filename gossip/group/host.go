@@ -1,7 +1,6 @@
 package group
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -295,7 +294,11 @@ func (h *Host) parentOf(node string, e entry) (_ transport.Member, live bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m, ok := h.live[node]
-	return m, ok && e.Run != 0 && bytes.Equal(e.Process, m.Incarnation[:])
+	process := model.Process{Node: node}
+	copy(process.ID[:], e.Process)
+	live = ok && e.Run != 0 && process.Matches(m.Incarnation)
+	m.Incarnation = process.ID // the node's own view, which differs if the transport reports either as zero
+	return m, live
 }
 
 func (h *Host) isLive(node string, e entry) bool {

@@ -47,6 +47,7 @@ type Reader interface {
 	Named() uint64
 	HasTooManyReplicas() bool
 	RetainedAfter(after clock.Dot, limit int) []*model.Update
+	RetainedSize() (count int, bytes int64)
 	Standing() *record.Changes
 	Sum() engine.Hash
 	Writers(onlyExcluded bool) (all []clock.Replica)

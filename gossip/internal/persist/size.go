@@ -44,10 +44,8 @@ func (m *measurement) predict(weight int64) int64 {
 // estimateSize returns the approximate size of a snapshot of the current state. It reads no updates.
 func (s *Store) estimateSize() int64 {
 	defer s.core.Mu.RUnlock(s.core.Mu.RLock())
-	var weight int64
-	for _, space := range s.core.Engine.Spaces() {
-		weight += space.Bytes + int64(space.Updates)*updateOverhead
-	}
+	count, bytes := s.core.Engine.RetainedSize()
+	weight := bytes + int64(count)*updateOverhead
 	if m := s.measured.Load(); m != nil {
 		return m.predict(weight)
 	}

@@ -68,10 +68,14 @@ func (s *Standings) Of(node string, heard clock.Timestamp) model.Standing {
 // false if membership lists no process for its node.
 func (s *Standings) OfProcess(p model.Process, heard clock.Timestamp) (_ model.Standing, ok bool) {
 	listed, ok := s.processes[p.Node]
+	isListed := p.Matches(listed.id)
+	if p.Node == s.self { // a node knows its own ID, even an invented one
+		isListed = p.ID == listed.id
+	}
 	switch {
 	case !ok:
 		return model.Absent, false
-	case p.Matches(listed.id):
+	case isListed:
 		return model.Current, true
 	case time.Since(listed.since) < s.removeAfter: // the listed process usually cleans up by itself
 		return model.Unlisted, true

@@ -14,7 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -278,29 +277,76 @@ func TestPresenceUnderQuota(t *testing.T) {
 	})
 }
 
-// anonymousTransport reports no incarnations.
-type anonymousTransport struct{ transport.Transport }
-
-func (a anonymousTransport) Members() ([]transport.Member, <-chan struct{}) {
-	all, changed := a.Transport.Members()
-	all = slices.Clone(all)
-	for i := range all {
-		all[i].Incarnation = [16]byte{}
+// The transport reports no incarnation for the local node, for its peers, or for both.
+func TestPresenceWithoutIncarnations(t *testing.T) {
+	for name, anonymous := range fixture.WithoutIncarnations() {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) { testPresenceAcrossRestarts(t, anonymous) })
+		})
 	}
-	return all, changed
 }
 
-func TestPresenceWithoutIncarnations(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net := memnet.New(memnet.Config{DetectAfter: testDetect})
-		anonymous := func(c *gossip.Config) { c.Transport = anonymousTransport{c.Transport} }
-		b := startRegistrant(t, net, "b", anonymous).attach(gossip.SpaceConfig{})
-		for _, run := range []string{"1", "2"} {
-			a := startRegistrant(t, net, "a", anonymous).attach(gossip.SpaceConfig{})
-			a.set(run, run)
-			time.Sleep(settleTime)
-			b.shows(fmt.Sprintf("a=%[1]s %[1]s@a=%[1]s", run))
-			fixture.Must(t, a.Close())
+func testPresenceAcrossRestarts(t *testing.T, option fixture.Option) {
+	net := memnet.New(memnet.Config{DetectAfter: testDetect})
+	b := startRegistrant(t, net, "b", option).attach(gossip.SpaceConfig{})
+	for _, run := range []string{"1", "2"} {
+		a := startRegistrant(t, net, "a", option)
+		fixture.Must(t, a.Synced(t.Context()))
+		a.attach(gossip.SpaceConfig{})
+		a.shows("")
+		a.set(run, run)
+		for _, wait := range []time.Duration{settleTime, 3 * testRemoveAfter} {
+			time.Sleep(wait)
+			want := fmt.Sprintf("a=%[1]s %[1]s@a=%[1]s", run)
+			a.shows(want)
+			b.shows(want)
 		}
+		fixture.Must(t, a.Close())
+	}
+}
+
+// Only the values count, also those that arrived before the space was attached.
+func TestPresenceQuotaCountsValues(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		quota := gossip.SpaceConfig{MaxBytes: 10}
+		a := startRegistrant(t, net, "a").attach(quota)
+		a.set("1234")
+		b := startRegistrant(t, net, "b", fixture.WithoutIncarnations()["own"])
+		fixture.Must(t, b.Await(t.Context(), a.Token()))
+		b.attach(quota)
+		b.set("1")
+		b.set("123456")
+		if err := b.role.Set(t.Context(), "1234567"); !errors.Is(err, gossip.ErrQuota) {
+			t.Errorf("Set beyond the quota = %v, want ErrQuota", err)
+		}
+		for _, s := range b.Status().Spaces {
+			if s.Space == "role" && s.Bytes != quota.MaxBytes {
+				t.Errorf("the space has %d bytes, want %d", s.Bytes, quota.MaxBytes)
+			}
+		}
+		fixture.CheckInvariants(t, a.Node, b.Node)
+	})
+}
+
+// A Presence takes and replicates the largest value that fits in an update without a key.
+func TestLargestPresenceValue(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const maxUpdate = 100_000
+		_, a, b, _ := startRegistrants(t, gossip.SpaceConfig{}, func(c *gossip.Config) { c.MaxUpdate = maxUpdate })
+		var keyless model.Map[string]
+		fixture.Must(t, a.Attach("ROLE", &keyless)) // the length of the name counts
+		value := strings.Repeat("x", maxUpdate)
+		for errors.Is(keyless.Set(t.Context(), "", value), gossip.ErrTooLarge) {
+			value = value[1:]
+		}
+		a.set(value)
+		if err := a.role.Set(t.Context(), value+"x"); !errors.Is(err, gossip.ErrTooLarge) {
+			t.Errorf("Set with one more byte = %v, want ErrTooLarge", err)
+		}
+		fixture.Eventually(t, time.Minute, "b has the value", func() bool {
+			got, _ := b.role.Get("a")
+			return got == value
+		})
 	})
 }
