@@ -38,8 +38,9 @@ type mapTables struct {
 	index index.Index[Update, updateKey] // the retained update of every key, including tombstones
 	undo  undoLog[*Update]               // the earlier contents of index
 
-	// reencode decodes a value, and encodes it again. In mapCore, it would make a Map incomparable.
-	reencode func([]byte) ([]byte, error)
+	// reencode decodes a value, and appends its new encoding to b. In mapCore, it would make a Map incomparable.
+	reencode func(b, stored []byte) ([]byte, error)
+	scratch  [256]byte // for reencode; used only during a write
 }
 
 // tablesOf returns the containers of m. They exist once m is bound, so concurrent readers never create them.
@@ -56,7 +57,7 @@ type updateKey struct{}
 func (updateKey) Key(u *Update) string { return keyOf(u) }
 
 //go:noinline
-func (m *mapCore) bind(h Host, reencode func([]byte) ([]byte, error)) {
+func (m *mapCore) bind(h Host, reencode func(b, stored []byte) ([]byte, error)) {
 	m.host, tablesOf(m).reencode = h, reencode
 	m.draftHost, _ = h.(DraftHost)
 	if s, ok := h.(SeedHost); ok {
@@ -184,7 +185,12 @@ func (m *mapCore) holds(u *Update, encoded []byte) bool {
 	if same := bytes.Equal(u.Value, encoded); same || m.kind == kindPlain || m.kind == kindSealed {
 		return same
 	}
-	again, err := tablesOf(m).reencode(u.Value)
+	tables := tablesOf(m)
+	var buf []byte
+	if m.kind == kindMsgpack { // a custom codec might keep the buffer
+		buf = tables.scratch[:0]
+	}
+	again, err := tables.reencode(buf, u.Value)
 	return err == nil && bytes.Equal(again, encoded)
 }
 
