@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -86,6 +87,9 @@ type Config struct {
 	// cannot reach them. After that it serves alone: [Node.Synced] returns, although the cluster may
 	// have data that the node lacks. The node finds a seed that becomes reachable at least two seconds
 	// before the timeout, and keeps trying its seeds afterward. The default is 5 seconds.
+	//
+	// A longer timeout also protects seeds that restart together. If all seeds answer but no member is
+	// synced, the node then waits five more seconds, within the timeout, for running members to find it.
 	JoinTimeout time.Duration
 
 	// Detector sets how quickly the node declares an unresponsive member failed. The default is
@@ -491,7 +495,7 @@ func (c Config) withDefaults() Config {
 	c.MaxUpdate = e.MaxUpdate
 	c.RemoveAfter = e.RemoveAfter
 	c.ReportInterval = e.ReportInterval
-	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
+	c.JoinTimeout = cmp.Or(c.JoinTimeout, startup.DefaultJoinTimeout)
 	c.Window = cmp.Or(c.Window, 16<<20)
 	if c.RoundsOnly {
 		c.Window = 0 // catch-ups use rounds, and keep to Budget

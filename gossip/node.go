@@ -389,6 +389,8 @@ func (n *Node) run(t transport.Transport) (err error) {
 // Normally a node is synced when it has everything that a synced member had, and everything that
 // the other live members had when they first answered. If no member is synced, as when a whole
 // cluster starts, it needs an answer from every member and seed, and everything that they had.
+// Seeds that restart together can be synced before the running members find them, unless
+// [Config.JoinTimeout] is raised.
 //
 // A node keeps waiting if its members do not answer, or if it loses the only peer that has the
 // data. The wait ends when that peer returns, when another synced member answers, or when you call

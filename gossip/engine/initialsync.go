@@ -32,6 +32,7 @@ type initialSync struct {
 	asked          bool             // queryMembers has started exchanges
 	retryAt        time.Time        // when to query the members that have not answered, or zero
 	hasSyncedState bool             // this node has everything that some synced peer had
+	syncedFrom     string           // the first such peer
 	lost           map[string]*goal // the unreached goals of nodes that are no longer peers
 }
 
@@ -196,6 +197,9 @@ func (e *Engine) SyncSources() (answered, synced bool) {
 	return e.initialSync.answers > 0, e.initialSync.hasSyncedState
 }
 
+// SyncedFrom returns the first synced peer whose state the initial sync has received, or "" if there is none.
+func (e *Engine) SyncedFrom() string { return e.initialSync.syncedFrom }
+
 // hasAll is [Engine.Synced] without the condition that this node is clean.
 func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	is.dropReached(now)
@@ -246,15 +250,16 @@ func (is *initialSync) hasAskedEnough(now time.Time) bool {
 
 // dropReached forgets the goals that this node has reached.
 func (is *initialSync) dropReached(now time.Time) {
-	reached := func(g *goal) bool {
+	reached := func(name string, g *goal) bool {
 		ok := is.reaches(now, g)
-		if ok && g.completeness == complete {
+		if ok && g.completeness == complete && !is.hasSyncedState {
 			is.hasSyncedState = true
+			is.syncedFrom = name
 		}
 		return ok
 	}
-	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.goal) })
-	maps.DeleteFunc(is.lost, func(_ string, g *goal) bool { return reached(g) })
+	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.name, p.goal) })
+	maps.DeleteFunc(is.lost, reached)
 }
 
 // isIncomplete reports whether this node lacks state that a peer has reported, or may lack the state

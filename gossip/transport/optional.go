@@ -141,6 +141,10 @@ type SeedWaiter interface {
 	//
 	// A node calls AwaitSeeds at most once, with a deadline of gossip.Config.JoinTimeout, and cancels
 	// ctx when it is synced. AwaitSeeds must not wait for the network.
+	//
+	// If that timeout exceeds its default and no member is synced, the node waits up to five more seconds
+	// after the channel is closed. Running members should find a restarted seed within that time.
+	// If the transport is a [Joiner], the node may also call Join once, to complete its member list.
 	AwaitSeeds(ctx context.Context) <-chan struct{}
 }
 

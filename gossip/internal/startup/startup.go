@@ -18,6 +18,11 @@ const (
 	// AdmissionTimeout is how long a node that has found peers waits for one of them to admit it.
 	// After that it accepts writes anyway, like one side of a partition.
 	AdmissionTimeout = 5 * time.Second
+	// DefaultJoinTimeout is the default of gossip.Config.JoinTimeout.
+	DefaultJoinTimeout = 5 * time.Second
+	// survivorWait is how long a node whose seeds are all starting waits for running members to find one of them.
+	// It covers a dial that began while the seed's host was down, and the attempt after that.
+	survivorWait = 5 * time.Second
 	// peerPoll is how often a node checks whether the engine knows the peers that the transport has found.
 	peerPoll = 100 * time.Millisecond
 	// progressPoll is how often a waiting call checks whether the sync is advancing.
@@ -48,9 +53,11 @@ type Tracker struct {
 
 	seedsOver   <-chan struct{}    // the result of the transport's AwaitSeeds, or nil
 	stopSeeking context.CancelFunc // ends that call's context
+	listSource  chan string        // passes the argument of fetchMemberList to AwaitSeeds, at most once
 
 	// Guarded by core.Mu.
 	aloneAt      time.Time     // when the node stops waiting for peers and stored members
+	coldStartAt  time.Time     // until then, the node does not assume that the whole cluster is starting
 	admitted     chan struct{} // closed on admission, and nil from then on
 	foundPeers   bool          // the engine is waiting for the state of its peers
 	seeking      bool          // the transport is waiting for its seeds
@@ -58,6 +65,8 @@ type Tracker struct {
 	refilling    bool
 	alive        int      // the number of live peers
 	catchUp      *catchUp // nil unless CatchUp has started one
+
+	listRequested, listFetched bool // see awaitsMemberList
 }
 
 // Begin makes the engine join any peers that the transport has found, and starts tracking it.
@@ -90,6 +99,7 @@ func (t *Tracker) seekSeeds(now time.Time, hasPeers bool) {
 	}
 	var ctx context.Context
 	ctx, t.stopSeeking = context.WithDeadline(context.Background(), now.Add(t.cfg.JoinTimeout))
+	t.listSource = make(chan string, 1)
 	t.seedsOver = w.AwaitSeeds(ctx)
 	select {
 	case <-t.seedsOver:
@@ -108,9 +118,15 @@ func (t *Tracker) AwaitSeeds(flush func()) {
 		return
 	}
 	defer t.stopSeeking()
-	for over := t.seedsOver; ; over = nil {
+	for over := t.seedsOver; ; {
+		var record func(now time.Time)
 		select {
 		case <-over:
+			over = nil
+			record = t.endSeeking
+		case peer := <-t.listSource:
+			t.fetchMemberList(peer)
+			record = func(time.Time) { t.listFetched = true }
 		case <-t.synced:
 			return
 		case <-t.core.Done():
@@ -119,7 +135,7 @@ func (t *Tracker) AwaitSeeds(flush func()) {
 		flush()
 		// The only error is that the core is closed.
 		_ = t.core.Do(func(now time.Time, _ *engine.Engine) (engine.Output, error) {
-			t.endSeeking(now)
+			record(now)
 			return engine.Output{}, nil
 		})
 	}
@@ -128,6 +144,9 @@ func (t *Tracker) AwaitSeeds(flush func()) {
 // endSeeking records that the transport's wait is over. If it ends early and without a peer, there are no seeds.
 func (t *Tracker) endSeeking(now time.Time) {
 	t.seeking = false
+	if t.waitsForSurvivors() {
+		t.coldStartAt = now.Add(min(survivorWait, t.aloneAt.Sub(now)))
+	}
 	if !t.assumesSeeds || t.foundPeers || !now.Before(t.aloneAt) {
 		return
 	}
@@ -135,6 +154,13 @@ func (t *Tracker) endSeeking(now time.Time) {
 	if !t.core.Engine.MissesMembers(now) {
 		t.aloneAt = now
 	}
+}
+
+// waitsForSurvivors reports whether the node gives running members time to find it. A restart of all seeds looks
+// like the start of a whole cluster until such a member dials one. The wait slows every cold start, so it
+// applies only if the program has raised JoinTimeout.
+func (t *Tracker) waitsForSurvivors() bool {
+	return t.cfg.HasSeeds && t.cfg.JoinTimeout > DefaultJoinTimeout
 }
 
 // Abandon ends the transport's wait for its seeds. Call it instead of AwaitSeeds if the node fails to start.
@@ -174,12 +200,15 @@ func (t *Tracker) isComplete(now time.Time, e *engine.Engine) (ok bool, due time
 	// If no member is synced, a seed or a stored member that has not answered may hold the state.
 	switch answered, synced := e.SyncSources(); {
 	case synced:
+		return !t.awaitsMemberList(now, e), time.Time{}
 	case t.refilling, awaitsHolder(t.cfg.Transport):
 		return false, now.Add(t.cfg.Interval)
 	case t.seeking:
 		return false, time.Time{}
 	case now.Before(t.aloneAt) && (!answered || e.MissesMembers(now)):
 		return false, t.aloneAt
+	case answered && now.Before(t.coldStartAt):
+		return false, t.coldStartAt
 	case answered:
 	case !t.foundPeers && t.cfg.HasPeers(): // the engine has not been told about the peers yet
 		return false, now.Add(peerPoll)

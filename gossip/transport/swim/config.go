@@ -151,12 +151,16 @@ type Config struct {
 	JoinInterval time.Duration
 
 	// JoinMax is the maximum backoff, before jitter, while the node has no live peers. The default
-	// is 30 seconds. See also [Transport.AwaitSeeds].
+	// is 30 seconds. Seeds are retried more often by a node that has had peers (see RedialInterval),
+	// and during [Transport.AwaitSeeds].
 	JoinMax time.Duration
 
 	// RedialInterval is how often, on average, a node that has live peers retries some of its
 	// missing seeds and failed members. It also limits how often the node tells a process that another
 	// one has its name. The default is 15 seconds.
+	//
+	// A few members at a time retry missing seeds up to 30 times as often, but on average at most once per
+	// JoinInterval. Raising either value lets restarted seeds become synced before their cluster finds them.
 	RedialInterval time.Duration
 
 	// DialTimeout bounds the time to open a TCP connection. The default is 3 seconds.

@@ -61,7 +61,10 @@ func (d *delegate) withScreen(f func(*screen)) { d.do(func(t *Transport) { f(t.s
 // suspect records that a node did not answer a probe. memberlist reports only the name, which a
 // successor may have taken by now.
 func (d *delegate) suspect(name string) {
-	d.do(func(t *Transport) { t.roster.Suspect(name, t.socks.probes.lastSilent()) })
+	d.do(func(t *Transport) {
+		t.roster.Suspect(name, t.socks.probes.lastSilent())
+		t.joiner.peerSilent(name)
+	})
 }
 
 var (

@@ -370,8 +370,9 @@ func (j *joiner) peerAdded(name string, slow bool) {
 	}
 }
 
-// peerGone starts rejoining immediately if the last live peer has just failed or left.
+// peerGone is called when a peer has failed or left. If it was the last live one, rejoining starts immediately.
 func (j *joiner) peerGone() {
+	j.seeds.search.recordLoss()
 	if j.roster.IsAlone() {
 		select {
 		case j.alone <- struct{}{}:

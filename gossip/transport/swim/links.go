@@ -27,7 +27,7 @@ func (t *Transport) newLinks() (*stream.Links, error) {
 		Expect: t.expectedInstance, Refuse: t.refuseLink,
 		Dial: t.dialLink, Deliver: t.deliver, DeliverPacket: t.deliverPacket, IsMember: t.isMember, IsCut: t.isCut, HandleCall: t.handleCall,
 		MaxMessage: maxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
-		OnDial:   func(name string, err error) { t.diagnosis.dials.record(name, err) },
+		OnDial:   t.recordDial,
 		MaxLinks: t.cfg.MaxLinks, Timeout: t.cfg.TCPTimeout, Logger: t.cfg.Logger,
 	})
 }
@@ -44,6 +44,14 @@ func (t *Transport) dialLink(ctx context.Context, name string) (net.Conn, error)
 		return nil, err
 	}
 	return c, nil
+}
+
+// recordDial is called with the result of each attempt to open a link.
+func (t *Transport) recordDial(name string, err error) {
+	t.diagnosis.dials.record(name, err)
+	if err != nil {
+		t.joiner.peerSilent(name)
+	}
 }
 
 // deliver queues a message that arrived over a link. It blocks while the inbox is full, which makes

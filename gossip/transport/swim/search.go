@@ -37,6 +37,9 @@ type search struct {
 	mu    sync.Mutex // guards all names, addresses, and attempts
 	seeds []*seedName
 	addrs map[netip.AddrPort]*seedAddr
+
+	lostPeerAt time.Time // see recordLoss
+	doubtedAt  time.Time // the latest of any address
 }
 
 // searchEnv is what a search needs from its transport.
@@ -81,6 +84,8 @@ type seedAddr struct {
 	exchange chan struct{} // closed when the latest exchange ends; nil after that
 	latest   greeting
 	latestAt time.Time
+
+	doubtedAt time.Time // see search.doubt
 }
 
 // A scope says which addresses an attempt contacts.
@@ -90,15 +95,16 @@ const (
 	allAddrs     scope = iota
 	awaitedAddrs       // those that have not answered and are not live members
 	someAddrs          // a few of those that are not live members
+	lostAddrs          // a few of those for which isLost is true
 )
 
 // An attempt is one round of lookups and exchanges for all seeds.
 type attempt struct {
 	scope    scope
 	answered func()             // called for each answer; may be nil
-	picked   map[*seedName]bool // with someAddrs, the hosts to retry at one address each
+	picked   map[*seedName]bool // with someAddrs or lostAddrs, the hosts to retry at one address each
 	refresh  *seedName          // with someAddrs, a live member's host name to look up again
-	spare    int                // with someAddrs, how many new addresses may still be contacted
+	spare    int                // with someAddrs or lostAddrs, how many new addresses may still be contacted
 	tried    map[*seedAddr]bool
 }
 
@@ -298,7 +304,7 @@ func (s *search) choose(a *attempt, host *seedName, at *seedAddr) bool {
 		return true
 	case a.scope == awaitedAddrs:
 		return !s.hasAnswered(at)
-	case s.isMember(at):
+	case a.scope == someAddrs && s.isMember(at), a.scope == lostAddrs && !s.isLost(at):
 		return false
 	case a.picked[host]:
 		delete(a.picked, host)

@@ -167,6 +167,9 @@ func (t *Transport) start(ctx context.Context) error {
 	}
 	t.conflicts.tenure.start(time.Now(), t.conflicts.process())
 	t.wg.Go(t.joiner.run)
+	if t.joiner.seeds.exist {
+		t.wg.Go(t.joiner.watchSeeds)
+	}
 	t.wg.Go(func() { t.diagnosis.run(t.ctx) })
 	t.wg.Go(func() {
 		if t.conflicts.watch() {

@@ -58,6 +58,11 @@ func (n *Network) SetLag(tcp, udp time.Duration) {
 func (n *Network) NewAddr() netip.AddrPort {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	return n.newAddr()
+}
+
+// newAddr is NewAddr for a caller that holds n.mu.
+func (n *Network) newAddr() netip.AddrPort {
 	n.lastPort++
 	if n.lastPort == 0 {
 		panic("testenv: out of ports")
@@ -104,13 +109,13 @@ func (n *Network) DialFrom(ctx context.Context, dialer netip.AddrPort, addr stri
 	if err != nil {
 		return nil, opError("dial", "tcp", err)
 	}
-	from := n.NewAddr()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.listeners[to]
 	if l == nil {
 		return nil, opError("dial", "tcp", os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
+	from := n.newAddr() // ports are never reused, so refused dials must not take one
 	there, back := n.newQueue(), n.newQueue()
 	there.delay, back.delay = delay, delay
 	there.streamLag, back.streamLag = &n.tcpLag, &n.tcpLag

@@ -1,0 +1,46 @@
+package startup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// When running members find one of several restarted seeds, their data can reach the other seeds before
+// membership does. Those seeds would be synced, but would hide the members' tags and presence. So a node fetches
+// the member list of the peer whose state it has received.
+
+// memberListTimeout limits that exchange. If it fails, gossip brings the members instead.
+const memberListTimeout = 2 * time.Second
+
+// awaitsMemberList reports whether a node that has the state of a synced peer still waits for that peer's
+// member list. The first call requests the list, if the node was prepared to wait for members other than its seeds.
+func (t *Tracker) awaitsMemberList(now time.Time, e *engine.Engine) bool {
+	if t.seedsOver == nil || t.listFetched {
+		return false
+	}
+	if !t.listRequested && (t.waitsForSurvivors() || e.MissesMembers(now)) {
+		t.listRequested = true
+		t.listSource <- e.SyncedFrom()
+	}
+	return t.listRequested
+}
+
+// fetchMemberList learns the members that a peer knows, if the transport can exchange member lists.
+func (t *Tracker) fetchMemberList(peer string) {
+	joiner, ok := t.cfg.Transport.(transport.Joiner)
+	if !ok {
+		return
+	}
+	members, _ := joiner.Members()
+	i := slices.IndexFunc(members, func(m transport.Member) bool { return m.Name == peer && m.State == transport.Alive })
+	if i < 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), memberListTimeout)
+	defer cancel()
+	_, _ = joiner.Join(ctx, members[i].Addr) // see memberListTimeout
+}
