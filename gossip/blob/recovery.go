@@ -16,7 +16,8 @@ import (
 //
 // The journal records the write of each pin of each copy. If the node has seen that write and the pin is gone,
 // it was removed. Otherwise the store pins the blob again with a claim, whose key names the missing write.
-// A claim is void on every node that has that write, so a store that finds its cluster late revives nothing.
+// A claim is void on every node that has that write, so it does not last if the store only finds its cluster late.
+// If the write is really lost, a store that opens later claims it again, even if the program has removed that claim.
 type recovery struct {
 	dir     *directory
 	journal *journal
