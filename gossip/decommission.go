@@ -20,10 +20,12 @@ var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member
 // Open the node's blob store and group host, and join its stored groups, before you call Decommission.
 //
 // If something cannot be handed off before the context ends, the error wraps [ErrNotHandedOver] and says
-// what is left. Decommission also gives up once all members that could take the data have been leaving for five
-// seconds, as when both members of a group are decommissioned at once. Nothing has been erased then, and the
-// node keeps running and accepts writes again. Call Decommission again later, or call Leave and keep the
-// directories. A drained node stays draining. After any other error, the node is closed.
+// what is left and why. Nothing has been erased then, and the node keeps running and accepts writes again. Call
+// Decommission again later, or call Leave and keep the directories. A drained node stays draining. After any
+// other error, the node is closed.
+//
+// Decommission fails early if no other member is live, or if the other stores refuse a blob. If the context has
+// no deadline, it also gives up on stores that are stuck, and on members that have been leaving for five seconds.
 //
 // The context does not limit the announcement that follows a complete handoff; [Node.Close] interrupts it.
 // If Leave is in progress, Decommission waits for it like a second call of Leave.
@@ -32,7 +34,7 @@ func (n *Node) Decommission(ctx context.Context) error {
 		return n.awaitDeparture(ctx)
 	}
 	// The node's own spaces come last, so that the node accepts writes while its blobs are being copied.
-	resumeParts, err := n.parts.HandOff(ctx, true)
+	resumeParts, err := n.parts.HandOffPermanently(ctx)
 	defer resumeParts()
 	if err == nil {
 		resume := n.suspend()

@@ -63,20 +63,19 @@ func (n *Node) missesOthers() bool {
 	return missing || slices.ContainsFunc(n.Status().FailedSeeds, func(f transport.SeedFailure) bool { return f.Foreign || !met })
 }
 
-// reportLoss logs and returns ErrNotHandedOver if closing this node may lose keys that others
-// should have.
-func (n *Node) reportLoss(o outcome) error {
+// assessLoss reports whether closing this node now may lose writes or deletes that others should have, and
+// returns the number of keys that are known to be affected.
+func (n *Node) assessLoss(o outcome) (keys int, atRisk bool) {
 	if n.store.OnDisk() && n.store.Err() == nil {
-		return nil
+		return 0, false
 	}
 	e := n.core.Lock()
 	done := e.Handoff().Done
 	left := e.NotHandedOff()
 	n.core.Unlock()
-	keys := 0
 	switch {
 	case !done && o.endsCluster():
-		return nil
+		return 0, false
 	case !done && o == cutOff:
 		keys = n.countKeys()
 	default:
@@ -84,7 +83,19 @@ func (n *Node) reportLoss(o outcome) error {
 			keys += left[s.Space]
 		}
 	}
-	if keys == 0 && done {
+	return keys, keys > 0 || !done
+}
+
+func (n *Node) isAtRisk() bool {
+	_, atRisk := n.assessLoss(n.outcome())
+	return atRisk
+}
+
+// reportLoss logs and returns ErrNotHandedOver if closing this node may lose keys that others
+// should have.
+func (n *Node) reportLoss(o outcome) error {
+	keys, atRisk := n.assessLoss(o)
+	if !atRisk {
 		return nil
 	}
 	if keys == 0 {

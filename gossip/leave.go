@@ -28,21 +28,23 @@ const (
 	// announceGrace is how long the announcement of a departure may outlast the context of Leave.
 	announceGrace = time.Second
 
-	// Leave reserves the last tenth of its time for the departure, but at most maxReserve. The handoff of groups
-	// and blobs must end before that.
-	reserveDivisor = 10
-	maxReserve     = 2 * time.Second
+	// retireGrace is the part of announceGrace in which the node may still retire its incarnation, if groups or
+	// blobs have used up the context.
+	retireGrace = announceGrace / 2
 )
 
 // Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
 // waits until members that are not leaving have every update that this node has, from any writer.
-// It then announces the departure and closes the node like [Node.Close]. The handoff continues for
-// as long as it makes progress, and is abandoned after five seconds without progress, or later if data may
-// be queued on a slow line. With the built-in transport, the announcement takes up to ten seconds if no peer answers.
+// It then announces the departure and closes the node like [Node.Close]. With the built-in transport, the
+// announcement takes up to ten seconds if no peer answers.
 //
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
-// only the data that no other live member has. Those handoffs end up to two seconds before the context's
-// deadline, or when they stop making progress. To discard a node's disks, use [Node.Decommission].
+// only the data that no other live member has. To discard a node's disks, use [Node.Decommission].
+//
+// The handoff continues for as long as it makes progress. If it stalls while data may be lost, Leave logs the
+// cause, and waits until the context's deadline for any live member that could take the data. If there is no
+// deadline or nothing to lose, Leave gives up after five seconds without progress, or later for a blob or if
+// data may be queued on a slow line.
 //
 // Leave announces the departure even if the handoff has failed or a disk hangs. If the context ends, Leave stops
 // the handoff, and gives the announcement one more second. [Node.Close] interrupts both. If the handoff
@@ -71,11 +73,11 @@ func (n *Node) Leave(ctx context.Context) error {
 	defer stop()
 
 	// The loss must be reported before the shutdown, which waits for that report.
-	cutShort, loss := n.handOffAll(ctx)
+	overtime, cutShort, loss := n.handOffAll(ctx)
 	n.departure.report(loss)
 
 	// The handoff may have used up ctx. Without an announcement, the members would see the node as failed.
-	announcing, release := n.withGrace(ctx)
+	announcing, release := n.withGrace(ctx, announceGrace-overtime)
 	defer release()
 	first, err := n.shutdown(announcing)
 	n.departure.end(err)
@@ -95,22 +97,42 @@ func (n *Node) Leave(ctx context.Context) error {
 }
 
 // handOffAll hands off the parts and the spaces of a suspended node, and retires its incarnation. It returns
-// the context's error if that ended the handoff, and an error that describes the data that may be lost.
-func (n *Node) handOffAll(ctx context.Context) (cutShort, loss error) {
+// how much of announceGrace it has used, the context's error if that ended the handoff, and an error that
+// describes the data that may be lost.
+func (n *Node) handOffAll(ctx context.Context) (overtime time.Duration, cutShort, loss error) {
 	// The node's own spaces are handed off concurrently with the parts, so that a slow part cannot use up their time.
 	h := n.beginHandoff()
+	hadTime := ctx.Err() == nil
 	spacesDone := false
-	forParts, cancel := withReserve(ctx)
-	defer cancel()
-	hasParts, leftOfParts := n.parts.Leave(forParts, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
+	hasParts, leftOfParts := n.parts.Leave(ctx, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
+	if hasParts && !spacesDone { // a receiver may have turned up after Complete gave up
+		spacesDone = h.IsDone()
+	}
+
+	// The parts may use all of the caller's time. If only they have held the node up, it can still retire.
+	retiring := ctx
+	var grace time.Duration
+	if spacesDone && hadTime {
+		grace = retireGrace
+		var release context.CancelFunc
+		retiring, release = n.withGrace(ctx, grace)
+		defer release()
+	}
 
 	// The incarnation is retired last, because the parts use it to record their departure. The handoff
 	// starts over to include those writes, and because its receivers may have left meanwhile.
-	if hasParts && ctx.Err() == nil {
+	if hasParts && retiring.Err() == nil {
 		h = n.beginHandoff()
 	}
 	n.monitor.CheckDeparture()
-	retired := h.Depart(ctx)
+	began := time.Now()
+	retired := h.Depart(retiring)
+	if retiring.Err() != nil {
+		<-ctx.Done() // Close ends both contexts, but ctx a moment later
+	}
+	if ctx.Err() != nil {
+		overtime = min(time.Since(began), grace)
+	}
 	o := n.outcome()
 	wasStillWaiting := !retired && (n.hasPeers() || o == interrupted) // a node that is alone has nobody to wait for
 	if wasStillWaiting {
@@ -118,41 +140,35 @@ func (n *Node) handOffAll(ctx context.Context) (cutShort, loss error) {
 	}
 
 	// If the time ran out only in the second handoff, the first still shows that the program's keys are safe.
-	keysAreSafe := spacesDone && ctx.Err() != nil && o != cutOff
+	// After a stall, however, its receivers may be gone.
+	keysAreSafe := spacesDone && ctx.Err() != nil && o != cutOff && h.Obstacle() == nil
 	if !keysAreSafe {
 		loss = n.reportLoss(o)
 	}
-	return cutShort, parts.Join(loss, n.reportLossOfParts(o, leftOfParts))
-}
-
-// withReserve returns a context whose deadline, if there is one, leaves time for the departure.
-func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return context.WithCancel(ctx)
+	if loss != nil && h.Obstacle() != nil {
+		loss = fmt.Errorf("%w: %w", loss, h.Obstacle())
 	}
-	reserve := min(time.Until(deadline)/reserveDivisor, maxReserve)
-	return context.WithDeadline(ctx, deadline.Add(-reserve))
+	return overtime, cutShort, parts.Join(loss, n.reportLossOfParts(o, leftOfParts))
 }
 
-// withGrace returns a context that ends announceGrace after ctx does, or when Close is called. It has a
+// withGrace returns a context that ends grace after ctx does, or when Close is called. It has a
 // deadline if that time is known, so that the transport can divide it among its steps.
-func (n *Node) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+func (n *Node) withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	if ctx.Err() != nil {
-		return context.WithTimeout(n.graceful, announceGrace)
+		return context.WithTimeout(n.graceful, grace)
 	}
 	var (
 		extended context.Context
 		cancel   context.CancelFunc
 	)
 	if deadline, ok := ctx.Deadline(); ok {
-		extended, cancel = context.WithDeadline(n.graceful, deadline.Add(announceGrace))
+		extended, cancel = context.WithDeadline(n.graceful, deadline.Add(grace))
 	} else {
 		extended, cancel = context.WithCancel(n.graceful)
 	}
 	stop := context.AfterFunc(ctx, func() {
 		select {
-		case <-time.After(announceGrace):
+		case <-time.After(grace):
 			cancel()
 		case <-extended.Done():
 		}
@@ -178,10 +194,13 @@ func (n *Node) HandOff(ctx context.Context) error {
 	n.suspend()
 	h := n.beginHandoff()
 	for {
-		_, left := n.parts.HandOff(ctx, false)
+		left := n.parts.HandOff(ctx, func(ctx context.Context) { h.Complete(ctx) })
 		spacesDone := h.Complete(ctx)
 		if spacesDone && left == nil {
 			return nil
+		}
+		if !spacesDone {
+			left = parts.Join(left, h.Obstacle())
 		}
 		select {
 		case <-n.Done():
@@ -212,5 +231,8 @@ func (n *Node) suspend() (resume func()) {
 }
 
 func (n *Node) beginHandoff() *handoff.Handoff {
-	return handoff.Begin(n.core, n.hasPeers, n.cfg.MinInterval)
+	h := handoff.Begin(n.core, n.hasPeers, n.cfg.MinInterval)
+	h.Log = n.log
+	h.IsAtRisk = n.isAtRisk
+	return h
 }

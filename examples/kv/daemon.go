@@ -176,7 +176,7 @@ func (d *daemon) serve(ctx context.Context) error {
 }
 
 // leave hands off the keys that only this daemon has, and closes the node. By default it sets no
-// deadline, because Leave gives up by itself when the handoff stops making progress.
+// deadline, so that Leave gives up by itself when the handoff stops making progress.
 func (d *daemon) leave() error {
 	ctx := context.Background()
 	if d.leaveTimeout > 0 {

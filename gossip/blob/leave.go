@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
@@ -19,6 +20,9 @@ import (
 // Leave hands off the other blobs, and returns an error that wraps [ErrLastCopy]. That also applies to a partial
 // or damaged copy, which may have the last intact chunks. After any error, the store keeps working, and Leave
 // can be called again.
+//
+// If only stores that have stalled could take a last copy, Leave waits for them until the context's deadline.
+// Without a deadline, it gives each about 20 seconds.
 //
 // Leave deletes no files. Once it has returned nil, the directory can be discarded.
 func (s *Store) Leave(ctx context.Context) error {
@@ -148,10 +152,21 @@ func (s *Store) hasUnseenPins(seen map[namedPin]bool) bool {
 }
 
 // listUnseen returns the copies whose pins are not in seen, and adds all pins to it. It first waits for the calls
-// that are writing a pin. It gives up if the disk hangs.
-func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) ([]pinnedCopy, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, hungTimeout, errDiskHung)
-	defer cancel()
+// that are writing a pin. If the disk hangs, any copy may be the last, so it gives up only without a deadline.
+func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) (_ []pinnedCopy, err error) {
+	if handoff.HasDeadline(ctx) {
+		warning := time.AfterFunc(stuckTimeout, func() { s.warnBlocked(errDiskHung) })
+		defer func() {
+			hasWarned := !warning.Stop()
+			if err != nil && hasWarned {
+				err = fmt.Errorf("%w: %w", errDiskHung, err)
+			}
+		}()
+	} else {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, hungTimeout, errDiskHung)
+		defer cancel()
+	}
 	for s.commits.Load() > 0 {
 		if !pause(ctx, time.Millisecond) {
 			return nil, fmt.Errorf("waiting for a Put: %w", context.Cause(ctx))
@@ -159,7 +174,7 @@ func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) ([]pinne
 	}
 	pins, _ := s.pins.byRef()
 	var all []listing
-	err := s.life.detach(ctx, func() error {
+	err = s.life.detach(ctx, func() error {
 		all = s.dir.list()
 		return nil
 	})
@@ -178,49 +193,44 @@ func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) ([]pinne
 	return copies, nil
 }
 
-// handOffCopies calls handOffCopy for a few copies at a time.
-func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinnedCopy, g goal) []error {
-	errs := make([]error, len(copies))
+func (s *Store) warnBlocked(cause error) {
+	s.cfg.Logger.Warn("blob: the handoff is blocked, and keeps waiting", "error", cause)
+}
+
+// handOffCopies hands off copies, and returns the error of each.
+func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinnedCopy, g goal) (errs []error) {
+	var all []*delivery
+	for _, c := range copies {
+		all = append(all, s.newDelivery(census, c, g))
+	}
+	var once sync.Once
+	warn := func(cause error) { once.Do(func() { s.warnBlocked(cause) }) }
+	if !handoff.HasDeadline(ctx) {
+		deliverEach(all, func(d *delivery) { d.place(ctx, false) })
+	} else {
+		if len(census.members.filter(isOtherStore)) == 1 { // moving on from that store would only discard its progress
+			deliverEach(all, func(d *delivery) { d.awaitRequired(ctx, warn) })
+		}
+		deliverEach(all, func(d *delivery) { d.place(ctx, true) })
+		// These waits come last, so that they hold up no blob that a healthy store can take.
+		deliverEach(all, func(d *delivery) { d.retry(ctx, warn) })
+	}
+	for _, d := range all {
+		errs = append(errs, d.report(ctx))
+	}
+	return errs
+}
+
+// deliverEach calls f for a few deliveries at a time.
+func deliverEach(all []*delivery, f func(*delivery)) {
 	slots := make(chan struct{}, maxTransfers)
 	var running sync.WaitGroup
-	for i, c := range copies {
+	for _, d := range all {
 		slots <- struct{}{}
 		running.Go(func() {
-			errs[i] = s.handOffCopy(ctx, census, c, g)
+			f(d)
 			<-slots
 		})
 	}
 	running.Wait()
-	return errs
-}
-
-func (s *Store) handOffCopy(ctx context.Context, census *census, c pinnedCopy, g goal) error {
-	pin := c.pin
-	want := c.pin.Copies
-	r := c.pin.request(opStore)
-	if g == oneCopy {
-		want = 1
-		r.Chunk = flagQuick
-	}
-	others := census.members.filter(isOther).rank(c.ref)
-	isPinned := func() bool { return s.pins.holds(c.pin.name, c.ref) }
-	placed, failed := census.holders(ctx, others, c.ref, pin.Copies).then(others).place(ctx, want, func(m member) error {
-		if !isPinned() {
-			return errUnpinned
-		}
-		return census.store(ctx, m, r)
-	})
-	pin.name = pin.label()
-	switch got := len(placed); {
-	case got == want || !isPinned():
-	case ctx.Err() != nil:
-		return fmt.Errorf("handing off the blob %.100q: %w", pin.name, context.Cause(ctx))
-	case got == 0:
-		return fmt.Errorf("%w %.100q (%w)", ErrLastCopy, pin.name, failed)
-	case g == allCopies && got < s.pins.requiredCopies(c.pin):
-		return fmt.Errorf("%w: %d of %d other nodes have the blob %.100q (%w)", ErrTooFewCopies, got, want, pin.name, failed)
-	default:
-		s.cfg.Logger.Warn("blob: leaving a blob with too few copies", "pin", pin.name, "blob", c.ref.String(), "missing", want-got, "error", failed)
-	}
-	return nil
 }

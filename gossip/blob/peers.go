@@ -43,6 +43,13 @@ func (p *peers) hasOldStore() bool {
 	})
 }
 
+// lacksHeartbeats reports whether a node runs a release whose stores do not report their progress.
+func (p *peers) lacksHeartbeats(node string) bool {
+	return slices.ContainsFunc(p.node.Members(), func(m gossip.Member) bool {
+		return m.Name == node && (m.Release == "0.4" || m.Release == "0.5")
+	})
+}
+
 // start sends a request, and returns the call with the body of a successful response.
 func (p *peers) start(ctx context.Context, to member, r request) (*call, error) {
 	conn, err := p.dialer.dial(ctx, to.name, to.tier == lastResort)

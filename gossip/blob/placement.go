@@ -26,7 +26,7 @@ const (
 	unknownStore      // it is not known to have a store, but may have just opened one
 	lastResort        // it has been silent, and now gets the full timeout for the dial
 	stuckStore        // it has been stuck, and now gets the full timeout for the work too
-	onlyChoice        // no other member is left, so the caller waits until its context ends
+	onlyChoice        // giving up would gain nothing, so the caller waits until its context ends
 )
 
 func isStore(m member) bool      { return m.tier == knownStore }

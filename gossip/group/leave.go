@@ -17,9 +17,11 @@ import (
 // If no other member is live, Leave returns [ErrLastMember]. To delete the last copy, call [Group.Drop]. A new
 // member that is not synced and has no data can always leave.
 //
-// The error wraps [gossip.ErrNotHandedOver] if the context ends or the group closes during the handoff, or if all
-// other members have been leaving for five seconds. It also wraps ErrLastMember if the other members disappeared
-// meanwhile. After a failed handoff, the group keeps working unless it was closed, and Leave can be called again.
+// If all other members are leaving too, Leave waits for a new member until the context's deadline, or for five
+// seconds if there is none.
+//
+// If the handoff fails, the error wraps [gossip.ErrNotHandedOver]. It also wraps ErrLastMember if the other members
+// disappeared meanwhile. The group then keeps working unless it was closed, and Leave can be called again.
 func (g *Group) Leave(ctx context.Context) error {
 	if err := g.leave(ctx); err != nil {
 		return fmt.Errorf("group: leave %q: %w", g.name, err)
@@ -99,7 +101,7 @@ func (g *Group) transfer(ctx context.Context, terms handoff.Terms) error {
 }
 
 // Drop erases this node's copy even if it is the last, and closes the group's node. It first tries to hand
-// off the copy, as [gossip.Node.Leave] does. The other members keep their copies.
+// off the copy, as [gossip.Node.Leave] does, but gives up if that stalls. The other members keep their copies.
 //
 // Do not use the name of a dropped group again, because an old copy that returns merges into the new group.
 func (g *Group) Drop(ctx context.Context) error {
@@ -113,8 +115,8 @@ func (g *Group) stopAndErase(ctx context.Context) error {
 	if err := g.markForErasure(); err != nil {
 		return err
 	}
-	_ = g.Node.Leave(ctx) // its error does not matter, because the copy is not needed
-	_ = g.Node.Close()    // in case another call of Leave is in progress
+	_ = g.Node.Leave(handoff.HideDeadline(ctx)) // its error does not matter, because the copy is not needed
+	_ = g.Node.Close()                          // in case another call of Leave is in progress
 	<-g.stopped
 	return g.eraseErr
 }

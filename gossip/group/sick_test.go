@@ -117,10 +117,11 @@ func TestFailedDiskLeavesNoHolder(t *testing.T) {
 	}
 }
 
+// Without a deadline, nothing else would end the wait.
 func TestMembersThatWaitForEachOtherGiveUp(t *testing.T) {
 	for name, stop := range map[string]orderlyStop{
-		"Decommission": decommission,
-		"Group.Leave":  func(h *host) error { return h.Group("pair").Leave(within(h.t, time.Minute)) },
+		"Decommission": func(h *host) error { return h.node.Decommission(h.t.Context()) },
+		"Group.Leave":  func(h *host) error { return h.Group("pair").Leave(h.t.Context()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *cluster) {

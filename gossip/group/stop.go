@@ -60,23 +60,58 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 // transferAll hands off suspended groups concurrently, and returns the errors of those whose data is at risk.
 func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool) error {
 	// The groups share their connections, so one that waits behind the data of another has not stalled.
+	shared := ctx
 	if !permanent {
 		var watchdog *progress.Watchdog
-		ctx, watchdog = handoff.WithTimeout(ctx)
+		shared, watchdog = handoff.WithTimeout(ctx)
 		defer watchdog.Stop()
 	}
 	return parts.Each(groups, func(g *Group) error {
-		terms := handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
-		err := g.transfer(ctx, terms)
-		if errors.Is(err, ErrLastMember) { // the entry of a member that has just joined may not have arrived
-			h.awaitDirectory(ctx, g.isAtRisk(permanent))
-			err = g.transfer(ctx, terms)
+		err := g.transferForHost(shared, permanent)
+		if !permanent && g.shouldRetry(ctx, err) {
+			err = g.retryTransfer(ctx, err)
 		}
 		if err == nil || !g.isAtRisk(permanent) {
 			return nil
 		}
 		return fmt.Errorf("group %q: %w", g.name, err)
 	})
+}
+
+// transferForHost hands off a suspended copy whose host is stopping.
+func (g *Group) transferForHost(ctx context.Context, permanent bool) error {
+	if !g.isAtRisk(permanent) {
+		ctx = handoff.HideDeadline(ctx)
+	}
+	terms := handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
+	err := g.transfer(ctx, terms)
+	if errors.Is(err, ErrLastMember) { // the entry of a member that has just joined may not have arrived
+		g.host.awaitDirectory(ctx, g.isAtRisk(permanent))
+		err = g.transfer(ctx, terms)
+	}
+	return err
+}
+
+// shouldRetry reports whether a handoff for a restart has stalled with data at risk, and with time left.
+func (g *Group) shouldRetry(ctx context.Context, err error) bool {
+	hasTime := handoff.HasDeadline(ctx) && ctx.Err() == nil
+	return hasTime && errors.Is(err, handoff.ErrStalled) && g.isAtRisk(false)
+}
+
+// retryTransfer repeats a stalled handoff for a restart. Each attempt has a timeout, after which a copy in a
+// member's memory is enough, even without a receipt.
+func (g *Group) retryTransfer(ctx context.Context, stall error) error {
+	g.host.cfg.Logger.Warn("group: the handoff is blocked, and keeps waiting", "group", g.name, "error", stall)
+	err := stall
+	for g.shouldRetry(ctx, err) {
+		limited, watchdog := handoff.WithTimeout(ctx)
+		err = g.transferForHost(limited, false)
+		watchdog.Stop()
+	}
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", stall, ctx.Err())
+	}
+	return err
 }
 
 // directoryTimeout is shorter than the timeout of a handoff, so that a second attempt can follow it.
@@ -183,8 +218,8 @@ func (g *Group) startDeparture(ctx context.Context, permanent bool) {
 
 // closeAfterHandoff calls Leave on the group's node, and records the errors for the host's Close.
 func (g *Group) closeAfterHandoff(ctx context.Context, erases bool) {
-	err := g.Node.Leave(ctx)
-	_ = g.Node.Close() // in case another call of Leave is in progress
+	err := g.Node.Leave(handoff.HideDeadline(ctx)) // the handoff has already waited for any data at risk
+	_ = g.Node.Close()                             // in case another call of Leave is in progress
 	<-g.stopped
 	if erases {
 		err = g.eraseErr

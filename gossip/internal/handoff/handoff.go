@@ -5,6 +5,8 @@ package handoff
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -18,9 +20,17 @@ const Timeout = 5 * time.Second
 
 // A Handoff is run by a node that is about to stop.
 type Handoff struct {
+	// Log, if not nil, receives one warning if the handoff is blocked and keeps waiting.
+	Log *slog.Logger
+
+	// IsAtRisk, if not nil, reports whether giving up now may lose data. While it returns true, a stall does not end
+	// a call of Depart or Complete that has a deadline.
+	IsAtRisk func() bool
+
 	core     *core.Core
 	hasPeers func() bool
 	interval time.Duration
+	obstacle error
 }
 
 // Begin tells the other nodes that this one is leaving, so that none of them hands off to it, and
@@ -49,14 +59,20 @@ func (h *Handoff) Complete(ctx context.Context) (done bool) {
 		done = s.Done
 		return done || s.AllLeaving
 	}
-	// The only error is ErrClosed. A node that has nothing is done, even without peers.
-	_ = h.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
-		check(now, e)
+	if h.IsDone() { // a node that has nothing is done, even without peers
+		return true
+	}
+	h.gossipWhileAdvancing(ctx, check)
+	return done
+}
+
+// IsDone reports whether members that are not leaving have the node's state.
+func (h *Handoff) IsDone() (done bool) {
+	// The only error is ErrClosed.
+	_ = h.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) {
+		done = e.Handoff().Done
 		return engine.Output{}, nil
 	})
-	if !done {
-		h.gossipWhileAdvancing(ctx, check)
-	}
 	return done
 }
 
@@ -94,11 +110,31 @@ func WithTimeout(ctx context.Context) (context.Context, *progress.Watchdog) {
 	return progress.WithTimeout(ctx, Timeout, ErrStalled)
 }
 
-// gossipWhileAdvancing is like gossipUntil, but also gives up after Timeout without progress.
+// Obstacle returns the latest reason for which the handoff was blocked and kept waiting, or nil.
+func (h *Handoff) Obstacle() error { return h.obstacle }
+
+func (h *Handoff) noteObstacle(cause error) {
+	if h.obstacle == nil && h.Log != nil {
+		h.Log.Warn("the handoff is blocked, and keeps waiting", "error", cause)
+	}
+	h.obstacle = cause
+}
+
+// gossipWhileAdvancing is like gossipUntil, but also gives up after Timeout without progress, unless data is at
+// risk and ctx has a deadline.
 func (h *Handoff) gossipWhileAdvancing(ctx context.Context, isDone func(time.Time, *engine.Engine) bool) bool {
-	ctx, watchdog := WithTimeout(ctx)
-	defer watchdog.Stop()
-	return h.gossipUntil(ctx, isDone)
+	for {
+		limited, watchdog := WithTimeout(ctx)
+		done := h.gossipUntil(limited, isDone)
+		watchdog.Stop()
+		if done || ctx.Err() != nil || !errors.Is(context.Cause(limited), ErrStalled) {
+			return done
+		}
+		if !HasDeadline(ctx) || h.IsAtRisk == nil || !h.IsAtRisk() {
+			return false
+		}
+		h.noteObstacle(ErrStalled)
+	}
 }
 
 // gossipUntil gossips at the maximum rate until isDone returns true, and reports whether it did. It

@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // Errors of [Handoff.Transfer].
@@ -28,8 +30,10 @@ const (
 // Terms are the conditions of a [Handoff.Transfer].
 type Terms struct {
 	// Permanent means that the node is about to erase its state. The transfer then needs a receipt, and
-	// continues until its context ends, no member is live, or it has waited Timeout for members that are leaving.
-	// Otherwise, it gives up at once if all members are leaving, and the caller should use [WithTimeout]. When
+	// continues until its context ends or no member is live. Without a deadline, it also gives up once it has
+	// waited Timeout for members that are leaving.
+	//
+	// Any other transfer gives up at once if all members are leaving, and the caller should use [WithTimeout]. When
 	// the context ends, such a transfer succeeds if a member has the state in memory.
 	Permanent bool
 
@@ -60,6 +64,7 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		receivers          []clock.Replica
 		issued, allLeaving bool
 		refusal            error
+		advancedAt         = time.Now()
 	)
 	// isDone runs with the engine locked, so it must not block. It starts a goroutine to ask each member that has
 	// the whole state, and takes at most one answer per call.
@@ -78,14 +83,21 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 			deadlock.refused[a.from] = a.err != nil
 		default:
 		}
-		if terms.Permanent {
-			allLeaving = deadlock.check(now, e)
-		} else {
+		isDeadlocked := terms.Permanent && deadlock.check(now, e)
+		switch {
+		case issued:
+		case !terms.Permanent:
 			allLeaving = e.Handoff().AllLeaving
+		case isDeadlocked && !HasDeadline(ctx):
+			allLeaving = true
+		case isDeadlocked: // a replacement may still join
+			h.noteObstacle(ErrAllLeaving)
+		case !deadlock.isWaiting() && time.Since(advancedAt) >= Timeout:
+			h.noteObstacle(cmp.Or(refusal, ErrStalled))
 		}
 		return issued || allLeaving
 	}
-	h.gossipUntil(ctx, isDone)
+	h.gossipUntil(progress.Observe(ctx, func() { advancedAt = time.Now() }), isDone)
 
 	// Several of these cases can hold at once. A receipt counts even if the node or the context has ended since.
 	// A closed node has no peers, so that case must come before the one for a node that is alone.
@@ -101,6 +113,10 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		return ErrAlone
 	case !terms.Permanent && len(receivers) > 0: // nothing will be erased, so a copy in memory is enough
 		return nil
+	case deadlock.isWaiting():
+		err = fmt.Errorf("%w: %w", ErrAllLeaving, ctx.Err())
+	case refusal == nil && h.obstacle != nil:
+		err = fmt.Errorf("%w: %w", h.obstacle, ctx.Err())
 	case !errors.Is(err, ErrStalled):
 		err = ctx.Err()
 	}
@@ -129,6 +145,9 @@ func (d *deadlockDetector) check(now time.Time, e *engine.Engine) bool {
 	}
 	return now.Sub(d.since) >= Timeout
 }
+
+// isWaiting reports whether all members that could issue a receipt were leaving at the last check.
+func (d *deadlockDetector) isWaiting() bool { return !d.since.IsZero() }
 
 // keepAsking sends the results of ask to answers, until one is nil or ctx ends.
 func keepAsking(ctx context.Context, r clock.Replica, ask func(context.Context, clock.Replica) error, answers chan<- answer) {

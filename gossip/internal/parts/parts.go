@@ -18,7 +18,7 @@ import (
 type Part interface {
 	// HandOff passes on the data that the cluster would lack without this node. Whether or not it succeeds,
 	// the part accepts no new data until resume is called. It returns when ctx ends, even if a disk hangs. Unless
-	// permanent is set, it also gives up when it makes no progress.
+	// permanent is set, it also gives up when it makes no progress, except if data is at risk and ctx has a deadline.
 	HandOff(ctx context.Context, permanent bool) (resume func(), err error)
 
 	// Depart follows HandOff. It records the part's departure in the node's spaces, even if ctx has ended. The

@@ -11,7 +11,7 @@ import (
 // A Kind is a kind of [Part]. A node has at most one of each.
 type Kind int
 
-// The kinds, in the order of [Set.HandOff]. Groups erase their copies afterward, so they come last.
+// The kinds, in the order of [Set.HandOffPermanently]. Groups erase their copies afterward, so they come last.
 const (
 	Blobs Kind = iota
 	Groups
@@ -50,11 +50,11 @@ func (s *Set) thaw() {
 	s.frozen--
 }
 
-// HandOff calls [Part.HandOff] for one part after another.
-func (s *Set) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
+// HandOffPermanently calls [Part.HandOff] for one part after another.
+func (s *Set) HandOffPermanently(ctx context.Context) (resume func(), err error) {
 	undo := []func(){s.thaw}
 	for _, p := range s.freeze() {
-		resume, failure := p.HandOff(ctx, permanent)
+		resume, failure := p.HandOff(ctx, true)
 		undo, err = append(undo, resume), Join(err, failure)
 		if err != nil && ctx.Err() != nil {
 			break
@@ -67,15 +67,31 @@ func (s *Set) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 	}, err
 }
 
-// Remove calls [Part.Depart] after a permanent [Set.HandOff].
+// Remove calls [Part.Depart] after [Set.HandOffPermanently].
 func (s *Set) Remove(ctx context.Context) error {
 	return Each(s.freeze(), func(p Part) error { return p.Depart(ctx, true) })
 }
 
-// Leave calls [Part.HandOff] and [Part.Depart] for all parts. It does so concurrently, so that a slow one
+// HandOff calls [Part.HandOff] for all parts, and never resumes them. It does so concurrently, so that a slow one
 // cannot use up the time of another. If there are any parts, it also calls the function meanwhile, with a context
 // that ends when they are done.
+func (s *Set) HandOff(ctx context.Context, meanwhile func(context.Context)) error {
+	_, err := s.together(ctx, meanwhile, func(ctx context.Context, p Part) error {
+		_, err := p.HandOff(ctx, false)
+		return err
+	})
+	return err
+}
+
+// Leave is like [Set.HandOff], but also calls [Part.Depart], and reports whether there are any parts.
 func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist bool, err error) {
+	return s.together(ctx, meanwhile, func(ctx context.Context, p Part) error {
+		_, err := p.HandOff(ctx, false)
+		return Join(err, p.Depart(ctx, false))
+	})
+}
+
+func (s *Set) together(ctx context.Context, meanwhile func(context.Context), f func(context.Context, Part) error) (exist bool, err error) {
 	all := s.freeze()
 	if len(all) == 0 {
 		return false, nil
@@ -85,10 +101,7 @@ func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { meanwhile(ctx) })
-	return true, Each(all, func(p Part) error {
-		_, err := p.HandOff(ctx, false)
-		return Join(err, p.Depart(ctx, false))
-	})
+	return true, Each(all, func(p Part) error { return f(ctx, p) })
 }
 
 // Close closes the parts of a node that has stopped.

@@ -163,8 +163,7 @@ func TestDecommissionsThatWaitForEachOther(t *testing.T) {
 			}
 			a.Set(t, "k", "v")
 			time.Sleep(time.Second)
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-			defer cancel()
+			ctx := t.Context() // with a deadline, they would wait for a replacement
 			began := time.Now()
 			results := make(chan error)
 			go func() { results <- a.Decommission(ctx) }()
@@ -176,6 +175,60 @@ func TestDecommissionsThatWaitForEachOther(t *testing.T) {
 			if took := time.Since(began); took > 2*handoffTimeout {
 				t.Errorf("third member: %t: the calls took %v, want at most %v", hasThird, took, 2*handoffTimeout)
 			}
+		})
+	}
+}
+
+// Leave waits for a peer that does not answer only if its keys may be lost.
+func TestLeaveUsesDeadlineForKeysAtRisk(t *testing.T) {
+	const timeout = 20 * time.Second
+	for name, tt := range map[string]struct {
+		onDisk      bool
+		stall, want time.Duration
+	}{
+		"peer recovers":   {stall: 10 * time.Second, want: 10 * time.Second},
+		"peer stays deaf": {stall: time.Hour, want: timeout},
+		"keys on disk":    {onDisk: true, stall: time.Hour, want: handoffTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				net := memnet.New(memnet.Config{DetectAfter: time.Hour})
+				var log fixture.Log
+				options := []fixture.Option{log.Use}
+				if tt.onDisk {
+					options = append(options, fixture.Dir(t.TempDir()))
+				}
+				a := fixture.Start(t, net, "a", options...)
+				b := fixture.Start(t, net, "b")
+				time.Sleep(10 * time.Second)
+				net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+				recovery := time.AfterFunc(tt.stall, func() { net.SetFaults(memnet.Faults{}) })
+				defer recovery.Stop()
+				a.Set(t, "k", "v")
+
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				began := time.Now()
+				err := a.Leave(ctx)
+				if took := time.Since(began); took < tt.want || took > tt.want+handoffTimeout {
+					t.Errorf("Leave took %v, want about %v", took, tt.want)
+				}
+				namesCause := errors.Is(err, context.DeadlineExceeded) && strings.Contains(err.Error(), "progress")
+				if tt.want < timeout {
+					fixture.Must(t, err)
+				} else if !errors.Is(err, gossip.ErrNotHandedOver) || !namesCause {
+					t.Errorf("Leave = %v, want ErrNotHandedOver, the stall, and the deadline", err)
+				}
+				if tt.stall < timeout && b.Map.Len() != 1 {
+					t.Error("the peer lacks the key")
+				}
+				if got := log.Lines("keeps waiting"); !tt.onDisk && len(got) != 1 {
+					t.Errorf("got the warnings %q, want one", got)
+				}
+				if got := memberState(b, "a"); got != transport.Left {
+					t.Errorf("the peer lists the node as %v, want left", got)
+				}
+			})
 		})
 	}
 }
