@@ -253,7 +253,9 @@ func (r *groupRun) write(h *groupHost, g *groupOracle, c *groupCopy) {
 			r.report.fail(callFailed, "%s cannot write %s: %v", h.name, key, err)
 			return
 		}
-		g.exists[key] = true
+		if _, isDeleted := g.exists[key]; !isDeleted { // block runs callbacks, which may already have deleted the new key
+			g.exists[key] = true
+		}
 		r.report.tracef("%s writes %s", h.name, key)
 	}
 	r.register(h, c)
