@@ -387,7 +387,8 @@ func (n *Node) run(t transport.Transport) (err error) {
 // away. [Status.Synced], [Node.Backup], dumps, and a watch's StateEnd marker follow the same rule.
 //
 // Normally a node is synced when it has everything that a synced member had, and everything that
-// the other live members had when they first answered. If no member is synced, as when a whole
+// the other live members had when they first answered. It stops waiting for further answers once it has
+// 16, or after five seconds without progress. If no member is synced, as when a whole
 // cluster starts, it needs an answer from every member and seed, and everything that they had.
 // Seeds that restart together can be synced before the running members find them, unless
 // [Config.JoinTimeout] is raised.
