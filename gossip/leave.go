@@ -43,8 +43,8 @@ const (
 //
 // The handoff continues for as long as it makes progress. If it stalls while data may be lost, Leave logs the
 // cause, and waits until the context's deadline for any live member that could take the data. If there is no
-// deadline or nothing to lose, Leave gives up after five seconds without progress, or later for a blob or if
-// data may be queued on a slow line.
+// deadline or nothing to lose, Leave gives up after five seconds without progress. It allows more time for
+// blobs, and for data that may be queued on a slow connection.
 //
 // Leave announces the departure even if the handoff has failed or a disk hangs. If the context ends, Leave stops
 // the handoff, and gives the announcement one more second. [Node.Close] interrupts both. If the handoff
@@ -105,11 +105,11 @@ func (n *Node) handOffAll(ctx context.Context) (overtime time.Duration, cutShort
 	hadTime := ctx.Err() == nil
 	spacesDone := false
 	hasParts, leftOfParts := n.parts.Leave(ctx, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
-	if hasParts && !spacesDone { // a receiver may have turned up after Complete gave up
+	if hasParts && !spacesDone { // a receiver may have appeared after Complete gave up
 		spacesDone = h.IsDone()
 	}
 
-	// The parts may use all of the caller's time. If only they have held the node up, it can still retire.
+	// The parts may use all of the caller's time. If the spaces have been handed off, the node can still retire.
 	retiring := ctx
 	var grace time.Duration
 	if spacesDone && hadTime {

@@ -17,8 +17,8 @@ import (
 // The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches. Of two
 // concurrent edits, the later one wins for every key that both write.
 //
-// Edit blocks and fails as [Map.Set] does. It is limited to 2,048 keys and the size of one update, and
-// leaves out keys that don't change if it must; see the [exceptions].
+// Edit blocks and fails as [Map.Set] does. It is limited to 2,048 keys and the size of one update. An edit
+// that exceeds a limit leaves out keys that don't change; see the [exceptions].
 //
 // [exceptions]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/exceptions.md#exceptions-for-edits
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {

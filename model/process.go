@@ -21,7 +21,7 @@ const processIDLen = len(Process{}.ID)
 const inventedMark = "\xf5inv"
 
 // InventProcessID returns a value of [Tx.ProcessID] for a host whose membership has no ID for the local process.
-// It tells the process from others of its node, but membership never lists it; see [Process.Matches].
+// It distinguishes the process from others of its node, but membership never lists it; see [Process.Matches].
 func InventProcessID(firstEpoch uint64, random uint32) (id [16]byte) {
 	binary.BigEndian.PutUint64(id[:], firstEpoch) // a PresenceMap prefers the greater ID
 	binary.BigEndian.PutUint32(id[8:], random)

@@ -68,7 +68,7 @@ func (d *delivery) awaitRequired(ctx context.Context, warn func(cause error)) {
 	}
 }
 
-// retry returns to the stores that have failed. Copies that are not required get only the timeout of a last resort.
+// retry asks the failed stores again. Copies that are not required get only the timeout of a last resort.
 func (d *delivery) retry(ctx context.Context, warn func(cause error)) {
 	mayRecover := slices.ContainsFunc(d.failed, func(err error) bool { return !errors.Is(err, ErrFull) })
 	if !mayRecover {

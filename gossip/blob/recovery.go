@@ -16,7 +16,7 @@ import (
 //
 // The journal records the write of each pin of each copy. If the node has seen that write and the pin is gone,
 // it was removed. Otherwise the store pins the blob again with a claim, whose key names the missing write.
-// A claim is void on every node that has that write, so it does not last if the store only finds its cluster late.
+// A claim is void on every node that has that write, so it disappears if the write was only delayed.
 // If the write is really lost, a store that opens later claims it again, even if the program has removed that claim.
 type recovery struct {
 	dir     *directory

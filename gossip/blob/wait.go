@@ -120,7 +120,7 @@ func (w *storeWait) isStuck(node string) bool { return w.peers.dialer.wasStuckSi
 func (w *storeWait) candidates() (all members) {
 	for _, m := range w.peers.members().filter(isOther).rank(w.request.Ref) {
 		a, wasAsked := w.attempts[m.name]
-		isStuck := w.isStuck(m.name) // then it has a store, even if that news has not arrived
+		isStuck := w.isStuck(m.name) // a stuck node has a store, even if it is not listed yet
 		switch {
 		case w.placed.has(m), !isStore(m) && !isStuck:
 			continue

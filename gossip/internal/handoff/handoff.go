@@ -110,7 +110,7 @@ func WithTimeout(ctx context.Context) (context.Context, *progress.Watchdog) {
 	return progress.WithTimeout(ctx, Timeout, ErrStalled)
 }
 
-// Obstacle returns the latest reason for which the handoff was blocked and kept waiting, or nil.
+// Obstacle returns the latest error that blocked the handoff without ending it, or nil.
 func (h *Handoff) Obstacle() error { return h.obstacle }
 
 func (h *Handoff) noteObstacle(cause error) {

@@ -21,7 +21,7 @@ const (
 	// relaxedRounds is the number of rounds per attempt while another seed answers. A restarted seed usually
 	// joins through that one.
 	relaxedRounds = 4
-	// doubtPeriod is how long a sign of a peer's failure or departure causes attempts.
+	// doubtPeriod is how long seeds are retried after a sign that a peer has failed or left.
 	doubtPeriod = 5 * time.Second
 )
 
