@@ -71,7 +71,7 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	if clean && !e.Clean() {
 		e.state.markDirty(now)
 	}
-	inCatchUp := e.catchup.isPaced(p, m.Exchange) || (m.Kind == Push && m.CatchUp) // even one that was abandoned
+	inCatchUp := e.catchup.isPaced(p, m.Exchange) || m.HasMore() // even one that was abandoned
 	if m.Kind != Live && !inCatchUp {
 		e.pullGaps(now, p, m.Exchange, a.gaps, out)
 	}
@@ -107,7 +107,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 			}
 			e.stats.OpenHoles++
 			a.openHole = true
-			if a.Unsure {
+			if a.HasSuspectHoles() {
 				e.state.suspectBatch(b)
 			}
 		}
@@ -123,7 +123,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 		return
 	}
 	e.recovery.onFetched(now, a.from, a.Exchange, r.version-version)
-	if version == 0 && len(b.Updates) == 0 && !b.Closed && !a.Unsure {
+	if version == 0 && len(b.Updates) == 0 && !b.Closed && !a.HasSuspectHoles() {
 		e.recovery.onFetchedNothing(now, a.from, a.Exchange, r)
 	}
 	if e.broadcast.relaying {

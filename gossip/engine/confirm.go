@@ -165,7 +165,7 @@ func (e *Engine) requestAck(now time.Time, p *peer, repeat bool, out *Output) {
 		return
 	}
 	m := e.newMessage(now, p, Live, 0)
-	m.Same = true
+	m.SetWantsReceipt(true)
 	m.Digest.Entries = writes
 	out.send(p.name, e.ackNeedsStream(p.name, m), m)
 }

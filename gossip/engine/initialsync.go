@@ -64,7 +64,7 @@ func completenessOf(p *peer, m *Message) completeness {
 	switch {
 	case p.format < FormatJoin, m.Kind == Ack && !m.Starting:
 		return complete
-	case m.Kind == Ack && !m.Incomplete:
+	case m.Kind == Ack && !m.LacksState():
 		return plausible
 	}
 	return partial

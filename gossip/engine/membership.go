@@ -27,10 +27,10 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 	ack.Admits = !ack.Joining && p.state == PeerAlive
 	if ack.Format >= FormatJoin {
 		ack.Starting, ack.Leaving = e.initialSync.starting, e.handoff.started
-		ack.Incomplete = ack.Starting && e.initialSync.isIncomplete(now)
+		ack.SetLacksState(ack.Starting && e.initialSync.isIncomplete(now))
 	}
 	if ack.Format >= message.FormatPages && p.isStreamPeer() && e.hasHeardNoMember(now) {
-		ack.Incomplete = true
+		ack.SetLacksState(true)
 	}
 	ack.ReportSum = e.voters.reports.Sum()
 	ack.RetiredSum = e.state.retired.Sum()

@@ -31,7 +31,7 @@ func (bc *broadcaster) decideRelaying(m *Message) {
 	}
 	bc.sender = m.From.Node
 	needsRelays := bc.isSparse() || bc.hasStreams || bc.peers.zones.isZoned()
-	inCatchUp := m.Kind == Push && m.CatchUp // with large values or on a slow line, it has few updates
+	inCatchUp := m.HasMore() // with large values or on a slow line, it has few updates
 	isBulk := m.Kind != Live && (inCatchUp || n > maxRelayedUpdates)
 	bc.relaying = needsRelays && !isBulk
 }

@@ -140,8 +140,8 @@ func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep,
 	}
 	m := e.newMessage(now, p, Repair, id)
 	m.Repair = step
-	m.Same = e.Clean()
-	m.Unsure = e.IsUnsure()
+	m.SetFromClean(e.Clean())
+	m.SetNeedsResync(e.IsUnsure())
 	if step.Phase == RepairDiffer || step.Phase == RepairVerdict {
 		e.packer.attachDoubts(m, e.state.doubts)
 	}

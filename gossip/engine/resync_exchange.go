@@ -26,8 +26,8 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 	if e.pagers[message.RetirementTable].isWaiting(now) {
 		return // a resync needs equal retirements
 	}
-	syn.Cleaning = e.recovery.wantsResync(now, e.catchup.exchange != nil)
-	syn.Same = syn.Cleaning && e.recovery.wantsToSurvey(now, x.peer) // the peer need not be clean
+	syn.SetRequestsResync(e.recovery.wantsResync(now, e.catchup.exchange != nil))
+	syn.SetTakesDirty(syn.RequestsResync() && e.recovery.wantsToSurvey(now, x.peer)) // the peer need not be clean
 }
 
 // addResyncStatus makes an ACK say whether this node is clean, and whether it may lack deletes that p has collected.
@@ -36,9 +36,9 @@ func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
 		// A resync that only merged the two states leaves this node uninformed: it would still accept deleted
 		// values from a third node. That does not matter if p knows of no collected deletes. Nor does it if p has
 		// missed a collection too, because the nodes that took part in that one know of every delete that p has collected.
-		acceptsUninformed := syn.Unsure
+		acceptsUninformed := syn.TakesUninformed()
 		if ack.Format < message.FormatPages { // an earlier release says only that it wants a resync
-			acceptsUninformed = syn.Cleaning
+			acceptsUninformed = syn.RequestsResync()
 		}
 		mayKnowLess := e.state.isUninformed() && !acceptsUninformed
 		ack.Stale = mayKnowLess || e.recovery.wantsToSurvey(now, p)
@@ -54,16 +54,21 @@ func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
 // grantResync takes a snapshot and marks the ACK, if the SYN asks for a resync that this node can serve.
 // It reports whether it did.
 func (e *Engine) grantResync(now time.Time, ack, syn *Message, x *exchange) bool {
-	ack.Cleaning = syn.Cleaning && (e.Clean() || syn.TakesDirty()) && e.takeResyncSnapshot(now, x)
-	if !ack.Cleaning {
+	canServe := e.Clean() || syn.TakesDirty()
+	if !syn.RequestsResync() || !canServe {
 		return false
 	}
+	hasSnapshot := e.takeResyncSnapshot(now, x)
+	if !hasSnapshot {
+		return false
+	}
+	ack.SetGrantsResync(true)
 	ack.Exceptions = e.state.exceptions()
 	x.sentExceptions = ack.Exceptions
 	if len(ack.Exceptions) == 0 && !e.Clean() {
 		ack.Exceptions = []clock.Entry{{Replica: e.state.self}} // a placeholder that marks this node as dirty
 	}
-	ack.Unsure = e.IsUnsure() && x.peer.format < FormatJoin // an earlier release has no other way to learn that this node needs a resync
+	ack.SetNeedsResync(e.IsUnsure() && x.peer.format < FormatJoin) // an earlier release has no other way to learn that this node needs a resync
 	e.addHashes(ack)
 	return true
 }
@@ -82,7 +87,7 @@ func (pk *packer) fillResync(ack *Message, x *exchange, missing []candidate) int
 func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
 	p := x.peer
 	e.recovery.settle(now, p, x.id, x.theirs)
-	if ack.Cleaning && !e.Clean() {
+	if ack.GrantsResync() && !e.Clean() {
 		e.stats.Cleanings++
 		e.recovery.startResync(now, p, fetching, x.theirs, ack)
 	}
@@ -93,7 +98,7 @@ func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
 // markEqual makes an ACK say that the vectors are equal, and adds as many state hashes as fit. If
 // this node is dirty, one exception says so.
 func (e *Engine) markEqual(ack *Message) {
-	ack.Same = true
+	ack.SetSaysEqual(true)
 	ack.Exceptions = e.state.exceptions()
 	ack.Exceptions = ack.Exceptions[:min(1, len(ack.Exceptions))]
 	if len(ack.Exceptions) == 0 && !e.Clean() {

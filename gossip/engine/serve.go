@@ -238,7 +238,8 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 		p.serving = nil
 	}
 	e.traffic.add(now, size)
-	push.CatchUp, push.Credit = s.hasMore, s.sent
+	push.SetHasMore(s.hasMore)
+	push.Credit = s.sent
 	out.Send = append(out.Send, Envelope{To: p.name, Stream: true, Size: size, Message: push})
 }
 

@@ -120,7 +120,7 @@ func (sk *sketcher) canSend(p *peer, syn *Message, replicas int, peers *peerTabl
 		from = min(from, nodes+1) // so that past incarnations add nothing to an idle exchange
 	}
 	return from >= 0 && replicas >= from && max(p.format, p.announcedFormat) >= FormatSketch &&
-		p.unansweredSketches < 2 && !syn.Cleaning && !p.isNewStreamPeer()
+		p.unansweredSketches < 2 && !syn.RequestsResync() && !p.isNewStreamPeer()
 }
 
 // cellsFor returns the size of the sketch for a SYN to p, or 0 if the full vector is shorter.
@@ -215,7 +215,7 @@ func (e *Engine) rejectSketch(now time.Time, p *peer, syn *Message, out *Output)
 	ack.Digest.Sketch = &message.Sketch{Unread: true}
 	inInitialSync := e.initialSync.active && p.state == PeerAlive
 	fetchesItself := inInitialSync || e.defersExchanges(now)
-	ack.Incomplete = ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas()
+	ack.SetDeclinesRetry(ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas())
 	out.send(p.name, false, ack)
 }
 
@@ -348,7 +348,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 	}
 	e.recordReply(now, p, m.Exchange)
 	p.outgoing = nil
-	if s.Unread && m.Incomplete && !e.handoff.started {
+	if m.DeclinesRetry() && !e.handoff.started {
 		p.cells = 0
 		return nil // a short sketch will do once the peer has caught up
 	}

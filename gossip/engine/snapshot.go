@@ -106,7 +106,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 				break
 			}
 			if pk.hasher.IsDamaged(en) {
-				m.Unsure = true // the update is left out, and its hole must not count as dead
+				m.SetHasSuspectHoles(true) // the update is left out, and its hole must not count as dead
 				continue
 			}
 			full = len(b.Updates) == MaxBatch
@@ -139,7 +139,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 			break
 		}
 	}
-	m.Unsure = m.Unsure || hasSuspectHole(m, x.resync.suspectHoles)
+	m.SetHasSuspectHoles(m.HasSuspectHoles() || hasSuspectHole(m, x.resync.suspectHoles))
 	pk.stats.UpdatesSent += uint64(sent)
 	return size
 }

@@ -110,9 +110,8 @@ type Message struct {
 	// Starting indicates, in an ACK of [FormatJoin] or later, that the sender has not completed its
 	// initial sync, so its state may be incomplete.
 	Starting bool
-	// Incomplete indicates that a sender that is starting knows of state that it has not received. From
-	// [FormatPages] on, it also tells a stream peer that the sender has heard from none of its members. With
-	// an unread sketch, it asks the receiver not to retry with a longer one.
+	// Incomplete is a flag with two meanings in an ACK. Read it with [Message.LacksState] or
+	// [Message.DeclinesRetry].
 	Incomplete bool
 	// Leaving indicates, in an ACK of [FormatJoin] or later, that the sender is shutting down, so
 	// no other node can hand off its state to it.
@@ -130,25 +129,14 @@ type Message struct {
 	// Relays indicates that the sender retains updates of spaces for which it has no model, and so
 	// cannot tell which of them are dead.
 	Relays bool
-	// Unsure indicates that the open holes in this message may hide live updates, so a node that
-	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync. In a SYN, it
-	// indicates that the sender is leaving, and either knows of no collected deletes or may have missed some;
-	// releases up to 0.5 ignore it there.
+	// Unsure is a flag whose meaning depends on the kind. Read it with [Message.HasSuspectHoles],
+	// [Message.NeedsResync], or [Message.TakesUninformed].
 	Unsure bool
-	// Cleaning, in a SYN, requests a snapshot for a resync: everything that the sender lacks up to
-	// a clean peer's vector, without truncation. In the ACK, it indicates that the peer agrees.
+	// Cleaning is a flag whose meaning depends on the kind. Read it with [Message.RequestsResync] or
+	// [Message.GrantsResync].
 	Cleaning bool
-	// CatchUp marks the messages of a catch-up.
-	//
-	// In a SYN or ACK, it means that the sender can pace a catch-up, and so takes offers. See
-	// [Message.IsOffer]. Earlier releases neither set nor read it there.
-	//
-	// In a PULL, it means that only Credit limits what the receiver sends. Credit is then the total
-	// number of bytes granted since the exchange began, modulo 2^32. If the PULL has no digest, the
-	// receiver continues where it left off.
-	//
-	// In a PUSH, it means that more will follow as soon as there is credit. Credit is then the
-	// number of bytes sent.
+	// CatchUp is a flag whose meaning depends on the kind. Read it with [Message.TakesOffers],
+	// [Message.IsPacedPull], or [Message.HasMore].
 	CatchUp bool
 	// Hashes holds the state hashes of the sender's spaces, in an ACK with Same or Cleaning set.
 	Hashes []SpaceHash
@@ -194,26 +182,12 @@ func (m *Message) IsNarrow() bool {
 	return (m.Kind == Syn || routinePull) && m.Credit == CreditNarrow
 }
 
-// SaysEqual reports whether m is an ACK whose sender has the same vector as the SYN. Such an ACK
-// has an empty digest.
-func (m *Message) SaysEqual() bool { return m.Kind == Ack && m.Same }
-
-// TakesDirty reports whether m is a SYN whose request for a snapshot (see the Cleaning field) may
-// also be served by a dirty peer.
-func (m *Message) TakesDirty() bool { return m.Kind == Syn && m.Same }
-
-// TakesOffers reports whether m is a SYN or ACK whose sender understands offers.
-func (m *Message) TakesOffers() bool { return (m.Kind == Syn || m.Kind == Ack) && m.CatchUp }
-
 // IsOffer reports whether m is an offer: an ACK, FIN, or PUSH whose only batch covers no versions. Its
 // sender has withheld a large amount of updates, which the receiver can fetch in a catch-up. If the
 // sender's floor for any of them is above the receiver's vector, the batch has such a floor.
 func (m *Message) IsOffer() bool {
 	return (m.Kind == Ack || m.Kind == Fin || m.Kind == Push) && len(m.Batches) == 1 && m.Batches[0].From == m.Batches[0].Through
 }
-
-// WantsReceipt reports whether m is a LIVE whose sender is waiting for a RECEIPT.
-func (m *Message) WantsReceipt() bool { return m.Kind == Live && m.Same }
 
 // IsInquiry reports whether m is an ack request: a LIVE with sequence number 0 and no updates. The
 // receiver replies with a RECEIPT once it has received and stored the versions in the digest.
@@ -222,9 +196,6 @@ func (m *Message) IsInquiry() bool { return m.Kind == Live && m.Exchange == 0 }
 
 // IsConfirmation reports whether m is a RECEIPT that answers an ack request.
 func (m *Message) IsConfirmation() bool { return m.Kind == Receipt && m.Exchange == 0 }
-
-// IsFromClean reports whether m is a REPAIR whose sender is clean.
-func (m *Message) IsFromClean() bool { return m.Kind == Repair && m.Same }
 
 // Rates holds the sender's flow control rates, in updates per second. The zero value means that
 // flow control is off. See gossip/design/flow-control.md.
