@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // Copies is the number of nodes, including the writer, that must have a write for it to be
@@ -200,19 +199,15 @@ func (e *Engine) onWriteAck(now time.Time, p *peer, m *Message, out *Output) {
 func (e *Engine) recordAck(p *peer, digest []DigestEntry) {
 	own := e.OwnVersions()
 	e.acks.Record(p.name, own, digest)
-	if !acksPruned(max(p.format, p.announcedFormat)) {
+	if !acksPruned(p.knownFormat()) {
 		e.acks.Record(p.name, own, []DigestEntry{{Entry: e.state.latestPruned()}}) // otherwise it would never confirm
 	}
 }
 
-// acksPruned reports whether a node whose newest format is f acknowledges pruned incarnations. Releases up to 0.6
-// leave them out of their answers.
-func acksPruned(f Format) bool { return f >= message.FormatSummaries }
-
 // ignoresAckRequests reports whether the sender of a message runs a release without ack requests.
 // Such a node takes them for ordinary LIVE messages, and answers immediately, whether or not it has
 // the writes.
-func ignoresAckRequests(m *Message) bool { return m.Format < FormatNotes }
+func ignoresAckRequests(m *Message) bool { return !answersRequests(m.Format) }
 
 // recordLegacyAck takes the digest in an ACK as an acknowledgment, if its sender ignores ack
 // requests.
@@ -259,12 +254,12 @@ func (e *Engine) ackRequestLimit(p *peer) int {
 		minEntries = 2 // otherwise, new writes could keep the earlier incarnations out of every request
 	)
 	fit := min(maxBytes, e.packer.halfMessage()) / (len(e.state.self.Node) + dotSize)
-	return max(minEntries, min(fit, maxAckRequestEntries(max(p.format, p.announcedFormat))))
+	return max(minEntries, min(fit, maxAckRequestEntries(p.knownFormat())))
 }
 
 // maxAckRequestEntries returns how many incarnations a node whose newest format is f accepts in an ack request.
 func maxAckRequestEntries(f Format) int {
-	if f < message.FormatSummaries {
+	if !acceptsLongAckRequests(f) {
 		return 16
 	}
 	return 1024

@@ -91,7 +91,7 @@ func (e *Engine) addCheckpoint(x *exchange, ack *Message) {
 	c := &e.collector.contexts
 	isValid := c.stable.vector != nil && c.era == e.state.era
 	isMember := !x.peer.isStreamPeer() && !e.peers.followers[x.peer.name]
-	if !isValid || !isMember || ack.Format < message.FormatPages || x.datagramOnly {
+	if !isValid || !isMember || !sharesCheckpoints(ack.Format) || x.datagramOnly {
 		return
 	}
 	var below []clock.Entry

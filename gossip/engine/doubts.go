@@ -183,7 +183,7 @@ func (st *state) doubtsAbout(missing []candidate) *message.Doubts {
 // attachDoubts adds doubts, which may be nil, to a message. It omits their details if those would leave no room
 // for an update.
 func (pk *packer) attachDoubts(m *Message, doubts *message.Doubts) {
-	if doubts == nil || m.Format < message.FormatPages {
+	if doubts == nil || !keepsDoubts(m.Format) {
 		return
 	}
 	m.Doubts = doubts

@@ -62,7 +62,7 @@ const (
 // report whether they are synced, so they are assumed to be.
 func completenessOf(p *peer, m *Message) completeness {
 	switch {
-	case p.format < FormatJoin, m.Kind == Ack && !m.Starting:
+	case !reportsStarting(p.format), m.Kind == Ack && !m.Starting:
 		return complete
 	case m.Kind == Ack && !m.LacksState():
 		return plausible
@@ -334,7 +334,7 @@ func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector)
 	if g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
 		return
 	}
-	mayPredate := p.format >= FormatJoin && (m.Kind != Ack || m.Exchange <= is.after)
+	mayPredate := reportsStarting(p.format) && (m.Kind != Ack || m.Exchange <= is.after)
 	if mayPredate && !is.starting {
 		return // this node was already gossiping, so the vector may have been in flight during Await
 	}

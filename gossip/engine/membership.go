@@ -2,8 +2,6 @@ package engine
 
 import (
 	"time"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // Exchanges also reconcile three kinds of membership records: reports, retirements, and seats. A node
@@ -25,11 +23,11 @@ func (e *Engine) addMembershipToSyn(p *peer, syn *Message) {
 // It adds the hashes of this node's records, and the records that p may lack.
 func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 	ack.Admits = !ack.Joining && p.state == PeerAlive
-	if ack.Format >= FormatJoin {
+	if reportsStarting(ack.Format) {
 		ack.Starting, ack.Leaving = e.initialSync.starting, e.handoff.started
 		ack.SetLacksState(ack.Starting && e.initialSync.isIncomplete(now))
 	}
-	if ack.Format >= message.FormatPages && p.isStreamPeer() && e.hasHeardNoMember(now) {
+	if knowsUninformed(ack.Format) && p.isStreamPeer() && e.hasHeardNoMember(now) {
 		ack.SetLacksState(true)
 	}
 	ack.ReportSum = e.voters.reports.Sum()

@@ -36,7 +36,7 @@ const (
 
 // maxUpdateFor returns the MaxUpdate field for a message to p.
 func (pk *packer) maxUpdateFor(p *peer) uint32 {
-	if p != nil && p.format == FormatBase && p.maxUpdate > 0 {
+	if p != nil && !acceptsAnySize(p.format) && p.maxUpdate > 0 {
 		return p.maxUpdate
 	}
 	return uint32(pk.cfg.MaxUpdate)
@@ -44,7 +44,7 @@ func (pk *packer) maxUpdateFor(p *peer) uint32 {
 
 // maxMessageFor returns the size of the largest message that p accepts.
 func (pk *packer) maxMessageFor(p *peer) int {
-	if p.format > FormatBase {
+	if acceptsAnySize(p.format) {
 		return math.MaxInt
 	}
 	return max(maxBaseMessage, int(pk.maxUpdateFor(p))+messageOverhead)

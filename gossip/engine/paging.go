@@ -162,7 +162,7 @@ func (e *Engine) compareTables(now time.Time, p *peer, ack *Message, out *Output
 	if p.isUpstream() {
 		e.upstreams.checkAssumed(p, ack)
 	}
-	if ack.Format < message.FormatPages {
+	if !usesPages(ack.Format) {
 		return
 	}
 	isNew := e.initialSync.active || p.isStreamPeer()

@@ -51,10 +51,10 @@ func (c *peerCounts) add(p *peer, sign int) {
 	if p.joining {
 		c.joining += sign
 	}
-	if p.isOlderThan(FormatClocks) {
+	if p.isKnownToLack(sendsClocks) {
 		c.ownClock += sign
 	}
-	if p.isOlderThan(FormatJoin) {
+	if p.isKnownToLack(givesVerdicts) {
 		c.legacy += sign
 	}
 }

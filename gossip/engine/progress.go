@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // This file decides whether a node is making progress toward its peers' state, and when the waits that depend
@@ -74,7 +73,7 @@ func (rc *recovery) forgetAttempts() {
 // before release 0.4, which do not report whether they are clean.
 func (rc *recovery) expectsRepair(now time.Time, peers []*peer) bool {
 	canHelp := func(p *peer) bool {
-		hasAnswered := p.lastReplied > 0 && p.format >= message.FormatPrunings
+		hasAnswered := p.lastReplied > 0 && reportsClean(p.format)
 		return hasAnswered && (p.clean || rc.wantsToSurvey(now, p))
 	}
 	return !rc.currentSurvey().hadCleanPeer && slices.ContainsFunc(peers, canHelp) && !rc.state.refusesUpdates(now)

@@ -251,7 +251,7 @@ func (e *Engine) onDiffer(now time.Time, c *comparison, step *RepairStep, out *O
 	e.recovery.onAdvance(now)
 	e.recovery.recordFloors(step.Hashes)
 	// A peer of an earlier release can compare only whole replicas.
-	parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, rs.peer.format < FormatRanges)
+	parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, !comparesRanges(rs.peer.format))
 	e.sendHashes(now, c, parts, out)
 	c.progress.Add(short)
 }
@@ -292,7 +292,7 @@ func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 			e.recovery.onDead(u.Dot)
 		}
 		send, want = nil, nil
-	case rs.peer.format >= FormatJoin:
+	case givesVerdicts(rs.peer.format):
 		e.requestVerdict(now, c, rng, only, out)
 	case rs.recovering && rs.grade >= adopts && e.cfg.Collect: // an earlier release that is clean has A = V
 		for _, u := range only {
@@ -431,7 +431,7 @@ func (rc *recovery) isSettled(r *replica, through clock.Version) bool {
 // without knowing it. An earlier release may have lost the update, or a different Config.Rights may
 // have refused it.
 func (rc *recovery) trusts(p *peer, m *Message) bool {
-	return rc.state.isClean() && m.IsFromClean() && !p.isUpstream() && (p.isOlderThan(FormatJoin) || rc.peers.counts.legacy > 0 || rc.cfg.Rights != nil)
+	return rc.state.isClean() && m.IsFromClean() && !p.isUpstream() && (p.isKnownToLack(givesVerdicts) || rc.peers.counts.legacy > 0 || rc.cfg.Rights != nil)
 }
 
 // verdict returns the step that says which of the updates that only the peer retains are dead.

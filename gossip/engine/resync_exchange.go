@@ -32,12 +32,12 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 
 // addResyncStatus makes an ACK say whether this node is clean, and whether it may lack deletes that p has collected.
 func (e *Engine) addResyncStatus(now time.Time, p *peer, ack, syn *Message) {
-	if ack.Format >= message.FormatPrunings {
+	if reportsClean(ack.Format) {
 		// A resync that only merged the two states leaves this node uninformed: it would still accept deleted
 		// values from a third node. That does not matter if p knows of no collected deletes. Nor does it if p has
 		// missed a collection too, because the nodes that took part in that one know of every delete that p has collected.
 		acceptsUninformed := syn.TakesUninformed()
-		if ack.Format < message.FormatPages { // an earlier release says only that it wants a resync
+		if !knowsUninformed(ack.Format) { // an earlier release says only that it wants a resync
 			acceptsUninformed = syn.RequestsResync()
 		}
 		mayKnowLess := e.state.isUninformed() && !acceptsUninformed
@@ -68,7 +68,7 @@ func (e *Engine) grantResync(now time.Time, ack, syn *Message, x *exchange) bool
 	if len(ack.Exceptions) == 0 && !e.Clean() {
 		ack.Exceptions = []clock.Entry{{Replica: e.state.self}} // a placeholder that marks this node as dirty
 	}
-	ack.SetNeedsResync(e.IsUnsure() && x.peer.format < FormatJoin) // an earlier release has no other way to learn that this node needs a resync
+	ack.SetNeedsResync(e.IsUnsure() && !givesVerdicts(x.peer.format)) // an earlier release has no other way to learn that this node needs a resync
 	e.addHashes(ack)
 	return true
 }

@@ -119,7 +119,7 @@ func (sk *sketcher) canSend(p *peer, syn *Message, replicas int, peers *peerTabl
 		nodes := len(peers.all) + 1
 		from = min(from, nodes+1) // so that past incarnations add nothing to an idle exchange
 	}
-	return from >= 0 && replicas >= from && max(p.format, p.announcedFormat) >= FormatSketch &&
+	return from >= 0 && replicas >= from && readsSketches(p.knownFormat()) &&
 		p.unansweredSketches < 2 && !syn.RequestsResync() && !p.isNewStreamPeer()
 }
 
@@ -215,7 +215,7 @@ func (e *Engine) rejectSketch(now time.Time, p *peer, syn *Message, out *Output)
 	ack.Digest.Sketch = &message.Sketch{Unread: true}
 	inInitialSync := e.initialSync.active && p.state == PeerAlive
 	fetchesItself := inInitialSync || e.defersExchanges(now)
-	ack.SetDeclinesRetry(ack.Format >= message.FormatPages && fetchesItself && e.lacksManyReplicas())
+	ack.SetDeclinesRetry(readsDeclinedRetry(ack.Format) && fetchesItself && e.lacksManyReplicas())
 	out.send(p.name, false, ack)
 }
 

@@ -177,7 +177,8 @@ func (e *Engine) Contact(name string) (c Contact, ok bool) {
 		return Contact{}, false
 	}
 	c = Contact{Life: clock.Replica{Node: name, Epoch: p.epoch}, Format: p.format, Heard: p.lastHeard, RTT: p.rtt}
-	c.Member, c.ReadsAsk = p.state != PeerRemoved && !p.isStreamPeer(), max(p.format, p.announcedFormat) >= FormatNotes
+	c.Member = p.state != PeerRemoved && !p.isStreamPeer()
+	c.ReadsAsk = answersRequests(p.knownFormat())
 	if p.state == PeerFailed {
 		c.Failed = p.problems.get().failedAt
 	}

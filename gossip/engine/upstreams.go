@@ -202,7 +202,7 @@ func (up *upstreams) checkAssumed(p *peer, ack *Message) {
 		return
 	}
 	pagedInVainAt := &p.problems.edit().pagedInVainAt[message.RetirementTable]
-	if ack.Format < message.FormatPages || s.retired.Includes(ack.RetiredSum) || !pagedInVainAt.IsZero() {
+	if !usesPages(ack.Format) || s.retired.Includes(ack.RetiredSum) || !pagedInVainAt.IsZero() {
 		s.retired = members.Retirements{}
 		s.isAssumed = false
 		*pagedInVainAt = time.Time{}

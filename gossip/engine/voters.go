@@ -255,7 +255,7 @@ func (vs *voters) mergeSeat(seat message.Seat) {
 
 // seatsDiffer reports whether the sender of an ACK has other seats than this node.
 func (vs *voters) seatsDiffer(ack *Message) bool {
-	return ack.Format >= FormatJoin && vs.seats.Len() > 0 && ack.SeatSum != vs.seats.Sum()
+	return hasSeats(ack.Format) && vs.seats.Len() > 0 && ack.SeatSum != vs.seats.Sum()
 }
 
 // addSeats puts as many seats as fit into the FIN that answers an ACK.
@@ -265,7 +265,7 @@ func (e *Engine) addSeats(p *peer, fin, ack *Message) {
 		return
 	}
 	all := e.voters.seats.Recent(ack.SeatSum)
-	if fin.Format < message.FormatPages {
+	if !usesPages(fin.Format) {
 		all = e.voters.seats.Sample(ack.SeatSum, int(p.seatTries), e.cfg.Rand)
 		p.seatTries++
 	}
