@@ -34,58 +34,95 @@ func (e *Engine) Next() time.Time {
 func (e *Engine) Tick(now time.Time) Output {
 	var out Output
 	e.time.read(now)
+
+	// Run the timers that do not wait for a round.
 	e.state.expireDue(now, &out)
 	e.serveNext(now, &out)
-	if rest := e.broadcast.links.ResumeAt(); !rest.IsZero() && !now.Before(rest) {
-		e.broadcast.links.Wake()
-		out.Fresh = true
-	}
+	e.resumeLinks(now, &out)
 	e.retryAckRequests(now, &out)
 	e.voters.addUnseen() // before the steps that need a majority
 	if now.Before(e.rounds.Next()) {
-		if e.collector.unfinished {
-			e.runCollection(now)
-		}
-		if again := e.initialSync.retryAt; !again.IsZero() && !now.Before(again) {
-			e.queryMembers(now, false, &out)
-			e.broadcast.preferLinks(&out)
-		}
-		e.answerAckRequests(now, &out)
+		e.tickBetweenRounds(now, &out)
 		return out
 	}
+
+	// Handle timeouts. Exchanges come first, because a resync abandons a fetch whose exchange has ended.
 	e.expireExchanges(now, &out)
 	e.voters.forgetAbsent(now)
 	e.retryResync(now, &out)
+
+	// Finish recovery. The accounted vector advances only while the node is clean, and a survey can make it clean.
 	e.recovery.concludeSurvey(now, &out)
 	e.state.advanceAccounted()
+
+	// Reissue and publish the writes that have been waiting, so that this round's report and digest include them.
 	e.checkTimestamps(now, &out)
 	e.publishInherited(now, &out)
 	e.resolveQuarantine(now, &out)
+
+	// Update the voters, report, and collect. This follows recovery, because only a clean node collects.
 	e.voters.view(now) // even if unused, so that the census drops departed nodes and no work piles up
 	e.voters.dropObsoleteReports(now)
 	e.hurrySeats(now)
 	e.runCollection(now)
+
+	// Tell the peers about the resulting state.
 	e.answerAckRequests(now, &out)
 	e.updateBridge(now, &out)
-	p, alone := e.chooseRoundPeer(now)
-	e.rounds.Start(now, alone)
-	if p != nil && (e.spareQueries(now) > 0 || now.Sub(e.lastRound).Abs() >= e.cfg.Interval) {
-		e.lastRound = now
-		e.startExchange(now, p, &out)
-	}
-	if p != nil && e.rounds.Interval() < e.cfg.Interval && !e.broadcast.isLinked() && e.spareQueries(now) > 0 {
-		p = e.choosePartner(now, 1)
-		if p != nil {
-			e.startExchange(now, p, &out)
-		}
-	}
+	e.startRound(now, &out)
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
+
+	// Advance the handoff of a leaving node. allowForQueues reads the progress that allowForRecovery counts.
 	e.findHandoffPeers(now, &out)
 	e.allowForRecovery(now)
 	e.allowForQueues(now)
+
+	// Route the outgoing messages. This iterates over out.Send, so it must follow every step that sends.
 	e.broadcast.preferLinks(&out)
 	return out
+}
+
+// resumeLinks wakes the paused links if their pause has ended.
+func (e *Engine) resumeLinks(now time.Time, out *Output) {
+	if at := e.broadcast.links.ResumeAt(); !at.IsZero() && !now.Before(at) {
+		e.broadcast.links.Wake()
+		out.Fresh = true
+	}
+}
+
+// tickBetweenRounds continues the work that should not wait for the next round.
+func (e *Engine) tickBetweenRounds(now time.Time, out *Output) {
+	if e.collector.unfinished {
+		e.runCollection(now)
+	}
+	if again := e.initialSync.retryAt; !again.IsZero() && !now.Before(again) {
+		e.queryMembers(now, false, out)
+		e.broadcast.preferLinks(out)
+	}
+	e.answerAckRequests(now, out)
+}
+
+// startRound starts the exchanges of a gossip round, and schedules the next round.
+func (e *Engine) startRound(now time.Time, out *Output) {
+	p, alone := e.chooseRoundPeer(now)
+	e.rounds.Start(now, alone)
+	if p == nil {
+		return
+	}
+	if e.spareQueries(now) > 0 || now.Sub(e.lastRound).Abs() >= e.cfg.Interval {
+		e.lastRound = now
+		e.startExchange(now, p, out)
+	}
+
+	// While links are missing, new updates spread through rounds, so a hurried round has a second partner.
+	isHurried := e.rounds.Interval() < e.cfg.Interval
+	if !isHurried || e.broadcast.isLinked() || e.spareQueries(now) <= 0 {
+		return
+	}
+	if second := e.choosePartner(now, 1); second != nil {
+		e.startExchange(now, second, out)
+	}
 }
 
 // Hurry brings the next round forward, as a change to the version vector does. A node calls it to
