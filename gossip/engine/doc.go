@@ -51,6 +51,46 @@
 // none and V covers H. Its state is then exactly the result of all updates up to V. Otherwise it is
 // dirty.
 //
+// # Reading order
+//
+// Start with engine.go, which lists the components. The prefix of a file's name gives its group, and the scripts in
+// testdata show the groups at work, message by message.
+//
+// The core (core_*.go) is scuttlebutt reconciliation. On a first reading, skip its calls into the other groups.
+//
+//  1. core_state.go and core_replica.go hold the logs and vectors, and core_write.go adds to them.
+//  2. core_tick.go and core_step.go are the entry points for timers and messages.
+//  3. core_exchange.go is the exchange of the paper. core_digest.go and core_packer.go fill its messages.
+//  4. core_batches.go and core_apply.go apply the received updates, and core_holes.go tracks the skipped ones.
+//
+// Catch-up (catchup_*.go) transfers a large backlog from one peer.
+//
+//  1. catchup_fetch.go is the receiver, and catchup_serve.go is the sender.
+//  2. catchup_initialsync.go decides when a new node has caught up.
+//
+// Collection (collect_*.go) drops the tombstones and vector entries that no member needs.
+//
+//  1. collect_collector.go decides when to collect, using collect_reports.go. collect_tombstones.go does it.
+//  2. collect_voters.go and collect_seats.go decide which nodes must agree.
+//  3. collect_retire.go and collect_pruning.go remove incarnations that have ended.
+//
+// Repair (repair_*.go) corrects a node that has missed a collection, or has lost an update.
+//
+//  1. repair_accounting.go tells a dead update from a missing one.
+//  2. repair_recovery.go has the stages of a resync. repair_exchange.go starts one, and repair_compare.go
+//     compares the two states.
+//  3. repair_survey.go applies if no peer is clean, and repair_doubts.go records what a survey gives up.
+//
+// Read the other groups as you need them:
+//
+//	live_*.go        live updates over links
+//	peer_*.go        peers, partners, and timeouts
+//	space*.go        spaces, their models, and expiry
+//	incarnation*.go  replica ID conflicts, and the handoff of a node that leaves or is replaced
+//	confirm*.go      acknowledgments of writes
+//	store_*.go       saving and loading the state
+//	format*.go       working with earlier releases
+//
 // # Further reading
 //
 // The manual describes the [Protocol], [Tombstone collection], [Repair and recovery], and the

@@ -8,7 +8,7 @@ import (
 
 // A catchup is an exchange in which this node pulls many updates from one peer. Meanwhile it
 // accepts none from other peers, because they would mostly be the same ones. This file has the
-// receiver's side, and serve.go the sender's.
+// receiver's side, and catchup_serve.go the sender's.
 //
 // With Config.Window, it is paced by credit. It starts when a peer sends an offer in place of a large
 // batch, or when very many versions are missing. The first PULL names the missing ranges and grants a

@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
 )
 
-// This file has the sender's side of a catch-up. See catchup.go.
+// This file has the sender's side of a catch-up. See catchup_fetch.go.
 
 const (
 	// maxUnpaced is the most bytes of updates that a peer gets without asking for a catch-up, if it can

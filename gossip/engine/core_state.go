@@ -20,16 +20,16 @@ import (
 // Other components read these fields, but only the methods of state assign to them, or to the
 // fields of a replica or a space. Each mechanism has its methods in one file:
 //
-//	replica.go     the replicas, their version vector, and their heads
-//	apply.go       applying batches, and holding updates
-//	holes.go       the horizon
-//	doubts.go      the holes that remain when a horizon is given up
-//	accounting.go  the accounted vector, the need for a resync, and shadows
-//	collection.go  dropping tombstones
-//	pruning.go     retiring and dropping incarnations
-//	expiry.go      updates with a TTL
-//	space.go       spaces and their limits; attach.go and filling.go have their models
-//	journal.go     recording changes for the store; restore.go loads them
+//	core_replica.go        the replicas, their version vector, and their heads
+//	core_apply.go          applying batches, and holding updates
+//	core_holes.go          the horizon
+//	repair_doubts.go       the holes that remain when a horizon is given up
+//	repair_accounting.go   the accounted vector, the need for a resync, and shadows
+//	collect_tombstones.go  dropping tombstones
+//	collect_pruning.go     retiring and dropping incarnations
+//	space_expiry.go        updates with a TTL
+//	space.go               spaces and their limits; space_attach.go and space_filling.go have their models
+//	store_journal.go       recording changes for the store; store_restore.go loads them
 type state struct {
 	cfg       *Config
 	time      *timekeeper

@@ -48,7 +48,7 @@ type resync struct {
 	end        []DigestEntry // Q, the peer's vector after the comparison
 	covered    int           // the number of entries of Q that this node is known to cover
 	grade      grade
-	trims      bool          // it only drops relayed updates; see trim.go
+	trims      bool          // it only drops relayed updates; see repair_trim.go
 	fetched    clock.Version // the number of versions that its own exchange has delivered
 	steps      int           // the number of answers that have advanced its comparison
 	askedAfter uint64        // this node's latest exchange when it last sent a step

@@ -6,7 +6,7 @@ import (
 
 // Exchanges also reconcile three kinds of membership records: reports, retirements, and seats. A node
 // sends a hash of its records, and the peer answers with its own records if its hash differs. For
-// retirements and seats, it answers only with the latest changes; paging.go fetches the rest.
+// retirements and seats, it answers only with the latest changes; catchup_paging.go fetches the rest.
 
 // exchangeRetirements is what an exchange has shown about the peer's retirements.
 type exchangeRetirements struct {
