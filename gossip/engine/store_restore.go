@@ -148,7 +148,6 @@ func (st *state) restoreMark(m record.Mark) {
 // engine assumes the worst case.
 func (e *Engine) Restored(now time.Time) {
 	life := e.state.journal.life
-	e.state.restoredEpoch = life.Epoch
 	if life.Epoch >= e.state.self.Epoch {
 		e.state.resumeAs(e.nextEpoch(now, clock.Replica{Node: e.state.self.Node, Epoch: life.Epoch}))
 	}
@@ -196,6 +195,7 @@ func (st *state) finishRestore(now time.Time) {
 		st.requireResync()
 	}
 	st.restored, st.restoredAt = true, st.changes
+	st.restoredEpoch = life.Epoch
 	st.forgetOwnRetirement()
 }
 
