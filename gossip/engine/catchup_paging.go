@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -22,13 +23,6 @@ const (
 	// bucketRoom is the page size, in bytes, that allows one hash in a request. It is about twice the encoded size.
 	bucketRoom = 20
 )
-
-// A recordTable is the part of a members.Table that a request needs.
-type recordTable interface {
-	Sum() uint64
-	Includes(sum uint64) bool
-	Buckets(after string, limit int) []uint64
-}
 
 // A pager fetches the records of one table. The zero value is idle.
 type pager struct {
@@ -147,7 +141,7 @@ func (all *pagers) forgetPeer(p *peer) {
 }
 
 // tableFor returns the table to compare with a peer's. For an upstream, it has only what the upstream has sent.
-func (e *Engine) tableFor(p *peer, table message.Table) recordTable {
+func (e *Engine) tableFor(p *peer, table message.Table) *members.Table {
 	switch {
 	case table == message.SeatTable:
 		return &e.voters.seats.Table

@@ -116,7 +116,7 @@ func TestCheck(t *testing.T) {
 		"reports are out of order":            func(rs *Reports, _ *Retirements) { rs.slots[0].Member.Node = "z" },
 		"reports have the wrong checksum":     func(rs *Reports, _ *Retirements) { rs.slots[0].HLC++ },
 		"retirements are out of order":        func(_ *Reports, rt *Retirements) { rt.slots[0].name = "z" },
-		"retirements have the wrong checksum": func(_ *Reports, rt *Retirements) { rt.slots[0].record.Final++ },
+		"retirements have the wrong checksum": func(_ *Reports, rt *Retirements) { rt.slots[0].record.(*message.Retirement).Final++ },
 	} {
 		var rs Reports
 		var rt Retirements

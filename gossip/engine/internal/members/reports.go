@@ -21,7 +21,7 @@ const reportsPerMessage = 32
 type Reports struct {
 	slots  []*reportSlot // sorted by node
 	sum    uint64
-	recent recencyList[reportSlot]
+	recent recencyList
 }
 
 type reportSlot struct {
@@ -117,7 +117,7 @@ func (rs *Reports) MarkGone(node string, at clock.Timestamp) {
 // Choose returns reports for a peer whose reports differ. Usually these are the most recently
 // changed ones.
 func (rs *Reports) Choose(rng *rand.Rand) []message.Report {
-	chosen := rs.recent.latest(reportsPerMessage)
+	chosen := latestSlots[reportSlot](rs.recent, reportsPerMessage)
 	if rng.Intn(4) == 0 { // sometimes send older ones, which the peer may have missed
 		if len(rs.slots) > len(chosen) {
 			first := rng.Intn(len(rs.slots))
@@ -150,10 +150,10 @@ func (rs *Reports) Check(h *updates.Hasher) error {
 }
 
 // recencyList orders slots by the time of their last change. The zero value is empty.
-type recencyList[T any] struct{ order *list.List }
+type recencyList struct{ order *list.List }
 
 // touch moves a slot to the front, and returns its element. For a new slot, element is nil.
-func (r *recencyList[T]) touch(slot *T, element *list.Element) *list.Element {
+func (r *recencyList) touch(slot any, element *list.Element) *list.Element {
 	if r.order == nil {
 		r.order = list.New()
 	}
@@ -164,8 +164,8 @@ func (r *recencyList[T]) touch(slot *T, element *list.Element) *list.Element {
 	return element
 }
 
-// latest returns up to n slots, starting with the most recently changed.
-func (r *recencyList[T]) latest(n int) []*T {
+// latestSlots returns up to n slots, starting with the most recently changed.
+func latestSlots[T any](r recencyList, n int) []*T {
 	if r.order == nil {
 		return nil
 	}

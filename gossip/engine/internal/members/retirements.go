@@ -3,6 +3,8 @@ package members
 import (
 	"cmp"
 	"errors"
+	"iter"
+	"math/rand"
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -23,7 +25,7 @@ const (
 
 // Retirements holds the retirement records of all nodes. The zero value is empty.
 type Retirements struct {
-	Table[message.Retirement]
+	Table
 
 	finals     message.Hash
 	agreements []agreement       // from this node's latest reports, oldest first
@@ -38,7 +40,9 @@ type agreement struct{ proof, at uint64 }
 func (rt *Retirements) FinalsHash() message.Hash { return rt.finals }
 
 // Of returns the retirement of a node, or nil. The caller must not modify it.
-func (rt *Retirements) Of(node string) *message.Retirement { return rt.get(node) }
+func (rt *Retirements) Of(node string) *message.Retirement {
+	return getRecord[message.Retirement](&rt.Table, node)
+}
 
 // FindNode returns a node with a retirement whose name satisfies isNode. If the node left with the given epoch,
 // it usually needs no search.
@@ -77,7 +81,7 @@ func (rt *Retirements) Set(h *updates.Hasher, t message.Retirement) {
 		rt.finals = rt.finals.Minus(h.Final(old))
 		delete(rt.byEpoch, old.Gone)
 	}
-	rt.set(h, t.Node, t, h.Retirement(&t))
+	setRecord(&rt.Table, h, t.Node, t, h.Retirement(&t))
 	rt.finals = rt.finals.Plus(h.Final(&t))
 	if rt.byEpoch == nil {
 		rt.byEpoch = map[uint64]string{}
@@ -85,18 +89,31 @@ func (rt *Retirements) Set(h *updates.Hasher, t message.Retirement) {
 	rt.byEpoch[t.Gone] = t.Node
 }
 
+// All returns all retirements, sorted by name. The caller may modify the slice.
+func (rt *Retirements) All() []message.Retirement { return recordsOf[message.Retirement](rt.slots) }
+
+// Sample returns retirements for a peer that cannot request pages. See Table.sample.
+func (rt *Retirements) Sample(theirSum uint64, tries int, rng *rand.Rand) []message.Retirement {
+	return recordsOf[message.Retirement](rt.sample(theirSum, tries, rng))
+}
+
+// Differing iterates over the retirements after a name whose buckets differ from theirs. See [Table.Buckets].
+func (rt *Retirements) Differing(after string, theirs []uint64) iter.Seq[message.Retirement] {
+	return differing[message.Retirement](&rt.Table, after, theirs)
+}
+
 // Recent returns the latest changes for a peer whose retirements have a different sum. If that is an earlier sum of
 // this table, they are exactly what the peer lacks. Otherwise they are a guess, which grows a little with tries,
 // the number of consecutive exchanges in which the sums have differed.
 func (rt *Retirements) Recent(theirSum uint64, tries int) []message.Retirement {
 	if changed, ok := rt.since(theirSum); ok {
-		return changed
+		return recordsOf[message.Retirement](changed)
 	}
 	if theirSum == 0 {
 		return nil // the peer requests all of them
 	}
 	room := recordsPerMessage << min(tries, 2)
-	all := rt.latest(room)
+	all := recordsOf[message.Retirement](rt.latest(room))
 	for i := range all {
 		room -= 1 + len(all[i].Vanished)/epochsPerRecord
 		if room < 0 {
@@ -181,7 +198,10 @@ func (rt *Retirements) Stage(id clock.Replica) Stage {
 
 // AnyPruned reports whether any incarnation has been pruned.
 func (rt *Retirements) AnyPruned() bool {
-	return slices.ContainsFunc(rt.slots, func(s *tableSlot[message.Retirement]) bool { return s.record.Before > 0 || len(s.record.Vanished) > 0 })
+	return slices.ContainsFunc(rt.slots, func(s *tableSlot) bool {
+		t := s.record.(*message.Retirement)
+		return t.Before > 0 || len(t.Vanished) > 0
+	})
 }
 
 // HasLeft reports whether a replica's node has left or was declared lost, in that incarnation or a
@@ -207,8 +227,9 @@ func (rt *Retirements) Check(h *updates.Hasher) error {
 		if i > 0 && rt.slots[i-1].name >= s.name {
 			return errors.New("members: retirements are out of order")
 		}
-		sum += h.Retirement(&s.record)
-		gone = gone.Plus(h.Final(&s.record))
+		t := s.record.(*message.Retirement)
+		sum += h.Retirement(t)
+		gone = gone.Plus(h.Final(t))
 	}
 	if sum != rt.sum || gone != rt.finals {
 		return errors.New("members: retirements have the wrong checksum")

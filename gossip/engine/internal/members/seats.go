@@ -1,6 +1,9 @@
 package members
 
 import (
+	"iter"
+	"math/rand"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -25,7 +28,7 @@ func (p phase) electorates() [2]int {
 
 // Seats holds the seats of all nodes that have one. The zero value is empty.
 type Seats struct {
-	Table[message.Seat]
+	Table
 
 	pinned uint64
 }
@@ -38,7 +41,7 @@ func (s *Seats) Pinned() uint64 { return s.pinned }
 
 // Of returns the seat of a node. A node without one is a voter.
 func (s *Seats) Of(node string) message.Seat {
-	if seat := s.get(node); seat != nil {
+	if seat := getRecord[message.Seat](&s.Table, node); seat != nil {
 		return *seat
 	}
 	return message.Seat{Node: node}
@@ -63,11 +66,11 @@ func (s *Seats) Merge(h *updates.Hasher, t message.Seat, limit int) bool {
 	t.Turn = max(t.Turn, before.Turn)
 	t.Failed = max(t.Failed, before.Failed)
 	t.Pinned = max(t.Pinned, before.Pinned)
-	noRoom := s.Len() >= limit && s.get(t.Node) == nil
+	noRoom := s.Len() >= limit && getRecord[message.Seat](&s.Table, t.Node) == nil
 	if t == before || noRoom {
 		return false
 	}
-	s.set(h, t.Node, t, hashOfSeat(h, t))
+	setRecord(&s.Table, h, t.Node, t, hashOfSeat(h, t))
 	s.pinned = max(s.pinned, t.Pinned)
 	return true
 }
@@ -76,12 +79,28 @@ func hashOfSeat(h *updates.Hasher, t message.Seat) uint64 {
 	return h.Member(clock.Dot{Replica: clock.Replica{Node: t.Node, Epoch: t.Pinned}, Version: clock.Version(t.Failed)}, t.Turn).Lo
 }
 
+// All returns all seats, sorted by name. The caller may modify the slice.
+func (s *Seats) All() []message.Seat { return recordsOf[message.Seat](s.slots) }
+
+// Sample returns seats for a peer that cannot request pages. See Table.sample.
+func (s *Seats) Sample(theirSum uint64, tries int, rng *rand.Rand) []message.Seat {
+	return recordsOf[message.Seat](s.sample(theirSum, tries, rng))
+}
+
+// Differing iterates over the seats after a name whose buckets differ from theirs. See [Table.Buckets].
+func (s *Seats) Differing(after string, theirs []uint64) iter.Seq[message.Seat] {
+	return differing[message.Seat](&s.Table, after, theirs)
+}
+
 // Recent returns the latest changes for a peer whose seats have another sum, like [Retirements.Recent].
 func (s *Seats) Recent(theirSum uint64) []message.Seat {
-	if changed, ok := s.since(theirSum); ok || theirSum == 0 {
-		return changed
+	if changed, ok := s.since(theirSum); ok {
+		return recordsOf[message.Seat](changed)
 	}
-	return s.latest(recordsPerMessage)
+	if theirSum == 0 {
+		return nil // the peer requests all of them
+	}
+	return recordsOf[message.Seat](s.latest(recordsPerMessage))
 }
 
 // HasMajority reports whether the members are a majority of both electorates (R16). An electorate is

@@ -22,16 +22,18 @@ const (
 // A Table holds one record for each node name, and finds the records that another table lacks. It grows with
 // every name that a cluster has used, so the methods for ordinary exchanges visit only recent changes. The zero
 // value is empty.
-type Table[T any] struct {
-	slots   []*tableSlot[T] // sorted by name
+//
+// It is not generic, because every package that uses a gossip.Node would then compile its methods again.
+type Table struct {
+	slots   []*tableSlot // sorted by name
 	sum     uint64
-	recent  recencyList[tableSlot[T]]
+	recent  recencyList
 	changes uint64
 	past    []uint64 // the sum before each of the latest changes, oldest first
 }
 
-type tableSlot[T any] struct {
-	record   T
+type tableSlot struct {
+	record   any // a pointer, of the same type in all slots of a table
 	name     string
 	nameHash uint64
 	hash     uint64
@@ -40,39 +42,37 @@ type tableSlot[T any] struct {
 }
 
 // Len returns the number of records.
-func (t *Table[T]) Len() int { return len(t.slots) }
+func (t *Table) Len() int { return len(t.slots) }
 
 // Sum returns a hash of all records, which is 0 if there are none.
-func (t *Table[T]) Sum() uint64 { return t.sum }
+func (t *Table) Sum() uint64 { return t.sum }
 
-// All returns all records, sorted by name. The caller may modify the slice.
-func (t *Table[T]) All() []T { return recordsOf(t.slots) }
-
-func recordsOf[T any](slots []*tableSlot[T]) []T {
+// recordsOf returns copies of the records in slots.
+func recordsOf[T any](slots []*tableSlot) []T {
 	all := make([]T, len(slots))
 	for i, s := range slots {
-		all[i] = s.record
+		all[i] = *s.record.(*T)
 	}
 	return all
 }
 
-func (t *Table[T]) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(t.slots, name, func(s *tableSlot[T], name string) int { return strings.Compare(s.name, name) })
+func (t *Table) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(t.slots, name, func(s *tableSlot, name string) int { return strings.Compare(s.name, name) })
 }
 
-// get returns the record of a name, or nil.
-func (t *Table[T]) get(name string) *T {
+// getRecord returns the record of a name, or nil.
+func getRecord[T any](t *Table, name string) *T {
 	if i, ok := t.find(name); ok {
-		return &t.slots[i].record
+		return t.slots[i].record.(*T)
 	}
 	return nil
 }
 
-// set adds or replaces a record, which has the given hash.
-func (t *Table[T]) set(h *updates.Hasher, name string, record T, hash uint64) {
+// setRecord adds or replaces a record, which has the given hash.
+func setRecord[T any](t *Table, h *updates.Hasher, name string, record T, hash uint64) {
 	i, ok := t.find(name)
 	if !ok {
-		t.slots = slices.Insert(t.slots, i, &tableSlot[T]{nameHash: h.Names(name, "")})
+		t.slots = slices.Insert(t.slots, i, &tableSlot{record: new(T), nameHash: h.Names(name, "")})
 	}
 	if len(t.past) == rememberedSums {
 		t.past = t.past[1:]
@@ -82,7 +82,7 @@ func (t *Table[T]) set(h *updates.Hasher, name string, record T, hash uint64) {
 
 	s := t.slots[i]
 	t.sum += hash - s.hash
-	s.record = record
+	*s.record.(*T) = record
 	s.name = name
 	s.hash = hash
 	s.change = t.changes
@@ -91,32 +91,32 @@ func (t *Table[T]) set(h *updates.Hasher, name string, record T, hash uint64) {
 
 // Includes reports whether the table has this sum, or has recently had it. If so, a table with that sum has no changes
 // that this one lacks.
-func (t *Table[T]) Includes(sum uint64) bool {
+func (t *Table) Includes(sum uint64) bool {
 	return sum == t.sum || sum == 0 || slices.Contains(t.past, sum)
 }
 
 // ForgetSums forgets the earlier sums. Call it after a change that removes information.
-func (t *Table[T]) ForgetSums() { t.past = nil }
+func (t *Table) ForgetSums() { t.past = nil }
 
-// since returns the records that have changed since the table had this sum, latest first. If the table has not
+// since returns the slots that have changed since the table had this sum, latest first. If the table has not
 // recently had the sum, ok is false.
-func (t *Table[T]) since(sum uint64) (changed []T, ok bool) {
+func (t *Table) since(sum uint64) (changed []*tableSlot, ok bool) {
 	i := slices.Index(t.past, sum)
 	if i < 0 {
 		return nil, false
 	}
 	n := len(t.past) - i
-	isOlder := func(s *tableSlot[T]) bool { return s.change <= t.changes-uint64(n) }
-	return recordsOf(slices.DeleteFunc(t.recent.latest(n), isOlder)), true
+	isOlder := func(s *tableSlot) bool { return s.change <= t.changes-uint64(n) }
+	return slices.DeleteFunc(t.latest(n), isOlder), true
 }
 
-// latest returns up to n records, starting with the most recently changed.
-func (t *Table[T]) latest(n int) []T { return recordsOf(t.recent.latest(n)) }
+// latest returns up to n slots, starting with the most recently changed.
+func (t *Table) latest(n int) []*tableSlot { return latestSlots[tableSlot](t.recent, n) }
 
-// Sample returns records for a peer that cannot request pages. tries is the number of consecutive exchanges in
+// sample returns slots for a peer that cannot request pages. tries is the number of consecutive exchanges in
 // which the tables have differed. Each one doubles the sample, and every other one shuffles it, to vary which
 // records are cut off if they don't all fit.
-func (t *Table[T]) Sample(theirSum uint64, tries int, rng *rand.Rand) []T {
+func (t *Table) sample(theirSum uint64, tries int, rng *rand.Rand) []*tableSlot {
 	n := recordsPerMessage << min(tries, 16)
 	if theirSum == 0 {
 		n = t.Len()
@@ -129,18 +129,18 @@ func (t *Table[T]) Sample(theirSum uint64, tries int, rng *rand.Rand) []T {
 }
 
 // after returns the slots whose names sort after the given one.
-func (t *Table[T]) after(name string) []*tableSlot[T] {
+func (t *Table) after(name string) []*tableSlot {
 	i, ok := t.find(name)
 	return t.slots[i+oneIf(ok):]
 }
 
 // Buckets divides the records after a name into at most limit buckets, and returns the hash of each.
-func (t *Table[T]) Buckets(after string, limit int) []uint64 {
+func (t *Table) Buckets(after string, limit int) []uint64 {
 	slots := t.after(after)
 	return bucketsOf(slots, min(limit, (len(slots)+recordsPerBucket-1)/recordsPerBucket))
 }
 
-func bucketsOf[T any](slots []*tableSlot[T], n int) []uint64 {
+func bucketsOf(slots []*tableSlot, n int) []uint64 {
 	if n == 0 {
 		return nil
 	}
@@ -151,9 +151,9 @@ func bucketsOf[T any](slots []*tableSlot[T], n int) []uint64 {
 	return sums
 }
 
-// Differing iterates in order over the records after a name, and skips those whose bucket has the same hash in
+// differing iterates in order over the records after a name, and skips those whose bucket has the same hash in
 // theirs, a result of [Table.Buckets].
-func (t *Table[T]) Differing(after string, theirs []uint64) iter.Seq[T] {
+func differing[T any](t *Table, after string, theirs []uint64) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		slots := t.after(after)
 		ours := bucketsOf(slots, len(theirs))
@@ -161,7 +161,7 @@ func (t *Table[T]) Differing(after string, theirs []uint64) iter.Seq[T] {
 			if n := uint64(len(ours)); n > 0 && ours[s.nameHash%n] == theirs[s.nameHash%n] {
 				continue
 			}
-			if !yield(s.record) {
+			if !yield(*s.record.(*T)) {
 				return
 			}
 		}
