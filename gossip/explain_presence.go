@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -29,7 +30,7 @@ func supersedes(a, b presenceUpdate, modelType string) bool {
 		}
 		return full
 	}
-	return new(model.Presence[struct{}]).Supersedes(rebuild(a), rebuild(b))
+	return metadata.PresenceSupersedes(rebuild(a), rebuild(b))
 }
 
 // currentPresence returns, by owner, the updates in the answers that no other one supersedes. It is not complete if

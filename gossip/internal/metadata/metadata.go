@@ -98,6 +98,12 @@ func (t *Table) WrittenBy(r clock.Replica) []byte {
 	return nil
 }
 
+// PresenceSupersedes reports whether a replaces b in a Presence of any type. It is here, and is not inlined, so
+// that its callers need not compile the generic Presence again.
+//
+//go:noinline
+func PresenceSupersedes(a, b *model.Update) bool { return new(model.Presence[[]byte]).Supersedes(a, b) }
+
 // keyOf returns the key of the values that a process writes, or nil if its incarnation is unknown.
 func keyOf(m *transport.Member) []byte {
 	if m.Incarnation == [len(m.Incarnation)]byte{} {

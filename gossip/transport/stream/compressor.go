@@ -11,12 +11,17 @@ import (
 
 // compressor compresses large messages and decompresses those of peers. All connections of a node
 // share it. The zero value only decompresses.
+//
+// The encoder and the decoder are interfaces because zstd's types have generic fields, which every package
+// that uses a transport would compile again.
 type compressor struct {
 	above   int // messages up to this size are not compressed; 0 disables compression
-	encoder *zstd.Encoder
+	encoder interface{ EncodeAll(src, dst []byte) []byte }
 
 	once    sync.Once // creates decoder, which most nodes never need
-	decoder *zstd.Decoder
+	decoder interface {
+		DecodeAll(src, dst []byte) ([]byte, error)
+	}
 }
 
 const (

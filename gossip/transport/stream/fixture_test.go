@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testca"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
@@ -32,7 +32,7 @@ var modes = []struct {
 	{"certificates", func(c *stream.Config) { c.TLS = testCA.Config(c.Name) }},
 }
 
-var testCA = gossiptest.NewAuthority()
+var testCA = testca.NewAuthority()
 
 // testNet lets nodes dial each other by name.
 type testNet struct {

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testca"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
@@ -22,7 +22,7 @@ func TestRefusedCertificates(t *testing.T) {
 	t.Parallel()
 	yesterday := func() time.Time { return time.Now().Add(-24 * time.Hour) }
 	for name, stranger := range map[string]func() *tls.Config{
-		"foreign": func() *tls.Config { return gossiptest.NewAuthority().Config("a") },
+		"foreign": func() *tls.Config { return testca.NewAuthority().Config("a") },
 		"expired": func() *tls.Config {
 			c := testCA.Config("a")
 			c.Certificates[0] = testCA.Issue(time.Now().Add(-time.Minute), "a")
