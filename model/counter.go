@@ -463,11 +463,12 @@ func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterCh
 			initial:  cfg.State,
 			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),
 		}
-		watchStates(ctx, m.host, w, w, func(c stateChange[int64]) (CounterChange, bool) {
+		sink := newStateSink(ctx, func(c stateChange[int64]) (CounterChange, bool) {
 			return CounterChange{Name: c.key, Value: c.current, Old: c.old, Deleted: !c.exists}, true
 		}, func(c CounterChange, more bool) bool {
 			c.More = more
 			return yield(c)
 		})
+		watchStates(ctx, m.host, w, w, sink)
 	}
 }

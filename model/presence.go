@@ -6,15 +6,10 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"math"
-	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
-
-var _ MemberWatcher = (*presenceWatcher)(nil)
 
 // Presence holds one value for each node in the cluster. Each node sets only its own value. Its
 // latest write wins, and a write by a later incarnation wins over all writes by earlier ones.
@@ -39,41 +34,8 @@ type Presence[V any] struct {
 	// Codec encodes values. The default is [DefaultCodec]. Set it before attaching the handle.
 	Codec Codec[V]
 
-	host       Host
-	members    membership
-	values     presenceCodec[V]
-	nodes      nodeIndex  // the retained update for each node
-	ownValue   *Update    // the last value that this process set; nil if none or deleted
-	knowsOwn   bool       // ownValue has been assigned
-	superseded [1]*Update // backs the last Effect's Superseded
-
-	// present and absent hold the results of valueOf, by whether their process is present.
-	// If membership is polled, all of them are in absent.
-	present, absent nodeIndex
-	undo            undoLog[*Update] // the earlier entries of present
-}
-
-// A nodeIndex holds updates by the node that they apply to.
-type nodeIndex = index.Index[Update, nodeKey]
-
-// nodeKey implements index.Keyer for the updates of a Presence.
-type nodeKey struct{}
-
-func (nodeKey) Key(u *Update) string { return nodeOf(u) }
-
-// setNode makes u, which may be nil, the update of node in x. It returns the previous one.
-func setNode(x *nodeIndex, node string, u *Update) *Update {
-	pos, old := x.Find(node)
-	switch {
-	case u == old:
-	case u == nil:
-		x.Delete(node)
-	case old == nil:
-		x.Add(u)
-	default:
-		x.Replace(pos, u)
-	}
-	return old
+	values presenceCodec[V]
+	core   presenceCore
 }
 
 // Set sets this node's value. It blocks and fails as [Map.Set] does.
@@ -84,15 +46,15 @@ func (m *Presence[V]) Set(ctx context.Context, value V) error { return m.set(ctx
 func (m *Presence[V]) TrySet(ctx context.Context, value V) error { return m.set(ctx, false, value) }
 
 func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
-	if m.host == nil {
+	if m.core.host == nil {
 		return ErrDetached
 	}
 	b, err := m.values.codec.Append(nil, value)
 	if err != nil {
 		return fmt.Errorf("model: encode value: %w", err)
 	}
-	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		own := m.members.begin(tx)
+	return m.core.host.Write(ctx, wait, func(tx *Tx) error {
+		own := m.core.members.begin(tx)
 		tx.Put(Draft{Key: valueKey(own), Value: b, Kind: kindOf(m.values.codec)})
 		return nil
 	})
@@ -100,28 +62,17 @@ func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
 
 // Delete removes this node's value. It writes nothing if there is none. It blocks and fails as
 // [Map.Set] does.
-func (m *Presence[V]) Delete(ctx context.Context) error {
-	if m.host == nil {
-		return ErrDetached
-	}
-	return m.host.Write(ctx, true, func(tx *Tx) error {
-		// If another node has withdrawn the value, Tend would restore it.
-		if u := m.nodes.Get(m.members.self.Self().Node); isLive(u) || m.ownValue != nil {
-			tx.Put(withdrawal(cmp.Or(u, m.ownValue)))
-		}
-		return nil
-	})
-}
+func (m *Presence[V]) Delete(ctx context.Context) error { return m.core.delete(ctx) }
 
 // Get returns the value of the named node. The result ok is false if the node is not present, has
 // no value, or has a value that cannot be decoded.
 func (m *Presence[V]) Get(node string) (value V, ok bool) {
-	if m.host == nil {
+	if m.core.host == nil {
 		return value, false
 	}
-	reader := m.host.RLock()
-	u := m.visible(node)
-	m.host.RUnlock(reader)
+	reader := m.core.host.RLock()
+	u := m.core.visible(node)
+	m.core.host.RUnlock(reader)
 	return m.values.decode(u)
 }
 
@@ -130,13 +81,10 @@ func (m *Presence[V]) Get(node string) (value V, ok bool) {
 // body may write to m.
 func (m *Presence[V]) All() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
-		if m.host == nil {
+		if m.core.host == nil {
 			return
 		}
-		reader := m.host.RLock()
-		present := m.openSnapshot(context.Background(), m.newSnapshot(), "")
-		m.host.RUnlock(reader)
-		for name, u := range present {
+		for name, u := range m.core.all() {
 			if v, ok := m.values.decode(u); ok && !yield(strings.Clone(name), v) {
 				return
 			}
@@ -146,149 +94,22 @@ func (m *Presence[V]) All() iter.Seq2[string, V] {
 
 // Len returns the number of present nodes that have a value, including values that cannot be
 // decoded.
-func (m *Presence[V]) Len() int {
-	if m.host == nil {
-		return 0
-	}
-	defer m.host.RUnlock(m.host.RLock())
-	if m.members.polled {
-		return len(m.poll(""))
-	}
-	return m.present.Len()
-}
+func (m *Presence[V]) Len() int { return m.core.count() }
 
 // Tend is for the engine; see [Tender].
-func (m *Presence[V]) Tend(ctx context.Context) error {
-	// Withdraw a value left by an earlier incarnation of this node, and restore this node's value if
-	// another node withdrew it or a node with the same name replaced it. On one node of the majority, also
-	// withdraw the values of processes that are gone; see membership.mustFree.
-	if m.host == nil {
-		return ErrDetached
-	}
-	// Each step examines a page of nodes under the read lock, and again in a write if it finds work.
-	for start := math.MaxInt; ; {
-		due := false
-		reader := m.host.RLock()
-		next := m.maintain(start, nil, func(Draft) { due = true })
-		m.host.RUnlock(reader)
-		if due {
-			err := m.host.Write(ctx, true, func(tx *Tx) error {
-				m.members.begin(tx)
-				next = m.maintain(start, tx, tx.Put)
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-		}
-		start = next
-		if start == 0 {
-			return nil
-		}
-	}
-}
-
-// maintain calls put with the writes that are due for this node and for a page of the absent nodes before
-// position start. Under the read lock, tx is nil. It returns the start of the next page, or 0 if there is none.
-// The pages go backward, because removing a node from an index moves the last one into its place.
-func (m *Presence[V]) maintain(start int, tx *Tx, put func(Draft)) (next int) {
-	self := m.members.self.Self()
-	switch u := m.nodes.Get(self.Node); {
-	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
-	case m.ownValue != nil && !sameUpdate(u, m.ownValue):
-		put(Draft{Key: m.ownValue.Key, Value: m.ownValue.Value, Kind: m.ownValue.Kind})
-	case m.ownValue != nil || !isLive(u):
-	case u.Replica.Epoch < self.Epoch || m.members.isNamesake(PresenceOwner(u)):
-		put(withdrawal(u))
-	}
-	start = min(start, m.absent.Len())
-	next = max(start-maxBatch, 0)
-	for pos := next; pos < start; pos++ {
-		if u := m.absent.At(uint32(pos)); nodeOf(u) != self.Node && m.members.mustFree(tx, PresenceOwner(u), u.Time) {
-			put(withdrawal(u))
-		}
-	}
-	return next
-}
-
-// classify updates m.present and m.absent after the value or standing of node has changed.
-func (m *Presence[V]) classify(node string) {
-	var present, absent *Update
-	switch u := m.valueOf(node); {
-	case u == nil:
-	case !m.members.polled && m.isPresent(u):
-		present = u
-	default:
-		absent = u
-	}
-	setNode(&m.absent, node, absent)
-	if old := setNode(&m.present, node, present); old != present && m.undo.isActive() {
-		m.undo.record(node, old)
-	}
-}
+func (m *Presence[V]) Tend(ctx context.Context) error { return m.core.tend(ctx) }
 
 // Type is for the engine; see [Typed].
 func (m *Presence[V]) Type() string { return "presence" }
 
 // Apply is for the engine; see [Model].
-func (m *Presence[V]) Apply(u *Update) Effect {
-	name := nodeOf(u)
-	old := m.nodes.Get(name)
-	if old != nil {
-		switch c := compareRanks(u, old); {
-		case c < 0:
-			if rankOf(old).epoch > u.Replica.Epoch { // Tend writes u again once this node has a later epoch
-				m.noteOwn(u)
-			}
-			return Effect{Redundant: true}
-		case c == 0:
-			return Effect{}
-		}
-	}
-	setNode(&m.nodes, name, u)
-	m.noteOwn(u) // classify depends on it
-	m.classify(name)
-	if old == nil {
-		return Effect{}
-	}
-	m.superseded[0] = old
-	return Effect{Superseded: m.superseded[:]}
-}
-
-// noteOwn updates m.ownValue if this process wrote u about itself.
-func (m *Presence[V]) noteOwn(u *Update) {
-	owner := PresenceOwner(u)
-	if m.host == nil || u.Replica.Node != owner.Node || m.members.isTrial(u) {
-		return
-	}
-	// The replica does not identify the process. A process reissues the unsent writes that it finds in its
-	// store, and may have set its value through an earlier handle, in an earlier epoch.
-	written := u.Replica == m.members.self.Self() && !m.members.isNamesake(owner)
-	reattached := !m.knowsOwn && m.members.isLocal(owner)
-	if !written && !reattached {
-		return
-	}
-	m.knowsOwn = true
-	m.ownValue = u
-	if u.IsTombstone() {
-		m.ownValue = nil
-	}
-}
+func (m *Presence[V]) Apply(u *Update) Effect { return m.core.apply(u) }
 
 // Discard is for the engine; see [Model].
-func (m *Presence[V]) Discard(u *Update) {
-	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
-		m.nodes.Delete(nodeOf(u))
-		m.classify(nodeOf(u))
-	}
-}
+func (m *Presence[V]) Discard(u *Update) { m.core.discard(u) }
 
 // Verify is for the engine; see [Verifier].
-func (m *Presence[V]) Verify(u *Update) bool {
-	name := nodeOf(u)
-	classified := !isLive(u) || m.present.Get(name) != nil || m.absent.Get(name) != nil
-	return classified && sameUpdate(m.nodes.Get(name), u)
-}
+func (m *Presence[V]) Verify(u *Update) bool { return m.core.verify(u) }
 
 // Supersedes is for the engine; see [Model].
 func (m *Presence[V]) Supersedes(a, b *Update) bool {
@@ -297,105 +118,18 @@ func (m *Presence[V]) Supersedes(a, b *Update) bool {
 
 // Bind is for the engine; see [Handle].
 func (m *Presence[V]) Bind(h Host) error {
-	if m.host != nil {
+	if m.core.host != nil {
 		return errBound
 	}
 	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
-	if err := m.members.bind(h, m.classify); err != nil {
+	if err := m.core.bind(h); err != nil {
 		return err
 	}
-	m.host = h
 	m.values = presenceCodec[V]{h, codec}
-	for _, x := range []*nodeIndex{&m.nodes, &m.present, &m.absent} {
-		x.Seed(seedOf(h))
-	}
 	return nil
-}
-
-// valueOf returns the update with the value of node, or nil if it has none. The local process keeps seeing a
-// value that Tend is about to restore.
-func (m *Presence[V]) valueOf(node string) *Update {
-	u := m.nodes.Get(node)
-	if isLive(u) {
-		return u
-	}
-	own := m.ownValue
-	if own == nil || nodeOf(own) != node {
-		return nil
-	}
-	hasSuccessor := u != nil && rankOf(u).epoch > own.Replica.Epoch
-	if hasSuccessor || !m.members.isLocal(PresenceOwner(own)) {
-		return nil
-	}
-	return own
-}
-
-// visible returns the update of node if it is present and has a value, and nil otherwise.
-func (m *Presence[V]) visible(node string) *Update {
-	if u := m.present.Get(node); u != nil {
-		return u // asking the host about a process allocates
-	}
-	u := m.absent.Get(node)
-	if u == nil || !m.isPresent(u) {
-		return nil
-	}
-	return u
-}
-
-// isPresent reports whether the process that set the value u is present.
-func (m *Presence[V]) isPresent(u *Update) bool {
-	return m.members.standing(PresenceOwner(u), u.Time).IsPresent()
-}
-
-// presenceSnapshot is a snapshot of the nodes that are present and have a value.
-type presenceSnapshot = snapshot[Update, nodeKey, *Update]
-
-// newSnapshot returns a snapshot that is not open yet.
-func (m *Presence[V]) newSnapshot() *presenceSnapshot {
-	return &presenceSnapshot{
-		host: m.host, index: &m.present, undo: &m.undo, keyOf: nodeOf,
-		stateOf: func(u *Update) *Update { return u },
-		exists:  func(u *Update, _ clock.Timestamp) bool { return u != nil },
-	}
-}
-
-// openSnapshot opens s, and returns an iterator over the nodes whose names start with prefix, in
-// order. It takes constant time unless m.members.polled is set. The caller must hold the lock, and release it
-// before using the iterator, which closes s.
-func (m *Presence[V]) openSnapshot(ctx context.Context, s *presenceSnapshot, prefix string) iter.Seq2[string, *Update] {
-	var polled []*Update
-	if m.members.polled {
-		polled = m.poll(prefix)
-	} else {
-		s.open()
-	}
-	return func(yield func(string, *Update) bool) {
-		found := polled
-		if m.members.polled {
-			slices.SortFunc(found, func(a, b *Update) int { return strings.Compare(nodeOf(a), nodeOf(b)) })
-		} else {
-			found = s.readAndClose(ctx, prefix)
-		}
-		for _, u := range found {
-			if !yield(nodeOf(u), u) {
-				return
-			}
-		}
-	}
-}
-
-// poll asks the host about every node whose name starts with prefix, and returns the values of those
-// that are present, in no particular order. m.members.polled must be set, and the caller must hold the lock.
-func (m *Presence[V]) poll(prefix string) (found []*Update) {
-	for u := range m.absent.All() { // order: the callers sort or count the result
-		if strings.HasPrefix(nodeOf(u), prefix) && m.isPresent(u) {
-			found = append(found, u)
-		}
-	}
-	return found
 }
 
 // presenceCodec decodes the values and changes of a Presence or a PresenceMap.
@@ -515,26 +249,12 @@ type PresenceChange[V any] struct {
 // watch keeps one pointer per node in memory.
 func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceChange[V]] {
 	return func(yield func(PresenceChange[V]) bool) {
-		start := m.newSnapshot()
-		defer start.close()
-		w := &presenceWatcher{stateWatcher[*Update]{
-			prefix:   cfg.Prefix,
-			nameOf:   nodeOf,
-			snapshot: func() iter.Seq2[string, *Update] { return m.openSnapshot(ctx, start, cfg.Prefix) },
-			key:      func(u *Update) (string, bool) { return strings.Clone(nodeOf(u)), true },
-			read: func(node string) (*Update, bool) {
-				u := m.visible(node)
-				return u, u != nil
-			},
-			hash:     m.nodes.Hash,
-			equal:    func(a, b *Update) bool { return a == b },
-			initial:  cfg.State,
-			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
-		}}
-		watchStates(ctx, m.host, w, &w.stateWatcher, m.values.decodeChange, func(c PresenceChange[V], more bool) bool {
+		yieldEnd := cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) })
+		sink := newStateSink(ctx, m.values.decodeChange, func(c PresenceChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
+		m.core.watch(ctx, cfg, yieldEnd, sink)
 	}
 }
 
@@ -547,16 +267,4 @@ func (p *presenceCodec[V]) decodeChange(c stateChange[*Update]) (change Presence
 	}
 	change.Gone = !ok
 	return change, ok || change.Existed
-}
-
-// presenceWatcher extends stateWatcher to a MemberWatcher.
-type presenceWatcher struct {
-	stateWatcher[*Update]
-}
-
-// NoteMember implements [MemberWatcher].
-func (w *presenceWatcher) NoteMember(node string) {
-	if strings.HasPrefix(node, w.prefix) {
-		w.refresh(node, Change{})
-	}
 }

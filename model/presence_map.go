@@ -143,10 +143,11 @@ func (m *PresenceMap[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Pr
 		w.yieldEnd = cfg.stateEndFunc(func() bool {
 			return yield(PresenceMapChange[V]{PresenceChange: PresenceChange[V]{StateEnd: true}})
 		})
-		watchStates(ctx, m.state.host, w, &w.stateWatcher, m.decodeChange, func(c PresenceMapChange[V], more bool) bool {
+		sink := newStateSink(ctx, m.decodeChange, func(c PresenceMapChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
+		watchStates(ctx, m.state.host, w, &w.stateWatcher, sink)
 	}
 }
 

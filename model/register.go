@@ -206,7 +206,7 @@ func (m *Register[V]) Get(name string) (value V, ok bool) {
 		return value, false
 	}
 	reader := m.host.RLock()
-	newest, expired := m.state.newest.Get(name), m.state.expiredThrough
+	newest, expired := m.state.last(name), m.state.expiredThrough
 	m.host.RUnlock(reader)
 	if newest == nil {
 		return value, false
@@ -238,9 +238,9 @@ func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 		if m.host == nil {
 			return
 		}
-		s := m.state.newSnapshot(m.host)
-		for _, group := range s.take("") {
-			if found := m.siblings(distinctValues(group, s.expiredThrough)); len(found) > 0 && !yield(string(group[0].Key), found) {
+		groups, expired := m.state.all(m.host)
+		for _, group := range groups {
+			if found := m.siblings(distinctValues(group, expired)); len(found) > 0 && !yield(string(group[0].Key), found) {
 				return
 			}
 		}
@@ -283,7 +283,7 @@ func (m *Register[V]) Bind(h Host) error {
 	m.host = h
 	m.codec = codec
 	m.kind = kindOf(codec)
-	m.state.newest.Seed(seedOf(h))
+	m.state.seed(h)
 	return nil
 }
 
@@ -364,6 +364,14 @@ func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable err
 	return all, undecodable
 }
 
+// all returns a snapshot of the visible groups, sorted by key, and the value of expiredThrough at that time. No lock
+// may be held.
+func (s *siblings) all(h Host) (groups [][]*Update, expiredThrough clock.Timestamp) {
+	snap := newSiblingsSnapshot(s, h)
+	groups = snap.take("")
+	return groups, snap.expiredThrough
+}
+
 // shown returns the distinct values of a register. The caller must hold the lock.
 func (s *siblings) shown(name string) []*Update {
 	return distinctValues(s.group(name), s.expiredThrough)
@@ -414,39 +422,49 @@ type RegisterChange[V any] struct {
 // watch keeps a reference to the values of each register.
 func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[RegisterChange[V]] {
 	return func(yield func(RegisterChange[V]) bool) {
-		start := m.state.newSnapshot(m.host)
-		defer start.close()
-		w := &stateWatcher[shownValues]{
-			prefix: cfg.Prefix,
-			nameOf: keyOf,
-			snapshot: func() iter.Seq2[string, shownValues] {
-				start.open()
-				return func(yield func(string, shownValues) bool) {
-					for _, group := range start.readAndClose(ctx, cfg.Prefix) {
-						if !yield(keyOf(group[0]), packShown(distinctValues(group, start.expiredThrough))) {
-							return
-						}
-					}
-				}
-			},
-			key: func(u *Update) (string, bool) { return string(u.Key), true },
-			read: func(name string) (shownValues, bool) {
-				shown := m.state.shown(name)
-				return packShown(shown), len(shown) > 0
-			},
-			implied:  m.state.shownAlone,
-			hash:     m.state.newest.Hash,
-			equal:    shownValues.equal,
-			initial:  cfg.State,
-			yieldEnd: cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
-		}
-		watchStates(ctx, m.host, w, w, func(c stateChange[shownValues]) (RegisterChange[V], bool) {
+		yieldEnd := cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) })
+		sink := newStateSink(ctx, func(c stateChange[shownValues]) (RegisterChange[V], bool) {
 			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.current.updates())}, true
 		}, func(c RegisterChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
+		watchRegisters(ctx, m.host, &m.state, cfg, yieldEnd, sink)
 	}
+}
+
+// watchRegisters runs the loop of Register.Watch.
+func watchRegisters(ctx context.Context, h Host, s *siblings, cfg WatchConfig, yieldEnd func() bool, sink stateSink[shownValues]) {
+	if h == nil {
+		return
+	}
+	start := newSiblingsSnapshot(s, h)
+	defer start.close()
+	w := &stateWatcher[shownValues]{
+		prefix: cfg.Prefix,
+		nameOf: keyOf,
+		snapshot: func() iter.Seq2[string, shownValues] {
+			start.open()
+			return func(yield func(string, shownValues) bool) {
+				for _, group := range start.readAndClose(ctx, cfg.Prefix) {
+					if !yield(keyOf(group[0]), packShown(distinctValues(group, start.expiredThrough))) {
+						return
+					}
+				}
+			}
+		},
+		key: func(u *Update) (string, bool) { return string(u.Key), true },
+		read: func(name string) (shownValues, bool) {
+			shown := s.shown(name)
+			return packShown(shown), len(shown) > 0
+		},
+		implied:  s.shownAlone,
+		hash:     siblingTablesOf(s).newest.Hash,
+		equal:    shownValues.equal,
+		initial:  cfg.State,
+		yieldEnd: yieldEnd,
+	}
+	watchStates(ctx, h, w, w, sink)
 }
 
 // shownValues is the result of distinctValues as a watch stores it. A single value needs no allocation.
@@ -481,5 +499,5 @@ func (v shownValues) equal(o shownValues) bool { return slices.Equal(v.updates()
 
 // shownAlone returns u as the values of its register. It reports whether u is visible and has no siblings.
 func (s *siblings) shownAlone(u *Update) (shownValues, bool) {
-	return shownValues{only: u}, isVisible(u, s.expiredThrough) && s.several.Get(keyOf(u)) == nil
+	return shownValues{only: u}, isVisible(u, s.expiredThrough) && siblingTablesOf(s).several.Get(keyOf(u)) == nil
 }

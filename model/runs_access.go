@@ -136,7 +136,7 @@ func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, 
 		initial:  cfg.State,
 		yieldEnd: end,
 	}
-	watchStates(ctx, r.author.host, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
+	sink := newStateSink(ctx, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
 		edits := sequence.Diff(c.old, c.current, sameElements)
 		return runsChange{c.key, edits}, len(edits) > 0
 	}, func(c runsChange, more bool) bool {
@@ -147,6 +147,7 @@ func (r *runStore) watch(ctx context.Context, cfg WatchConfig, end func() bool, 
 		}
 		return true
 	})
+	watchStates(ctx, r.author.host, w, w, sink)
 }
 
 // sameElements reports whether the elements of one insert are a prefix of the other's.

@@ -23,7 +23,7 @@ const maxSmallSet = 256
 type setEntry struct {
 	name   string   // never changes
 	size   int      // number of elements
-	hashes []uint32 // hashes of its visible keys in siblings.newest; nil once it has exceeded maxSmallSet
+	hashes []uint32 // hashes of its visible keys in siblingTables.newest; nil once it has exceeded maxSmallSet
 }
 
 // setKey implements index.Keyer.

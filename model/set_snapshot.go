@@ -15,17 +15,18 @@ type setSnapshot struct {
 	groups   *siblingsSnapshot
 	sets     *setDirectory
 	aliases  *aliases
-	kind     Kind                    // Set.kind
-	identity func(key []byte) string // Set.identity
+	kind     Kind                    // setCore.kind
+	identity func(key []byte) string // setCore.identity
 
 	hasAliases bool            // the Set had aliases when the snapshot was opened
 	small      [][]*Update     // the groups of the set, if openSet found it to be small; otherwise nil
 	listed     map[string]bool // the identities listed so far; used only with aliases
 }
 
-// newSnapshot returns a snapshot that is not open yet.
-func (m *Set[T]) newSnapshot() *setSnapshot {
-	return &setSnapshot{groups: m.state.newSnapshot(m.host), sets: &m.sets, aliases: &m.aliases, kind: m.kind, identity: m.identity}
+// newSetSnapshot returns a snapshot that is not open yet.
+func newSetSnapshot(m *setCore) *setSnapshot {
+	t := setTablesOf(m)
+	return &setSnapshot{groups: newSiblingsSnapshot(&m.state, m.host), sets: &t.sets, aliases: &t.aliases, kind: m.kind, identity: m.identity}
 }
 
 // open is like snapshot.open.

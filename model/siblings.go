@@ -16,16 +16,39 @@ import (
 // intermediate updates are gone. The dots alone would not be enough. The engine's vector would be
 // too much, because it also covers updates that arrived for other keys.
 type siblings struct {
+	tables         any             // a *siblingTables; see siblingTablesOf
+	live           int             // number of groups with a visible update
+	expiredThrough clock.Timestamp // updates that expire at or before this time are hidden
+	superseded     []*Update       // backs the last Effect's Superseded
+}
+
+// siblingTables holds the containers of a siblings. See mapCore for why they are hidden, and why some methods are
+// not inlined.
+type siblingTables struct {
 	// The updates of a key are its group, which is sorted by compareUpdates. Most groups have a single
 	// update, and take no memory beyond their entry in the index.
 	newest  index.Index[Update, updateKey] // the last update of each group
 	several index.Table[[]*Update]         // the groups of more than one update; never modified in place
 	undo    undoLog[[]*Update]             // the earlier groups
-
-	live           int             // number of groups with a visible update
-	expiredThrough clock.Timestamp // updates that expire at or before this time are hidden
-	superseded     []*Update       // backs the last Effect's Superseded
 }
+
+// siblingTablesOf is like tablesOf.
+func siblingTablesOf(s *siblings) *siblingTables {
+	if s.tables == nil {
+		s.tables = new(siblingTables)
+	}
+	return s.tables.(*siblingTables)
+}
+
+// seed seeds the hash function.
+//
+//go:noinline
+func (s *siblings) seed(h Host) { siblingTablesOf(s).newest.Seed(seedOf(h)) }
+
+// last returns the last update in the group of key, or nil.
+//
+//go:noinline
+func (s *siblings) last(key string) *Update { return siblingTablesOf(s).newest.Get(key) }
 
 // group returns the updates of key. The caller may keep the result, but must not modify it.
 func (s *siblings) group(key string) []*Update {
@@ -34,7 +57,7 @@ func (s *siblings) group(key string) []*Update {
 }
 
 func (s *siblings) lookup(key string, buf *[1]*Update) []*Update {
-	return s.groupOf(s.newest.Get(key), buf)
+	return s.groupOf(siblingTablesOf(s).newest.Get(key), buf)
 }
 
 // groupOf returns the group that ends with newest, which may be nil. The result may be buf.
@@ -42,8 +65,8 @@ func (s *siblings) groupOf(newest *Update, buf *[1]*Update) []*Update {
 	if newest == nil {
 		return nil
 	}
-	if s.several.Len() > 0 {
-		if group := s.several.Get(keyOf(newest)); group != nil {
+	if t := siblingTablesOf(s); t.several.Len() > 0 {
+		if group := t.several.Get(keyOf(newest)); group != nil {
 			return group
 		}
 	}
@@ -52,7 +75,9 @@ func (s *siblings) groupOf(newest *Update, buf *[1]*Update) []*Update {
 }
 
 // prepare implements Preparer.Prepare.
-func (s *siblings) prepare(u *Update) { s.newest.Prefetch(keyOf(u)) }
+//
+//go:noinline
+func (s *siblings) prepare(u *Update) { siblingTablesOf(s).newest.Prefetch(keyOf(u)) }
 
 // supersedesSibling implements Model.Supersedes: a supersedes b if it has seen b.
 func supersedesSibling(a, b *Update) bool {
@@ -61,7 +86,7 @@ func supersedesSibling(a, b *Update) bool {
 
 // apply implements Model.Apply.
 func (s *siblings) apply(u *Update) Effect {
-	pos, newest := s.newest.Find(keyOf(u))
+	pos, newest := siblingTablesOf(s).newest.Find(keyOf(u))
 	group := s.groupOf(newest, new([1]*Update))
 	for _, old := range group {
 		switch {
@@ -88,7 +113,7 @@ func (s *siblings) apply(u *Update) Effect {
 
 // discard implements Model.Discard.
 func (s *siblings) discard(u *Update) {
-	pos, newest := s.newest.Find(keyOf(u))
+	pos, newest := siblingTablesOf(s).newest.Find(keyOf(u))
 	group := s.groupOf(newest, new([1]*Update))
 	i := slices.IndexFunc(group, func(o *Update) bool { return o.Dot == u.Dot })
 	if i < 0 {
@@ -105,8 +130,9 @@ func (s *siblings) verify(u *Update) bool {
 // put replaces old with group as the siblings of key. Unless old is empty, pos is the key's position in
 // the index. It copies the slices that it keeps, so that they can be on the caller's stack.
 func (s *siblings) put(key string, pos uint32, old, group []*Update) {
-	if s.undo.isActive() {
-		s.undo.record(key, slices.Concat(old))
+	t := siblingTablesOf(s)
+	if t.undo.isActive() {
+		t.undo.record(key, slices.Concat(old))
 	}
 	if newestVisible(old, s.expiredThrough) != nil {
 		s.live--
@@ -116,17 +142,17 @@ func (s *siblings) put(key string, pos uint32, old, group []*Update) {
 	}
 	switch {
 	case len(group) == 0:
-		s.newest.Delete(key)
+		t.newest.Delete(key)
 	case len(old) == 0:
-		s.newest.Add(group[len(group)-1])
+		t.newest.Add(group[len(group)-1])
 	default:
-		s.newest.Replace(pos, group[len(group)-1])
+		t.newest.Replace(pos, group[len(group)-1])
 	}
 	if len(old) > 1 {
-		s.several.Delete(key) // the table's key aliases an update in old
+		t.several.Delete(key) // the table's key aliases an update in old
 	}
 	if len(group) > 1 {
-		s.several.Set(keyOf(group[0]), slices.Concat(group))
+		t.several.Set(keyOf(group[0]), slices.Concat(group))
 	}
 }
 
@@ -192,10 +218,11 @@ func (s *siblings) expire(u *Update) {
 // siblingsSnapshot is a snapshot of the groups that have a visible update.
 type siblingsSnapshot = snapshot[Update, updateKey, []*Update]
 
-// newSnapshot returns a snapshot that is not open yet.
-func (s *siblings) newSnapshot(h Host) *siblingsSnapshot {
+// newSiblingsSnapshot returns a snapshot that is not open yet.
+func newSiblingsSnapshot(s *siblings, h Host) *siblingsSnapshot {
+	t := siblingTablesOf(s)
 	return &siblingsSnapshot{
-		host: h, index: &s.newest, undo: &s.undo, expiry: &s.expiredThrough,
+		host: h, index: &t.newest, undo: &t.undo, expiry: &s.expiredThrough,
 		stateOf: func(newest *Update) []*Update { return s.groupOf(newest, new([1]*Update)) },
 		keyOf:   func(group []*Update) string { return keyOf(group[0]) },
 		exists:  func(group []*Update, at clock.Timestamp) bool { return newestVisible(group, at) != nil },

@@ -1,3 +1,7 @@
+//go:build long
+
+// See export_test.go for why these quick tests have the tag long.
+
 package model
 
 import (
@@ -47,14 +51,14 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		{"counter reset", &other, resets, func() { other.counters.Get("k").value ^= 1 }},
 		{"map key", &m, value, func() { tablesOf(&m.core).index.Delete("k") }},
 		{"stale map value", &m, value, func() { tablesOf(&m.core).index.Delete("k"); tablesOf(&m.core).index.Add(&flipped) }},
-		{"set element", &set, elem, func() { set.state.newest.Delete(keyOf(elem)) }},
-		{"register value", &register, value, func() { register.state.newest.Delete("k") }},
+		{"set element", &set, elem, func() { siblingTablesOf(&set.core.state).newest.Delete(keyOf(elem)) }},
+		{"register value", &register, value, func() { siblingTablesOf(&register.state).newest.Delete("k") }},
 		{"log event", &log, event, func() { log.nodes.Delete("n") }},
 		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").truncations[0].cutoff.time++ }},
 		{"text insert", &text, insert, func() { text.runs.byName.Delete("k") }},
-		{"presence value", &presence, value, func() { presence.nodes.Delete(nodeOf(value)) }},
+		{"presence value", &presence, value, func() { presenceIndexesOf(&presence.core).nodes.Delete(nodeOf(value)) }},
 		{"presence entry", &presenceMap, entry, func() { presenceMap.state.processesOf("n")[0].values.Delete("k") }},
-		{"present node", &presence, value, func() { presence.present.Delete(nodeOf(value)) }},
+		{"present node", &presence, value, func() { presenceIndexesOf(&presence.core).present.Delete(nodeOf(value)) }},
 	} {
 		if tt.model.Verify(tt.u) {
 			t.Errorf("%s: Verify before Apply = true, want false", tt.name)

@@ -170,16 +170,15 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
 	return initial
 }
 
-// watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
-// change through convert to yield, along with whether the batch continues. It skips changes for
-// which convert returns false. It returns at once if h is nil, because the handle is not attached.
-func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), yield func(c C, more bool) bool) {
-	if h == nil {
-		return
-	}
-	if w.yieldEnd != nil && !awaitSynced(ctx, h) {
-		return
-	}
+// A stateSink passes the changes of a watch to its caller. Both functions return false if the watch must end.
+type stateSink[S any] struct {
+	report   func(stateChange[S]) bool
+	endBatch func() bool
+}
+
+// newStateSink returns a sink that passes each change through convert to yield, along with whether the batch
+// continues. It skips changes for which convert returns false.
+func newStateSink[S, C any](ctx context.Context, convert func(stateChange[S]) (C, bool), yield func(c C, more bool) bool) stateSink[S] {
 	// A change is held back until the next one, or the end of its batch, is known.
 	var held C
 	holding := false
@@ -197,6 +196,18 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		held, holding = converted, true
 		return ok
 	}
+	return stateSink[S]{report: report, endBatch: func() bool { return flush(false) }}
+}
+
+// watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes the changes to sink.
+// It returns at once if h is nil, because the handle is not attached.
+func watchStates[S any](ctx context.Context, h Host, watcher Watcher, w *stateWatcher[S], sink stateSink[S]) {
+	if h == nil {
+		return
+	}
+	if w.yieldEnd != nil && !awaitSynced(ctx, h) {
+		return
+	}
 	for range h.Watch(ctx, watcher) {
 		// Settle the whole batch before yielding any of it. The loop body may block, and only a settled
 		// watcher can drop the changes that return a key to its reported state.
@@ -206,11 +217,11 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 		}
 		if initial != nil {
 			for _, s := range initial {
-				if !report(stateChange[S]{key: s.key, current: s.state, exists: true}) {
+				if !sink.report(stateChange[S]{key: s.key, current: s.state, exists: true}) {
 					return
 				}
 			}
-			if !flush(false) {
+			if !sink.endBatch() {
 				return
 			}
 			if w.yieldEnd != nil {
@@ -220,11 +231,11 @@ func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stat
 			}
 		}
 		for c := range w.taken.drain {
-			if !w.same(c.current, c.exists, c.old, c.existed) && !report(c) {
+			if !w.same(c.current, c.exists, c.old, c.existed) && !sink.report(c) {
 				return
 			}
 		}
-		if !flush(false) {
+		if !sink.endBatch() {
 			return
 		}
 		if w.afterBatch != nil {
