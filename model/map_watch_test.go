@@ -1,3 +1,7 @@
+//go:build long
+
+// See export_test.go for why these quick tests have the tag long.
+
 package model_test
 
 import (
