@@ -34,7 +34,7 @@ type queued struct {
 	bytes []byte
 }
 
-// TestTranscripts runs the scripts in testdata, which record exchanges message by message. The
+// TestTranscripts runs the scripts in testdata/exchange, which record exchanges message by message. The
 // commands are:
 //
 //	node NAME [budget=N] [spaces=a,b] [formats=N]  starts an engine
@@ -49,7 +49,7 @@ type queued struct {
 //	state                               prints the vectors, horizons, and keys of all nodes
 func TestTranscripts(t *testing.T) {
 	t.Parallel()
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/exchange", func(t *testing.T, path string) {
 		s := &transcript{
 			now: startTime, codec: wire.New("transcript"),
 			engines: map[string]*engine.Engine{}, models: map[string]*register{}, exchanges: map[uint64]int{},
