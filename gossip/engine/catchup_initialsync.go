@@ -198,6 +198,7 @@ func (e *Engine) SyncSources() (answered, synced bool) {
 }
 
 // SyncedFrom returns the first synced peer whose state the initial sync has received, or "" if there is none.
+// It ignores nodes that were no longer peers by then.
 func (e *Engine) SyncedFrom() string { return e.initialSync.syncedFrom }
 
 // hasAll is [Engine.Synced] without the condition that this node is clean.
@@ -252,14 +253,14 @@ func (is *initialSync) hasAskedEnough(now time.Time) bool {
 func (is *initialSync) dropReached(now time.Time) {
 	reached := func(name string, g *goal) bool {
 		ok := is.reaches(now, g)
-		if ok && g.completeness == complete && !is.hasSyncedState {
+		if ok && g.completeness == complete && is.syncedFrom == "" {
 			is.hasSyncedState = true
 			is.syncedFrom = name
 		}
 		return ok
 	}
 	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.name, p.goal) })
-	maps.DeleteFunc(is.lost, reached)
+	maps.DeleteFunc(is.lost, func(_ string, g *goal) bool { return reached("", g) }) // a lost peer can answer no more requests
 }
 
 // isIncomplete reports whether this node lacks state that a peer has reported, or may lack the state

@@ -35,7 +35,7 @@ type Inquiry struct {
 	copies  Copies
 	written []DigestEntry
 	self    clock.Replica // this node's incarnation when written was taken
-	pruned  clock.Entry   // the entry of written that was pruned by then, or zero
+	pruned  clock.Entry   // the latest pruned incarnation at that time, or zero
 }
 
 // Inquire starts asking members to acknowledge everything that this node has written so far. It

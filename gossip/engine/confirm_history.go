@@ -107,8 +107,8 @@ func countThrough(epochs []uint64, through uint64) uint64 {
 	return uint64(n)
 }
 
-// LacksUpdatesOf reports whether this node knows of updates that it lacks, and that a node wrote in an
-// incarnation up to and including an epoch. It is safe for concurrent readers.
+// LacksUpdatesOf reports whether this node knows that it lacks updates from one of the named node's
+// incarnations, up to and including an epoch. It is safe for concurrent readers.
 func (e *Engine) LacksUpdatesOf(node string, through uint64) bool {
 	for id := range e.state.heads { // order: any one will do
 		if id.Node == node && id.Epoch <= through {

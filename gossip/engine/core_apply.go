@@ -195,7 +195,7 @@ func copyUpdate(r *replica, s *space, u *model.Update) *model.Update {
 	return kept
 }
 
-// isDepMet reports whether there is no need to wait for a dependency. A late update of a pruned replica is worth
+// isDepMet reports whether an update no longer has to wait for d. A late update of a pruned replica is worth
 // waiting for, because a node that has it revives the replica, unless the pruning is sealed.
 func (st *state) isDepMet(d clock.Dot) bool {
 	p, _ := st.retired.Pruning(d.Replica)

@@ -169,7 +169,7 @@ func (h *handoff) isCoveredBy(theirs *vector.Vector) bool {
 	})
 }
 
-// acceptsUninformed reports whether a handoff has started that even an uninformed receiver can take. That is so if
+// acceptsUninformed reports whether a handoff has started, and an uninformed node may receive it. That is so if
 // this node knows of no collected deletes, or has missed a collection itself; see [Engine.addResyncStatus].
 func (h *handoff) acceptsUninformed() bool {
 	if !h.started {
