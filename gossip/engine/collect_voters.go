@@ -206,6 +206,9 @@ func (vs *voters) hasLeft(node string, epoch uint64) bool {
 // pin keeps all known incarnations from being pruned, because a node is being retired without a
 // majority. The other nodes may be alive behind a partition, and hold more updates of those
 // incarnations.
+//
+// Revival is not enough, because a pruning can be sealed: by an old node that this one has never heard of, or
+// when its record grows too long.
 func (vs *voters) pin(now time.Time, node string) {
 	seat := vs.seats.Of(node)
 	latest := uint64(max(vs.time.clusterTime(now).UnixMilli(), 0)) + maxEpochJitter // a later epoch comes from a wrong clock

@@ -27,7 +27,8 @@ import (
 //
 // The other two concern the replacement. After a resync has removed a dead update, droppedDead warns models that build
 // on their earlier writes; see [Engine.MayLackUpdates]. Doubts remain after the node has given up waiting for a
-// replacement, so they are the only record that a clean node has; see [Engine.IsInDoubt].
+// replacement, so they are the only record that a clean node has; see [Engine.IsInDoubt]. Doubts about the node's own
+// writes continue the warning.
 
 // accounting is the evidence by which a node tells a dead update from one that it merely lacks.
 // Its main part, the accounted vector A, is in replica.accounted. See gossip/design/tombstone-gc.md.
@@ -36,10 +37,13 @@ type accounting struct {
 
 	// exempt holds the hashes of the keys and dots to which A does not apply, because an update was
 	// withdrawn there. It is empty unless the node needs a resync.
-	exempt       map[uint64]bool
-	declaredDead map[clock.Dot]bool
+	exempt map[uint64]bool
 	// generation grows each time exempt is emptied, so that a store can empty it too.
 	generation uint64
+
+	// declaredDead holds the verdicts of dirty peers, which A does not cover. Without them, the next resync could
+	// bring a deleted value back from a stale peer.
+	declaredDead map[clock.Dot]bool
 
 	// droppedDead is set if a resync has removed an update since this node was last clean. The update that
 	// superseded it may still be missing, because even the peer may have had only a hole in its place.
@@ -279,7 +283,7 @@ func (e *Engine) IsUnsure() bool { return e.state.needsResync() }
 // MayLackUpdates reports whether this node may lack a live update that its vector covers, or may have
 // dropped an update before the one that superseded it has arrived.
 func (e *Engine) MayLackUpdates() bool {
-	return e.state.need.suspectHoles != nil || e.state.accounting.droppedDead
+	return e.state.need.suspectHoles != nil || e.state.accounting.droppedDead || e.state.doubtsOwnWrites()
 }
 
 func (st *state) needsResync() bool { return st.need.needed }

@@ -30,6 +30,12 @@ func (e *Engine) IsInDoubt(d clock.Dot) bool {
 	return d.Version <= rng.Through || slices.ContainsFunc(doubts.Awaited, isComing)
 }
 
+// doubtsOwnWrites reports whether this node may lack both one of its own updates and the update that superseded it.
+func (st *state) doubtsOwnWrites() bool {
+	isOwn := func(rng Range) bool { return rng.Replica.Node == st.self.Node }
+	return st.doubts != nil && slices.ContainsFunc(st.doubts.Ranges, isOwn)
+}
+
 // isLatestOfPeer reports whether a replica is a peer's incarnation that is not known to have ended.
 func (e *Engine) isLatestOfPeer(id clock.Replica) bool {
 	p := e.peers.byName[id.Node]
