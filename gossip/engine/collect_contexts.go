@@ -49,12 +49,14 @@ func (s *space) hasContexts() bool {
 
 // advanceCheckpoints makes the pending checkpoint stable if it can, and takes the next one.
 //
-// It asks for reports whenever the members change, without waiting for a write to need them. Otherwise this process
-// might exit before the next write of a rarely written key could use the checkpoint.
+// If a set or register is attached and there are past writers, it asks for reports whenever the view changes,
+// without waiting for a write to need them. Otherwise this process might exit before the next write of a rarely
+// written key could use the checkpoint.
 //
-// It takes two checkpoints in a row. For example, a new process takes the first one, and then adds itself to a set.
-// Only the second checkpoint covers that write. Without it, the next process that replaces the entry would have to
-// repeat the write's whole context, which would grow with every restart.
+// It takes two checkpoints for each view, the second after the first is stable. For example, a new process takes
+// the first one, and then adds itself to a set. Only the second checkpoint covers that write. Without it, the next
+// process that replaces the entry would have to repeat the write's whole context, which would grow with every
+// restart.
 func (e *Engine) advanceCheckpoints(now time.Time, v members.View) {
 	c := &e.collector.contexts
 	if c.era != e.state.era { // updates were withdrawn, and the clock may have been set back

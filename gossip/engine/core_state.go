@@ -83,8 +83,9 @@ type state struct {
 	doubts     *message.Doubts // nil if there are none
 	dirtySince time.Time       // meaningful while behind > 0
 
-	// dirtySpell identifies the problem that a survey is solving; a change voids the survey. For example, a node
-	// that has resynced with b and then drops a damaged update must ask b again. So must one that has been clean since.
+	// dirtySpell is a counter that increases with each new reason for a resync, and whenever the node is found to be
+	// clean. A survey is valid only while the counter is unchanged. For example, a node that has resynced with b and
+	// then drops a damaged update must resync with b again.
 	dirtySpell uint64
 
 	journal    journal

@@ -61,7 +61,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.resolveQuarantine(now, &out)
 
 	// Update the voters, report, and collect. This follows recovery, because only a clean node collects.
-	e.voters.view(now) // even if unused, so that the census drops departed nodes and no work piles up
+	e.voters.view(now) // called for its side effect: the census applies pending changes and drops departed nodes
 	e.voters.dropObsoleteReports(now)
 	e.hurrySeats(now)
 	e.runCollection(now)

@@ -39,17 +39,19 @@
 // # Terms
 //
 // A replica is one incarnation of a node. It numbers its updates 1, 2, 3, and so on. Each update
-// belongs to a space, whose [model.Model] decides which updates supersede which. For each replica,
-// the engine keeps a log of the updates that it retains, and these versions:
+// belongs to a space, whose [model.Model] decides which updates supersede which. A batch carries a range of one
+// replica's versions, and a hole is a version in that range that the batch omits. An update is dead once it is
+// superseded, deleted, or collected, and live until then. For each replica, the engine keeps a log of the updates
+// that it retains, and these versions:
 //
 //   - The vector V: every update up to here was applied, superseded, or collected.
-//   - The horizon H: updates up to here may be needed to explain the holes in applied batches.
+//   - The horizon H: updates up to here may have superseded the holes in applied batches.
 //   - The floor: a missing version up to here may be a collected tombstone.
 //   - The accounted vector A: an update up to here that is not retained is dead.
 //
-// A node needs a resync if it may retain a dead update or lack a live one. It is clean if it needs
-// none and V covers H. Its state is then exactly the result of all updates up to V. Otherwise it is
-// dirty.
+// A node needs a resync (a merge with one peer's state) if it may retain a dead update or lack a live one. It is
+// clean if it needs none and V covers H. Its state is then exactly the result of all updates up to V. Otherwise it
+// is dirty.
 //
 // # Reading order
 //
@@ -60,7 +62,7 @@
 //
 //  1. core_state.go and core_replica.go hold the logs and vectors, and core_write.go adds to them.
 //  2. core_tick.go and core_step.go are the entry points for timers and messages.
-//  3. core_exchange.go is the exchange of the paper. core_digest.go and core_packer.go fill its messages.
+//  3. core_exchange.go implements the paper's exchange. core_digest.go and core_packer.go fill its messages.
 //  4. core_batches.go and core_apply.go apply the received updates, and core_holes.go tracks the skipped ones.
 //
 // Catch-up (catchup_*.go) transfers a large backlog from one peer.
@@ -70,7 +72,7 @@
 //
 // Collection (collect_*.go) drops the tombstones and vector entries that no member needs.
 //
-//  1. collect_collector.go decides when to collect, using collect_reports.go. collect_tombstones.go does it.
+//  1. collect_collector.go decides when to collect, using collect_reports.go. collect_tombstones.go collects.
 //  2. collect_voters.go and collect_seats.go decide which nodes must agree.
 //  3. collect_retire.go and collect_pruning.go remove incarnations that have ended.
 //
@@ -79,7 +81,8 @@
 //  1. repair_accounting.go tells a dead update from a missing one.
 //  2. repair_recovery.go has the stages of a resync. repair_exchange.go starts one, and repair_compare.go
 //     compares the two states.
-//  3. repair_survey.go applies if no peer is clean, and repair_doubts.go records what a survey gives up.
+//  3. repair_survey.go resyncs with every member if no clean peer can help. repair_doubts.go records the versions
+//     that the node cannot confirm afterward.
 //
 // Read the other groups as you need them:
 //

@@ -7,7 +7,8 @@ import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 
 // Since release 0.2.
 
-// acceptsAnySize reports whether a node accepts large messages, and peers with another MaxUpdate.
+// acceptsAnySize reports whether a node accepts large messages, and allows its peers to have a different
+// MaxUpdate.
 func acceptsAnySize(f Format) bool { return f >= message.FormatRanges }
 
 // comparesRanges reports whether a node can compare part of a replica's versions in a repair.

@@ -25,10 +25,10 @@ import (
 // from telling a peer that it is dead. The suspect holes keep the gap from reaching a third node, which would take it
 // for an overwrite; see [recovery.markSuspectHoles]. If the node restarts before its resync, all of its holes are suspect.
 //
-// The other two concern the replacement. After a resync has removed a dead update, droppedDead warns models that build
-// on their earlier writes; see [Engine.MayLackUpdates]. Doubts remain after the node has given up waiting for a
-// replacement, so they are the only record that a clean node has; see [Engine.IsInDoubt]. Doubts about the node's own
-// writes continue the warning.
+// The last two records, droppedDead and doubts, concern a missing replacement. After a resync has removed a dead
+// update, droppedDead warns models that build on their earlier writes; see [Engine.MayLackUpdates]. Doubts remain
+// after the node has given up waiting for a replacement, so they are the only one of the four records that a clean
+// node keeps; see [Engine.IsInDoubt]. Doubts about the node's own writes also keep MayLackUpdates true.
 
 // accounting is the evidence by which a node tells a dead update from one that it merely lacks.
 // Its main part, the accounted vector A, is in replica.accounted. See gossip/design/tombstone-gc.md.

@@ -570,12 +570,13 @@ func (rc *recovery) acceptBelowFloor(now time.Time, p *peer, m *Message, r *repl
 	return true
 }
 
-// onRefusedHole requires a resync because of a hole below a peer's floor, and reports whether that is
-// news.
+// onRefusedHole requires a resync because of a hole below a peer's floor, and marks this node as uninformed. It
+// reports whether it recorded a new reason for a resync.
 //
-// A refused hole changes no state, so it does not void a resync that has yet to finish comparing. Suppose that it
-// did, and that peer b keeps sending such a hole while this node resyncs with c. Each hole would restart the survey,
-// and this node could repeat the resync with c forever instead of starting one with b.
+// A refused hole changes no log or vector, so if a resync is already needed, the hole is a new reason only when
+// that resync has reached the waiting stage. Suppose that every hole counted, and that peer b kept sending one
+// while this node resynced with c. Each hole would restart the survey, and this node could repeat the resync with
+// c forever instead of starting one with b.
 func (rc *recovery) onRefusedHole() bool {
 	rc.state.markUninformed()
 	if rc.state.needsResync() && rc.resync.stage != waiting {

@@ -46,7 +46,8 @@ func (m *Message) NeedsResync() bool { return m.Kind != Syn && m.Unsure }
 func (m *Message) SetNeedsResync(on bool) { m.Unsure = on }
 
 // TakesUninformed reports whether m is a SYN of a leaving node that can hand off to a receiver that has
-// missed collected deletes. The sender knows of none, or may have missed some too. Releases up to 0.5 ignore this.
+// missed collected deletes. The sender sets it if it knows of no collected deletes, or may have missed some
+// itself. Releases up to 0.5 ignore this.
 func (m *Message) TakesUninformed() bool { return m.Kind == Syn && m.Unsure }
 
 // SetTakesUninformed sets the flag that [Message.TakesUninformed] reads.
@@ -95,9 +96,9 @@ func (m *Message) TakesOffers() bool { return (m.Kind == Syn || m.Kind == Ack) &
 // SetTakesOffers sets the flag that [Message.TakesOffers] reads.
 func (m *Message) SetTakesOffers(on bool) { m.CatchUp = on }
 
-// IsPacedPull reports whether m is a PULL of a catch-up, whose answer only Credit limits. Credit is then
-// the total number of bytes granted since the exchange began, modulo 2^32. If the PULL has no digest, the
-// receiver continues where it left off.
+// IsPacedPull reports whether m is a PULL of a catch-up, whose answer is limited only by Credit. Credit is then
+// the total number of bytes granted since the exchange began, modulo 2^32. If the PULL has no digest, the receiver
+// continues where it left off.
 func (m *Message) IsPacedPull() bool { return m.Kind == Pull && m.CatchUp }
 
 // SetPacedPull sets the flag that [Message.IsPacedPull] reads.
