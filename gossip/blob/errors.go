@@ -3,10 +3,9 @@ package blob
 import (
 	"errors"
 	"fmt"
-	"runtime"
-	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
@@ -65,10 +64,7 @@ func isFailedAccess(err error) bool { return errors.As(err, new(accessError)) }
 
 // diskError wraps err in ErrFull if it reports a full disk or an exceeded disk quota.
 func diskError(err error) error {
-	const handleDiskFull, diskFull = 39, 112 // the error codes of Windows
-	errno, _ := errors.AsType[syscall.Errno](err)
-	fullOnWindows := runtime.GOOS == "windows" && (errno == handleDiskFull || errno == diskFull)
-	if errno == syscall.ENOSPC || errno == syscall.EDQUOT || fullOnWindows {
+	if oserr.DiskFull.Match(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err

@@ -10,9 +10,9 @@ import (
 	"regexp"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
@@ -271,7 +271,7 @@ type file struct{ *os.File }
 // Read implements io.Reader. Data that the disk can no longer read counts as damaged.
 func (f file) Read(b []byte) (int, error) {
 	n, err := f.File.Read(b)
-	if errors.Is(err, syscall.EIO) {
+	if oserr.Unreadable.Match(err) {
 		err = fmt.Errorf("%w: %w", store.ErrDamaged, err)
 	}
 	return n, err

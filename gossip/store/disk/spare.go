@@ -1,10 +1,10 @@
 package disk
 
 import (
-	"errors"
 	"os"
 	"sync"
-	"syscall"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 )
 
 // spareFiles is the number of file descriptors that the stores of a process share, beyond one for
@@ -50,7 +50,7 @@ func (s *spares) open(path string, flag int) (*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.adjust()
-	for len(s.files) > 0 && (errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)) {
+	for len(s.files) > 0 && oserr.TooManyFiles.Match(err) {
 		s.closeOne()
 		f, err = os.OpenFile(path, flag, 0o600)
 	}

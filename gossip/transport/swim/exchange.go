@@ -10,9 +10,9 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"syscall"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
@@ -150,7 +150,7 @@ func (x *exchange) finishSession() error {
 
 // isHangup reports whether err means that the peer closed the connection.
 func isHangup(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || oserr.Hangup.Match(err)
 }
 
 // dialSecure connects, using TLS if this node has a certificate. A peer that has only keys hangs up

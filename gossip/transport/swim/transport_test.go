@@ -7,10 +7,10 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -133,7 +133,7 @@ func TestPortBusy(t *testing.T) {
 	cfg := realConfig("b")
 	cfg.Bind = a.Addr()
 	_, err := swim.Start(context.Background(), cfg)
-	if want := "swim: listen tcp4 " + a.Addr() + ": "; !errors.Is(err, syscall.EADDRINUSE) || !strings.HasPrefix(err.Error(), want) ||
+	if want := "swim: listen tcp4 " + a.Addr() + ": "; !oserr.AddrInUse.Match(err) || !strings.HasPrefix(err.Error(), want) ||
 		strings.Count(err.Error(), a.Addr()) != 1 {
 		t.Errorf("Start on a busy port = %v, want %q, EADDRINUSE and the address once", err, want+"…")
 	}

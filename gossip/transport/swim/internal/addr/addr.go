@@ -13,7 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 )
 
 var (
@@ -250,11 +251,4 @@ func interfaceAddrs() (ips []netip.Addr) {
 // IsUnroutable reports whether the cause of a failed dial is that this machine has no route, source
 // address, or support for the destination's IP version. It takes text, because memberlist keeps only
 // the text of errors.
-func IsUnroutable(cause string) bool {
-	for _, errno := range []error{syscall.ENETUNREACH, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT} {
-		if strings.Contains(cause, errno.Error()) {
-			return true
-		}
-	}
-	return false
-}
+func IsUnroutable(cause string) bool { return oserr.Unroutable.MatchText(cause) }

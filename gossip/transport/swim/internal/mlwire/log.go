@@ -145,7 +145,8 @@ func ExplainJoin(err error) (cause string, ok bool) {
 	_, remote, isRemote := strings.Cut(text, "remote error: ")
 	switch {
 	case isDial:
-		_, why, _ := strings.Cut(dial, ": ") // skip the address
+		_, why, _ := strings.Cut(dial, ": ")         // skip the address
+		why = strings.TrimPrefix(why, "connectex: ") // the name of the call on Windows
 		return strings.TrimPrefix(why, "connect: "), true
 	case isRemote && !strings.HasPrefix(remote, "tls: "):
 		return "refused: " + remote, true

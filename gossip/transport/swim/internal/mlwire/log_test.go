@@ -2,6 +2,7 @@ package mlwire
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -168,4 +169,13 @@ func logFormats(t *testing.T, name string) (lines []string) {
 		return true
 	})
 	return lines
+}
+
+func TestExplainJoinOmitsSystemCall(t *testing.T) {
+	for _, call := range []string{"connect", "connectex"} {
+		err := errors.New("failed to join 127.0.0.1:1: dial tcp 127.0.0.1:1: " + call + ": refused")
+		if got, ok := ExplainJoin(err); got != "refused" || !ok {
+			t.Errorf("ExplainJoin(%q) = %q, %t; want only the cause", err, got, ok)
+		}
+	}
 }
