@@ -53,7 +53,7 @@ func (d *directory) acquire(ref Ref) (*file, error) {
 
 // A readOnlyFile is a copy that could not be opened for writing.
 type readOnlyFile struct {
-	*os.File
+	osFile
 	cause error
 }
 
@@ -62,7 +62,7 @@ func openReadOnly(name string, cause error) (diskFile, error) {
 	if err != nil {
 		return nil, cause
 	}
-	return readOnlyFile{f, cause}, nil
+	return readOnlyFile{osFile{f}, cause}, nil
 }
 
 func (f readOnlyFile) WriteAt([]byte, int64) (int, error) { return 0, f.cause }

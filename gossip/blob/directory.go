@@ -40,6 +40,16 @@ type diskFile interface {
 	Sync() error
 }
 
+// An osFile is a diskFile in the file system.
+type osFile struct{ *os.File }
+
+func openOSFile(name string) (diskFile, error) {
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	return osFile{f}, err
+}
+
+func (f osFile) Sync() error { return dirs.SyncFile(f.File) }
+
 // A directory holds the copies of one node, and accounts for their size.
 type directory struct {
 	path     string
@@ -81,7 +91,7 @@ type listing struct {
 // openDirectory loads a directory. It cleans up after a crash, and ignores files that are not its own.
 func openDirectory(path string, maxBytes int64, log *slog.Logger) (*directory, error) {
 	d := &directory{path: path, maxBytes: maxBytes, log: log, copies: map[Ref]*entry{}}
-	d.openFile = func(name string) (diskFile, error) { return os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600) }
+	d.openFile = openOSFile
 	if err := dirs.Make(path); err != nil {
 		return nil, err
 	}

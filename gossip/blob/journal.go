@@ -249,5 +249,5 @@ func writeRecords(path string, flag int, header string, records []record) error 
 		_ = json.NewEncoder(b).Encode(r) // encoding these types cannot fail
 	}
 	_, err = f.Write(b.Bytes())
-	return errors.Join(err, f.Sync(), f.Close())
+	return errors.Join(err, dirs.SyncFile(f), f.Close())
 }

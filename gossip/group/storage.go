@@ -136,7 +136,7 @@ func (s storage) savePeers(group string, nodes []string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(json.NewEncoder(f).Encode(nodes), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(json.NewEncoder(f).Encode(nodes), dirs.SyncFile(f), f.Close()); err != nil {
 		return err
 	}
 	return errors.Join(os.Rename(f.Name(), s.path(group, "peers")), dirs.Sync(s.path(group)))

@@ -1,5 +1,5 @@
-// Package dirs creates and syncs directories. A new name survives a power failure only once the
-// directory that contains it has been synced.
+// Package dirs creates directories, and syncs them and their files. A new name survives a power failure
+// only once the directory that contains it has been synced.
 package dirs
 
 import (
@@ -55,5 +55,20 @@ var SyncOpen = func(dir *os.File) error {
 	if runtime.GOOS == "windows" {
 		return nil // Windows cannot sync a directory; NTFS journals changes of names in order
 	}
-	return dir.Sync()
+	return SyncFile(dir)
+}
+
+// SkipSyncs makes syncs succeed without their system call. Only a TestMain may set it.
+var SkipSyncs bool
+
+// SyncFile makes the contents of a file durable.
+func SyncFile(f *os.File) error { return SyncWith(f, (*os.File).Sync) }
+
+// SyncWith is like [SyncFile], but sync makes the system call. All syncs of the library pass through it.
+func SyncWith(f *os.File, sync func(*os.File) error) error {
+	if SkipSyncs {
+		_, err := f.Stat() // like a sync, it fails if the file is closed
+		return err
+	}
+	return sync(f)
 }

@@ -277,6 +277,6 @@ func (f file) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (f file) Sync() error { return syncData(f.File) }
+func (f file) Sync() error { return dirs.SyncWith(f.File, syncData) }
 
 func (f file) Close() error { return reserve.release(f.File) }

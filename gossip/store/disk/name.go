@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
@@ -93,5 +94,5 @@ func writeName(path, name string) error {
 		return err
 	}
 	_, err = f.WriteString(encodeName(name))
-	return cmp.Or(err, f.Sync(), f.Close())
+	return cmp.Or(err, dirs.SyncFile(f), f.Close())
 }

@@ -15,7 +15,10 @@ var (
 	seed   = flag.Uint64("seed", 1, "seed for the names and the choice of writers")
 )
 
-func TestMain(m *testing.M) { fixture.Main(m) }
+func TestMain(m *testing.M) {
+	fixture.SkipSyncs()
+	fixture.Main(m)
+}
 
 // The tests are not parallel, because they count the goroutines and the heap of the whole process.
 

@@ -24,7 +24,10 @@ var (
 	traceFlag   = flag.Bool("trace", false, "print every write, fault, and finding")
 )
 
-func TestMain(m *testing.M) { fixture.Main(m) }
+func TestMain(m *testing.M) {
+	fixture.SkipSyncs()
+	fixture.Main(m)
+}
 
 func TestRandomNodes(t *testing.T) {
 	selected := profiles

@@ -20,7 +20,10 @@ var (
 	historyFlag = flag.Bool("history", false, "print the logs, and every change in every member list")
 )
 
-func TestMain(m *testing.M) { fixture.Main(m) }
+func TestMain(m *testing.M) {
+	fixture.SkipSyncs()
+	fixture.Main(m)
+}
 
 func TestRandomMembership(t *testing.T) {
 	if *pauseFlag < 10*time.Second {

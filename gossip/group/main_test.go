@@ -1,0 +1,12 @@
+package group_test
+
+import (
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+)
+
+func TestMain(m *testing.M) {
+	fixture.SkipSyncs()
+	m.Run()
+}
