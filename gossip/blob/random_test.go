@@ -326,6 +326,9 @@ func (s *scenario) partition(probability float64) {
 func (s *scenario) breakDisk(m *machine) {
 	s.fixDisk(m)
 	fault := oneOf(s.rand, "full", "read-only", "vanished", "lost", "damaged")
+	if fault == "vanished" && !fixture.CanRemoveOpenFiles {
+		fault = "read-only"
+	}
 	s.logf("%v: the disk is %s", m, fault)
 	switch fault {
 	case "full":
@@ -353,7 +356,7 @@ func (s *scenario) damage(m *machine) {
 			s.c.flip(m.name, b.ref, offset)
 		case kind == 2:
 			fixture.Must(s.t, os.Truncate(path, int64(offset)))
-		case kind == 3:
+		case kind == 3 && fixture.CanRemoveOpenFiles:
 			fixture.Must(s.t, os.Remove(path))
 		}
 	}

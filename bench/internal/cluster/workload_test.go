@@ -77,6 +77,7 @@ func (n damagedNode) Get(key string) ([]byte, bool) {
 func TestOwnWorkloads(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir) // for Windows
 	for _, v := range []Variant{
 		{Writers: 1, ValueSize: MaxValueSize},
 		{Writers: 101, ValueSize: MinValueSize},

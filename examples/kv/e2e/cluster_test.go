@@ -189,7 +189,7 @@ func TestZoneFlag(t *testing.T) {
 // With only a port in -advertise, a daemon advertises the host of -bind.
 func TestAdvertisePort(t *testing.T) {
 	t.Parallel()
-	addr := newRelay(t).backend // a free address; nothing goes through the relay
+	addr := freeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)
 	a := startDaemon(t, "a", "-bind", addr, "-advertise", ":"+port)
 	if a.gossip != addr {

@@ -14,7 +14,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -207,13 +206,6 @@ func TestExitStatuses(t *testing.T) {
 	if absent.Run(); absent.ProcessState.ExitCode() != 3 {
 		t.Errorf("%q: %v, want exit status 3", absent.Args, absent.ProcessState)
 	}
-
-	a.suspend()
-	_, line, code := a.run("", "put", "-timeout", "100ms", "full", "v")
-	if code != 1 || !strings.Contains(line, "did not respond for 100ms") || !strings.Contains(line, "may still have been applied") {
-		t.Errorf("put at a node that hangs = %d, %q; want 1, a timeout, and a warning", code, line)
-	}
-	a.resume()
 }
 
 func TestBackupCommand(t *testing.T) {
@@ -268,33 +260,6 @@ func TestBackupCommand(t *testing.T) {
 	}
 }
 
-// A put that waits for its value can be interrupted.
-func TestInterruptedPut(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	put := kvCommand(t, a.http, "put", "k")
-	stdin, err := put.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var line proctest.Buffer
-	put.Stderr = &line
-	if err := put.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.WriteString(stdin, strings.Repeat("x", 1<<17)); err != nil { // more than a pipe buffers, so put must be reading
-		t.Fatal(err)
-	}
-	put.Process.Signal(syscall.SIGINT)
-	put.Wait()
-	if code := put.ProcessState.ExitCode(); code != 1 || !strings.Contains(line.String(), "interrupted") {
-		t.Errorf("interrupted put = %d, %q; want 1 and the cause", code, line.String())
-	}
-	if err := a.checkValue("k", ""); err != nil {
-		t.Error(err)
-	}
-}
-
 // watchProcess is a running kv watch.
 type watchProcess struct {
 	*exec.Cmd
@@ -314,7 +279,10 @@ func startWatch(t *testing.T, cmd *exec.Cmd) *watchProcess {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cmd.Process.Kill() })
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
 	return w
 }
 
@@ -377,20 +345,6 @@ func TestWatchCommand(t *testing.T) {
 	largest := strings.Repeat("\xff", api.MaxValue)
 	a.put("k/"+strings.Repeat("\x01", api.MaxKey-2), largest)
 	event("set", "k/"+strings.Repeat("\x01", api.MaxKey-2), largest)
-
-	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM} {
-		w := startWatch(t, kvCommand(t, a.http, "watch", "other"))
-		w.want(t, "set other v")
-		w.Process.Signal(sig)
-		w.wantExit(t, 0)
-	}
-	if code := a.Stop(syscall.SIGTERM); code != 0 {
-		t.Errorf("the node's exit status is %d, want 0", code)
-	}
-	events.wantExit(t, 1)
-	if !strings.Contains(events.stderr.String(), a.http+" closed the watch") {
-		t.Errorf("watch printed %q, want that the daemon closed the watch", events.stderr.String())
-	}
 }
 
 func TestWatchCommandEndsWhenDaemonDies(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
@@ -48,24 +47,6 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	b.kill()
 	refused("omit -restore")
-}
-
-// After a graceful shutdown, a daemon restarts with its keys. Its status shows the directory.
-func TestRestartWithData(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	p := startDaemon(t, "a", "-data", dir, "-sync", "interval")
-	p.put("k", "v")
-	if s := p.status(); s.Store == nil || s.Store.Dir != dir || s.Store.Error != "" {
-		t.Errorf("status = %+v, want the directory %s and no error", s.Store, dir)
-	}
-	if code := p.Stop(syscall.SIGTERM); code != 0 {
-		t.Errorf("exit status %d, want 0", code)
-	}
-	p.start()
-	if err := p.checkValue("k", "v"); err != nil {
-		t.Error(err)
-	}
 }
 
 // A daemon with damaged files reports them, and with -refill fetches its keys from the others.

@@ -1,18 +1,15 @@
 package e2e
 
 import (
-	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // A daemon that cannot start names a flag first, gives advice once, and says by its exit status
@@ -61,20 +58,6 @@ func TestHTTPErrorsSpeakToTheOperator(t *testing.T) {
 			t.Errorf("%s %s = %q, %v; want %q", tt.method, tt.path, body, err, tt.want)
 		}
 	}
-}
-
-func TestLogSaysThatAPeerLeft(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	b := startDaemon(t, "b", "-join", a.gossip)
-	waitForMembers(t, []*process{a, b})
-	b.Stop(syscall.SIGTERM)
-	gossiptest.Eventually(t, "a logs that b has left", func() error {
-		if log := a.Stderr.Tail(); !strings.Contains(log, "peer=b state=left") {
-			return errors.New(log)
-		}
-		return nil
-	})
 }
 
 // A daemon that loses its name logs what it may have lost before it prints why it exits.

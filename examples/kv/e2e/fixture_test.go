@@ -132,14 +132,6 @@ func (p *process) kill() {
 	p.Stop(os.Kill)
 }
 
-// terminate sends a signal, waits for the daemon to exit, and returns its exit status and the time
-// taken.
-func (p *process) terminate(sig os.Signal) (int, time.Duration) {
-	p.t.Helper()
-	begin := time.Now()
-	return p.Stop(sig), time.Since(begin)
-}
-
 // client times out, so that a hung daemon fails the test. It disables compression, because each
 // compressor takes 0.8 MB and a daemon may keep one per processor.
 var client = &http.Client{Timeout: gossiptest.Timeout, Transport: &http.Transport{DisableCompression: true}}

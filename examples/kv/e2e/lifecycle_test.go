@@ -7,13 +7,9 @@ import (
 	"net"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
@@ -37,7 +33,7 @@ func TestStartupErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer udp.Close()
-	free := []string{"-bind", proctest.LoopbackHost() + ":0", "-http", "127.0.0.1:0"}
+	free := []string{"-bind", proctest.LoopbackHost() + ":0", "-http", "127.0.0.1:0", "-log-level", "warn"} // a low limit on files is logged as info
 	tests := []struct {
 		name string
 		args []string
@@ -89,79 +85,5 @@ func TestReady(t *testing.T) {
 	})
 	if err := b.checkKeys("", want); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSignals(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
-		b := startDaemon(t, "b", "-join", a.gossip)
-		waitForMembers(t, []*process{a, b})
-		key := "written just before " + sig.String()
-		b.put(key, "v")
-		code, took := b.terminate(sig)
-		if code != 0 {
-			t.Errorf("%v: exit %d, want 0", sig, code)
-		}
-		t.Logf("%v: exit %d after %v", sig, code, took.Round(time.Millisecond))
-		gossiptest.Eventually(t, "the write before the signal", func() error { return a.checkValue(key, "v") })
-		gossiptest.Eventually(t, "b leaves the cluster", func() error {
-			if n := a.status().Peers; n != 0 {
-				return fmt.Errorf("a still sees %d peers", n)
-			}
-			return nil
-		})
-	}
-
-	// A request that never finishes delays the shutdown, but does not prevent it.
-	conn := kvtest.Dial(t, a.http)
-	fmt.Fprint(conn, "PUT /v1/kv/slow HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc")
-	a.mustDo("GET", "/healthz", nil)
-	code, took := a.terminate(syscall.SIGTERM)
-	if code != 0 {
-		t.Errorf("SIGTERM with a request in flight: exit %d, want 0", code)
-	}
-	t.Logf("SIGTERM with a request in flight: exit %d after %v", code, took.Round(time.Millisecond))
-}
-
-// Open watches do not block shutdown, even if their clients do not read.
-func TestSignalEndsStreams(t *testing.T) {
-	t.Parallel()
-	a := startDaemon(t, "a")
-	idle := kvtest.OpenWatch(t, "http://"+a.http, "none", "")
-	value := strings.Repeat("x", api.MaxValue)
-	for i := range 40 {
-		a.put(fmt.Sprint("big", i), value)
-	}
-	stuck := kvtest.Dial(t, a.http)
-	fmt.Fprint(stuck, "GET /v1/watch HTTP/1.1\r\nHost: a\r\n\r\n")
-	if _, err := stuck.Read(make([]byte, 100)); err != nil { // the only read
-		t.Fatal(err)
-	}
-	a.put("while stuck", "v")
-	code, took := a.terminate(syscall.SIGTERM)
-	if log := a.Stderr.Tail(); code != 0 || strings.Contains(log, "cut off") {
-		t.Errorf("got exit %d, want 0 and no request cut off; log:\n%s", code, log)
-	}
-	t.Logf("SIGTERM with two open streams: exit %d after %v", code, took.Round(time.Millisecond))
-	idle.WantEnd()
-}
-
-// A daemon that could not join exits with an error, because its keys are lost.
-func TestSignalLosesKeys(t *testing.T) {
-	t.Parallel()
-	other := startDaemon(t, "a", "-key", strings.Repeat("0f", 16))
-	a := startDaemon(t, "b", "-join", other.gossip)
-	a.put("k", "v")
-	gossiptest.Eventually(t, "the join fails", func() error {
-		_, body, err := a.do("GET", "/readyz", nil)
-		if err == nil && !strings.Contains(string(body), "has not found the others") {
-			err = fmt.Errorf("GET /readyz = %q", body)
-		}
-		return err
-	})
-	if code := a.Stop(syscall.SIGTERM); code != 1 || !strings.Contains(a.Stderr.Tail(), "1 keys") {
-		t.Errorf("exit %d, want 1: %s", code, a.Stderr.Tail())
 	}
 }

@@ -1,3 +1,5 @@
+//go:build long && unix
+
 package e2e
 
 import (
@@ -6,7 +8,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
@@ -37,24 +38,12 @@ func startBehindRelay(t *testing.T, name string, args ...string) (*process, *rel
 	return startDaemon(t, name, append(args, "-bind", r.backend, "-advertise", r.tcp.Addr().String())...), r
 }
 
-// newRelay listens on a loopback address of its own. The daemon gets the same port on another one.
+// newRelay starts a relay, and chooses the address of its daemon.
 func newRelay(t *testing.T) *relay {
 	t.Helper()
 	r := &relay{t: t}
-	for attempts := 100; r.udp == nil; attempts-- {
-		var err error
-		if r.tcp, err = net.Listen("tcp", proctest.LoopbackHost()+":0"); err != nil {
-			t.Fatal(err)
-		}
-		if r.udp, err = net.ListenPacket("udp", r.tcp.Addr().String()); err != nil {
-			r.tcp.Close()
-			if attempts == 0 {
-				t.Fatal(err)
-			}
-		}
-	}
-	_, port, _ := net.SplitHostPort(r.tcp.Addr().String())
-	r.backend = net.JoinHostPort(proctest.LoopbackHost(), port)
+	r.tcp, r.udp = listenBoth(t)
+	r.backend = freeAddr(t)
 	out, err := net.Dial("udp", r.backend)
 	if err != nil {
 		t.Fatal(err)

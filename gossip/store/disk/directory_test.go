@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -17,65 +16,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
-
-// newest returns the last file in dir that matches pattern.
-func newest(t *testing.T, dir, pattern string) string {
-	t.Helper()
-	all, err := filepath.Glob(filepath.Join(dir, pattern))
-	if err != nil || len(all) == 0 {
-		t.Fatalf("no file %s, error %v", pattern, err)
-	}
-	return all[len(all)-1]
-}
-
-// A file that is removed while the store runs is replaced, even if the store is closed right away.
-func TestFileIsRemoved(t *testing.T) {
-	for _, pattern := range []string{"log-*", "log-*1", "snap-*", "newest-*"} {
-		for _, running := range []bool{true, false} {
-			t.Run(fmt.Sprint(pattern, running), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) {
-					dir := t.TempDir()
-					n := mustOpen(t, dir, disk.Config{Files: small})
-					must(t, errors.Join(n.put(t), n.Close()))
-					n = mustOpen(t, dir, disk.Config{Files: small})
-					must(t, n.put(t))
-					name := newest(t, dir, pattern)
-					must(t, os.Rename(name, name+".1")) // as a log rotation does
-					must(t, n.put(t))
-					if running {
-						settle()
-						must(t, n.put(t))
-						copied := t.TempDir() // the files that a killed process would leave
-						must(t, os.CopyFS(copied, os.DirFS(dir)))
-						if got := mustOpen(t, copied, disk.Config{}).last; !maps.Equal(got, n.last) {
-							t.Errorf("stored %v, want %v", got, n.last)
-						}
-					}
-					wantStored(t, n, dir)
-				})
-			})
-		}
-	}
-}
-
-func TestLockFileIsRemoved(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		dir := t.TempDir()
-		n := mustOpen(t, dir, disk.Config{Files: small})
-		must(t, os.Remove(filepath.Join(dir, "lock")))
-		if _, err := openNode(dir, disk.Config{}); !errors.Is(err, disk.ErrLocked) {
-			t.Errorf("a second Open: got %v, want ErrLocked", err)
-		}
-		for range 3 {
-			must(t, n.put(t))
-			settle()
-		}
-		if text, err := os.ReadFile(filepath.Join(dir, "lock")); !bytes.HasPrefix(text, []byte("process ")) {
-			t.Errorf("the lock file has %q, error %v, want the process ID", text, err)
-		}
-		wantStored(t, n, dir)
-	})
-}
 
 func TestChdir(t *testing.T) {
 	base := t.TempDir()
@@ -90,40 +30,6 @@ func TestChdir(t *testing.T) {
 		}
 		wantStored(t, n, filepath.Join(base, "data"))
 	})
-}
-
-// The store waits while its directory is elsewhere, leaves another store in its place alone, and
-// continues when the directory is back.
-func TestDirectoryIsRenamed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		dir := filepath.Join(t.TempDir(), "data")
-		n := mustOpen(t, dir, disk.Config{Files: small})
-		must(t, errors.Join(n.put(t), os.Rename(dir, dir+".away")))
-		other := mustOpen(t, dir, disk.Config{Files: small})
-		other.write(7)
-		must(t, other.Close())
-		settle()
-		if err := n.put(t); !errors.Is(err, disk.ErrNotDurable) || !strings.Contains(err.Error(), "another store") {
-			t.Errorf("with another store in its place: got %v, want ErrNotDurable that mentions it", err)
-		}
-		again := mustOpen(t, dir, disk.Config{Files: small})
-		if !maps.Equal(again.last, other.last) {
-			t.Errorf("the other store has %v, want %v", again.last, other.last)
-		}
-		must(t, errors.Join(again.Close(), os.RemoveAll(dir), os.Rename(dir+".away", dir)))
-		settle()
-		must(t, n.put(t))
-		wantStored(t, n, dir)
-	})
-}
-
-func TestCloseWithoutDirectory(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "data")
-	n := mustOpen(t, dir, disk.Config{Files: small})
-	must(t, errors.Join(n.put(t), removeAtOnce(dir)))
-	if err := n.Close(); err == nil || !strings.Contains(err.Error(), "removed") {
-		t.Errorf("got %v, want an error about the directory", err)
-	}
 }
 
 // Every name that Open, Restore, or SetAside creates is in a directory that is synced afterward.

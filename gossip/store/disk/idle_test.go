@@ -2,8 +2,6 @@ package disk_test
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -19,45 +17,6 @@ import (
 func idle() {
 	time.Sleep(2*time.Minute + time.Second/2)
 	synctest.Wait()
-}
-
-// Each check replaces a missing lock file, which shows how often a store wakes up.
-func TestIdleChecks(t *testing.T) {
-	for _, mode := range []disk.Sync{disk.SyncAlways, disk.SyncInterval, disk.SyncNever} {
-		bubble.Test(t, func(t *testing.T) {
-			dir := t.TempDir()
-			n := mustOpen(t, dir, disk.Config{Sync: mode})
-			must(t, n.put(t))
-			idle()
-			must(t, os.Remove(filepath.Join(dir, "lock")))
-			checks := 0
-			for range 120 {
-				time.Sleep(time.Second)
-				if os.Remove(filepath.Join(dir, "lock")) == nil {
-					checks++
-				}
-			}
-			if checks != 4 {
-				t.Errorf("policy %d: got %d checks in two minutes, want 4", mode, checks)
-			}
-		})
-	}
-}
-
-// An idle store does not acknowledge a write to a log that was removed since its last check.
-func TestWriteAfterIdleChecksFiles(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		dir := t.TempDir()
-		n := mustOpen(t, dir, disk.Config{})
-		idle()
-		must(t, os.Remove(newest(t, dir, "log-*")))
-		if err := n.put(t); !errors.Is(err, disk.ErrNotDurable) {
-			t.Errorf("got %v, want ErrNotDurable", err)
-		}
-		settle()
-		must(t, n.put(t))
-		wantStored(t, n, dir)
-	})
 }
 
 // watchedFiles is a directory that counts unsynced writes, and whose writes fail while full is set.

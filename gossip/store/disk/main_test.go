@@ -150,15 +150,6 @@ func wantStored(t *testing.T, n *node, dir string) {
 	}
 }
 
-// removeAtOnce removes the directory of a running store in one step. During os.RemoveAll alone, the
-// store could replace the files that are already gone.
-func removeAtOnce(dir string) error {
-	if err := os.Rename(dir, dir+".removed"); err != nil {
-		return err
-	}
-	return os.RemoveAll(dir + ".removed")
-}
-
 // settle gives the store some virtual time to notice a change and react to it.
 func settle() {
 	time.Sleep(5 * time.Second)

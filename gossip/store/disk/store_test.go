@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
@@ -148,8 +149,8 @@ func TestOpenInvalidPath(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	must(t, os.WriteFile(file, nil, 0o600))
-	if _, err := openNode(file, disk.Config{}); err == nil || !strings.Contains(err.Error(), "not a directory") {
-		t.Errorf("Open of a regular file: got %v, want \"not a directory\"", err)
+	if _, err := openNode(file, disk.Config{}); err == nil || !strings.Contains(err.Error(), syscall.ENOTDIR.Error()) {
+		t.Errorf("Open of a regular file: got %v, want %q", err, syscall.ENOTDIR)
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "snap-00000001"), []byte("something else"), 0o600))
 	if _, err := openNode(dir, disk.Config{}); !errors.Is(err, store.ErrDamaged) || !strings.Contains(err.Error(), dir) {

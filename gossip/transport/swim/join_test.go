@@ -361,7 +361,7 @@ func TestJoinFailsOnRealSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	want := map[string]string{c.LocalAddr().String(): "connection refused", "name.invalid:7946": "the name does not resolve"}
+	want := map[string]string{c.LocalAddr().String(): "refused", "name.invalid:7946": "the name does not resolve"}
 	var logs syncBuffer
 	cfg := realConfig("node", c.LocalAddr().String(), "name.invalid:7946")
 	cfg.Logger = logs.logger()

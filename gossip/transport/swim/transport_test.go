@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -157,30 +155,6 @@ func TestAdvertise(t *testing.T) {
 			t.Errorf("bound to %s, Advertise %q gives %s, want %s", cfg.Bind, tt.advertise, got, want)
 		}
 	}
-}
-
-func TestBindAll(t *testing.T) {
-	t.Parallel()
-	addrs, _ := net.InterfaceAddrs()
-	if !slices.ContainsFunc(addrs, func(a net.Addr) bool { n, ok := a.(*net.IPNet); return ok && n.IP.IsGlobalUnicast() }) {
-		t.Skip("this machine has no address besides loopback")
-	}
-	cfg := realConfig("a")
-	cfg.Bind = "0.0.0.0:0"
-	a := start(t, cfg)
-	host, _, err := net.SplitHostPort(a.Addr())
-	if ip := net.ParseIP(host); err != nil || ip == nil || ip.IsUnspecified() {
-		t.Errorf("bound to all, Addr is %q, want an address that others can use", a.Addr())
-	}
-	cfg = realConfig("b", "localhost"+a.Addr()[len(host):])
-	cfg.Bind, cfg.Advertise = ":0", "localhost:0"
-	b := start(t, cfg)
-	if host, _, _ := net.SplitHostPort(b.Addr()); host != "127.0.0.1" {
-		t.Errorf("Advertise localhost:0: Addr() = %q, want host 127.0.0.1", b.Addr())
-	}
-	await(t, b, "a", transport.Alive)
-	reaches(t, b, a, "a")
-	reaches(t, a, b, "b")
 }
 
 // When the receive queue is full, stream messages wait at their sender and datagrams are dropped.

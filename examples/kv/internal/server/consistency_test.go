@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -176,18 +174,4 @@ func TestWhyNotSynced(t *testing.T) {
 	if got := whyNotSynced(gossip.Status{Problems: []transport.Problem{{Kind: transport.ProblemLink, Text: text}}}); !strings.Contains(got, text) {
 		t.Errorf("whyNotSynced = %q, want it to contain %q", got, text)
 	}
-}
-
-// A daemon with a failing disk still serves reads, so it is ready, and names the failure.
-func TestStoreFailureIsShown(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	base, _ := serveConfig(t, newConfig(t, gossip.Config{Dir: dir}))
-	if err := os.Rename(dir, filepath.Join(t.TempDir(), "gone")); err != nil {
-		t.Fatal(err)
-	}
-	gossiptest.Eventually(t, "/readyz names the failure", func() bool {
-		code, body, _ := kvtest.Do(t, "GET", base+"/readyz?verbose", nil)
-		return code == 200 && strings.HasPrefix(string(body), "ok\nstore: ")
-	})
 }

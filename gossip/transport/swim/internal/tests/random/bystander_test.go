@@ -238,6 +238,9 @@ func (b *bystanderRun) injectFaults() {
 			c.history.notef("%s is slowed by %v", s.id, delay)
 			c.net.change(func() { s.host.delay = delay })
 		case 2:
+			if !fixture.CanRemoveOpenFiles {
+				continue
+			}
 			c.history.notef("the disk of %s fails", s.id)
 			fixture.Must(b.t, os.Rename(s.dir, filepath.Join(b.t.TempDir(), "gone")))
 			fixture.Must(b.t, os.Rename(s.partsDir, s.partsDir+".gone"))
