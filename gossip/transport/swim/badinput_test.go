@@ -224,6 +224,9 @@ func TestLargestDatagram(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer udp.Close()
+	if err := udp.(*net.UDPConn).SetWriteBuffer(1 << 17); err != nil { // by default, macOS sends at most 9,216 bytes
+		t.Fatal(err)
+	}
 	datagram := func(size int) []byte {
 		return append(append([]byte{typeUser}, make([]byte, size)...), 'd')
 	}

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"net"
+	"net/netip"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -20,7 +22,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // Nodes with certificates join, exchange messages, detect failures, and reject nothing. An
@@ -354,5 +358,35 @@ func TestCARotation(t *testing.T) {
 	replace(files["a"].CA, third.CA)
 	if connect() == nil {
 		t.Error("the nodes connected without a common CA")
+	}
+}
+
+// A node with only the key resets a TLS connection, which each system reports in its own way. So the
+// connections are real, though the datagrams are simulated.
+func TestResetHandshakeFallsBackToKey(t *testing.T) {
+	t.Parallel()
+	packets := testenv.NewNetwork()
+	config := func(name string) swim.Config {
+		cfg := realConfig(name)
+		cfg.Key = []byte("0123456789abcdef")
+		testhook.HooksOf(&cfg).Listen = func(bind netip.AddrPort) (net.Listener, testhook.PacketConn, error) {
+			tcp, err := net.Listen("tcp", bind.String())
+			if err != nil {
+				return nil, nil, err
+			}
+			_, udp, err := packets.Listen(netip.MustParseAddrPort(tcp.Addr().String()))
+			return tcp, udp, err
+		}
+		return cfg
+	}
+	seed := start(t, config("seed"))
+	cfg := config("node")
+	cfg.TLS = gossiptest.NewAuthority().Config("node")
+	node := start(t, cfg)
+	if _, err := node.Join(t.Context(), seed.Addr()); err != nil {
+		t.Errorf("Join = %v, want nil", err)
+	}
+	if got := node.Counters()["reject_certificate"]; got != 0 {
+		t.Errorf("reject_certificate = %d, want 0", got)
 	}
 }

@@ -55,6 +55,9 @@ func TestWriteNow(t *testing.T) {
 	if n, err := c.WriteNow([]byte("more")); n != 4 || err != nil {
 		t.Errorf("WriteNow after draining = %d, %v; want 4, nil", n, err)
 	}
+	if _, err := far.Read(make([]byte, 1)); err != nil { // on macOS, the data arrives after the write returns
+		t.Fatal(err)
+	}
 	_ = far.Close() // closing with unread data resets the connection
 	_, _ = raw.Read(make([]byte, 1))
 	if n, err := c.WriteNow([]byte("more")); n != 0 || err == nil {

@@ -101,8 +101,8 @@ func testMemberThatDoesNotRead(t *testing.T) {
 // read.
 func unreadAddr(t *testing.T) (bind, advertise string) {
 	t.Helper()
-	bind = vacantAddr(t)
 	tcp, udp := listenBoth(t)
+	bind = vacantAddr(t) // second, so that the two ports differ
 	var wg sync.WaitGroup
 	wg.Go(func() { forwardPackets(udp, bind) })
 	wg.Go(func() {
