@@ -36,8 +36,34 @@ type PresenceMap[V any] struct {
 	// Codec encodes values. The default is [DefaultCodec]. Set it before attaching the handle.
 	Codec Codec[V]
 
-	values presenceCodec[V]
-	state  presenceTable
+	values presenceCodec[V] // zero until the handle is bound
+	state  presenceMapState // nil until then, unless the handle is used as a bare model; see ensurePresenceTable
+}
+
+// presenceMapState is implemented only by presenceTable. It hides that type's generic containers; see mapCore.
+type presenceMapState interface {
+	bind(h Host) error
+	write(ctx context.Context, wait bool, key string, value []byte, kind Kind) error
+	count() (entries int, exact bool)
+	readKey(key string) []*Update
+	readNode(node string) []*Update
+	readPrefix(prefix string) []*Update
+	watch(ctx context.Context, cfg WatchConfig, yieldEnd func() bool, sink stateSink[*Update])
+	tend(ctx context.Context) error
+	apply(u *Update) Effect
+	discard(u *Update)
+	verify(u *Update) bool
+	find(key []byte) *Update
+}
+
+// ensurePresenceTable returns *state, and creates it if it is nil. Inlining would expose the containers.
+//
+//go:noinline
+func ensurePresenceTable(state *presenceMapState) presenceMapState {
+	if *state == nil {
+		*state = new(presenceTable)
+	}
+	return *state
 }
 
 // PresenceKey identifies an entry of a [PresenceMap].
@@ -61,7 +87,7 @@ func (m *PresenceMap[V]) TrySet(ctx context.Context, key string, value V) error 
 }
 
 func (m *PresenceMap[V]) set(ctx context.Context, wait bool, key string, value V) error {
-	if m.state.host == nil {
+	if m.values.host == nil {
 		return ErrDetached
 	}
 	b, err := m.values.codec.Append(nil, value)
@@ -73,7 +99,7 @@ func (m *PresenceMap[V]) set(ctx context.Context, wait bool, key string, value V
 
 // Delete removes this process's value for key. Other nodes keep theirs. It blocks and fails as [Map.Set] does.
 func (m *PresenceMap[V]) Delete(ctx context.Context, key string) error {
-	if m.state.host == nil {
+	if m.values.host == nil {
 		return ErrDetached
 	}
 	return m.state.write(ctx, true, key, nil, Tombstone)
@@ -105,7 +131,7 @@ func (m *PresenceMap[V]) All() iter.Seq2[PresenceKey, V] { return m.Prefix("") }
 // presenceItems returns an iterator over the names and values of the updates that read returns.
 func presenceItems[K, V any](m *PresenceMap[V], read func() []*Update, nameOf func(*Update) K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		if m.state.host == nil {
+		if m.values.host == nil {
 			return
 		}
 		for _, u := range read() {
@@ -119,7 +145,7 @@ func presenceItems[K, V any](m *PresenceMap[V], read func() []*Update, nameOf fu
 
 // Len returns the number of entries of all present nodes, including those whose values cannot be decoded.
 func (m *PresenceMap[V]) Len() int {
-	if m.state.host == nil {
+	if m.values.host == nil {
 		return 0
 	}
 	n, exact := m.state.count()
@@ -134,20 +160,17 @@ func (m *PresenceMap[V]) Len() int {
 // states, but always receives the latest. The watch keeps the key of each watched entry in memory.
 func (m *PresenceMap[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceMapChange[V]] {
 	return func(yield func(PresenceMapChange[V]) bool) {
-		if m.state.host == nil {
+		if m.values.host == nil {
 			return
 		}
-		start := m.state.newSnapshot()
-		defer start.keys.close()
-		w := newPresenceMapWatcher(ctx, start, cfg)
-		w.yieldEnd = cfg.stateEndFunc(func() bool {
+		yieldEnd := cfg.stateEndFunc(func() bool {
 			return yield(PresenceMapChange[V]{PresenceChange: PresenceChange[V]{StateEnd: true}})
 		})
 		sink := newStateSink(ctx, m.decodeChange, func(c PresenceMapChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
-		watchStates(ctx, m.state.host, w, &w.stateWatcher, sink)
+		m.state.watch(ctx, cfg, yieldEnd, sink)
 	}
 }
 
@@ -167,7 +190,7 @@ func (m *PresenceMap[V]) List() iter.Seq2[string, any] {
 
 // Tend is for the engine; see [Tender].
 func (m *PresenceMap[V]) Tend(ctx context.Context) error {
-	if m.state.host == nil {
+	if m.values.host == nil {
 		return ErrDetached
 	}
 	return m.state.tend(ctx)
@@ -177,16 +200,16 @@ func (m *PresenceMap[V]) Tend(ctx context.Context) error {
 func (m *PresenceMap[V]) Type() string { return "presencemap" }
 
 // Apply is for the engine; see [Model].
-func (m *PresenceMap[V]) Apply(u *Update) Effect { return m.state.apply(u) }
+func (m *PresenceMap[V]) Apply(u *Update) Effect { return ensurePresenceTable(&m.state).apply(u) }
 
 // Discard is for the engine; see [Model].
-func (m *PresenceMap[V]) Discard(u *Update) { m.state.discard(u) }
+func (m *PresenceMap[V]) Discard(u *Update) { ensurePresenceTable(&m.state).discard(u) }
 
 // Verify is for the engine; see [Verifier].
-func (m *PresenceMap[V]) Verify(u *Update) bool { return m.state.verify(u) }
+func (m *PresenceMap[V]) Verify(u *Update) bool { return ensurePresenceTable(&m.state).verify(u) }
 
 // Find is for the engine; see [Finder]. Its argument is the key of an update; see [PresenceMapEntry].
-func (m *PresenceMap[V]) Find(key []byte) *Update { return m.state.retained.Get(unsafeString(key)) }
+func (m *PresenceMap[V]) Find(key []byte) *Update { return ensurePresenceTable(&m.state).find(key) }
 
 // Supersedes is for the engine; see [Model].
 func (m *PresenceMap[V]) Supersedes(a, b *Update) bool {
@@ -195,13 +218,16 @@ func (m *PresenceMap[V]) Supersedes(a, b *Update) bool {
 
 // Bind is for the engine; see [Handle].
 func (m *PresenceMap[V]) Bind(h Host) error {
-	if m.state.host != nil {
+	if m.values.host != nil {
 		return errBound
 	}
 	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
+	if err := ensurePresenceTable(&m.state).bind(h); err != nil {
+		return err
+	}
 	m.values = presenceCodec[V]{h, codec}
-	return m.state.bind(h)
+	return nil
 }

@@ -98,6 +98,9 @@ func (t *presenceTable) bind(h Host) error {
 	return nil
 }
 
+// find returns the retained update with the given key, or nil.
+func (t *presenceTable) find(key []byte) *Update { return t.retained.Get(unsafeString(key)) }
+
 // write writes an update for an entry of this process.
 func (t *presenceTable) write(ctx context.Context, wait bool, key string, value []byte, kind Kind) error {
 	return t.host.Write(ctx, wait, func(tx *Tx) error {

@@ -117,3 +117,12 @@ func (w *presenceMapWatcher) refreshPage(p *processEntries, from string) (next s
 	}
 	return "", false
 }
+
+// watch runs the loop of PresenceMap.Watch.
+func (t *presenceTable) watch(ctx context.Context, cfg WatchConfig, yieldEnd func() bool, sink stateSink[*Update]) {
+	start := t.newSnapshot()
+	defer start.keys.close()
+	w := newPresenceMapWatcher(ctx, start, cfg)
+	w.yieldEnd = yieldEnd
+	watchStates(ctx, t.host, w, &w.stateWatcher, sink)
+}

@@ -57,7 +57,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		{"log truncation", &cutLog, mark, func() { cutLog.nodes.Get("n").truncations[0].cutoff.time++ }},
 		{"text insert", &text, insert, func() { text.runs.byName.Delete("k") }},
 		{"presence value", &presence, value, func() { presenceIndexesOf(&presence.core).nodes.Delete(nodeOf(value)) }},
-		{"presence entry", &presenceMap, entry, func() { presenceMap.state.processesOf("n")[0].values.Delete("k") }},
+		{"presence entry", &presenceMap, entry, func() { presenceMap.state.(*presenceTable).processesOf("n")[0].values.Delete("k") }},
 		{"present node", &presence, value, func() { presenceIndexesOf(&presence.core).present.Delete(nodeOf(value)) }},
 	} {
 		if tt.model.Verify(tt.u) {
