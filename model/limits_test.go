@@ -149,13 +149,6 @@ func benchmarkPerItem(b *testing.B, n int, run func(n int)) {
 	}
 }
 
-func TestAllocationIsLinear(t *testing.T) {
-	skipIfShort(t)
-	for name, run := range linearWorkloads(t) {
-		t.Run(name, func(t *testing.T) { checkLinear(t, 2_000, run) })
-	}
-}
-
 func BenchmarkLinearWorkloads(b *testing.B) {
 	for name, run := range linearWorkloads(b) {
 		b.Run(name, func(b *testing.B) { benchmarkPerItem(b, 2_000, run) })

@@ -279,3 +279,14 @@ func (p *process) mustReadName(name string, want []byte) {
 	pin, _ := p.Lookup(name)
 	p.mustRead(pin.Ref, want)
 }
+
+// storedForm returns the reference to some content, and the file of an intact copy.
+func storedForm(data []byte) (blob.Ref, []byte) {
+	var list []byte
+	for chunk := range slices.Chunk(data, mib) {
+		hash := sha256.Sum256(chunk)
+		list = append(list, hash[:]...)
+	}
+	hash := sha256.Sum256(binary.BigEndian.AppendUint64(list, uint64(len(data))))
+	return blob.Ref{Hash: hash, Size: int64(len(data))}, slices.Concat(data, list)
+}

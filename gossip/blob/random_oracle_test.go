@@ -1,9 +1,9 @@
+//go:build long || race
+
 package blob_test
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"os"
@@ -14,16 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 )
 
-// storedForm returns the reference to some content, and the file of an intact copy.
-func storedForm(data []byte) (blob.Ref, []byte) {
-	var list []byte
-	for chunk := range slices.Chunk(data, mib) {
-		hash := sha256.Sum256(chunk)
-		list = append(list, hash[:]...)
-	}
-	hash := sha256.Sum256(binary.BigEndian.AppendUint64(list, uint64(len(data))))
-	return blob.Ref{Hash: hash, Size: int64(len(data))}, slices.Concat(data, list)
-}
 
 // A sample is a blob that the test has tried to store.
 type sample struct {

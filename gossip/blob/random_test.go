@@ -1,3 +1,5 @@
+//go:build long || race
+
 package blob_test
 
 import (
@@ -44,7 +46,7 @@ func TestRandomBlobs(t *testing.T) {
 				s := &scenario{t: t, c: c, rand: rand.New(rand.NewPCG(seed, 0)), writing: make(chan struct{})}
 				defer func() {
 					if t.Failed() {
-						t.Logf("steps:\n%sreplay: go test ./gossip/blob -run TestRandomBlobs -first %d -seeds 1", &s.trace, seed)
+						t.Logf("steps:\n%sreplay: go test -tags long ./gossip/blob -run TestRandomBlobs -first %d -seeds 1", &s.trace, seed)
 					}
 				}()
 				s.setUp()

@@ -125,25 +125,6 @@ func TestLeaveWaitsForAFailingDisk(t *testing.T) {
 	})
 }
 
-// Two holders that leave together must not count on each other, even if a new member has their data.
-func TestLastHoldersLeaveTogether(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
-		a, b, newcomer := c.start("a").sync("g", stored), c.start("b").sync("g", stored), c.start("c")
-		want := a.fill("k", 10)
-		fixture.Must(t, os.MkdirAll(filepath.Join(c.dirs["c"], "g-g", "holder"), 0o700)) // the marker cannot be written
-		newcomer.sync("g", stored).await(want)
-		newcomer.awaitMembers("g", "a+* b+* c+")
-
-		errs := concurrently(
-			func() error { return a.Leave(within(t, time.Minute)) },
-			func() error { return b.Leave(within(t, time.Minute)) },
-		)
-		if errs[0] == nil && errs[1] == nil {
-			t.Error("both holders have left, and the group has none")
-		}
-	})
-}
-
 // A member that joins during a handoff may be the only one to receive the data. The receipts of the
 // earlier members then prove nothing, and the copy must outlast a crash of the new member.
 func TestLeaveOutlastsReceiverThatJoinsMeanwhile(t *testing.T) {

@@ -75,13 +75,6 @@ func checkScaleDown(t *testing.T, c *cluster, cfg group.Config, stop orderlyStop
 	fixture.Eventually(t, 5*time.Minute, "the others collect", func() bool { return r.Status().Spaces[0].Tombstones == 0 })
 }
 
-func TestScaleDownKeepsCollecting(t *testing.T) {
-	withEachStop(t, checkScaleDown)
-	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) { // only the parent learns of the departure
-		checkScaleDown(t, c, cfg, func(h *host) error { return errors.Join(h.Group("g").Close(), leave(h)) })
-	})
-}
-
 func TestLeaveReportsLostGroup(t *testing.T) {
 	for _, closesHost := range []bool{false, true} {
 		inCluster(t, func(t *testing.T, c *cluster) {

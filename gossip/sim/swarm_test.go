@@ -130,7 +130,7 @@ func eachSeed(t *testing.T, flag string, n int, run scenario) sweep {
 // replayCommand returns the command that runs a test with one seed. The named flag sets the number of seeds.
 func replayCommand(test, flag string, seed int64) string {
 	pattern := strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/")
-	return fmt.Sprintf("replay: go test ./gossip/sim -run '%s$' -first %d -%s 1", pattern, seed, flag)
+	return fmt.Sprintf("replay: go test -tags long ./gossip/sim -run '%s$' -first %d -%s 1", pattern, seed, flag)
 }
 
 var repeatedSeeds = flag.Int("repeated-seeds", 1, "how many seeds TestSwarmIsDeterministic tries")

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package heaps measures how much of the latency under load is due to nodes that share a process, and so a heap.
 package heaps
 

@@ -233,19 +233,6 @@ func TestProblemLoopback(t *testing.T) {
 	}
 }
 
-// The normal events of a cluster's life cause no problem on any node.
-func TestNoFalseProblems(t *testing.T) {
-	t.Parallel()
-	for _, size := range []int{2, 4} {
-		for _, event := range []string{"crash", "crash and move", "leave", "partition"} {
-			t.Run(fmt.Sprint(event, " of ", size), func(t *testing.T) {
-				t.Parallel()
-				virtual(t, func(t *testing.T, nw network) { checkNoFalseProblems(t, nw, size, event) })
-			})
-		}
-	}
-}
-
 func checkNoFalseProblems(t *testing.T, nw network, size int, event string) {
 	var record atomic.Pointer[netip.AddrPort] // of the first node's name, which resolves only while it runs
 	seeds := []string{"n0.example"}

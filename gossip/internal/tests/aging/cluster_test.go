@@ -1,3 +1,5 @@
+//go:build long
+
 package aging
 
 import (
@@ -74,7 +76,7 @@ func (c *cluster) close() {
 	}
 	time.Sleep(time.Minute) // groups and blob stores stop after their nodes
 	if c.t.Failed() {
-		c.t.Logf("replay: go test ./gossip/internal/tests/aging -run %s -starts %d -nodes %d -seed %d", c.t.Name(), *starts, *nodes, *seed)
+		c.t.Logf("replay: go test -tags long ./gossip/internal/tests/aging -run %s -starts %d -nodes %d -seed %d", c.t.Name(), *starts, *nodes, *seed)
 	}
 }
 

@@ -6,7 +6,7 @@
 // measures the cluster when it is new and when it is old, and compares counts of bytes and objects. It never
 // compares times.
 //
-//	go test ./gossip/internal/tests/aging -cpu 1 -timeout 60m -v -starts 3650
+//	go test -tags long ./gossip/internal/tests/aging -cpu 1 -timeout 60m -v -starts 3650
 //
 // To cover another data type, add it to process and allWorkloads. To cover another cost, add it to
 // cluster.measure.

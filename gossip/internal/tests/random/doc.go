@@ -3,7 +3,7 @@
 // value, element, event, and addition is an item with a unique number. The history records which
 // write added each item and which writes removed it.
 //
-//	go test ./gossip/internal/tests/random -run TestRandomNodes -profile retire -rounds 30 -first 7 -args -trace
+//	go test -tags long ./gossip/internal/tests/random -run TestRandomNodes -profile retire -rounds 30 -first 7 -args -trace
 //
 // These flags determine the operations and faults. They do not determine the order in which
 // goroutines run, so a replay can take several attempts; add -count.

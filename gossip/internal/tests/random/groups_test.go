@@ -1,3 +1,5 @@
+//go:build long
+
 package random
 
 import (
@@ -37,7 +39,7 @@ func TestRandomGroups(t *testing.T) {
 					t.Errorf("%s: %s", k, found.failures[k])
 				}
 				if t.Failed() {
-					t.Logf("replay: go test ./gossip/internal/tests/random -run TestRandomGroups -profile %s -rounds %d -first %d -args -trace", name, *roundsFlag, seed)
+					t.Logf("replay: go test -tags long ./gossip/internal/tests/random -run TestRandomGroups -profile %s -rounds %d -first %d -args -trace", name, *roundsFlag, seed)
 				}
 			})
 		}

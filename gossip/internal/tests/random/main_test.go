@@ -1,3 +1,5 @@
+//go:build long
+
 package random
 
 import (
@@ -70,7 +72,7 @@ func runAndReport(t *testing.T, p profile, seed int64) *report {
 	}
 	defer func() {
 		if t.Failed() {
-			t.Logf("replay: go test ./gossip/internal/tests/random -run TestRandomNodes %s -args -trace", flags)
+			t.Logf("replay: go test -tags long ./gossip/internal/tests/random -run TestRandomNodes %s -args -trace", flags)
 		}
 	}()
 	found := play(t, p, seed, hooks{})

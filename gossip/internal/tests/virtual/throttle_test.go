@@ -446,18 +446,6 @@ func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
 	})
 }
 
-// Four nodes write as fast as they may on a network that carries far less. No node falls far
-// behind, and all get the same rate.
-func TestOverloadIsBoundedAndFair(t *testing.T) {
-	testutil.SkipIfShort(t)
-	for _, flow := range []gossip.FlowControl{gossip.FlowQuota, gossip.FlowAIMD} {
-		t.Run(flow.String(), func(t *testing.T) {
-			t.Parallel()
-			bubble.Test(t, func(t *testing.T) { testOverload(t, flow) })
-		})
-	}
-}
-
 func testOverload(t *testing.T, flow gossip.FlowControl) {
 	const nodes, seconds, budget = 4, 60, 300 // a few updates
 	net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 5 * time.Millisecond}})

@@ -1,3 +1,5 @@
+//go:build long
+
 package random
 
 import (
@@ -36,7 +38,7 @@ func TestBystanders(t *testing.T) {
 			t.Parallel()
 			defer func() {
 				if t.Failed() {
-					t.Logf("replay: go test ./gossip/transport/swim/internal/tests/random -run TestBystanders -rounds %d -first %d -seeds 1", *roundsFlag, seed)
+					t.Logf("replay: go test -tags long ./gossip/transport/swim/internal/tests/random -run TestBystanders -rounds %d -first %d -seeds 1", *roundsFlag, seed)
 				}
 			}()
 			testenv.Virtual(t, func(t *testing.T, _ *testenv.Network) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package random
 
 import (
@@ -34,7 +36,7 @@ func TestRandomMembership(t *testing.T) {
 			t.Parallel()
 			defer func() {
 				if t.Failed() {
-					t.Logf("replay: go test ./gossip/transport/swim/internal/tests/random -run TestRandomMembership -rounds %d -pause %v -first %d -seeds 1",
+					t.Logf("replay: go test -tags long ./gossip/transport/swim/internal/tests/random -run TestRandomMembership -rounds %d -pause %v -first %d -seeds 1",
 						*roundsFlag, *pauseFlag, seed)
 				}
 			}()
