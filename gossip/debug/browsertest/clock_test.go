@@ -46,7 +46,8 @@ func build(t *testing.T, skew string) (binary string) {
 			t.Fatal(err)
 		}
 		writeFile(t, overlay, string(list))
-		args = append(args, "-overlay", overlay)
+		// Nearly every package depends on time and is compiled again, which is quicker without optimizations.
+		args = append(args, "-overlay", overlay, "-gcflags=all=-N -l -dwarf=false")
 	}
 	if out, err := exec.CommandContext(t.Context(), "go", append(args, "../../../examples/kv")...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
