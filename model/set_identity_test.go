@@ -1,3 +1,5 @@
+//go:build long || race
+
 package model_test
 
 import (
@@ -16,15 +18,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
-)
-
-// narrow and wide are two versions of a type.
-type (
-	narrow struct{ A int }
-	wide   struct {
-		A int
-		B int `msgpack:",omitempty"`
-	}
 )
 
 type beside[X, T any] struct {

@@ -250,3 +250,12 @@ func TestSetContextOfTenWriters(t *testing.T) {
 		}
 	}
 }
+
+// narrow and wide are two versions of a type.
+type (
+	narrow struct{ A int }
+	wide   struct {
+		A int
+		B int `msgpack:",omitempty"`
+	}
+)

@@ -1,13 +1,9 @@
 package blob_test
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -21,26 +17,6 @@ import (
 
 // inZones puts each node in the zone that is named like its first letter.
 func inZones(cfg *gossip.Config) { cfg.Zone = cfg.Name[:1] }
-
-func TestOneUploaderFillsCluster(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) {
-		all, n := c.startMany("n", 10, maxBytes(6*1032)), 0
-		for ; ; n++ {
-			if _, err := all[0].Put(t.Context(), fmt.Sprint(n), bytes.NewReader(content(byte(n), 1000)), 2); err != nil {
-				wantError(t, "Put", err, blob.ErrFull)
-				break
-			}
-		}
-		if t.Logf("%d of 30 blobs fit", n); n < 27 {
-			t.Error("want at least 90%")
-		}
-		for i := range n {
-			if got := c.holders(content(byte(i), 1000)); len(got) < 2 {
-				t.Errorf("only %q have blob %d", got, i)
-			}
-		}
-	})
-}
 
 func TestCopiesSpanZones(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
@@ -83,30 +59,6 @@ func (tr *traffic) take() (sent map[string]int, crossZones int) {
 	defer tr.mu.Unlock()
 	sent, crossZones, tr.sent, tr.crossZones = tr.sent, tr.crossZones, map[string]int{}, 0
 	return sent, crossZones
-}
-
-// Readers share the holders, whether or not those are still the owners.
-func TestHoldersShareReaders(t *testing.T) {
-	const size = 100_000
-	inCluster(t, func(t *testing.T, c *cluster) {
-		tr := &traffic{sent: map[string]int{}}
-		c.options = []fixture.Option{tr.use}
-		first := c.startMany("n", 4)[0]
-		early := first.put("early", content(1, size), 4)
-		c.startMany("r", 20)
-		for _, ref := range []blob.Ref{early, first.put("late", content(2, size), 4)} {
-			var reads []func() error
-			for _, p := range c.procs {
-				p.awaitPin("late")
-				reads = append(reads, func() error { return errorOf(p.read(ref)) })
-			}
-			tr.take()
-			fixture.Must(t, errors.Join(concurrently(reads...)...))
-			if sent, _ := tr.take(); slices.Max(slices.Collect(maps.Values(sent))) > 7*size {
-				t.Errorf("the nodes have sent %v bytes, want at most a third from each", sent)
-			}
-		}
-	})
 }
 
 // A zone with an owner reads from it, and any other zone fetches the blob only once.

@@ -8,5 +8,6 @@ import (
 
 func TestMain(m *testing.M) {
 	fixture.SkipSyncs()
+	fixture.RelaxGC()
 	m.Run()
 }

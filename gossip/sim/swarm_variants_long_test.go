@@ -26,3 +26,44 @@ func TestSwarmOfRecovery(t *testing.T) {
 		})
 	}
 }
+
+// Incarnations are pruned while a node that is cut off holds more of their writes, or relays some. All
+// invariants hold as they are revived and pruned again, or as an earlier release seals them.
+func TestSwarmOfRevivals(t *testing.T) {
+	t.Parallel()
+	events := []string{"replica revived", "relayed update trimmed", "update reissued", "I19 exception: vanished replica"}
+	for _, r := range releases {
+		events = append(events, "replica revived beside "+r.name, "relayed update trimmed beside "+r.name)
+	}
+	eachSeed(t, "revival-seeds", *revivalSeeds, swarmOptions{}.runRevivals).expect(t, 60, events...)
+}
+
+// All invariants hold when small clusters are forced to use sketches, which by default only large
+// clusters do.
+func TestSwarmOfSketches(t *testing.T) {
+	t.Parallel()
+	always := engine.Sketches{From: 1, Cells: 16}
+	all := func(s engine.Sketches) func(string) engine.Sketches {
+		return func(string) engine.Sketches { return s }
+	}
+	for _, c := range []struct {
+		name string
+		opts swarmOptions
+	}{
+		{"always", swarmOptions{sketches: all(always)}},
+		{"too few cells", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 1})}},
+		{"default cells", swarmOptions{sketches: all(engine.Sketches{From: 1})}},
+		{"colliding IDs", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, IDBits: 8})}},
+		{"colliding sums", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, SumBits: 8})}},
+		{"some nodes", swarmOptions{sketches: func(node string) engine.Sketches {
+			return [...]engine.Sketches{always, {From: -1}, {From: 1, Cells: 1}}[node[1]%3]
+		}}},
+		{"background writes", swarmOptions{sketches: all(always), busy: true}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			eachSeed(t, "sketch-seeds", *sketchSeeds, c.opts.run).
+				expect(t, 4, "sketch", "sketch that is not read", "sketch with a replica that is not known")
+		})
+	}
+}

@@ -347,3 +347,17 @@ func TestSyncedWithoutUnsigned(t *testing.T) {
 		}
 	})
 }
+
+func setValues(t *testing.T, p *fixture.Node, count, size int) {
+	t.Helper()
+	for i := range count {
+		p.Set(t, fmt.Sprint(i), strings.Repeat("v", size))
+	}
+}
+
+func wantSameLen(t *testing.T, after string, got, want *fixture.Node) {
+	t.Helper()
+	if got.Map.Len() != want.Map.Len() {
+		t.Errorf("after %s, %s has %d keys, want %d", after, got.Name, got.Map.Len(), want.Map.Len())
+	}
+}

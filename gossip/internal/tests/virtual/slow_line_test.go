@@ -1,9 +1,10 @@
+//go:build long || race
+
 package virtual
 
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,13 +17,6 @@ import (
 )
 
 // In these tests, small messages share a narrow line with bulk data.
-
-func setValues(t *testing.T, p *fixture.Node, count, size int) {
-	t.Helper()
-	for i := range count {
-		p.Set(t, fmt.Sprint(i), strings.Repeat("v", size))
-	}
-}
 
 func TestDrainOvertakesBulkData(t *testing.T) {
 	for name, tt := range map[string]struct {

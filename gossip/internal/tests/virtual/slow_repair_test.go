@@ -1,3 +1,5 @@
+//go:build long || race
+
 package virtual
 
 import (
@@ -38,13 +40,6 @@ func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, nth i
 	}
 	fixture.Eventually(t, time.Hour, "the tombstones are collected", func() bool { return collected(a) })
 	return dir
-}
-
-func wantSameLen(t *testing.T, after string, got, want *fixture.Node) {
-	t.Helper()
-	if got.Map.Len() != want.Map.Len() {
-		t.Errorf("after %s, %s has %d keys, want %d", after, got.Name, got.Map.Len(), want.Map.Len())
-	}
 }
 
 // A repair does not need a separate round trip for each range of keys, or for each space.
