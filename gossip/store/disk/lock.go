@@ -46,7 +46,7 @@ func acquireLock(path string) (*lock, error) {
 			return l, nil
 		}
 		if !errors.Is(err, errBusy) || time.Since(begin) > lockTimeout {
-			dir.Close()
+			closeLocked(dir)
 			return nil, l.explain(err)
 		}
 	}
@@ -71,7 +71,7 @@ func (l *lock) acquireFile() error {
 		return err
 	}
 	if !isAtPath(f) { // its last holder removed it, so others will lock a new file
-		f.Close()
+		closeLocked(f)
 		return errBusy
 	}
 	// The name is only for error messages, and must not keep a store on a full disk from opening.
@@ -79,7 +79,7 @@ func (l *lock) acquireFile() error {
 	_ = f.Truncate(0)
 	_, _ = fmt.Fprintf(f, "process %d on %s\n", os.Getpid(), host)
 	if l.file != nil {
-		l.file.Close()
+		closeLocked(l.file)
 	}
 	l.file = f
 	return nil
@@ -101,14 +101,14 @@ func (l *lock) renew() error {
 
 // close unlocks the directory.
 func (l *lock) close() {
-	l.file.Close()
-	l.dir.Close()
+	closeLocked(l.file)
+	closeLocked(l.dir)
 }
 
 // removeLock removes the lock file and unlocks the directory.
 func removeLock(l *lock) {
 	removeLocked(l.file)
-	l.dir.Close()
+	closeLocked(l.dir)
 }
 
 // isAtPath reports whether an open file or directory is still the one at its path.

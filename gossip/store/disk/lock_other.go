@@ -14,3 +14,5 @@ func removeLocked(f *os.File) {
 	f.Close()
 	_ = os.Remove(f.Name())
 }
+
+func closeLocked(f *os.File) { f.Close() }

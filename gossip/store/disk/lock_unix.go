@@ -48,5 +48,12 @@ func flock(f *os.File) error {
 // another process has just locked.
 func removeLocked(f *os.File) {
 	_ = os.Remove(f.Name())
+	closeLocked(f)
+}
+
+// closeLocked unlocks a file or directory, and closes it. Closing alone would leave it locked while a
+// child process is starting, because the child shares the descriptor until its exec.
+func closeLocked(f *os.File) {
+	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // if this fails, the last close unlocks it
 	f.Close()
 }

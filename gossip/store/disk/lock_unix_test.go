@@ -4,8 +4,10 @@ package disk
 
 import (
 	"errors"
+	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -39,5 +41,29 @@ func TestRemoveLock(t *testing.T) {
 	all.Wait()
 	if locked.Load() == 0 {
 		t.Error("no goroutine acquired the lock")
+	}
+}
+
+// Between its fork and its exec, a child process has a duplicate of every descriptor.
+func TestDuplicatesDoNotKeepLock(t *testing.T) {
+	for name, release := range map[string]func(*lock){"close": (*lock).close, "removeLock": removeLock} {
+		dir := t.TempDir()
+		l, err := acquireLock(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range []*os.File{l.dir, l.file} {
+			duplicate, err := syscall.Dup(int(f.Fd()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer syscall.Close(duplicate)
+		}
+		release(l)
+		l, err = acquireLock(dir)
+		if err != nil {
+			t.Fatalf("after %s: %v, want the lock", name, err)
+		}
+		l.close()
 	}
 }
