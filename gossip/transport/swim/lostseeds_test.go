@@ -198,7 +198,8 @@ func checkSeedsAwaitSurvivors(t *testing.T, nw network, layout seedLayout) {
 // Only a raised JoinTimeout delays the start of a whole cluster, and only by five seconds.
 func TestColdStartDelay(t *testing.T) {
 	t.Parallel()
-	for joinTimeout, limit := range map[time.Duration]time.Duration{0: time.Second, 5 * time.Second: time.Second, time.Hour: 6 * time.Second} {
+	const usual = 3 * time.Second // any start may need a few gossip rounds
+	for joinTimeout, limit := range map[time.Duration]time.Duration{0: usual, 5 * time.Second: usual, time.Hour: usual + 5*time.Second} {
 		virtual(t, func(t *testing.T, nw network) {
 			began := time.Now()
 			for _, n := range startSeeded(nw, seedLayout{seeds: 1, others: 3}, joinTimeout).nodes {

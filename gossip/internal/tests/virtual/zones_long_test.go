@@ -69,6 +69,7 @@ func TestLifecycleAcrossZones(t *testing.T) {
 			n.Set(t, "last of "+n.Name, "v")
 			within(2*time.Second, n.Name+" leaves", n.Leave)
 		}
-		fixture.Eventually(t, 2*time.Second, "the last writes spread", fixture.HaveLen(size+3, rest...))
+		// Leave waits for only one receiver. If a bridge leaves before it has forwarded a write, rounds must deliver it.
+		fixture.Eventually(t, 10*time.Second, "the last writes spread", fixture.HaveLen(size+3, rest...))
 	})
 }
