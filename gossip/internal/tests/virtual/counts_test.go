@@ -1,4 +1,4 @@
-//go:build (long || race) && !race
+//go:build long && !race
 
 package virtual
 
