@@ -14,7 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 )
 
-
 // A sample is a blob that the test has tried to store.
 type sample struct {
 	ref       blob.Ref
