@@ -241,6 +241,16 @@ type Config struct {
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md.
 	RemoveAfter time.Duration
 
+	// ExcludeAfter is how long this node goes without a majority before it excludes the missing voters
+	// anyway, and resumes the collection of deleted and expired keys. Set it on all nodes if many of them can
+	// disappear at once without [Node.Leave], as under an autoscaler. It must be at least RemoveAfter, and at
+	// least three times ReportInterval. By default, the node waits until the voters return or are retired.
+	//
+	// If a partition lasts longer than ExcludeAfter, each side acts as the whole cluster. The nodes still converge
+	// afterward, but a deleted key can come back, and each side may delete the other's log events.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/exceptions.md#with-excludeafter.
+	ExcludeAfter time.Duration
+
 	// ReportInterval is the minimum time between the reports in which this node tells the other
 	// members which updates it has. Nodes report while tombstones are waiting to be collected, and
 	// collection takes about three intervals. The default is 10 seconds.
@@ -410,6 +420,12 @@ func (c Config) Validate() error {
 		return bad("RemoveAfter", "%v is negative", c.RemoveAfter)
 	case c.ReportInterval < 0:
 		return bad("ReportInterval", "%v is negative", c.ReportInterval)
+	case c.ExcludeAfter < 0:
+		return bad("ExcludeAfter", "%v is negative", c.ExcludeAfter)
+	case c.ExcludeAfter > 0 && c.ExcludeAfter < c.RemoveAfter:
+		return bad("ExcludeAfter", "%v is less than Config.RemoveAfter (%v), for which a failed node is expected to return", c.ExcludeAfter, c.RemoveAfter)
+	case c.ExcludeAfter > 0 && c.ExcludeAfter/3 < c.ReportInterval:
+		return bad("ExcludeAfter", "%v is less than three times Config.ReportInterval (%v)", c.ExcludeAfter, c.ReportInterval)
 	}
 	if err := metadata.CheckTags(c.Tags); err != nil {
 		return bad("Tags", "%v", err)

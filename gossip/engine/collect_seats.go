@@ -71,6 +71,23 @@ func (e *Engine) beginSeatChanges(now time.Time) {
 	}
 }
 
+// waiveMajority lets this node act without a majority once it has lacked one for Config.ExcludeAfter. The ordinary
+// seat changes then exclude the missing voters, which ends the waiver.
+func (vs *voters) waiveMajority(now time.Time) {
+	if vs.cfg.ExcludeAfter == 0 || vs.cfg.Unsafe.Minority {
+		return
+	}
+	vs.census.Minority = false
+	switch {
+	case vs.view(now).HasMajority():
+		vs.minoritySince = time.Time{}
+	case vs.minoritySince.IsZero():
+		vs.minoritySince = now
+	default:
+		vs.census.Minority = now.Sub(vs.minoritySince) >= vs.cfg.ExcludeAfter
+	}
+}
+
 // maxWitnesses limits the number of peers that mayBeCutOff waits for.
 const maxWitnesses = 4
 

@@ -36,6 +36,7 @@ type voters struct {
 	reachChangedAt  time.Time // when a peer last failed or recovered
 	witnesses       []*peer   // the peers heard since then
 	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
+	minoritySince   time.Time // when this node lost its majority, or zero if it has one
 }
 
 // isMember reports whether a peer counts as a member: it is alive, or failed less than RemoveAfter

@@ -116,6 +116,9 @@ type Config struct {
 	// RemoveAfter is how long a failed peer remains a member. Meanwhile, it prevents the collection
 	// of tombstones younger than RemoveAfter (R10). The default is 10 minutes.
 	RemoveAfter time.Duration
+	// ExcludeAfter, if positive, is how long this node goes without a majority before it excludes the missing
+	// voters anyway (R16). It must be at least RemoveAfter. By default, the node waits until they return or are retired.
+	ExcludeAfter time.Duration
 	// ReportInterval is the minimum time between two of this node's reports (R6). The default is 10
 	// seconds.
 	ReportInterval time.Duration
@@ -295,6 +298,8 @@ func (c Config) Validate() error {
 		return bad("Timeout", "got %v, must not be negative", c.Timeout)
 	case c.RemoveAfter < 0:
 		return bad("RemoveAfter", "got %v, must not be negative", c.RemoveAfter)
+	case c.ExcludeAfter != 0 && c.ExcludeAfter < c.RemoveAfter:
+		return bad("ExcludeAfter", "got %v, must be 0 or at least RemoveAfter (%v)", c.ExcludeAfter, c.RemoveAfter)
 	case c.ReportInterval < 0:
 		return bad("ReportInterval", "got %v, must not be negative", c.ReportInterval)
 	case c.MaxDrift < 0:

@@ -49,6 +49,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	// Handle timeouts. Exchanges come first, because a resync abandons a fetch whose exchange has ended.
 	e.expireExchanges(now, &out)
 	e.voters.forgetAbsent(now)
+	e.voters.waiveMajority(now)
 	e.retryResync(now, &out)
 
 	// Finish recovery. The accounted vector advances only while the node is clean, and a survey can make it clean.
