@@ -1,8 +1,10 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"sync/atomic"
 	"time"
@@ -87,6 +89,20 @@ func (f forParts) Underreplicated() *atomic.Int64 { return &f.node.underreplicat
 func (f forParts) Adopt(cfg any, isHolder func() bool) {
 	c := cfg.(*Config)
 	c.clock, c.isHolder = f.node.clock, isHolder
+	if c.ExcludeAfter == 0 && f.node.cfg.ExcludeAfter > 0 {
+		c.inheritExcludeAfter(f.node.cfg.ExcludeAfter)
+	}
+}
+
+// inheritExcludeAfter gives a group its parent's ExcludeAfter. To keep the configuration valid, it shortens the
+// defaults that conflict with that value, and extends the value to fit the group's explicit settings.
+func (c *Config) inheritExcludeAfter(parent time.Duration) {
+	defaults := c.withDefaults()
+	c.RemoveAfter = cmp.Or(c.RemoveAfter, min(defaults.RemoveAfter, parent))
+	c.ReportInterval = cmp.Or(c.ReportInterval, min(defaults.ReportInterval, parent/3))
+	if c.ReportInterval <= math.MaxInt64/3 { // otherwise no value is valid
+		c.ExcludeAfter = max(parent, c.RemoveAfter, 3*c.ReportInterval)
+	}
 }
 
 func (f forParts) Suspend() (resume func()) { return f.node.suspend() }

@@ -66,9 +66,12 @@ type Config struct {
 	Admit func(node string) bool
 
 	// Node configures the group's node. Name, Cluster, Zone, Dir, Transport, and the network settings must
-	// be unset. The node has the parent's name, zone, and cluster time, but no other setting, not even Sign or
-	// MayWrite. The default MaxInterval is 30 seconds, or four times Interval if that is longer. Set
+	// be unset. The node has the parent's name, zone, cluster time, and ExcludeAfter, but no other setting, not
+	// even Sign or MayWrite. The default MaxInterval is 30 seconds, or four times Interval if that is longer. Set
 	// Metrics only if there are few groups, because each group adds over a hundred series.
+	//
+	// An ExcludeAfter that is set here replaces the parent's. The inherited value grows to fit a RemoveAfter or
+	// ReportInterval that is set here, and their defaults shrink to fit it.
 	Node gossip.Config
 }
 

@@ -31,6 +31,8 @@ type Group struct {
 	stopped  chan struct{} // closed when supervise has released the copy
 	eraseErr error         // set before stopped is closed
 
+	excludeAfter time.Duration // the node's gossip.Config.ExcludeAfter
+
 	handedOff atomic.Bool // a call of Leave has completed its handoff
 
 	checkedVacancy atomic.Uint64 // the sequence number of the newest vacancy that a catch-up of the parent has covered
@@ -41,6 +43,7 @@ type Group struct {
 
 	refreshing sync.Mutex // held by refresh, so that an old list of members cannot replace a newer one
 	sources    sources    // guarded by refreshing; empty once the copy is a holder
+	outages    outages    // likewise
 
 	mu    sync.Mutex
 	erase bool            // the copy is to be erased once the node has stopped
@@ -104,8 +107,14 @@ func (g *Group) refresh() {
 	}
 	mayMissHolder := !otherHolder && h.directory.vacancies.latest(g.name, except) > checked
 	g.mayMissHolder.Store(mayMissHolder) // before setMembers wakes superviseStart
-	g.endpoint.setMembers(members, runs, !isHolder && (otherHolder || mayMissHolder))
+	expectsHolder := otherHolder
+	if !isHolder && g.excludeAfter > 0 {
+		g.outages = g.outages.update(h, listed)
+		expectsHolder = g.outages.hasRecentHolder(listed, g.excludeAfter)
+	}
+	g.endpoint.setMembers(members, runs, !isHolder && (expectsHolder || mayMissHolder))
 	if isHolder {
+		g.outages = nil
 		g.sources = sources{}
 	} else {
 		lost = append(lost, g.sources.update(h, listed)...)

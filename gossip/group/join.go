@@ -16,6 +16,7 @@ import (
 // Like [gossip.Start], Join does not wait for the data. Attach models, and then call Synced. A new copy
 // is not synced until it has the data of a holder, which is a copy that has been synced. If all holders
 // are down, it waits until one returns or none is listed; see [Host.Forget] and [HostConfig.RemoveAfter].
+// With [gossip.Config.ExcludeAfter], the wait also ends once their nodes have been down for that long.
 // If a member has recently left and no holder is listed, the copy also waits for the parent to catch up,
 // unless this node was the only member.
 //
@@ -81,6 +82,7 @@ func (h *Host) startGroup(ctx context.Context, name string, cfg Config, node gos
 		h.rememberHolders(name)
 	}
 	g = newGroup(h, name, cfg)
+	g.excludeAfter = node.ExcludeAfter
 	node.Transport = g.endpoint
 	g.refresh()
 	if g.Node, err = gossip.Start(ctx, node); err != nil {

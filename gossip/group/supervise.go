@@ -78,6 +78,9 @@ func (g *Group) superviseStart(ctx context.Context) {
 	node := parts.Of(g.Node)
 	for node.IsStarting() {
 		g.checkVacancy(ctx)
+		if g.excludeAfter > 0 {
+			g.refresh() // no event signals that an outage has lasted that long
+		}
 		members, changed := g.endpoint.Members()
 		if len(members) == 1 && !g.mayMissHolder.Load() {
 			node.NoteAlone()

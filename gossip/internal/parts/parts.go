@@ -76,8 +76,8 @@ type Node interface {
 	// Underreplicated returns the number of blobs with too few copies, which the node exports as a metric.
 	Underreplicated() *atomic.Int64
 
-	// Adopt changes a *gossip.Config so that its node uses this node's cluster time. That node promises
-	// leaving members to keep their data only while isHolder returns true.
+	// Adopt changes a *gossip.Config so that its node uses this node's cluster time and, by default, its ExcludeAfter.
+	// That node promises leaving members to keep their data only while isHolder returns true.
 	Adopt(cfg any, isHolder func() bool)
 
 	// Suspend makes the node reject writes and handoffs until resume is called.
