@@ -87,6 +87,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/tests/fixture":           {"gossip", "gossip/engine", "gossip/internal/dirs", "gossip/internal/oserr", "gossip/internal/testhook", "gossip/internal/testutil", "gossip/signing", "gossip/store", "gossip/transport", "gossip/transport/memnet", "model"},
 	"gossip/internal/tests/network":           {},
 	"gossip/internal/tests/random":            {},
+	"gossip/internal/tests/split":             {},
 	"gossip/internal/tests/virtual":           {},
 	"gossip/internal/testutil":                {},
 	"gossip/internal/throttle":                {"clock", "flowcontrol", "gossip/engine", "gossip/internal/core", "model"},
