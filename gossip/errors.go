@@ -69,7 +69,8 @@ var (
 
 	// ErrStalled is returned by [Node.Synced], [Node.Join], and [Node.Sync] if the node may still show keys that were
 	// deleted while it was away, and the repair that removes them keeps failing. They also return it if the limit on
-	// replicas stops the transfer. The call can be repeated.
+	// replicas stops the transfer, or if the nodes that have the data have been gone for longer than [Config.RemoveAfter].
+	// The call can be repeated.
 	ErrStalled = core.ErrStalled
 
 	// ErrUnknownNode is returned by [Node.Retire] and [Node.Dial] if no node with that name is known.

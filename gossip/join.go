@@ -22,7 +22,7 @@ import (
 // If the node is already synced, for example because it started without seeds, [Node.Synced] does
 // not wait for the new members' data. Join waits for that data instead, by the same rules. If the
 // node is not synced yet, Join does not wait; call Synced. An error with a positive count means that
-// the node has joined, but that the context ended, the node closed, all peers were lost, or a repair
+// the node has joined, but that the context ended, the node closed, all peers were lost, or the sync
 // stalled ([ErrStalled]) before it caught up.
 //
 // If no node answered, Join returns [ErrNotJoined] with the cause for each address, [ErrClosed], or

@@ -310,7 +310,7 @@ func (n *Node) connect(t transport.Transport) {
 	n.startup = startup.Begin(n.core, startup.Config{
 		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil,
 		Refilling: n.store.NeedsRefill(), Stored: n.store.HasLoaded(),
-		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval,
+		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval, ExcludeAfter: cfg.ExcludeAfter,
 	})
 	n.receiver = &pipeline.Receiver{
 		Codec: n.codec, Counters: n.counters, NewIntake: n.core.Engine.Intake, NewFilter: n.verifier.NewFilter, Apply: n.apply,
@@ -393,9 +393,9 @@ func (n *Node) run(t transport.Transport) (err error) {
 // Seeds that restart together can be synced before the running members find them, unless
 // [Config.JoinTimeout] is raised.
 //
-// A node keeps waiting if its members do not answer, or if it loses the only peer that has the
-// data. The wait ends when that peer returns, when another synced member answers, or when you call
-// [Node.Retire] for the lost peer on this node.
+// If the only peer that has the data is lost, the node waits until it returns or another synced member
+// answers. So do nodes that start later. They all continue without the missing data after
+// [Config.ExcludeAfter], or once you call [Node.Retire] or [Node.RetireUnreachable] on one of them.
 //
 // A node that cannot reach its seeds, or the members stored in [Config.Dir], serves alone after
 // [Config.JoinTimeout]. One that has neither does so immediately. It keeps waiting, however, if a
@@ -405,8 +405,9 @@ func (n *Node) run(t transport.Transport) (err error) {
 // wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is closed
-// or leaving. It returns [ErrStalled] if the repair that removes deleted keys keeps failing, or if the
-// limit on replicas stops the transfer. The node then keeps trying, and Synced can be called again.
+// or leaving. It returns [ErrStalled] if the repair that removes deleted keys keeps failing, if the
+// limit on replicas stops the transfer, or if the data has had no source for longer than [Config.RemoveAfter]
+// and ExcludeAfter will not end the wait. The node then keeps trying, and Synced can be called again.
 //
 // [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
 func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }

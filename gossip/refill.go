@@ -8,14 +8,11 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-var refillProblem = transport.Problem{
-	Kind: transport.ProblemRefill,
-	Text: "this node's store is new or was damaged, and no reachable member has the data: start a node that has it, or restore a backup; " +
-		"to continue without the data, stop one such node, remove the file \"bare\" from its directory, and start it again",
-}
+var refillProblem = transport.Problem{Kind: transport.ProblemRefill, Text: startup.RefillAdvice}
 
 // seekIntactPeers asks the members whether their stores are intact, until this node is refilled or closed.
 // When a whole cluster starts, no member is synced, and vectors do not show which ones started empty.

@@ -34,6 +34,7 @@ type initialSync struct {
 	hasSyncedState bool             // this node has everything that some synced peer had
 	syncedFrom     string           // the first such peer
 	lost           map[string]*goal // the unreached goals of nodes that are no longer peers
+	stranded       strandedWait
 }
 
 // A goal is the state that a peer reported in its version vector. The initial sync reaches the goal
@@ -43,6 +44,7 @@ type goal struct {
 	missing      []DigestEntry // the vector entries that were ahead of this node, starting at the first that still is
 	completeness completeness
 	late         bool // the peer became a member after Await
+	stranded     bool // its latest ACK said that it waits for nodes that are gone
 
 	// Only Engine.isStuckAtLimit uses these.
 	position clock.Dot // this node's version of the first missing entry
@@ -144,6 +146,7 @@ func (is *initialSync) end() {
 		p.goal = nil
 	}
 	is.silent, is.ahead, is.lost = nil, nil, nil
+	is.stranded = strandedWait{}
 	is.active = false
 }
 
@@ -154,7 +157,8 @@ func (is *initialSync) end() {
 //     have answered, or until Config.JoinTimeout after Await and any transfer of their state.
 //   - No peer is synced, as when a whole cluster starts. Then every member must have answered, none
 //     may report missing state, and this node must have everything that any of them reported,
-//     including those that have since failed. [Engine.Retire] ends the wait for a failed node.
+//     including those that have since failed. [Engine.Retire] or Config.ExcludeAfter ends the wait for
+//     a failed node; see also [Engine.OverdueSources].
 //
 // This node must also be clean. Synced does not wait:
 //
@@ -204,8 +208,12 @@ func (e *Engine) SyncedFrom() string { return e.initialSync.syncedFrom }
 // hasAll is [Engine.Synced] without the condition that this node is clean.
 func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	is.dropReached(now)
+	is.reviewStranded(now)
 	limit := is.since.Add(is.cfg.JoinTimeout)
 	for _, p := range is.ahead {
+		if hasFailed(p) && is.stranded.abandoned {
+			continue
+		}
 		if !is.hasSyncedState || (p.state == PeerAlive && !p.goal.late) {
 			if is.state.hasRefused(p.goal.missing[0].Replica) {
 				due = limit
@@ -214,7 +222,7 @@ func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 		}
 	}
 	if !is.hasSyncedState {
-		return len(is.silent) == 0 && len(is.lost) == 0, time.Time{}
+		return !slices.ContainsFunc(is.silent, isLive) && !is.awaitsGone(), time.Time{}
 	}
 	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
 	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, unheard), limit
@@ -267,8 +275,8 @@ func (is *initialSync) dropReached(now time.Time) {
 // of a member that failed before it answered.
 func (is *initialSync) isIncomplete(now time.Time) bool {
 	is.dropReached(now)
-	return is.refilling || len(is.ahead)+len(is.lost) > 0 ||
-		slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerFailed })
+	is.reviewStranded(now)
+	return is.refilling || slices.ContainsFunc(is.ahead, isLive) || is.awaitsGone()
 }
 
 // queryMembers starts exchanges with members whose vectors the initial sync still needs. The first
@@ -289,7 +297,7 @@ func (e *Engine) queryMembers(now time.Time, repeat bool, out *Output) {
 		is.retryAt = now.Add(e.cfg.Interval / 4)
 	}
 	is.dropReached(now)
-	if slices.ContainsFunc(is.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
+	if slices.ContainsFunc(is.ahead, isLive) {
 		return
 	}
 	is.asked = true
@@ -319,7 +327,7 @@ func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool,
 
 // observeVector records the vector in a SYN or ACK as the peer's goal, if it is the first one from
 // the peer's current incarnation, or is more complete than the previous one.
-func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector) {
+func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
 	if is.state.isRetired(m.From) {
 		return
 	}
@@ -331,6 +339,12 @@ func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector)
 	level := completenessOf(p, m)
 	if g == nil {
 		return
+	}
+	if m.Kind == Ack {
+		is.observeStranded(now, g, m)
+	}
+	if m.Stranded > 0 && is.stranded.abandoned {
+		level = max(level, plausible) // this node no longer waits for the state that the peer lacks
 	}
 	if g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
 		return

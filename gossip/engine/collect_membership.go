@@ -27,6 +27,9 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 		ack.Starting, ack.Leaving = e.initialSync.starting, e.handoff.started
 		ack.SetLacksState(ack.Starting && e.initialSync.isIncomplete(now))
 	}
+	if reportsStranded(ack.Format) && ack.Starting {
+		ack.Stranded = e.initialSync.strandedFor(now)
+	}
 	if knowsUninformed(ack.Format) && p.isStreamPeer() && e.hasHeardNoMember(now) {
 		ack.SetLacksState(true)
 	}

@@ -70,13 +70,13 @@ func (e *Engine) Retire(now time.Time, node string) error {
 	if t := e.state.retired.Of(node); t != nil {
 		epoch = max(epoch, t.Gone)
 	}
-	if e.voters.seats.Of(node).Turn > 0 {
+	if e.voters.seats.Of(node).Turn > 0 || slices.Contains(e.goneSources(now), node) {
 		epoch = max(epoch, 1) // 1 stands for an unknown epoch
 	}
 	if epoch == 0 {
 		return fmt.Errorf("%w: %q", ErrUnknownNode, node)
 	}
-	e.initialSync.dropGoal(node)
+	e.stopAwaitingRetired(now, node)
 	if t := e.state.retired.Of(node); t != nil && t.Gone >= epoch {
 		return nil
 	}

@@ -66,6 +66,7 @@ func (e *Engine) RetireUnreachable(now time.Time) (retired []string, err error) 
 		e.mergeRetirement(Retirement{Node: node, Gone: last.Epoch, Final: e.state.versionOf(last)}, new(Output))
 		retired = append(retired, node)
 	}
+	e.stopAwaitingUnreachable(now, len(retired) > 0)
 	e.Hurry(now)
 	return retired, err
 }

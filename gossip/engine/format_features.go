@@ -65,6 +65,9 @@ func readsDeclinedRetry(f Format) bool { return f >= message.FormatPages }
 
 // Since release 0.7.
 
+// reportsStranded reports whether a node says in its ACKs how long it has waited for nodes that are gone.
+func reportsStranded(f Format) bool { return f >= message.FormatSummaries }
+
 // acksPruned reports whether a node acknowledges pruned incarnations, instead of leaving them out of its answers.
 func acksPruned(f Format) bool { return f >= message.FormatSummaries }
 

@@ -91,6 +91,9 @@ func (e *Engine) SetPeer(now time.Time, name string, s PeerState) {
 	e.voters.census.Touch(name)
 	e.voters.reports.MarkGone(name, e.time.now(now))
 	if p := e.peers.byName[name]; p != nil && p.state != PeerRemoved && !p.isStreamPeer() {
+		if isLive(p) {
+			e.initialSync.noteLoss(now, p)
+		}
 		e.voters.recordFormer(name, max(p.epoch, e.state.lastEpoch(name), 1)) // 1 stands for an unknown epoch
 		if e.voters.former[name] > 0 {
 			e.onVoterRemoved(now)
@@ -151,6 +154,7 @@ func (e *Engine) onPeerState(now time.Time, p *peer) {
 		p.problems.edit().failedAt = now
 		e.voters.reports.MarkGone(p.name, e.time.now(now))
 		e.abandonCatchUp(now, p)
+		e.initialSync.noteLoss(now, p)
 		e.expectSeatChange(now)
 		return
 	}

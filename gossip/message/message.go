@@ -3,6 +3,7 @@ package message
 import (
 	"encoding/binary"
 	"math/bits"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -113,6 +114,9 @@ type Message struct {
 	// Incomplete is a flag with two meanings in an ACK. Read it with [Message.LacksState] or
 	// [Message.DeclinesRetry].
 	Incomplete bool
+	// Stranded is, in an ACK of [FormatSummaries] or later, how long the sender and the starting nodes
+	// before it have waited for nodes that are gone, to the millisecond. It is 0 if the sender misses no such node.
+	Stranded time.Duration
 	// Leaving indicates, in an ACK of [FormatJoin] or later, that the sender is shutting down, so
 	// no other node can hand off its state to it.
 	Leaving bool
@@ -457,7 +461,7 @@ const (
 	// FormatPages adds Message.Checkpoint, Message.Doubts, and Message.Page.
 	FormatPages
 
-	// FormatSummaries adds no field. It shows that a node accepts tokens that summarize the writer's earlier
+	// FormatSummaries adds Message.Stranded. It also shows that a node accepts tokens that summarize the writer's earlier
 	// incarnations, and ack requests that name a pruned incarnation or more than 16 incarnations.
 	FormatSummaries
 

@@ -152,7 +152,8 @@ type SeedWaiter interface {
 type Awaiter interface {
 	Transport
 	// AwaitsHolder reports whether the node must receive the data of a synced member before it counts as
-	// synced, however long that takes. The node checks again about once per gossip.Config.Interval.
+	// synced, however long that takes, although a call of Synced eventually fails.
+	// The node checks again about once per gossip.Config.Interval.
 	AwaitsHolder() bool
 }
 

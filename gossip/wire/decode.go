@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -60,6 +61,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	m.Digest = r.digest()
 	m.Exceptions = r.exceptions()
 	f := r.upTo(maxFlags(m.Format), "flags")
+	m.Stranded = time.Duration(f/flagsEnd) * time.Millisecond
 	m.Same = f&flagSame != 0
 	m.Joining = f&flagJoining != 0
 	m.Admits = f&flagAdmits != 0

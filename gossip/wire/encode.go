@@ -134,6 +134,9 @@ const (
 	flagsEnd
 )
 
+// maxStranded limits Message.Stranded, in milliseconds. That field takes the bits above the flags.
+const maxStranded = 1<<40 - 1
+
 // maxFlags returns the highest value that the flags can have in a format.
 func maxFlags(f message.Format) uint64 {
 	if f < message.FormatJoin {
@@ -142,7 +145,10 @@ func maxFlags(f message.Format) uint64 {
 	if f < message.FormatPrunings {
 		return flagClean - 1
 	}
-	return flagsEnd - 1
+	if f < message.FormatSummaries {
+		return flagsEnd - 1
+	}
+	return (maxStranded+1)*flagsEnd - 1
 }
 
 func flags(m *message.Message) uint64 {
@@ -180,6 +186,8 @@ func flags(m *message.Message) uint64 {
 	if m.Stale {
 		f |= flagStale
 	}
+	stranded := min(max(m.Stranded.Milliseconds(), 0), maxStranded)
+	f |= uint64(stranded) * flagsEnd
 	return f & maxFlags(m.Format)
 }
 

@@ -3,6 +3,7 @@ package wire
 import (
 	"math"
 	"slices"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -208,6 +209,9 @@ func (g gen) message(kind message.Kind) *message.Message {
 	}
 	if m.Format >= message.FormatPrunings {
 		m.Clean, m.Stale = g.bool(), g.bool()
+	}
+	if m.Format >= message.FormatSummaries && g.bool() {
+		m.Stranded = 100*24*time.Hour + time.Millisecond
 	}
 	g.proofs = m.Format >= message.FormatProofs && kind <= message.Graft
 	if g.bool() {

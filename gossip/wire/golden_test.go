@@ -75,6 +75,8 @@ func TestGolden(t *testing.T) {
 		"00100000ce00010000c0c09000c290c0c0c096010400a162ff0090"
 	const withDoubts = "dc00160ea47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce" +
 		"00100000ce00010000c0c09000c290c0c0c0909492010901020990"
+	const withStranded = "dc00150fa47465737402a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce" +
+		"00100000ce00010000c0c090ce001f4040c290c0c0c09090"
 	c := New("test")
 	for _, m := range samples() {
 		want := later[m.Format]
@@ -83,6 +85,9 @@ func TestGolden(t *testing.T) {
 		}
 		if m.Checkpoint != nil {
 			want = withCheckpoint
+		}
+		if m.Stranded > 0 {
+			want = withStranded
 		}
 		if m.Doubts != nil {
 			want = withDoubts
@@ -194,6 +199,11 @@ func samples() []*message.Message {
 		sample(message.Ack, func(m *message.Message) {
 			m.Format = message.FormatPages
 			m.Doubts = &message.Doubts{Ranges: []message.Range{{Replica: a, From: 2, Through: 9}}, Awaited: []clock.Entry{entry(a, 9)}}
+		}),
+		sample(message.Ack, func(m *message.Message) {
+			m.Format = message.FormatSummaries
+			m.Starting = true
+			m.Stranded = time.Second
 		}),
 		sample(message.Pull, func(m *message.Message) {
 			m.Format = message.FormatSummaries

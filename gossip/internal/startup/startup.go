@@ -42,7 +42,7 @@ type Config struct {
 	Refilling bool // the node's files were damaged, so only other nodes have its state
 	Stored    bool // the node has loaded the state of an earlier run
 
-	JoinTimeout, Interval, MinInterval time.Duration
+	JoinTimeout, Interval, MinInterval, ExcludeAfter time.Duration
 }
 
 // A Tracker follows the startup of one node.
@@ -58,6 +58,7 @@ type Tracker struct {
 	// Guarded by core.Mu.
 	aloneAt      time.Time     // when the node stops waiting for peers and stored members
 	coldStartAt  time.Time     // until then, the node does not assume that the whole cluster is starting
+	progressAt   time.Time     // when the node started, or the initial sync last advanced
 	admitted     chan struct{} // closed on admission, and nil from then on
 	foundPeers   bool          // the engine is waiting for the state of its peers
 	seeking      bool          // the transport is waiting for its seeds
@@ -72,7 +73,7 @@ type Tracker struct {
 // Begin makes the engine join any peers that the transport has found, and starts tracking it.
 func Begin(c *core.Core, cfg Config) *Tracker {
 	now, joining := time.Now(), cfg.HasPeers()
-	t := &Tracker{core: c, cfg: cfg, synced: make(chan struct{}), aloneAt: now, refilling: cfg.Refilling}
+	t := &Tracker{core: c, cfg: cfg, synced: make(chan struct{}), aloneAt: now, progressAt: now, refilling: cfg.Refilling}
 	t.seekSeeds(now, joining)
 	e := c.Lock()
 	defer c.Unlock()
@@ -177,6 +178,9 @@ func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done boo
 		t.admitted = nil
 	}
 	if !t.IsSynced() {
+		if e.IsTransferring(now) {
+			t.progressAt = now
+		}
 		if complete, due := t.isComplete(now, e); !complete {
 			return due, false
 		}
@@ -281,6 +285,8 @@ func (t *Tracker) WaitSynced(ctx context.Context) error {
 func (t *Tracker) waitFor(ctx context.Context, done <-chan struct{}) error {
 	ticker := time.NewTicker(progressPoll)
 	defer ticker.Stop()
+	grace := max(minSourceGrace, 3*t.cfg.Interval)
+	failAt := time.Now().Add(grace)
 	for {
 		select {
 		case <-done:
@@ -294,6 +300,12 @@ func (t *Tracker) waitFor(ctx context.Context, done <-chan struct{}) error {
 		transferring, stalled := t.checkProgress()
 		if stalled {
 			return t.stallError()
+		}
+		switch err := t.checkSources(); {
+		case err == nil:
+			failAt = time.Now().Add(grace)
+		case !time.Now().Before(failAt):
+			return err
 		}
 		if transferring {
 			progress.Note(ctx)
