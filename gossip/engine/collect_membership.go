@@ -14,9 +14,10 @@ type exchangeRetirements struct {
 	namedPruned bool // the peer has named a replica that is pruned here
 }
 
-// addMembershipToSyn adds the hashes of this node's reports and retirements to a SYN.
+// addMembershipToSyn adds the hashes of this node's reports and retirements to a SYN, and marks that of a newcomer.
 func (e *Engine) addMembershipToSyn(p *peer, syn *Message) {
 	syn.ReportSum, syn.RetiredSum = e.voters.reports.Sum(), e.recovery.retiredSum(p)
+	syn.SetFromNewcomer(e.claim.isNewcomer)
 }
 
 // addMembershipToAck makes an ACK say whether this node admits p, and whether it is starting or leaving.

@@ -64,27 +64,11 @@ func (e *Engine) reportSeats(now time.Time, v members.View) {
 
 // beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.
 func (e *Engine) beginSeatChanges(now time.Time) {
-	isBlank := e.initialSync.starting && !e.state.restored // a failed voter may know of deletes that this node lacks
+	// A failed voter may know of deletes that a blank node lacks.
+	isBlank := e.claim.isNewcomer || (e.initialSync.starting && !e.state.restored)
 	awaitsRetirement := now.Sub(e.voters.departedAt).Abs() < departureRounds*e.cfg.MinInterval
 	if e.peers.counts.legacy == 0 && !isBlank && !awaitsRetirement && !e.mayBeCutOff(now) {
 		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
-	}
-}
-
-// waiveMajority lets this node act without a majority once it has lacked one for Config.ExcludeAfter. The ordinary
-// seat changes then exclude the missing voters, which ends the waiver.
-func (vs *voters) waiveMajority(now time.Time) {
-	if vs.cfg.ExcludeAfter == 0 || vs.cfg.Unsafe.Minority {
-		return
-	}
-	vs.census.Minority = false
-	switch {
-	case vs.view(now).HasMajority():
-		vs.minoritySince = time.Time{}
-	case vs.minoritySince.IsZero():
-		vs.minoritySince = now
-	default:
-		vs.census.Minority = now.Sub(vs.minoritySince) >= vs.cfg.ExcludeAfter
 	}
 }
 

@@ -32,7 +32,9 @@ func (e *Engine) NeedsMajority(now time.Time) bool {
 // MissingVoters returns the sorted names of the voters that are not members (R16). It takes time proportional to
 // the number of nodes, and is not safe for concurrent readers.
 func (e *Engine) MissingVoters(now time.Time) []string {
-	return slices.DeleteFunc(e.unreachable(now), e.voters.seats.IsExcluded)
+	return slices.DeleteFunc(e.unreachable(now), func(node string) bool {
+		return e.voters.seats.IsExcluded(node) || e.voters.newcomers[node]
+	})
 }
 
 // unreachable returns the sorted names of the nodes that are not live, and have neither left nor been retired.

@@ -29,6 +29,7 @@ type voters struct {
 	reportInterval  time.Duration     // the minimum time between two reports, according to the latest view
 	remote          map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
 	former          map[string]uint64 // the epochs of former members, which may still run behind a partition
+	newcomers       map[string]bool   // the peers and former members that have never synced; nil without Engine.DeferVote
 	absent          absentMembers
 	sweptAt         time.Time // when dropObsoleteReports last ran
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
@@ -36,7 +37,6 @@ type voters struct {
 	reachChangedAt  time.Time // when a peer last failed or recovered
 	witnesses       []*peer   // the peers heard since then
 	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
-	minoritySince   time.Time // when this node lost its majority, or zero if it has one
 }
 
 // isMember reports whether a peer counts as a member: it is alive, or failed less than RemoveAfter
@@ -64,7 +64,7 @@ func (vs *voters) initCensus() {
 // describe returns the census's input for a node. Code that changes any of it must touch the node
 // in the census.
 func (vs *voters) describe(now time.Time, node string) members.Node {
-	n := members.Node{RemoteEpoch: max(vs.remote[node], vs.former[node]), StoredEpoch: vs.absent.epochs[node]}
+	n := members.Node{RemoteEpoch: max(vs.remote[node], vs.former[node]), StoredEpoch: vs.absent.epochs[node], Newcomer: vs.newcomers[node]}
 	if node == vs.state.self.Node {
 		n.Epoch = vs.state.self.Epoch
 	} else if p := vs.peers.byName[node]; p != nil {
@@ -157,6 +157,7 @@ func (vs *voters) mergeReport(now time.Time, r *Report) {
 		return
 	}
 	vs.census.Touch(r.Member.Node)
+	vs.observeNewcomerReport(r)
 	vs.state.recordHead(r.Member, r.Head)
 	vs.maxSafe = max(vs.maxSafe, r.Safe)
 	if r.Safe > 0 {
@@ -192,6 +193,7 @@ func (vs *voters) forgetRetired(node string) {
 	}
 	if epoch, ok := vs.former[node]; ok && vs.hasLeft(node, epoch) {
 		delete(vs.former, node)
+		vs.removeNewcomer(node)
 		vs.state.journal.member(node)
 	}
 	if vs.hasLeft(node, vs.remote[node]) {
@@ -246,6 +248,9 @@ func (vs *voters) mergeSeat(seat message.Seat) {
 	}
 	vs.state.journal.seat(seat.Node)
 	vs.census.Touch(seat.Node)
+	if seat.Turn >= turnExcluded {
+		vs.establish(seat.Node) // from now on, the seat says whether it counts
+	}
 	if vs.seats.IsExcluded(seat.Node) && vs.former[seat.Node] > 0 {
 		delete(vs.former, seat.Node) // the seat remembers it from now on
 		vs.state.journal.member(seat.Node)

@@ -126,6 +126,7 @@ func (e *Engine) checkIncarnations(now time.Time, p *peer, m *Message, out *Outp
 	}
 	e.changePeer(now, p, peerAttrs{m.From.Epoch, p.state, p.role})
 	e.negotiateFormat(p, m, out)
+	e.voters.observeNewcomer(p, m)
 	p.unansweredSketches = 0
 	p.maxUpdate = m.MaxUpdate
 	e.peers.counts.add(p, -1)

@@ -25,6 +25,9 @@ func (e *Engine) Next() time.Time {
 	if again := e.initialSync.retryAt; !again.IsZero() && again.Before(next) {
 		next = again
 	}
+	if again := e.claim.sendAt; !again.IsZero() && again.Before(next) {
+		next = again
+	}
 	return next
 }
 
@@ -40,6 +43,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.serveNext(now, &out)
 	e.resumeLinks(now, &out)
 	e.retryAckRequests(now, &out)
+	e.sendVoteClaim(now, &out)
 	e.voters.addUnseen() // before the steps that need a majority
 	if now.Before(e.rounds.Next()) {
 		e.tickBetweenRounds(now, &out)
@@ -49,7 +53,8 @@ func (e *Engine) Tick(now time.Time) Output {
 	// Handle timeouts. Exchanges come first, because a resync abandons a fetch whose exchange has ended.
 	e.expireExchanges(now, &out)
 	e.voters.forgetAbsent(now)
-	e.voters.waiveMajority(now)
+	e.voters.dropPresumptions()
+	e.excludeIfOverdue(now)
 	e.retryResync(now, &out)
 
 	// Finish recovery. The accounted vector advances only while the node is clean, and a survey can make it clean.

@@ -73,3 +73,6 @@ func acksPruned(f Format) bool { return f >= message.FormatSummaries }
 
 // acceptsLongAckRequests reports whether a node accepts ack requests for more than 16 incarnations.
 func acceptsLongAckRequests(f Format) bool { return f >= message.FormatSummaries }
+
+// knowsNewcomers reports whether a node understands [message.Message.IsFromNewcomer].
+func knowsNewcomers(f Format) bool { return f >= message.FormatSummaries }

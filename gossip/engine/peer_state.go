@@ -42,6 +42,8 @@ type peer struct {
 	ignoredSyn      bool   // it did not answer this node's last SYN, but has sent something since
 	leaving         bool   // its latest ACK said that it is shutting down
 	clean           bool   // its latest ACK said that it is clean
+	mayBeNew        bool   // it appeared after this node had synced, and is not known to have synced
+	wasStarting     bool   // it has said that it was starting
 	formatShown     bool   // its current incarnation has sent a SYN or an ACK, so format is final
 
 	unansweredSketches int16 // since its last message
@@ -85,7 +87,10 @@ func (e *Engine) SetPeer(now time.Time, name string, s PeerState) {
 	}
 	e.voters.recordMember(name)
 	if s != PeerRemoved {
-		e.listPeer(now, name, s, ordinary)
+		p := e.listPeer(now, name, s, ordinary)
+		if p != nil && s == PeerAlive && p.lastHeard.IsZero() {
+			e.voters.presumeNewcomer(p)
+		}
 		return
 	}
 	e.voters.census.Touch(name)
@@ -145,6 +150,7 @@ func (e *Engine) changePeer(now time.Time, p *peer, to peerAttrs) {
 	}
 	if p.isStreamPeer() {
 		e.initialSync.stopAwaiting(p) // the initial sync concerns only members
+		e.voters.establish(p.name)
 	}
 }
 
@@ -226,7 +232,7 @@ func (e *Engine) getOrAddPeer(name string) *peer {
 	if len(e.peers.byName) >= e.cfg.MaxPeers {
 		return nil
 	}
-	p := &peer{name: name, state: PeerRemoved}
+	p := &peer{name: name, state: PeerRemoved, mayBeNew: e.mayBeNewcomer(name)}
 	e.peers.add(p)
 	return p
 }
@@ -242,6 +248,9 @@ func (e *Engine) dropPeer(name string) {
 	e.initialSync.stopAwaiting(p)
 	e.upstreams.keepRetirements(p)
 	e.peers.remove(p)
+	if e.voters.former[name] == 0 {
+		e.voters.removeNewcomer(name)
+	}
 	e.voters.census.Touch(name)
 	e.broadcast.invalidate()
 }

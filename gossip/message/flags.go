@@ -1,6 +1,6 @@
 package message
 
-// Five flags of a Message have several meanings, which share one bit on the wire. This file names each meaning.
+// Six flags of a Message have several meanings, which share one bit on the wire. This file names each meaning.
 
 // The meanings of Same.
 
@@ -110,3 +110,12 @@ func (m *Message) HasMore() bool { return m.Kind == Push && m.CatchUp }
 
 // SetHasMore sets the flag that [Message.HasMore] reads.
 func (m *Message) SetHasMore(on bool) { m.CatchUp = on }
+
+// The second meaning of Admits.
+
+// IsFromNewcomer reports whether m is a SYN of a node that started empty, and has not completed its initial sync.
+// Releases up to 0.6 neither set nor read the flag in a SYN.
+func (m *Message) IsFromNewcomer() bool { return m.Kind == Syn && m.Admits }
+
+// SetFromNewcomer sets the flag that [Message.IsFromNewcomer] reads.
+func (m *Message) SetFromNewcomer(on bool) { m.Admits = on }

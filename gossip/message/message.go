@@ -128,7 +128,7 @@ type Message struct {
 	// receiver has, whatever its vector says.
 	Stale bool
 	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
-	// This admits a receiver that is joining.
+	// This admits a receiver that is joining. In a SYN, read it with [Message.IsFromNewcomer].
 	Admits bool
 	// Relays indicates that the sender retains updates of spaces for which it has no model, and so
 	// cannot tell which of them are dead.

@@ -119,12 +119,13 @@ func (c *checker) isExcused(n *Node, m model.Model, t, e *record) bool {
 }
 
 // recordSurvey records which deletes a node may have missed because of an incomplete survey. A survey is
-// incomplete if streams hide some nodes, or if a node in it runs a release that gives no verdicts. It
+// incomplete if some nodes are hidden, or if a node in it runs a release that gives no verdicts. It
 // concerns only the deletes that the node's vector covered when it ended. Other nodes are affected only
 // once they have taken state from that node. p is the packet that the node has just handled, or nil.
 func (c *checker) recordSurvey(n *Node, before priorState, p *packet) {
 	w := &n.observed
-	if c.sim.cfg.Knows == nil && !c.sim.lacksVerdicts {
+	if !c.hidesNodes() && !c.sim.lacksVerdicts {
+		w.givenUp = n.engine.Stats().GivenUp
 		return
 	}
 	extend := func(v clock.Vector) {
@@ -142,9 +143,15 @@ func (c *checker) recordSurvey(n *Node, before priorState, p *packet) {
 	}
 	w.givenUp = givenUp
 	isOld := func(o *Node) bool { return o.formats <= int(message.FormatJoin) && (o == n || c.sim.isMember(n, o)) }
-	if c.sim.cfg.Knows != nil || slices.ContainsFunc(c.sim.nodes, isOld) {
+	if c.hidesNodes() || slices.ContainsFunc(c.sim.nodes, isOld) {
 		extend(w.vector)
 	}
+}
+
+// hidesNodes reports whether a survey can end without a true majority, because of streams or because
+// ExcludeAfter has taken effect.
+func (c *checker) hidesNodes() bool {
+	return c.sim.cfg.Knows != nil || c.sim.counts[countForcedExclusion] > 0
 }
 
 // recordLoss records that a node has lost its state, or has taken it away without a handoff.

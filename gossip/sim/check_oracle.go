@@ -224,12 +224,12 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 	return "", "", excused
 }
 
-// isCleanTooEarly reports whether a survey with streams explains why a node still has e. Such a survey
+// isCleanTooEarly reports whether a survey with hidden nodes explains why a node still has e. Such a survey
 // cannot reach every node, so it may end before the node hears that e is dead. The update that
 // superseded e must be among those that the survey may have missed, and must be gone: it was collected,
 // or belongs to a pruned replica.
 func (c *checker) isCleanTooEarly(n *Node, m model.Model, floors clock.Vector, e *record) bool {
-	if c.sim.cfg.Knows == nil {
+	if !c.hidesNodes() {
 		return false
 	}
 	return c.history.contains(func(t *record) bool {

@@ -60,6 +60,10 @@ type Config struct {
 	// crashes are detected immediately, and partitions and pauses are not detected.
 	Detect time.Duration
 
+	// InitialSync makes each incarnation begin with an initial sync, as a gossip.Node does. A node that
+	// fails before its first one is complete then does not count toward the majority.
+	InitialSync bool
+
 	// Knows reports whether membership tells the node at about peer. Use it to simulate separate
 	// clusters that connect only through [Node.Sync] or [Node.Follow]. By default, every node knows
 	// every other.

@@ -12,6 +12,9 @@ const (
 	countJoin counter = iota
 	countLeave
 	countCrash
+	countCrashUnsynced
+	countSynced
+	countForcedExclusion
 	countRestart
 	countRestartWithState
 	countPause
@@ -107,6 +110,7 @@ const (
 var countNames = [numCounters]string{
 	countOldCopy: "restart from an old copy", countSnapshot: "snapshot of a store",
 	countJoin: "join", countLeave: "leave", countCrash: "crash",
+	countCrashUnsynced: "crash before the initial sync", countSynced: "initial sync", countForcedExclusion: "exclusion without a majority",
 	countRestart: "restart without state", countRestartWithState: "restart with state",
 	countOmitted: "update omitted from a context",
 	countPause:   "pause", countForget: "false removal", countDetected: "failure detected", countSkew: "clock stepped", countAttach: "late attach",

@@ -74,6 +74,7 @@ func (s *Sim) newIncarnation(n *Node) error {
 		}
 		epoch = e.Self().Epoch
 	}
+	n.beginStartup()
 	n.maxDatagram = cfg.MaxDatagram
 	n.maxUpdate = cfg.MaxUpdate
 	n.maxStream = cfg.MaxStream
@@ -156,6 +157,7 @@ func (s *Sim) bringUp(n *Node) {
 	n.reschedule()
 	s.announce(n)
 	s.introduce(n)
+	n.awaitPeers()
 	s.updateLinks()
 }
 
@@ -179,6 +181,7 @@ func (s *Sim) Crash(n *Node) {
 		return
 	}
 	s.counts.add(countCrash, 1)
+	s.counts.addIf(countCrashUnsynced, n.starting)
 	s.trace.event(s, "crash", n)
 	s.takeDown(n)
 	s.detectAll()

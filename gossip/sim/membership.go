@@ -132,6 +132,15 @@ func (s *Sim) isAlive(at, peer *Node) bool {
 	return at == peer || (known && b.state == engine.PeerAlive && peer.Up())
 }
 
+// recordForcedExclusion counts a new exclusion that ExcludeAfter has caused.
+func (n *Node) recordForcedExclusion() {
+	if at, _ := n.engine.ForcedExclusion(); !at.IsZero() && !at.Equal(n.forcedAt) {
+		n.forcedAt = at
+		n.sim.counts.add(countForcedExclusion, 1)
+		n.sim.trace.event(n.sim, "excludes without a majority", n)
+	}
+}
+
 // Forget makes the node at remove peer from its membership, even if peer is still running.
 func (s *Sim) Forget(at, peer *Node) {
 	s.counts.add(countForget, 1)

@@ -26,6 +26,9 @@ func TestSwarmFindsWeakEngines(t *testing.T) {
 		{"order within a replica broken", swarmOptions{tamper: skipUpdates}.run, ""},
 		{"collection after a grace period", swarmOptions{unsafe: engine.Unsafe{Grace: time.Second}}.run, ""},
 		{"no accounted vector", recovering((*swarm).shiftPartition, nil, engine.Unsafe{Unaccounted: true}), "I7"},
+		{"no accounted vector, with ExcludeAfter", swarmOptions{
+			mainFault: (*swarm).shiftPartition, excludes: true, unsafe: engine.Unsafe{Unaccounted: true},
+		}.runRecovery, "I7"},
 		{"clock of updates alone", swarmOptions{unsafe: engine.Unsafe{OwnClock: true}}.run, ""},
 		{"state hashes compared though dirty", swarmOptions{tamper: hideExceptions}.run, ""},
 	} {

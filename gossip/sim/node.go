@@ -47,6 +47,8 @@ type Node struct {
 	epochs     []uint64      // epochs used so far, which must not be reused
 	clean      bool
 	handoff    *handoff  // nil unless the node is leaving
+	starting   bool      // its initial sync is not complete
+	forcedAt   time.Time // when it last excluded voters without a majority
 	left       bool      // the node left gracefully, and the others have removed it
 	backlog    []*packet // packets that arrived while it was paused
 	conns      map[*Node]*liveConn

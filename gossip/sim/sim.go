@@ -203,6 +203,8 @@ func (s *Sim) Write(n *Node, space string, drafts ...model.Draft) error {
 func (s *Sim) handleOutput(n *Node, p *packet, m *engine.Message, out engine.Output) {
 	s.events++
 	n.recordEpoch()
+	n.pollStartup()
+	n.recordForcedExclusion()
 	n.notifyWatchers(&out)
 	if clean := n.engine.Clean(); clean != n.clean {
 		n.clean = clean

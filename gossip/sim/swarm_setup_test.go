@@ -22,12 +22,14 @@ type swarmOptions struct {
 	tamper func(to *sim.Node, m *engine.Message)
 	disk   *sim.Disk // if not nil, nodes store their state on disks
 
-	sketches  func(node string) engine.Sketches // configures when each node sends sketches
-	busy      bool                              // nodes always write in the background
-	signing   *signing                          // if not nil, nodes sign their updates
-	revivals  bool                              // a short recovery swarm with many relays, and with any earlier release
-	strands   bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
-	mainFault func(*swarm)                      // the main fault of a recovery swarm
+	sketches    func(node string) engine.Sketches // configures when each node sends sketches
+	busy        bool                              // nodes always write in the background
+	signing     *signing                          // if not nil, nodes sign their updates
+	revivals    bool                              // a short recovery swarm with many relays, and with any earlier release
+	strands     bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
+	initialSync bool                              // every cluster has sim.Config.InitialSync, and only excludes gives it ExcludeAfter
+	excludes    bool                              // every cluster has ExcludeAfter, instead of only some
+	mainFault   func(*swarm)                      // the main fault of a recovery swarm
 }
 
 // swarm is a simulation together with its random workload and faults.
@@ -146,6 +148,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	cfg.Engine.Unsafe = opts.unsafe
 	cfg.Disk = opts.disk
 	s.drawFar(&cfg)
+	opts.drawVoting(&cfg)
 	s.maxUpdate, s.link = cfg.Engine.MaxUpdate, cfg.Link
 	if s.smallTables = cfg.Engine.MaxReplicas > 0; s.smallTables {
 		s.seen["small tables"]++
@@ -229,6 +232,15 @@ func (s *swarm) drawFeatures(cfg *sim.Config) {
 // mayBeMutant reports whether a cluster may have a deliberate defect, in its engines or its stores.
 func mayBeMutant(cfg *sim.Config) bool {
 	return cfg.Tamper != nil || cfg.Engine.Unsafe != (engine.Unsafe{}) || cfg.Disk != nil
+}
+
+// drawVoting gives some clusters initial syncs, and some ExcludeAfter.
+func (w swarmOptions) drawVoting(cfg *sim.Config) {
+	rng := rand.New(rand.NewSource(cfg.Seed + 1)) // a separate generator leaves the other choices unchanged
+	cfg.InitialSync = chance(rng, 2) || w.initialSync
+	if drawn := chance(rng, 4) && !w.initialSync; drawn || w.excludes {
+		cfg.Engine.ExcludeAfter = pick[time.Duration](rng, 1, 3) * cfg.Engine.RemoveAfter
+	}
 }
 
 // drawZones spreads the nodes of some clusters over zones. Some nodes may have none.

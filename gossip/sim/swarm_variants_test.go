@@ -46,22 +46,26 @@ var recoverySeeds = flag.Int("recovery-seeds", 1, "how many seeds each swarm of 
 // recovering returns the scenario of a collecting cluster with one main fault. With odd seeds, the
 // faults of the basic swarm occur too, but rarely.
 func recovering(fault func(*swarm), disk *sim.Disk, unsafe engine.Unsafe) scenario {
-	return func(seed int64, trace io.Writer) (*swarm, error) {
-		s, err := swarmOptions{mainFault: fault, unsafe: unsafe, disk: disk}.run(seed, trace)
-		if err != nil || seed%2 == 1 {
-			return s, err
-		}
-		err = s.Until(time.Minute, "all nodes are clean, and have collected all tombstones", func() bool {
-			return tombstones(s.Nodes()) == 0 && !slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && !n.Engine().Clean() })
-		})
-		for _, n := range s.Nodes() {
-			if _, why := n.Engine().Stable(); err != nil && n.Up() {
-				err = fmt.Errorf("%w\n%s: clean %t, waits for %q", err, n.Name(), n.Engine().Clean(), why)
-			}
-		}
-		s.seen["collection resumed"]++
+	return swarmOptions{mainFault: fault, unsafe: unsafe, disk: disk}.runRecovery
+}
+
+// runRecovery is like run. With even seeds, it also requires that collection resumes.
+func (w swarmOptions) runRecovery(seed int64, trace io.Writer) (*swarm, error) {
+	s, err := w.run(seed, trace)
+	if err != nil || seed%2 == 1 {
 		return s, err
 	}
+	isUnready := func(n *sim.Node) bool { return n.Up() && (!n.Engine().Clean() || n.Starting()) }
+	err = s.Until(time.Minute, "all nodes are synced and clean, and have collected all tombstones", func() bool {
+		return tombstones(s.Nodes()) == 0 && !slices.ContainsFunc(s.Nodes(), isUnready)
+	})
+	for _, n := range s.Nodes() {
+		if _, why := n.Engine().Stable(); err != nil && n.Up() {
+			err = fmt.Errorf("%w\n%s: clean %t, starting %t, waits for %q", err, n.Name(), n.Engine().Clean(), n.Starting(), why)
+		}
+	}
+	s.seen["collection resumed"]++
+	return s, err
 }
 
 // drawRecovery configures a cluster to collect quickly. It uses enough keys that some are not

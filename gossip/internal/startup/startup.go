@@ -23,6 +23,8 @@ const (
 	// survivorWait is how long a node whose seeds are all starting waits for running members to find one of them.
 	// It covers a dial that began while the seed's host was down, and the attempt after that.
 	survivorWait = 5 * time.Second
+	// claimLead is enough time for most round trips; see claimBefore.
+	claimLead = 250 * time.Millisecond
 	// peerPoll is how often a node checks whether the engine knows the peers that the transport has found.
 	peerPoll = 100 * time.Millisecond
 	// progressPoll is how often a waiting call checks whether the sync is advancing.
@@ -82,6 +84,7 @@ func Begin(c *core.Core, cfg Config) *Tracker {
 		e.Join(now)
 	}
 	e.SetStarting(true)
+	e.DeferVote()
 	e.SetRefilling(cfg.Refilling)
 	if joining || t.cfg.HasSeeds || e.MissesMembers(now) {
 		t.aloneAt = now.Add(cfg.JoinTimeout)
@@ -182,6 +185,9 @@ func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done boo
 			t.progressAt = now
 		}
 		if complete, due := t.isComplete(now, e); !complete {
+			return claimBefore(now, due, e), false
+		}
+		if counted, due := e.ClaimVote(now); !counted {
 			return due, false
 		}
 		e.SetStarting(false)
@@ -193,6 +199,19 @@ func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done boo
 	}
 	due = t.pollCatchUp(now, e)
 	return due, t.admitted == nil && t.catchUp == nil
+}
+
+// claimBefore claims the node's vote shortly before a timeout ends its wait for silent members, so that the claim does
+// not extend that wait. It returns when to poll again.
+func claimBefore(now, timeout time.Time, e *engine.Engine) (due time.Time) {
+	if _, hasState := e.SyncSources(); !hasState || timeout.IsZero() {
+		return timeout
+	}
+	if at := timeout.Add(-claimLead); now.Before(at) {
+		return at
+	}
+	e.ClaimVote(now)
+	return timeout
 }
 
 // isComplete reports whether the initial sync is complete, and otherwise when a timeout may end it.

@@ -12,6 +12,7 @@ type Node struct {
 	Epoch       uint64    // from its latest message, or the current one for this node; 0 if unknown
 	Peer        bool      // it is alive, or failed less than RemoveAfter ago
 	Confirms    bool      // it is a peer that counts when writes are confirmed
+	Newcomer    bool      // it has never completed an initial sync
 	Failed      time.Time // when membership reported its failure, or zero if it is not failed
 	RemoteEpoch uint64    // the epoch with which it may be a member elsewhere, or 0
 	StoredEpoch uint64    // the epoch with which it was a member before this node restarted; 0 once membership reports it

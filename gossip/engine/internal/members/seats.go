@@ -54,6 +54,14 @@ func (s *Seats) advanced(node string, turns uint64) message.Seat {
 	return seat
 }
 
+// exclusion returns the seat that excludes a node in one step.
+func (s *Seats) exclusion(node string, now clock.Timestamp) message.Seat {
+	turns := (phases + excluded - s.phaseOf(node)) % phases
+	seat := s.advanced(node, uint64(turns))
+	seat.Failed = now
+	return seat
+}
+
 func (s *Seats) phaseOf(node string) phase { return phase(s.Of(node).Turn % uint64(phases)) }
 
 // IsExcluded reports whether a node does not count toward the majority.
@@ -116,9 +124,12 @@ func (v View) HasMajority() bool {
 	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.awaitsInformed()
 }
 
+// HasAllVoters reports whether every voter is a member.
+func (v View) HasAllVoters() bool { return v.tally.votes == v.tally.voters }
+
 // awaitsInformed reports whether a voter that is away may know of a delete that this node has missed.
 func (v View) awaitsInformed() bool {
-	return v.tally.votes != v.tally.voters && v.census.Uninformed != nil && v.census.Uninformed()
+	return !v.HasAllVoters() && v.census.Uninformed != nil && v.census.Uninformed()
 }
 
 func (v View) isMajorityOf(electorate int) bool {
@@ -142,7 +153,9 @@ func (v View) WantsSeatChange() bool {
 }
 
 // HasSeatWork reports whether a seat is changing, or may be about to.
-func (v View) HasSeatWork() bool { return v.Has(failed|changing|returned) && v.canChangeSeats() }
+func (v View) HasSeatWork() bool {
+	return v.Has(failed|aborted|changing|returned) && v.canChangeSeats()
+}
 
 // AwaitsReportOf reports whether a seat change is waiting for a report of this node, whose incarnation is self.
 // safe is the safe time that the report would have.
@@ -168,9 +181,17 @@ func (v View) canChangeSeats() bool { return v.HasMajority() && !v.Has(legacy) }
 // excluded members that have caught up start to return. Only a majority begins a change, and only after the previous
 // one has ended. A voter that membership has never reported may just be starting, so it leaves only
 // if all members miss it.
+//
+// A failed newcomer is in neither electorate, so it is excluded in one step. Its seat informs the nodes that never met it.
 func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
-	if v.Has(changing|legacy) || !v.HasMajority() {
+	if !v.canChangeSeats() {
 		return nil
+	}
+	for _, node := range v.With(aborted) {
+		changed = append(changed, v.census.Seats.exclusion(node, now))
+	}
+	if v.Has(changing) {
+		return changed
 	}
 	leaves := failed
 	if v.isShared() {
@@ -186,6 +207,18 @@ func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
 			changed = append(changed, v.census.Seats.advanced(node, 1))
 		}
 	}
+	return changed
+}
+
+// ExcludeMissing returns the seats that exclude every voter that is not a member, without the consent of a majority.
+// The result is empty only if [View.HasAllVoters] is true.
+func (v View) ExcludeMissing(now clock.Timestamp) (changed []message.Seat) {
+	c := v.census
+	c.walk(&c.root, active, func(s *status) {
+		if t := c.tallyOf(s, c.Hasher); t.votes != t.voters {
+			changed = append(changed, c.Seats.exclusion(s.id.Node, now))
+		}
+	})
 	return changed
 }
 

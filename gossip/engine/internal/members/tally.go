@@ -47,6 +47,7 @@ const (
 	Absent                           // it was a member less than RemoveAfter ago
 	away                             // it is a voter, and not a member
 	failed                           // it is away, and was seen to fail or to be removed
+	aborted                          // it is a newcomer that is no longer a member, and has not been excluded yet
 	returned                         // it is excluded, and a member
 	changing                         // it is leaving or returning
 	legacy                           // it is a member whose report says nothing about seats
@@ -173,6 +174,10 @@ func (c *Census) countSeat(t *tally, s *status) {
 	p := c.Seats.phaseOf(s.id.Node)
 	t.addTrait(changing, p == leaving || p == returning)
 	if !s.member && !c.mayBeAlive(s) {
+		return
+	}
+	if s.Newcomer && !s.member {
+		t.addTrait(aborted, p != excluded)
 		return
 	}
 	t.voters = p.electorates()

@@ -106,7 +106,7 @@ func (v View) isShared() bool {
 // there is none. A delete may have seen them. They are awaited only while a voter is away, because
 // all members report which updates of former members they have.
 func (v View) awaited() clock.Replica {
-	if v.tally.votes == v.tally.voters {
+	if v.HasAllVoters() {
 		return clock.Replica{}
 	}
 	return v.firstIncomplete()

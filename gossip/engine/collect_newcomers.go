@@ -1,0 +1,154 @@
+package engine
+
+import (
+	"slices"
+	"time"
+)
+
+// A newcomer is a node that started empty, and has not completed its initial sync. If it fails, it does not count
+// toward the majority (R16), just as if it had never started.
+//
+// A node marks its SYNs while it is a newcomer. Before it calls itself synced, it sends the members that it has met a
+// SYN without the mark, and waits for their answers. Otherwise a partition right after the sync could leave both
+// sides with a majority. The first half of this file is the newcomer's side, and the second the members'.
+
+// voteClaim is this node's own progress from newcomer to voter. The zero value is a voter.
+type voteClaim struct {
+	isNewcomer bool
+	since      time.Time // when ClaimVote was first called
+	after      uint64    // the ID of the last exchange before that
+	unaware    peerList  // the members that may still regard this node as a newcomer
+	sendAt     time.Time // when to send them SYNs, or zero
+}
+
+// DeferVote tells the members not to count this node toward the majority if it fails before [Engine.ClaimVote], unless
+// it has restored its state. It also makes this node honor the deferrals of the nodes that join after it has synced.
+// Call it once, together with [Engine.SetStarting], before the first exchange.
+func (e *Engine) DeferVote() {
+	e.claim.isNewcomer = e.state.restoredEpoch == 0 && e.state.digest.Len() == 0
+	e.voters.newcomers = map[string]bool{}
+}
+
+// ClaimVote makes this node a voter after [Engine.DeferVote]. Call it when the initial sync is complete, and again after
+// each event until ok is true. By then, the reachable members count this node. If ok is false, due is when ClaimVote
+// stops waiting for silent members.
+func (e *Engine) ClaimVote(now time.Time) (ok bool, due time.Time) {
+	c := &e.claim
+	if c.isNewcomer {
+		*c = voteClaim{since: now, after: e.lastExchange, unaware: slices.Clone(e.peers.alive), sendAt: now}
+	}
+	c.unaware = slices.DeleteFunc(c.unaware, func(p *peer) bool { return !c.mustTell(p) })
+	due = e.claimDeadline()
+	if len(c.unaware) > 0 && now.Before(due) {
+		return false, due
+	}
+	*c = voteClaim{}
+	return true, time.Time{}
+}
+
+// claimDeadline returns when this node gives up on the members that have not answered its claim.
+func (e *Engine) claimDeadline() time.Time {
+	timeout := max(e.cfg.Interval, 4*e.replyDelay)
+	return e.claim.since.Add(min(timeout, e.cfg.Timeout))
+}
+
+// mustTell reports whether p has been in contact with this node, and may regard it as a newcomer. A peer that was
+// itself starting when they met does not.
+func (c *voteClaim) mustTell(p *peer) bool {
+	isMember := p.state == PeerAlive && !p.isStreamPeer()
+	return isMember && knowsNewcomers(p.format) && !p.wasStarting && p.lastReplied <= c.after
+}
+
+// sendVoteClaim starts exchanges with the members that ClaimVote is waiting for.
+func (e *Engine) sendVoteClaim(now time.Time, out *Output) {
+	c := &e.claim
+	if c.sendAt.IsZero() || now.Before(c.sendAt) {
+		return
+	}
+	c.sendAt = time.Time{}
+	if now.Before(e.claimDeadline()) {
+		c.sendAt = now.Add(e.cfg.MinInterval)
+	}
+	e.querySome(now, c.unaware, c.mustTell, out)
+}
+
+// mayBeNewcomer reports whether a node that is not yet a peer may be a newcomer. The nodes that this one finds while
+// it is starting may have been running for a long time.
+func (e *Engine) mayBeNewcomer(name string) bool {
+	return e.voters.newcomers != nil && !e.initialSync.starting && !e.voters.hasHeardOf(name)
+}
+
+// presumeNewcomer is called when membership lists a node that has sent nothing. It may crash before it does. In a
+// small cluster, its initial sync asks every member, so its silence shows that it is not synced.
+func (vs *voters) presumeNewcomer(p *peer) {
+	hasWritten := len(vs.state.order.ofNode(p.name)) > 0
+	if !hasWritten && !vs.isLarge() {
+		vs.addNewcomer(p)
+	}
+}
+
+// isLarge reports whether the cluster is so large that a node can sync without asking this one.
+func (vs *voters) isLarge() bool { return vs.peers.counts.heard >= maxConcurrentQueries }
+
+// dropPresumptions undoes presumeNewcomer for the live peers once the cluster is large.
+func (vs *voters) dropPresumptions() {
+	if !vs.isLarge() {
+		return
+	}
+	for _, p := range vs.peers.alive {
+		if len(vs.newcomers) == 0 {
+			return
+		}
+		if p.lastHeard.IsZero() {
+			vs.removeNewcomer(p.name)
+		}
+	}
+}
+
+// observeNewcomer records what a message shows about the startup of its sender.
+func (vs *voters) observeNewcomer(p *peer, m *Message) {
+	switch {
+	case m.IsFromNewcomer():
+		p.wasStarting = true
+		vs.addNewcomer(p)
+	case m.Kind == Ack && m.Starting && knowsNewcomers(m.Format):
+		p.wasStarting = true
+	case m.Kind == Syn, m.Kind == Ack && m.Admits: // an ACK that only rejects a SYN sets neither Admits nor Starting
+		vs.establish(p.name)
+	}
+}
+
+// observeNewcomerReport counts the author of a report if it has taken part in a collection, or has kept running
+// since it seemed to fail. Either way, other nodes may be relying on its vote.
+func (vs *voters) observeNewcomerReport(r *Report) {
+	name := r.Member.Node
+	if !vs.newcomers[name] {
+		return
+	}
+	p := vs.peers.byName[name]
+	if r.Safe > 0 || p == nil || p.state != PeerAlive {
+		vs.establish(name)
+	}
+}
+
+func (vs *voters) addNewcomer(p *peer) {
+	if p.mayBeNew && !vs.newcomers[p.name] {
+		vs.newcomers[p.name] = true
+		vs.census.Touch(p.name)
+	}
+}
+
+// establish records that a node is not a newcomer. That is final, because a marked SYN may still be in flight.
+func (vs *voters) establish(name string) {
+	if p := vs.peers.byName[name]; p != nil {
+		p.mayBeNew = false
+	}
+	vs.removeNewcomer(name)
+}
+
+func (vs *voters) removeNewcomer(name string) {
+	if vs.newcomers[name] {
+		delete(vs.newcomers, name)
+		vs.census.Touch(name)
+	}
+}
