@@ -119,9 +119,23 @@ func TestExcludeAfterWaitsForStoppedCopyOnLiveNode(t *testing.T) {
 		x.awaitMembers("g", "a+*")
 		fixture.Must(t, old.Close())
 		r := x.join("g", stored)
-		wantError(t, "Synced", r.Synced(within(t, 3*excludeAfter)), context.DeadlineExceeded)
+		wantError(t, "Synced", r.Synced(within(t, 3*excludeAfter)), gossip.ErrStalled)
 		a.join("g", stored)
 		fixture.Must(t, r.Synced(within(t, time.Minute)))
 		r.mustHave(want)
+	})
+}
+
+func TestExcludeAfterEndsInterruptedFetch(t *testing.T) {
+	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+		c.options = append(c.options, withExcludeAfter)
+		a, b, x := c.start("a"), c.start("b"), c.start("x")
+		r, resume := interruptFetch(c, cfg, a, b, x)
+		a.crash()
+		b.crash()
+		time.Sleep(time.Minute)
+		resume()
+		fixture.Must(t, r.Synced(within(t, 3*excludeAfter)))
+		x.awaitMembers("g", "a* b* x+*")
 	})
 }
