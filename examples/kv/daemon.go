@@ -92,6 +92,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		Reload:         reload,
 		Flow:           o.flow,
 		RemoveAfter:    o.removeAfter,
+		ExcludeAfter:   o.excludeAfter,
 		ReportInterval: o.reportInterval,
 		Dir:            o.data,
 		Sync:           o.sync,

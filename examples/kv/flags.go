@@ -66,6 +66,7 @@ type options struct {
 	detector       gossip.Detector
 	heartbeat      time.Duration
 	removeAfter    time.Duration
+	excludeAfter   time.Duration
 	reportInterval time.Duration
 	maxKeys        int
 	maxBytes       int64
@@ -119,6 +120,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
 	flagutil.DurationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
 	flagutil.DurationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
+	flagutil.DurationVar(fs, &o.excludeAfter, "exclude-after", 0, "`time` without a majority after which the daemon excludes the missing daemons, and resumes collecting tombstones; deleted keys can come back if a partition lasts longer; at least -remove-after, and three times -report-interval (default: wait until they return or are retired)")
 	flagutil.DurationVar(fs, &o.reportInterval, "report-interval", defaultReportInterval, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
 	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
 	fs.Var((*flagutil.Size)(&o.maxBytes), "max-bytes", "reject local writes once keys and values total this many `bytes`, such as 100MB or 2GiB (0 means no limit)")
@@ -198,6 +200,9 @@ func (o *options) check(fs *flag.FlagSet, raw rawFlags) error {
 	if o.reportInterval < minReportInterval {
 		return fmt.Errorf("-report-interval: want %v or more, got %v", minReportInterval, o.reportInterval)
 	}
+	if err := o.checkExcludeAfter(); err != nil {
+		return err
+	}
 	if o.maxKeys < 0 {
 		return fmt.Errorf("-max-keys: want 0 or more, got %d", o.maxKeys)
 	}
@@ -208,6 +213,19 @@ func (o *options) check(fs *flag.FlagSet, raw rawFlags) error {
 		return err
 	}
 	return o.parseRaw(raw)
+}
+
+// checkExcludeAfter validates -exclude-after, whose minimum depends on other flags.
+func (o *options) checkExcludeAfter() error {
+	switch {
+	case o.excludeAfter == 0:
+		return nil
+	case o.excludeAfter < o.removeAfter:
+		return fmt.Errorf("-exclude-after: want 0, or at least -remove-after (%v), got %v", o.removeAfter, o.excludeAfter)
+	case o.excludeAfter/3 < o.reportInterval:
+		return fmt.Errorf("-exclude-after: want 0, or at least three times -report-interval (%v), got %v", o.reportInterval, o.excludeAfter)
+	}
+	return nil
 }
 
 // checkMode checks the flags whose meaning depends on whether the process is a daemon or, with

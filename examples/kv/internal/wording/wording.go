@@ -15,6 +15,7 @@ var terms = []string{
 	"Config.Cluster", "-cluster",
 	"Config.Detector", "-detector",
 	"Config.Dir", "-data",
+	"Config.ExcludeAfter", "-exclude-after",
 	"Config.Flow", "-flow",
 	"Config.JoinTimeout", "-join-timeout",
 	"Config.Join", "-join",
