@@ -17,7 +17,7 @@
 //	if err != nil {
 //		return err
 //	}
-//	defer node.Close()
+//	defer node.Close() // for early returns; the other nodes see a crash
 //
 //	var flags model.Map[bool]
 //	if err := node.Attach("flags", &flags); err != nil {

@@ -27,9 +27,9 @@ func ExampleStart() {
 		return node, colors
 	}
 	a, colorsA := start("a")
-	defer a.Close()
+	defer a.Leave(ctx)
 	b, colorsB := start("b", a.Status().Addr)
-	defer b.Close()
+	defer b.Leave(ctx)
 
 	if err := colorsA.Set(ctx, "sky", "blue"); err != nil {
 		log.Fatal(err)

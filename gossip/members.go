@@ -250,9 +250,10 @@ func (n *Node) initMetadata() error {
 // majority that tombstone collection needs, and collection stops waiting for it and for its missing
 // updates. The other nodes learn of the retirement through gossip.
 //
-// Retire is rarely needed, because a majority stops counting a failed node automatically. Call it
-// when too few nodes remain to form a majority, or to let the cluster prune the version vector
-// entry of a name that will not be used again. [Node.RetireUnreachable] retires all such nodes at once.
+// A majority stops counting a failed node automatically. Call Retire when too few nodes remain to form
+// one, as after a scale-down without [Node.Leave], or to let the cluster prune the version vector
+// entry of a name that will not be used again. [Node.RetireUnreachable] retires all such nodes at once,
+// and [Config.ExcludeAfter] restores the majority without a call.
 //
 // Retire does not remove writes that some node still holds; see [Membership] for the
 // limits. If this node is not part of a majority, all existing replicas stay in the version vector

@@ -25,7 +25,7 @@ type object struct {
 		PublishNotReadyAddresses bool
 		Ports                    []struct{ TargetPort, Protocol string }
 
-		// Of a StatefulSet.
+		// Of a StatefulSet or a Deployment.
 		ServiceName          string
 		Replicas             int
 		VolumeClaimTemplates []struct{ Metadata metadata }
@@ -76,6 +76,12 @@ func readManifests(t *testing.T) map[string]object {
 	file, err := os.Open("../kubernetes.yaml")
 	must(t, err)
 	defer file.Close()
+	return parseManifests(t, file)
+}
+
+// parseManifests returns the objects in a YAML file, by kind and name.
+func parseManifests(t *testing.T, file io.Reader) map[string]object {
+	t.Helper()
 	objects := map[string]object{}
 	for decoder := yaml.NewDecoder(file); ; {
 		var document any
@@ -116,10 +122,9 @@ func (c container) mountPath(t *testing.T, volume string) string {
 	return ""
 }
 
-// installPod does the work of the kubelet for one pod.
+// installPod does the work of the kubelet for one pod, whose image is installed.
 func installPod(t *testing.T, h *host, p pod) {
 	t.Helper()
-	installImage(t, h)
 	c := p.Containers[0]
 	h.args = append(h.args, c.Args...)
 	fields := map[string]string{"metadata.name": h.name, "status.podIP": h.ip}
@@ -132,6 +137,20 @@ func installPod(t *testing.T, h *host, p pod) {
 		if v.Secret != nil { // the manual creates it with these two files
 			h.writeFile(path.Join(c.mountPath(t, v.Name), "gossip.key"), gossipKey)
 			h.writeFile(path.Join(c.mountPath(t, v.Name), "access"), accessRules)
+		}
+	}
+}
+
+// checkSelectors checks that every object selects the pods.
+func checkSelectors(t *testing.T, objects map[string]object, podLabels map[string]any) {
+	t.Helper()
+	for name, o := range objects {
+		selector := o.Spec.Selector
+		if labels, ok := selector["matchLabels"].(map[string]any); ok {
+			selector = labels
+		}
+		if !maps.Equal(selector, podLabels) {
+			t.Errorf("%s selects %v, but the pods have %v", name, selector, podLabels)
 		}
 	}
 }
@@ -149,15 +168,7 @@ func TestKubernetes(t *testing.T) {
 	if clients.PublishNotReadyAddresses {
 		t.Error("the service for clients publishes pods that are not ready")
 	}
-	for name, o := range objects {
-		selector := o.Spec.Selector
-		if labels, ok := selector["matchLabels"].(map[string]any); ok {
-			selector = labels
-		}
-		if !maps.Equal(selector, set.Template.Metadata.Labels) {
-			t.Errorf("%s selects %v, but the pods have %v", name, selector, set.Template.Metadata.Labels)
-		}
-	}
+	checkSelectors(t, objects, set.Template.Metadata.Labels)
 	if got, want := fmt.Sprintf("%d:%d", p.SecurityContext.RunAsUser, p.SecurityContext.FSGroup), argsOf(t, "USER")[0]; got != want {
 		t.Errorf("the pod's user and the group of its volumes: got %s, want %s as in the image", got, want)
 	}
@@ -173,6 +184,7 @@ func TestKubernetes(t *testing.T) {
 	}
 	hosts := newHosts(t, names...)
 	for _, h := range hosts {
+		installImage(t, h)
 		installPod(t, h, p)
 		h.port = port
 	}

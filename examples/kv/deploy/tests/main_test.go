@@ -14,7 +14,14 @@ import (
 // imageDir holds the stages of the Dockerfile, which are built once for all tests.
 var imageDir = proctest.PreparedDir()
 
-func TestMain(m *testing.M) { proctest.IsolatedMain(m, buildImage) }
+func TestMain(m *testing.M) {
+	proctest.IsolatedMain(m, func(dir string) error {
+		if err := buildImage(dir); err != nil {
+			return err
+		}
+		return buildService(dir)
+	})
+}
 
 // must ends the test if err is not nil.
 func must(t *testing.T, err error) {

@@ -1,0 +1,145 @@
+package tests
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
+)
+
+// serviceBlock returns the code in a language from the manual's section on a service that embeds the library.
+func serviceBlock(language string) (string, error) {
+	page, err := os.ReadFile(filepath.Join(repository, "gossip/docs/deployment.md"))
+	if err != nil {
+		return "", err
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Your own service on Kubernetes\n")
+	_, rest, _ := strings.Cut(section, "```"+language+"\n")
+	code, _, ok := strings.Cut(rest, "```")
+	if !ok {
+		return "", fmt.Errorf("deployment.md has no %s block for the service", language)
+	}
+	return code, nil
+}
+
+// buildService builds the manual's service as dir/app. It uses the Dockerfile's flags, to share its cached packages.
+func buildService(dir string) error {
+	code, err := serviceBlock("go")
+	if err != nil {
+		return err
+	}
+	source := filepath.Join(dir, "app.go")
+	if err := os.WriteFile(source, []byte(code), 0o600); err != nil {
+		return err
+	}
+	cmd := exec.Command("go", "build", "-C", repository, "-trimpath", "-o", filepath.Join(dir, "app"), source)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	return proctest.Run(cmd)
+}
+
+func serviceManifests(t *testing.T) map[string]object {
+	t.Helper()
+	text, err := serviceBlock("yaml")
+	must(t, err)
+	return parseManifests(t, strings.NewReader(text))
+}
+
+func TestServiceManifest(t *testing.T) {
+	t.Parallel()
+	code, err := serviceBlock("go")
+	must(t, err)
+	objects := serviceManifests(t)
+	template := objects["Deployment/app"].Spec.Template
+	c := template.Spec.Containers[0]
+	checkSelectors(t, objects, template.Metadata.Labels)
+	peers := objects["Service/app-peers"].Spec
+	if peers.ClusterIP != "None" || !peers.PublishNotReadyAddresses {
+		t.Error("the service app-peers must be headless, and publish pods that are not ready")
+	}
+	for _, p := range peers.Ports {
+		if seed := "app-peers:" + c.port(t, p.TargetPort, p.Protocol); !strings.Contains(code, strconv.Quote(seed)) {
+			t.Errorf("the program does not join %s", seed)
+		}
+	}
+
+	timeouts := regexp.MustCompile(`WithTimeout\(context.Background\(\), (\d+)\*time.Second\)`).FindAllStringSubmatch(code, -1)
+	if len(timeouts) != 2 {
+		t.Fatalf("the program has the timeouts %q, want one for Shutdown and one for Leave", timeouts)
+	}
+	needed := c.Lifecycle.PreStop.Sleep.Seconds
+	for _, match := range timeouts {
+		seconds, err := strconv.Atoi(match[1])
+		must(t, err)
+		needed += seconds
+	}
+	if grace := template.Spec.TerminationGracePeriodSeconds; grace <= needed {
+		t.Errorf("the grace period is %d seconds, want more than %d", grace, needed)
+	}
+}
+
+// One new pod replaces all old ones at once. It has their data when it is ready, and sees each of them leave.
+func TestServiceReplacesAllPods(t *testing.T) {
+	t.Parallel()
+	deployment := serviceManifests(t)["Deployment/app"].Spec
+	c := deployment.Template.Spec.Containers[0]
+	ready := c.ReadinessProbe.HTTPGet
+	start := func(h *host) *daemon {
+		must(t, os.Link(filepath.Join(imageDir, "app"), filepath.Join(h.root, "app")))
+		installPod(t, h, deployment.Template.Spec)
+		return launch(t, h.command("/app"), h.ip+":"+c.port(t, ready.Port, "TCP"))
+	}
+	names := []string{"app-new"}
+	for i := range deployment.Replicas {
+		names = append(names, fmt.Sprint("app-old-", i))
+	}
+	hosts := newHosts(t, names...)
+	service := func(*host) string { return "app-peers" }
+
+	publish(hosts[1:], service)
+	var old []*daemon
+	for _, h := range hosts[1:] {
+		old = append(old, start(h))
+	}
+	for _, d := range old {
+		d.awaitOK(ready.Path)
+	}
+	put := func(value string) {
+		t.Helper()
+		if status, body := old[0].send("PUT", "/settings/color?value="+value, "", ""); status != http.StatusOK {
+			t.Fatalf("PUT: got %d %q, want status 200", status, body)
+		}
+	}
+	put("blue")
+
+	publish(hosts, service)
+	replacement := start(hosts[0])
+	check := func(want string) {
+		t.Helper()
+		if _, got := replacement.send("GET", "/settings/color", "", ""); got != strconv.Quote(want) {
+			t.Errorf("the new pod has %s, want %q", got, want)
+		}
+	}
+	replacement.awaitOK(ready.Path)
+	check("blue")
+
+	put("green")
+	for _, d := range old {
+		d.Signal(syscall.SIGTERM)
+	}
+	for _, d := range old {
+		d.WaitOK()
+	}
+	check("green")
+	for _, name := range names[1:] {
+		replacement.AwaitLine("peer=" + name + " state=left")
+	}
+	replacement.Terminate()
+}
