@@ -77,6 +77,10 @@ type View struct {
 	WaitingFor []string
 	ClockAhead time.Duration
 
+	// MajorityLost reports whether the node lacks the majority that it needs to collect deleted keys. See
+	// [Node.RetireUnreachable] and [Config.ExcludeAfter].
+	MajorityLost bool
+
 	// Writers is the number of writes currently blocked by flow control.
 	Writers int
 
@@ -165,11 +169,15 @@ func (n *Node) viewOf(ctx context.Context, name string) View {
 
 func (n *Node) ownView() View {
 	var writers int
-	s := n.status(func(*Status, core.Reader) { writers = n.throttle.Stats(time.Now()).Waiting })
+	var majorityLost bool
+	s := n.status(func(*Status, core.Reader) {
+		writers = n.throttle.Stats(time.Now()).Waiting
+		majorityLost = n.monitor.IsMajorityLost()
+	})
 	v := View{
 		Started: n.started, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
 		News: n.monitor.Delay(s.ClockAhead), Lacks: s.Pending, Lag: s.Lag, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
-		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, Writers: writers,
+		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, Writers: writers, MajorityLost: majorityLost,
 		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: n.strangers(),
 	}
 	if _, ok := n.transport.(transport.Diagnoser); ok {

@@ -98,6 +98,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} is rejecting writes: the space {{ $labels.space }} is full"
+      - alert: MajorityLost
+        expr: count by (job) (scuttlebutt_majority_lost == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The majority is lost on {{ $value }} nodes, so deleted keys are not collected"
+          description: >-
+            Bring the missing nodes back or, if they are gone for good, call RetireUnreachable (kv retire -unreachable).
+            Config.ExcludeAfter (kv -exclude-after), if set, excludes them automatically.
       - alert: DeletesWait
         expr: scuttlebutt_stable_lag_seconds > 3600
         for: 10m
@@ -107,6 +116,7 @@ groups:
           description: >-
             A tombstone uses memory until all members are known to have it. The peer label of
             scuttlebutt_collection_waiting_for names the nodes that collection waits for, and Status.Waiting gives the reasons.
+            If the majority is lost for good, call RetireUnreachable, or set Config.ExcludeAfter.
       - alert: LimitNear
         expr: max by (job, limit) (scuttlebutt_limit_used_ratio) >= 0.8
         for: 5m

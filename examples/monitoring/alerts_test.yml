@@ -222,3 +222,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: slow, node: a}
             exp_annotations: {summary: The 99th percentile of replication delay on a is 10s}
+  # A lost majority raises one alert for its cluster, unless it returns soon.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_majority_lost{job="lost",node="a"}', values: "1x10 0x5"}
+      - {series: 'scuttlebutt_majority_lost{job="lost",node="b"}', values: "1x10 0x5"}
+      - {series: 'scuttlebutt_majority_lost{job="brief",node="a"}', values: "0x5 1x3 0x6"}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: MajorityLost
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lost}
+            exp_annotations:
+              summary: The majority is lost on 2 nodes, so deleted keys are not collected
+              description: >-
+                Bring the missing nodes back or, if they are gone for good, call RetireUnreachable (kv retire -unreachable).
+                Config.ExcludeAfter (kv -exclude-after), if set, excludes them automatically.
+      - {eval_time: 12m, alertname: MajorityLost, exp_alerts: []}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -27,6 +28,16 @@ func (e *Engine) ExcludedFor(now time.Time, node string) time.Duration {
 // repeats the collections of its upstream without one. It is not safe for concurrent readers.
 func (e *Engine) NeedsMajority(now time.Time) bool {
 	return !e.upstreams.follows && !e.HasMajority(now)
+}
+
+// explainQuota adds the remedies for a lost majority to an ErrQuota, if this node has none. That applies to both
+// quotas, because the presence values and log events of departed nodes count as keys.
+func (e *Engine) explainQuota(now time.Time, err error) error {
+	if !e.cfg.Collect || !e.NeedsMajority(now) {
+		return err
+	}
+	return fmt.Errorf("%w; the majority is lost, so dead entries are not freed: "+
+		"if the missing nodes are gone for good, use RetireUnreachable; Config.ExcludeAfter, if set, excludes them automatically", err)
 }
 
 // MissingVoters returns the sorted names of the voters that are not members (R16). It takes time proportional to

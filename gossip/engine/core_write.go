@@ -77,7 +77,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		return out, nil
 	}
 	if err := s.checkQuota(updates, e.Awaited); err != nil {
-		return out, err
+		return out, e.explainQuota(now, err)
 	}
 	e.time.hlc = hlc
 	out.Changed = e.writeChanges[:0]

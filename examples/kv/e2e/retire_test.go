@@ -62,3 +62,21 @@ func TestRetireUnreachable(t *testing.T) {
 	deleteKeys(t, live, want)
 	eventuallyAll(t, "collection", live, (*process).checkCollected)
 }
+
+// With -exclude-after, the survivor of two daemons resumes collection without an operator, and says so.
+func TestExcludeAfter(t *testing.T) {
+	t.Parallel()
+	args := []string{"-report-interval", reportInterval.String(), "-remove-after", "1s", "-exclude-after", "3s"}
+	a := startDaemon(t, "a", args...)
+	b := startDaemon(t, "b", append(args, "-join", a.gossip)...)
+	procs := []*process{a, b}
+	waitForMembers(t, procs)
+	keys := putKeys(t, procs, "k/", 2)
+	waitForConvergence(t, procs)
+	b.kill()
+	deleteKeys(t, procs[:1], keys)
+	if rest := a.AwaitLine("excluding the missing nodes after -exclude-after"); !strings.Contains(rest, "peers=[b]") {
+		t.Errorf("the warning ends with %q, want it to name b", rest)
+	}
+	eventuallyAll(t, "collection", procs[:1], (*process).checkCollected)
+}

@@ -58,6 +58,8 @@ const byZone = (a, b) => !a.Zone - !b.Zone || compare(a.Zone || '', b.Zone || ''
 const byName = (a, b) => compare(a.Name, b.Name)
 const isUnhealthy = node => node.level === 'bad' || node.level === 'wait'
 const isLagging = node => milliseconds(node.Lag?.Time) >= 5000
+// Nodes before release 0.7 report a lost majority only among their reasons for waiting.
+const lacksMajority = node => node.MajorityLost || (node.Waiting || []).some(reason => reason.endsWith(': no majority'))
 
 // problemNames holds the short names of the kinds in View.Problems.
 const problemNames = new Map(Object.entries({
@@ -74,6 +76,13 @@ function findProblems (nodes) {
   const listed = new Set(nodes.map(n => n.Name))
   const unreached = new Set(here.flatMap(n => n.Unreached || []))
   const cuts = []
+  const minority = here.filter(lacksMajority).map(n => n.Name)
+  if (minority.length) {
+    const text = `The majority is lost on ${listNames(minority)}, so deleted keys are not collected. ` +
+      'Bring the missing nodes back or, if they are gone for good, call RetireUnreachable (kv retire -unreachable). ' +
+      'Config.ExcludeAfter (kv -exclude-after), if set, excludes them automatically.'
+    all.push({ level: 'bad', kind: 'Majority lost', names: minority, text })
+  }
   for (const node of nodes) {
     const name = node.Name
     const say = (level, kind, text) => all.push({ level, kind, names: [name], text })

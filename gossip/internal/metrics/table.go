@@ -29,6 +29,7 @@ type Snapshot struct {
 	ClockAhead                  time.Duration
 	Oldest                      time.Time
 	Waiting, WaitingFor         []string
+	MajorityLost                bool
 	Zone                        string
 	Unreachable                 []string
 	Problems                    []transport.Problem
@@ -260,6 +261,8 @@ var nodeMetrics = []metric{
 		func(s *Snapshot) float64 { return ageOf(s.Oldest).Seconds() }),
 	gauge("collection_blocked", "Number of reasons that tombstone collection is currently waiting.",
 		func(s *Snapshot) float64 { return float64(len(s.Waiting)) }),
+	gauge("majority_lost", "1 while this node lacks the majority that tombstone collection needs.",
+		func(s *Snapshot) float64 { return oneIf(s.MajorityLost) }),
 	family("collection_waiting_for", "1 for each node that tombstone collection is waiting for, up to 100 nodes.",
 		[]string{"peer"}, func(s *Snapshot, emit emitFunc) {
 			for _, name := range s.WaitingFor[:min(len(s.WaitingFor), maxPeerSeries)] {
