@@ -305,7 +305,8 @@ type Config struct {
 	isHolder  func() bool                   // set only for a group; see parts.Node.Adopt
 	temporary bool                          // the node exists only to serve a dump
 
-	maxReplicas int // lets tests lower engine.Config.MaxReplicas
+	parentCaller transport.Caller // for a group, its parent's transport if that opens calls
+	maxReplicas  int              // lets tests lower engine.Config.MaxReplicas
 }
 
 // FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See

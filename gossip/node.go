@@ -307,9 +307,14 @@ func (n *Node) connect(t transport.Transport) {
 		}
 		n.waiters.Check(now, e, nil)
 	}
+	caller, _ := t.(transport.Caller)
+	prober := caller
+	if prober == nil {
+		prober = cfg.parentCaller
+	}
 	n.startup = startup.Begin(n.core, startup.Config{
 		Transport: t, HasPeers: n.hasPeers, OnSynced: onSynced, HasSeeds: len(cfg.Join) > 0 || cfg.Discover != nil,
-		Refilling: n.store.NeedsRefill(), Stored: n.store.HasLoaded(),
+		Refilling: n.store.NeedsRefill(), Stored: n.store.HasLoaded(), Caller: prober, Go: n.loops.Go,
 		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval, ExcludeAfter: cfg.ExcludeAfter,
 	})
 	n.receiver = &pipeline.Receiver{
@@ -331,7 +336,6 @@ func (n *Node) connect(t transport.Transport) {
 	}
 	n.router = query.NewRouter(routing)
 	n.queries = query.New(n.core, n.router, n.answer)
-	caller, _ := t.(transport.Caller)
 	n.calls = calls.New(calls.Config{Name: cfg.Name, Transport: caller, MaxCalls: cfg.MaxCalls})
 	if linker, ok := t.(transport.Linker); ok && !cfg.RoundsOnly {
 		n.linker, n.feeder = linker, pipeline.NewFeeder(n.core, linker, n.sender, n.throttle.NoteLive)
@@ -388,8 +392,8 @@ func (n *Node) run(t transport.Transport) (err error) {
 //
 // Normally a node is synced when it has everything that a synced member had, and everything that
 // the other live members had when they first answered. It stops waiting for further answers once it has
-// 16, or after five seconds without progress. If no member is synced, as when a whole
-// cluster starts, it needs an answer from every member and seed, and everything that they had.
+// 16, or after five seconds without progress, and sooner for a member that refuses connections. If no member
+// is synced, as when a whole cluster starts, it needs an answer from every member and seed, and everything that they had.
 // Seeds that restart together can be synced before the running members find them, unless
 // [Config.JoinTimeout] is raised.
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -88,6 +89,7 @@ func (f forParts) Underreplicated() *atomic.Int64 { return &f.node.underreplicat
 
 func (f forParts) Adopt(cfg any, isHolder func() bool) {
 	c := cfg.(*Config)
+	c.parentCaller, _ = f.node.transport.(transport.Caller)
 	c.clock, c.isHolder = f.node.clock, isHolder
 	if c.ExcludeAfter == 0 && f.node.cfg.ExcludeAfter > 0 {
 		c.inheritExcludeAfter(f.node.cfg.ExcludeAfter)

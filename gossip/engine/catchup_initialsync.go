@@ -45,6 +45,7 @@ type goal struct {
 	completeness completeness
 	late         bool // the peer became a member after Await
 	stranded     bool // its latest ACK said that it waits for nodes that are gone
+	query        queryState
 
 	// Only Engine.isStuckAtLimit uses these.
 	position clock.Dot // this node's version of the first missing entry
@@ -154,7 +155,8 @@ func (is *initialSync) end() {
 //
 //   - This node has everything that some synced peer had, and everything that each live peer of
 //     [Engine.Await] had when it first sent its vector. It waits for unresponsive peers only until 16
-//     have answered, or until Config.JoinTimeout after Await and any transfer of their state.
+//     have answered, or until Config.JoinTimeout after Await and any transfer of their state. See also
+//     [Engine.NoteRefusal].
 //   - No peer is synced, as when a whole cluster starts. Then every member must have answered, none
 //     may report missing state, and this node must have everything that any of them reported,
 //     including those that have since failed. [Engine.Retire] or Config.ExcludeAfter ends the wait for
@@ -224,8 +226,7 @@ func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
 	if !is.hasSyncedState {
 		return !slices.ContainsFunc(is.silent, isLive) && !is.awaitsGone(), time.Time{}
 	}
-	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
-	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, unheard), limit
+	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, isUnheard), limit
 }
 
 // observeProgress restarts the timeouts of the sync while this node is receiving the updates in its goals,
@@ -301,7 +302,12 @@ func (e *Engine) queryMembers(now time.Time, repeat bool, out *Output) {
 		return
 	}
 	is.asked = true
-	e.querySome(now, is.silent, func(p *peer) bool { return p.goal.epoch == 0 || (repeat && !is.hasSyncedState) }, out)
+	e.querySome(now, is.silent, func(p *peer) bool {
+		if p.goal.query.firstAt.IsZero() {
+			p.goal.query.firstAt = now
+		}
+		return p.goal.epoch == 0 || (repeat && !is.hasSyncedState)
+	}, out)
 }
 
 // querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted

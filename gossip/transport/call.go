@@ -23,7 +23,8 @@ type Caller interface {
 	//
 	// The error wraps [ErrNoPeer] if the member is unknown, has failed or left, or is this node;
 	// [errors.ErrUnsupported] if it runs a release without calls; [ErrClosed]; the context's error; or
-	// the network's error.
+	// the network's error. A node that is catching up calls the members that don't answer it, and stops
+	// waiting for those that refuse the connection.
 	Call(ctx context.Context, member string) (net.Conn, error)
 
 	// HandleCalls sets the function that receives each incoming call, along with the caller's name. A

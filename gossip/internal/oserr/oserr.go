@@ -35,6 +35,15 @@ var (
 		},
 	}
 
+	// Refused means that nothing listens at the address, or that a firewall rejects the connection.
+	Refused = Class{
+		posix: []syscall.Errno{syscall.ECONNREFUSED},
+		windows: []syscall.Errno{
+			1225,  // ERROR_CONNECTION_REFUSED
+			10061, // WSAECONNREFUSED
+		},
+	}
+
 	// Unroutable means that this machine has no route, source address, or support for an IP version.
 	Unroutable = Class{
 		posix: []syscall.Errno{syscall.ENETUNREACH, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT},
@@ -77,6 +86,9 @@ var (
 		},
 	}
 )
+
+// ErrUndialable accompanies the error of a dial that is expected to fail even while the peer is running.
+var ErrUndialable = errors.New("the member has announced that it cannot be dialed")
 
 // goos is a variable so that tests can check the codes of Windows on any system.
 var goos = runtime.GOOS

@@ -17,6 +17,7 @@ func TestCodes(t *testing.T) {
 		"address in use":      {AddrInUse, syscall.EADDRINUSE, 10048},
 		"reset":               {Hangup, syscall.ECONNRESET, 10054},
 		"write after a reset": {Hangup, syscall.EPIPE, 10053},
+		"refused":             {Refused, syscall.ECONNREFUSED, 10061},
 		"no route":            {Unroutable, syscall.ENETUNREACH, 10051},
 		"no source address":   {Unroutable, syscall.EADDRNOTAVAIL, 10049},
 		"no IPv6":             {Unroutable, syscall.EAFNOSUPPORT, 10047},

@@ -35,6 +35,10 @@ const (
 type Config struct {
 	// Transport decides when the wait for the seeds is over. The Tracker tells it when the node is synced.
 	Transport transport.Transport
+	// Caller, if not nil, opens the calls that show whether a silent member has exited.
+	Caller transport.Caller
+	// Go starts a goroutine for which the node waits when it closes.
+	Go func(func())
 	// HasPeers reports whether the transport knows another live member.
 	HasPeers func() bool
 	// OnSynced is called once, with core.Mu held, when the initial sync completes.
@@ -180,6 +184,7 @@ func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done boo
 		close(t.admitted)
 		t.admitted = nil
 	}
+	t.probeSilent(now, e)
 	if !t.IsSynced() {
 		if e.IsTransferring(now) {
 			t.progressAt = now

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
@@ -45,6 +46,9 @@ func (t *Transport) call(ctx context.Context, member string) (net.Conn, error) {
 			return nil, errMemberReplaced
 		}
 		c, err := t.socks.dial(ctx, p.Addr.String())
+		if oserr.Refused.Match(err) && len(p.Details.Relays) > 0 {
+			return nil, fmt.Errorf("%w: %w", oserr.ErrUndialable, err)
+		}
 		if err != nil {
 			return nil, err
 		}

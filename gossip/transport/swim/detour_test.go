@@ -1,12 +1,14 @@
 package swim_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
@@ -90,6 +92,21 @@ func TestUDPStopsAndReturns(t *testing.T) {
 				t.Errorf("%s still says that it lacks UDP", h.name)
 			}
 		}
+	})
+}
+
+// A refused call shows that a member has exited, unless the member uses relays.
+func TestRefusedCalls(t *testing.T) {
+	virtual(t, func(t *testing.T, nw network) {
+		s := &site{nw: nw}
+		s.grow(2, healthy)
+		s.grow(1, behindNAT)
+		s.hosts[2].rejectsTCP.Store(true)
+		if _, err := s.hosts[0].tr.Call(t.Context(), s.hosts[2].name); !errors.Is(err, oserr.ErrUndialable) {
+			t.Errorf("a call to a member with relays returned %v, want ErrUndialable", err)
+		}
+		s.hosts[1].node.Close()
+		within(t, 3*time.Second, "syncing", s.add(healthy).node.Synced)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ type host struct {
 
 	noUDPIn, noUDPOut atomic.Bool
 	noTCPIn           atomic.Bool
+	rejectsTCP        atomic.Bool
 	suspended         atomic.Bool // nothing comes out, but connections stay open
 }
 
@@ -127,6 +129,9 @@ func (s *site) at(addr string) *host {
 }
 
 func (s *site) dial(ctx context.Context, from *host, addr string) (net.Conn, error) {
+	if s.at(addr).rejectsTCP.Load() {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+	}
 	if s.at(addr).noTCPIn.Load() || from.suspended.Load() {
 		select {
 		case <-time.After(3 * time.Second): // the default DialTimeout

@@ -77,7 +77,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/reload":                  {"gossip/internal/core"},
 	"gossip/internal/roster":                  {"clock", "gossip/engine", "gossip/transport", "gossip/transport/swim", "model"},
 	"gossip/internal/secure":                  {},
-	"gossip/internal/startup":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/progress", "gossip/transport"},
+	"gossip/internal/startup":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/oserr", "gossip/internal/progress", "gossip/transport"},
 	"gossip/internal/streamio":                {},
 	"gossip/internal/streamsync":              {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/pipeline", "gossip/internal/streamio", "gossip/store", "gossip/transport", "gossip/wire"},
 	"gossip/internal/testca":                  {},

@@ -1,0 +1,49 @@
+package engine
+
+import "time"
+
+// Membership lists a process that has exited as alive for some seconds. The initial sync need not wait for it, if the
+// caller finds that its address refuses connections. A firewall can refuse them too, so the member must
+// first have had the time to answer a query.
+
+// minQuerySilence is how long a query must go unanswered before the member may count as exited.
+const minQuerySilence = 700 * time.Millisecond
+
+// A queryState describes the queries to a member that has not answered.
+type queryState struct {
+	firstAt time.Time // when queryMembers first chose it, or zero
+	taken   bool      // TakeSilentMembers has returned it
+	refuses bool      // see NoteRefusal
+}
+
+// isUnheard reports whether a node that has the state of a synced peer still waits for the first answer of p.
+func isUnheard(p *peer) bool {
+	return isLive(p) && p.goal.epoch == 0 && !p.goal.late && !p.goal.query.refuses
+}
+
+// TakeSilentMembers returns the members whose answers are late, once the initial sync has the state of a synced peer.
+// It returns each member once per sync. The caller may try to connect to them; see [Engine.NoteRefusal].
+func (e *Engine) TakeSilentMembers(now time.Time) (names []string) {
+	is := &e.initialSync
+	if !is.hasSyncedState || is.hasAskedEnough(now) {
+		return nil
+	}
+	timeout := max(minQuerySilence, 4*e.replyDelay)
+	for _, p := range is.silent {
+		q := &p.goal.query
+		isLate := !q.firstAt.IsZero() && now.Sub(q.firstAt) >= timeout
+		if isUnheard(p) && isLate && !q.taken {
+			q.taken = true
+			names = append(names, p.name)
+		}
+	}
+	return names
+}
+
+// NoteRefusal tells the engine that a member from [Engine.TakeSilentMembers] has refused a connection. The initial sync
+// stops waiting for its answer. If it answers anyway, its state is awaited as usual.
+func (e *Engine) NoteRefusal(name string) {
+	if p := e.peers.byName[name]; p != nil && p.goal != nil && p.goal.query.taken {
+		p.goal.query.refuses = true
+	}
+}
