@@ -252,6 +252,8 @@ func (n *Node) status(more func(*Status, core.Reader)) (s Status) {
 	s.Synced = n.startup.IsSynced()
 	if n.startup.LacksSource(now) {
 		s.Problems = append(slices.Clip(s.Problems), refillProblem)
+	} else if text := n.startup.SourceProblem(); text != "" {
+		s.Problems = append(slices.Clip(s.Problems), transport.Problem{Kind: transport.ProblemSource, Text: text})
 	}
 	s.ClockAhead, _ = e.ClockAhead()
 	more(&s, e)

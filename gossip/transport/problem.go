@@ -45,6 +45,9 @@ const (
 	ProblemRefill ProblemKind = "refill"
 	// ProblemSeed means that the node has peers, but that one of its seeds does not answer.
 	ProblemSeed ProblemKind = "seed"
+	// ProblemSource means that the node cannot catch up, because the nodes that have the data are gone.
+	// The node reports it, not the transport.
+	ProblemSource ProblemKind = "source"
 )
 
 // ProblemLimit means that the node has used at least 80% of a limit that a cluster can reach as it ages.

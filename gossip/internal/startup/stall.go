@@ -1,10 +1,12 @@
 package startup
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 )
 
@@ -32,7 +34,28 @@ func (sourceError) Unwrap() error { return core.ErrStalled }
 func (t *Tracker) checkSources() error {
 	e := t.core.Lock()
 	defer t.core.Unlock()
-	now := time.Now()
+	return t.diagnose(time.Now(), e)
+}
+
+// reviewSources updates the result of SourceProblem, which cannot ask the engine under a read lock.
+func (t *Tracker) reviewSources(now time.Time, e *engine.Engine) {
+	if now.Sub(t.reviewedAt) >= progressPoll {
+		t.reviewedAt = now
+		t.sourceErr = t.diagnose(now, e)
+	}
+}
+
+// SourceProblem explains why the initial sync has no source, or returns "" if none is overdue. core.Mu must be held.
+func (t *Tracker) SourceProblem() string {
+	var cause sourceError
+	if t.IsSynced() || !errors.As(t.sourceErr, &cause) {
+		return ""
+	}
+	return string(cause)
+}
+
+// diagnose is checkSources for a caller that holds core.Mu.
+func (t *Tracker) diagnose(now time.Time, e *engine.Engine) error {
 	if _, synced := e.SyncSources(); synced || e.IsTransferring(now) {
 		return nil
 	}
@@ -58,7 +81,7 @@ func (t *Tracker) checkSources() error {
 			": bring one back; to continue without the data, Retire them or call RetireUnreachable on this node, or set Config.ExcludeAfter on all nodes")
 	}
 	if names := e.OverduePeers(now); len(names) > 0 {
-		return sourceError("it waits for members that don't answer, or lack data themselves" + listNames(names) +
+		return sourceError("this node waits for members that don't answer, or lack data themselves" + listNames(names) +
 			": bring back a node that has the data; to continue without it, see Status.Problems and call RetireUnreachable on those members, or stop them")
 	}
 	return nil

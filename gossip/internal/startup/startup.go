@@ -73,6 +73,9 @@ type Tracker struct {
 	alive        int      // the number of live peers
 	catchUp      *catchUp // nil unless CatchUp has started one
 
+	sourceErr  error // see reviewSources
+	reviewedAt time.Time
+
 	listRequested, listFetched bool // see awaitsMemberList
 }
 
@@ -190,6 +193,7 @@ func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done boo
 			t.progressAt = now
 		}
 		if complete, due := t.isComplete(now, e); !complete {
+			t.reviewSources(now, e)
 			return claimBefore(now, due, e), false
 		}
 		if counted, due := e.ClaimVote(now); !counted {

@@ -61,6 +61,9 @@ func (c *strandedCluster) wantSynced(timeout time.Duration) {
 		if err := n.Synced(within(c.t, timeout)); err != nil {
 			c.t.Fatalf("Synced on %s: %v", n.Name, err)
 		}
+		if got := n.Status().Problems; len(got) > 0 {
+			c.t.Errorf("%s has the problems %v; want none", n.Name, got)
+		}
 	}
 	isClean := func(n *fixture.Node) bool { return n.Status().Clean }
 	fixture.Eventually(c.t, 10*time.Minute, "all nodes are clean", fixture.All(c.nodes, isClean))
@@ -125,6 +128,9 @@ func TestStrandedByDeparture(t *testing.T) {
 		})
 		later := c.start("later")
 		wantStalled(t, later, "RetireUnreachable")
+		if got := later.Status().Problems; len(got) != 1 || got[0].Kind != "source" {
+			t.Errorf("the problems are %v; want one of the kind source", got)
+		}
 		_, err := later.RetireUnreachable(t.Context())
 		fixture.Must(t, err)
 		c.wantSynced(time.Minute)
