@@ -119,7 +119,7 @@ func (e *Engine) goneSources(now time.Time) []string {
 	if !is.isStranded() {
 		return nil
 	}
-	names := slices.AppendSeq(is.awaitedNames(hasFailed), maps.Keys(is.lost))
+	names := slices.AppendSeq(is.awaitedNames(hasFailed), maps.Keys(is.lost)) // order: sorted below
 	if is.awaitsAny(isStrandedPeer) {
 		names = append(names, e.MissingVoters(now)...)
 	}

@@ -179,14 +179,14 @@ func TestNewcomersWaitForHolder(t *testing.T) {
 				wantError(t, "Synced", first.Synced(within(t, time.Minute)), context.DeadlineExceeded)
 				x.crash()
 				second := c.start("x").join("g", stored)
-				wantError(t, "Synced after a restart", second.Synced(within(t, 30*time.Minute)), context.DeadlineExceeded)
+				wantError(t, "Synced after a restart", second.Synced(within(t, 30*time.Minute)), gossip.ErrStalled)
 				b.awaitMembers("g", "a* b+ x+")
 
 				a = c.start("a")
 				if got := a.Stored(); !slices.Equal(got, []string{"g"}) {
 					t.Fatalf("Stored = %q, want g", got)
 				}
-				wantError(t, "Synced before the holder joins", first.Synced(within(t, time.Minute)), context.DeadlineExceeded)
+				wantError(t, "Synced before the holder joins", first.Synced(within(t, time.Minute)), gossip.ErrStalled)
 				a.join("g", stored)
 				for _, r := range []*replica{first, second} {
 					fixture.Must(t, r.Synced(within(t, 2*time.Minute)))

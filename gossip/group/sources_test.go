@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
@@ -42,7 +43,7 @@ func TestForgetSuccessorOfSource(t *testing.T) {
 				b.crash()
 				time.Sleep(time.Minute)
 				resume()
-				wantError(t, "Synced before Forget", r.Synced(within(t, 30*time.Minute)), context.DeadlineExceeded)
+				wantError(t, "Synced before Forget", r.Synced(within(t, 30*time.Minute)), gossip.ErrStalled)
 				fixture.Must(t, x.Forget(t.Context(), "g", "b"))
 				fixture.Must(t, r.Synced(within(t, time.Minute)))
 			})
@@ -61,7 +62,7 @@ func TestForgetKeepsUnreachableSource(t *testing.T) {
 		resume()
 		for range 2 {
 			fixture.Must(t, x.Forget(t.Context(), "g", "b"))
-			wantError(t, "Synced", r.Synced(within(t, 15*time.Minute)), context.DeadlineExceeded)
+			wantError(t, "Synced", r.Synced(within(t, 15*time.Minute)), gossip.ErrStalled)
 		}
 		c.net.Partition()
 		fixture.Must(t, r.Synced(within(t, 5*time.Minute)))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"unique"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -195,8 +197,14 @@ func (s *streamTable) remove(st *stream) {
 // state-end event starts only once synced returns, so that the state before the event is complete.
 func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
 	defer st.end()
-	if st.config.stateEnd && synced(ctx) != nil {
-		return
+	if st.config.stateEnd {
+		err := synced(ctx)
+		for errors.Is(err, gossip.ErrStalled) { // the node keeps trying
+			err = synced(ctx)
+		}
+		if err != nil {
+			return
+		}
 	}
 	var text bytes.Buffer
 	data := json.NewEncoder(&text)

@@ -118,8 +118,8 @@ func TestSourceIsLostDuringFetch(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var backup bytes.Buffer
-		if err := b.Backup(ctx, &backup); !errors.Is(err, context.DeadlineExceeded) || backup.Len() > 0 {
-			t.Errorf("Backup wrote %d bytes and returned %v, want nothing and a timeout", backup.Len(), err)
+		if err := b.Backup(ctx, &backup); !errors.Is(err, gossip.ErrStalled) || backup.Len() > 0 {
+			t.Errorf("Backup wrote %d bytes and returned %v, want nothing and ErrStalled", backup.Len(), err)
 		}
 
 		net.Heal()
