@@ -244,7 +244,9 @@ func (c *checker) checkLoss(n *Node, e *record) {
 	replaces := func(w *record) bool {
 		reissued := w.isReissue && w.isCopyOf(e)
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
-		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w)
+		// It also does if it had expired, and was collected by a side that has excluded the other.
+		wasCollected := w.collected != nil && c.sim.counts[countForcedExclusion] > 0
+		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w) || wasCollected
 		if w.Space != e.Space {
 			return false
 		}

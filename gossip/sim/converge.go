@@ -43,7 +43,8 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 //   - All nodes are clean, agree on which incarnations are retired, and have always had correct
 //     clocks.
 //   - No node has restarted from its disk, which may have lost data and so forced a resync.
-//   - No node lacks an update that has been collected, which forces a resync.
+//   - No node lacks an update that has been collected, which forces a resync. No node has excluded
+//     others without a majority, after which it may lack one unknowingly.
 //   - Messages are neither lost nor late, bandwidth is not limited, and every digest fits in one
 //     message.
 //   - The updates that any node lacks fit in one budget and one catch-up window.
@@ -56,7 +57,7 @@ func (s *Sim) Bound() time.Duration {
 	interval, budget := time.Duration(0), math.MaxInt
 	restored := s.cfg.Disk != nil && s.counts[countRestartWithState] > 0
 	simple := s.counts[countSkew] == 0 && !restored && s.cfg.LinkOf == nil && s.cfg.Link.Loss == 0 && s.cfg.Link.Late == 0 &&
-		s.cfg.Link.Bandwidth == 0 && s.check != nil
+		s.cfg.Link.Bandwidth == 0 && s.check != nil && s.counts[countForcedExclusion] == 0
 	for _, n := range s.upNodes {
 		interval = max(interval, n.interval)
 		budget = min(budget, n.budget)
