@@ -125,10 +125,11 @@ func (n *Node) trackMembers() {
 	var flushed chan struct{} // the request that this batch serves, if any
 	for {
 		changes, changed := tracker.Changes()
+		departed := roster.Departed(changes) // first, because ChangedPeers modifies the list
 		now, members := time.Now(), roster.ChangedPeers(changes)
 		n.counters.SetZones(n.cfg.Zone, members)
 		states := peers.Update(now, members)
-		n.setPeers(states, members, peers.NewDetails(members), peers.Alive())
+		n.setPeers(states, members, peers.NewDetails(members), departed, peers.Alive())
 		n.membersChanged.Store(&changed)
 		if flushed != nil {
 			close(flushed)
@@ -183,7 +184,7 @@ func (n *Node) hasPendingMembers() bool {
 }
 
 // setPeers applies one batch of membership changes, after which the given number of peers are alive.
-func (n *Node) setPeers(changes []roster.Change, members, details []transport.Member, alive int) {
+func (n *Node) setPeers(changes []roster.Change, members, details []transport.Member, departed []string, alive int) {
 	var neighbors []string
 	// The only error is ErrClosed.
 	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
@@ -201,6 +202,7 @@ func (n *Node) setPeers(changes []roster.Change, members, details []transport.Me
 			e.SetFormat(m.Name, engine.Format(m.Format))
 			e.SetZone(m.Name, m.Zone)
 		}
+		e.NoteLeft(now, departed...)
 		n.startup.SetPeers(now, e, alive)
 		n.notifyStandings(changed)
 		n.throttle.SetPeers(now, alive)

@@ -48,7 +48,8 @@ const (
 //
 // Leave announces the departure even if the handoff has failed or a disk hangs. If the context ends, Leave stops
 // the handoff, and gives the announcement one more second. [Node.Close] interrupts both. If the handoff
-// was cut short, the error wraps the context's error. The node is closed in every case.
+// was cut short, the error wraps the context's error. The node is closed in every case. Even without a handoff, the
+// announcement lets the remaining members keep their majority, unless they still needed this node to catch up.
 //
 // Leave returns an error that wraps [ErrNotHandedOver] if writes or deletes that are only in this node's
 // memory may be lost, or if no other live store has one of its pinned blobs. Keys in a working [Config.Dir]

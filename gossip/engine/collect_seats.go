@@ -28,6 +28,7 @@ func (e *Engine) hurrySeats(now time.Time) {
 		// No majority has excluded this node. It only shares its name with a writer in imported data.
 		e.changeSeats(now, []message.Seat{FirstSeat(self, true)})
 	}
+	e.excludeDeparted(now)
 	v := e.voters.view(now)
 	if !v.HasSeatWork() || now.Sub(e.voters.seatsCheckedAt).Abs() < time.Duration(v.Others)*seatCheckPerNode {
 		return
@@ -62,12 +63,16 @@ func (e *Engine) reportSeats(now time.Time, v members.View) {
 	e.publishReport(now, v, maxSafe)
 }
 
+// isBlank reports whether this node started empty and is not synced yet. It then excludes no voter, because that
+// voter may know of deletes that this node lacks.
+func (e *Engine) isBlank() bool {
+	return e.claim.isNewcomer || (e.initialSync.starting && !e.state.restored)
+}
+
 // beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.
 func (e *Engine) beginSeatChanges(now time.Time) {
-	// A failed voter may know of deletes that a blank node lacks.
-	isBlank := e.claim.isNewcomer || (e.initialSync.starting && !e.state.restored)
 	awaitsRetirement := now.Sub(e.voters.departedAt).Abs() < departureRounds*e.cfg.MinInterval
-	if e.peers.counts.legacy == 0 && !isBlank && !awaitsRetirement && !e.mayBeCutOff(now) {
+	if e.peers.counts.legacy == 0 && !e.isBlank() && !awaitsRetirement && !e.mayBeCutOff(now) {
 		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
 	}
 }

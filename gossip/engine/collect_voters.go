@@ -22,6 +22,8 @@ type voters struct {
 	peers  *peerTable
 	hasher *updates.Hasher
 
+	departures map[string]departure // the nodes that have left, and may still be voters
+
 	census          members.Census // call Touch for a node whenever an input of describe changes
 	reports         members.Reports
 	seats           members.Seats

@@ -73,7 +73,7 @@
 // Collection (collect_*.go) drops the tombstones and vector entries that no member needs.
 //
 //  1. collect_collector.go decides when to collect, using collect_reports.go. collect_tombstones.go collects.
-//  2. collect_voters.go and collect_seats.go decide which nodes must agree.
+//  2. collect_voters.go, collect_seats.go, and collect_departures.go decide which nodes must agree.
 //  3. collect_retire.go and collect_pruning.go remove incarnations that have ended.
 //
 // Repair (repair_*.go) corrects a node that has missed a collection, or has lost an update.

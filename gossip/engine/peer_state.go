@@ -199,6 +199,7 @@ func (e *Engine) forgetIncarnation(p *peer) {
 // listPeer makes the named node a peer with the given state and role, and returns it. It returns nil
 // if there is no room for the peer.
 func (e *Engine) listPeer(now time.Time, name string, s PeerState, r role) *peer {
+	delete(e.voters.departures, name) // a new process has the name
 	if len(e.peers.byName) >= e.cfg.MaxPeers && e.peers.byName[name] == nil {
 		e.evictNonMember()
 	}

@@ -1,6 +1,7 @@
 package group_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -100,5 +101,19 @@ func TestKeepsMemberThatMayHaveCopy(t *testing.T) {
 			fixture.StartBare(t, c.net, "b")
 			mustKeep(a.sync("g", stored))
 		})
+	})
+}
+
+func TestCollectsAfterLateLeaveOfParent(t *testing.T) {
+	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+		a := c.start("a")
+		gone, r := a.sync("g", cfg), c.start("b").sync("g", cfg)
+		want := gone.fill("k", 3)
+		r.await(want)
+		wantError(t, "Leave", a.node.Leave(within(t, 0)), context.DeadlineExceeded)
+		fixture.Must(t, r.m.Set(t.Context(), "deleted", "v"))
+		fixture.Must(t, r.m.Delete(t.Context(), "deleted"))
+		fixture.Eventually(t, 2*time.Minute, "the tombstone is collected", func() bool { return r.Status().Spaces[0].Updates == len(want) })
+		r.mustHave(want)
 	})
 }

@@ -42,6 +42,21 @@ func (s *Sim) Leave(n *Node) {
 	s.after(0, func() { s.pollHandoff(n, h) })
 }
 
+// LeaveWithin is like [Sim.Leave] with a context that ends after timeout. The node then announces its
+// departure, even if the handoff is incomplete.
+func (s *Sim) LeaveWithin(n *Node, timeout time.Duration) {
+	s.Leave(n)
+	h := n.handoff
+	if h == nil {
+		return
+	}
+	s.after(timeout, func() {
+		if n.handoff == h && n.state == running {
+			s.depart(n)
+		}
+	})
+}
+
 // pollHandoff advances a handoff, and schedules its next step. It mirrors the loop in package
 // gossip/internal/handoff.
 func (s *Sim) pollHandoff(n *Node, h *handoff) {

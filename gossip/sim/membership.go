@@ -41,6 +41,9 @@ func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 	if state == engine.PeerAlive {
 		at.engine.SetZone(peer.name, peer.zone)
 	}
+	if state == engine.PeerRemoved && peer.membership() == engine.PeerRemoved {
+		at.engine.NoteLeft(at.Clock(), peer.name)
+	}
 	at.notifyMemberWatchers(peer.name)
 	at.reschedule()
 	s.updateLinks()

@@ -52,7 +52,8 @@ const (
 	Suspect
 	// Failed means that the member has crashed or is unreachable. It may return.
 	Failed
-	// Left means that the member announced that it was leaving the cluster.
+	// Left means that the member announced that it was leaving the cluster. It then stops counting toward the
+	// majority, so a transport must not report this state for a member that is merely unreachable.
 	Left
 )
 

@@ -54,6 +54,16 @@ func (l *listTracker) compare(all []transport.Member) (c transport.Changes) {
 	return c
 }
 
+// Departed returns the names of the members that have announced their departure. A forgotten member has not.
+func Departed(c transport.Changes) (names []string) {
+	for _, m := range c.Members {
+		if m.State == transport.Left {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
 // ChangedPeers returns the other members that have changed. A forgotten member counts as having left.
 func ChangedPeers(c transport.Changes) []transport.Member {
 	all := slices.DeleteFunc(c.Members, func(m transport.Member) bool { return m.Self })

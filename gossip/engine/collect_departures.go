@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// A node retires itself only after a complete handoff. If it leaves without one, a majority excludes it like a failed
+// voter. This file covers the case in which no majority remains. None is needed, because a node that has announced its
+// departure is not running behind a partition (R16).
+//
+// The node is excluded rather than retired, because a retirement states a final version, which only that node knows.
+// Await and Synced would give up on later writes that its disk or another peer still has.
+
+// A departure records when this node learned that another had left.
+type departure struct {
+	at  time.Time
+	hlc clock.Timestamp // a later report comes from a process that has started since
+}
+
+// NoteLeft records that nodes have announced their departure, so that they cannot cost the others their majority.
+// Call it after [Engine.SetPeer] has removed them, and never for a node that has merely failed or been forgotten.
+func (e *Engine) NoteLeft(now time.Time, names ...string) {
+	if !e.cfg.Collect || e.cfg.Silent || len(names) == 0 {
+		return
+	}
+	vs := &e.voters
+	if vs.departures == nil {
+		vs.departures = map[string]departure{}
+	}
+	for _, name := range names {
+		p := e.peers.byName[name]
+		isListed := name == e.state.self.Node || (p != nil && p.state != PeerRemoved)
+		if !isListed && len(vs.departures) < e.cfg.MaxPeers {
+			vs.departures[name] = departure{at: now, hlc: e.time.now(now)}
+		}
+	}
+	e.excludeDeparted(now)
+}
+
+// excludeDeparted excludes the voters that have left, if that restores the majority.
+func (e *Engine) excludeDeparted(now time.Time) {
+	vs := &e.voters
+	if len(vs.departures) == 0 || e.isBlank() {
+		return
+	}
+	maps.DeleteFunc(vs.departures, func(name string, d departure) bool {
+		r := vs.reports.Of(name)
+		hasReturned := r != nil && r.HLC > d.hlc
+		return hasReturned || e.IsGone(name)
+	})
+	v := vs.view(now)
+	if v.HasMajority() || e.peers.counts.legacy > 0 {
+		return
+	}
+	// If the whole cluster is stopping, any majority of its nodes should be able to start it again.
+	if e.handoff.started && len(e.HandoffReceivers()) == 0 {
+		return
+	}
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(vs.departures)) {
+		isRecent := now.Sub(vs.departures[name].at).Abs() < departureRounds*e.cfg.MinInterval
+		retirementMayArrive := isRecent && len(e.peers.alive) > 0
+		if !retirementMayArrive {
+			names = append(names, name)
+		}
+	}
+	e.changeSeats(now, v.ExcludeDeparted(names, e.time.now(now)))
+}
