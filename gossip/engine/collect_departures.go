@@ -50,7 +50,9 @@ func (e *Engine) excludeDeparted(now time.Time) {
 	maps.DeleteFunc(vs.departures, func(name string, d departure) bool {
 		r := vs.reports.Of(name)
 		hasReturned := r != nil && r.HLC > d.hlc
-		return hasReturned || e.IsGone(name)
+		// A delayed message can still reveal an incarnation that this node did not know of, and make it a voter.
+		staysGone := now.Sub(d.at).Abs() >= e.cfg.Timeout && e.IsGone(name)
+		return hasReturned || staysGone || vs.seats.IsExcluded(name)
 	})
 	v := vs.view(now)
 	if v.HasMajority() || e.peers.counts.legacy > 0 {
@@ -64,7 +66,7 @@ func (e *Engine) excludeDeparted(now time.Time) {
 	for _, name := range slices.Sorted(maps.Keys(vs.departures)) {
 		isRecent := now.Sub(vs.departures[name].at).Abs() < departureRounds*e.cfg.MinInterval
 		retirementMayArrive := isRecent && len(e.peers.alive) > 0
-		if !retirementMayArrive {
+		if !retirementMayArrive && !e.IsGone(name) {
 			names = append(names, name)
 		}
 	}

@@ -3,15 +3,17 @@ package sim_test
 import (
 	"flag"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
 var departureSeeds = flag.Int("departure-seeds", 2, "how many seeds TestSwarmOfDepartures tries")
 
 // All invariants hold, and collection resumes, when most nodes leave at once without the time for a handoff.
+// Odd seeds add partitions and other faults, which may cost the majority.
 func TestSwarmOfDepartures(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "departure-seeds", *departureSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
@@ -21,7 +23,15 @@ func TestSwarmOfDepartures(t *testing.T) {
 			}
 			s.scaleDown()
 		}
-		return recovering(fault, &disks[0], engine.Unsafe{})(seed, trace)
+		// A handoff with release 0.3 can end before the receiver knows of the collected deletes (D1).
+		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true}.run(seed, trace)
+		if err != nil || seed%2 == 1 {
+			return s, err
+		}
+		return s, s.Until(time.Minute, "all tombstones are collected, or no node is left to repair the others", func() bool {
+			canRepair := func(n *sim.Node) bool { return n.Up() && !n.Engine().IsUnsure() }
+			return tombstones(s.Nodes()) == 0 || !slices.ContainsFunc(s.Nodes(), canRepair)
+		})
 	})
 }
 

@@ -29,6 +29,7 @@ type swarmOptions struct {
 	strands     bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
 	initialSync bool                              // every cluster has sim.Config.InitialSync, and only excludes gives it ExcludeAfter
 	excludes    bool                              // every cluster has ExcludeAfter, instead of only some
+	unmixed     bool                              // no node acts as an earlier release
 	mainFault   func(*swarm)                      // the main fault of a recovery swarm
 }
 
@@ -163,6 +164,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	switch {
 	case opts.revivals: // an incarnation is revived only if no such node has learned of its pruning
 		s.drawReleases(&cfg, releases, func(node string) bool { return node == s.name(0) })
+	case opts.unmixed:
 	case opts.mainFault != nil: // deleted values may come back in a cluster with the first two releases
 		s.drawReleases(&cfg, releases[2:], isEven)
 	default:
