@@ -17,9 +17,14 @@ import (
 
 // A departure records when this node learned that another had left.
 type departure struct {
-	at  time.Time
-	hlc clock.Timestamp // a later report comes from a process that has started since
+	at    time.Time
+	hlc   clock.Timestamp
+	epoch uint64 // the latest known epoch of the node that left
 }
+
+// precedes reports whether r comes from a process that has started since. Neither test is enough alone: the node
+// that left may have had a fast clock, or an epoch that this node did not know.
+func (d departure) precedes(r *Report) bool { return r.Member.Epoch > d.epoch && r.HLC > d.hlc }
 
 // NoteLeft records that nodes have announced their departure, so that they cannot cost the others their majority.
 // Call it after [Engine.SetPeer] has removed them, and never for a node that has merely failed or been forgotten.
@@ -35,7 +40,7 @@ func (e *Engine) NoteLeft(now time.Time, names ...string) {
 		p := e.peers.byName[name]
 		isListed := name == e.state.self.Node || (p != nil && p.state != PeerRemoved)
 		if !isListed && len(vs.departures) < e.cfg.MaxPeers {
-			vs.departures[name] = departure{at: now, hlc: e.time.now(now)}
+			vs.departures[name] = departure{at: now, hlc: e.time.now(now), epoch: max(vs.former[name], e.state.lastEpoch(name))}
 		}
 	}
 	e.excludeDeparted(now)
@@ -49,10 +54,10 @@ func (e *Engine) excludeDeparted(now time.Time) {
 	}
 	maps.DeleteFunc(vs.departures, func(name string, d departure) bool {
 		r := vs.reports.Of(name)
-		hasReturned := r != nil && r.HLC > d.hlc
-		// A delayed message can still reveal an incarnation that this node did not know of, and make it a voter.
+		hasReturned := r != nil && d.precedes(r)
+		// A delayed message can still make the node a voter, by revealing a readmission or an unknown incarnation.
 		staysGone := now.Sub(d.at).Abs() >= e.cfg.Timeout && e.IsGone(name)
-		return hasReturned || staysGone || vs.seats.IsExcluded(name)
+		return hasReturned || staysGone
 	})
 	v := vs.view(now)
 	if v.HasMajority() || e.peers.counts.legacy > 0 {
