@@ -46,7 +46,7 @@ func (e *Engine) NoteLeft(now time.Time, names ...string) {
 	e.excludeDeparted(now)
 }
 
-// excludeDeparted excludes the voters that have left, if that restores the majority.
+// excludeDeparted excludes the voters that have left, if the members are a majority without them.
 func (e *Engine) excludeDeparted(now time.Time) {
 	vs := &e.voters
 	if len(vs.departures) == 0 || e.isBlank() {
@@ -59,8 +59,11 @@ func (e *Engine) excludeDeparted(now time.Time) {
 		staysGone := now.Sub(d.at).Abs() >= e.cfg.Timeout && e.IsGone(name)
 		return hasReturned || staysGone
 	})
+	// A node that alone saw a departure acts at once, because it may be replaced before a vote ends.
+	knowsPeer := slices.ContainsFunc(e.peers.alive, func(p *peer) bool { return !p.lastHeard.IsZero() })
 	v := vs.view(now)
-	if v.HasMajority() || e.peers.counts.legacy > 0 {
+	leftToVote := knowsPeer && v.HasMajority()
+	if leftToVote || e.peers.counts.legacy > 0 {
 		return
 	}
 	// If the whole cluster is stopping, any majority of its nodes should be able to start it again.
@@ -70,7 +73,7 @@ func (e *Engine) excludeDeparted(now time.Time) {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(vs.departures)) {
 		isRecent := now.Sub(vs.departures[name].at).Abs() < departureRounds*e.cfg.MinInterval
-		retirementMayArrive := isRecent && len(e.peers.alive) > 0
+		retirementMayArrive := isRecent && knowsPeer
 		if !retirementMayArrive && !e.IsGone(name) {
 			names = append(names, name)
 		}
