@@ -46,6 +46,13 @@ func (e *Engine) NoteLeft(now time.Time, names ...string) {
 	e.excludeDeparted(now)
 }
 
+// discountLateReport keeps a report that arrives after its author has left from making the author a member again.
+func (vs *voters) discountLateReport(r *Report) {
+	if d, ok := vs.departures[r.Member.Node]; ok && !d.precedes(r) {
+		vs.reports.MarkGone(r.Member.Node, r.HLC)
+	}
+}
+
 // excludeDeparted excludes the voters that have left, if the members are a majority without them.
 func (e *Engine) excludeDeparted(now time.Time) {
 	vs := &e.voters

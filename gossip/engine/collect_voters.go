@@ -159,6 +159,7 @@ func (vs *voters) mergeReport(now time.Time, r *Report) {
 		return
 	}
 	vs.census.Touch(r.Member.Node)
+	vs.discountLateReport(r)
 	vs.observeNewcomerReport(r)
 	vs.state.recordHead(r.Member, r.Head)
 	vs.maxSafe = max(vs.maxSafe, r.Safe)

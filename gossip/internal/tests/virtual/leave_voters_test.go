@@ -212,3 +212,22 @@ func TestLateLeaveKeepsCollectedDelete(t *testing.T) {
 		ledger.settle(t, stale, fixture.Start(t, net, "informed", collectQuickly, dir))
 	})
 }
+
+// A report that arrives after its author has left must not hold up collection for RemoveAfter.
+func TestLateLeaveOvertakesReport(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := delayedNetwork(0)
+		reportOften := func(c *gossip.Config) { c.ReportInterval = 100 * time.Millisecond }
+		a, b := fixture.Start(t, net, "a", reportOften), fixture.Start(t, net, "b", reportOften)
+		a.Set(t, "k", "v")
+		time.Sleep(time.Minute)
+		net.SetLink("b", "a", memnet.Faults{MinDelay: 4 * time.Second, MaxDelay: 4 * time.Second})
+		a.Delete(t, "k")
+		time.Sleep(3900 * time.Millisecond)
+		leaveLate(t, 0, b)
+		time.Sleep(5 * time.Second)
+		a.Set(t, "k", "v")
+		a.Delete(t, "k")
+		awaitCollection(t, a)
+	})
+}
