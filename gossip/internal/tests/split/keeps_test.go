@@ -183,7 +183,8 @@ func TestSidesKeepWritesAndDeletes(t *testing.T) {
 	})
 }
 
-// Each side deletes all data of its own founders, and prunes those that have stopped. The other side still has that data.
+// Each side deletes all data of its own founders, which the other side still has. Only a true majority prunes the
+// founders, because ExcludeAfter pins the existing processes. Both sides prune their successors.
 func TestSidesMissPrunings(t *testing.T) {
 	inEachSplit(t, func(c *cluster, churnAll func()) {
 		founders := c.nodes()
@@ -199,13 +200,16 @@ func TestSidesMissPrunings(t *testing.T) {
 		}
 		c.settle()
 		churnAll()
+		successors := c.nodes()
+		churnAll()
 		l := ledger{c: c}
 		l.write("late")
 		c.settle()
-		for _, n := range founders {
+		for _, n := range slices.Concat(founders, successors) {
+			hasMajority := 2*len(c.sides[n.side]) > len(founders)
 			isKilled := !c.stored && !slices.ContainsFunc(c.nodes(), func(o *node) bool { return o.name == n.name })
 			if n.Err() != nil && !isKilled {
-				c.checkPruned(n.side, n)
+				c.checkPruned(n.side, n, hasMajority || !slices.Contains(founders, n))
 			}
 		}
 		c.heal()
@@ -213,20 +217,20 @@ func TestSidesMissPrunings(t *testing.T) {
 	})
 }
 
-// checkPruned checks that a side has pruned a process, so that the script tests what it claims to.
-func (c *cluster) checkPruned(side int, stopped *node) {
+// checkPruned checks whether a side has pruned a process, so that the script tests what it claims to.
+func (c *cluster) checkPruned(side int, stopped *node, want bool) {
 	c.t.Helper()
 	n, id := c.sides[side][0], stopped.Status().Self
-	if n.Status().Vector.Version(id) != 0 {
-		c.t.Errorf("%s has not pruned %v", n.name, id)
+	if got := n.Status().Vector.Version(id) == 0; got != want {
+		c.t.Errorf("%s has pruned %v: %t, want %t", n.name, id, got, want)
 	}
 }
 
-// Two nodes write, and then restart empty on the opposite sides. Each side prunes a process whose last writes only the
-// other side has.
-func TestSidesPruneEachOthersWriters(t *testing.T) {
+// Two nodes write, and then restart empty on the opposite sides. The majority prunes a process whose last writes only
+// the other side has.
+func TestWritersChangeSides(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCluster(t, false, 2, 2)
+		c := newCluster(t, false, 2, 3)
 		c.split()
 		l := ledger{c: c}
 		l.write("early")
@@ -244,8 +248,8 @@ func TestSidesPruneEachOthersWriters(t *testing.T) {
 		c.start(1, a.name)
 		l.write("late")
 		c.settle()
-		c.checkPruned(0, b)
-		c.checkPruned(1, a)
+		c.checkPruned(0, b, false)
+		c.checkPruned(1, a, true)
 		c.heal()
 		l.check()
 	})
