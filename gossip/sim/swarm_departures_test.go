@@ -21,7 +21,7 @@ func TestSwarmOfDepartures(t *testing.T) {
 			if seed%2 == 1 {
 				s.shiftPartition()
 			}
-			s.scaleDown()
+			s.leaveHastily()
 		}
 		// A handoff with release 0.3 can end before the receiver knows of the collected deletes (D1).
 		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true}.run(seed, trace)
@@ -35,8 +35,8 @@ func TestSwarmOfDepartures(t *testing.T) {
 	})
 }
 
-// scaleDown restarts the nodes that are down, and then makes all but one or two leave with short timeouts.
-func (s *swarm) scaleDown() {
+// leaveHastily restarts the nodes that are down, and then makes all but one or two leave with short timeouts.
+func (s *swarm) leaveHastily() {
 	s.stoppedNodes = true
 	for _, n := range s.Nodes() {
 		if !n.Up() {
