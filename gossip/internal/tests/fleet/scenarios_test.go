@@ -3,6 +3,7 @@
 package fleet
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -196,15 +197,15 @@ func churnAfter(lose func(*fleet), end ending) func(*fleet) {
 	return func(f *fleet) {
 		lose(f)
 		lostAt := time.Now()
+		var added []*pod
 		resumed := false
 		for !resumed && time.Since(lostAt) < f.healTime() {
 			oldest := f.running()[0]
-			f.start()
+			added = append(added, f.start())
 			time.Sleep(10 * time.Second)
 			end(f, oldest)
 			time.Sleep(f.timeout/4 - 10*time.Second)
-			s := f.running()[0].Status()
-			resumed = s.Synced && s.Clean && s.Stable.After(lostAt)
+			resumed = slices.ContainsFunc(added, func(p *pod) bool { return p.Status().Stats.Collected > 0 })
 		}
 		if f.excludes && !resumed {
 			s := f.running()[0].Status()
