@@ -4,7 +4,7 @@ import "time"
 
 // Membership lists a process that has exited as alive for some seconds. The initial sync need not wait for it, if the
 // caller finds that its address refuses connections. A firewall can refuse them too, so the member must
-// first have had the time to answer a query.
+// first have had time to answer a query.
 
 // minQuerySilence is how long a query must go unanswered before the member may count as exited.
 const minQuerySilence = 700 * time.Millisecond

@@ -112,8 +112,8 @@ func (is *initialSync) observeStranded(now time.Time, g *goal, ack *Message) {
 // ends the wait of its peers too.
 func (is *initialSync) abandonGone() { is.stranded.abandoned = is.isStranded() }
 
-// goneSources returns the sorted names of the nodes for which a stranded sync waits. Peers don't say for which nodes
-// they wait, so the missing voters stand in for those.
+// goneSources returns the sorted names of the nodes for which a stranded sync waits. Peers don't say which nodes
+// they are waiting for, so the missing voters stand in for those.
 func (e *Engine) goneSources(now time.Time) []string {
 	is := &e.initialSync
 	if !is.isStranded() {

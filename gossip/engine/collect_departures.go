@@ -66,7 +66,7 @@ func (e *Engine) excludeDeparted(now time.Time) {
 		staysGone := now.Sub(d.at).Abs() >= e.cfg.Timeout && e.IsGone(name)
 		return hasReturned || staysGone
 	})
-	// A node that alone saw a departure acts at once, because it may be replaced before a vote ends.
+	// The only node that saw a departure acts at once, because it may be replaced before a vote ends.
 	knowsPeer := slices.ContainsFunc(e.peers.alive, func(p *peer) bool { return !p.lastHeard.IsZero() })
 	v := vs.view(now)
 	leftToVote := knowsPeer && v.HasMajority()

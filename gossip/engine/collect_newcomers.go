@@ -30,7 +30,7 @@ func (e *Engine) DeferVote() {
 }
 
 // ClaimVote makes this node a voter after [Engine.DeferVote]. Call it when the initial sync is complete, and again after
-// each event until ok is true. By then, the reachable members count this node. If ok is false, due is when ClaimVote
+// each event until ok is true. By then, the members that answered count this node. If ok is false, due is when ClaimVote
 // stops waiting for silent members.
 func (e *Engine) ClaimVote(now time.Time) (ok bool, due time.Time) {
 	c := &e.claim
