@@ -349,7 +349,7 @@ func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs 
 	if m.Kind == Ack {
 		is.observeStranded(now, g, m)
 	}
-	if m.Stranded > 0 && is.stranded.abandoned {
+	if m.Starting && m.Stranded > 0 && is.stranded.abandoned {
 		level = max(level, plausible) // this node no longer waits for the state that the peer lacks
 	}
 	if g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {

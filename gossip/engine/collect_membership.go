@@ -30,6 +30,8 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 	}
 	if reportsStranded(ack.Format) && ack.Starting {
 		ack.Stranded = e.initialSync.strandedFor(now)
+	} else if reportsStranded(ack.Format) {
+		ack.Stranded = e.minority.elapsed().Truncate(time.Millisecond)
 	}
 	if knowsUninformed(ack.Format) && p.isStreamPeer() && e.hasHeardNoMember(now) {
 		ack.SetLacksState(true)

@@ -29,6 +29,17 @@ func (t *minorityTimer) observe(now time.Time, v members.View, settle time.Durat
 	t.until = now
 }
 
+// inherit adopts the longer wait of a peer that also lacks a majority, because nodes may be replaced more often than
+// Config.ExcludeAfter. This node then acts no earlier than that peer would have.
+func (t *minorityTimer) inherit(now time.Time, ack *Message) {
+	if ack.Starting || ack.Stranded == 0 || t.since.IsZero() {
+		return
+	}
+	if since := now.Add(-ack.Stranded); since.Before(t.since) {
+		t.since = since
+	}
+}
+
 func (t *minorityTimer) elapsed() time.Duration { return t.until.Sub(t.since) }
 
 // excludeIfOverdue excludes all missing voters once this node has lacked a majority for Config.ExcludeAfter. A follower
@@ -43,7 +54,7 @@ func (e *Engine) excludeIfOverdue(now time.Time) {
 	}
 	v := e.voters.view(now)
 	e.minority.observe(now, v, overdueReports*e.voters.reportInterval)
-	if e.minority.elapsed() < e.cfg.ExcludeAfter {
+	if e.minority.elapsed() < e.cfg.ExcludeAfter || v.HasMajority() {
 		return
 	}
 	e.minority = minorityTimer{}

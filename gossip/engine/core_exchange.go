@@ -281,6 +281,7 @@ func (e *Engine) acceptAck(now time.Time, x *exchange, ack *Message) *Message {
 		}
 	}
 	e.checkAdmission(ack)
+	e.minority.inherit(now, ack)
 	e.recovery.checkTrim(p, ack)
 	if len(ack.Hashes) == 0 {
 		return ack

@@ -116,6 +116,7 @@ type Message struct {
 	Incomplete bool
 	// Stranded is, in an ACK of [FormatSummaries] or later, how long the sender and the starting nodes
 	// before it have waited for nodes that are gone, to the millisecond. It is 0 if the sender misses no such node.
+	// Without Starting, it is how long the sender and the nodes before it have lacked a majority.
 	Stranded time.Duration
 	// Leaving indicates, in an ACK of [FormatJoin] or later, that the sender is shutting down, so
 	// no other node can hand off its state to it.
