@@ -96,7 +96,7 @@ func (e *Engine) runCollection(now time.Time) {
 	waits := e.state.countDead() > 0 || v.Has(members.PrunableFormer)
 	cannotRepair := !e.Clean() && !v.HasMajority() // the operator needs to know which voters are missing
 	e.collector.stableAt = 0
-	mayBeIgnored := e.claim.isNewcomer && !v.HasAllVoters() // the missing voters may have a majority without this node
+	mayBeIgnored := e.claim.isEmpty && !v.HasAllVoters() // the missing voters may have a majority without this node
 	if waits && e.Clean() && !e.state.tooManyHeads && !mayBeIgnored {
 		e.collector.stableAt = v.Stable(e.time.hlc.Last())
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // A node retires itself only after a complete handoff. If it leaves without one, a majority excludes it like a failed
-// voter. This file covers the case in which no majority remains. None is needed, because a node that has announced its
-// departure is not running behind a partition (R16).
+// voter. This file covers the case in which no majority remains. None is needed, because a process that has announced its
+// departure has stopped (R16). If the node restarts behind a partition, that is no worse than after a retirement.
 //
 // The node is excluded rather than retired, because a retirement states a final version, which only that node knows.
 // Await and Synced would give up on later writes that its disk or another peer still has.

@@ -17,7 +17,7 @@ type exchangeRetirements struct {
 // addMembershipToSyn adds the hashes of this node's reports and retirements to a SYN, and marks that of a newcomer.
 func (e *Engine) addMembershipToSyn(p *peer, syn *Message) {
 	syn.ReportSum, syn.RetiredSum = e.voters.reports.Sum(), e.recovery.retiredSum(p)
-	syn.SetFromNewcomer(e.claim.isNewcomer)
+	syn.SetFromNewcomer(e.claim.deferred)
 }
 
 // addMembershipToAck makes an ACK say whether this node admits p, and whether it is starting or leaving.

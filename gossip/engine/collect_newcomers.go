@@ -5,27 +5,30 @@ import (
 	"time"
 )
 
-// A newcomer is a node that started empty, and has not completed its initial sync. If it fails, it does not count
+// A newcomer is a node with a new name that has not completed an initial sync. If it fails, it does not count
 // toward the majority (R16), just as if it had never started.
 //
-// A node marks its SYNs while it is a newcomer. Before it calls itself synced, it sends the members that it has met a
+// A store does not say whether its node has ever synced. So every starting node marks its SYNs, and the members ignore the
+// mark if they know the name as a voter's. Before the node calls itself synced, it sends the members that it has met a
 // SYN without the mark, and waits for their answers. Otherwise a partition right after the sync could leave both
 // sides with a majority. The first half of this file is the newcomer's side, and the second the members'.
 
 // voteClaim is this node's own progress from newcomer to voter. The zero value is a voter.
 type voteClaim struct {
-	isNewcomer bool
-	since      time.Time // when ClaimVote was first called
-	after      uint64    // the ID of the last exchange before that
-	unaware    peerList  // the members that may still regard this node as a newcomer
-	sendAt     time.Time // when to send them SYNs, or zero
+	deferred bool      // this node marks its SYNs
+	isEmpty  bool      // it does so, and has started without state
+	since    time.Time // when ClaimVote was first called
+	after    uint64    // the ID of the last exchange before that
+	unaware  peerList  // the members that may still regard this node as a newcomer
+	sendAt   time.Time // when to send them SYNs, or zero
 }
 
-// DeferVote tells the members not to count this node toward the majority if it fails before [Engine.ClaimVote], unless
-// it has restored its state. It also makes this node honor the deferrals of the nodes that join after it has synced.
+// DeferVote tells the members to which this node is new not to count it toward the majority if it fails before
+// [Engine.ClaimVote]. It also makes this node honor the deferrals of the nodes that join after it has synced.
 // Call it once, together with [Engine.SetStarting], before the first exchange.
 func (e *Engine) DeferVote() {
-	e.claim.isNewcomer = e.state.restoredEpoch == 0 && e.state.digest.Len() == 0
+	e.claim.deferred = true
+	e.claim.isEmpty = e.state.restoredEpoch == 0 && e.state.digest.Len() == 0
 	e.voters.newcomers = map[string]bool{}
 }
 
@@ -34,7 +37,7 @@ func (e *Engine) DeferVote() {
 // stops waiting for silent members.
 func (e *Engine) ClaimVote(now time.Time) (ok bool, due time.Time) {
 	c := &e.claim
-	if c.isNewcomer {
+	if c.deferred {
 		*c = voteClaim{since: now, after: e.lastExchange, unaware: slices.Clone(e.peers.alive), sendAt: now}
 	}
 	c.unaware = slices.DeleteFunc(c.unaware, func(p *peer) bool { return !c.mustTell(p) })
@@ -75,14 +78,14 @@ func (e *Engine) sendVoteClaim(now time.Time, out *Output) {
 // mayBeNewcomer reports whether a node that is not yet a peer may be a newcomer. The nodes that this one finds while
 // it is starting may have been running for a long time.
 func (e *Engine) mayBeNewcomer(name string) bool {
-	return e.voters.newcomers != nil && !e.initialSync.starting && !e.voters.hasHeardOf(name)
+	isKnown := e.voters.hasHeardOf(name) || len(e.state.order.ofNode(name)) > 0
+	return e.voters.newcomers != nil && !e.initialSync.starting && !isKnown
 }
 
 // presumeNewcomer is called when membership lists a node that has sent nothing. It may crash before it does. In a
 // small cluster, its initial sync asks every member, so its silence shows that it is not synced.
 func (vs *voters) presumeNewcomer(p *peer) {
-	hasWritten := len(vs.state.order.ofNode(p.name)) > 0
-	if !hasWritten && !vs.isLarge() {
+	if !vs.isLarge() {
 		vs.addNewcomer(p)
 	}
 }

@@ -66,7 +66,7 @@ func (e *Engine) reportSeats(now time.Time, v members.View) {
 // isBlank reports whether this node started empty and is not synced yet. It then excludes no voter, because that
 // voter may know of deletes that this node lacks.
 func (e *Engine) isBlank() bool {
-	return e.claim.isNewcomer || (e.initialSync.starting && !e.state.restored)
+	return e.claim.isEmpty || (e.initialSync.starting && !e.state.restored)
 }
 
 // beginSeatChanges begins to exclude the failed voters, and to readmit those that have returned.

@@ -113,7 +113,7 @@ func (m *Message) SetHasMore(on bool) { m.CatchUp = on }
 
 // The second meaning of Admits.
 
-// IsFromNewcomer reports whether m is a SYN of a node that started empty, and has not completed its initial sync.
+// IsFromNewcomer reports whether m is a SYN of a node that has not completed its initial sync.
 // Releases up to 0.6 neither set nor read the flag in a SYN.
 func (m *Message) IsFromNewcomer() bool { return m.Kind == Syn && m.Admits }
 

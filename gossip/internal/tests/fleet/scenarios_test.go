@@ -199,7 +199,10 @@ func churnAfter(lose func(*fleet), end ending) func(*fleet) {
 		lostAt := time.Now()
 		var added []*pod
 		resumed := false
-		for !resumed && time.Since(lostAt) < f.healTime() {
+		// A new pod takes a dead one for a member until its last report is RemoveAfter old. That delays the timer,
+		// and then the agreement on the members.
+		limit := f.healTime() + 2*f.timeout
+		for !resumed && time.Since(lostAt) < limit {
 			oldest := f.running()[0]
 			added = append(added, f.start())
 			time.Sleep(10 * time.Second)
@@ -209,7 +212,7 @@ func churnAfter(lose func(*fleet), end ending) func(*fleet) {
 		}
 		if f.excludes && !resumed {
 			s := f.running()[0].Status()
-			f.t.Errorf("no collection in %v of churn: Synced = %t, Clean = %t, Waiting = %q", f.healTime(), s.Synced, s.Clean, s.Waiting)
+			f.t.Errorf("no collection in %v of churn: Synced = %t, Clean = %t, Waiting = %q", limit, s.Synced, s.Clean, s.Waiting)
 		}
 	}
 }

@@ -106,6 +106,26 @@ func TestUnsyncedProcessesDoNotVote(t *testing.T) {
 	}
 }
 
+// A process that restarts from its directory has still never synced.
+func TestUnsyncedRestartsDoNotVote(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newVoterCluster(t)
+		a := c.startSynced("a")
+		c.fill(a)
+		dir := fixture.Dir(t.TempDir())
+		for range 2 {
+			c.net.SetBandwidth("canary", 200_000)
+			canary := c.start("canary", dir, func(cfg *gossip.Config) { cfg.Tags = map[string]string{"track": "canary"} })
+			time.Sleep(2 * time.Second)
+			c.net.Crash("canary")
+			_ = canary.Close() // its transport has failed
+		}
+		if !c.collects(a) {
+			t.Errorf("a does not collect: %q", a.Status().Waiting)
+		}
+	})
+}
+
 // When Synced returns, the members count the node. A partition at that moment leaves only one majority.
 func TestSyncedProcessVotes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
