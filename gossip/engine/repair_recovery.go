@@ -574,12 +574,13 @@ func (rc *recovery) acceptBelowFloor(now time.Time, p *peer, m *Message, r *repl
 // reports whether it recorded a new reason for a resync.
 //
 // A refused hole changes no log or vector, so if a resync is already needed, the hole is a new reason only when
-// that resync has reached the waiting stage. Suppose that every hole counted, and that peer b kept sending one
+// that resync has reached the waiting stage, and then only once. Suppose that every hole counted, and that peer b kept sending one
 // while this node resynced with c. Each hole would restart the survey, and this node could repeat the resync with
 // c forever instead of starting one with b.
 func (rc *recovery) onRefusedHole() bool {
 	rc.state.markUninformed()
-	if rc.state.needsResync() && rc.resync.stage != waiting {
+	wouldBeSettled := rc.resync.stage == waiting && rc.resync.reasons == rc.state.need.reasons
+	if rc.state.needsResync() && !wouldBeSettled {
 		return false
 	}
 	rc.state.requireResync()
