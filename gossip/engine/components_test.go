@@ -165,6 +165,20 @@ func TestRecoveryStages(t *testing.T) {
 	}
 }
 
+// A refused hole that is a new reason starts another exchange at once. If each were, a peer that declines the
+// resync would be asked in a tight loop.
+func TestRefusedHoleIsNewOnlyOnce(t *testing.T) {
+	c := newComponents(t)
+	c.state.requireResync()
+	c.startResync(comparing)
+	c.recovery.awaitEnd(c.now, c.vectorAt(2))
+	for i, want := range []bool{true, false} {
+		if got := c.recovery.onRefusedHole(); got != want {
+			t.Errorf("hole %d is a new reason: %t, want %t", i+1, got, want)
+		}
+	}
+}
+
 // A resync whose peer stops answering is abandoned after its retries, and settles nothing.
 func TestRecoveryGivesUpOnSilentPeer(t *testing.T) {
 	c := newComponents(t)
