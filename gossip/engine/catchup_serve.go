@@ -108,7 +108,8 @@ func (q *serveQueue) take(now time.Time) *exchange {
 		return nil
 	}
 	x := q.turns[0]
-	x.serving.queued, q.turns = false, q.turns[1:]
+	x.serving.queued = false
+	q.turns = slices.Delete(q.turns, 0, 1) // clears the unused slot, because an exchange may hold a snapshot of all data
 	return x
 }
 
