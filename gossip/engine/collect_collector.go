@@ -22,6 +22,7 @@ type collector struct {
 	blocked    bool            // something was still waiting after the last collection, or a repair lacked a majority
 
 	contexts contexts
+	early    earlyCollection
 }
 
 // StableTime returns the most recently computed stable time, up to which all members know every
@@ -108,6 +109,7 @@ func (e *Engine) runCollection(now time.Time) {
 		e.collector.collectSome(now, e.collector.stableAt)
 		e.proposePruning(now, e.collector.stableAt)
 	}
+	e.collectEarly(now)
 	stillWaits := waits && (e.collector.stableAt == 0 || e.state.countDead() > 0)
 	e.collector.blocked = stillWaits || cannotRepair
 }

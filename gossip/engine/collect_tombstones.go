@@ -6,7 +6,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -92,7 +91,7 @@ func (st *state) collect(through clock.Timestamp) (more bool) {
 		item := st.collectable.Pop()
 		dropped := st.collectOne(item, through)
 		if dropped {
-			st.collected = max(st.collected, item.Time)
+			st.announceCollection(item.Time)
 		}
 	}
 	return st.isDue(through)
@@ -168,16 +167,21 @@ func (st *state) liftFloor(r *replica, floor clock.Version) {
 // update can mean that it was deleted; see [state.isDead].
 func (st *state) noteCollection() { st.collecting = true }
 
-// collectWithin is like [state.collect], but drops only the updates that the vector within covers. It
+// announceCollection records that this node has collected up to a time, so that its peers and followers do too.
+func (st *state) announceCollection(through clock.Timestamp) {
+	st.collected = max(st.collected, through)
+}
+
+// collectMatching is like [state.collect], but drops only the updates for which match is true. It
 // takes the others out of the queue and appends them to kept, which the caller must pass to
 // [state.requeue] when it is done.
-func (st *state) collectWithin(through clock.Timestamp, within *vector.Vector, kept *[]collect.Item[source]) (more bool) {
+func (st *state) collectMatching(through clock.Timestamp, match func(collect.Item[source]) bool, kept *[]collect.Item[source]) (more bool) {
 	for n := 0; st.isDue(through); n++ {
 		if n == maxCollectPerTick || st.split.at != 0 {
 			return true
 		}
 		item := st.collectable.Pop()
-		if item.Version <= within.Version(item.Replica.id) || item.Replica.ended {
+		if match(item) || item.Replica.ended {
 			st.collectOne(item, through)
 		} else {
 			*kept = append(*kept, item)

@@ -133,7 +133,7 @@ func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *v
 	}
 	for _, upstreamPeer := range up.peers.streamPeers {
 		c := &upstreamPeer.stream.edit().collected
-		if c.through > c.done && p.state != PeerRemoved && up.reachesTarget(now, known, c.target) {
+		if c.through > c.done && p.state != PeerRemoved && up.state.reachesTarget(now, known, c.target) {
 			c.coveredBy[p] = true
 		} else {
 			delete(c.coveredBy, p)
@@ -150,10 +150,10 @@ func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *
 		if r.Member != m.From || r.Safe <= c.done {
 			continue
 		}
-		if c.through <= c.done || !up.reachesTarget(now, known, c.target) ||
-			!up.reachesTarget(now, up.state.snapshot(now), c.target) {
+		if c.through <= c.done || !up.state.reachesTarget(now, known, c.target) ||
+			!up.state.reachesTarget(now, up.state.snapshot(now), c.target) {
 			c.through = r.Safe
-			c.target = up.newTarget(now, known)
+			c.target = up.state.newTarget(now, known)
 			c.coveredBy = map[*peer]bool{}
 		}
 	}
@@ -218,7 +218,8 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 		if !p.isUpstream() || c.through <= c.done || !up.isCoveredByAll(now, c) {
 			continue
 		}
-		if up.state.collectWithin(c.through, c.target.want, &up.kept) {
+		inTarget := func(item collect.Item[source]) bool { return item.Version <= c.target.want.Version(item.Replica.id) }
+		if up.state.collectMatching(c.through, inTarget, &up.kept) {
 			return true
 		}
 		c.done = c.through
@@ -231,7 +232,8 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 	return false
 }
 
-// isCoveredByAll reports whether this node and all its members cover an upstream's target.
+// isCoveredByAll reports whether this node and all its members cover an upstream's target. Like an early
+// collection, it ignores failed members if the data is mostly dead.
 func (up *upstreams) isCoveredByAll(now time.Time, c *upstreamCollection) bool {
 	// The vectors of distant members are unknown here.
 	if !up.state.isClean() || up.voters.view(now).Has(members.Distant) {
@@ -239,52 +241,16 @@ func (up *upstreams) isCoveredByAll(now time.Time, c *upstreamCollection) bool {
 	}
 	unheard := len(up.peers.alive) + len(up.peers.failed) - len(c.coveredBy)
 	for _, p := range slices.Concat(up.peers.streamPeers, up.peers.failed) { // all others are members
-		if !c.coveredBy[p] && !up.voters.isMember(now, p) {
+		isAwaited := up.voters.isMember(now, p) && (p.state != PeerFailed || !up.state.isMostlyDead())
+		if !c.coveredBy[p] && !isAwaited {
 			unheard--
 		}
 	}
-	return unheard == 0 && up.reachesTarget(now, up.state.snapshot(now), c.target)
+	return unheard == 0 && up.state.reachesTarget(now, up.state.snapshot(now), c.target)
 }
 
 // requeueKept returns the kept updates to the collection queue.
 func (up *upstreams) requeueKept() {
 	up.state.requeue(up.kept)
 	up.kept = nil
-}
-
-// A target is a vector that nodes are to reach. To check a node, it is enough to look at missing,
-// and at the entries in which that node differs from this one. So the check stays cheap however old
-// the target is.
-type target struct {
-	want    *vector.Vector
-	missing []DigestEntry // the entries of want that this node did not cover
-	era     uint64        // state.era at that time; within an era, this node keeps covering the rest
-}
-
-func (up *upstreams) newTarget(now time.Time, v *vector.Vector) *target {
-	t := &target{want: v, era: up.state.era}
-	for d, own := range vector.Differences(v, up.state.snapshot(now)) {
-		if d.Version > own.Version {
-			t.missing = append(t.missing, d)
-		}
-	}
-	return t
-}
-
-// reachesTarget reports whether the vector v covers a target, except for pruned replicas.
-func (up *upstreams) reachesTarget(now time.Time, v *vector.Vector, t *target) bool {
-	if t.era != up.state.era {
-		*t = *up.newTarget(now, t.want)
-	}
-	for _, d := range t.missing {
-		if v.Version(d.Replica) < d.Version && !up.state.isPruned(d.Replica) {
-			return false
-		}
-	}
-	for d := range vector.Differences(v, up.state.snapshot(now)) {
-		if d.Version < t.want.Version(d.Replica) && !up.state.isPruned(d.Replica) {
-			return false
-		}
-	}
-	return true
 }

@@ -119,6 +119,9 @@ type Config struct {
 	// ExcludeAfter, if positive, is how long this node goes without a majority before it excludes the missing
 	// voters anyway (R16). It must be at least RemoveAfter. By default, the node waits until they return or are retired.
 	ExcludeAfter time.Duration
+	// DeadMargin is the number of bytes by which dead updates must outweigh live ones before this node stops
+	// keeping them for members that have failed or fallen behind (R10). The default is 1 MiB.
+	DeadMargin int64
 	// ReportInterval is the minimum time between two of this node's reports (R6). The default is 10
 	// seconds.
 	ReportInterval time.Duration
@@ -256,6 +259,7 @@ func (c Config) WithDefaults() Config {
 	c.Timeout = cmp.Or(c.Timeout, 5*time.Second)
 	c.MaxDrift = cmp.Or(c.MaxDrift, 10*time.Minute)
 	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
+	c.DeadMargin = cmp.Or(c.DeadMargin, 1<<20)
 	c.RemoveAfter = cmp.Or(c.RemoveAfter, 10*time.Minute)
 	c.ReportInterval = cmp.Or(c.ReportInterval, 10*time.Second)
 	c.Budget = cmp.Or(c.Budget, 1<<20)
@@ -296,6 +300,8 @@ func (c Config) Validate() error {
 		return bad("MaxInterval", "got %v, must be at least Interval (%v)", c.MaxInterval, c.Interval)
 	case c.Timeout < 0:
 		return bad("Timeout", "got %v, must not be negative", c.Timeout)
+	case c.DeadMargin < 0:
+		return bad("DeadMargin", "got %d, must not be negative", c.DeadMargin)
 	case c.RemoveAfter < 0:
 		return bad("RemoveAfter", "got %v, must not be negative", c.RemoveAfter)
 	case c.ExcludeAfter != 0 && c.ExcludeAfter < c.RemoveAfter:

@@ -209,6 +209,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		p.observeVector(m, e.received.vector)
 		e.initialSync.observeVector(now, p, m, e.received.vector)
 		e.adoptCheckpoint(p, m, e.received.vector)
+		e.observeBallot(now, p, m, e.received.vector)
 		e.handoff.observeAck(p, m, e.received.vector)
 		e.upstreams.observeVector(now, p, m, e.received.vector)
 	}

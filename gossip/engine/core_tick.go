@@ -78,6 +78,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.startRound(now, &out)
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
+	e.queryVoters(now, &out)
 
 	// Advance the handoff of a leaving node. allowForQueues reads the progress that allowForRecovery counts.
 	e.findHandoffPeers(now, &out)

@@ -64,6 +64,8 @@ type resync struct {
 	recovering  bool                            // this node was not clean at the start
 	reasons     uint64                          // the resyncNeed.reasons that it settles
 	floorRaises uint64                          // state.floorRaises when the comparison started
+
+	replaced *resync // the waiting resync that this one has replaced, until the fetch ends; may be nil
 }
 
 // A comparison is the part of a resync that concerns one space.
@@ -220,7 +222,7 @@ func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vec
 	rc.attempts.started++
 	rc.resync = resync{
 		stage: first, peer: p, exchange: ack.Exchange, deadline: now.Add(p.stallTimeout()), grade: g, recovering: !rc.state.isClean(),
-		reasons: rc.state.need.reasons, cleanPeer: ack.Clean, partialPeer: ack.LacksState(),
+		reasons: rc.state.need.reasons, cleanPeer: ack.Clean, partialPeer: ack.LacksState(), replaced: rc.resync.unapplied(),
 	}
 	if g == fetchOnly {
 		return false
@@ -276,6 +278,9 @@ func (rc *recovery) abandonFetch(p *peer, exchange uint64) {
 // endFetch ends the fetching stage, and reports whether the comparing stage has started. covered says
 // whether this node now covers P.
 func (rc *recovery) endFetch(now time.Time, covered bool, out *Output) (compare bool) {
+	if covered {
+		rc.applyReplaced(out)
+	}
 	switch rs := &rc.resync; {
 	case !covered || rc.state.isClean() || rs.grade == fetchOnly:
 		rc.endResync()
@@ -288,6 +293,36 @@ func (rc *recovery) endFetch(now time.Time, covered bool, out *Output) (compare 
 		rc.endResync()
 	}
 	return false
+}
+
+// unapplied returns a copy of rs if it has compared with a clean peer, and is only waiting for Q. Otherwise it returns nil.
+func (rs *resync) unapplied() *resync {
+	if rs.stage != waiting || rs.trims || rs.grade < adopts {
+		return nil
+	}
+	return &resync{start: rs.start, end: rs.end, dead: rs.dead}
+}
+
+// applyReplaced removes the dead updates that the replaced resync has found, if a clean peer's snapshot has brought
+// this node to that resync's Q. A node whose line is slower than the writes finds a new floor before each Q. It never
+// finishes a resync, and would otherwise keep everything that it has ever fetched.
+func (rc *recovery) applyReplaced(out *Output) {
+	old := rc.resync.replaced
+	rc.resync.replaced = nil
+	if old != nil && rc.resync.grade >= adopts && rc.coversEnd(old) {
+		rc.state.dropDead(old.dead, true, out)
+		rc.state.adoptAccounted(old.start)
+	}
+}
+
+// coversEnd reports whether this node covers the Q of a resync.
+func (rc *recovery) coversEnd(rs *resync) bool {
+	for ; rs.covered < len(rs.end); rs.covered++ {
+		if d := rs.end[rs.covered]; rc.state.versionOf(d.Replica) < d.Version && !rc.state.isPruned(d.Replica) {
+			return false
+		}
+	}
+	return true
 }
 
 // isCopy reports whether every update up to P came from a clean peer's snapshot, and nothing else has
@@ -507,13 +542,8 @@ func (rc *recovery) awaitEnd(now time.Time, theirs *vector.Vector) {
 // finishResync ends a resync once this node covers Q. Before that, a dead update must stay, because
 // its superseder may be missing.
 func (rc *recovery) finishResync(out *Output) {
-	if rc.resync.stage != waiting {
+	if rc.resync.stage != waiting || !rc.coversEnd(&rc.resync) {
 		return
-	}
-	for rs := &rc.resync; rs.covered < len(rs.end); rs.covered++ {
-		if d := rs.end[rs.covered]; rc.state.versionOf(d.Replica) < d.Version && !rc.state.isPruned(d.Replica) {
-			return
-		}
 	}
 
 	// Work on a copy, because endResync clears the original.

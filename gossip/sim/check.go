@@ -48,12 +48,13 @@ type observation struct {
 	parts           map[multipartKey]*multipart
 	nextEngineCheck uint64 // event number at which Engine.Check is due
 	epoch           uint64
-	resets          uint64       // last seen value of Stats.Resets
-	collected       uint64       // last seen value of Stats.Collected
-	openHoles       uint64       // last seen value of Stats.OpenHoles
-	trimmed         uint64       // last seen value of Stats.Trimmed
-	givenUp         uint64       // last seen value of Stats.GivenUp
-	surveyed        clock.Vector // the deletes that an incomplete survey may have missed; see recordSurvey
+	resets          uint64        // last seen value of Stats.Resets
+	collected       uint64        // last seen value of Stats.Collected
+	openHoles       uint64        // last seen value of Stats.OpenHoles
+	trimmed         uint64        // last seen value of Stats.Trimmed
+	earlyUntil      time.Duration // until then, a collection continues an early one
+	givenUp         uint64        // last seen value of Stats.GivenUp
+	surveyed        clock.Vector  // the deletes that an incomplete survey may have missed; see recordSurvey
 	ledger          ledger
 	reported        map[clock.Replica]bool    // incarnations whose reports the node has received
 	withdrawn       clock.Vector              // union of the node's vectors just before each withdrawal

@@ -297,6 +297,10 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 		return
 	}
 	w.collected = collected
+	isEarly := n.wasMostlyDead(removed) || c.sim.now < w.earlyUntil
+	if isEarly {
+		w.earlyUntil = c.sim.now + time.Millisecond // a large collection takes several consecutive ticks
+	}
 	c.recordCollection(n, removed)
 	for _, p := range c.sim.nodes {
 		if p == n || !c.sim.isMember(n, p) {
@@ -308,6 +312,9 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 			case n.peers[p].state == engine.PeerFailed && n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond:
 				// A failed member holds a tombstone back only until the tombstone is RemoveAfter
 				// old.
+			case isEarly && (n.peers[p].state == engine.PeerFailed || c.sim.now-t.at >= n.minLag || c.sim.counts[countSkew] > 0):
+				c.sim.counts.addIf(countExcusedFailed, n.peers[p].state == engine.PeerFailed)
+				c.sim.counts.addIf(countExcusedBehind, n.peers[p].state != engine.PeerFailed)
 			case isDeclaredLost(n, p):
 				c.sim.counts.add(countExcusedLost, 1)
 			case isAfterFinalVersion(n, t.Dot), p.observed.withdrawn.Covers(t.Dot):
@@ -318,6 +325,26 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 			}
 		}
 	}
+}
+
+// wasMostlyDead reports whether a node's dead updates outweighed its live ones by its DeadMargin, before it removed these.
+func (n *Node) wasMostlyDead(removed []*record) bool {
+	const overhead = 173
+	weight := func(r *record) int64 { return int64(overhead + len(r.Key) + len(r.Value)) }
+	var excess int64
+	for _, r := range removed {
+		excess += weight(r)
+	}
+	for _, p := range n.observed.probes { // order: a sum
+		for r := range p.retained.records { // order: a sum
+			if n.isCollectable(r) {
+				excess += weight(r)
+			} else {
+				excess -= weight(r)
+			}
+		}
+	}
+	return excess > n.deadMargin
 }
 
 // isDeclaredLost reports whether n regards p as failed, and knows that p has left or was declared

@@ -96,6 +96,8 @@ const (
 	countExcusedLate
 	countExcusedHorizon
 	countExcusedLost
+	countExcusedFailed
+	countExcusedBehind
 	countExcusedTombstone
 	countExcusedNotAgreed
 	countExcusedSuperseded
@@ -110,6 +112,7 @@ const (
 var countNames = [numCounters]string{
 	countOldCopy: "restart from an old copy", countSnapshot: "snapshot of a store",
 	countJoin: "join", countLeave: "leave", countCrash: "crash",
+	countExcusedFailed: "I6 exception: mostly dead, and member failed", countExcusedBehind: "I6 exception: mostly dead, and member behind",
 	countCrashUnsynced: "crash before the initial sync", countSynced: "initial sync", countForcedExclusion: "exclusion without a majority",
 	countRestart: "restart without state", countRestartWithState: "restart with state",
 	countOmitted: "update omitted from a context",

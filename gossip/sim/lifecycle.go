@@ -94,6 +94,8 @@ func (s *Sim) newIncarnation(n *Node) error {
 	n.peers = map[*Node]peerView{}
 	n.conns = map[*Node]*liveConn{}
 	n.removeAfter = cfg.RemoveAfter
+	n.deadMargin = cfg.DeadMargin
+	n.minLag = min(30*time.Second, cfg.RemoveAfter)
 	n.zone = cfg.Zone
 	if s.check != nil {
 		s.check.reset(n)

@@ -31,6 +31,8 @@ type Node struct {
 	interval    time.Duration
 	minInterval time.Duration
 	timeout     time.Duration
+	deadMargin  int64
+	minLag      time.Duration // how long a live member may be behind before this node collects without it
 	removeAfter time.Duration
 
 	models     map[string]model.Model

@@ -30,6 +30,7 @@ type swarmOptions struct {
 	initialSync bool                              // every cluster has sim.Config.InitialSync, and only excludes gives it ExcludeAfter
 	excludes    bool                              // every cluster has ExcludeAfter, instead of only some
 	unmixed     bool                              // no node acts as an earlier release
+	mostlyDead  bool                              // a recovery swarm in which nodes often collect early
 	mainFault   func(*swarm)                      // the main fault of a recovery swarm
 }
 
@@ -60,6 +61,7 @@ type swarm struct {
 	deletes      int // one write in this many is a delete
 	relays       int // one node in this many attaches only some spaces
 	endsStranded bool
+	garbage      int // extra tombstones per step, each for a new key
 	faults       []func(*swarm)
 	isCut        bool
 	orphaned     bool
@@ -134,6 +136,9 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	}
 	if opts.mainFault != nil {
 		s.drawRecovery(&cfg, opts.mainFault)
+	}
+	if opts.mostlyDead {
+		s.drawMostlyDead(&cfg)
 	}
 	if opts.revivals {
 		s.steps, s.pace, s.relays, cfg.Spaces = 12, time.Second, 3, s.spacesOf
@@ -236,12 +241,27 @@ func mayBeMutant(cfg *sim.Config) bool {
 	return cfg.Tamper != nil || cfg.Engine.Unsafe != (engine.Unsafe{}) || cfg.Disk != nil
 }
 
-// drawVoting gives some clusters initial syncs, and some ExcludeAfter.
+// drawMostlyDead makes dead updates outweigh the live ones soon after collection stops. In half of the clusters, nodes
+// don't notice partitions and pauses, so the members that they cannot reach stay alive.
+func (s *swarm) drawMostlyDead(cfg *sim.Config) {
+	cfg.Engine.DeadMargin = 1
+	cfg.Engine.RemoveAfter = pick(s.rng, time.Second, 2*time.Second, 6*time.Second)
+	cfg.Detect = pick(s.rng, 0, cfg.Detect)
+	s.steps = 20
+	s.keys = 8
+	s.garbage = 3
+	s.faults[2] = s.faults[0]
+}
+
+// drawVoting gives some clusters initial syncs, some ExcludeAfter, and some the smallest DeadMargin.
 func (w swarmOptions) drawVoting(cfg *sim.Config) {
 	rng := rand.New(rand.NewSource(cfg.Seed + 1)) // a separate generator leaves the other choices unchanged
 	cfg.InitialSync = chance(rng, 2) || w.initialSync
 	if drawn := chance(rng, 4) && !w.initialSync; drawn || w.excludes {
 		cfg.Engine.ExcludeAfter = pick[time.Duration](rng, 1, 3) * cfg.Engine.RemoveAfter
+	}
+	if chance(rng, 4) {
+		cfg.Engine.DeadMargin = 1
 	}
 }
 

@@ -3,9 +3,11 @@
 package sim_test
 
 import (
+	"flag"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
 // Each of these faults lasts long enough for some nodes to collect deletes that the others miss. No
@@ -24,6 +26,48 @@ func TestSwarmOfRecovery(t *testing.T) {
 			t.Parallel()
 			eachSeed(t, "recovery-seeds", *recoverySeeds, tt.run).expect(t, 2, "tombstone collected", "collection resumed")
 		})
+	}
+}
+
+var earlySeeds = flag.Int("early-seeds", 1, "how many seeds each swarm of early collection tries")
+
+// Nodes whose data is mostly dead collect without the members that have failed or fallen behind. No deleted value
+// comes back, and no write is lost.
+func TestSwarmOfEarlyCollection(t *testing.T) {
+	t.Parallel()
+	for name, opts := range map[string]swarmOptions{
+		"partitions": {mainFault: (*swarm).shiftPartition},
+		"sick nodes": {mainFault: (*swarm).sicken},
+		"disks":      {mainFault: (*swarm).sicken, disk: &disks[0]},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			opts.mostlyDead = true
+			eachSeed(t, "early-seeds", *earlySeeds, opts.runRecovery).
+				expect(t, 20, "I6 exception: mostly dead, and member failed", "I6 exception: mostly dead, and member behind")
+		})
+	}
+}
+
+// sicken cures all nodes, and then makes one of them freeze, restart, or lose some of its connections.
+func (s *swarm) sicken() {
+	s.Heal()
+	s.resumeAll()
+	n := s.randomUpNode()
+	sick, friend := n.Name(), s.randomUpNode().Name()
+	switch s.rng.Intn(5) {
+	case 0:
+		s.Pause(n)
+	case 1:
+		s.Cut(func(from, _ string) bool { return from == sick })
+	case 2:
+		s.Cut(func(_, to string) bool { return to == sick })
+	case 3:
+		s.Cut(func(from, to string) bool { return (from == sick && to != friend) || (to == sick && from != friend) })
+	case 4:
+		s.Cut(sim.Isolate(sick))
+		s.Restart(n, true)
+		s.stoppedNodes = true
 	}
 }
 

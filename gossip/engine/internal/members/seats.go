@@ -124,6 +124,25 @@ func (v View) HasMajority() bool {
 	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.awaitsInformed()
 }
 
+// IsMajority reports whether the members for which votes is true are a majority. It takes O(nodes). Like a failed
+// newcomer, one that does not vote is not counted.
+func (v View) IsMajority(votes func(node string) bool) bool {
+	c := v.census
+	var sum tally
+	c.walk(&c.root, active, func(s *status) {
+		var t tally
+		c.countSeat(&t, s)
+		if !votes(s.id.Node) {
+			if s.Newcomer {
+				return
+			}
+			t.votes = [2]int{}
+		}
+		sum.add(&t)
+	})
+	return c.viewOf(&sum).HasMajority()
+}
+
 // HasAllVoters reports whether every voter is a member.
 func (v View) HasAllVoters() bool { return v.tally.votes == v.tally.voters }
 

@@ -84,15 +84,21 @@ func (v View) Safe(now clock.Timestamp) clock.Timestamp {
 // obstacle. This node must be clean. While a node is absent, the result is at least RemoveAfter
 // old, so that the node needs no resync if it returns.
 func (v View) Stable(now clock.Timestamp) clock.Timestamp {
+	stable := v.StableAmongLive(now)
+	if v.Has(Absent) {
+		return min(stable, v.census.at.RemoveBefore)
+	}
+	return stable
+}
+
+// StableAmongLive is like [View.Stable], but ignores absent nodes.
+func (v View) StableAmongLive(now clock.Timestamp) clock.Timestamp {
 	stable := v.Safe(now)
 	switch {
 	case !v.isShared():
 		return 0
 	case v.Others > 0:
 		stable = min(stable, v.tally.safe)
-	}
-	if v.Has(Absent) {
-		return min(stable, v.census.at.RemoveBefore)
 	}
 	return stable
 }

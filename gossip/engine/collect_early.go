@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// Safety requires only that a majority knows of a delete. Collection also waits for the other members, which spares
+// them a resync, and lets their late writes meet the tombstone. A node whose data is mostly dead stops waiting, and
+// collects early (R10). If the members in question have failed, the reports show what the majority has. If one is alive,
+// it keeps the reports from agreeing, so the node takes a poll instead; see collect_poll.go.
+
+// retainedOverhead is the approximate memory in bytes that an update takes beyond its key and value.
+const retainedOverhead = 173
+
+func (s *space) weight() int64 { return s.bytes + retainedOverhead*int64(s.updates) }
+
+func (s *space) deadWeight() int64 {
+	return s.deadBytes + retainedOverhead*int64(s.tombstones+s.expired)
+}
+
+// IsMostlyDead reports whether the tombstones and expired updates in attached spaces take more memory than the live
+// updates, by more than Config.DeadMargin. It is safe for concurrent readers.
+func (e *Engine) IsMostlyDead() bool { return e.state.isMostlyDead() }
+
+func (st *state) isMostlyDead() bool {
+	var live, dead int64
+	for _, s := range st.spaceOrder {
+		if s.model != nil {
+			dead += s.deadWeight()
+			live += s.weight() - s.deadWeight()
+		}
+	}
+	return dead-live > st.cfg.DeadMargin
+}
+
+// heavySpaces returns the attachments of the spaces that are worth collecting early. All other spaces together have
+// at most Config.DeadMargin of dead data, so a busy cache does not shorten the wait for their deletes.
+func (st *state) heavySpaces() (heavy []*attachment) {
+	share := st.cfg.DeadMargin / int64(len(st.spaceOrder))
+	for _, s := range st.spaceOrder {
+		if s.model != nil && s.deadWeight() > share {
+			heavy = append(heavy, s.attachment)
+		}
+	}
+	return heavy
+}
+
+// earlyCollection is the state of early collection.
+type earlyCollection struct {
+	reported clock.Timestamp // the latest stable time among the live members
+	swept    clock.Timestamp // the value of reported when it last began a sweep
+	poll     *poll           // nil unless one is in progress
+	sweep    *sweep          // likewise
+}
+
+// A sweep drops the updates within a vector that were dead at a certain time. It can take many calls of Tick.
+type sweep struct {
+	through clock.Timestamp
+	within  *vector.Vector
+	spaces  []*attachment
+	era     uint64                 // the state.era in which within is valid
+	kept    []collect.Item[source] // the other items that it has taken from the queue
+}
+
+func (sw *sweep) includes(item collect.Item[source]) bool {
+	return item.Version <= sw.within.Version(item.Replica.id) && slices.Contains(sw.spaces, item.Replica.attachment)
+}
+
+// collectEarly begins or continues an early collection. It follows the ordinary one, which may make it unnecessary.
+func (e *Engine) collectEarly(now time.Time) {
+	early := &e.collector.early
+	if e.collector.unfinished {
+		return // the ordinary collection has used up this call's batch
+	}
+	if early.sweep == nil {
+		early.sweep = e.nextSweep(now)
+	}
+	sw := early.sweep
+	if sw == nil {
+		return
+	}
+	if e.Clean() && sw.era == e.state.era {
+		before := e.stats.Collected
+		more := e.state.collectMatching(sw.through, sw.includes, &sw.kept)
+		if e.stats.Collected > before {
+			e.state.announceCollection(sw.through)
+		}
+		if more {
+			e.collector.collectSoon(now)
+			return
+		}
+	}
+	e.state.requeue(sw.kept)
+	early.sweep = nil
+}
+
+// nextSweep returns the sweep that is due, or nil. Releases 0.1 and 0.2 bring back the keys whose deletes they have
+// missed, so nothing is collected early beside them.
+func (e *Engine) nextSweep(now time.Time) *sweep {
+	early := &e.collector.early
+	if !e.IsMostlyDead() || e.initialSync.starting || e.state.tooManyHeads || e.HasPeerOlderThan(message.FormatJoin) {
+		early.poll = nil
+		return nil
+	}
+	if !e.Clean() {
+		return nil
+	}
+	v := e.voters.view(now)
+	if stable := v.StableAmongLive(e.time.hlc.Last()); stable > 0 {
+		early.reported = stable
+		if v.Has(members.Absent) && stable != early.swept {
+			early.swept = stable
+			return e.newSweep(stable, e.state.snapshot(now))
+		}
+	}
+	if p := e.advancePoll(now, v); p != nil {
+		return e.newSweep(p.through, p.target.want)
+	}
+	return nil
+}
+
+func (e *Engine) newSweep(through clock.Timestamp, within *vector.Vector) *sweep {
+	return &sweep{through: through, within: within, spaces: e.state.heavySpaces(), era: e.state.era}
+}
