@@ -5,6 +5,9 @@ import (
 	"hash/crc32"
 )
 
+// ReadAhead is the size of the blocks in which a log is read.
+const ReadAhead = readAhead
+
 // FixChecksums recomputes all checksums of a file, so that they no longer detect corruption.
 func FixChecksums(b []byte) {
 	if len(b) < headerLen {

@@ -140,6 +140,15 @@ func putFrameHeader(frame []byte, tag, mark uint64) {
 	binary.LittleEndian.PutUint32(frame[20:], frameSum(frame[:frameHeaderLen], frame[frameHeaderLen:]))
 }
 
+// appendFrame appends a frame to b, and returns the extended slice.
+func appendFrame(b []byte, tag, mark uint64, records []byte) []byte {
+	start := len(b)
+	b = append(b, make([]byte, frameHeaderLen)...)
+	b = append(b, records...)
+	putFrameHeader(b[start:], tag, mark)
+	return b
+}
+
 // A partEncoder encodes the parts of a snapshot or backup as consecutively numbered frames.
 type partEncoder struct {
 	count uint64
@@ -151,8 +160,7 @@ func (e *partEncoder) next(tag uint64, records []byte) ([]byte, error) {
 	if int64(len(records)) > maxRecords {
 		return nil, fmt.Errorf("store: a part of %d bytes does not fit into a frame", len(records))
 	}
-	e.buf = append(append(e.buf[:0], make([]byte, frameHeaderLen)...), records...)
-	putFrameHeader(e.buf, tag, e.count)
+	e.buf = appendFrame(e.buf[:0], tag, e.count, records)
 	e.count++
 	return e.buf, nil
 }
@@ -175,35 +183,6 @@ func (f frame) size() int64 { return frameHeaderLen + int64(len(f.records)) }
 
 // frameSize returns the encoded size of the frame whose header is at the start of b.
 func frameSize(b []byte) int64 { return frameHeaderLen + int64(binary.LittleEndian.Uint32(b[16:])) }
-
-// readFrame decodes the frame at the start of b, and reports whether it is complete and intact.
-func readFrame(b []byte, tag uint64) (f frame, ok bool) {
-	if len(b) < frameHeaderLen || binary.LittleEndian.Uint64(b) != tag {
-		return f, false
-	}
-	size := frameSize(b)
-	if size > int64(len(b)) {
-		return f, false
-	}
-	f = frame{mark: binary.LittleEndian.Uint64(b[8:]), records: b[frameHeaderLen:size:size]}
-	return f, binary.LittleEndian.Uint32(b[20:]) == frameSum(b, f.records)
-}
-
-// syncedBeyond reports whether an intact frame anywhere in b shows that its log was durable beyond
-// the offset at.
-func syncedBeyond(b []byte, tag uint64, at int64) bool {
-	begin := binary.LittleEndian.AppendUint64(nil, tag)
-	for {
-		i := bytes.Index(b, begin)
-		if i < 0 {
-			return false
-		}
-		if f, ok := readFrame(b[i:], tag); ok && f.mark > uint64(at) {
-			return true
-		}
-		b = b[i+1:]
-	}
-}
 
 // Type identifies the contents of a record. Odd types are optional: a reader that does not know one
 // skips the record. Even types are required.

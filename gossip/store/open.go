@@ -87,24 +87,28 @@ func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]position, e
 		}
 		logs = append(logs, next.prev)
 	}
-	// The last frames may be readable although they were never synced. Their records go to s.pending,
-	// so that the next log, which continues from the durable offset, stores them again.
 	last := chain[len(chain)-1]
-	durable, end, err := r.lastLog(last.file, &s.pending)
+	t, err := r.lastLog(last.file)
 	if err != nil {
 		return nil, err
 	}
 	// A log that has lost its end looks like one that a crash cut short. The snapshot and the marker
 	// tell the two apart, because each records a position that was durable.
-	reached := position{number: last.number, end: end}
+	reached := position{number: last.number, end: t.end}
 	if err := cmp.Or(reached.covers(snapshot.prev, snapshot.file), reached.covers(s.marked.position, s.marked)); err != nil {
 		return nil, err
 	}
-	if end == headerLen && last.number > max(snapshot.prev.number, snapshot.number, s.marked.number) {
+	if t.end == headerLen && last.number > max(snapshot.prev.number, snapshot.number, s.marked.number) {
 		s.prev = last.prev // an interrupted snapshot left this empty log
 		return logs, nil
 	}
-	s.prev = position{number: last.number, end: durable}
+	// The last frames may be readable although they were never synced. The next log therefore continues
+	// from the durable offset, and stores their records again.
+	s.prev = position{number: last.number, end: t.durable}
+	s.uncopied = max(0, t.keptAt-t.durable)
+	for _, f := range t.kept {
+		s.pending = append(s.pending, f.records...)
+	}
 	// Keep the log up to its end: until the next log exists, it has the only copy of the last frames.
 	return append(logs, reached), nil
 }
@@ -152,11 +156,11 @@ func (s *Store) initialize(r *reader, all []file, fill func(*Snapshot) error) er
 		if f.temp {
 			continue
 		}
-		h, b, err := r.readFile(f)
+		hasRecords, err := r.hasRecords(f)
 		if err != nil {
 			return err
 		}
-		if _, ok := readFrame(b, h.tag()); ok {
+		if hasRecords {
 			return damaged(f, headerLen, "the log has records, but its snapshot is missing")
 		}
 	}

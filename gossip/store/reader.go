@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"io/fs"
 	"slices"
 )
 
@@ -18,9 +17,9 @@ type reader struct {
 	bytesRead int64 // total size of the frames loaded so far
 }
 
-// open opens a file and reads its header.
-func (r *reader) open(f file) (*header, io.ReadCloser, error) {
-	in, err := r.files.Open(f.String())
+// openFile opens a file and reads its header.
+func openFile(files Files, f file) (*header, io.ReadCloser, error) {
+	in, err := files.Open(f.String())
 	if err != nil {
 		return nil, nil, fmt.Errorf("store: open %v: %w", f, err)
 	}
@@ -43,31 +42,22 @@ func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.
 
 // header reads the header of a file.
 func (r *reader) header(f file) (*header, error) {
-	h, in, err := r.open(f)
+	h, in, err := openFile(r.files, f)
 	if err != nil {
 		return nil, err
 	}
 	return h, in.Close()
 }
 
-// readFile returns the header of f and all bytes that follow it.
-func (r *reader) readFile(f file) (h *header, b []byte, err error) {
-	h, in, err := r.open(f)
+// hasRecords reports whether a log begins with an intact frame.
+func (r *reader) hasRecords(f file) (bool, error) {
+	l, err := openLog(r.files, f)
 	if err != nil {
-		return nil, nil, err
+		return false, err
 	}
-	defer in.Close()
-	buf := new(bytes.Buffer)
-	if file, ok := in.(interface{ Stat() (fs.FileInfo, error) }); ok {
-		if info, err := file.Stat(); err == nil {
-			// Unlike Grow, make does not clear memory that is fresh from the operating system.
-			buf = bytes.NewBuffer(make([]byte, 0, min(info.Size(), maxLogSize)+bytes.MinRead))
-		}
-	}
-	if n, err := buf.ReadFrom(in); err != nil {
-		return nil, nil, fmt.Errorf("store: read %v after byte %d: %w", f, headerLen+n, err)
-	}
-	return h, buf.Bytes(), nil
+	defer l.close()
+	_, ok := l.peek()
+	return ok, l.err
 }
 
 // loadFrame passes the records of the frame at offset at to r.load.
@@ -81,7 +71,7 @@ func (r *reader) loadFrame(h *header, at int64, f frame) error {
 
 // snapshot loads a snapshot.
 func (r *reader) snapshot(f file) (*header, error) {
-	h, in, err := r.open(f)
+	h, in, err := openFile(r.files, f)
 	if err != nil {
 		return nil, err
 	}
@@ -156,60 +146,51 @@ func (r *reader) chain(all []file, snapshot *header) ([]*header, error) {
 // log loads a log that has a successor. Its frames must reach exactly to end, the offset that the
 // successor recorded.
 func (r *reader) log(f file, end int64) error {
-	h, b, err := r.readFile(f)
+	l, err := openLog(r.files, f)
 	if err != nil {
 		return err
 	}
-	at := int64(headerLen)
-	for at < end {
-		part, ok := readFrame(b, h.tag())
-		if !ok || at+part.size() > end {
-			return damaged(f, at, fmt.Sprintf("records are corrupt or missing: the log should continue to byte %d", end))
-		}
-		if err := r.loadFrame(h, at, part); err != nil {
+	defer l.close()
+	for l.at < end {
+		at := l.at
+		part, err := l.next(end)
+		if err != nil {
 			return err
 		}
-		at, b = at+part.size(), b[part.size():]
+		if err := r.loadFrame(l.header, at, part); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// lastLog loads the last log of a chain. It returns the offset up to which the log is known to have
-// been durable and the offset at which it ends, and appends the records in between to rest.
-func (r *reader) lastLog(f file, rest *[]byte) (durable, end int64, err error) {
-	h, b, err := r.readFile(f)
+// lastLog loads the last log of a chain, and returns its tail.
+func (r *reader) lastLog(f file) (*tail, error) {
+	l, err := openLog(r.files, f)
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
-	type found struct {
-		frame
-		at int64
-	}
-	var all []found
-	at := int64(headerLen)
-	durable = h.durable
+	defer l.close()
+	t := &tail{durable: l.header.durable, keptAt: headerLen, end: headerLen}
 	for {
-		part, ok := readFrame(b, h.tag())
+		part, ok := l.peek()
 		if !ok {
 			break
 		}
-		if err := r.loadFrame(h, at, part); err != nil {
-			return 0, 0, err
+		if err := r.loadFrame(l.header, l.at, part); err != nil {
+			return nil, err
 		}
-		durable = max(durable, int64(part.mark))
-		all = append(all, found{part, at})
-		at, b = at+part.size(), b[part.size():]
+		l.consume(part.size())
+		t.add(part)
 	}
-	if at < h.durable || syncedBeyond(b, h.tag(), at) {
-		return 0, 0, damaged(f, at, "records that were synced are corrupt or missing")
+	lostSynced := t.end < l.header.durable || l.syncedBeyond(t.end)
+	if l.err != nil { // first, because a failed read is neither damage nor the end of the log
+		return nil, l.err
 	}
-	*rest = slices.Grow(*rest, int(max(0, at-durable)))
-	for _, f := range all {
-		if f.at >= durable {
-			*rest = append(*rest, f.records...)
-		}
+	if lostSynced {
+		return nil, damaged(f, t.end, "records that were synced are corrupt or missing")
 	}
-	return durable, at, nil
+	return t, nil
 }
 
 const (

@@ -41,7 +41,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	}
 	// Start the log before the caller reads its state. Every change that the snapshot misses is then
 	// in this log or a later one, so the earlier logs can be removed after Publish.
-	if err := s.startLog(expected); err != nil {
+	if err := s.startLog(expected, 0); err != nil {
 		return nil, err
 	}
 	h := header{file: file{kind: snapshotKind, number: s.number}, chain: s.chain, release: s.cfg.Release}
@@ -123,7 +123,7 @@ func (s *Store) publish(p *Snapshot) error {
 	}
 	// The log must be durable before the snapshot gets its final name. Open reports damage if the
 	// log ends before p.prev.
-	if err := s.write(); err != nil {
+	if err := s.write(nil); err != nil {
 		return err
 	}
 	if err := s.sync(); err != nil {

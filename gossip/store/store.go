@@ -48,11 +48,12 @@ type Store struct {
 	cfg    Config
 	number uint64 // the highest number of any file
 
-	chain   uint64     // ID of the current chain of logs
-	log     *logWriter // the open log, or nil if the next write must start one
-	prev    position   // the position that the next log continues from
-	pending []byte     // space for a frame header, followed by the records not yet written
-	marked  marker     // the latest durable marker
+	chain    uint64     // ID of the current chain of logs
+	log      *logWriter // the open log, or nil if the next write must start one
+	prev     position   // the position that the next log continues from
+	uncopied int64      // bytes of frames after prev that the next log must copy before pending; see tail
+	pending  []byte     // space for a frame header, followed by the records not yet written
+	marked   marker     // the latest durable marker
 
 	// fault, if not nil, is the error that made the files stop matching the caller's state. Commits
 	// then fail until a snapshot replaces the files. That snapshot starts a new chain.
@@ -73,11 +74,17 @@ type Store struct {
 // After an error, do not pass the same records again. Either the store has buffered them and the
 // next Commit retries, even one without records, or [Store.Due] asks for a snapshot.
 func (s *Store) Commit(records []byte, sync bool) error {
+	return s.CommitAll([][]byte{records}, sync)
+}
+
+// CommitAll is like calling [Store.Commit] for each element of commits, but starts at most one log, and
+// syncs the records together. It sets the elements to nil as it proceeds, so that their memory can be freed.
+func (s *Store) CommitAll(commits [][]byte, sync bool) error {
+	defer clear(commits)
 	if s.fault != nil && s.snapshot == nil {
 		return s.fault // the next snapshot will contain these records
 	}
-	s.pending = append(s.pending, records...)
-	if err := s.write(); err != nil {
+	if err := s.writeAll(commits); err != nil {
 		return err
 	}
 	if sync {
@@ -165,8 +172,33 @@ func (s *Store) Close() error {
 	return err
 }
 
-// write appends the pending records to the log as one frame. It starts a new log if necessary.
-func (s *Store) write() error {
+// writeAll appends the pending records and the commits to the log, with one frame for each commit.
+func (s *Store) writeAll(commits [][]byte) error {
+	if len(commits) == 0 {
+		return s.write(nil)
+	}
+	for i := range commits {
+		s.pending = append(s.pending, commits[i]...)
+		commits[i] = nil
+		if err := s.write(commits[i+1:]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// totalSize returns the number of bytes in commits.
+func totalSize(commits [][]byte) (size int64) {
+	for _, records := range commits {
+		size += int64(len(records))
+	}
+	return size
+}
+
+// write appends the pending records to the log as one frame. It starts a new log unless there is also room
+// for the commits that follow, because each new log costs several syncs. After an error, those commits are
+// pending too, or the store has a fault.
+func (s *Store) write(following [][]byte) error {
 	size := int64(len(s.pending))
 	if size == frameHeaderLen {
 		return nil
@@ -174,19 +206,20 @@ func (s *Store) write() error {
 	if size-frameHeaderLen > maxRecords {
 		return s.lose(fmt.Errorf("store: %d bytes of records do not fit into a frame", size-frameHeaderLen))
 	}
-	if s.log != nil && s.log.end > headerLen && s.log.end+size > s.log.size {
+	reserve := totalSize(following) + int64(len(following))*frameHeaderLen
+	if s.log != nil && s.log.end > headerLen && s.log.end+size+reserve > s.log.size {
 		if err := s.endLog(); err != nil {
 			return err
 		}
 	}
 	if s.log == nil {
-		if err := s.startLog(s.snapshotSize + s.written); err != nil {
-			return s.writeFailed(err)
+		if err := s.startLog(s.snapshotSize+s.written, reserve); err != nil {
+			return s.writeFailed(err, following)
 		}
 		return nil
 	}
 	if err := s.log.write(s.pending); err != nil {
-		return s.writeFailed(err)
+		return s.writeFailed(err, following)
 	}
 	s.logged += size
 	s.written += size
@@ -194,10 +227,16 @@ func (s *Store) write() error {
 	return nil
 }
 
-// writeFailed keeps the pending records for a retry, unless they exceed MaxWaiting. It returns err.
-func (s *Store) writeFailed(err error) error {
-	if len(s.pending)-frameHeaderLen > cmp.Or(s.cfg.MaxWaiting, defaultMaxWaiting) {
+// writeFailed keeps the pending records and the commits that follow for a retry, unless they exceed
+// MaxWaiting. It returns err.
+func (s *Store) writeFailed(err error, following [][]byte) error {
+	waiting := int64(len(s.pending)-frameHeaderLen) + totalSize(following)
+	// A tail counts too, because a full disk may have room for a snapshot, but not for a copy of the tail.
+	if s.uncopied+waiting > int64(cmp.Or(s.cfg.MaxWaiting, defaultMaxWaiting)) {
 		return s.lose(err)
+	}
+	for _, records := range following {
+		s.pending = append(s.pending, records...)
 	}
 	return err
 }
@@ -240,30 +279,35 @@ func (s *Store) dropLog() {
 		s.log.w.Close()
 	}
 	s.log, s.prev = nil, position{}
+	s.uncopied = 0
 	s.resetPending()
 }
 
 // startLog starts the log that continues from s.prev, and writes the pending records to it. The log
-// reserves space for about expected bytes.
+// reserves space for about expected bytes, and for at least reserve bytes after those records.
 //
 // The records must be durable before the log gets its final name. After Open, they may include
 // records that are already durable in the previous log, beyond s.prev, and the new log makes
 // readers ignore those copies.
-func (s *Store) startLog(expected int64) error {
+func (s *Store) startLog(expected, reserve int64) error {
 	s.number++
-	end := int64(headerLen)
+	end := headerLen + s.uncopied
 	if len(s.pending) > frameHeaderLen {
 		end += int64(len(s.pending))
 	}
 	h := header{file: file{kind: logKind, number: s.number}, chain: s.chain, prev: s.prev, durable: end, release: s.cfg.Release}
 	free := freeSpace(s.files)
-	size := max(s.cfg.logSize(expected, free), end)
+	size := max(s.cfg.logSize(expected, free), end+reserve)
 	w, err := createTemp(s.files, h, size)
 	if err != nil {
 		return err
 	}
 	l := &logWriter{header: h, w: w, size: size, end: headerLen}
-	if end > headerLen {
+	if err := s.copyTail(l); err != nil {
+		discard(s.files, h.file, w)
+		return err
+	}
+	if len(s.pending) > frameHeaderLen {
 		if err := l.write(s.pending); err != nil {
 			discard(s.files, h.file, w)
 			return err
@@ -277,6 +321,7 @@ func (s *Store) startLog(expected int64) error {
 	}
 	l.synced, s.free = l.end, free
 	s.log = l
+	s.uncopied = 0
 	s.logged += l.end - headerLen
 	s.written += l.end - headerLen
 	s.resetPending()
@@ -308,10 +353,15 @@ type logWriter struct {
 // overwrites this one, so it must be at least as long.
 func (l *logWriter) write(frame []byte) error {
 	putFrameHeader(frame, l.tag(), uint64(l.synced))
-	if _, err := l.w.WriteAt(frame, l.end); err != nil {
+	return l.writeFrames(frame)
+}
+
+// writeFrames appends encoded frames to the log.
+func (l *logWriter) writeFrames(frames []byte) error {
+	if _, err := l.w.WriteAt(frames, l.end); err != nil {
 		return fmt.Errorf("store: write %v: %w", l.file, err)
 	}
-	l.end += int64(len(frame))
+	l.end += int64(len(frames))
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pieces"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
@@ -22,30 +23,30 @@ const maxBacklog = 64 << 20
 // A backlog holds the changes that were made during a backup and have not been written to it yet.
 type backlog struct {
 	mu         sync.Mutex
-	records    []byte
+	records    pieces.Buffer
 	overflowed bool
 }
 
 func (b *backlog) add(changes []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.overflowed = b.overflowed || len(b.records)+len(changes) > maxBacklog
+	b.overflowed = b.overflowed || b.records.Len()+len(changes) > maxBacklog
 	if b.overflowed {
-		b.records = nil
+		b.records = pieces.Buffer{}
 	} else {
-		b.records = append(b.records, changes...)
+		b.records.Append(changes)
 	}
 }
 
-// take returns the changes since the last call.
-func (b *backlog) take() ([]byte, error) {
+// take returns the changes since the last call, in pieces.
+func (b *backlog) take() ([][]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.overflowed {
 		return nil, fmt.Errorf("the destination is too slow: more than %d bytes of concurrent changes are waiting; use a faster destination, or retry under less write load", maxBacklog)
 	}
-	records := b.records
-	b.records = nil
+	records := b.records.Take()
+	b.records = pieces.Buffer{} // add must not reuse the pieces while they are written
 	return records, nil
 }
 
@@ -69,11 +70,17 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, sign func(records []byt
 		return out.Add(signed)
 	}
 	flush := func() error {
-		records, err := changes.take()
+		waiting, err := changes.take()
 		if err != nil {
 			return err
 		}
-		return write(records)
+		for i, records := range waiting {
+			waiting[i] = nil
+			if err := write(records); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	s.snapshot(func(part []byte) bool {
 		if err = errors.Join(ctx.Err(), s.core.Err()); err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core/coretest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pieces"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 )
 
@@ -100,4 +101,32 @@ func TestBackupTooSlow(t *testing.T) {
 	if _, err := slow.take(); err == nil || !strings.Contains(err.Error(), "too slow") {
 		t.Errorf("take after too many changes: got %v, want an error with %q", err, "too slow")
 	}
+}
+
+// The changes that wait for a slow destination become several parts, so that no reader must hold them all.
+func TestBackupBacklogIsDivided(t *testing.T) {
+	source, s := newStore(t, "a", "")
+	write := sync.OnceFunc(func() {
+		for i := range 100 {
+			source.Set(t, "k", fmt.Sprintf("%10000d", i))
+		}
+	})
+	var backup bytes.Buffer
+	err := s.Backup(t.Context(), &backup, func(records []byte) ([]byte, error) {
+		write()
+		if len(records) > pieces.Size {
+			t.Errorf("a part has %d bytes, want at most %d", len(records), pieces.Size)
+		}
+		return records, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	loaded := coretest.New(t, "b")
+	_, err = LoadBackup(t.Context(), loaded.Core.Lock(), &backup)
+	loaded.Core.Unlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkSame(t, "the loaded backup", loaded, source)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -76,5 +77,34 @@ func BenchmarkLoad(b *testing.B) {
 			b.Fatalf("%d parts, error %v", len(all), err)
 		}
 		s.Close()
+	}
+}
+
+// BenchmarkLog writes and loads 48 MB of logs, in bursts of small or large records.
+func BenchmarkLog(b *testing.B) {
+	for _, size := range []int{100, 100_000} {
+		write := func(b *testing.B, dir string) {
+			n, err := openNode(dir, disk.Config{Sync: disk.SyncNever, Files: store.Config{SnapshotAfter: 1 << 30}})
+			must(b, err)
+			n.pad = make([]byte, size)
+			for range 48_000_000 / size {
+				n.write(1)
+			}
+			must(b, n.Close())
+		}
+		b.Run(fmt.Sprint("write/size=", size), func(b *testing.B) {
+			for b.Loop() {
+				write(b, b.TempDir())
+			}
+		})
+		b.Run(fmt.Sprint("load/size=", size), func(b *testing.B) {
+			dir := b.TempDir()
+			write(b, dir)
+			for b.Loop() {
+				n, err := openNode(dir, disk.Config{})
+				must(b, err)
+				must(b, n.Close())
+			}
+		})
 	}
 }

@@ -118,7 +118,7 @@ func (l logLines) wait(ctx context.Context, text string) error {
 // small makes a store start new logs and snapshots often.
 var small = store.Config{LogSize: 8 << 10, SnapshotAfter: 32 << 10}
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
