@@ -64,6 +64,8 @@ func (s *script) applyOption(p *process, option string) {
 		p.modelType = value
 	case name == "budget":
 		p.cfg.Budget = s.number(value)
+	case name == "margin":
+		p.cfg.DeadMargin = int64(s.number(value))
 	case name == "name":
 		p.cfg.Self.Node = value
 	case name == "clone":

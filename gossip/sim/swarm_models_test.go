@@ -278,6 +278,9 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 		}
 		return all
 	}}
+	if seed%3 == 0 {
+		cfg.Engine.DeadMargin = 1
+	}
 	if live := rand.New(rand.NewSource(^seed)); chance(live, 3) {
 		cfg.Engine.Mesh, cfg.Live = pick(live, 0, 3), sim.Uniform(0, 50*time.Millisecond)
 	}

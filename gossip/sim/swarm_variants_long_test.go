@@ -44,7 +44,7 @@ func TestSwarmOfEarlyCollection(t *testing.T) {
 			t.Parallel()
 			opts.mostlyDead = true
 			eachSeed(t, "early-seeds", *earlySeeds, opts.runRecovery).
-				expect(t, 20, "I6 exception: mostly dead, and member failed", "I6 exception: mostly dead, and member behind")
+				expect(t, 10, "I6 exception: mostly dead, and member failed", "I6 exception: mostly dead, and member behind")
 		})
 	}
 }
