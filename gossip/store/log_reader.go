@@ -96,10 +96,12 @@ func (l *logReader) next(end int64) (frame, error) {
 // durable beyond the offset at.
 func (l *logReader) syncedBeyond(at int64) bool {
 	tag := binary.LittleEndian.AppendUint64(nil, l.header.tag())
+	block := make([]byte, 0, readAhead) // reused, because a log can end with megabytes of reserved space
 	for l.fill(frameHeaderLen) {
 		i := bytes.Index(l.buf, tag)
 		if i < 0 {
 			l.consume(int64(len(l.buf) - len(tag) + 1)) // the remaining bytes may begin a tag
+			l.buf = append(block, l.buf...)
 			continue
 		}
 		l.consume(int64(i))

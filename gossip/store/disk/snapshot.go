@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
 const (
@@ -42,12 +44,16 @@ func (s *Store) Compact(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// stateSize returns the result of Config.Size, or unknownSize. The caller must not hold s.io.
+// stateSize records and returns the result of Config.Size, or unknownSize. The caller must not hold s.io.
 func (s *Store) stateSize() int64 {
 	if s.cfg.Size == nil {
 		return unknownSize
 	}
-	return s.cfg.Size()
+	size := s.cfg.Size()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastSize = size
+	return size
 }
 
 // hasShrunk reports whether the files are much larger than a state of this size. The caller holds s.io.
@@ -61,7 +67,7 @@ func (s *Store) startSnapshot(size int64) {
 	}
 	s.mu.Lock()
 	closed, backoff := s.closed, s.backoff
-	if s.err != nil {
+	if s.err != nil || len(s.held) > 0 {
 		backoff = min(backoff, retryInterval)
 	}
 	s.mu.Unlock()
@@ -92,15 +98,22 @@ func (s *Store) recordSnapshot(err error) {
 		s.backoff = 0
 		return
 	}
+	if s.isHolding() {
+		if errors.Is(err, store.ErrOvertaken) {
+			return // it began before the backlog was dropped
+		}
+		s.setErr(err)
+		s.finishHeld(err)
+	}
 	s.cfg.Logger.Warn("snapshot failed", "error", err)
 	s.backoff = min(max(retryInterval, 2*s.backoff), maxBackoff)
 }
 
 // snapshot writes a snapshot in the background. It uses at most a quarter of the disk's time,
-// unless commits are failing or the disk is nearly full.
+// unless commits are failing or waiting for it, or the disk is nearly full.
 func (s *Store) snapshot() error {
 	return s.writeSnapshot(func(took time.Duration) bool {
-		if s.Err() != nil || s.dir.Free() < lowSpace {
+		if s.Err() != nil || s.isHolding() || s.dir.Free() < lowSpace {
 			took = 0
 		}
 		return s.sleep(3 * took)
@@ -138,6 +151,7 @@ func (s *Store) writeSnapshot(proceed func(took time.Duration) bool) error {
 			_ = p.Clean() // the next write may need the space; the call below returns the error
 		}
 		s.setErr(nil)
+		s.finishHeld(nil)
 	}
 	s.io.Unlock()
 	if err != nil {
