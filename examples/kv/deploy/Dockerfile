@@ -1,6 +1,10 @@
 # An image of the kv daemon. See gossip/docs/deployment.md. Build it from the repository root:
 #
 #   docker build -f examples/kv/deploy/Dockerfile -t kv .
+#
+# The image cannot know its memory limit, so set GOMEMLIMIT to about 90% of it when you run it:
+#
+#   docker run -m 512m -e GOMEMLIMIT=460MiB -e KV_NAME=a kv
 
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
 ARG TARGETARCH

@@ -119,6 +119,9 @@ spec:
               value: /etc/kv/access
             - name: KV_LOG_FORMAT
               value: json
+            # About 90% of the memory limit, so that Go collects garbage before the pod is killed.
+            - name: GOMEMLIMIT
+              value: 460MiB
           ports:
             - name: http
               containerPort: 8080
@@ -149,10 +152,12 @@ spec:
               sleep:
                 seconds: 5
           resources:
-            # Every daemon holds all keys in memory. Raise the request to fit your data.
+            # Every daemon holds all keys in memory. Raise the request, the limit, and GOMEMLIMIT to fit your data.
             requests:
               cpu: 100m
-              memory: 256Mi
+              memory: 512Mi
+            limits:
+              memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

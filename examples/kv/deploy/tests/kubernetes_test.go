@@ -67,6 +67,7 @@ type container struct {
 	Lifecycle                     struct {
 		PreStop struct{ Sleep struct{ Seconds int } }
 	}
+	Resources    struct{ Requests, Limits struct{ Memory string } }
 	VolumeMounts []struct{ Name, MountPath string }
 }
 
@@ -168,6 +169,7 @@ func TestKubernetes(t *testing.T) {
 	if clients.PublishNotReadyAddresses {
 		t.Error("the service for clients publishes pods that are not ready")
 	}
+	checkContainerMemory(t, c)
 	checkSelectors(t, objects, set.Template.Metadata.Labels)
 	if got, want := fmt.Sprintf("%d:%d", p.SecurityContext.RunAsUser, p.SecurityContext.FSGroup), argsOf(t, "USER")[0]; got != want {
 		t.Errorf("the pod's user and the group of its volumes: got %s, want %s as in the image", got, want)

@@ -59,6 +59,7 @@ func TestServiceManifest(t *testing.T) {
 	objects := serviceManifests(t)
 	template := objects["Deployment/app"].Spec.Template
 	c := template.Spec.Containers[0]
+	checkContainerMemory(t, c)
 	checkSelectors(t, objects, template.Metadata.Labels)
 	peers := objects["Service/app-peers"].Spec
 	if peers.ClusterIP != "None" || !peers.PublishNotReadyAddresses {
