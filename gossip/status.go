@@ -273,17 +273,19 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 	var replicas int
 	var flow throttle.Stats
 	var majorityLost bool
+	var deadDataCauses []string
 	s := n.status(func(_ *Status, e core.Reader) {
 		replicas = e.Replicas()
 		flow = n.throttle.Stats(time.Now())
 		majorityLost = n.monitor.IsMajorityLost()
+		deadDataCauses = n.monitor.DeadDataCauses(time.Now())
 	})
 	snapshot := &metrics.Snapshot{
 		Stats: s.Stats, Spaces: s.Spaces, CatchUp: s.CatchUp, Store: persist.Status(s.Store), Clean: s.Clean, Synced: s.Synced,
 		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
 		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, MajorityLost: majorityLost,
 		Zone: s.Zone, Unreachable: s.Unreachable, Problems: s.Problems, Lag: s.Lag, LaggingPeers: map[string]Lag{},
-		Calls: calls.Stats(s.Calls), Underreplicated: n.underreplicated.Load(), Limits: s.Limits,
+		Calls: calls.Stats(s.Calls), Underreplicated: n.underreplicated.Load(), Limits: s.Limits, DeadDataCauses: deadDataCauses,
 
 		Members:     n.members(),
 		ReleaseOf:   releaseOf,

@@ -117,6 +117,13 @@ groups:
             A tombstone uses memory until all members are known to have it. The peer label of
             scuttlebutt_collection_waiting_for names the nodes that collection waits for, and Status.Waiting gives the reasons.
             If the majority is lost for good, call RetireUnreachable, or set Config.ExcludeAfter.
+      - alert: DeadDataHeld
+        expr: count by (job, peer) (scuttlebutt_dead_data_held_for == 1)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead data outweighs live data on {{ $value }} nodes that wait for {{ $labels.peer }}"
+          description: Deleted and expired keys use memory until they are collected. Restart or retire that node, or give it more bandwidth.
       - alert: LimitNear
         expr: max by (job, limit) (scuttlebutt_limit_used_ratio) >= 0.8
         for: 5m

@@ -239,3 +239,19 @@ tests:
                 Bring the missing nodes back or, if they are gone for good, call RetireUnreachable (kv retire -unreachable).
                 Config.ExcludeAfter (kv -exclude-after), if set, excludes them automatically.
       - {eval_time: 12m, alertname: MajorityLost, exp_alerts: []}
+  # Dead data raises one alert for each node that causes it, unless that node recovers soon.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_dead_data_held_for{job="sick",node="a",peer="c"}', values: "1x5 stale"}
+      - {series: 'scuttlebutt_dead_data_held_for{job="sick",node="b",peer="c"}', values: "1x5 stale"}
+      - {series: 'scuttlebutt_dead_data_held_for{job="brief",node="a",peer="c"}', values: "_ _ 1 1 stale"}
+      - {series: 'scuttlebutt_dead_data_held_for{job="healthy",node="a"}', values: "0x10"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: DeadDataHeld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: sick, peer: c}
+            exp_annotations:
+              summary: Dead data outweighs live data on 2 nodes that wait for c
+              description: Deleted and expired keys use memory until they are collected. Restart or retire that node, or give it more bandwidth.
+      - {eval_time: 7m, alertname: DeadDataHeld, exp_alerts: []}

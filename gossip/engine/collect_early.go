@@ -54,6 +54,7 @@ func (st *state) heavySpaces() (heavy []*attachment) {
 
 // earlyCollection is the state of early collection.
 type earlyCollection struct {
+	batches  uint64          // the calls of Tick in which a sweep has dropped something
 	reported clock.Timestamp // the latest stable time among the live members
 	swept    clock.Timestamp // the value of reported when it last began a sweep
 	poll     *poll           // nil unless one is in progress
@@ -91,6 +92,7 @@ func (e *Engine) collectEarly(now time.Time) {
 		more := e.state.collectMatching(sw.through, sw.includes, &sw.kept)
 		if e.stats.Collected > before {
 			e.state.announceCollection(sw.through)
+			early.batches++
 		}
 		if more {
 			e.collector.collectSoon(now)

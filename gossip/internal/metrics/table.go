@@ -29,6 +29,7 @@ type Snapshot struct {
 	ClockAhead                  time.Duration
 	Oldest                      time.Time
 	Waiting, WaitingFor         []string
+	DeadDataCauses              []string
 	MajorityLost                bool
 	Zone                        string
 	Unreachable                 []string
@@ -263,6 +264,8 @@ var nodeMetrics = []metric{
 		func(s *Snapshot) float64 { return float64(len(s.Waiting)) }),
 	gauge("majority_lost", "1 while this node lacks the majority that tombstone collection needs.",
 		func(s *Snapshot) float64 { return oneIf(s.MajorityLost) }),
+	perPeer("dead_data_held_for", "1 for each failed or slow node that has recently made dead data outweigh live data, up to 100 nodes.",
+		func(s *Snapshot) []string { return s.DeadDataCauses }, func(*Snapshot, string) float64 { return 1 }),
 	family("collection_waiting_for", "1 for each node that tombstone collection is waiting for, up to 100 nodes.",
 		[]string{"peer"}, func(s *Snapshot, emit emitFunc) {
 			for _, name := range s.WaitingFor[:min(len(s.WaitingFor), maxPeerSeries)] {

@@ -93,6 +93,16 @@ func (m *Monitor) Lag(now time.Time) (lag engine.Lag) {
 	return lag
 }
 
+// peersAhead returns the live peers that had versions at a given time which this node still lacks.
+func (m *Monitor) peersAhead(at time.Time) (names []string) {
+	for _, c := range m.lag.checkpoints {
+		if c.at.Before(at) && m.remaining(c) > 0 && !slices.Contains(names, c.peer) {
+			names = append(names, c.peer)
+		}
+	}
+	return names
+}
+
 // LaggingPeers returns the live peers that were behind this node at their latest exchange with it.
 // core.Mu must be held, at least for reading.
 func (m *Monitor) LaggingPeers(now time.Time) map[string]engine.Lag {

@@ -1,6 +1,6 @@
 // Package monitor watches a node's engine, and logs what an operator should know: repairs, wrong
 // clocks, long catch-ups, conflicting model types, blocked tombstone collection, and unreachable
-// members. It warns of a lost majority, and of limits that are near.
+// members. It warns of a lost majority, of dead data that outweighs live data, and of limits that are near.
 //
 // It also measures the replication delay, how far nodes are behind, and recent traffic
 // from other clusters.
@@ -50,6 +50,7 @@ type Monitor struct {
 
 	// Guarded by core.Mu.
 	majority  majorityLog
+	dead      deadData
 	limits    []engine.Limit          // reused by each tick
 	limitsDue map[limitLine]time.Time // when each line may be logged again
 

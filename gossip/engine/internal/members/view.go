@@ -135,8 +135,9 @@ func (v View) firstIncomplete() clock.Replica {
 
 // An Obstacle is a reason why collection is waiting.
 type Obstacle struct {
-	Node   string // the node that it waits for; empty if there is no single one
-	Reason string // a description for operators, which includes the node's name
+	Node      string // the node that it waits for; empty if there is no single one
+	Reason    string // a description for operators, which includes the node's name
+	Reporting bool   // the node is a member whose reports and updates arrive in time
 }
 
 // Obstacles returns everything that holds back the stable time, as of the latest view. Its cost
@@ -145,7 +146,7 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 	sum := c.total(&c.root, h)
 	v := c.viewOf(&sum)
 	add := func(node, format string, args ...any) {
-		all = append(all, Obstacle{node, fmt.Sprintf(format, args...)})
+		all = append(all, Obstacle{Node: node, Reason: fmt.Sprintf(format, args...)})
 	}
 	for i, voters := range sum.voters {
 		if !v.HasMajority() && !v.isMajorityOf(i) {
@@ -161,7 +162,9 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 	}
 	c.walk(&c.root, active, func(s *status) {
 		if why := v.objection(s, h); why != "" {
-			add(s.id.Node, why, s.id.Node)
+			hasRecentReport := s.report != nil && s.report.HLC > c.at.OverdueBefore
+			reporting := s.member && hasRecentReport && !s.behind
+			all = append(all, Obstacle{Node: s.id.Node, Reason: fmt.Sprintf(why, s.id.Node), Reporting: reporting})
 		}
 	})
 	return all
