@@ -209,7 +209,7 @@ paths:
           schema: {$ref: "#/components/schemas/Flag"}
         - name: Last-Event-ID
           in: header
-          description: Resume after this event. That works on the same daemon, within 2 minutes.
+          description: Resume after this event. That works on the same daemon, within 2 minutes, unless too much has changed.
           schema: {type: string}
         - $ref: "#/components/parameters/WriteToken"
       responses:

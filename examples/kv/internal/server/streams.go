@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unique"
 
@@ -28,7 +29,11 @@ const (
 	maxUnsent        = 16              // events that are encoded ahead of the client
 	maxSent          = 256             // sent events that are kept for resuming
 	maxBufferedBytes = 256 << 10       // for unsent and sent events each; a single event may exceed it
+	maxDetachedBytes = 16 << 20        // for the events and backlogs of all detached streams together
 )
+
+// detachedPause is how long a detached stream lets the map's watch coalesce changes between two batches.
+const detachedPause = 100 * time.Millisecond
 
 var errTooManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStreams)
 
@@ -39,6 +44,8 @@ type streamTable struct {
 	ctx    context.Context // ends all streams
 	memory memoryReleaser
 	synced func(context.Context) error // waits until the daemon has caught up
+
+	detachedBytes atomic.Int64 // the sum of stream.charged
 
 	mu   sync.Mutex
 	open map[string]*stream // by token
@@ -52,13 +59,15 @@ type streamConfig struct {
 }
 
 // stream is one client's watch. A goroutine encodes changes as events, up to maxUnsent ahead of the
-// client. Beyond that, the map's watch coalesces changes by key.
+// client. Beyond that, the map's watch coalesces changes by key. That keeps an unknown amount of overwritten
+// values in memory, so a detached stream moves the changes to its backlog, which counts toward a budget.
 type stream struct {
+	table     *streamTable
 	token     string
 	config    streamConfig
 	cancel    context.CancelFunc
 	hasEvents chan struct{} // capacity 1; signaled when an event is added or the stream ends
-	hasRoom   chan struct{} // capacity 1; signaled when events are sent
+	hasRoom   chan struct{} // capacity 1; signaled when events are sent or the stream is detached
 
 	// Guarded by streamTable.mu.
 	detach     func() // ends the attached connection; nil while detached
@@ -71,8 +80,11 @@ type stream struct {
 	unsent      int        // number of events at the end of events that were not sent
 	unsentBytes int
 	sentBytes   int
-	last        uint64 // number of the latest event, counting from 1
-	ended       bool   // no more events will be added
+	last        uint64  // number of the latest event, counting from 1
+	ended       bool    // no more changes will be added
+	backlog     backlog // the changes that follow the events
+	isDetached  bool    // it is waiting for its client to resume it
+	charged     int     // the bytes that it counts toward maxDetachedBytes
 }
 
 // event is the text of an event without its ID. It is interned because most streams have the same
@@ -115,6 +127,7 @@ func (s *streamTable) resume(id string, config streamConfig, detach func()) *cur
 		st.expiry.Stop()
 	}
 	st.detach = detach
+	st.setDetached(false)
 	return &cursor{st, generation, n}
 }
 
@@ -131,7 +144,7 @@ func (s *streamTable) create(config streamConfig, detach func()) (*cursor, error
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	st := &stream{
-		token: rand.Text(), config: config, cancel: cancel, detach: detach,
+		table: s, token: rand.Text(), config: config, cancel: cancel, detach: detach,
 		hasEvents: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1),
 	}
 	s.open[st.token] = st
@@ -140,7 +153,7 @@ func (s *streamTable) create(config streamConfig, detach func()) (*cursor, error
 }
 
 // release detaches a connection that has ended. Its stream is kept for resumeWindow, unless the
-// stream has ended or another connection has taken it over.
+// stream has ended, another connection has taken it over, or detached streams exceed their limits.
 func (s *streamTable) release(cur *cursor) {
 	s.memory.schedule()
 	s.mu.Lock()
@@ -157,6 +170,7 @@ func (s *streamTable) release(cur *cursor) {
 		return
 	}
 	st.detach, st.detachedAt = nil, time.Now()
+	st.setDetached(true)
 	st.expiry = time.AfterFunc(resumeWindow, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -166,6 +180,31 @@ func (s *streamTable) release(cur *cursor) {
 	})
 	if oldest, n := s.oldestDetached(); n > maxDetached {
 		s.remove(oldest)
+	}
+	s.evict()
+}
+
+func (s *streamTable) isOverBudget() bool { return s.detachedBytes.Load() > maxDetachedBytes }
+
+// evict removes detached streams until the rest fit in the budget. It weighs their size by their age, because
+// most clients that resume do so soon, and one large stream should not displace many small ones. The caller
+// holds s.mu.
+func (s *streamTable) evict() {
+	for s.isOverBudget() {
+		var costliest *stream
+		var maxCost float64
+		for _, st := range s.open {
+			st.mu.Lock()
+			cost := float64(st.charged) * (reconnectDelay + time.Since(st.detachedAt)).Seconds()
+			st.mu.Unlock()
+			if cost > maxCost {
+				costliest, maxCost = st, cost
+			}
+		}
+		if costliest == nil {
+			return
+		}
+		s.remove(costliest)
 	}
 }
 
@@ -187,6 +226,7 @@ func (s *streamTable) oldestDetached() (oldest *stream, n int) {
 // remove ends a stream and drops it from the table. The caller holds s.mu.
 func (s *streamTable) remove(st *stream) {
 	st.cancel()
+	st.discard()
 	if st.expiry != nil {
 		st.expiry.Stop()
 	}
@@ -206,44 +246,113 @@ func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced f
 			return
 		}
 	}
-	var text bytes.Buffer
-	data := json.NewEncoder(&text)
 	config := model.WatchConfig{Prefix: st.config.prefix, State: true, StateEnd: st.config.stateEnd}
 	for c := range keys.Watch(ctx, config) {
 		if st.config.skipUnchanged && isUnchanged(c) {
 			continue
 		}
-		for e := encodeEvent(&text, data, c); !st.add(e); {
-			select {
-			case <-st.hasRoom:
-			case <-ctx.Done():
-				return
-			}
+		isEncoded := st.add(c)
+		if s := st.table; s.isOverBudget() {
+			s.mu.Lock()
+			s.evict()
+			s.mu.Unlock()
+		}
+		if !isEncoded {
+			st.awaitRoom(ctx, !c.More)
+		}
+	}
+}
+
+// awaitRoom waits until the backlog is empty or ctx is done. A detached stream only pauses after a batch.
+func (st *stream) awaitRoom(ctx context.Context, endsBatch bool) {
+	for {
+		st.mu.Lock()
+		isEmpty, isDetached := st.backlog.isEmpty(), st.isDetached
+		st.mu.Unlock()
+		var pause <-chan time.Time
+		switch {
+		case isDetached && endsBatch:
+			pause = time.After(detachedPause)
+		case isDetached || isEmpty:
+			return
+		}
+		select {
+		case <-st.hasRoom:
+		case <-pause:
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
 }
 
 // isUnchanged reports whether c sets a key to the value that its watch last reported. The bytes
 // alone cannot tell an empty value from a missing one.
-func isUnchanged(c model.MapChange[[]byte]) bool {
+func isUnchanged(c change) bool {
 	return c.Existed && !c.Deleted && bytes.Equal(c.Old, c.Value)
 }
 
-// add appends an event. It returns false if there are too many unsent events.
-func (st *stream) add(e event) bool {
+// add appends a change to the events if there is room, and otherwise to the backlog.
+func (st *stream) add(c change) (isEncoded bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	size := len(e.Value())
-	tooManyBytes := st.unsent > 0 && st.unsentBytes+size > maxBufferedBytes
-	if st.unsent >= maxUnsent || tooManyBytes {
+	if st.ended {
 		return false
 	}
+	isEncoded = st.backlog.isEmpty() && !st.isFull()
+	if isEncoded {
+		st.addEvent(c)
+	} else {
+		st.backlog.push(c, st.config.skipUnchanged)
+	}
+	st.charge()
+	return isEncoded
+}
+
+// isFull reports whether there are too many unsent events for another. The caller holds st.mu.
+func (st *stream) isFull() bool { return st.unsent >= maxUnsent || st.unsentBytes >= maxBufferedBytes }
+
+// addEvent appends the event for a change. The caller holds st.mu.
+func (st *stream) addEvent(c change) {
+	e := encodeEvent(c)
 	st.last++
 	st.events = append(st.events, e)
-	st.unsentBytes += size
+	st.unsentBytes += len(e.Value())
 	st.unsent++
 	notify(st.hasEvents)
-	return true
+}
+
+// charge updates the stream's share of the budget. The caller holds st.mu.
+func (st *stream) charge() {
+	size := 0
+	if st.isDetached {
+		size = st.sentBytes + st.unsentBytes + st.backlog.bytes
+	}
+	if size != st.charged {
+		st.table.detachedBytes.Add(int64(size - st.charged))
+		st.charged = size
+	}
+}
+
+func (st *stream) setDetached(isDetached bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.isDetached = isDetached
+	st.charge()
+	notify(st.hasRoom)
+}
+
+// discard invalidates the stream's cursor, and frees its contents at once, because a stopped timer may
+// still refer to the stream.
+func (st *stream) discard() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.generation++
+	st.ended = true
+	st.events = nil
+	st.backlog = backlog{}
+	st.isDetached = false
+	st.charge()
 }
 
 // takeOver invalidates the stream's current cursor, provided that the stream can resume after event
@@ -286,8 +395,11 @@ func (cur *cursor) next(text []string) (all []string, more bool) {
 		drop++
 	}
 	st.events = slices.Delete(st.events, 0, drop)
+	for !st.backlog.isEmpty() && !st.isFull() {
+		st.addEvent(st.backlog.pop())
+	}
 	notify(st.hasRoom)
-	return text, !st.ended
+	return text, !st.ended || st.unsent > 0
 }
 
 func (st *stream) end() {
@@ -305,8 +417,8 @@ func notify(c chan struct{}) {
 	}
 }
 
-// encodeEvent returns the event for a change. It overwrites text, to which data must write.
-func encodeEvent(text *bytes.Buffer, data *json.Encoder, c model.MapChange[[]byte]) event {
+// encodeEvent returns the event for a change.
+func encodeEvent(c change) event {
 	if c.StateEnd {
 		return unique.Make("event: state-end\ndata: {}\n\n")
 	}
@@ -317,9 +429,9 @@ func encodeEvent(text *bytes.Buffer, data *json.Encoder, c model.MapChange[[]byt
 	if c.Time != 0 {
 		j.Time = c.Time.Time().UTC().Format("2006-01-02T15:04:05.000Z07:00")
 	}
-	text.Reset()
+	var text strings.Builder
 	text.WriteString("event: " + kind + "\ndata: ")
-	if err := data.Encode(&j); err != nil { // it adds a newline
+	if err := json.NewEncoder(&text).Encode(&j); err != nil { // it adds a newline
 		panic(err) // encoding strings and bytes cannot fail
 	}
 	text.WriteByte('\n')

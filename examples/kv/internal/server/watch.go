@@ -87,6 +87,7 @@ func (h *handler) sendEvents(ctx context.Context, out *streamWriter, cur *cursor
 			if err := out.write(text...); err != nil {
 				return
 			}
+			clear(text) // an idle connection must not keep events that the stream has dropped
 		}
 		if !more {
 			return
