@@ -164,6 +164,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 	s.count(o, +1)
 	if s.model == nil {
 		st.relayed++
+		s.lastWriter = r.id.Node
+		s.isTrimmed = false
 		if s.filling != nil {
 			st.addToFilling(s, r, u)
 		}

@@ -76,6 +76,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.answerAckRequests(now, &out)
 	e.updateBridge(now, &out)
 	e.startRound(now, &out)
+	e.planTrim(now, &out)
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
 	e.queryVoters(now, &out)

@@ -149,29 +149,43 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 	}
 }
 
-// dropRelayed removes dead updates from spaces without a model, and reports whether it removed any.
-// dead must list all dead updates of those spaces within the vector compared.
-//
-// An update beyond that vector may be dead too, and one of the listed updates may be all that supersedes
-// it. An update supersedes only earlier ones, so a listed update is dropped only if it is earlier than
-// all relayed updates beyond the vector.
-func (st *state) dropRelayed(dead []clock.Dot, compared *vector.Vector) bool {
-	limit := clock.Timestamp(math.MaxUint64)
+// earliestRelayedAfter returns the time of the earliest update beyond v, for each relayed space that has one.
+func (st *state) earliestRelayedAfter(v *vector.Vector) map[*space]clock.Timestamp {
+	earliest := map[*space]clock.Timestamp{}
 	for _, r := range st.order {
-		for en := range r.log.After(compared.Version(r.id)) {
-			if st.spaces[en.Update.Space].model == nil {
-				limit = min(limit, en.Update.Time)
-				break
+		for en := range r.log.After(v.Version(r.id)) {
+			s := st.lookupSpace(en.Update.Space)
+			if s.model != nil {
+				continue
+			}
+			if t, ok := earliest[s]; !ok || en.Update.Time < t {
+				earliest[s] = en.Update.Time
 			}
 		}
 	}
+	return earliest
+}
+
+// dropRelayed removes dead updates from spaces without a model, and reports whether it removed any.
+// For each space, dead must list all or none of the dead updates within the vector that was compared.
+//
+// An update beyond that vector may be dead too, and one of the listed updates may be all that supersedes
+// it. An update supersedes only earlier ones in its space, so a listed update is dropped only if it is
+// earlier than the time that uncompared has for that space.
+func (st *state) dropRelayed(dead []clock.Dot, uncompared map[*space]clock.Timestamp) bool {
 	before := st.stats.Trimmed
 	for _, d := range dead {
 		r := st.lookup(d.Replica)
 		if r == nil {
 			continue
 		}
-		if en, ok := r.log.Get(d.Version); ok && en.Update.Time < limit && st.spaces[en.Update.Space].model == nil {
+		en, ok := r.log.Get(d.Version)
+		if !ok {
+			continue
+		}
+		s := st.spaces[en.Update.Space]
+		limit, isLimited := uncompared[s]
+		if s.model == nil && (!isLimited || en.Update.Time < limit) {
 			st.discard(r, en, nil)
 			st.stats.Trimmed++
 		}

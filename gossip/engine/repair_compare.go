@@ -145,6 +145,10 @@ func (e *Engine) sendRepair(now time.Time, p *peer, id uint64, step *RepairStep,
 	if step.Phase == RepairDiffer || step.Phase == RepairVerdict {
 		e.packer.attachDoubts(m, e.state.doubts)
 	}
+	if step.Phase == RepairDiffer { // tells a relay whether to look for a better peer
+		s := e.state.spaces[step.Space]
+		m.Relays = s != nil && s.isRelayed()
+	}
 	hasHashes := step.Phase == RepairHashes || step.Phase == RepairDiffer
 	prefersLink := !hasHashes && e.broadcast.hasLink(p.name)
 	size := e.cfg.Codec.Size(m)
@@ -224,6 +228,7 @@ func (e *Engine) driveRepair(now time.Time, c *comparison, m *Message, out *Outp
 	rs, step := &e.recovery.resync, m.Repair
 	switch step.Phase {
 	case RepairDiffer:
+		rs.recordModel(c.space, m)
 		e.onDiffer(now, c, step, out)
 	case RepairDots:
 		e.onDots(now, c, m, out)

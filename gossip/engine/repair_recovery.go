@@ -23,6 +23,8 @@ type recovery struct {
 	resync resync
 	survey survey // read it through currentSurvey
 	trim   trimSchedule
+	plan   trimPlan
+	trims  map[*space]*spaceTrims // read it through trimsOf
 
 	attempts resyncAttempts
 }
@@ -49,6 +51,7 @@ type resync struct {
 	covered    int           // the number of entries of Q that this node is known to cover
 	grade      grade
 	trims      bool          // it only drops relayed updates; see repair_trim.go
+	trim       trimProgress  // zero unless trims is set
 	fetched    clock.Version // the number of versions that its own exchange has delivered
 	steps      int           // the number of answers that have advanced its comparison
 	askedAfter uint64        // this node's latest exchange when it last sent a step

@@ -12,6 +12,7 @@ import (
 // retain every update that it ever relayed. From time to time it therefore trims those spaces: it
 // compares them with a clean peer, and drops the updates that the peer's vector covers but the peer
 // does not retain. A trim is a resync that fetches nothing, and during which the node stays clean.
+// Trims are periodic, or planned; see repair_trimplan.go.
 
 const (
 	// trimReports is the shortest time between two trims, in report intervals. That is about how long a
@@ -24,26 +25,38 @@ const (
 	minTrimGrowth = 64
 )
 
-// trimSchedule decides when the next trim is due.
+// trimSchedule decides when the next periodic trim is due.
 type trimSchedule struct {
 	since      time.Time // when the last trim started, or relaying was first noticed; zero if nothing is relayed
 	doublings  int
 	relayed    int    // state.relayed after the last trim
 	objections uint64 // state.relayObjections when it started
-	retiredSum uint64 // the hash of the retirements when it started
 }
 
-// isTrimDue reports whether it is time to trim. The first call that finds relayed updates starts the clock.
+// trimProgress is the part of a resync that only a trim has.
+type trimProgress struct {
+	isPeriodic bool
+	startedAt  time.Time
+	retiredSum uint64   // the hash of the retirements at the start
+	modeled    []*space // the compared spaces that the peer does not merely relay
+}
+
+// needsTrims reports whether this node relays updates, and may drop the dead ones.
+func (rc *recovery) needsTrims() bool { return rc.state.relays() && rc.cfg.Collect && !rc.cfg.Silent }
+
+func (rc *recovery) trimInterval() time.Duration { return trimReports * rc.voters.reportInterval }
+
+// isTrimDue reports whether a periodic trim is due. The first call that finds relayed updates starts the clock.
 func (rc *recovery) isTrimDue(now time.Time) bool {
 	t, st := &rc.trim, rc.state
 	switch {
-	case !st.relays() || !rc.cfg.Collect || rc.cfg.Silent:
+	case !rc.needsTrims():
 		*t = trimSchedule{objections: st.relayObjections}
 		return false
 	case t.since.IsZero():
 		t.since = now
 	}
-	wait := trimReports * rc.voters.reportInterval
+	wait := rc.trimInterval()
 	if st.relayed < 2*t.relayed+minTrimGrowth {
 		wait <<= t.doublings
 	}
@@ -53,10 +66,23 @@ func (rc *recovery) isTrimDue(now time.Time) bool {
 // startTrim starts a trim if one is due and p, which has sent this ACK and has the vector theirs, can
 // serve it. It reports whether it did.
 func (rc *recovery) startTrim(now time.Time, p *peer, theirs *vector.Vector, ack *Message) bool {
-	if !rc.isTrimDue(now) || !ack.Clean || !rc.state.isClean() || ack.RetiredSum != rc.retiredSum(p) ||
+	isPeriodic := rc.isTrimDue(now)
+	isPlanned := rc.plan.isFor(p)
+	if !isPeriodic && !isPlanned {
+		return false
+	}
+	if !ack.Clean || !rc.state.isClean() || ack.RetiredSum != rc.retiredSum(p) ||
 		rc.isResyncing(now) || !rc.mayRepair(now, p) {
 		return false
 	}
+	spaces := rc.plan.spaces
+	if isPeriodic {
+		spaces = rc.state.spaceOrder
+		rc.trim = trimSchedule{
+			since: now, doublings: min(rc.trim.doublings+1, maxTrimDoublings), relayed: rc.state.relayed, objections: rc.state.relayObjections,
+		}
+	}
+	rc.plan = trimPlan{until: now.Add(rc.voters.reportInterval)} // another trim would replace this one while it waits for Q
 	common := slices.Clone(theirs.Entries())
 	for i, d := range common {
 		common[i].Version = min(d.Version, rc.state.versionOf(d.Replica))
@@ -65,11 +91,8 @@ func (rc *recovery) startTrim(now time.Time, p *peer, theirs *vector.Vector, ack
 	rc.resync = resync{
 		stage: comparing, trims: true, grade: settles, peer: p, exchange: ack.Exchange, start: common, deadline: now.Add(rc.stepTimeout(p)),
 		floors: map[clock.Replica]clock.Version{}, reasons: rc.state.need.reasons, floorRaises: rc.state.floorRaises,
-		spaces: slices.DeleteFunc(slices.Clone(rc.state.spaceOrder), func(s *space) bool { return s.model != nil || s.updates == 0 }),
-	}
-	rc.trim = trimSchedule{
-		since: now, doublings: min(rc.trim.doublings+1, maxTrimDoublings), relayed: rc.state.relayed, objections: rc.state.relayObjections,
-		retiredSum: ack.RetiredSum,
+		spaces: slices.DeleteFunc(slices.Clone(spaces), func(s *space) bool { return !s.isRelayed() }),
+		trim:   trimProgress{isPeriodic: isPeriodic, startedAt: now, retiredSum: ack.RetiredSum},
 	}
 	p.problems.edit().nextRepairAt = now.Add(minRepairInterval)
 	return true
@@ -78,8 +101,15 @@ func (rc *recovery) startTrim(now time.Time, p *peer, theirs *vector.Vector, ack
 // checkTrim abandons a trim if this ACK shows that the retirements of its peer have changed. A peer does
 // not answer for a replica that it has pruned, so the trim could drop a tombstone and keep the value.
 func (rc *recovery) checkTrim(p *peer, ack *Message) {
-	if rs := &rc.resync; rs.trims && rs.peer == p && rs.stage != waiting && ack.RetiredSum != rc.trim.retiredSum {
+	if rs := &rc.resync; rs.trims && rs.peer == p && rs.stage != waiting && ack.RetiredSum != rs.trim.retiredSum {
 		rc.endResync()
+	}
+}
+
+// recordModel records whether the peer of a trim has a model for s, which its answer m to hashes shows.
+func (rs *resync) recordModel(s *space, m *Message) {
+	if rs.trims && !m.Relays && !slices.Contains(rs.trim.modeled, s) {
+		rs.trim.modeled = append(rs.trim.modeled, s)
 	}
 }
 
@@ -89,9 +119,28 @@ func (rc *recovery) finishTrim(rs *resync) {
 	if rs.grade != settles || rs.reasons != rc.state.need.reasons {
 		return
 	}
-	dropped := rc.state.dropRelayed(rs.dead, vector.Of(rs.start))
-	if dropped {
+	before := make([]int64, len(rs.trim.modeled))
+	for i, s := range rs.trim.modeled {
+		before[i] = s.relayedSize()
+	}
+	uncompared := rc.state.earliestRelayedAfter(vector.Of(rs.start))
+	dropped := rc.state.dropRelayed(rs.dead, uncompared)
+	if dropped && rs.trim.isPeriodic {
 		rc.trim.doublings = 0
 		rc.trim.relayed = rc.state.relayed
+	}
+	rc.plan.until = rs.trim.startedAt.Add(minRepairInterval)
+
+	// The trim is conclusive for a space if the peer has a model, and lacked only recent updates.
+	now := rc.time.lastRead
+	recent := clock.TimestampOf(rc.time.clusterTime(now).Add(-rc.trimInterval()))
+	for i, s := range rs.trim.modeled {
+		earliest, lacked := uncompared[s]
+		if !lacked {
+			rc.state.markTrimmed(s)
+		}
+		if !lacked || earliest >= recent {
+			rc.onConclusiveTrim(now, s, rs, before[i])
+		}
 	}
 }

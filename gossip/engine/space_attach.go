@@ -161,6 +161,7 @@ func (st *state) detach(name string) iter.Seq[*model.Update] {
 	s.attachment.ended = true
 	s.model, s.attachment, s.expirer, s.verifier, s.preparer, s.finder = nil, nil, nil, nil, nil, nil
 	st.relayed += s.updates
+	s.isTrimmed = false
 	s.limits = Limits{}
 	s.expiredThrough = 0
 	s.midExpiry = false
