@@ -23,6 +23,7 @@ func (n *Node) handle(out engine.Output, changes *record.Changes) {
 	n.publish(&out, changes)
 	n.monitor.Observe(out.Changed)
 	n.metrics.ObserveStaleness(out.Changed)
+	clear(out.Changed) // the engine keeps the buffer, which refers to overwritten values
 }
 
 // publish persists the changes of one call to the engine, sends its messages, and notifies the

@@ -202,7 +202,9 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		n.throttle.Charge(now, e, out.Changed)
 		return out, err
 	})
-	return n.publish(&out, changes), err
+	at := n.publish(&out, changes)
+	clear(out.Changed) // the engine keeps the buffer, which refers to overwritten values
+	return at, err
 }
 
 // exceedsLimit reports whether a smaller write could succeed where one failed with err.

@@ -33,13 +33,12 @@ type Log[T any] struct {
 	// Codec encodes events. The default is [DefaultCodec]. Set it before attaching the log.
 	Codec Codec[T]
 
-	host       Host
-	self       SelfHost
-	codec      Codec[T]
-	nodes      index.Table[*nodeLog]
-	count      int
-	appended   clock.Version // stands in for the version if the host is not a VersionHost
-	superseded []*Update     // backs the last Effect's Superseded
+	host     Host
+	self     SelfHost
+	codec    Codec[T]
+	nodes    index.Table[*nodeLog]
+	count    int
+	appended clock.Version // stands in for the version if the host is not a VersionHost
 }
 
 // Event is an entry in a [Log].
@@ -278,16 +277,6 @@ func (m *Log[T]) Type() string { return "log" }
 
 // Apply is for the engine; see [Model].
 func (m *Log[T]) Apply(u *Update) Effect {
-	clear(m.superseded)
-	m.superseded = m.superseded[:0]
-	effect := m.apply(u)
-	if cap(m.superseded) > bufferSlack {
-		m.superseded = nil // release a large buffer; the effect keeps it alive while needed
-	}
-	return effect
-}
-
-func (m *Log[T]) apply(u *Update) Effect {
 	if u.IsTombstone() {
 		return m.applyTruncation(u)
 	}
@@ -305,8 +294,7 @@ func (m *Log[T]) apply(u *Update) Effect {
 	case compareUpdates(old, u) > 0:
 		return Effect{Redundant: true}
 	default:
-		m.superseded = append(m.superseded, old)
-		return Effect{Superseded: m.superseded}
+		return Effect{Superseded: []*Update{old}}
 	}
 }
 
@@ -320,18 +308,19 @@ func (m *Log[T]) applyTruncation(u *Update) Effect {
 			return Effect{Redundant: true}
 		}
 	}
+	var superseded []*Update // a reused buffer would keep the removed events in memory
 	n.truncations = slices.DeleteFunc(n.truncations, func(old truncation) bool {
 		covered := t.supersedes(old)
 		if covered {
-			m.superseded = append(m.superseded, old.update)
+			superseded = append(superseded, old.update)
 		}
 		return covered
 	})
 	n.truncations = append(n.truncations, t)
-	begin := len(m.superseded)
-	m.superseded = n.truncate(t, m.superseded)
-	m.count -= len(m.superseded) - begin
-	return Effect{Superseded: m.superseded}
+	begin := len(superseded)
+	superseded = n.truncate(t, superseded)
+	m.count -= len(superseded) - begin
+	return Effect{Superseded: superseded}
 }
 
 // Discard is for the engine; see [Model].

@@ -92,6 +92,7 @@ func (m *mapCore) find(key []byte) *Update {
 }
 
 func (m *mapCore) discard(u *Update) {
+	clear(m.superseded[:]) // a deleted value must not outlive its tombstone
 	if old := tablesOf(m).index.Get(keyOf(u)); old != nil && old.Dot == u.Dot {
 		m.willChange(u, old)
 		tablesOf(m).index.Delete(keyOf(u))

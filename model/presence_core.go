@@ -228,6 +228,7 @@ func (m *presenceCore) noteOwn(u *Update) {
 }
 
 func (m *presenceCore) discard(u *Update) {
+	clear(m.superseded[:]) // a deleted value must not outlive its tombstone
 	t := presenceIndexesOf(m)
 	if old := t.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		t.nodes.Delete(nodeOf(u))

@@ -175,6 +175,7 @@ func (t *presenceTable) isOutdated(u *Update) bool {
 }
 
 func (t *presenceTable) discard(u *Update) {
+	clear(t.superseded[:]) // a deleted value must not outlive its tombstone
 	old := t.retained.Get(keyOf(u))
 	if old == nil || old.Dot != u.Dot {
 		return

@@ -145,6 +145,7 @@ func (r *runStore) apply(u *Update) Effect {
 
 // discard implements Model.Discard.
 func (r *runStore) discard(u *Update) {
+	clear(r.superseded) // a deleted value must not outlive its tombstone
 	key, rn := r.find(u)
 	if rn == nil {
 		return

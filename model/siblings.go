@@ -113,6 +113,7 @@ func (s *siblings) apply(u *Update) Effect {
 
 // discard implements Model.Discard.
 func (s *siblings) discard(u *Update) {
+	clear(s.superseded) // a deleted value must not outlive its tombstone
 	pos, newest := siblingTablesOf(s).newest.Find(keyOf(u))
 	group := s.groupOf(newest, new([1]*Update))
 	i := slices.IndexFunc(group, func(o *Update) bool { return o.Dot == u.Dot })

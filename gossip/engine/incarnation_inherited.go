@@ -99,6 +99,7 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 		inh.last = u.Dot
 		e.announce(now)
 	}
+	inh.pending = nil // an empty slice would keep the array, and all of its updates
 }
 
 // HasPassedOn reports whether a peer has all the updates that were given to [Engine.Inherit].

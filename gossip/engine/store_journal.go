@@ -134,8 +134,8 @@ func (j *journal) clear() {
 		r.journalIndex = 0
 	}
 	clear(j.replicas)
-	j.added = j.added[:0]
-	j.removed = j.removed[:0]
+	j.added = reuseBuffer(j.added)
+	j.removed = reuseBuffer(j.removed)
 	j.replicas = j.replicas[:0]
 	j.heads = j.heads[:0]
 	j.retired = j.retired[:0]
@@ -144,9 +144,24 @@ func (j *journal) clear() {
 	j.doubts = false
 }
 
+// maxReusedRecords is the capacity of the largest buffer that the journal keeps.
+const maxReusedRecords = 16 << 10
+
+// reuseBuffer returns b cleared and emptied, or nil if it is too large to keep.
+func reuseBuffer[T any](b []T) []T {
+	if cap(b) > maxReusedRecords {
+		return nil
+	}
+	clear(b)
+	return b[:0]
+}
+
 // restart discards the recorded changes, and turns recording on or off.
 func (j *journal) restart(on bool) {
 	j.clear()
+	if !on {
+		j.changes = record.Changes{} // no later call to Changes would release the last result
+	}
 	j.on = on
 }
 

@@ -312,6 +312,7 @@ func (s *session) read(ctx context.Context) error {
 			if lineErr := s.store(ctx, batch); lineErr != nil {
 				return lineErr
 			}
+			clear(batch) // an idle session must not keep the lines
 			batch = batch[:0]
 		}
 		if string(line) == syncMarker {

@@ -2,6 +2,7 @@ package streamsync
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -83,7 +84,8 @@ func (q *frameQueue) take() []frame {
 			bytes += q.frames[n].bytes()
 			n++
 		}
-		batch := q.frames[:n:n]
+		batch := slices.Clone(q.frames[:n])
+		clear(q.frames[:n]) // the array outlives the frames
 		q.frames = q.frames[n:]
 		q.bytes -= bytes
 		drained := len(q.frames) == 0 && q.reportedBusy

@@ -119,6 +119,7 @@ func (n *Network) sendOnLink(d time.Duration, l lane, msg []byte) {
 	n.inFlight[l] = append(queue, m)
 	n.after(m.at.Sub(now), func() {
 		m := n.inFlight[l][0]
+		n.inFlight[l][0] = linkMessage{}
 		n.inFlight[l] = n.inFlight[l][1:]
 		if len(n.inFlight[l]) == 0 {
 			delete(n.inFlight, l)

@@ -309,7 +309,7 @@ const (
 func (s *slicePool) get(n int) []*model.Update {
 	if last := len(*s) - 1; n >= minPooledCap && last >= 0 {
 		b := (*s)[last]
-		*s = (*s)[:last]
+		*s = slices.Delete(*s, last, last+1) // clears the slot, because b may never come back
 		if cap(b) >= n {
 			return b
 		}
@@ -323,7 +323,7 @@ func (p *Packer) Reuse(m *message.Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		if cap(b.Updates) >= minPooledCap && cap(b.Updates) <= maxPooledCap && len(p.pool) < maxPooled {
-			clear(b.Updates)
+			clear(b.Updates[:cap(b.Updates)]) // the batch may have been cut
 			p.pool = append(p.pool, b.Updates[:0])
 		}
 		b.Updates = nil
