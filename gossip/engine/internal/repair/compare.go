@@ -92,11 +92,15 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []mes
 	return parts, short
 }
 
-// split appends the hashes of the parts of a range that has n updates.
+// split appends the hashes of the parts of a range that has n updates. There are at least two parts, or
+// else the comparison would never end.
 func (c *Comparer) split(parts []message.ReplicaHash, r *Replica, from, through clock.Version, n int) []message.ReplicaHash {
 	part, left := message.ReplicaHash{Replica: r.ID, From: from, Floor: r.Floor}, (n+fanout-1)/fanout
+	seen := 0
 	for segment := range r.Log.Segments(from, through, c.Hasher) {
-		if left <= 0 {
+		seen += len(segment.Entries)
+		wouldBeWhole := part.From == from && seen == n // not the first segment, because n exceeds a chunk
+		if left <= 0 || wouldBeWhole {
 			parts = append(parts, part)
 			part, left = message.ReplicaHash{Replica: r.ID, From: part.Through, Floor: r.Floor}, (n+fanout-1)/fanout
 		}
