@@ -258,7 +258,7 @@ func (w swarmOptions) drawVoting(cfg *sim.Config) {
 	rng := rand.New(rand.NewSource(cfg.Seed + 1)) // a separate generator leaves the other choices unchanged
 	cfg.InitialSync = chance(rng, 2) || w.initialSync
 	if drawn := chance(rng, 4) && !w.initialSync; drawn || w.excludes {
-		cfg.Engine.ExcludeAfter = pick[time.Duration](rng, 1, 3) * cfg.Engine.RemoveAfter
+		cfg.Engine.ExcludeAfter = time.Duration(pick(rng, 1, 3)) * cfg.Engine.RemoveAfter
 	}
 	if chance(rng, 4) {
 		cfg.Engine.DeadMargin = 1
