@@ -22,6 +22,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/sizing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -32,6 +33,7 @@ const harmedBystander rule = "harmed bystander"
 
 // TestBystanders keeps a majority healthy while the other nodes have faults. At all times, the healthy
 // nodes must see no change in each other, and their calls must complete. That includes groups and blobs.
+// Their data must stay within the manual's sizing rule.
 func TestBystanders(t *testing.T) {
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -43,7 +45,9 @@ func TestBystanders(t *testing.T) {
 			}()
 			testenv.Virtual(t, func(t *testing.T, _ *testenv.Network) {
 				r := rand.New(rand.NewPCG(seed, 2))
-				c := newCluster(seed, pick(r, []string{"none", "key", "TLS"}), time.Minute)
+				security := pick(r, []string{"none", "key", "TLS"})
+				removeAfter := pick(r, []time.Duration{time.Minute, 10 * time.Minute})
+				c := newCluster(seed, security, removeAfter)
 				defer report(t, c.history)
 				defer c.close()
 				(&bystanderRun{t: t, cluster: c, rand: r, leases: map[string][]string{}}).play(*roundsFlag)
@@ -58,6 +62,7 @@ type service struct {
 	presence model.Presence[string]
 	entries  model.PresenceMap[string]
 	log      model.Log[string]
+	cache    model.Map[[]byte]
 
 	partsDir string // holds the stored groups and the blobs
 	groups   *group.Host
@@ -120,10 +125,15 @@ func (b *bystanderRun) play(rounds int) {
 		observers.Go(func() { b.watchEntries(ctx, s) })
 		b.openCall(b.healthy[(i+1)%len(b.healthy)], s)
 	}
+	sizingRule := sizing.ReadRule(b.t)
+	observers.Go(func() { b.useCache(ctx, sizingRule) })
 	for round := range rounds {
 		stopWatching := b.watchGroups("", "")
 		b.injectFaults()
 		d := time.Duration(5+b.rand.IntN(pick(b.rand, []int{40, 160}))) * time.Second
+		if b.rand.IntN(3) == 0 {
+			d += longFault
+		}
 		early := time.Duration(b.rand.Int64N(int64(d))) * time.Duration(b.rand.IntN(2))
 		b.work(early)
 		for _, i := range b.rand.Perm(2) { // either may run before the faults are detected
@@ -168,6 +178,7 @@ func (b *bystanderRun) start(l launch) *service {
 	fixture.Must(b.t, errors.Join(s.node.SetTags(ctx, map[string]string{"id": s.id}), s.presence.Set(ctx, s.id), s.node.SetReady(ctx, true)))
 	fixture.Must(b.t, s.node.Attach("entries", &s.entries))
 	fixture.Must(b.t, s.entries.Set(ctx, "shared", s.id))
+	fixture.Must(b.t, s.node.Attach("cache", &s.cache))
 	b.openParts(s)
 	return s
 }
