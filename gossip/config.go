@@ -236,8 +236,8 @@ type Config struct {
 	MaxDatagram int
 
 	// RemoveAfter is how long a failed node still counts as a member. Tombstones younger than
-	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns. The
-	// default is 10 minutes.
+	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns, unless
+	// dead data outweighs live data. The default is 10 minutes.
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md.
 	RemoveAfter time.Duration
 
