@@ -119,7 +119,7 @@ spec:
               value: /etc/kv/access
             - name: KV_LOG_FORMAT
               value: json
-            # About 90% of the memory limit, so that Go collects garbage before the pod is killed.
+            # About 90% of the memory request, so that Go collects garbage before the pod risks eviction.
             - name: GOMEMLIMIT
               value: 460MiB
           ports:
@@ -152,11 +152,9 @@ spec:
               sleep:
                 seconds: 5
           resources:
-            # Every daemon holds all keys in memory. Raise the request, the limit, and GOMEMLIMIT to fit your data.
+            # Every daemon holds all keys in memory. Raise the request and GOMEMLIMIT to fit your data.
             requests:
               cpu: 100m
-              memory: 512Mi
-            limits:
               memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false

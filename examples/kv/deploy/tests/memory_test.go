@@ -36,9 +36,9 @@ func checkContainerMemory(t *testing.T, c container) {
 	for _, v := range c.Env {
 		env[v.Name] = v.Value
 	}
-	limit := c.Resources.Limits.Memory
-	checkMemoryLimit(t, env["GOMEMLIMIT"], limit, "Mi")
-	if request := c.Resources.Requests.Memory; request != limit {
+	request := c.Resources.Requests.Memory
+	checkMemoryLimit(t, env["GOMEMLIMIT"], request, "Mi")
+	if limit := c.Resources.Limits.Memory; limit != "" && request != limit {
 		t.Errorf("the memory request is %q, want the limit %q, so that a pod is not evicted while it recovers", request, limit)
 	}
 }

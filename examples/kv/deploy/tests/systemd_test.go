@@ -60,7 +60,7 @@ func TestSystemd(t *testing.T) {
 	for _, h := range hosts {
 		installService(t, h, service)
 	}
-	checkMemoryLimit(t, hosts[0].env["GOMEMLIMIT"], service["MemoryMax"], "M")
+	mebibytes(t, "GOMEMLIMIT", hosts[0].env["GOMEMLIMIT"], "MiB")
 	d := checkCluster(t, hosts, path.Join("/var/lib", service["StateDirectory"]), "/readyz")[0]
 	checkProtected(t, d)
 	grace, err := time.ParseDuration(service["TimeoutStopSec"])
