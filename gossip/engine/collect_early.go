@@ -12,7 +12,7 @@ import (
 )
 
 // Safety requires only that a majority knows of a delete. Collection also waits for the other members, which spares
-// them a resync, and lets their late writes meet the tombstone. A node whose data is mostly dead stops waiting, and
+// them a resync, and lets the tombstone hide their late writes. A node whose data is mostly dead stops waiting, and
 // collects early (R10). If the members in question have failed, the reports show what the majority has. If one is alive,
 // it keeps the reports from agreeing, so the node takes a poll instead; see collect_poll.go.
 
@@ -104,7 +104,7 @@ func (e *Engine) collectEarly(now time.Time) {
 }
 
 // nextSweep returns the sweep that is due, or nil. Releases 0.1 and 0.2 bring back the keys whose deletes they have
-// missed, so nothing is collected early beside them.
+// missed, so nothing is collected early while a peer runs one.
 func (e *Engine) nextSweep(now time.Time) *sweep {
 	early := &e.collector.early
 	if !e.IsMostlyDead() || e.initialSync.starting || e.state.tooManyHeads || e.HasPeerOlderThan(message.FormatJoin) {

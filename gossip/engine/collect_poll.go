@@ -15,7 +15,7 @@ import (
 //   - This node has everything that the member had then. That includes each value that the member had seen before one
 //     of its deletes, or had written before it saw a delete. The accounted vector rejects those from now on.
 //
-// Any other member is in the position of one that was wrongly taken for failed: it finds a floor, and resyncs.
+// A member that lacks the collected updates finds a floor and resyncs, as if it had failed.
 type poll struct {
 	began   time.Time
 	queryAt time.Time         // when to ask the members that rounds have not reached
@@ -32,7 +32,7 @@ type ballot struct {
 }
 
 const (
-	// minPollTime is how long a member may be behind before it has to resync, unless Config.RemoveAfter is shorter.
+	// minPollTime is how long a poll normally lets a member catch up; see [Engine.pollTime].
 	minPollTime = 30 * time.Second
 	// maxPollTimes is the multiple of that time after which a poll without a majority starts over, because the
 	// updates that it waits for may be lost.

@@ -167,7 +167,8 @@ func (st *state) liftFloor(r *replica, floor clock.Version) {
 // update can mean that it was deleted; see [state.isDead].
 func (st *state) noteCollection() { st.collecting = true }
 
-// announceCollection records that this node has collected up to a time, so that its peers and followers do too.
+// announceCollection records that this node has collected up to a time. Followers repeat the collection, and
+// members get a newer report.
 func (st *state) announceCollection(through clock.Timestamp) {
 	st.collected = max(st.collected, through)
 }

@@ -148,7 +148,7 @@ func (rc *recovery) nextTrimPeer(s *space) *peer {
 	return nil
 }
 
-// onConclusiveTrim ends the search for a space whose size was before until the trim rs.
+// onConclusiveTrim ends the search for s. The argument before is the size of s before the trim rs.
 func (rc *recovery) onConclusiveTrim(now time.Time, s *space, rs *resync, before int64) {
 	rc.trimsOf(s).source = rs.peer.name
 	var pause time.Duration

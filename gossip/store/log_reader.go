@@ -19,8 +19,8 @@ type logReader struct {
 	fileSize int64  // 0 if unknown
 	at       int64  // offset of buf in the file
 	buf      []byte // read, but not consumed yet
-	ended    bool   // in has no more bytes, or has failed
-	err      error  // why in has failed; check it before concluding that a frame is missing
+	ended    bool   // the file has no more bytes, or a read has failed
+	err      error  // the read error; check it before concluding that a frame is missing
 }
 
 // openLog opens a log at its first frame.

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// slotSize is the number of bytes for which a piece takes one more of a loader's slots.
+// slotSize is the number of bytes per slot of a loader. A larger piece takes several slots.
 const slotSize = 512 << 10
 
 // A decoding is a piece that has not been applied yet.

@@ -124,8 +124,8 @@ func (v View) HasMajority() bool {
 	return v.isMajorityOf(0) && v.isMajorityOf(1) && !v.awaitsInformed()
 }
 
-// IsMajority reports whether the members for which votes is true are a majority. It takes O(nodes). Like a failed
-// newcomer, one that does not vote is not counted.
+// IsMajority reports whether the members for which votes is true are a majority. It takes O(nodes). A newcomer
+// that does not vote is left out of the total, as if it had failed.
 func (v View) IsMajority(votes func(node string) bool) bool {
 	c := v.census
 	var sum tally
