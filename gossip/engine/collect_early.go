@@ -63,15 +63,23 @@ type earlyCollection struct {
 
 // A sweep drops the updates within a vector that were dead at a certain time. It can take many calls of Tick.
 type sweep struct {
-	through clock.Timestamp
-	within  *vector.Vector
-	spaces  []*attachment
-	era     uint64                 // the state.era in which within is valid
-	kept    []collect.Item[source] // the other items that it has taken from the queue
+	through        clock.Timestamp
+	deletesThrough clock.Timestamp // it keeps later tombstones
+	within         *vector.Vector
+	spaces         []*attachment
+	era            uint64                 // the state.era in which within is valid
+	kept           []collect.Item[source] // the other items that it has taken from the queue
 }
 
 func (sw *sweep) includes(item collect.Item[source]) bool {
-	return item.Version <= sw.within.Version(item.Replica.id) && slices.Contains(sw.spaces, item.Replica.attachment)
+	if item.Version > sw.within.Version(item.Replica.id) || !slices.Contains(sw.spaces, item.Replica.attachment) {
+		return false
+	}
+	if item.Time <= sw.deletesThrough {
+		return true
+	}
+	en, ok := item.Replica.entry(item.Version)
+	return !ok || !en.Update.IsTombstone()
 }
 
 // collectEarly begins or continues an early collection. It follows the ordinary one, which may make it unnecessary.
@@ -119,15 +127,21 @@ func (e *Engine) nextSweep(now time.Time) *sweep {
 		early.reported = stable
 		if v.Has(members.Absent) && stable != early.swept {
 			early.swept = stable
-			return e.newSweep(stable, e.state.snapshot(now))
+			return e.newSweep(now, stable, e.state.snapshot(now))
 		}
 	}
 	if p := e.advancePoll(now, v); p != nil {
-		return e.newSweep(p.through, p.target.want)
+		return e.newSweep(now, p.through, p.target.want)
 	}
 	return nil
 }
 
-func (e *Engine) newSweep(through clock.Timestamp, within *vector.Vector) *sweep {
-	return &sweep{through: through, within: within, spaces: e.state.heavySpaces(), era: e.state.era}
+// newSweep returns a sweep of the heavy spaces. A program that raises RemoveAfter expects nodes to be away for long, and
+// relies on its deletes to win over their writes. So its tombstones stay for that time, and only expired values go early.
+func (e *Engine) newSweep(now time.Time, through clock.Timestamp, within *vector.Vector) *sweep {
+	sw := &sweep{through: through, deletesThrough: through, within: within, spaces: e.state.heavySpaces(), era: e.state.era}
+	if e.cfg.RemoveAfter > defaultRemoveAfter {
+		sw.deletesThrough = clock.TimestampOf(e.Time(now).Add(-e.cfg.RemoveAfter))
+	}
+	return sw
 }

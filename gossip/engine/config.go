@@ -251,6 +251,8 @@ const (
 	messageOverhead = 64 << 10
 )
 
+const defaultRemoveAfter = 10 * time.Minute
+
 // WithDefaults returns a copy of c in which each zero field that has a default is set to it.
 func (c Config) WithDefaults() Config {
 	c.Interval = cmp.Or(c.Interval, time.Second)
@@ -260,7 +262,7 @@ func (c Config) WithDefaults() Config {
 	c.MaxDrift = cmp.Or(c.MaxDrift, 10*time.Minute)
 	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
 	c.DeadMargin = cmp.Or(c.DeadMargin, 1<<20)
-	c.RemoveAfter = cmp.Or(c.RemoveAfter, 10*time.Minute)
+	c.RemoveAfter = cmp.Or(c.RemoveAfter, defaultRemoveAfter)
 	c.ReportInterval = cmp.Or(c.ReportInterval, 10*time.Second)
 	c.Budget = cmp.Or(c.Budget, 1<<20)
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1400)

@@ -29,10 +29,10 @@ const (
 	cacheLiveBytes = 60 * cachePageBytes
 )
 
-func startCacheCluster(t *testing.T) *cacheCluster {
+func startCacheCluster(t *testing.T, opts ...fixture.Option) *cacheCluster {
 	c := &cacheCluster{t: t, net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})}
 	for i, name := range []string{"a", "b", "sick"} {
-		c.nodes[i] = fixture.Start(t, c.net, name)
+		c.nodes[i] = fixture.Start(t, c.net, name, opts...)
 		fixture.Must(t, c.nodes[i].Attach("cache", &c.caches[i]))
 		fixture.Must(t, c.nodes[i].Synced(t.Context()))
 	}
@@ -123,6 +123,30 @@ func TestSmallSpaceKeepsItsTombstones(t *testing.T) {
 		c.run(30 * time.Second)
 		if !fixture.HaveLen(0, c.nodes[:]...)() {
 			t.Error("the session has come back")
+		}
+	})
+}
+
+// With a raised RemoveAfter, a delete wins over an earlier write even in the space whose expired values go early.
+func TestRaisedRemoveAfterKeepsTombstones(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startCacheCluster(t, func(cfg *gossip.Config) { cfg.RemoveAfter = 24 * time.Hour })
+		fixture.Must(t, c.caches[0].Set(t.Context(), "session", []byte("opened")))
+		c.run(5 * time.Second)
+		c.net.Partition([]string{"sick"})
+		fixture.Must(t, c.caches[2].Set(t.Context(), "session", []byte("renewed")))
+		c.run(5 * time.Second)
+		fixture.Must(t, c.caches[0].Delete(t.Context(), "session"))
+		c.run(6 * time.Minute)
+		if c.peaks[0] > 4*cacheLiveBytes {
+			t.Errorf("a retained %d bytes for %d of live data", c.peaks[0], cacheLiveBytes)
+		}
+		c.net.Heal()
+		c.run(30 * time.Second)
+		for i := range c.caches {
+			if _, ok := c.caches[i].Get("session"); ok {
+				t.Errorf("node %d shows the deleted session", i)
+			}
 		}
 	})
 }
