@@ -26,13 +26,14 @@ type catchup struct {
 	isLinked  func(peer string) bool
 	onAbandon func(p *peer, exchange uint64) // called when a paced catch-up ends before it is complete
 
-	peer       *peer     // nil if there is no catch-up
-	exchange   *exchange // nil unless it is paced by credit; it outlives newer exchanges with the peer
-	lastActive time.Time // when it started, or its last message arrived
-	want       uint64    // the versions that were missing at the start, plus those that the peer has gained since
-	window     receiveWindow
-	restarted  bool   // no progress was made since the missing ranges were last named
-	staleEnd   uint32 // the bytes granted before that; messages within them may predate the request
+	peer         *peer     // nil if there is no catch-up
+	exchange     *exchange // nil unless it is paced by credit; it outlives newer exchanges with the peer
+	lastActive   time.Time // when it started, or its last message arrived
+	want         uint64    // the versions that were missing at the start, plus those that the peer has gained since
+	window       receiveWindow
+	grantedAfter uint64 // this node's latest exchange when it last granted credit
+	restarted    bool   // no progress was made since the missing ranges were last named
+	staleEnd     uint32 // the bytes granted before that; messages within them may predate the request
 
 	// The following fields are kept from one catch-up to the next.
 	stallDoublings int  // see maxLinkStall
@@ -235,10 +236,10 @@ func (c *catchup) forgetPeer(p *peer) {
 	}
 }
 
-// onProbeAck abandons a stalled catch-up if its peer has answered a later exchange that asked for updates.
-// Nothing is in flight then, so that exchange can request the rest.
-func (c *catchup) onProbeAck(now time.Time, p *peer) {
-	if c.peer == p && c.isStalled(now) {
+// onProbeAck abandons a stalled catch-up if its peer has answered an exchange that asked for updates after the
+// last grant. Nothing is in flight then, so that exchange can request the rest.
+func (c *catchup) onProbeAck(now time.Time, x *exchange) {
+	if c.peer == x.peer && c.isStalled(now) && x.id > c.grantedAfter {
 		c.end(abandoned)
 	}
 }
@@ -386,6 +387,7 @@ func (e *Engine) requestAll(now time.Time, p *peer, x *exchange, out *Output) {
 func (e *Engine) grant(now time.Time, p *peer, x *exchange, ask []DigestEntry, out *Output) {
 	more := max(0, e.catchup.window.size-x.credit.remaining())
 	x.credit.granted += uint32(more)
+	e.catchup.grantedAfter = e.lastExchange
 	e.traffic.add(now, min(more, usualReceiveWindow)) // only a fast connection gets a larger window
 	pull := e.newMessage(now, p, Pull, x.id)
 	pull.SetPacedPull(true)

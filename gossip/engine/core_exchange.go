@@ -273,7 +273,7 @@ func (e *Engine) acceptAck(now time.Time, x *exchange, ack *Message) *Message {
 	p.path.record(x, true)
 	p.cells = 0
 	if x.hasCredit { // without credit, the ACK can be a datagram that overtakes a catch-up's updates
-		e.catchup.onProbeAck(now, p)
+		e.catchup.onProbeAck(now, x)
 	}
 	if e.state.needsResync() { // the peer's horizons may name a voter; see voters.addUnseen
 		for _, horizon := range ack.Exceptions {

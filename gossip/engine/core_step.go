@@ -207,6 +207,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 			out.Fresh = p.isNewStreamPeer() && len(e.broadcast.links.Fresh()) > 0
 		}
 		p.observeVector(m, e.received.vector)
+		e.broadcast.observeVector(now, p, m, e.received.vector)
 		e.initialSync.observeVector(now, p, m, e.received.vector)
 		e.adoptCheckpoint(p, m, e.received.vector)
 		e.observeBallot(now, p, m, e.received.vector)

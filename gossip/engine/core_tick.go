@@ -41,6 +41,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	// Run the timers that do not wait for a round.
 	e.state.expireDue(now, &out)
 	e.serveNext(now, &out)
+	e.broadcast.recordSent(&out)
 	e.resumeLinks(now, &out)
 	e.retryAckRequests(now, &out)
 	e.sendVoteClaim(now, &out)

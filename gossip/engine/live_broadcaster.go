@@ -153,8 +153,13 @@ func (bc *broadcaster) recordSent(out *Output) {
 		env.Stream = true
 		for j := range env.Message.Batches {
 			b := &env.Message.Batches[j]
-			if r := bc.state.lookup(b.Replica); r != nil {
-				l.Advance(&r.live, b.Through)
+			r := bc.state.lookup(b.Replica)
+			if r == nil {
+				continue
+			}
+			l.Advance(&r.live, b.Through)
+			if r.id == bc.state.self {
+				l.Expect(&r.live, 0, b.Through) // an exchange continues from the peer's version
 			}
 		}
 	}

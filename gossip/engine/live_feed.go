@@ -7,6 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // LiveEnvelope is an outgoing live message that is identical for several peers, and so needs to be
@@ -35,6 +36,7 @@ func (e *Engine) Feed(now time.Time, ready []string) Output {
 		if (p != nil && p.isNewStreamPeer()) || e.waitsForFormat(p) {
 			continue
 		}
+		e.broadcast.skipAfterGap(name)
 		missing := e.broadcast.links.Next(now, name)
 		if len(missing) == 0 {
 			continue
@@ -68,11 +70,17 @@ type feedGroup struct {
 	cursors   []links.Cursor
 }
 
+// newLive returns a live message without updates.
+func (e *Engine) newLive(now time.Time, maxUpdate uint32, format Format, number uint64) *Message {
+	m := e.newMessage(now, &peer{maxUpdate: maxUpdate}, Live, number)
+	m.Format = format
+	e.time.stamp(now, m)
+	return m
+}
+
 // sendLive builds the live message for a group.
 func (e *Engine) sendLive(now time.Time, g *feedGroup, out *Output) {
-	m := e.newMessage(now, &peer{maxUpdate: g.maxUpdate}, Live, e.broadcast.nextNumber())
-	m.Format = g.format
-	e.time.stamp(now, m)
+	m := e.newLive(now, g.maxUpdate, g.format, e.broadcast.nextNumber())
 	cutAt := maxLive
 	for _, l := range g.links {
 		cutAt = min(cutAt, l.MessageSize())
@@ -99,6 +107,7 @@ func (e *Engine) sendLive(now time.Time, g *feedGroup, out *Output) {
 		if len(m.Batches) == 0 {
 			continue
 		}
+		f.OwnThrough = e.broadcast.expectOwn(l, m)
 		l.RecordSent(f, m.WantsReceipt())
 		e.traffic.add(now, weight)
 		if !out.Fresh {
@@ -207,6 +216,8 @@ func (e *Engine) onReceipt(now time.Time, p *peer, m *Message, out *Output) {
 	if l == nil {
 		return
 	}
+	e.broadcast.observeOwn(now, p.name, vector.VersionIn(m.Digest.Entries, e.state.self))
+	l.CheckReceipt(m.Exchange)
 	l.SetBusy(e.broadcast.busy)
 	freed := l.Acknowledge(now, m.Exchange, p.rtt)
 	if freed {

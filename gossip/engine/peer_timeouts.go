@@ -79,7 +79,7 @@ func (e *Engine) spareQueries(now time.Time) int {
 // expireExchanges ends the exchanges and digests that have timed out, drops silent non-members, and
 // resumes catch-ups.
 func (e *Engine) expireExchanges(now time.Time, out *Output) {
-	e.broadcast.links.Expire(now, e.cfg.Timeout)
+	e.probeLinks(now, out)
 	e.broadcast.updateRoom(now)
 	e.catchup.expire(now)
 	for _, p := range slices.Clone(e.peers.active) {

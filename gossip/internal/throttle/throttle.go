@@ -5,7 +5,8 @@
 // count as a backlog, because exchanges must carry everything when links break.
 //
 // A write is free if it replaces an update that has not been sent to most peers yet. Writes also
-// wait when the links have been full for some time. A few slow peers don't count for either limit.
+// wait when the links have been full for some time, and while most peers are seconds behind. A few slow
+// peers don't count for any of these limits.
 package throttle
 
 import (
@@ -81,6 +82,8 @@ type Throttle struct {
 	fullSince time.Time    // when the current burst first filled the links
 	fullAt    time.Time    // when the links were last found full
 	staysFull bool         // they have had no room since fullAt
+
+	backlog backlogLimit
 
 	written clock.Dot // the newest local update
 	sent    clock.Dot // the newest local update in any message; guarded by the ordering lock
@@ -233,7 +236,7 @@ func (t *Throttle) IsOpen(now time.Time) bool {
 	if t == nil {
 		return true
 	}
-	if t.waiting.Load() != 0 || t.full.Load() {
+	if t.waiting.Load() != 0 || t.full.Load() || t.backlog.exceeded.Load() {
 		return false
 	}
 	return t.limiter.Limit() == rate.Inf || t.limiter.TokensAt(now) >= 1
@@ -241,6 +244,9 @@ func (t *Throttle) IsOpen(now time.Time) bool {
 
 // HasUnsent reports whether any write could be free.
 func (t *Throttle) HasUnsent(e *engine.Engine) bool {
+	if t.backlog.exceeded.Load() && t.backlog.countsOverwrites() {
+		return false
+	}
 	return t.written.Replica == e.Self() && t.written.Version > t.sentVersion(e)
 }
 
@@ -274,13 +280,20 @@ func (t *Throttle) Charge(now time.Time, e *engine.Engine, changed []model.Chang
 	sent := t.sentVersion(e)
 	for _, c := range changed {
 		t.written = c.New.Dot
-		bytes += len(c.New.Key) + len(c.New.Value)
-		if c.Old == nil || c.Old.Replica != self || c.Old.Version <= sent {
+		size := len(c.New.Key) + len(c.New.Value)
+		isFree := c.Old != nil && c.Old.Replica == self && c.Old.Version > sent
+		if !isFree {
 			cost++
+			bytes += size
+		}
+		if !isFree || t.backlog.countsOverwrites() {
+			t.backlog.charge(size)
 		}
 	}
 	if e.Room() <= 0 {
-		t.lastBytes.Store(int64(bytes))
+		if cost > 0 || !t.staysFull { // a free write must not shorten the wait after a large one
+			t.lastBytes.Store(int64(bytes))
+		}
 		t.noteFull(now)
 	}
 	if cost == 0 {
@@ -305,9 +318,20 @@ func (t *Throttle) noteFull(now time.Time) {
 	}
 }
 
-// CheckRoom releases the writers that wait for room on the links, if there is room now.
+// CheckRoom releases the writers that wait for room on the links or for a backlog to drain, if they may proceed.
 func (t *Throttle) CheckRoom(e *engine.Engine) {
-	if t == nil || !t.staysFull || e.Room() <= 0 {
+	if t == nil {
+		return
+	}
+	size, delivered := e.Backlog()
+	if t.disabled || t.peers == 0 {
+		size = 0
+	}
+	released := t.backlog.update(size, delivered)
+	if released {
+		core.Signal(t.changed)
+	}
+	if !t.staysFull || e.Room() <= 0 {
 		return
 	}
 	t.staysFull = false
@@ -381,7 +405,7 @@ func (t *Throttle) Wait(ctx context.Context, c *core.Core, write func() error) e
 	}
 }
 
-// sleep waits for a token and for room on the links. It returns false if it is interrupted.
+// sleep waits for a token, for room on the links, and for the backlog limit. It returns false if it is interrupted.
 func (t *Throttle) sleep(ctx context.Context, done <-chan struct{}) bool {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -391,6 +415,9 @@ func (t *Throttle) sleep(ctx context.Context, done <-chan struct{}) bool {
 		if t.full.Load() {
 			roomWait := maxRoomWait * time.Duration(max(1, t.lastBytes.Load()/roomWaitBytes))
 			d = max(d, start.Add(roomWait).Sub(now))
+		}
+		if t.backlog.exceeded.Load() {
+			d = time.Hour // until CheckRoom signals
 		}
 		if d <= 0 {
 			return true

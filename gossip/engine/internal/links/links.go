@@ -37,6 +37,7 @@ type Links struct {
 	usedBits   linkSet // the bits of all links
 	generation uint32  // grows when a link is added, reset, or removed
 	room       writeRoom
+	delivered  int64    // see Backlog
 	missing    []Cursor // backs the result of Next
 }
 
@@ -181,14 +182,6 @@ func (ls *Links) DropSettled() {
 	}
 }
 
-// Expire empties the windows that have been full for the timeout, because their receipts were
-// probably lost.
-func (ls *Links) Expire(now time.Time, timeout time.Duration) {
-	for _, l := range ls.sorted {
-		l.expire(now, timeout)
-	}
-}
-
 // Check returns an error for the first broken invariant, or nil. exists reports whether the caller
 // still tracks a replica.
 func (ls *Links) Check(exists func(*Replica) bool) error {
@@ -243,6 +236,7 @@ type Link struct {
 	standby  bool              // see SetStandby
 	bit      linkSet
 	resetAt  uint32 // Links.generation at the last reset
+	delivery delivery
 	window
 }
 

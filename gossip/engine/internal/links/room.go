@@ -16,6 +16,7 @@ const negligibleWeight = 4 * initialWindow
 type writeRoom struct {
 	left      int           // see Room
 	spread    clock.Version // see Spread
+	backlog   int           // see Backlog
 	avgWeight float64       // the moving average of the weight of a local update
 
 	rooms   []int           // reused by UpdateRoom
@@ -42,9 +43,10 @@ func (ls *Links) RecordWrite(u *model.Update) {
 	}
 }
 
-// UpdateRoom recomputes Room and Spread. own is the replica under which this node writes, or nil
+// UpdateRoom recomputes Room, Spread, and Backlog. own is the replica under which this node writes, or nil
 // if there is none, and retained is the number of its retained updates.
 func (ls *Links) UpdateRoom(now time.Time, own *Replica, retained int) {
+	ls.updateBacklog(now)
 	m := &ls.room
 	if own == nil {
 		m.left, m.spread = math.MaxInt, math.MaxUint64

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -48,8 +49,6 @@ const (
 	// stuckAfter is how long a receipt may be overdue before a full link stops limiting writes. Its
 	// peer may be dead.
 	stuckAfter = time.Second
-	// maxTimeouts limits how many timeouts a full window waits before it counts as lost.
-	maxTimeouts = 12
 	// minWeight is the weight of an update beyond its key and value, and the minimum weight of a
 	// live message.
 	minWeight = 64
@@ -60,7 +59,8 @@ type Flight struct {
 	Number           uint64 // increases with each message
 	Weight           int
 	At               time.Time
-	MostlySuperseded bool // most of the versions that it covers were superseded
+	MostlySuperseded bool          // most of the versions that it covers were superseded
+	OwnThrough       clock.Version // the last version of the sender's own updates in it, or 0
 
 	load int // the weight in flight when it was sent, including its own
 }
@@ -75,6 +75,8 @@ type window struct {
 	lateThrough   uint64        // the newest message in flight when receipts became late; 0 if they are on time
 	shrunkThrough uint64        // the newest message in flight when the window last shrank
 	progressAt    time.Time     // when the window last had room, or a receipt arrived
+	probedAt      time.Time     // see Probe
+	heardAt       time.Time     // when the peer last sent a digest or a receipt
 	delay         time.Duration // the average delay of receipts for mostly superseded messages
 	baseAt        time.Time     // when the base RTT was last taken from exchanges
 	pausedUntil   time.Time
@@ -201,28 +203,26 @@ func (w *window) check() error {
 	return nil
 }
 
-// KeepAlive restarts the timeout after which a full window counts as lost.
+// KeepAlive restarts the timeout after which a full window is probed.
 func (w *window) KeepAlive(now time.Time) { w.progressAt = now }
 
 // isStuck reports whether the link has made no progress for much longer than the weight in flight
-// should take.
+// should take. A peer that still sends digests gets more time, because the path may be slower than it was.
 func (w *window) isStuck(now time.Time) bool {
-	return now.Sub(w.progressAt) >= stuckAfter+w.rtt.timeFor(w.weight)
+	timeout := stuckAfter + w.rtt.timeFor(w.weight)
+	waited := now.Sub(w.progressAt)
+	mayBeSlow := now.Sub(w.heardAt) < timeout && waited < minProgressTimeout
+	return waited >= timeout && !mayBeSlow
 }
 
-// expire empties a full window whose receipts seem to be lost. It waits one timeout for each
-// initialWindow in flight, and restarts with the smallest window, because the messages may only be
-// queued on a slow path.
-func (w *window) expire(now time.Time, timeout time.Duration) {
-	timeouts := min(max(w.weight/initialWindow, 1), maxTimeouts)
-	if w.IsFull() && now.Sub(w.progressAt)/time.Duration(timeouts) >= timeout {
-		w.inFlight = nil
-		w.weight = 0
-		w.progressAt = now
-		w.size = minWindow
-		w.rtt.last = 0
-		w.rtt.lastLoad = 0
+// Probe reports whether to ask again for the receipt of the newest message in flight, and returns its number.
+// That is due once per timeout while the window is full. Only a receipt makes room.
+func (w *window) Probe(now time.Time, timeout time.Duration) (number uint64, isDue bool) {
+	if !w.IsFull() || now.Sub(w.progressAt) < timeout || now.Sub(w.probedAt) < timeout {
+		return 0, false
 	}
+	w.probedAt = now
+	return w.inFlight[len(w.inFlight)-1].Number, true
 }
 
 // Weight returns how much of a window a live message uses.

@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
+
+// A node that writes faster than its line must send each update to a peer only once, and keep the line's queue
+// short. Otherwise the answers of exchanges arrive too late to be used, and nothing repairs a gap. So on a slow
+// link, either live messages or exchanges carry the node's own updates, but not both.
+
+// MaxBacklog is the size in bytes at which [Engine.Backlog] stops counting.
+const MaxBacklog = links.MaxBacklog
+
+// Backlog returns the size of this node's updates that most of its linked peers lack, if they are seconds behind
+// and still receiving. Otherwise it returns 0. delivered grows by the size that an average peer receives
+// meanwhile. Sizes are counted as for [Engine.Room].
+func (e *Engine) Backlog() (size int, delivered int64) { return e.broadcast.links.Backlog() }
+
+// observeOwn records the version of this node's replica that a peer has shown.
+func (bc *broadcaster) observeOwn(now time.Time, peer string, version clock.Version) {
+	l := bc.links.To(peer)
+	self := bc.state.lookup(bc.state.self)
+	if l != nil && self != nil {
+		l.Observe(now, &self.live, &self.log, version)
+	}
+}
+
+// observeVector calls observeOwn for the vector in a SYN or ACK.
+func (bc *broadcaster) observeVector(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
+	if x := p.outgoing; m.SaysEqual() && x != nil && x.id == m.Exchange {
+		theirs = x.ours
+	}
+	bc.observeOwn(now, p.name, theirs.Version(bc.state.self))
+}
+
+// skipAfterGap keeps a slow link from sending local updates that its peer would have to discard. Exchanges carry
+// them until one has closed the gap.
+func (bc *broadcaster) skipAfterGap(peer string) {
+	l := bc.links.To(peer)
+	self := bc.state.lookup(bc.state.self)
+	if l != nil && self != nil && l.HasSlowGap(&self.live) {
+		l.Advance(&self.live, self.version)
+	}
+}
+
+// withoutQueued returns the candidates for an exchange with p, without this node's replica if a slow link is
+// delivering it. The peer's digest has overtaken those updates.
+func (bc *broadcaster) withoutQueued(p *peer, missing []candidate) []candidate {
+	l := bc.links.To(p.name)
+	self := bc.state.lookup(bc.state.self)
+	if l == nil || self == nil || !l.IsSlowlyDelivering(&self.live) {
+		return missing
+	}
+	return slices.DeleteFunc(slices.Clone(missing), func(c candidate) bool { return c.replica == self })
+}
+
+// expectOwn records this node's updates in a live message for a link. It returns their last version, or 0.
+func (bc *broadcaster) expectOwn(l *links.Link, m *Message) clock.Version {
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		onlyAnnounces := len(b.Updates) == 0 && !b.Closed
+		if b.Replica == bc.state.self && !onlyAnnounces {
+			l.Expect(&bc.state.lookup(b.Replica).live, b.From, b.Through)
+			return b.Through
+		}
+	}
+	return 0
+}
+
+// probeLinks repeats the request for a receipt on each link whose window has been full for a Timeout. The receipt
+// may have been lost. But the messages may also be queued on a slow line, so the request carries no updates.
+func (e *Engine) probeLinks(now time.Time, out *Output) {
+	for _, l := range e.broadcast.links.All() {
+		number, isDue := l.Probe(now, e.cfg.Timeout)
+		if !isDue {
+			continue
+		}
+		p := e.peers.byName[l.Peer]
+		m := e.newLive(now, e.packer.maxUpdateFor(p), e.packer.liveFormat(p), number)
+		m.SetWantsReceipt(true)
+		out.send(l.Peer, true, m)
+	}
+}
