@@ -28,8 +28,10 @@ type catchup struct {
 
 	peer         *peer     // nil if there is no catch-up
 	exchange     *exchange // nil unless it is paced by credit; it outlives newer exchanges with the peer
-	lastActive   time.Time // when it started, or its last message arrived
-	want         uint64    // the versions that were missing at the start, plus those that the peer has gained since
+	startedAt    time.Time
+	peerHead     clock.Version // how far the peer had written by then
+	lastActive   time.Time     // when it started, or its last message arrived
+	want         uint64        // the versions that were missing at the start, plus those that the peer has gained since
 	window       receiveWindow
 	grantedAfter uint64 // this node's latest exchange when it last granted credit
 	restarted    bool   // no progress was made since the missing ranges were last named
@@ -172,6 +174,7 @@ func (c *catchup) start(now time.Time, p *peer, x *exchange) {
 	c.end(paused)
 	c.peer = p
 	c.exchange = x
+	c.startedAt = now
 	c.lastActive = now
 	if x != nil {
 		c.want = p.lacking
@@ -368,6 +371,7 @@ func (e *Engine) takesOffer(now time.Time, p *peer, x *exchange, offer *Batch, o
 func (e *Engine) startCatchUp(now time.Time, p *peer, x *exchange, out *Output) {
 	e.stats.CatchUps++
 	e.catchup.start(now, p, x)
+	e.catchup.peerHead = e.headOfPeer(p)
 	e.recovery.extendFetch(p, x.id, now.Add(e.catchup.linkStall()))
 	e.requestAll(now, p, x, out)
 }
@@ -407,6 +411,6 @@ func (e *Engine) onCatchUpPush(now time.Time, p *peer, x *exchange, m *Message, 
 	case requestRestart:
 		e.requestAll(now, p, x, out)
 	case requestMore:
-		e.grant(now, p, x, nil, out)
+		e.grantOrYield(now, p, x, out)
 	}
 }

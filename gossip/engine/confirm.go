@@ -228,7 +228,7 @@ func (e *Engine) recordLegacyAck(p *peer, m *Message) {
 // answerAckRequests answers the ack requests whose writes this node has by now.
 func (e *Engine) answerAckRequests(now time.Time, out *Output) {
 	seen := func(d clock.Dot) bool {
-		seen, _ := e.HasSeen(d)
+		seen, _ := e.Reflects(d)
 		// Doubts about an earlier incarnation may never end, and must not block the writes of this one.
 		inDoubt := e.IsInDoubt(d) && e.isLatestOfPeer(d.Replica)
 		return seen && !inDoubt

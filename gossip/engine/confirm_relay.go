@@ -71,7 +71,7 @@ func (e *Engine) StepRelayed(now time.Time, m *Message) (Output, error) {
 func (e *Engine) FetchRequested(now time.Time, request *Message, via string) Output {
 	var out Output
 	lacks := func(d DigestEntry) bool {
-		seen, void := e.HasSeen(clock.Dot(d.Entry))
+		seen, void := e.Reflects(clock.Dot(d.Entry))
 		return !seen && !void
 	}
 	if p := e.peers.byName[via]; p != nil && slices.ContainsFunc(request.Digest.Entries, lacks) {

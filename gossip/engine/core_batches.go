@@ -35,6 +35,9 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	before := e.state.changes
 	refused := e.stats.BatchesRefused
 	clean := e.Clean()
+	if clean {
+		e.state.markAllIntact()
+	}
 	a := applyContext{Message: m, from: p, theirs: theirs, hasRoom: e.state.hasRoomFor(nil, nil, m.Batches)}
 	growChanges(out, m.Batches)
 	e.broadcast.decideRelaying(m)
@@ -111,6 +114,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 				e.state.suspectBatch(b)
 			}
 		}
+		e.state.reviewIntact(a.Message, b)
 	}
 	delete(a.from.pulls, r.id) // not for a refused batch, which another pull would only fetch again
 	version, changes := r.version, e.state.changes

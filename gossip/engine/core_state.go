@@ -23,6 +23,7 @@ import (
 //	core_replica.go        the replicas, their version vector, and their heads
 //	core_apply.go          applying batches, and holding updates
 //	core_holes.go          the horizon
+//	confirm_intact.go      the writers that a dirty node can acknowledge
 //	repair_doubts.go       the holes that remain when a horizon is given up
 //	repair_accounting.go   the accounted vector, the need for a resync, and shadows
 //	collect_tombstones.go  dropping tombstones
@@ -80,6 +81,7 @@ type state struct {
 
 	accounting accounting
 	need       resyncNeed
+	intact     intactWriters
 	doubts     *message.Doubts // nil if there are none
 	dirtySince time.Time       // meaningful while behind > 0
 
@@ -242,6 +244,7 @@ func (st *state) removeFromLog(s *space, r *replica, u *model.Update) {
 // discard removes a retained update from the log and from its model, without a replacement. The
 // argument out may be nil if the space is only relayed.
 func (st *state) discard(r *replica, en updates.Entry, out *Output) {
+	st.forgetIntact()
 	s := st.spaces[en.Update.Space]
 	if s.model != nil {
 		st.finishExpiry(s, out)

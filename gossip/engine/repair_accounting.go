@@ -221,6 +221,7 @@ func (st *state) refetchAfter(now time.Time, r *replica, kept clock.Version, out
 		st.withdraw(r, en, out)
 	}
 	st.forgetSuccessors()
+	st.forgetIntact()
 	st.onRewind()
 	head := r.head
 	st.advance(r, kept)
@@ -333,6 +334,7 @@ func (st *state) markInformed() { st.need.missedDrops = false }
 func (st *state) requireResync() {
 	st.need.needed = true
 	st.need.reasons++
+	st.forgetIntact()
 	st.dirtySpell++
 }
 

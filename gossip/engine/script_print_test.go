@@ -105,7 +105,7 @@ func (pr *scriptPrinter) show(aspect string, p *process) error {
 func (pr *scriptPrinter) await(p, author *process) {
 	d := author.lastWrite
 	answer := "does not acknowledge"
-	if seen, _ := p.engine.HasSeen(d); seen && !p.engine.IsInDoubt(d) {
+	if seen, _ := p.engine.Reflects(d); seen && !p.engine.IsInDoubt(d) {
 		answer = "acknowledges"
 	}
 	fmt.Fprintf(&pr.out, "%s: %s %s\n", p.label, answer, pr.dot(d.Replica, d.Version))

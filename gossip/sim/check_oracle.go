@@ -199,6 +199,9 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 		if !collected && !explained {
 			return differs("lacks", e)
 		}
+		if !collected && c.isFalselyReflected(n, p.Model, e) {
+			return "I22", fmt.Sprintf("claims to reflect %s, but has neither it nor its replacement", describe(&e.Update)), false
+		}
 		if explained { // its replica may have been pruned since
 			lost = append(lost, e)
 		}
@@ -281,6 +284,18 @@ func (c *checker) checkHasSeen(n *Node) {
 			_ = c.sim.violate("I22", n, "is clean with the vector %v, but denies having seen %v", n.observed.vector, last)
 		}
 	}
+}
+
+// isFalselyReflected reports whether a dirty node would acknowledge e, an update that it lacks, although no
+// update that superseded e was lost (I22).
+func (c *checker) isFalselyReflected(n *Node, m model.Model, e *record) bool {
+	seen, _ := n.engine.Reflects(e.Dot)
+	if !seen || n.clean || e.Replica == n.engine.Self() {
+		return false
+	}
+	return !c.history.contains(func(w *record) bool {
+		return (w.stranded || w.withdrawn) && w.Space == e.Space && m.Supersedes(&w.Update, &e.Update)
+	})
 }
 
 // isExplained reports whether e is superseded by an update that the node lacks and that is

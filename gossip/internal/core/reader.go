@@ -38,6 +38,7 @@ type Reader interface {
 	Early(now time.Time) (id clock.Replica, until clock.Timestamp)
 	Lacks(d clock.Dot) uint64
 	HasSeen(d clock.Dot) (seen, void bool)
+	Reflects(d clock.Dot) (seen, void bool)
 	History(node string, from, through uint64) engine.History
 	LacksUpdatesOf(node string, through uint64) bool
 	IsInDoubt(d clock.Dot) bool

@@ -229,7 +229,7 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 			return false
 		}
 		dot := clock.Dot{Replica: t.replica, Version: t.version}
-		seen, lost := e.HasSeen(dot)
+		seen, lost := e.Reflects(dot)
 		if lost {
 			a.err = ErrLost
 			if e.IsForgotten(t.replica) {
@@ -254,12 +254,13 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 	return true
 }
 
-// checkEarlier reports whether the engine has seen the writes of a node that a summary stands for.
+// checkEarlier reports whether the engine has seen the writes of a node that a summary stands for. The engine must
+// reflect a later write of that node. For any node but this one, that rules out holes in the earlier incarnations.
 func checkEarlier(e core.Reader, node string, s summary) coverage {
 	if s.through == 0 {
 		return covered
 	}
-	if !e.Clean() {
+	if node == e.Self().Node && !e.Clean() {
 		return behind
 	}
 	result := s.compare(e.History(node, s.from, s.through))

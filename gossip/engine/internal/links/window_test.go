@@ -67,25 +67,29 @@ func TestLinkPauses(t *testing.T) {
 	}
 }
 
-// A full window is emptied if no receipt arrives within the timeout.
+// A full window is probed once per timeout, and only a receipt makes room.
 func TestLostReceipts(t *testing.T) {
 	t.Parallel()
 	w := window{size: initialWindow}
 	now := time.UnixMilli(1_700_000_000_000)
 	w.progressAt = now
-	w.add(Flight{Number: 1, Weight: initialWindow, At: now}, true)
+	w.add(Flight{Number: 7, Weight: initialWindow, At: now}, true)
 	for _, tt := range []struct {
-		after time.Duration
-		full  bool
-	}{{time.Second, true}, {5 * time.Second, false}} {
-		if w.expire(now.Add(tt.after), 5*time.Second); w.IsFull() != tt.full {
-			t.Errorf("after %v: full %t, want %t", tt.after, w.IsFull(), tt.full)
+		after  time.Duration
+		number uint64
+	}{{time.Second, 0}, {5 * time.Second, 7}, {6 * time.Second, 0}, {time.Hour, 7}} {
+		number, isDue := w.Probe(now.Add(tt.after), 5*time.Second)
+		if number != tt.number || isDue != (tt.number > 0) || !w.IsFull() {
+			t.Errorf("after %v: Probe = %d, %t and full = %t, want %d and a full window", tt.after, number, isDue, w.IsFull(), tt.number)
 		}
+	}
+	w.Acknowledge(now.Add(time.Hour), 7, 0)
+	if w.IsFull() {
+		t.Error("the window is full after the receipt, want room")
 	}
 }
 
-// Large messages may take several timeouts on a slow path. If the window expires anyway, it restarts
-// at its smallest.
+// Large messages may take several timeouts on a slow path.
 func TestSlowReceiptsAreNotLost(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_700_000_000_000)
@@ -94,11 +98,11 @@ func TestSlowReceiptsAreNotLost(t *testing.T) {
 	if w.isStuck(now.Add(4*time.Second)) || !w.isStuck(now.Add(10*time.Second)) {
 		t.Error("want the link stuck after 10s, but not after the 4s that the message takes at 1 Mbit/s")
 	}
-	if w.expire(now.Add(10*time.Second), 5*time.Second); !w.IsFull() {
-		t.Error("the window expired after 10s, want it still full")
-	}
-	if w.expire(now.Add(time.Minute), 5*time.Second); w.IsFull() || w.MessageSize() != minWindow {
-		t.Errorf("after a minute: full %t with messages of %d bytes, want room for %d", w.IsFull(), w.MessageSize(), minWindow)
+	for after, want := range map[time.Duration]bool{10 * time.Second: false, time.Minute: true} {
+		w.heardAt = now.Add(after)
+		if got := w.isStuck(w.heardAt); got != want {
+			t.Errorf("after %v with digests but no receipt: stuck = %t, want %t", after, got, want)
+		}
 	}
 }
 
