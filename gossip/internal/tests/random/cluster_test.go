@@ -90,6 +90,9 @@ func newCluster(t *testing.T, p profile, seed int64, root string, h hooks, found
 	if p.slow {
 		c.spaces = append(c.spaces, bulkKeys)
 		c.pace = max(c.pace, time.Second/4)
+		if seed%3 == 0 { // only then does a writer's backlog keep growing
+			c.config.Flow = gossip.FlowOff
+		}
 	}
 	if p.long {
 		c.config.RemoveAfter = shortRemoveAfter

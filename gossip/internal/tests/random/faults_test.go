@@ -34,6 +34,7 @@ func (c *cluster) allFaults() []fault {
 		{2, p.slow, c.partition},
 		{4, p.slow, c.heal},
 		{2, p.slow, c.importBulk},
+		{2, p.slow, c.outpace},
 		{2, p.slow, c.thinBulk},
 		{4, p.slow, c.missDeletes},
 		{4, p.slow, c.syncEdge},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A machine is the part of a node that outlasts a restart.
@@ -34,7 +35,8 @@ type node struct {
 	history  *history
 	report   *report
 	attached map[*space]*attachment
-	stopped  time.Time // zero while it runs
+	uploads  model.Map[[]byte] // see outpace
+	stopped  time.Time         // zero while it runs
 }
 
 // An attachment is a handle on one node, and what the oracle has seen it show.

@@ -34,6 +34,7 @@ const (
 	falseDrain    kind = "Drain returned nil before a member knew"
 	falseLoss     kind = "Leave failed although a member could take the data"
 	callFailed    kind = "call failed in a healthy cluster"
+	starved       kind = "an overloaded line delivers too little"
 	nodeStopped   kind = "node stopped by itself"
 	notConverged  kind = "nodes are not clean and equal"
 	notCollected  kind = "tombstones are not collected"
