@@ -257,6 +257,9 @@ func (c *catchup) keepAlive(now time.Time, p *peer) {
 // onLatePush records that a message of a catch-up has arrived after this node gave up on it.
 func (c *catchup) onLatePush() { c.isSlow = true }
 
+// onGranted records that this node has granted credit after it started the given exchange.
+func (c *catchup) onGranted(lastExchange uint64) { c.grantedAfter = lastExchange }
+
 // onRestart records that this node is naming all missing ranges again.
 func (c *catchup) onRestart() { c.restarted, c.staleEnd = true, c.exchange.credit.granted }
 
@@ -329,6 +332,18 @@ func (e *Engine) probeCatchUp(now time.Time, out *Output) {
 	}
 }
 
+// keepBehindGrants routes the parts of a SYN over the link if this node is catching up from p. A datagram could
+// overtake the first PULL, and make p forget the exchange that the PULL names. A handoff cannot wait for the link.
+func (e *Engine) keepBehindGrants(p *peer, syn []Envelope) {
+	isSource := e.catchup.exchange != nil && e.catchup.peer == p
+	if !isSource || !e.broadcast.hasLink(p.name) || e.handoff.started {
+		return
+	}
+	for i := range syn {
+		syn[i].Stream = true
+	}
+}
+
 // abandonCatchUp ends a catch-up from a peer that cannot continue it, so that the next round can.
 func (e *Engine) abandonCatchUp(now time.Time, p *peer) {
 	if e.catchup.exchange != nil && e.catchup.peer == p {
@@ -371,7 +386,7 @@ func (e *Engine) takesOffer(now time.Time, p *peer, x *exchange, offer *Batch, o
 func (e *Engine) startCatchUp(now time.Time, p *peer, x *exchange, out *Output) {
 	e.stats.CatchUps++
 	e.catchup.start(now, p, x)
-	e.catchup.peerHead = e.headOfPeer(p)
+	e.catchup.recordPeerHead(e.headOfPeer(p))
 	e.recovery.extendFetch(p, x.id, now.Add(e.catchup.linkStall()))
 	e.requestAll(now, p, x, out)
 }
@@ -391,7 +406,7 @@ func (e *Engine) requestAll(now time.Time, p *peer, x *exchange, out *Output) {
 func (e *Engine) grant(now time.Time, p *peer, x *exchange, ask []DigestEntry, out *Output) {
 	more := max(0, e.catchup.window.size-x.credit.remaining())
 	x.credit.granted += uint32(more)
-	e.catchup.grantedAfter = e.lastExchange
+	e.catchup.onGranted(e.lastExchange)
 	e.traffic.add(now, min(more, usualReceiveWindow)) // only a fast connection gets a larger window
 	pull := e.newMessage(now, p, Pull, x.id)
 	pull.SetPacedPull(true)

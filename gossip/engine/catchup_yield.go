@@ -33,6 +33,9 @@ func (e *Engine) yieldTarget(now time.Time) *peer {
 	return target
 }
 
+// recordPeerHead records how far the peer had written when the catch-up started.
+func (c *catchup) recordPeerHead(head clock.Version) { c.peerHead = head }
+
 // headOfPeer returns the latest version that the running incarnation of p is known to have written.
 func (e *Engine) headOfPeer(p *peer) clock.Version {
 	return e.Head(clock.Replica{Node: p.name, Epoch: p.epoch})

@@ -73,7 +73,9 @@ func (e *Engine) startExchange(now time.Time, p *peer, out *Output) {
 	x.rates = e.rates(now)
 	syn.Rates = x.rates
 	e.addDigestToSyn(now, syn, x)
+	first := len(out.Send)
 	e.packer.sendDigest(p.name, syn, out, e.cfg.Codec.Size)
+	e.keepBehindGrants(p, out.Send[first:])
 }
 
 // onSyn answers a SYN with an ACK, which has this node's digest and the updates that the peer lacks.

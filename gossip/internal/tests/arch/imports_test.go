@@ -42,7 +42,7 @@ var allowedImports = map[string][]string{
 	"gossip/engine":                           {"clock", "gossip/message", "gossip/store/record", "model"},
 	"gossip/engine/internal/collect":          {"clock", "gossip/engine/internal/updates"},
 	"gossip/engine/internal/confirm":          {"clock", "gossip/engine/internal/vector", "gossip/message"},
-	"gossip/engine/internal/links":            {"clock", "gossip/message", "model"},
+	"gossip/engine/internal/links":            {"clock", "gossip/engine/internal/updates", "gossip/message", "model"},
 	"gossip/engine/internal/members":          {"clock", "gossip/engine/internal/updates", "gossip/message"},
 	"gossip/engine/internal/pack":             {"clock", "gossip/engine/internal/updates", "gossip/message", "model"},
 	"gossip/engine/internal/repair":           {"clock", "gossip/engine/internal/updates", "gossip/message", "model"},
