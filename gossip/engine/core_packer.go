@@ -106,7 +106,7 @@ func mostThatFit(total int, fits func(n int) bool) int {
 // fillOrOffer is like [Engine.fill], but makes m an offer if the peer should fetch the updates in a
 // catch-up.
 func (e *Engine) fillOrOffer(m *Message, x *exchange, missing []candidate, credit uint32) int {
-	missing = e.broadcast.withoutQueued(x.peer, missing)
+	missing = e.withoutQueued(x.peer, missing)
 	if credit > 0 && e.packer.hasRoom(m) && e.packer.offer(m, x, missing) {
 		return e.cfg.Codec.Size(m)
 	}

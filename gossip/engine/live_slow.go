@@ -50,10 +50,15 @@ func (bc *broadcaster) skipAfterGap(peer string) {
 
 // withoutQueued returns the candidates for an exchange with p, without this node's replica if a slow link is
 // delivering it. The peer's digest has overtaken those updates.
-func (bc *broadcaster) withoutQueued(p *peer, missing []candidate) []candidate {
-	l := bc.links.To(p.name)
-	self := bc.state.lookup(bc.state.self)
+func (e *Engine) withoutQueued(p *peer, missing []candidate) []candidate {
+	l := e.broadcast.links.To(p.name)
+	self := e.state.lookup(e.state.self)
 	if l == nil || self == nil || !l.IsSlowlyDelivering(&self.live) {
+		return missing
+	}
+	// A peer that lacks very many versions starts a catch-up without an offer. The answers to a catch-up's probes
+	// must travel behind its updates, which an ACK without batches does not; see [catchup.onProbeAck].
+	if p.serving != nil || e.isBulk(countVersions(missing)) {
 		return missing
 	}
 	return slices.DeleteFunc(slices.Clone(missing), func(c candidate) bool { return c.replica == self })

@@ -112,3 +112,20 @@ func TestHealthyNodesConfirmBesideSlowWriter(t *testing.T) {
 		}
 	})
 }
+
+func TestBurstOfSmallWritesIsNotResent(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const keys = 8000
+		c := gossiptest.StartWith(t, func(string) gossip.Config { return gossip.Config{Flow: gossip.FlowOff} }, "a", "b", "c")
+		var m model.Map[[]byte]
+		fixture.Must(t, c.Node("a").Attach("s", &m))
+		c.Network.SetBandwidth("a", 64_000)
+		for i := range keys {
+			fixture.Must(t, m.Set(t.Context(), fmt.Sprint(i), make([]byte, 40)))
+		}
+		fixture.Must(t, c.Node("a").Confirm(within(t, 5*time.Minute), gossip.All))
+		if sent := c.Node("a").Status().Stats.UpdatesSent; sent > 4*keys {
+			t.Errorf("exchanges sent %d updates, want at most two copies of %d for each peer", sent, keys)
+		}
+	})
+}
