@@ -58,6 +58,11 @@ func (l *Link) Observe(now time.Time, own *Replica, log *updates.Log, version cl
 	if d.slow {
 		d.backlog = weighRange(log, d.known, own.Known(), MaxBacklog)
 	}
+	if d.backlog > 0 && l.HasSlowGap(own) {
+		// A catch-up ends only when it reaches the latest update, and its receiver may be dirty until then. So
+		// the writer must not stay just ahead of it.
+		d.backlog = max(d.backlog, initialWindow)
+	}
 	progressed := d.known > before
 	if d.slow && progressed {
 		l.owner.delivered += int64(weighRange(log, before, d.known, maxWindow) / len(l.owner.sorted))
