@@ -99,6 +99,7 @@ func TestOneSlowLineDoesNotLimitOtherWriters(t *testing.T) {
 func TestHealthyNodesConfirmBesideSlowWriter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startUploads(t, 3, gossip.Config{Flow: gossip.FlowOff}, "0")
+		fixture.Eventually(t, time.Minute, "node 1 has open holes", func() bool { return !c.Node("1").Status().Clean })
 		for i, size := range []int{10, 10, 600_000, 600_000} { // the large values need exchanges
 			writer, reader := 1+i%2, 2-i%2
 			node := c.Node(fmt.Sprint(writer))
