@@ -176,7 +176,8 @@ func (c *Census) countSeat(t *tally, s *status) {
 	if !s.member && !c.mayBeAlive(s) {
 		return
 	}
-	if s.Newcomer && !s.member {
+	hasFailed := !s.member && (!s.Failed.IsZero() || s.RemoteEpoch > 0)
+	if s.Newcomer && hasFailed {
 		t.addTrait(aborted, p != excluded)
 		return
 	}
@@ -186,7 +187,7 @@ func (c *Census) countSeat(t *tally, s *status) {
 	}
 	t.addTrait(returned, s.member && p == excluded)
 	t.addTrait(away, !s.member && p == voter)
-	t.addTrait(failed, !s.member && p == voter && (!s.Failed.IsZero() || s.RemoteEpoch > 0))
+	t.addTrait(failed, hasFailed && p == voter)
 }
 
 // mayBeAlive reports whether a node that is not a member may be running behind a partition: there
