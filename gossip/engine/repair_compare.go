@@ -233,7 +233,7 @@ func (e *Engine) driveRepair(now time.Time, c *comparison, m *Message, out *Outp
 	case RepairDots:
 		e.onDots(now, c, m, out)
 	case RepairVerdict:
-		e.onVerdict(now, c, step, out)
+		e.onVerdict(now, c, m, out)
 	case RepairUpdates:
 		if c.progress.Received(step.Updates) {
 			e.recovery.onAdvance(now)
@@ -326,8 +326,11 @@ func (e *Engine) requestVerdict(now time.Time, c *comparison, rng Range, all []*
 }
 
 // onVerdict records the updates that the peer has declared dead, and sends it the others.
-func (e *Engine) onVerdict(now time.Time, c *comparison, step *RepairStep, out *Output) {
+func (e *Engine) onVerdict(now time.Time, c *comparison, m *Message, out *Output) {
+	step := m.Repair
 	rs, live := &e.recovery.resync, RepairStep{Range: step.Range}
+	// A peer without Config.Rights declares an update dead even if this node has refused its successor.
+	keepsAll := e.cfg.Rights != nil && e.recovery.trusts(rs.peer, m)
 	advanced := false
 	for _, d := range step.Dots {
 		dot := clock.Dot{Replica: step.Range.Replica, Version: d.Version}
@@ -335,7 +338,7 @@ func (e *Engine) onVerdict(now time.Time, c *comparison, step *RepairStep, out *
 			continue
 		}
 		advanced = true
-		if d.Content != 0 {
+		if d.Content != 0 && !keepsAll {
 			e.recovery.onDead(dot)
 		} else {
 			live.Dots = append(live.Dots, d)
