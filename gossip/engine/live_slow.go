@@ -30,12 +30,17 @@ func (bc *broadcaster) observeOwn(now time.Time, peer string, version clock.Vers
 	}
 }
 
-// observeVector calls observeOwn for the vector in a SYN or ACK.
+// observeVector calls observeOwn for the vector in a SYN or ACK, and records whether its sender is starting.
 func (bc *broadcaster) observeVector(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
 	if x := p.outgoing; m.SaysEqual() && x != nil && x.id == m.Exchange {
 		theirs = x.ours
 	}
 	bc.observeOwn(now, p.name, theirs.Version(bc.state.self))
+	l := bc.links.To(p.name)
+	self := bc.state.lookup(bc.state.self)
+	if l != nil && self != nil {
+		l.SetStarting(&self.live, m.Starting || m.IsFromNewcomer())
+	}
 }
 
 // skipAfterGap keeps a slow link from sending local updates that its peer would have to discard. Exchanges carry

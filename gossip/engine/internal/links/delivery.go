@@ -33,6 +33,8 @@ type delivery struct {
 	targetAt time.Time
 	slow     bool
 
+	starting bool // the peer is in its initial sync, so what it lacks says nothing about the write rate
+
 	backlog      int // the weight that a slow peer lacks, up to about MaxBacklog
 	backlogUntil time.Time
 }
@@ -73,6 +75,9 @@ func (l *Link) Observe(now time.Time, own *Replica, log *updates.Log, version cl
 		d.knownAt = now
 	}
 }
+
+// SetStarting records whether the peer is in its initial sync. own is this node's replica.
+func (l *Link) SetStarting(own *Replica, starting bool) { l.deliveryOf(own).starting = starting }
 
 // measure decides whether the link is slow. Only a version that is still missing can make it slow, because
 // a peer may report an arrival long after it happened.
@@ -138,20 +143,23 @@ func (l *Link) IsSlowlyDelivering(own *Replica) bool {
 // and making progress. delivered is the total weight that slow links have delivered, averaged over all links.
 func (ls *Links) Backlog() (weight int, delivered int64) { return ls.room.backlog, ls.delivered }
 
-// updateBacklog recomputes the result of Backlog.
+// updateBacklog recomputes the result of Backlog. A peer that keeps up shows that this node's line is not the cause.
 func (ls *Links) updateBacklog(now time.Time) {
+	ls.room.backlog = 0
 	var backlogs []int
 	links := 0
 	for _, l := range ls.sorted {
-		if l.Background {
+		if l.Background || l.delivery.starting {
 			continue
+		}
+		if !l.delivery.slow && now.Sub(l.delivery.knownAt) < slowAfter {
+			return
 		}
 		links++
 		if d := &l.delivery; d.backlog > 0 && now.Before(d.backlogUntil) {
 			backlogs = append(backlogs, d.backlog)
 		}
 	}
-	ls.room.backlog = 0
 	if majority := links/2 + 1; len(backlogs) >= majority {
 		slices.Sort(backlogs)
 		ls.room.backlog = backlogs[len(backlogs)-majority]
