@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -374,6 +375,10 @@ const maxPullEntries = 256
 // onPull answers a PULL with a PUSH.
 func (e *Engine) onPull(now time.Time, p *peer, m *Message, out *Output) {
 	x := e.exchangeWith(p, m.Exchange)
+	if m.IsPacedPull() {
+		offered := p.takeOffer(m.Exchange)
+		x = cmp.Or(x, offered)
+	}
 	switch {
 	case x == nil && m.IsPacedPull():
 		e.endServing(now, p, m.Exchange, out)

@@ -62,6 +62,7 @@ type peer struct {
 
 	goal *goal // in this node's initial sync, or nil if the peer is not awaited
 
+	offers     lazy[[]*exchange] // see rememberOffer
 	backlog    lazy[sendBacklog]
 	stream     lazy[streamState]
 	assemblies lazy[assemblies]
@@ -184,6 +185,7 @@ func (e *Engine) forgetIncarnation(p *peer) {
 	e.peers.forgetCoverage(p)
 	p.incoming, p.serving = nil, nil
 	p.clean = false
+	p.offers.reset()
 	p.backlog.reset()
 	p.assemblies.reset()
 	p.lacking, p.lastAnswered, p.hlc, p.cells = 0, 0, 0, 0
@@ -258,7 +260,8 @@ func (e *Engine) dropPeer(name string) {
 
 // isIdle reports whether p is listed by membership, and has no exchange or digest in progress.
 func (p *peer) isIdle() bool {
-	return p.state != PeerRemoved && p.outgoing == nil && p.incoming == nil && p.serving == nil && p.assemblies.get() == assemblies{}
+	return p.state != PeerRemoved && p.outgoing == nil && p.incoming == nil && p.serving == nil && p.offers.ptr == nil &&
+		p.assemblies.get() == assemblies{}
 }
 
 // A lazy holds state that only a few peers or replicas need. It is allocated on the first edit.

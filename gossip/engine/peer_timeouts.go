@@ -92,6 +92,7 @@ func (e *Engine) expireExchanges(now time.Time, out *Output) {
 		if p.serving != nil && now.Sub(p.serving.lastActive) >= max(e.cfg.Timeout, maxLinkStall) {
 			p.serving = nil
 		}
+		p.expireOffers(now)
 		for i, a := range p.assemblies.get() {
 			if a != nil && now.Sub(a.lastActive) >= e.cfg.Timeout {
 				p.assemblies.edit()[i] = nil

@@ -3,6 +3,8 @@
 package sizing
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -35,6 +37,7 @@ func TestHeapWithFaults(t *testing.T) {
 		{"slow reader", slowReader},
 		{"slow snapshot", slowSnapshot},
 		{"slow writer", slowWriter},
+		{"slow overwriter", slowOverwriter},
 		{"flapping", flapping},
 		{"hung disk", hungDisk},
 		{"sleeping stream peer", func(c *cluster) { sleepingPeer(c, gossip.SyncConfig{Live: true}) }},
@@ -129,6 +132,24 @@ func slowWriter(c *cluster) {
 	c.beginWithThree(busy)
 	c.slowDown(slowLine)
 	c.addWriter("sick", 4)
+	c.run(2 * outage)
+	c.checkEachHeap()
+}
+
+// slowOverwriter also rewrites a key, so that any backlog has holes, which make the other nodes dirty.
+func slowOverwriter(c *cluster) {
+	c.beginWithThree(busy)
+	c.slowDown(slowLine)
+	c.addWriter("sick", 3)
+	others := c.workload
+	c.workload = func() {
+		others()
+		ctx, cancel := context.WithTimeout(c.t.Context(), time.Millisecond)
+		defer cancel()
+		if err := c.mapOf("sick").Set(ctx, "progress", nil); !errors.Is(err, gossip.ErrThrottled) {
+			fixture.Must(c.t, err)
+		}
+	}
 	c.run(2 * outage)
 	c.checkEachHeap()
 }
