@@ -174,12 +174,11 @@ func TestCatchUpServerDies(t *testing.T) {
 	}
 }
 
-// The server's rounds do not abort the exchange in which a newcomer is about to catch up, unless
-// its first PULL is very slow. In that case the newcomer continues in the next exchange instead of
-// waiting for the aborted one.
+// The server's rounds do not abort the exchange in which a newcomer is about to catch up, even if
+// its first PULL is slow.
 func TestCatchUpBesideRounds(t *testing.T) {
 	t.Parallel()
-	for lag, exchanges := range map[time.Duration]int{10 * time.Millisecond: 1, 100 * time.Millisecond: 2} {
+	for _, lag := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond} {
 		t.Run(lag.String(), func(t *testing.T) {
 			w, seeded, joiners := newCatchUpWorld(t, 1, 1)
 			server, n := seeded[0].e, joiners[0].e
@@ -204,8 +203,8 @@ func TestCatchUpBesideRounds(t *testing.T) {
 			w.until(time.Minute, "the newcomer catches up", func() bool { return n.CatchUp(w.now) != engine.CatchUp{} })
 			start := w.now
 			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.caughtUp(joiners[0]) })
-			if len(pulls) != exchanges {
-				t.Errorf("it caught up in %d exchanges, want %d", len(pulls), exchanges)
+			if len(pulls) != 1 {
+				t.Errorf("it caught up in %d exchanges, want 1", len(pulls))
 			}
 			if d := w.now.Sub(start); d > 500*time.Millisecond {
 				t.Errorf("the catch-up took %v, want at most 500ms", d)

@@ -71,33 +71,30 @@ const maxOpenOffers = 16
 // rememberOffer lets the peer accept an offer even after its exchange has timed out or been replaced. On a
 // congested line, every first PULL can be that late. An exchange with a snapshot is too large to keep.
 func (p *peer) rememberOffer(x *exchange) {
-	offers := p.offers.get()
+	offers := p.problems.get().offers
 	if x.resync.snapshot == nil && len(offers) < maxOpenOffers && !slices.Contains(offers, x) {
-		*p.offers.edit() = append(offers, x)
+		p.problems.edit().offers = append(offers, x)
 	}
 }
 
 // takeOffer returns the exchange of a remembered offer, or nil. The peer runs only one catch-up, so the earlier offers
 // are forgotten.
 func (p *peer) takeOffer(id uint64) *exchange {
-	offers := p.offers.get()
+	offers := p.problems.get().offers
 	i := slices.IndexFunc(offers, func(x *exchange) bool { return x.id == id })
 	if i < 0 {
 		return nil
 	}
 	x := offers[i]
-	*p.offers.edit() = slices.Delete(offers, 0, i+1)
+	p.problems.edit().offers = slices.Delete(offers, 0, i+1)
 	return x
 }
 
 // expireOffers forgets the offers whose catch-ups the peer would have abandoned by now.
 func (p *peer) expireOffers(now time.Time) {
-	offers := slices.DeleteFunc(p.offers.get(), func(x *exchange) bool { return now.Sub(x.lastActive) >= maxLinkStall })
-	if len(offers) == 0 {
-		p.offers.reset()
-		return
+	if t := p.problems.ptr; t != nil {
+		t.offers = slices.DeleteFunc(t.offers, func(x *exchange) bool { return now.Sub(x.lastActive) >= maxLinkStall })
 	}
-	*p.offers.edit() = offers
 }
 
 // exceedsUnpaced reports whether the updates and the peer's backlog are larger than maxUnpaced, or than a

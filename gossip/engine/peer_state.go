@@ -62,7 +62,6 @@ type peer struct {
 
 	goal *goal // in this node's initial sync, or nil if the peer is not awaited
 
-	offers     lazy[[]*exchange] // see rememberOffer
 	backlog    lazy[sendBacklog]
 	stream     lazy[streamState]
 	assemblies lazy[assemblies]
@@ -76,6 +75,7 @@ type peerProblems struct {
 	nextRepairAt  time.Time                 // the earliest time for the next repair with it
 	pagedInVainAt [message.Tables]time.Time // when a fetch of its records last brought nothing new
 	staleExchange uint64                    // the latest exchange in which it named a replica that is pruned here
+	offers        []*exchange               // see rememberOffer
 	servedRepair  servedRepair              // the latest repair that it has driven
 	modelTypes    map[string]string         // the types of its models, by space, where this node has another type or no model
 }
@@ -185,7 +185,6 @@ func (e *Engine) forgetIncarnation(p *peer) {
 	e.peers.forgetCoverage(p)
 	p.incoming, p.serving = nil, nil
 	p.clean = false
-	p.offers.reset()
 	p.backlog.reset()
 	p.assemblies.reset()
 	p.lacking, p.lastAnswered, p.hlc, p.cells = 0, 0, 0, 0
@@ -194,6 +193,7 @@ func (e *Engine) forgetIncarnation(p *peer) {
 	if t := p.problems.ptr; t != nil {
 		t.gapRepairAt = time.Time{}
 		t.modelTypes = nil
+		t.offers = nil
 		t.servedRepair = servedRepair{}
 	}
 }
@@ -260,7 +260,7 @@ func (e *Engine) dropPeer(name string) {
 
 // isIdle reports whether p is listed by membership, and has no exchange or digest in progress.
 func (p *peer) isIdle() bool {
-	return p.state != PeerRemoved && p.outgoing == nil && p.incoming == nil && p.serving == nil && p.offers.ptr == nil &&
+	return p.state != PeerRemoved && p.outgoing == nil && p.incoming == nil && p.serving == nil && len(p.problems.get().offers) == 0 &&
 		p.assemblies.get() == assemblies{}
 }
 
