@@ -29,7 +29,7 @@ type voteClaim struct {
 func (e *Engine) DeferVote() {
 	e.claim.deferred = true
 	e.claim.isEmpty = e.state.restoredEpoch == 0 && e.state.digest.Len() == 0
-	e.voters.newcomers = map[string]bool{}
+	e.voters.newcomers = map[string]newcomerState{}
 }
 
 // ClaimVote makes this node a voter after [Engine.DeferVote]. Call it when the initial sync is complete, and again after
@@ -72,7 +72,38 @@ func (e *Engine) sendVoteClaim(now time.Time, out *Output) {
 	if now.Before(e.claimDeadline()) {
 		c.sendAt = now.Add(e.cfg.MinInterval)
 	}
+	// A member ignores this node until membership lists it there. The timeout of such a query would outlast the claim.
+	for _, p := range c.unaware {
+		x := p.outgoing
+		isUnanswered := x != nil && p.lastReplied == 0
+		if isUnanswered && (x.id <= c.after || now.Sub(x.lastActive) >= e.cfg.Interval/4) {
+			e.endExchange(p)
+		}
+	}
 	e.querySome(now, c.unaware, c.mustTell, out)
+}
+
+// newcomerState is what a member knows of a node's initial sync.
+type newcomerState uint8
+
+const (
+	notNewcomer newcomerState = iota
+	startingNewcomer
+	fetchingNewcomer // it has been seen to lack enough data for a catch-up
+)
+
+// isNewcomer reports whether a node is a newcomer. Programs need not wait for the sync, so a node that has written is
+// taken for a working member, unless it has been seen to lack much of the data.
+func (vs *voters) isNewcomer(name string) bool {
+	state := vs.newcomers[name]
+	return state == fetchingNewcomer || (state == startingNewcomer && vs.state.lastEpoch(name) == 0)
+}
+
+// observeFetching records whether a newcomer needs a catch-up, given the updates that its digest lacks.
+func (e *Engine) observeFetching(p *peer, missing []candidate) {
+	if e.voters.newcomers[p.name] == startingNewcomer && e.packer.exceedsUnpaced(p, missing) {
+		e.voters.addNewcomer(p, fetchingNewcomer)
+	}
 }
 
 // mayBeNewcomer reports whether a node that is not yet a peer may be a newcomer. The nodes that this one finds while
@@ -86,7 +117,7 @@ func (e *Engine) mayBeNewcomer(name string) bool {
 // small cluster, its initial sync asks every member, so its silence shows that it is not synced.
 func (vs *voters) presumeNewcomer(p *peer) {
 	if !vs.isLarge() {
-		vs.addNewcomer(p)
+		vs.addNewcomer(p, startingNewcomer)
 	}
 }
 
@@ -113,7 +144,7 @@ func (vs *voters) observeNewcomer(p *peer, m *Message) {
 	switch {
 	case m.IsFromNewcomer():
 		p.wasStarting = true
-		vs.addNewcomer(p)
+		vs.addNewcomer(p, startingNewcomer)
 	case m.Kind == Ack && m.Starting && knowsNewcomers(m.Format):
 		p.wasStarting = true
 	case m.Kind == Syn, m.Kind == Ack && m.Admits: // an ACK that only rejects a SYN sets neither Admits nor Starting
@@ -125,7 +156,7 @@ func (vs *voters) observeNewcomer(p *peer, m *Message) {
 // since it seemed to fail. Either way, other nodes may be relying on its vote.
 func (vs *voters) observeNewcomerReport(r *Report) {
 	name := r.Member.Node
-	if !vs.newcomers[name] {
+	if vs.newcomers[name] == notNewcomer {
 		return
 	}
 	p := vs.peers.byName[name]
@@ -134,9 +165,9 @@ func (vs *voters) observeNewcomerReport(r *Report) {
 	}
 }
 
-func (vs *voters) addNewcomer(p *peer) {
-	if p.mayBeNew && !vs.newcomers[p.name] {
-		vs.newcomers[p.name] = true
+func (vs *voters) addNewcomer(p *peer, state newcomerState) {
+	if p.mayBeNew && state > vs.newcomers[p.name] {
+		vs.newcomers[p.name] = state
 		vs.census.Touch(p.name)
 	}
 }
@@ -150,7 +181,7 @@ func (vs *voters) establish(name string) {
 }
 
 func (vs *voters) removeNewcomer(name string) {
-	if vs.newcomers[name] {
+	if vs.newcomers[name] != notNewcomer {
 		delete(vs.newcomers, name)
 		vs.census.Touch(name)
 	}

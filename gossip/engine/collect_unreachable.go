@@ -44,7 +44,7 @@ func (e *Engine) explainQuota(now time.Time, err error) error {
 // the number of nodes, and is not safe for concurrent readers.
 func (e *Engine) MissingVoters(now time.Time) []string {
 	return slices.DeleteFunc(e.unreachable(now), func(node string) bool {
-		return e.voters.seats.IsExcluded(node) || e.voters.newcomers[node]
+		return e.voters.seats.IsExcluded(node) || e.voters.isNewcomer(node)
 	})
 }
 

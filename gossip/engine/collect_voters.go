@@ -27,11 +27,11 @@ type voters struct {
 	census          members.Census // call Touch for a node whenever an input of describe changes
 	reports         members.Reports
 	seats           members.Seats
-	maxSafe         clock.Timestamp   // the highest safe time that any node reported (R6)
-	reportInterval  time.Duration     // the minimum time between two reports, according to the latest view
-	remote          map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
-	former          map[string]uint64 // the epochs of former members, which may still run behind a partition
-	newcomers       map[string]bool   // the peers and former members that have never synced; nil without Engine.DeferVote
+	maxSafe         clock.Timestamp          // the highest safe time that any node reported (R6)
+	reportInterval  time.Duration            // the minimum time between two reports, according to the latest view
+	remote          map[string]uint64        // the epochs of nodes that stream peers have as members, or know of
+	former          map[string]uint64        // the epochs of former members, which may still run behind a partition
+	newcomers       map[string]newcomerState // the peers and former members that have never synced; nil without Engine.DeferVote
 	absent          absentMembers
 	sweptAt         time.Time // when dropObsoleteReports last ran
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
@@ -66,7 +66,7 @@ func (vs *voters) initCensus() {
 // describe returns the census's input for a node. Code that changes any of it must touch the node
 // in the census.
 func (vs *voters) describe(now time.Time, node string) members.Node {
-	n := members.Node{RemoteEpoch: max(vs.remote[node], vs.former[node]), StoredEpoch: vs.absent.epochs[node], Newcomer: vs.newcomers[node]}
+	n := members.Node{RemoteEpoch: max(vs.remote[node], vs.former[node]), StoredEpoch: vs.absent.epochs[node], Newcomer: vs.isNewcomer(node)}
 	if node == vs.state.self.Node {
 		n.Epoch = vs.state.self.Epoch
 	} else if p := vs.peers.byName[node]; p != nil {

@@ -100,6 +100,7 @@ func (e *Engine) onSyn(now time.Time, p *peer, syn *Message, out *Output) {
 	}
 	e.recordLacking(now, x)
 	missing := e.state.missingFrom(now, x.theirs)
+	e.observeFetching(p, missing)
 
 	// Adapt the write rate to the number of missing updates.
 	pending := e.packer.countPending(missing)
@@ -149,6 +150,7 @@ func (e *Engine) onAck(now time.Time, p *peer, ack *Message, out *Output) {
 
 	// Find what the peer lacks.
 	missing := e.state.missingFrom(now, x.theirs)
+	e.observeFetching(p, missing)
 	e.expectCatchUp(x, ack, missing)
 
 	// Adapt the write rate to the direction with more updates to send.
