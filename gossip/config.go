@@ -237,8 +237,8 @@ type Config struct {
 
 	// RemoveAfter is how long a failed node still counts as a member. Tombstones younger than
 	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns, unless
-	// dead data outweighs live data. The default is 10 minutes. A longer time keeps any amount of tombstones,
-	// but not of expired values.
+	// dead data outweighs live data. The default is 10 minutes. With a longer time, that exception
+	// applies only to expired values, and tombstones are kept regardless of their size.
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md.
 	RemoveAfter time.Duration
 

@@ -29,7 +29,7 @@ type catchup struct {
 	peer         *peer     // nil if there is no catch-up
 	exchange     *exchange // nil unless it is paced by credit; it outlives newer exchanges with the peer
 	startedAt    time.Time
-	peerHead     clock.Version // how far the peer had written by then
+	peerHead     clock.Version // the peer's latest known version at startedAt
 	lastActive   time.Time     // when it started, or its last message arrived
 	want         uint64        // the versions that were missing at the start, plus those that the peer has gained since
 	window       receiveWindow

@@ -7,7 +7,7 @@ import (
 )
 
 // A catch-up from a node that writes faster than its line may never end. It must not keep this node from fetching
-// what the other peers have, so it yields to them now and then.
+// what the other peers have, so it yields to them periodically.
 
 // catchUpTurn is how long such a catch-up runs before it yields.
 const catchUpTurn = 10 * time.Second
@@ -33,7 +33,7 @@ func (e *Engine) yieldTarget(now time.Time) *peer {
 	return target
 }
 
-// recordPeerHead records how far the peer had written when the catch-up started.
+// recordPeerHead records the peer's latest known version when the catch-up started.
 func (c *catchup) recordPeerHead(head clock.Version) { c.peerHead = head }
 
 // headOfPeer returns the latest version that the running incarnation of p is known to have written.
@@ -41,7 +41,8 @@ func (e *Engine) headOfPeer(p *peer) clock.Version {
 	return e.Head(clock.Replica{Node: p.name, Epoch: p.epoch})
 }
 
-// grantOrYield grants more credit, unless the catch-up should yield. It then ends once nothing is in flight.
+// grantOrYield grants more credit, unless the catch-up should yield. In that case, it ends the catch-up once
+// nothing is in flight.
 func (e *Engine) grantOrYield(now time.Time, p *peer, x *exchange, out *Output) {
 	target := e.yieldTarget(now)
 	if target == nil {

@@ -64,7 +64,7 @@ type earlyCollection struct {
 // A sweep drops the updates within a vector that were dead at a certain time. It can take many calls of Tick.
 type sweep struct {
 	through        clock.Timestamp
-	deletesThrough clock.Timestamp // it keeps later tombstones
+	deletesThrough clock.Timestamp // later tombstones are kept
 	within         *vector.Vector
 	spaces         []*attachment
 	era            uint64                 // the state.era in which within is valid
@@ -136,8 +136,9 @@ func (e *Engine) nextSweep(now time.Time) *sweep {
 	return nil
 }
 
-// newSweep returns a sweep of the heavy spaces. A program that raises RemoveAfter expects nodes to be away for long, and
-// relies on its deletes to win over their writes. So its tombstones stay for that time, and only expired values go early.
+// newSweep returns a sweep of the heavy spaces. A program that raises RemoveAfter expects long absences, and needs
+// its deletes to win over the absent nodes' writes. Its tombstones therefore stay for RemoveAfter, and only expired values
+// are collected early.
 func (e *Engine) newSweep(now time.Time, through clock.Timestamp, within *vector.Vector) *sweep {
 	sw := &sweep{through: through, deletesThrough: through, within: within, spaces: e.state.heavySpaces(), era: e.state.era}
 	if e.cfg.RemoveAfter > defaultRemoveAfter {

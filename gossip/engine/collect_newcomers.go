@@ -72,7 +72,7 @@ func (e *Engine) sendVoteClaim(now time.Time, out *Output) {
 	if now.Before(e.claimDeadline()) {
 		c.sendAt = now.Add(e.cfg.MinInterval)
 	}
-	// A member ignores this node until membership lists it there. The timeout of such a query would outlast the claim.
+	// A member ignores this node until its own membership lists it. The timeout of an ignored query would outlast the claim.
 	for _, p := range c.unaware {
 		x := p.outgoing
 		isUnanswered := x != nil && p.lastReplied == 0
@@ -89,11 +89,11 @@ type newcomerState uint8
 const (
 	notNewcomer newcomerState = iota
 	startingNewcomer
-	fetchingNewcomer // it has been seen to lack enough data for a catch-up
+	fetchingNewcomer // it has been far enough behind to need a catch-up
 )
 
 // isNewcomer reports whether a node is a newcomer. Programs need not wait for the sync, so a node that has written is
-// taken for a working member, unless it has been seen to lack much of the data.
+// treated as a working member, unless it has been seen to need a catch-up.
 func (vs *voters) isNewcomer(name string) bool {
 	state := vs.newcomers[name]
 	return state == fetchingNewcomer || (state == startingNewcomer && vs.state.lastEpoch(name) == 0)

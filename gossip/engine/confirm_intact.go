@@ -11,11 +11,11 @@ import (
 // that writer's updates, or drops an update without a replacement. So the holes of one writer, which last as long as
 // its backlog, don't block the confirmations of the others.
 //
-// The zero value, with which a stored state opens, has no intact writers.
+// The zero value has no intact writers. A state that is loaded from a store starts with it.
 type intactWriters struct {
 	valid      bool            // only holes have made the node dirty since it was last clean
 	except     map[string]bool // the writers that have such holes
-	retiredSum uint64          // when the node was last clean
+	retiredSum uint64          // state.retired.Sum() when the node was last clean
 }
 
 // Reflects is like [Engine.HasSeen], but also reports d as seen on a dirty node that is sure to have each update

@@ -10,18 +10,18 @@ import (
 )
 
 // A node that writes faster than its line must send each update to a peer only once, and keep the line's queue
-// short. Otherwise the answers of exchanges arrive too late to be used, and nothing repairs a gap. So on a slow
+// short. Otherwise the replies in exchanges arrive too late to be used, and nothing repairs a gap. So on a slow
 // link, either live messages or exchanges carry the node's own updates, but not both.
 
 // MaxBacklog is the size in bytes at which [Engine.Backlog] stops counting.
 const MaxBacklog = links.MaxBacklog
 
 // Backlog returns the size of this node's updates that most of its linked peers lack, if they are seconds behind
-// and still receiving. Otherwise it returns 0. delivered grows by the size that an average peer receives
-// meanwhile. Sizes are counted as for [Engine.Room].
+// and still receiving. Otherwise it returns 0. delivered is the running total that slow links have delivered,
+// averaged over all links. Sizes are counted as for [Engine.Room].
 func (e *Engine) Backlog() (size int, delivered int64) { return e.broadcast.links.Backlog() }
 
-// observeOwn records the version of this node's replica that a peer has shown.
+// observeOwn records the version of this node's replica that a peer has reported.
 func (bc *broadcaster) observeOwn(now time.Time, peer string, version clock.Version) {
 	l := bc.links.To(peer)
 	self := bc.state.lookup(bc.state.self)

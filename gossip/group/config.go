@@ -70,8 +70,8 @@ type Config struct {
 	// even Sign or MayWrite. The default MaxInterval is 30 seconds, or four times Interval if that is longer. Set
 	// Metrics only if there are few groups, because each group adds over a hundred series.
 	//
-	// An ExcludeAfter that is set here replaces the parent's. The inherited value grows to fit a RemoveAfter or
-	// ReportInterval that is set here, and their defaults shrink to fit it.
+	// An ExcludeAfter that is set here replaces the parent's. An inherited value is raised if a RemoveAfter or
+	// ReportInterval that is set here requires it. If they are unset, their defaults are lowered as needed.
 	Node gossip.Config
 }
 

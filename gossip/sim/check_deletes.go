@@ -244,7 +244,7 @@ func (c *checker) checkLoss(n *Node, e *record) {
 	replaces := func(w *record) bool {
 		reissued := w.isReissue && w.isCopyOf(e)
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
-		// It also does if it had expired, and was collected by a side that has excluded the other.
+		// It also counts if it expired and was collected, once ExcludeAfter has taken effect.
 		wasCollected := w.collected != nil && c.sim.counts[countForcedExclusion] > 0
 		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w) || wasCollected
 		if w.Space != e.Space {
@@ -327,7 +327,8 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 	}
 }
 
-// wasMostlyDead reports whether a node's dead updates outweighed its live ones by its DeadMargin, before it removed these.
+// wasMostlyDead reports whether a node's dead updates outweighed its live ones by its DeadMargin, including
+// the updates that it has just removed.
 func (n *Node) wasMostlyDead(removed []*record) bool {
 	const overhead = 173
 	weight := func(r *record) int64 { return int64(overhead + len(r.Key) + len(r.Value)) }

@@ -18,7 +18,7 @@ func (n *Node) awaitPeers() {
 	}
 }
 
-// pollStartup ends the startup once the node is synced, and the members know.
+// pollStartup ends the startup once the node is synced, and the members count its vote.
 func (n *Node) pollStartup() {
 	if !n.starting {
 		return

@@ -27,7 +27,7 @@ type swarmOptions struct {
 	signing     *signing                          // if not nil, nodes sign their updates
 	revivals    bool                              // a short recovery swarm with many relays, and with any earlier release
 	strands     bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
-	initialSync bool                              // every cluster has sim.Config.InitialSync, and only excludes gives it ExcludeAfter
+	initialSync bool                              // every cluster has sim.Config.InitialSync, and has ExcludeAfter only if excludes is set
 	excludes    bool                              // every cluster has ExcludeAfter, instead of only some
 	unmixed     bool                              // no node acts as an earlier release
 	mostlyDead  bool                              // a recovery swarm in which nodes often collect early

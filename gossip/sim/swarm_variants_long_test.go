@@ -49,7 +49,7 @@ func TestSwarmOfEarlyCollection(t *testing.T) {
 	}
 }
 
-// sicken cures all nodes, and then makes one of them freeze, restart, or lose some of its connections.
+// sicken ends all partitions and pauses, and then makes one node freeze, restart, or lose some of its connections.
 func (s *swarm) sicken() {
 	s.Heal()
 	s.resumeAll()

@@ -19,12 +19,12 @@ const (
 // half as many bytes as they receive, so the backlog drains at any speed.
 type backlogLimit struct {
 	size      int   // see engine.Engine.Backlog
-	delivered int64 // the same
+	delivered int64 // see engine.Engine.Backlog
 	spent     int64 // the bytes written, minus half of those delivered
 	exceeded  atomic.Bool
 }
 
-// update takes the results of engine.Engine.Backlog, and reports whether they end the wait of writers.
+// update takes the results of engine.Engine.Backlog, and reports whether waiting writers may now proceed.
 func (b *backlogLimit) update(size int, delivered int64) (released bool) {
 	b.spent -= (delivered - b.delivered) / 2
 	b.size = size
@@ -48,5 +48,5 @@ func (b *backlogLimit) charge(bytes int) {
 }
 
 // countsOverwrites reports whether the limit also applies to writes that replace unsent updates. Those don't
-// enlarge the backlog, but keep it from draining. The peers stay dirty if it does not fit in one message.
+// enlarge the backlog, but keep it from draining. The peers stay dirty if the backlog does not fit in one message.
 func (b *backlogLimit) countsOverwrites() bool { return b.size >= engine.MaxBacklog }

@@ -254,7 +254,7 @@ func (s *Set) advance(a *awaitCall, search bool) (done bool) {
 	return true
 }
 
-// checkEarlier reports whether the engine has seen the writes of a node that a summary stands for. The engine must
+// checkEarlier reports whether the engine has seen the writes of node that s summarizes. The engine must already
 // reflect a later write of that node. For any node but this one, that rules out holes in the earlier incarnations.
 func checkEarlier(e core.Reader, node string, s summary) coverage {
 	if s.through == 0 {

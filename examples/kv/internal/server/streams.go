@@ -28,7 +28,7 @@ const (
 	resumeWindow     = 2 * time.Minute // how long a detached stream is kept
 	maxUnsent        = 16              // events that are encoded ahead of the client
 	maxSent          = 256             // sent events that are kept for resuming
-	maxBufferedBytes = 256 << 10       // for unsent and sent events each; a single event may exceed it
+	maxBufferedBytes = 256 << 10       // for unsent and sent events each; the last event may exceed it
 	maxDetachedBytes = 16 << 20        // for the events and backlogs of all detached streams together
 )
 
@@ -59,7 +59,7 @@ type streamConfig struct {
 }
 
 // stream is one client's watch. A goroutine encodes changes as events, up to maxUnsent ahead of the
-// client. Beyond that, the map's watch coalesces changes by key. That keeps an unknown amount of overwritten
+// client. Beyond that, the map's watch coalesces changes by key. That keeps an unknown number of overwritten
 // values in memory, so a detached stream moves the changes to its backlog, which counts toward a budget.
 type stream struct {
 	table     *streamTable
@@ -186,7 +186,7 @@ func (s *streamTable) release(cur *cursor) {
 
 func (s *streamTable) isOverBudget() bool { return s.detachedBytes.Load() > maxDetachedBytes }
 
-// evict removes detached streams until the rest fit in the budget. It weighs their size by their age, because
+// evict removes detached streams until the rest fit in the budget. It weights their size by their age, because
 // most clients that resume do so soon, and one large stream should not displace many small ones. The caller
 // holds s.mu.
 func (s *streamTable) evict() {

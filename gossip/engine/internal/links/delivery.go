@@ -16,7 +16,7 @@ const (
 	minProgressTimeout = 30 * time.Second
 	maxProgressTimeout = 5 * time.Minute
 
-	// MaxBacklog is the weight at which a backlog is no longer measured.
+	// MaxBacklog is the weight at which the measurement of a backlog is capped.
 	MaxBacklog = negligibleWeight
 )
 
@@ -47,7 +47,7 @@ func (l *Link) deliveryOf(own *Replica) *delivery {
 	return &l.delivery
 }
 
-// Observe records that the peer has shown its version of own, this node's replica, which retains log.
+// Observe records the version that the peer has reported for own, this node's replica. log holds own's retained updates.
 func (l *Link) Observe(now time.Time, own *Replica, log *updates.Log, version clock.Version) {
 	l.heardAt = now
 	d := l.deliveryOf(own)
@@ -111,7 +111,7 @@ func (l *Link) Expect(own *Replica, from, through clock.Version) {
 	}
 }
 
-// CheckReceipt notices if the peer has handled the live messages up to number without applying this node's
+// CheckReceipt detects whether the peer has handled the live messages up to number without applying this node's
 // updates in them. It must be called after Observe, and before Acknowledge.
 func (l *Link) CheckReceipt(number uint64) {
 	d := &l.delivery

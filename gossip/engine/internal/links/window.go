@@ -216,7 +216,7 @@ func (w *window) isStuck(now time.Time) bool {
 }
 
 // Probe reports whether to ask again for the receipt of the newest message in flight, and returns its number.
-// That is due once per timeout while the window is full. Only a receipt makes room.
+// A probe is due once per timeout while the window is full. Only a receipt makes room.
 func (w *window) Probe(now time.Time, timeout time.Duration) (number uint64, isDue bool) {
 	if !w.IsFull() || now.Sub(w.progressAt) < timeout || now.Sub(w.probedAt) < timeout {
 		return 0, false
