@@ -116,7 +116,7 @@ func TestCensusFollowsChanges(t *testing.T) {
 		}
 	}
 	if got := v.Stable(100); got != 79 {
-		t.Errorf("stable up to %d, want 79: %q", got, c.Obstacles(hasher))
+		t.Errorf("stable up to %d, want 79: %v", got, c.Obstacles(hasher))
 	}
 	for i := range size {
 		c.Reports.MarkGone(fmt.Sprint(i), 100)
@@ -139,7 +139,7 @@ func TestReportFromTheFutureExpires(t *testing.T) {
 		t.Error("after 59 s, the node is not a member")
 	}
 	if v := c.View(second(160)); v.Has(Distant | Absent) {
-		t.Errorf("after 60 s, the node still counts: %q", c.Obstacles(hasher))
+		t.Errorf("after 60 s, the node still counts: %v", c.Obstacles(hasher))
 	}
 }
 

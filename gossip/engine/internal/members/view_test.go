@@ -135,9 +135,9 @@ func TestStable(t *testing.T) {
 		through, why := c.View(Moment{}).Stable(20), c.Obstacles(hasher)
 		switch {
 		case tt.why == "" && (through != 5 || len(why) > 0):
-			t.Errorf("%s: Stable() = %d with obstacles %q; want 5", tt.name, through, why)
+			t.Errorf("%s: Stable() = %d with obstacles %v; want 5", tt.name, through, why)
 		case tt.why != "" && (through != 0 || !slices.ContainsFunc(why, func(o Obstacle) bool { return strings.Contains(o.Reason, tt.why) })):
-			t.Errorf("%s: Stable() = %d with obstacles %q; want %q", tt.name, through, why, tt.why)
+			t.Errorf("%s: Stable() = %d with obstacles %v; want %q", tt.name, through, why, tt.why)
 		}
 	}
 }
