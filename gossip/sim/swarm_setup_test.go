@@ -249,7 +249,7 @@ func (s *swarm) drawMostlyDead(cfg *sim.Config) {
 	cfg.Detect = pick(s.rng, 0, cfg.Detect)
 	s.steps = 20
 	s.keys = 8
-	s.garbage = 3
+	s.garbage = 4
 	s.faults[2] = s.faults[0]
 }
 

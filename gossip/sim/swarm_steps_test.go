@@ -33,7 +33,7 @@ func (s *swarm) step() error {
 		}
 	}
 	for range s.garbage {
-		d := model.Draft{Kind: model.Tombstone, Key: fmt.Appendf(nil, "%-450d", s.rng.Int63())}
+		d := model.Draft{Kind: model.Tombstone, Key: fmt.Appendf(nil, "%-200d", s.rng.Int63())}
 		_ = s.Write(s.randomUpNode(), "a", d) // the node may be unable to write, and Run reports any violation
 	}
 	if err := s.Run(time.Duration(s.rng.Int63n(int64(s.pace)))); err != nil {
