@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
@@ -30,14 +31,15 @@ type watchedCluster struct {
 	logs     map[string]*fixture.Log
 }
 
-func startWatchedCluster(t *testing.T) *watchedCluster {
+func startWatchedCluster(t *testing.T, flow gossip.FlowControl) *watchedCluster {
 	c := &watchedCluster{
 		t: t, net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}}), registry: prometheus.NewRegistry(),
 		nodes: map[string]*fixture.Node{}, logs: map[string]*fixture.Log{},
 	}
+	setFlow := func(cfg *gossip.Config) { cfg.Flow = flow }
 	for _, name := range []string{"a", "b", "c"} {
 		c.logs[name] = new(fixture.Log)
-		c.nodes[name] = fixture.Start(t, c.net, name, c.logs[name].Use, fixture.Metrics(c.registry))
+		c.nodes[name] = fixture.Start(t, c.net, name, c.logs[name].Use, fixture.Metrics(c.registry), setFlow)
 		fixture.Must(t, c.nodes[name].Synced(t.Context()))
 		c.nodes[name].Set(t, name, "v")
 	}
@@ -85,7 +87,11 @@ func TestDeadDataWarningNamesTheCause(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := startWatchedCluster(t)
+				flow := gossip.FlowQuota
+				if tt.name == "slow writer" {
+					flow = gossip.FlowOff // a throttled writer does not hold up collection
+				}
+				c := startWatchedCluster(t, flow)
 				tt.fault(c.net)
 				c.write(3*time.Minute, time.Minute)
 				for range 8 {
@@ -140,7 +146,7 @@ func TestNoDeadDataWarning(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := startWatchedCluster(t)
+				c := startWatchedCluster(t, gossip.FlowQuota)
 				run(c)
 				c.checkCauses([]string{"a", "b", "c"}, nil)
 				for node, log := range c.logs {
