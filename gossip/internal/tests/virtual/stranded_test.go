@@ -209,7 +209,9 @@ func TestStrandedBySilentMember(t *testing.T) {
 		fixture.Must(t, start(t, 50*time.Second).Synced(within(t, 2*time.Minute)))
 	})
 	synctest.Test(t, func(t *testing.T) {
-		wantStalled(t, start(t, time.Hour), "(silent)")
+		n := start(t, time.Hour)
+		wantWaiting(t, n, 9*time.Minute) // a member that is listed as alive may only be slow
+		wantStalled(t, n, "(silent)")
 	})
 }
 
