@@ -107,6 +107,10 @@ func (s *status) isPrunable(r Replica, c *Census) bool {
 	if !r.Empty || r.Version == 0 || r.Pruned || isOwnCurrent || r.isIncomplete() || r.ID.Epoch <= c.Seats.Pinned() {
 		return false
 	}
+	// The pruning of a retracted incarnation cannot be undone, so it must wait for the writes that were not retracted.
+	if t := c.Retirements.Of(r.ID.Node); t != nil && t.Retracted && t.Gone == r.ID.Epoch && r.Version < t.Final {
+		return false
+	}
 	return r.ID.Epoch < max(s.id.Epoch, s.lastEpoch) || c.Retirements.Stage(r.ID) != Running
 }
 
