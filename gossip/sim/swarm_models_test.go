@@ -328,13 +328,27 @@ func (s *modelSwarm) run() error {
 	if err := s.settle(); err != nil {
 		return err
 	}
-	if err := s.Run(2 * maxTTL); err != nil { // clocks differ, so wait until the values have expired on all nodes
+	if err := s.Run(s.expiryPause() + 2*maxTTL); err != nil { // clocks differ, so wait until the values have expired on all nodes
 		return err
 	}
 	if _, err := s.Converge(0); err != nil { // a late message may have brought new updates
 		return err
 	}
 	return s.compareNodes()
+}
+
+// expiryPause returns how long expiry may remain paused. A node that was suspended cannot tell that from a jump
+// of its clock, so it waits up to five seconds for a peer's clock; see "Expiry" in docs/guarantees.md.
+func (s *modelSwarm) expiryPause() time.Duration {
+	for _, n := range s.Nodes() {
+		if !n.Up() {
+			continue
+		}
+		if _, certain := n.Engine().CertainTime(n.Clock()); !certain {
+			return 5 * time.Second
+		}
+	}
+	return 0
 }
 
 // settle stops all faults and waits until the nodes converge. It first waits until no update is
