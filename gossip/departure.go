@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
@@ -69,6 +70,9 @@ func (n *Node) assessLoss(o outcome) (keys int, atRisk bool) {
 	if n.store.OnDisk() && n.store.Err() == nil {
 		return 0, false
 	}
+	if n.holdsOnlyPresence() {
+		return 0, false
+	}
 	e := n.core.Lock()
 	done := e.Handoff().Done
 	left := e.NotHandedOff()
@@ -79,7 +83,7 @@ func (n *Node) assessLoss(o outcome) (keys int, atRisk bool) {
 	case !done && o == cutOff:
 		keys = n.countKeys()
 	default:
-		for _, s := range n.Status().Spaces {
+		for _, s := range n.dataSpaces() {
 			keys += left[s.Space]
 		}
 	}
@@ -117,10 +121,25 @@ func (n *Node) reportLossOfParts(o outcome, left error) error {
 }
 
 func (n *Node) countKeys() (keys int) {
-	for _, s := range n.Status().Spaces {
+	for _, s := range n.dataSpaces() {
 		keys += s.Keys()
 	}
 	return keys
+}
+
+// dataSpaces returns the program's spaces, except those whose values end with their processes.
+func (n *Node) dataSpaces() []engine.SpaceStatus {
+	presence, _ := n.core.Lock().PresenceSpaces()
+	n.core.Unlock()
+	return slices.DeleteFunc(n.Status().Spaces, func(s engine.SpaceStatus) bool { return slices.Contains(presence, s.Space) })
+}
+
+// holdsOnlyPresence reports whether the program uses presence types, and no others. A node without spaces
+// does not qualify, because it may stand in for members whose deletes have all been collected.
+func (n *Node) holdsOnlyPresence() bool {
+	_, all := n.core.Lock().PresenceSpaces()
+	n.core.Unlock()
+	return all && len(n.Status().Spaces) > 0
 }
 
 // A departure is the handoff that ends by stopping the node. One call runs it, and the others share its result.

@@ -78,7 +78,11 @@ func (h *host) RUnlock(reader int) { h.mu.RUnlock(reader) }
 
 // Write implements model.Host.
 func (h *host) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
-	return h.write(ctx, wait, writeRequest{f: f})
+	err := h.write(ctx, wait, writeRequest{f: f})
+	if err != nil && errors.Is(err, ErrQuota) {
+		return h.retryWithoutHidden(ctx, wait, f, err)
+	}
+	return err
 }
 
 // WriteDraft implements model.DraftHost.
@@ -273,7 +277,7 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 		return listed // avoids reading the clock in the common case
 	}
 	standing := h.rules().Standing(time.Now(), node, listed)
-	if standing != listed {
+	if listed == model.Removed && standing != listed {
 		h.node.maintenance.Retry() // no event signals that the engine agrees
 	}
 	return standing

@@ -303,7 +303,7 @@ func (n *Node) connect(t transport.Transport) {
 		n.lineage.Synced(now, e, hasSeeds)
 		if !e.MissesMembers(now) {
 			n.standings.MarkSynced()
-			n.maintenance.Wake()
+			n.maintenance.MarkSynced()
 		}
 		n.waiters.Check(now, e, nil)
 	}

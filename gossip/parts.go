@@ -62,6 +62,10 @@ func (f forParts) MissingVoters() []string {
 	return e.MissingVoters(time.Now())
 }
 
+func (f forParts) DataSpaces() []engine.SpaceStatus { return f.node.dataSpaces() }
+
+func (f forParts) HoldsOnlyPresence() bool { return f.node.holdsOnlyPresence() }
+
 func (f forParts) AwaitCurrent(ctx context.Context) error { return f.node.startup.AwaitCurrent(ctx) }
 
 func (f forParts) LastWrite(space, key string) (clock.Dot, bool) {

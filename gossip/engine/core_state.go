@@ -66,11 +66,12 @@ type state struct {
 
 	relayObjections uint64 // counts the prunings that this node has refused because it relays their updates
 
-	spaces       map[string]*space
-	spaceOrder   []*space // sorted by name
-	lastSpace    *space   // caches the result of lookupSpace
-	relayed      int      // the number of updates in spaces without a model
-	recentWrites writeCache
+	spaces        map[string]*space
+	spaceOrder    []*space // sorted by name
+	lastSpace     *space   // caches the result of lookupSpace
+	peersHaveData bool     // a peer has named a model that is not a presence type
+	relayed       int      // the number of updates in spaces without a model
+	recentWrites  writeCache
 
 	collectable collect.Queue[source] // dead updates, by the time that must be stable to collect them
 	expiries    collect.Queue[source] // updates with a TTL, by expiry time

@@ -46,7 +46,16 @@ func (h HostRules) Standing(now time.Time, node string, listed model.Standing) m
 	if listed == model.Removed && !h.engine.isRemoved(now, node) {
 		return model.Absent
 	}
+	if listed == model.Absent && h.engine.hasLeft(node) { // the list of a node that joined later does not say so
+		return model.Removed
+	}
 	return listed
+}
+
+// hasLeft reports whether the latest incarnation of a node has left.
+func (e *Engine) hasLeft(node string) bool {
+	latest := clock.Replica{Node: node, Epoch: e.state.lastEpoch(node)}
+	return e.state.retired.HasLeft(latest) && e.IsGone(node)
 }
 
 // isRemoved reports whether a node has left, was retired, or failed at least RemoveAfter ago according to the majority.
@@ -55,8 +64,7 @@ func (e *Engine) isRemoved(now time.Time, node string) bool {
 	if !e.IsGone(node) {
 		return false
 	}
-	latest := clock.Replica{Node: node, Epoch: e.state.lastEpoch(node)}
-	if !e.voters.seats.IsExcluded(node) || e.state.retired.HasLeft(latest) {
+	if !e.voters.seats.IsExcluded(node) || e.hasLeft(node) {
 		return true
 	}
 	// A time in the far future comes from a wrong clock, and must not postpone the cleanup until then.

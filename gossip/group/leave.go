@@ -64,7 +64,7 @@ func (g *Group) isNeeded() bool {
 func (g *Group) hasData() bool {
 	s := g.Status()
 	hasOthers := len(g.host.Members(g.name)) > 1
-	for _, space := range s.Spaces {
+	for _, space := range parts.Of(g.Node).DataSpaces() {
 		othersMayNeed := hasOthers && space.Updates > 0
 		if space.Keys() > 0 || othersMayNeed {
 			return true

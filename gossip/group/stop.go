@@ -135,7 +135,8 @@ func (h *Host) awaitDirectory(ctx context.Context, atRisk bool) {
 func (g *Group) isAtRisk(permanent bool) bool {
 	isEmpty := !g.hasData() && g.Err() == nil
 	staysOnDisk := !permanent && g.isStored() && g.Status().Store.Failure == ""
-	return !g.isErased() && !isEmpty && !staysOnDisk
+	endsAnyway := !permanent && parts.Of(g.Node).HoldsOnlyPresence()
+	return !g.isErased() && !isEmpty && !staysOnDisk && !endsAnyway
 }
 
 func (p part) Depart(ctx context.Context, permanent bool) error {

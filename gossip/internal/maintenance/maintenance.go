@@ -42,9 +42,14 @@ type Scheduler struct {
 	wakeups atomic.Uint64 // calls of Wake
 	served  atomic.Uint64 // those that came before the start of the latest finished pass
 
+	tending chan struct{} // full during a call of Tend
+
 	// Guarded by the ordering lock.
-	models map[string]model.Tender // by space
-	claims map[string]claim        // by space
+	models   map[string]model.Tender // by space
+	added    map[string]time.Time    // by space
+	claims   map[string]claim        // by space
+	syncedAt time.Time
+	urgent   string // the space of the running TendNow
 	// The result of the last lookup in models. Consecutive writes usually go to the same space.
 	lastSpace string
 	lastFound bool
@@ -58,7 +63,10 @@ type claim struct {
 
 // New returns a Scheduler with no models, whose passes are a job in set.
 func New(c *core.Core, set *jobs.Set, cfg Config) *Scheduler {
-	s := &Scheduler{core: c, cfg: cfg, models: map[string]model.Tender{}, claims: map[string]claim{}}
+	s := &Scheduler{
+		core: c, cfg: cfg, tending: make(chan struct{}, 1),
+		models: map[string]model.Tender{}, added: map[string]time.Time{}, claims: map[string]claim{},
+	}
 	s.job = set.Add(s.run)
 	return s
 }
@@ -66,6 +74,7 @@ func New(c *core.Core, set *jobs.Set, cfg Config) *Scheduler {
 // Add registers the model of a space, and schedules a pass. The ordering lock must be held.
 func (s *Scheduler) Add(space string, m model.Tender) {
 	s.models[space] = m
+	s.added[space] = time.Now()
 	s.lastSpace, s.lastFound = "", false
 	s.Wake()
 }
@@ -73,8 +82,16 @@ func (s *Scheduler) Add(space string, m model.Tender) {
 // Remove unregisters the model of a space, if there is one. The ordering lock must be held.
 func (s *Scheduler) Remove(space string) {
 	delete(s.models, space)
+	delete(s.added, space)
 	delete(s.claims, space)
 	s.lastSpace, s.lastFound = "", false
+}
+
+// MarkSynced records that the node has caught up with its cluster, and schedules a pass. The ordering lock
+// must be held.
+func (s *Scheduler) MarkSynced() {
+	s.syncedAt = time.Now()
+	s.Wake()
 }
 
 // Wake schedules a pass.
@@ -96,10 +113,10 @@ func (s *Scheduler) Hurry() (pending bool) {
 func (s *Scheduler) Retry() { s.job.RunIn(s.cfg.Retry) }
 
 // Claim reports whether this node should do the cleanup that is due in a space, given the number of nodes ahead of
-// it. Those may not use the space, so this node takes over after Period, plus a turn for each of them.
-// The wait starts over after a pass without a claim. The ordering lock must be held.
+// it. Those may not use the space, so this node takes over after a while. The wait starts over after a pass
+// without a claim. The ordering lock must be held.
 func (s *Scheduler) Claim(space string, ahead int) bool {
-	if ahead == 0 {
+	if ahead == 0 || space == s.urgent {
 		return true
 	}
 	c, ok := s.claims[space]
@@ -108,12 +125,25 @@ func (s *Scheduler) Claim(space string, ahead int) bool {
 	}
 	c.renewed = true
 	s.claims[space] = c
-	stagger := time.Duration(ahead) * turnRetries * s.cfg.Retry
-	wait := min(s.cfg.Period, math.MaxInt64-stagger) + stagger - time.Since(c.since)
+	age := min(c.since.Sub(s.added[space]), c.since.Sub(s.syncedAt))
+	wait := s.takeoverDelay(ahead, age) - time.Since(c.since)
 	if wait > 0 {
 		s.job.RunIn(wait)
 	}
 	return wait <= 0
+}
+
+// takeoverDelay returns how long a node leaves work to the nodes ahead of it, given how long it had used the space
+// when it found the work. The full delay is Period, plus a turn for each of them.
+//
+// All users of a space may be short-lived, so the delay grows with age. Work that a node finds at once has been
+// left undone by the others, and does not wait at all.
+func (s *Scheduler) takeoverDelay(ahead int, age time.Duration) time.Duration {
+	if age < s.cfg.Retry {
+		return 0
+	}
+	turns := time.Duration(ahead) * turnRetries * s.cfg.Retry
+	return min(age, s.cfg.Period, math.MaxInt64-turns) + turns
 }
 
 // expireClaims drops the claims that the latest pass has not renewed.
@@ -163,8 +193,47 @@ func (s *Scheduler) pass(ctx context.Context) error {
 	s.core.UnlockOrder()
 	var err error
 	for _, m := range models {
-		err = errors.Join(err, m.Tend(ctx))
+		err = errors.Join(err, s.tend(ctx, m, ""))
 	}
 	s.expireClaims()
 	return err
+}
+
+// TendNow calls Tend on the model of a space, and lets it clean up out of turn. No lock may be held, and
+// IsTending(ctx) must be false.
+func (s *Scheduler) TendNow(ctx context.Context, space string) error {
+	s.core.LockOrder()
+	m := s.models[space]
+	s.core.UnlockOrder()
+	if m == nil {
+		return nil
+	}
+	return s.tend(ctx, m, space)
+}
+
+// tendingKey marks the context of a call of Tend.
+type tendingKey struct{}
+
+// IsTending reports whether ctx belongs to a call of Tend by a Scheduler.
+func IsTending(ctx context.Context) bool { return ctx.Value(tendingKey{}) != nil }
+
+// tend calls m.Tend once no other call is running. Claims for the space urgent succeed during the call.
+func (s *Scheduler) tend(ctx context.Context, m model.Tender, urgent string) error {
+	select {
+	case s.tending <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-s.tending }()
+	if urgent != "" {
+		s.setUrgent(urgent)
+		defer s.setUrgent("")
+	}
+	return m.Tend(context.WithValue(ctx, tendingKey{}, true))
+}
+
+func (s *Scheduler) setUrgent(space string) {
+	s.core.LockOrder()
+	defer s.core.UnlockOrder()
+	s.urgent = space
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -60,6 +61,12 @@ type Node interface {
 
 	// MissingVoters is engine.Engine.MissingVoters at the current time.
 	MissingVoters() []string
+
+	// DataSpaces returns the program's spaces, except those whose values end with their processes.
+	DataSpaces() []engine.SpaceStatus
+
+	// HoldsOnlyPresence reports whether the program uses presence types, and no others.
+	HoldsOnlyPresence() bool
 
 	// AwaitCurrent waits while the node is starting, catching up, or repairing its state. It fails if that stalls.
 	AwaitCurrent(ctx context.Context) error

@@ -1,0 +1,32 @@
+package engine
+
+import "cmp"
+
+// PresenceSpaces returns the spaces that are known to hold a [model.Presence] or [model.PresenceMap], on this
+// node or a peer. Their values end with their processes, so no handoff can save them. The result all reports
+// whether this node knows of no other space, whose collected deletes it might have to hand off.
+func (e *Engine) PresenceSpaces() (names []string, all bool) {
+	for _, s := range e.state.spaceOrder {
+		if isPresenceType(cmp.Or(s.modelType, s.peerType)) {
+			names = append(names, s.name)
+		}
+	}
+	return names, len(names) == len(e.state.spaceOrder) && !e.state.peersHaveData
+}
+
+func isPresenceType(modelType string) bool {
+	return modelType == "presence" || modelType == "presencemap"
+}
+
+// notePeerType records the type of a peer's model. The space s is nil if this node does not know it.
+func (st *state) notePeerType(s *space, h *SpaceHash) {
+	if h.Relayed {
+		return
+	}
+	if !isPresenceType(h.Type) {
+		st.peersHaveData = true
+	}
+	if s != nil && s.model == nil {
+		s.peerType = h.Type
+	}
+}

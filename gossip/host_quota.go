@@ -1,0 +1,56 @@
+package gossip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/maintenance"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// retryWithoutHidden handles a write that failed with the quota error err. If the space has hidden presence
+// values, it frees those that are due, and tries again. A process that exits on that error would otherwise never
+// live long enough to make room.
+func (h *host) retryWithoutHidden(ctx context.Context, wait bool, f func(*model.Tx) error, err error) error {
+	if maintenance.IsTending(ctx) {
+		return err
+	}
+	hidden := h.countHidden()
+	for wait && hidden > 0 {
+		_ = h.node.maintenance.TendNow(ctx, h.space) // the write reports any error that matters to it
+		err = h.write(ctx, wait, writeRequest{f: f})
+		if !errors.Is(err, ErrQuota) {
+			return err
+		}
+		before := hidden
+		hidden = h.countHidden()
+		if hidden >= before {
+			break
+		}
+	}
+	if hidden == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; the quota also counts hidden entries (%d), which are freed "+
+		"once their processes have left or have been failed for %v", err, hidden, h.node.cfg.RemoveAfter)
+}
+
+// countHidden returns the number of presence values that the space retains, but does not show. No lock may be held.
+func (h *host) countHidden() int {
+	m, ok := h.model.(interface {
+		model.Typed
+		Len() int
+	})
+	if !ok || !isPresence(m.Type()) {
+		return 0
+	}
+	spaces := h.node.core.Lock().Spaces()
+	h.node.core.Unlock()
+	for _, s := range spaces {
+		if s.Space == h.space {
+			return max(s.Keys()-m.Len(), 0)
+		}
+	}
+	return 0
+}
