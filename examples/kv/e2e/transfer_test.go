@@ -199,3 +199,26 @@ func TestTransferFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestImportHints(t *testing.T) {
+	t.Parallel()
+	a := startDaemon(t, "a")
+	for _, tt := range []struct {
+		input  string
+		code   int
+		stdout string
+		stderr string // a pattern
+	}{
+		{`[{"LockIndex":0,"Key":"k","Flags":0,"Value":"dg==","CreateIndex":7}]`, 1, "", "use consul kv export"},
+		{`{"header":{"revision":2},"kvs":[{"key":"aw==","value":"dg=="}]}`, 1, "", "etcdctl.*jq"},
+		{"{\n  \"header\": {\n    \"revision\": 2\n  }\n}", 1, "", "etcdctl.*jq"},
+		{`{"key":"a","value":"true"}` + "\n" + `{"key":"b","value":"8080"}`, 0, "imported keys=2\n", `warning: .*"text".*: 2, the first on line 1\n$`},
+		{`{"key":"a","value":"true"}` + "\n" + `{"key":"b","value":"/w=="}`, 0, "imported keys=2\n", "^$"},
+		{`{"key":"a","value":"b25l"}` + "\n" + `{"key":"b","value":"AAH/"}`, 0, "imported keys=2\n", "^$"},
+	} {
+		stdout, stderr, code := a.run(tt.input, "import", "-")
+		if code != tt.code || stdout != tt.stdout || !regexp.MustCompile(tt.stderr).MatchString(stderr) {
+			t.Errorf("import of %q = %d, %q, %q; want %d, %q, %q", tt.input, code, stdout, stderr, tt.code, tt.stdout, tt.stderr)
+		}
+	}
+}

@@ -98,6 +98,10 @@ func (c *caller) importFile(ctx context.Context) error {
 	case source.flagged > 0:
 		report(c.stderr, "kv import: warning: kv does not store Consul's flags; entries in the input that had some: %d", source.flagged)
 	}
+	if source.plainValues > 0 {
+		report(c.stderr, `kv import: warning: "value" is decoded as base64, so put plain text in "text"; values in the input that look like text but became binary: %d, the first on line %d`,
+			source.plainValues, source.firstPlainLine)
+	}
 	if source.skipped > 0 && slices.Contains(c.env, "prefix") {
 		report(c.stderr, "kv import: warning: KV_PREFIX is %q; keys left out because of it: %d", c.only, source.skipped)
 	}

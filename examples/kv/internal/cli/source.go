@@ -30,6 +30,8 @@ type importSource struct {
 	skipped  int64 // entries outside prefix
 	flagged  int   // see keyio.Reader.Flagged
 	isBackup bool
+
+	plainValues, firstPlainLine int // see keyio.Reader.PlainValues
 }
 
 // Read reads the input, and counts its bytes.
@@ -55,6 +57,7 @@ func (s *importSource) send(ctx context.Context, batches chan<- []keyio.Entry) e
 	text := keyio.NewReader(in)
 	err = s.sendEntries(ctx, text.All(), batches)
 	s.flagged = text.Flagged
+	s.plainValues, s.firstPlainLine = text.PlainValues()
 	return err
 }
 

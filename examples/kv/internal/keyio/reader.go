@@ -33,6 +33,7 @@ type Reader struct {
 	line  int    // of the next byte, or of the entry that is being read
 	text  []byte // of the current entry
 	scope string // Consul partition and namespace of the first entry
+	plain plainValues
 }
 
 // NewReader returns a Reader that reads from in.
@@ -64,7 +65,7 @@ func (r *Reader) read(yield func(Entry) bool) (err error) {
 	for {
 		end := r.readEntry(first)
 		if end != nil && !errors.Is(end, io.EOF) {
-			return end
+			return withFormatHint(end, r.text) // etcdctl prints one line, which may be too long
 		}
 		if err := cmp.Or(r.emit(false, yield), end); err != nil {
 			return err
@@ -190,7 +191,7 @@ func (r *Reader) readObject() error {
 func (r *Reader) emit(consul bool, yield func(Entry) bool) error {
 	var f fields
 	if err := f.decode(bytes.TrimRight(r.text, space), consul); err != nil {
-		return err
+		return withFormatHint(err, r.text)
 	}
 	e, err := f.entry()
 	if err != nil {
@@ -207,6 +208,9 @@ func (r *Reader) emit(consul bool, yield func(Entry) bool) error {
 		}
 	}
 	e.Line = r.line
+	if f.value.set {
+		r.plain.check(e, f.value.text)
+	}
 	if !yield(e) {
 		return errStopped
 	}
