@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"net"
 	"sync/atomic"
@@ -73,6 +74,16 @@ func (f forParts) LastWrite(space, key string) (clock.Dot, bool) {
 		return u.Dot, true
 	}
 	return clock.Dot{}, false
+}
+
+func (f forParts) Updates(space string) iter.Seq[*model.Update] { return f.node.updatesOf(space) }
+
+func (f forParts) ReplacedProcesses() func(model.Process) bool {
+	members := map[string]transport.Member{}
+	for _, m := range f.node.members() {
+		members[m.Name] = m
+	}
+	return func(p model.Process) bool { return stateOfProcess(p, members) == restarted }
 }
 
 func (f forParts) HasSeen(d clock.Dot) bool {

@@ -194,3 +194,30 @@ func ExampleHandler() {
 	fmt.Print(w.Body)
 	// Output: {"type":"map","entries":[{"name":"theme","value":"dark"}],"more":false}
 }
+
+// Without a majority, the page tells the missing nodes from the healthy ones by the wording of their reasons.
+func TestWaitingForWithoutMajority(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "a", "b", "x", "y", "z")
+		var m model.Map[string]
+		if err := c.Node("a").Attach("s", &m); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Set(t.Context(), "k", "v"); err != nil {
+			t.Fatal(err)
+		}
+		c.Agree()
+		c.Partition([]string{"x", "y", "z"})
+		if err := m.Delete(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Minute) // virtual time
+		w := httptest.NewRecorder()
+		debug.Handler(c.Node("a")).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/nodes", nil))
+		for _, want := range []string{`"MajorityLost":true`, `"x is unreachable, and counts toward the majority`} {
+			if !strings.Contains(w.Body.String(), want) {
+				t.Errorf("GET /nodes = %s, want it to contain %s", w.Body, want)
+			}
+		}
+	})
+}

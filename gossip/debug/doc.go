@@ -27,7 +27,7 @@
 //	prefix=P       list only entries whose names begin with P
 //	limit=N        list at most N entries (default 1000)
 //	cut=N          replace a value longer than N bytes with its beginning, as a string
-//	writers=true   add "writer", "time", and any "expires" to each entry of a map
+//	writers=true   add "writer", "time", and any "expires" to each entry of a Map, Register, Log, Presence, or PresenceMap
 //
 // [Monitoring]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md
 package debug

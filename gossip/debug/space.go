@@ -40,22 +40,17 @@ func serveSpace(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	kind, _ := h.(model.Typed)
+	writeOf := func(string) string { return "" }
+	if r.FormValue("writers") == "true" {
+		writeOf = writerFields(n, r.PathValue("name"), kind, r.FormValue("prefix"))
+	}
 	setHeaders(w)
 	writeEntries(w, kind, list, r.FormValue("prefix"), limit, func(name string, value any) string {
 		shown := fmt.Sprintf(`"name":%s,%s`, encode(name), valueFields(value, cut))
 		if !utf8.ValidString(name) { // JSON has replaced some of its bytes
 			shown += fmt.Sprintf(`,"name_base64":"%s"`, base64.StdEncoding.EncodeToString([]byte(name)))
 		}
-		if r.FormValue("writers") != "true" {
-			return shown
-		}
-		if writer, at, ok := n.LastWrite(r.PathValue("name"), name); ok {
-			shown += fmt.Sprintf(`,"writer":%s,"time":%s`, encode(writer.Node), encode(rfc3339(at)))
-		}
-		if at, ok := n.Expiry(r.PathValue("name"), name); ok {
-			shown += fmt.Sprintf(`,"expires":%s`, encode(rfc3339(at)))
-		}
-		return shown
+		return shown + writeOf(name)
 	})
 }
 

@@ -42,3 +42,29 @@ func TestBinaryValuesAndTTLs(t *testing.T) {
 		}
 	}
 }
+
+func TestWritersOfOtherTypes(t *testing.T) {
+	t.Parallel()
+	node, ctx := gossiptest.Start(t, "a").Node("a"), t.Context()
+	var (
+		services model.PresenceMap[string]
+		presence model.Presence[string]
+		register model.Register[string]
+		log      model.Log[string]
+	)
+	if err := errors.Join(
+		node.Attach("services", &services), services.Set(ctx, "web@home", "v"),
+		node.Attach("presence", &presence), presence.Set(ctx, "v"),
+		node.Attach("register", &register), register.Set(ctx, "k", "v"),
+		node.Attach("log", &log), log.Append(ctx, "v"),
+	); err != nil {
+		t.Fatal(err)
+	}
+	for _, space := range []string{"services", "presence", "register", "log"} {
+		w := httptest.NewRecorder()
+		debug.Handler(node).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/spaces/"+space+"?writers=true", nil))
+		if got, want := w.Body.String(), `"writer":"a","time":"2`; !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", space, got, want)
+		}
+	}
+}

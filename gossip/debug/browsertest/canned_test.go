@@ -204,3 +204,15 @@ func TestLostMajority(t *testing.T) {
 	}
 	checkPage(t, listen(t, serveViews(t, views)), "The majority is lost on new, old, so", "RetireUnreachable", "Config.ExcludeAfter")
 }
+
+func TestLostMajorityBlamesNoHealthyMember(t *testing.T) {
+	views := []gossip.View{
+		{Name: "amy", State: "alive", MajorityLost: true, Oldest: time.Now().Add(-time.Hour), WaitingFor: []string{"bob", "cat"}, Waiting: []string{
+			"bob had not heard from all others when it reported",
+			"cat is unreachable, and counts toward the majority until it returns or is retired",
+		}},
+		{Name: "bob", State: "alive"},
+		{Name: "cat", State: "failed"},
+	}
+	checkPage(t, listen(t, serveViews(t, views)), ", waiting for cat")
+}

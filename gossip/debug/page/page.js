@@ -248,10 +248,19 @@ function lacks (node) {
   return make('span', {}, make('progress', { value: Have, max: Math.max(Want, 1) }), ` ${Want - Have} from ${From}`)
 }
 
+// awaited returns the nodes that hold up a node's collection. Without a majority, those are the missing
+// ones, because the healthy members are only waiting for them too.
+function awaited (node) {
+  if (!lacksMajority(node)) return node.WaitingFor
+  const reasons = new Set((node.Waiting || []).map(reason => reason.replace(/, and counts toward the majority.*/, '')))
+  const missing = node.WaitingFor.filter(name => reasons.has(`${name} is unreachable`) || reasons.has(`${name} has not reported, and seems to have failed`))
+  return missing.length ? missing : node.WaitingFor
+}
+
 // waiting returns how long a node's oldest delete has waited, for which nodes, and why.
 function waiting (node) {
   if (!hasTime(node.Oldest)) return []
-  const names = node.WaitingFor?.length ? `, waiting for ${listNames(node.WaitingFor)}` : ''
+  const names = node.WaitingFor?.length ? `, waiting for ${listNames(awaited(node))}` : ''
   const reasons = node.Waiting || []
   if (!reasons.length) return [since(node.Oldest) + names]
   const list = make('div', { class: 'soft' }, ...reasons.map(reason => make('div', {}, reason)))
@@ -322,6 +331,9 @@ async function read (path) {
   throw new Error(answer?.error || `status ${response.status}`)
 }
 
+// mergedTypes holds the types whose values have no single writer.
+const mergedTypes = new Set(['counter', 'list', 'set', 'text'])
+
 async function showKeys () {
   const space = get('space').value
   if (!space) return
@@ -330,7 +342,7 @@ async function showKeys () {
   get('keys').tBodies[0].replaceChildren(...list.entries.map(e => labeledRow('keys',
     make('td', { class: 'text' }, ...(e.name_base64 ? [make('i', {}, 'base64: '), e.name_base64] : [e.name])),
     make('td', { class: 'text' }, e.encoding ? make('i', {}, `${e.encoding}: `) : '', typeof e.value === 'string' ? e.value : JSON.stringify(e.value)),
-    make('td', { class: 'text' }, e.writer || ''),
+    make('td', { class: 'text' }, e.writer || (mergedTypes.has(list.type) ? make('i', {}, 'merged from all writers') : '')),
     make('td', {}, e.time ? `${since(e.time)} ago` : ''),
     make('td', {}, e.expires ? new Date(e.expires).toLocaleString() : ''))))
   get('more').textContent = list.error || (list.more ? `Showing the first ${most} keys. Enter a prefix to narrow the list.` : list.entries.length ? '' : 'No keys found.')

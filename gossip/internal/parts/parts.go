@@ -4,6 +4,7 @@ package parts
 
 import (
 	"context"
+	"iter"
 	"net"
 	"sync/atomic"
 	"time"
@@ -73,6 +74,12 @@ type Node interface {
 
 	// LastWrite returns the latest write to a key of an attached map.
 	LastWrite(space, key string) (d clock.Dot, ok bool)
+
+	// Updates returns the retained updates of a space. It scans those of all spaces.
+	Updates(space string) iter.Seq[*model.Update]
+
+	// ReplacedProcesses returns a function that reports whether a process's node ran another process at the time of the call.
+	ReplacedProcesses() func(model.Process) bool
 
 	// HasSeen reports whether the node is known to have a write, or a later one that replaced it.
 	HasSeen(d clock.Dot) bool

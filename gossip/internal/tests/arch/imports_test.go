@@ -37,7 +37,7 @@ var allowedImports = map[string][]string{
 	"flowcontrol":                             {},
 	"gossip":                                  {"clock", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/transport", "gossip/transport/swim", "gossip/wire", "model"},
 	"gossip/blob":                             {"clock", "gossip", "gossip/internal/dirs", "gossip/internal/handoff", "gossip/internal/oserr", "gossip/internal/parts", "gossip/internal/progress", "gossip/internal/roster", "gossip/internal/testhook", "model"},
-	"gossip/debug":                            {"gossip", "gossip/group", "model"},
+	"gossip/debug":                            {"gossip", "gossip/group", "gossip/internal/parts", "model"},
 	"gossip/docs":                             {},
 	"gossip/engine":                           {"clock", "gossip/message", "gossip/store/record", "model"},
 	"gossip/engine/internal/collect":          {"clock", "gossip/engine/internal/updates"},

@@ -1,0 +1,92 @@
+package debug
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// writerFields returns a function that gives the JSON members that describe the latest write of a listed entry.
+func writerFields(n *gossip.Node, space string, kind model.Typed, prefix string) func(name string) string {
+	nameOf := entryNamer(n, kind)
+	if nameOf == nil {
+		return func(name string) string {
+			writer, at, ok := n.LastWrite(space, name)
+			if !ok {
+				return ""
+			}
+			expires, _ := n.Expiry(space, name)
+			return formatWrite(writer.Node, at, expires)
+		}
+	}
+	latest := latestWrites(n, space, prefix, nameOf)
+	return func(name string) string {
+		u := latest[name]
+		if u == nil {
+			return ""
+		}
+		var expires time.Time
+		if u.Expires != 0 {
+			expires = u.Expires.Time()
+		}
+		return formatWrite(u.Replica.Node, u.Time.Time(), expires)
+	}
+}
+
+func formatWrite(writer string, at, expires time.Time) string {
+	fields := fmt.Sprintf(`,"writer":%s,"time":%s`, encode(writer), encode(rfc3339(at)))
+	if !expires.IsZero() {
+		fields += fmt.Sprintf(`,"expires":%s`, encode(rfc3339(expires)))
+	}
+	return fields
+}
+
+// A namer returns the name under which a model lists the value in u. The result ok is false if the value is hidden.
+type namer func(u *model.Update) (name string, ok bool)
+
+// entryNamer returns the namer for a type whose values each have one writer, but cannot be found by Node.LastWrite.
+// It returns nil for other types.
+func entryNamer(n *gossip.Node, kind model.Typed) namer {
+	if kind == nil {
+		return nil
+	}
+	switch kind.Type() {
+	case "presence":
+		return func(u *model.Update) (string, bool) { return model.PresenceOwner(u).Node, true }
+	case "register":
+		return func(u *model.Update) (string, bool) { return string(u.Key), true }
+	case "log":
+		return func(u *model.Update) (string, bool) { return fmt.Sprintf("%v:%d", u.Replica, u.Version), true }
+	case "presencemap":
+		isReplaced := parts.Of(n).ReplacedProcesses()
+		return func(u *model.Update) (string, bool) {
+			key, owner, ok := model.PresenceMapEntry(u)
+			return key + "@" + owner.Node, ok && !isReplaced(owner)
+		}
+	}
+	return nil
+}
+
+// latestWrites returns the latest value of each entry whose name has the prefix. It scans the node's updates.
+func latestWrites(n *gossip.Node, space, prefix string, nameOf namer) map[string]*model.Update {
+	latest := map[string]*model.Update{}
+	now := time.Now()
+	for u := range parts.Of(n).Updates(space) {
+		hasExpired := u.Expires != 0 && !u.Expires.Time().After(now)
+		if u.IsTombstone() || hasExpired {
+			continue
+		}
+		name, ok := nameOf(u)
+		if !ok || !strings.HasPrefix(name, prefix) {
+			continue
+		}
+		if other := latest[name]; other == nil || other.Time < u.Time {
+			latest[name] = u
+		}
+	}
+	return latest
+}
