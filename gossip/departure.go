@@ -129,9 +129,15 @@ func (n *Node) countKeys() (keys int) {
 
 // dataSpaces returns the program's spaces, except those whose values end with their processes.
 func (n *Node) dataSpaces() []engine.SpaceStatus {
-	presence, _ := n.core.Lock().PresenceSpaces()
-	n.core.Unlock()
+	presence := n.presenceSpaces()
 	return slices.DeleteFunc(n.Status().Spaces, func(s engine.SpaceStatus) bool { return slices.Contains(presence, s.Space) })
+}
+
+func (n *Node) presenceSpaces() []string {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	names, _ := e.PresenceSpaces()
+	return names
 }
 
 // holdsOnlyPresence reports whether the program uses presence types, and no others. A node without spaces

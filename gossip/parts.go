@@ -63,7 +63,7 @@ func (f forParts) MissingVoters() []string {
 	return e.MissingVoters(time.Now())
 }
 
-func (f forParts) DataSpaces() []engine.SpaceStatus { return f.node.dataSpaces() }
+func (f forParts) PresenceSpaces() []string { return f.node.presenceSpaces() }
 
 func (f forParts) HoldsOnlyPresence() bool { return f.node.holdsOnlyPresence() }
 

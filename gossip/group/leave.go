@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
@@ -64,7 +65,11 @@ func (g *Group) isNeeded() bool {
 func (g *Group) hasData() bool {
 	s := g.Status()
 	hasOthers := len(g.host.Members(g.name)) > 1
-	for _, space := range parts.Of(g.Node).DataSpaces() {
+	presence := parts.Of(g.Node).PresenceSpaces()
+	for _, space := range s.Spaces {
+		if slices.Contains(presence, space.Space) {
+			continue
+		}
 		othersMayNeed := hasOthers && space.Updates > 0
 		if space.Keys() > 0 || othersMayNeed {
 			return true

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -63,8 +62,8 @@ type Node interface {
 	// MissingVoters is engine.Engine.MissingVoters at the current time.
 	MissingVoters() []string
 
-	// DataSpaces returns the program's spaces, except those whose values end with their processes.
-	DataSpaces() []engine.SpaceStatus
+	// PresenceSpaces returns the spaces whose values end with their processes.
+	PresenceSpaces() []string
 
 	// HoldsOnlyPresence reports whether the program uses presence types, and no others.
 	HoldsOnlyPresence() bool
