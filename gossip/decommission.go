@@ -18,6 +18,7 @@ var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member
 // like [Node.Leave]. Once it returns nil, all of the node's directories can be discarded.
 //
 // Open the node's blob store and group host, and join its stored groups, before you call Decommission.
+// Presence values stay visible until the handoff has succeeded, unless you call [Node.Withdraw] first.
 //
 // If something cannot be handed off before the context ends, the error wraps [ErrNotHandedOver] and says
 // what is left and why. Nothing has been erased then, and the node keeps running and accepts writes again. Call
@@ -51,6 +52,7 @@ func (n *Node) Decommission(ctx context.Context) error {
 		return n.awaitDeparture(ctx)
 	}
 	n.departure.report(nil)
+	n.announceWithdrawal()
 
 	// The removal travels by gossip, so it must precede the shutdown, which closes the transport.
 	err = n.announceRemoval()

@@ -18,7 +18,8 @@ const drainGrace = 2 * time.Second
 // Drain marks this node as draining, and waits until every live member knows. From then on, their
 // [Node.ReadyOwners] skips this node. The node keeps replicating, accepting writes, and serving calls,
 // so that it can finish the requests that are in flight. For a shutdown without failed requests,
-// call Drain, then stop your servers gracefully, and then call [Node.Leave].
+// call Drain, then stop your servers gracefully, and then call [Node.Leave]. Drain does not affect presence
+// values, so a server that is registered in one also calls [Node.Withdraw].
 //
 // Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
 //

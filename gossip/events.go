@@ -194,6 +194,7 @@ func (n *Node) setPeers(changes []roster.Change, members, details []transport.Me
 			changed = append(changed, c.Name)
 			e.SetPeer(now, c.Name, c.State)
 			n.streams.SetMember(now, e, c.Name, c.State)
+			n.updateVisibility(c)
 			n.standings.Set(c)
 			if c.State == engine.PeerRemoved {
 				n.profiles.ForgetDrain(c.Name)

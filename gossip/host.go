@@ -42,6 +42,8 @@ type host struct {
 	// so it accepts writes while the node is leaving or its disk is failing. While the node is leaving, those
 	// writes do not wait for the disk.
 	forPart bool
+	// presence marks a Presence or PresenceMap outside the reserved spaces.
+	presence bool
 
 	// Guarded by mu.
 	attaching  bool // ready is still open
@@ -141,7 +143,15 @@ func (h *host) waitsForDisk() bool {
 	if h.forPart {
 		return h.node.core.Available() == nil
 	}
-	return !h.urgent
+	return !h.isUrgent()
+}
+
+// isUrgent reports whether writes are exempt from the throttle and the disk.
+func (h *host) isUrgent() bool { return h.urgent || h.isWithdrawing() }
+
+// ignoresSuspension reports whether the space accepts writes during a handoff.
+func (h *host) ignoresSuspension() bool {
+	return h.forPart || (h.isWithdrawing() && !h.node.departure.hasBegun())
 }
 
 // writeThrottled waits for the throttle, and then makes the write.
@@ -164,7 +174,7 @@ func (h *host) writeThrottled(ctx context.Context, r *writeRequest) (at disk.Pos
 // in the store, and a local write gives the monitor nothing to report.
 func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	n := h.node
-	if err := n.store.Err(); err != nil && !h.urgent && !h.forPart {
+	if err := n.store.Err(); err != nil && !h.isUrgent() && !h.forPart {
 		return disk.Position{}, err
 	}
 	// The ordering lock is held until publish returns, so that the store and the watches get the writes in the
@@ -173,7 +183,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 	defer n.core.UnlockOrder()
 	out, changes, err := n.core.Call(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		switch {
-		case n.core.IsLeaving() && !h.forPart:
+		case n.core.IsLeaving() && !h.ignoresSuspension():
 			return engine.Output{}, ErrClosed
 		case h.detached:
 			return engine.Output{}, model.ErrDetached
@@ -183,7 +193,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		// A closed throttle still admits a free write: one that replaces only updates not yet sent to most
 		// peers. Only the drafts can show that, so the throttle is checked twice. The first check avoids running the
 		// write's function if no write could be free.
-		open := waited || h.urgent || h.forPart || n.throttle.IsOpen(now)
+		open := waited || h.isUrgent() || h.forPart || n.throttle.IsOpen(now)
 		if !open && !n.throttle.HasUnsent(e) {
 			return engine.Output{}, n.throttle.Refuse(now)
 		}
@@ -193,6 +203,9 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		drafts, err := r.drafts(&h.tx)
 		h.writing = nil
 		if err != nil || len(drafts) == 0 {
+			return engine.Output{}, err
+		}
+		if err := h.admitPresence(drafts); err != nil {
 			return engine.Output{}, err
 		}
 		if !open && !n.throttle.IsFree(e, h.space, drafts) {
@@ -288,7 +301,11 @@ func (h *host) processStanding(p model.Process, heard clock.Timestamp) model.Sta
 		// A detached model must read as empty. Otherwise, it would keep the values of the current process.
 		return model.Unlisted
 	}
-	if standing, ok := h.node.standings.OfProcess(p, heard); ok {
+	standing, ok := h.node.standings.OfProcess(p, heard)
+	if standing != model.Replaced && h.isProgramPresence() && h.node.visibility.hides(p) {
+		return model.Unlisted
+	}
+	if ok {
 		return standing
 	}
 	return h.Standing(p.Node, heard)

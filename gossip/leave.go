@@ -38,6 +38,8 @@ const (
 // It then announces the departure and closes the node like [Node.Close]. With the built-in transport, the
 // announcement takes up to ten seconds if no peer answers.
 //
+// The members hide this process's presence values as soon as Leave begins. To wait for that, call [Node.Withdraw] first.
+//
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
 // only the data that no other live member has. To discard a node's disks, use [Node.Decommission].
 //
@@ -68,6 +70,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		return n.awaitDeparture(ctx)
 	}
 	n.suspend()
+	n.announceWithdrawal()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(n.graceful, cancel)
@@ -183,7 +186,7 @@ func (n *Node) withGrace(ctx context.Context, grace time.Duration) (context.Cont
 // HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It stops
 // accepting writes permanently, and waits until members that are not leaving have every update that this
 // node has. It also waits for in-memory groups and for the last live copies of blobs. Unlike Leave, it never
-// gives up by itself, and the node keeps running. Call Leave afterward.
+// gives up by itself, and the node keeps running. Its presence values stay visible. Call Leave afterward.
 //
 // If the context ends first, as it does if no other member remains, the error wraps [ErrNotHandedOver] and the
 // context's error, and HandOff can be called again. If the node closes first, the error wraps ErrNotHandedOver

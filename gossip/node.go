@@ -93,10 +93,12 @@ type Node struct {
 	// Guarded by core.Mu.
 	spaces      map[string]*host // the attached spaces
 	standings   *roster.Standings
+	visibility  visibility
 	lineage     lineage.Lineage
 	suspensions int // see suspend
 
-	departure *departure
+	departure  *departure
+	withdrawal withdrawal
 
 	underreplicated atomic.Int64  // set by the blob store
 	undecodable     atomic.Uint64 // reads of values that a model could not decode
@@ -192,7 +194,9 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n := &Node{
 		cfg: cfg, started: time.Now(), logs: logs, log: cfg.Logger, codec: wire.New(cfg.Cluster), author: author,
 		spaces: map[string]*host{}, jobs: new(jobs.Set), flushes: make(chan chan struct{}), stopped: make(chan struct{}),
-		departure: newDeparture(),
+		departure:  newDeparture(),
+		withdrawal: withdrawal{spaces: map[string]bool{}},
+		visibility: visibility{withdrawn: map[string]withdrawalNotice{}, returning: map[string]pendingReturn{}},
 	}
 	if author != nil {
 		n.codec = n.codec.With(author)

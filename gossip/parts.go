@@ -122,6 +122,10 @@ func (c *Config) inheritExcludeAfter(parent time.Duration) {
 	}
 }
 
+func (f forParts) Withdraw(ctx context.Context) error { return f.node.Withdraw(ctx) }
+
+func (f forParts) AnnounceWithdrawal() { f.node.announceWithdrawal() }
+
 func (f forParts) Suspend() (resume func()) { return f.node.suspend() }
 
 func (f forParts) Transfer(ctx context.Context, terms handoff.Terms) error {

@@ -19,7 +19,7 @@ import (
 )
 
 // This file defines the requests that nodes send each other. Those of Explain and Views are diagnostic. The others
-// announce a drain, ask whether a member's state is intact, and fetch the receipts that permit erasing data.
+// announce a drain or withdrawal, ask about a member's state, and fetch the receipts that permit erasing data.
 // Requests and responses are JSON, so their field names are part of the wire format. Unknown fields are ignored.
 
 const (
@@ -40,6 +40,10 @@ type request struct {
 	Process  *[16]byte      `json:",omitempty"` // with Draining, makes the request a metadata.DrainNotice (since 0.6)
 	Intact   bool           `json:",omitempty"` // see startup.Tracker.IsIntact
 	Receipt  bool           `json:",omitempty"`
+
+	// Since 0.7:
+	Withdrawn *withdrawalNotice `json:",omitempty"` // answered with Noted
+	LastWrite bool              `json:",omitempty"`
 }
 
 type response struct {
@@ -48,9 +52,12 @@ type response struct {
 	View  *View     `json:",omitempty"`
 
 	Draining bool           `json:",omitempty"`
-	Noted    bool           `json:",omitempty"` // the node has recorded the notice of the drain
+	Noted    bool           `json:",omitempty"` // the node has recorded the notice of the drain or withdrawal
 	Intact   *clock.Replica `json:",omitempty"` // the incarnation that answers, or nil if it is not intact
 	Receipt  *receipt       `json:",omitempty"`
+
+	LastWrite *clock.Dot        `json:",omitempty"`
+	Withdrawn *withdrawalNotice `json:",omitempty"` // with LastWrite, if the node has withdrawn
 }
 
 // A keyRequest asks what a node holds for a key, and how far it has received the updates of the
@@ -137,6 +144,11 @@ func (n *Node) answer(encoded []byte) []byte {
 		if req.Process != nil && n.contact(req.Draining.Node).Member {
 			r.Noted = n.profiles.NoteDrain(metadata.DrainNotice{Replica: *req.Draining, Process: *req.Process})
 		}
+	case req.Withdrawn != nil:
+		r.Noted = n.noteWithdrawal(*req.Withdrawn)
+	case req.LastWrite:
+		r.LastWrite = new(n.ownLastWrite())
+		r.Withdrawn = n.ownNotice()
 	case req.Receipt:
 		r.Receipt = n.issueReceipt()
 	case req.Intact:

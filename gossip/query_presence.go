@@ -21,6 +21,8 @@ const (
 
 	// restarted is the state of a process whose node now runs another one.
 	restarted = "restarted"
+	// withheld is the state of a live process whose values are hidden; see visibility.go.
+	withheld = "withheld"
 )
 
 func isPresence(modelType string) bool {
@@ -40,7 +42,7 @@ type presenceUpdate struct {
 	keyUpdate
 	Owner model.Process
 	Mark  []byte `json:",omitempty"` // the value of a tombstone
-	// State is the owner's state on the answering node: a ViewMember.State, restarted, or "" if it is not listed.
+	// State is the owner's state on the answering node: a ViewMember.State, restarted, withheld, or "" if it is not listed.
 	State string
 }
 
@@ -77,6 +79,9 @@ func (n *Node) readPresence(space, key, modelType string) *presenceState {
 		owners[name] = owner.Node
 		found := presenceUpdate{keyUpdate: keyUpdate{Dot: u.Dot, Time: u.Time, Tombstone: u.IsTombstone()}, Owner: owner}
 		found.State = stateOfProcess(owner, members)
+		if found.isPresent() && n.hides(owner) {
+			found.State = withheld
+		}
 		if found.Tombstone {
 			found.Mark = u.Value
 		}

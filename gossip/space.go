@@ -88,6 +88,9 @@ func (n *Node) newHost(space string, m model.Handle) *host {
 		node: n, mu: n.core.Mu, space: space, model: m, urgent: space == metadata.ProfileSpace,
 		gone: make(chan struct{}), ready: make(chan struct{}), attaching: true,
 	}
+	if t, ok := m.(model.Typed); ok {
+		h.presence = isPresence(t.Type()) && !strings.HasPrefix(space, core.ReservedPrefix)
+	}
 	h.tx = model.Tx{ProcessID: n.processID, HasTurn: h.hasTurn}
 	return h
 }

@@ -27,6 +27,9 @@ func (h *Host) Close() error {
 	h.closing = true
 	h.mu.Unlock()
 	if first && h.node.Err() == nil {
+		for _, n := range (part{h}).Nodes() {
+			n.AnnounceWithdrawal()
+		}
 		_, loss := part{h}.HandOff(h.ctx, false)
 		if loss != nil {
 			h.cfg.Logger.Error("group: closed the host without a handoff of some groups", "error", loss)
@@ -161,6 +164,13 @@ func (p part) Depart(ctx context.Context, permanent bool) error {
 		return err // the members would keep listing the erased copies
 	}
 	return loss // if the entries were not written, the members still notice when the parent stops
+}
+
+func (p part) Nodes() (nodes []parts.Node) {
+	for _, g := range p.host.running() {
+		nodes = append(nodes, parts.Of(g.Node))
+	}
+	return nodes
 }
 
 func (p part) Close() error {

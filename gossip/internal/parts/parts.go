@@ -27,6 +27,9 @@ type Part interface {
 	// reports any data that was lost when the program closed the part.
 	Depart(ctx context.Context, permanent bool) error
 
+	// Nodes returns the nodes that the part is running.
+	Nodes() []Node
+
 	// Close waits until the part has closed. The node has already stopped.
 	Close() error
 }
@@ -92,6 +95,12 @@ type Node interface {
 	// Adopt changes a *gossip.Config so that its node uses this node's cluster time and, by default, its ExcludeAfter.
 	// That node promises leaving members to keep their data only while isHolder returns true.
 	Adopt(cfg any, isHolder func() bool)
+
+	// Withdraw is gossip.Node.Withdraw.
+	Withdraw(ctx context.Context) error
+
+	// AnnounceWithdrawal makes the members hide the node's presence values, and does not wait for them.
+	AnnounceWithdrawal()
 
 	// Suspend makes the node reject writes and handoffs until resume is called.
 	Suspend() (resume func())

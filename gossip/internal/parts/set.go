@@ -104,6 +104,19 @@ func (s *Set) together(ctx context.Context, meanwhile func(context.Context), f f
 	return true, Each(all, func(p Part) error { return f(ctx, p) })
 }
 
+// Nodes returns the nodes that the parts are running.
+func (s *Set) Nodes() (nodes []Node) {
+	s.mu.Lock()
+	all := s.parts
+	s.mu.Unlock()
+	for _, p := range all {
+		if p != nil {
+			nodes = append(nodes, p.Nodes()...)
+		}
+	}
+	return nodes
+}
+
 // Close closes the parts of a node that has stopped.
 func (s *Set) Close() error { return Each(s.freeze(), Part.Close) }
 

@@ -1,0 +1,126 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+type registry struct {
+	role     model.Presence[string]
+	services model.PresenceMap[string]
+}
+
+func (r *registry) count() int { return r.role.Len() + r.services.Len() }
+
+func attach(t *testing.T, n *gossip.Node) *registry {
+	r := new(registry)
+	must(t, n.Attach("role", &r.role), n.Attach("services", &r.services))
+	return r
+}
+
+func register(t *testing.T, owner, reader *gossip.Node) (own, seen *registry) {
+	own, seen = attach(t, owner), attach(t, reader)
+	must(t, own.role.Set(t.Context(), "v"), own.services.Set(t.Context(), "web", "v"))
+	gossiptest.Eventually(t, "the values arrive", func() bool { return seen.count() == 2 })
+	return own, seen
+}
+
+func TestWithdraw(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, ctx := gossiptest.Start(t, "a", "b", "c"), t.Context()
+		join := func(name string) *gossip.Node {
+			h, err := group.OpenWith(ctx, c.Node(name), group.HostConfig{})
+			must(t, err)
+			g, err := h.Join(ctx, "g", group.Config{})
+			must(t, err)
+			return g.Node
+		}
+		own, seen := register(t, c.Node("a"), c.Node("b"))
+		_, inGroup := register(t, join("a"), join("b"))
+		c.Partition([]string{"c"})
+		c.Agree()
+		c.Network.SetFaults(memnet.Faults{MinDelay: 20 * time.Millisecond})
+		must(t, c.Node("a").Withdraw(ctx))
+		if own.count()+seen.count()+inGroup.count() != 0 {
+			t.Errorf("a shows %d values, b %d, and its group %d, want none", own.count(), seen.count(), inGroup.count())
+		}
+		if err := own.role.Set(ctx, "v"); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("Set after Withdraw = %v, want ErrClosed", err)
+		}
+		late := attach(t, c.Join("d"))
+		c.Agree()
+		if late.count() != 0 {
+			t.Errorf("a new member shows %d values, want none", late.count())
+		}
+	})
+}
+
+func TestNoticeOvertakesData(t *testing.T) {
+	for name, stop := range map[string]func(*gossip.Node, context.Context) error{"Leave": (*gossip.Node).Leave, "Withdraw": (*gossip.Node).Withdraw} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := gossiptest.StartWith(t, func(string) gossip.Config { return gossip.Config{Flow: gossip.FlowOff} }, "a", "b")
+				_, seen := register(t, c.Node("a"), c.Node("b"))
+				var sent, received model.Map[[]byte]
+				must(t, c.Node("a").Attach("bulk", &sent), c.Node("b").Attach("bulk", &received))
+				c.Network.SetBandwidth("a", 4e6)
+				random, value := rand.NewChaCha8([32]byte{}), make([]byte, 10_000)
+				for i := range 1000 {
+					_, err := random.Read(value)
+					must(t, err, sent.Set(t.Context(), fmt.Sprint(i), value))
+				}
+				done := make(chan error, 1)
+				go func() { done <- stop(c.Node("a"), t.Context()) }()
+				gossiptest.Eventually(t, "the values are hidden", func() bool { return seen.count() == 0 })
+				if received.Len() == sent.Len() {
+					t.Error("the values were hidden only after all data had arrived")
+				}
+				must(t, <-done)
+			})
+		})
+	}
+}
+
+func TestDeletedValuesDoNotReturn(t *testing.T) {
+	for _, outage := range []time.Duration{time.Minute, 30 * time.Minute} {
+		for _, isolated := range []string{"a", "b"} {
+			bubble.Test(t, func(t *testing.T) {
+				c, ctx := gossiptest.Start(t, "a", "b", "c"), t.Context()
+				c.Network.SetFaults(memnet.Faults{MinDelay: 20 * time.Millisecond})
+				own, seen := register(t, c.Node("a"), c.Node("b"))
+				c.Partition([]string{isolated})
+				c.Agree()
+				must(t, own.services.Delete(ctx, "web"))
+				time.Sleep(outage) // virtual time
+				go func() {
+					for change := range seen.services.Watch(ctx, model.WatchConfig{State: true}) {
+						t.Errorf("%s cut off for %v: got %+v, want no change", isolated, outage, change)
+					}
+				}()
+				c.Heal()
+				c.Agree()
+				if seen.count() != 1 {
+					t.Errorf("%s cut off for %v: b shows %d values, want 1", isolated, outage, seen.count())
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package gossip
+
+import (
+	"context"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A node hides the presence values of a live member in two cases: the process has withdrawn them, or it has
+// returned from a failure, and may have deleted some in writes that have not arrived yet. Both apply only to
+// the program's spaces, because handoffs depend on the node's own.
+
+const (
+	// returnTimeout limits how long a member that has returned stays hidden.
+	returnTimeout = 30 * time.Second
+	// returnPoll is the time between two checks for that member's writes.
+	returnPoll = 10 * time.Millisecond
+)
+
+// A withdrawalNotice says that a process has withdrawn its presence values. It is part of the wire format.
+type withdrawalNotice struct {
+	Replica clock.Replica
+	Process [16]byte // see Node.initProcess
+}
+
+// visibility holds the hidden members, by name.
+type visibility struct {
+	withdrawn map[string]withdrawalNotice
+	returning map[string]pendingReturn
+}
+
+// A pendingReturn is a running call of awaitReturn.
+type pendingReturn struct {
+	process [16]byte // zero if the transport has no incarnations
+	cancel  context.CancelFunc
+}
+
+func (v *visibility) hides(p model.Process) bool {
+	if notice, ok := v.withdrawn[p.Node]; ok && notice.Process == p.ID {
+		return true
+	}
+	r, ok := v.returning[p.Node]
+	return ok && p.Matches(r.process)
+}
+
+func (n *Node) hides(p model.Process) bool {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	return n.visibility.hides(p)
+}
+
+// isProgramPresence reports whether the model is a Presence or PresenceMap of the program.
+func (h *host) isProgramPresence() bool { return h.presence && !h.forPart }
+
+// noteWithdrawal records the notice of a member, unless a later incarnation has sent one. It reports whether it did.
+func (n *Node) noteWithdrawal(notice withdrawalNotice) (noted bool) {
+	name := notice.Replica.Node
+	_ = n.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) { // the only error is ErrClosed
+		c, _ := e.Contact(name)
+		noted = c.Member && n.visibility.withdrawn[name].Replica.Epoch <= notice.Replica.Epoch
+		if noted {
+			n.visibility.withdrawn[name] = notice
+			n.notifyStandings([]string{name})
+		}
+		return engine.Output{}, nil
+	})
+	return noted
+}
+
+// updateVisibility handles a peer's new state, before the standings record it. Both locks are held.
+func (n *Node) updateVisibility(c roster.Change) {
+	v := &n.visibility
+	if r, ok := v.returning[c.Name]; ok {
+		r.cancel()
+		delete(v.returning, c.Name)
+	}
+	if c.State == engine.PeerRemoved {
+		delete(v.withdrawn, c.Name)
+	}
+	process, isReturn := n.standings.IsReturn(c)
+	if !isReturn || !n.hasProgramPresence() {
+		return
+	}
+	ctx, cancel := context.WithCancel(n.graceful)
+	v.returning[c.Name] = pendingReturn{process, cancel}
+	n.loops.Go(func() {
+		defer cancel()
+		n.awaitReturn(ctx, c.Name)
+		_ = n.core.Do(func(time.Time, *engine.Engine) (engine.Output, error) { // the only error is ErrClosed
+			if ctx.Err() == nil { // otherwise the entry may belong to a later return
+				delete(v.returning, c.Name)
+				n.notifyStandings([]string{c.Name})
+			}
+			return engine.Output{}, nil
+		})
+	})
+}
+
+// hasProgramPresence reports whether the program has attached a Presence or PresenceMap. core.Mu is held.
+func (n *Node) hasProgramPresence() bool {
+	for _, h := range n.spaces {
+		if h.isProgramPresence() {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitReturn waits until this node has the writes that a peer has made so far, or gives up.
+func (n *Node) awaitReturn(ctx context.Context, peer string) {
+	ctx, cancel := context.WithTimeout(ctx, returnTimeout)
+	defer cancel()
+	last, ok := n.askLastWrite(ctx, peer)
+	for ok && n.lacks(last) {
+		select {
+		case <-time.After(returnPoll):
+		case <-ctx.Done():
+			return
+		case <-n.Done():
+			return
+		}
+	}
+}
+
+// askLastWrite returns a peer's latest write, and records its withdrawal, if any.
+func (n *Node) askLastWrite(ctx context.Context, peer string) (last clock.Dot, ok bool) {
+	c := n.contact(peer)
+	if c.Life.Epoch != 0 && !c.ReadsAsk && c.Format < message.FormatNotes { // its release ignores requests
+		return last, false
+	}
+	r, _ := n.ask(ctx, peer, request{LastWrite: true}) // without an answer, r is empty
+	if r.Withdrawn != nil {
+		n.noteWithdrawal(*r.Withdrawn)
+	}
+	if r.LastWrite != nil {
+		return *r.LastWrite, true
+	}
+	if r.Error == "" {
+		return last, false
+	}
+	// Releases up to 0.6 reveal their version only in the answer to a more expensive request.
+	writer := n.contact(peer).Life
+	state, err := n.keyStateOf(ctx, peer, keyRequest{Writer: writer})
+	if err != nil {
+		return last, false
+	}
+	return clock.Dot{Replica: writer, Version: state.Reach.Version}, true
+}
+
+func (n *Node) ownLastWrite() clock.Dot {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	return clock.Dot{Replica: n.core.Engine.Self(), Version: n.core.Engine.LastVersion()}
+}
+
+// lacks reports whether a write has yet to arrive.
+func (n *Node) lacks(d clock.Dot) bool {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	seen, void := n.core.Engine.Reflects(d)
+	return !seen && !void
+}
