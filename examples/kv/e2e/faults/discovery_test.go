@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
-// These tests take their program and commands from the guide to service discovery.
+// These tests check the guide to service discovery: its program, its commands, and its table of faults.
 
 // fromGuide returns the text of the guide that matches the group in pattern.
 func fromGuide(t *testing.T, pattern string) string {
@@ -39,9 +39,9 @@ func startShell(t *testing.T, host proctest.Host, line string) *proctest.Process
 	return proctest.Start(t, line, cmd)
 }
 
-func buildRegistry(t *testing.T) {
+func buildGuideProgram(t *testing.T) {
 	t.Helper()
-	source := filepath.Join(t.TempDir(), "registry.go")
+	source := filepath.Join(t.TempDir(), "web.go")
 	if err := os.WriteFile(source, []byte(fromGuide(t, "```go\n(.*?)```")), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -66,26 +66,54 @@ func awaitEndpoints(want string, registries ...*proctest.Process) {
 	}
 }
 
-func TestGuideRegistry(t *testing.T) {
+func TestGuideRollingRestart(t *testing.T) {
 	t.Parallel()
-	buildRegistry(t)
-	t.Run("commands", testRegistryCommands)
-	t.Run("faults", testRegistryFaults)
-}
-
-func testRegistryCommands(t *testing.T) {
+	buildGuideProgram(t)
 	host := newNetwork(t).hosts[0]
-	var registries []*proctest.Process
-	for line := range strings.Lines(fromGuide(t, "```sh\n(./registry.*?)```")) {
-		p := startShell(t, host, "exec "+line)
-		p.AwaitLine("web")
-		registries = append(registries, p)
+	commands := strings.Split(fromGuide(t, "```sh\n(./web.*?)\n```"), "\n")
+	start := func(i int) *proctest.Process { return startShell(t, host, "exec "+commands[i]) }
+	names := []string{"a", "b"}
+	servers := []*proctest.Process{start(0), start(1)}
+	client := start(2)
+
+	awaitAnswer := func(path, name string) {
+		line := path + ": hello from " + name
+		before := strings.Count(client.Stdout.String(), line)
+		client.Await(line, func() bool { return strings.Count(client.Stdout.String(), line) > before })
 	}
-	awaitEndpoints(fromGuide(t, "Both print `(.*?)`"), registries...)
+	// Once a server has answered a slow request, it has about ten more in flight.
+	for _, name := range names {
+		awaitAnswer("/slow", name)
+	}
+	startup := len(client.Stderr.String()) // the client may have started before any server had registered
+	logged := func(message string) int { return strings.Count(client.Stderr.String()[startup:], message) }
+
+	for i, name := range names {
+		servers[i].Terminate()
+		servers[i] = start(i)
+		awaitAnswer("/", name) // a slow answer could still be from the previous process
+		awaitAnswer("/slow", name)
+	}
+	// Count attempts, because the retry would hide a bad shutdown.
+	if n := logged("attempt failed"); n > 0 {
+		t.Fatalf("%d attempts failed during the rolling restart, want 0", n)
+	}
+
+	servers[0].Kill()
+	client.Await("failed attempts", func() bool { return logged("attempt failed") > 0 })
+	awaitAnswer("/slow", "b")
+	client.Terminate() // waits for the retries
+	if n := logged("request failed"); n > 0 {
+		t.Errorf("%d requests failed, want 0", n)
+	}
 }
 
 // Nodes a, b, and c stay healthy. Of the two others, only e has a directory.
-func testRegistryFaults(t *testing.T) {
+func TestGuideRegistryFaults(t *testing.T) {
+	t.Parallel()
+	if err := proctest.Build(root, proctest.PreparedDir(), "./examples/kv/e2e/faults/testdata/registry"); err != nil {
+		t.Fatal(err)
+	}
 	net, dir := newNetwork(t), t.TempDir()
 	start := func(name rune, endpoints string) *proctest.Process {
 		host := int(name - 'a')
