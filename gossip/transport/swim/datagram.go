@@ -2,6 +2,7 @@ package swim
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -111,8 +112,11 @@ func (t *Transport) handlePayload(b []byte) {
 
 // handleDatagram queues a datagram. If there is no room, it drops it, as the network might have.
 func (t *Transport) handleDatagram(msg []byte) {
-	if !t.inbox.TryPut(transport.Packet{Channel: transport.Datagram, Bytes: bytes.Clone(msg)}) {
+	err := t.inbox.TryPut(transport.Packet{Channel: transport.Datagram, Bytes: bytes.Clone(msg)})
+	if errors.Is(err, transport.ErrQueueFull) {
 		t.count.Reject(stats.DropReceiveFull, "swim: the receive queue is full: dropping datagrams")
+	}
+	if err != nil {
 		return
 	}
 	t.count.Inc(stats.DatagramsIn)

@@ -151,6 +151,7 @@ func (t *Sessions) With(to meta.Contact, send func(*Session) error) error {
 	case s != nil && time.Since(s.started) >= sessionRenewal:
 		t.connect(to)
 	case s != nil:
+	case t.ctx.Err() != nil: // the packet is dropped, but not for lack of room
 	case t.waiting < t.cfg.MaxWaiting && t.connect(to):
 		t.dialing[to.Addr] = append(t.dialing[to.Addr], waiter{to, send})
 		t.waiting++

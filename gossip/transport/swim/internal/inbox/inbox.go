@@ -41,15 +41,18 @@ func New(maxMessages, maxBytes int) *Inbox {
 	return b
 }
 
-// TryPut queues p and reports whether there was room for it.
-func (b *Inbox) TryPut(p transport.Packet) bool {
+// TryPut queues p without blocking, or returns [transport.ErrQueueFull] or [transport.ErrClosed].
+func (b *Inbox) TryPut(p transport.Packet) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || b.full(p, len(b.ring), b.maxBytes) {
-		return false
+	if b.closed {
+		return transport.ErrClosed
+	}
+	if b.full(p, len(b.ring), b.maxBytes) {
+		return transport.ErrQueueFull
 	}
 	b.add(p)
-	return true
+	return nil
 }
 
 // Put blocks until p fits into three quarters of the inbox, and queues it. The last quarter is

@@ -31,7 +31,7 @@ func testInbox(t *testing.T, b *Inbox, inTransit int, sizes []int, next func() (
 	in, out, queued := 0, 0, 0
 	for round := range 6 {
 		full := false
-		for ; b.TryPut(numbered(in, size(in))); in++ {
+		for ; b.TryPut(numbered(in, size(in))) == nil; in++ {
 			queued += size(in)
 			full = full || in-out >= len(b.ring)/2 || queued > b.maxBytes/2
 		}
@@ -53,7 +53,7 @@ func testInbox(t *testing.T, b *Inbox, inTransit int, sizes []int, next func() (
 	if <-result {
 		t.Error("a closed, empty inbox returned a packet")
 	}
-	if b.TryPut(numbered(0, 8)) || b.Put(numbered(0, 8)) {
+	if b.TryPut(numbered(0, 8)) == nil || b.Put(numbered(0, 8)) {
 		t.Error("a closed inbox accepted a packet")
 	}
 }
