@@ -28,7 +28,8 @@ type screen struct {
 	observeOther func(mlwire.News)     // called if another process has this node's name
 	markListed   func()                // called if a peer lists this process as alive
 
-	checkFailure func(name string, revision uint32) // see failureChecker.check
+	checkFailure   func(name string, revision uint32) // see failureChecker.check
+	checkSuspicion func(name string, revision uint32) // see suspicionChecker.check
 }
 
 // gossip reports whether memberlist may see news that arrived in a packet.
@@ -37,6 +38,9 @@ func (s *screen) gossip(n mlwire.News) bool {
 	if pass && n.State == memberlist.StateDead && n.Name != s.name {
 		s.checkFailure(n.Name, n.Revision) // in a member list, memberlist itself treats a failure as a suspicion
 		return false
+	}
+	if pass && n.State == memberlist.StateSuspect {
+		s.checkSuspicion(n.Name, n.Revision)
 	}
 	return pass
 }
@@ -87,6 +91,9 @@ func (s *screen) incoming(msg []byte, isReply bool) (screened []byte, reply addi
 		}
 		if v.Pass && n.Name == s.name && n.State == memberlist.StateAlive {
 			s.markListed()
+		}
+		if v.Pass && (n.State == memberlist.StateSuspect || n.State == memberlist.StateDead) {
+			s.checkSuspicion(n.Name, n.Revision)
 		}
 		return v.Pass
 	})

@@ -226,12 +226,18 @@ func (t *Transport) newComponents() {
 		tenure: tenureTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
 	}
 	failures := &failureChecker{ctx: t.ctx, roster: t.roster, socks: t.socks, hasDetour: t.router.hasDetour, spawn: t.joiner.spawn}
+	suspicions := &suspicionChecker{
+		ctx: t.ctx, name: cfg.Name, roster: t.roster, socks: t.socks, isSlow: t.router.paths.isSlow,
+		pushPull: t.joiner.pushPull, spawn: t.joiner.spawn, fetching: make(chan struct{}, 1),
+		minSuspicion: func(nodes int) time.Duration { return mlwire.MinSuspicion(nodes, mult, interval) },
+	}
 	introducer := &introducer{
 		interval: cfg.RedialInterval, pushPull: t.joiner.pushPull, spawn: t.joiner.spawn,
 		recent: map[[meta.IncarnationSize]byte]time.Time{},
 	}
 	t.screen = &screen{
-		name: cfg.Name, incarnation: self.Incarnation, roster: t.roster, count: t.count, checkFailure: failures.check,
+		name: cfg.Name, incarnation: self.Incarnation, roster: t.roster, count: t.count,
+		checkFailure: failures.check, checkSuspicion: suspicions.check,
 		outbid: t.publisher.outbid, observeOther: t.conflicts.observeOther, markListed: t.joiner.markListed, introducer: introducer,
 	}
 }

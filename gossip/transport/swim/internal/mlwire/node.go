@@ -56,7 +56,12 @@ func decodeName(name, prefix string, size int) []byte {
 
 // MaxSuspicion returns how long memberlist suspects a node at most, in a cluster of the given size.
 func MaxSuspicion(nodes, suspicionMult int, probeInterval time.Duration) time.Duration {
+	return MinSuspicion(nodes, suspicionMult*memberlist.DefaultLANConfig().SuspicionMaxTimeoutMult, probeInterval)
+}
+
+// MinSuspicion returns how long memberlist suspects a node at least before it declares it failed.
+func MinSuspicion(nodes, suspicionMult int, probeInterval time.Duration) time.Duration {
 	scale := max(1, math.Log10(float64(max(1, nodes))))
-	intervals := scale * float64(suspicionMult*memberlist.DefaultLANConfig().SuspicionMaxTimeoutMult)
+	intervals := scale * float64(suspicionMult)
 	return time.Duration(intervals * float64(probeInterval))
 }

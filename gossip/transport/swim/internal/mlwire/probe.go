@@ -2,6 +2,7 @@ package mlwire
 
 import (
 	"bytes"
+	"net/netip"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -30,6 +31,13 @@ func Ping(seq uint32, name string) []byte {
 		name = ""
 	}
 	return encode(typePing, map[string]any{"SeqNo": seq, "Node": name})
+}
+
+// PingFrom returns a probe that names its sender, so that the answer can take a detour.
+func PingFrom(seq uint32, name, sender string, addr netip.AddrPort) []byte {
+	return encode(typePing, map[string]any{
+		"SeqNo": seq, "Node": name, "SourceNode": sender, "SourceAddr": addr.Addr().AsSlice(), "SourcePort": addr.Port(),
+	})
 }
 
 // Ack returns the answer to a probe.

@@ -95,6 +95,15 @@ func (r *Roster) IsMisattributed(n *memberlist.Node, revision uint32) (own uint3
 	return p.revision, revision > p.revision && revision-p.revision >= RevisionWindow
 }
 
+// FindAccused returns a copy of the named peer if it is live, and has not refuted an accusation with
+// the given revision.
+func (r *Roster) FindAccused(name string, revision uint32) (Peer, bool) {
+	p, ok := r.Find(name)
+	refuted := p.aliveAt > revision
+	aboutOther := revision > p.revision && revision-p.revision >= RevisionWindow
+	return p, ok && p.isLive() && !refuted && !aboutOther
+}
+
 // update applies the changes to the listed process that memberlist might not report.
 func (r *Roster) update(p *Peer, n mlwire.News) {
 	switch {
@@ -102,6 +111,9 @@ func (r *Roster) update(p *Peer, n mlwire.News) {
 		r.move(p, transport.Left)
 	case n.State == memberlist.StateAlive && n.Revision > p.revision && p.State == transport.Left && n.Addr == p.Addr:
 		r.move(p, transport.Alive) // an earlier release took another process's departure for this one's
+	}
+	if n.State == memberlist.StateAlive {
+		p.aliveAt = max(p.aliveAt, n.Revision)
 	}
 	if !n.Accusation {
 		p.revision = max(p.revision, n.Revision)

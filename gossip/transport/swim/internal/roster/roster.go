@@ -65,6 +65,7 @@ type Peer struct {
 	State    transport.State
 	revision uint32        // the highest that is known for this process; see mlwire.News
 	accepted uint32        // the revision that memberlist last reported
+	aliveAt  uint32        // the highest revision at which this process was reported alive
 	since    time.Time     // when State last changed
 	elem     *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
 }
@@ -153,6 +154,7 @@ func (r *Roster) put(n *memberlist.Node, revision uint32, s transport.State) {
 	p.Details = meta.DetailsOf(n.Meta)
 	p.revision = revision
 	p.accepted = revision
+	p.aliveAt = revision
 	if len(p.Details.Zone) > transport.MaxZone {
 		p.Details.Zone = ""
 	}
