@@ -89,6 +89,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/tests/network":           {},
 	"gossip/internal/tests/fleet":             {},
 	"gossip/internal/tests/random":            {},
+	"gossip/internal/tests/registry":          {},
 	"gossip/internal/tests/sizing":            {"gossip"},
 	"gossip/internal/tests/split":             {},
 	"gossip/internal/tests/virtual":           {},
