@@ -68,6 +68,7 @@ type Node struct {
 	watches     *watch.Hub
 	waiters     *waiters.Set
 	maintenance *maintenance.Scheduler
+	keeper      *keeper
 	monitor     *monitor.Monitor
 	counters    *pipeline.Counters
 	metadata    metadata.Table
@@ -216,6 +217,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 	n.watches = watch.NewHub(n.core)
 	n.waiters = waiters.New(n.core, cfg.Cluster)
 	n.waiters.OnStall = n.logStalledConfirm
+	n.keeper = newKeeper(n)
 	n.maintenance = maintenance.New(n.core, n.jobs, maintenance.Config{
 		Delay: cfg.MinInterval, Retry: cfg.Interval, Period: cfg.RemoveAfter, Log: n.log,
 	})

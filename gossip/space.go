@@ -112,6 +112,7 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 		if c, ok := m.(*model.Counter); ok {
 			c.OnNewTotal(h.checkTotals)
 		}
+		n.keeper.add(h)
 		n.spaces[space] = h // the model needs the changes of membership from now on
 		// Each pause releases the locks, so the node may close while the model is only partly filled. Detaching the
 		// space then makes AttachInSteps return, and the partial contents are discarded below, after DoInSteps has

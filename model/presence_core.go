@@ -28,6 +28,7 @@ type presenceCore struct {
 // presenceIndexes holds the containers of a presenceCore.
 type presenceIndexes struct {
 	nodes nodeIndex // the retained update for each node
+	kept  nodeIndex // values that stay visible until their nodes restore them
 
 	// present and absent hold the results of valueOf, by whether their process is present.
 	// If membership is polled, all of them are in absent.
@@ -72,7 +73,7 @@ func (m *presenceCore) bind(h Host) error {
 		return err
 	}
 	m.host = h
-	for _, x := range []*nodeIndex{&t.nodes, &t.present, &t.absent} {
+	for _, x := range []*nodeIndex{&t.nodes, &t.kept, &t.present, &t.absent} {
 		x.Seed(seedOf(h))
 	}
 	return nil
@@ -198,6 +199,7 @@ func (m *presenceCore) apply(u *Update) Effect {
 		}
 	}
 	setNode(&t.nodes, name, u)
+	m.keepOrDrop(name, u)
 	m.noteOwn(u) // classify depends on it
 	m.classify(name)
 	if old == nil {
@@ -232,6 +234,9 @@ func (m *presenceCore) discard(u *Update) {
 	t := presenceIndexesOf(m)
 	if old := t.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		t.nodes.Delete(nodeOf(u))
+		if isLive(old) {
+			m.keepOrDrop(nodeOf(u), nil)
+		}
 		m.classify(nodeOf(u))
 	}
 }
@@ -249,6 +254,9 @@ func (m *presenceCore) valueOf(node string) *Update {
 	u := presenceIndexesOf(m).nodes.Get(node)
 	if isLive(u) {
 		return u
+	}
+	if kept := presenceIndexesOf(m).kept.Get(node); kept != nil {
+		return kept
 	}
 	own := m.ownValue
 	if own == nil || nodeOf(own) != node {

@@ -43,6 +43,7 @@ type PresenceMap[V any] struct {
 // presenceMapState is implemented only by presenceTable. It hides that type's generic containers; see mapCore.
 type presenceMapState interface {
 	bind(h Host) error
+	onLoss(keep func(*Update, bool) bool) (release func(node string))
 	write(ctx context.Context, wait bool, key string, value []byte, kind Kind) error
 	count() (entries int, exact bool)
 	readKey(key string) []*Update

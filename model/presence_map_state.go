@@ -23,6 +23,7 @@ type presenceTable struct {
 	retained   index.Index[Update, wholeKey]
 	lost       index.Index[Update, wholeKey] // this process's values that are not retained, and must be restored
 	superseded [1]*Update                    // backs the last Effect's Superseded
+	released   *releaseLog
 
 	entries int
 	keys    index.Index[keyEntries, keyEntries]
@@ -89,6 +90,7 @@ func (t *presenceTable) bind(h Host) error {
 		return err
 	}
 	t.host = h
+	t.released = new(releaseLog)
 	t.seed = seedOf(h)
 	t.retained.Seed(t.seed)
 	t.lost.Seed(t.seed)
@@ -145,7 +147,7 @@ func (t *presenceTable) apply(u *Update) (effect Effect) {
 		return effect
 	}
 	if !isByOwner(u, owner) {
-		t.lose(key, owner)
+		t.lose(key, owner, u)
 		return effect
 	}
 	if t.isOutdated(u) {
@@ -183,7 +185,7 @@ func (t *presenceTable) discard(u *Update) {
 	t.retained.Delete(keyOf(u))
 	key, owner, _ := PresenceMapEntry(u)
 	if shown := t.entry(key, owner).value; shown != nil && shown.Dot == u.Dot {
-		t.lose(key, owner)
+		t.lose(key, owner, nil)
 	}
 }
 
@@ -211,10 +213,13 @@ func (t *presenceTable) entry(key string, owner Process) presenceEntry {
 }
 
 // lose handles an entry whose value is no longer retained, although its owner has not deleted it. The
-// local process keeps seeing its own.
-func (t *presenceTable) lose(key string, owner Process) {
+// local process keeps seeing its own. See membership.keeps for by.
+func (t *presenceTable) lose(key string, owner Process, by *Update) {
 	e := t.entry(key, owner)
 	if e.value == nil {
+		return
+	}
+	if e.owner.present && t.members.keeps(e.value, by) {
 		return
 	}
 	// The engine also discards a value that is damaged in memory, and then fetches it from a peer.

@@ -15,6 +15,7 @@ var _ MemberWatcher = (*presenceMapWatcher)(nil)
 type presenceMapWatcher struct {
 	stateWatcher[*Update]
 	table        *presenceTable
+	released     *releaseLog
 	pendingNodes map[string]bool
 	takenNodes   map[string]bool // owned by the loop
 }
@@ -27,6 +28,7 @@ func newPresenceMapWatcher(ctx context.Context, start *presenceMapSnapshot, cfg 
 		nameOf: entryKeyOf,
 		snapshot: func() iter.Seq2[string, *Update] {
 			start.open()
+			w.released = w.table.released
 			return func(yield func(string, *Update) bool) {
 				for _, u := range start.readAndClose(ctx, cfg.Prefix) {
 					if !yield(slotOf(u), u) {
@@ -47,6 +49,11 @@ func newPresenceMapWatcher(ctx context.Context, start *presenceMapSnapshot, cfg 
 
 // NoteMember implements [MemberWatcher].
 func (w *presenceMapWatcher) NoteMember(node string) {
+	for ; w.released.next != nil; w.released = w.released.next {
+		for _, u := range w.released.values {
+			w.Note(Change{Old: u})
+		}
+	}
 	nodes := &w.table.nodes
 	if nodes.Get(node) == nil {
 		return

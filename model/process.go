@@ -84,6 +84,8 @@ type membership struct {
 
 	versions VersionHost // may be nil
 	hasID    bool        // the host has set Tx.ProcessID
+
+	keep func(u *Update, discarded bool) bool // see Presence.OnLoss; may be nil
 }
 
 // bind connects m to h. Unless m is polled, h calls changed whenever the standing of a node changes.

@@ -324,7 +324,7 @@ func (st *state) dropPruned(out *Output) {
 		for _, en := range slices.Collect(r.log.After(0)) {
 			st.stats.Dead++
 			st.stats.DeadBytes += uint64(bytesOf(en.Update))
-			st.discard(r, en, out)
+			st.discardDead(r, en, out)
 			if st.actsAsDelete(en.Update) {
 				st.shadow(en.Update) // A might not cover the values that this update deleted
 			}

@@ -73,6 +73,8 @@ type state struct {
 	relayed       int      // the number of updates in spaces without a model
 	recentWrites  writeCache
 
+	discardingDead *model.Update // set during discardDead
+
 	collectable collect.Queue[source] // dead updates, by the time that must be stable to collect them
 	expiries    collect.Queue[source] // updates with a TTL, by expiry time
 	split       expirySplit
@@ -255,6 +257,13 @@ func (st *state) discard(r *replica, en updates.Entry, out *Output) {
 		s.filling.remove(en.Update)
 	}
 	st.removeFromLog(s, r, en.Update)
+}
+
+// discardDead discards an intact update that other nodes no longer retain; see [HostRules.IsDiscardedByOthers].
+func (st *state) discardDead(r *replica, en updates.Entry, out *Output) {
+	st.discardingDead = en.Update
+	st.discard(r, en, out)
+	st.discardingDead = nil
 }
 
 // reapply puts a retained update back into a model that has lost it. That has no other effect,

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -33,6 +34,20 @@ func (h HostRules) HasSeen(d clock.Dot) bool {
 
 // IsPruned implements [model.HistoryHost].
 func (h HostRules) IsPruned(d clock.Dot) bool { return h.engine.IsVanished(d.Replica) }
+
+// IsDiscardedByOthers reports whether a model is discarding u because of a delete by a node other than its author.
+// The tombstone has been collected, but it cannot have been the author's if this node has missed none of those.
+// The result is false outside Discard, and if u is discarded for another reason, such as damage.
+func (h HostRules) IsDiscardedByOthers(u *model.Update) bool {
+	st := &h.engine.state
+	if st.discardingDead == nil || st.discardingDead.Dot != u.Dot {
+		return false
+	}
+	return !slices.ContainsFunc(st.order, func(r *replica) bool {
+		missedDeletes := r.id.Node == u.Replica.Node && r.accounted < r.floor
+		return missedDeletes && u.Dot.Compare(clock.Dot{Replica: r.id, Version: r.floor}) < 0
+	})
+}
 
 // MayCleanUp reports whether this node may be [model.MemberHost.First].
 func (h HostRules) MayCleanUp(now time.Time) bool { return h.engine.HasMajority(now) }

@@ -141,7 +141,7 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 		st.noteCollection() // otherwise the peer could not have declared it dead
 		st.stats.Dead++
 		st.stats.DeadBytes += uint64(bytesOf(en.Update))
-		st.discard(r, en, out)
+		st.discardDead(r, en, out)
 	}
 	if st.stats.Dead > before {
 		st.stats.Resets++

@@ -39,10 +39,12 @@ type Table struct {
 	withdraw func(context.Context) error
 	host     model.Host
 	self     model.SelfHost
-	key      []byte // the key of the values that this process writes
+	key      []byte                                     // the key of the values that this process writes
+	keep     func(u *model.Update, discarded bool) bool // see handle.OnLoss; may be nil
 
 	mu     sync.Mutex               // taken after the node's locks
 	values map[string]*model.Update // by node: the update that the Presence retains, unless it is a withdrawal
+	kept   map[string]bool          // the nodes whose entries in values stay although the Presence no longer retains them
 	drains map[string]DrainNotice   // by node; only the table of profiles has any
 	// own is this process's metadata. It is not read from values, which can hold the metadata of
 	// an earlier process, or lack a value that another node has withdrawn.
@@ -60,6 +62,7 @@ type Table struct {
 func (t *Table) Handle(self transport.Member, initial []byte) model.Handle {
 	t.key = keyOf(&self)
 	t.values = map[string]*model.Update{}
+	t.kept = map[string]bool{}
 	t.drains = map[string]DrainNotice{}
 	t.own, t.unwritten = bytes.Clone(initial), initial != nil
 	presence := new(model.Presence[[]byte])
@@ -235,6 +238,10 @@ func (h handle) Apply(u *model.Update) model.Effect {
 		return effect
 	}
 	t.dropStaleDrain(u.Replica)
+	if u.Replica.Node != node && t.tryKeep(node, false) {
+		return effect
+	}
+	delete(t.kept, node)
 	if u.IsTombstone() {
 		delete(t.values, node)
 	} else {
@@ -250,7 +257,34 @@ func (h handle) Discard(u *model.Update) {
 	t, node := h.table, nodeOf(u)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if old := t.values[node]; old != nil && old.Dot == u.Dot {
+	if old := t.values[node]; old != nil && old.Dot == u.Dot && !t.tryKeep(node, true) {
+		delete(t.values, node)
+		t.notify(node)
+	}
+}
+
+// OnLoss is like [model.Presence.OnLoss], but applies to the table, which serves all reads.
+func (h handle) OnLoss(keep func(u *model.Update, discarded bool) bool) (release func(node string)) {
+	h.table.keep = keep
+	return h.table.release
+}
+
+// tryKeep reports whether the value that a node has lost stays visible. The caller holds the node's lock and t.mu.
+func (t *Table) tryKeep(node string, discarded bool) bool {
+	u := t.values[node]
+	if u == nil || t.keep == nil || !t.keep(u, discarded) {
+		return false
+	}
+	t.kept[node] = true
+	return true
+}
+
+// release drops the value of a node if it is only kept.
+func (t *Table) release(node string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.kept[node] {
+		delete(t.kept, node)
 		delete(t.values, node)
 		t.notify(node)
 	}
