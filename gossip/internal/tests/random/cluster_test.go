@@ -184,6 +184,9 @@ func (c *cluster) start(m *machine) *node {
 	m.latest = n
 	n.Node, err = gossip.Start(c.driver.ctx, cfg)
 	c.must(err)
+	n.failedAt = map[string]time.Time{}
+	n.returnedAt = map[string]time.Time{}
+	go c.followMembers(n)
 	c.nodes, c.running = append(c.nodes, n), append(c.running, n)
 	c.report.tracef("start %v on side %d, dir=%v", n, m.side, m.dir != "")
 	if c.profile.detach && c.dice.percent(lateAttachPercent) {
@@ -206,7 +209,7 @@ func (c *cluster) attachSpaces(n *node) {
 		w := s.open(c.history, s)
 		c.must(n.Attach(s.name, w.handle()))
 		n.attached[s] = &attachment{workload: w, gone: map[*item]bool{}}
-		go w.watch(c.driver.ctx, &watcher{driver: c.driver, node: n, space: s, slow: c.slowWatches, skip: c.hooks.skipChange})
+		go w.watch(c.driver.ctx, &watcher{driver: c.driver, node: n, space: s, began: time.Now(), slow: c.slowWatches, skip: c.hooks.skipChange})
 	}
 	c.driver.quiesce()
 }
@@ -235,6 +238,7 @@ func (c *cluster) stop(n *node, how exit, returns bool) {
 	c.observe()
 	c.report.tracef("stop %v by %s, returns=%v clean=%v", n, how, returns, n.Status().Clean)
 	c.takeToken(n)
+	n.stopping = true
 	handedOff := false
 	if how == byLeave {
 		handedOff = c.leave(n)
@@ -302,6 +306,7 @@ func (c *cluster) observe() {
 	var vectors []clock.Vector
 	for _, n := range c.running {
 		if s := n.Status(); s.Clean {
+			n.caughtUp = n.caughtUp || s.Synced
 			n.machine.held.Merge(s.Vector)
 			clean, vectors = append(clean, n), append(vectors, s.Vector)
 		}

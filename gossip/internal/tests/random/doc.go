@@ -13,6 +13,8 @@
 //   - A write is visible on its own node when it returns.
 //   - No node drops an item that nobody removed, shows a removed item again, shows an item twice, or
 //     shows an expired item.
+//   - No node drops a presence value or the tags of a live member, or announces an entry that a member
+//     deleted before it returned.
 //   - A watch reproduces what reads show, and a log's watch yields each event once.
 //   - When Confirm, Await, Leave, or Join returns nil, reads reflect the writes that the call covers.
 //     These calls may return an error during a fault, but not in a healthy cluster.

@@ -94,3 +94,20 @@ func noteMissedTombstones(h *history, running []*node) {
 		}
 	}
 }
+
+// startingNode applies to a presence value that a node drops while it first catches up. The node has missed
+// collected deletes, and so cannot tell whether the owner has deleted the value.
+func startingNode(n *node) exception {
+	if n.caughtUp {
+		return noException
+	}
+	return "starting node"
+}
+
+// lateAttach applies to a deleted entry in a space that was attached only after the entry's author had returned.
+func lateAttach(w *watcher, author *node) exception {
+	if w.began.Before(w.node.returnedAt[author.machine.name]) {
+		return noException
+	}
+	return "late attach"
+}

@@ -37,6 +37,10 @@ type node struct {
 	attached map[*space]*attachment
 	uploads  model.Map[[]byte] // see outpace
 	stopped  time.Time         // zero while it runs
+	stopping bool              // it has begun to stop
+	caughtUp bool              // it has been seen clean and synced
+
+	failedAt, returnedAt map[string]time.Time // by member; see followMembers
 }
 
 // An attachment is a handle on one node, and what the oracle has seen it show.

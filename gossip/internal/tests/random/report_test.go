@@ -39,6 +39,9 @@ const (
 	notConverged  kind = "nodes are not clean and equal"
 	notCollected  kind = "tombstones are not collected"
 	membersDiffer kind = "owners or metadata differ"
+
+	droppedLive    kind = "node dropped a value of a live member"
+	announcedAgain kind = "a returning member's deleted value is announced"
 )
 
 // A report holds the findings of one run, and prints its trace.

@@ -31,6 +31,7 @@ func (l *presenceLoad) watch(ctx context.Context, w *watcher) {
 	follow(w, l.m.Watch(ctx, withState), func(c model.PresenceChange[int]) bool {
 		if l.copy[c.Node] = c.Value; c.Gone {
 			delete(l.copy, c.Node)
+			w.checkGone(c.Old)
 		}
 		return c.More
 	})
@@ -68,8 +69,10 @@ func (l *presenceMapLoad) watch(ctx context.Context, w *watcher) {
 		}
 		if c.Gone {
 			delete(l.copy, entry)
+			w.checkGone(c.Old)
 		} else {
 			l.copy[entry] = c.Value
+			w.checkAppeared(c.Value)
 		}
 		return c.More
 	})

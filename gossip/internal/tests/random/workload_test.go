@@ -118,6 +118,7 @@ type watcher struct {
 	driver *driver
 	node   *node
 	space  *space
+	began  time.Time
 	slow   bool
 	skip   func() bool // see hooks.skipChange
 }

@@ -1,0 +1,90 @@
+//go:build long
+
+package random
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+// This file checks each change of a presence value or of tags as it is reported, because reads miss brief ones.
+
+// followMembers records when other nodes fail and return, and checks that no live process loses its tags or metadata.
+func (c *cluster) followMembers(n *node) {
+	d := c.driver
+	last := map[string]gossip.Member{}
+	for e := range n.MemberEvents(d.ctx) {
+		m := e.Member
+		old, known := last[m.Name]
+		last[m.Name] = m
+		d.post(func() {
+			switch {
+			case !m.Live():
+				n.failedAt[m.Name] = time.Now()
+			case !known || old.Incarnation != m.Incarnation:
+			case !old.Live():
+				n.returnedAt[m.Name] = time.Now()
+			case len(m.Tags) < len(old.Tags) || len(m.Metadata) < len(old.Metadata):
+				if c.isRunning(m) {
+					n.report.failUnless(startingNode(n), droppedLive, "%v: %s has the tags %v and the metadata %q", n, m.Name, m.Tags, m.Metadata)
+				}
+			}
+		})
+	}
+}
+
+// isRunning reports whether the process m has not begun to stop.
+func (c *cluster) isRunning(m gossip.Member) bool {
+	isProcess := func(self gossip.Member) bool { return self.Self && self.Incarnation == m.Incarnation }
+	return slices.ContainsFunc(c.running, func(n *node) bool { return !n.stopping && slices.ContainsFunc(n.Members(), isProcess) })
+}
+
+func (n *node) listsAsLive(name string) bool {
+	return slices.ContainsFunc(n.Members(), func(m gossip.Member) bool { return m.Name == name && m.Live() })
+}
+
+// checkGone checks that there is a reason for a presence value to disappear.
+func (w *watcher) checkGone(id int) {
+	w.driver.post(func() {
+		n := w.node
+		it := n.history.lookup(w.space, id)
+		if it == nil || it.mayBeAbsent() || n.stopping {
+			return
+		}
+		author := it.write.author
+		name := author.machine.name
+		isMaintained := !author.stopping && author.attached[it.space] == it.write.through
+		hasFailed := !n.listsAsLive(name) || time.Since(n.failedAt[name]) <= w.maxLag()
+		if isMaintained && !hasFailed {
+			n.report.failUnless(startingNode(n), droppedLive, "%v: %v", n, it)
+		}
+	})
+}
+
+// checkAppeared checks that the author of a presence value had not deleted it before it returned.
+func (w *watcher) checkAppeared(id int) {
+	w.driver.post(func() {
+		n := w.node
+		it := n.history.lookup(w.space, id)
+		if it == nil || w.slow {
+			return
+		}
+		author := it.write.author
+		for _, removal := range it.removals {
+			isDelete := removal.author == author && len(removal.effect.added) == 0
+			if isDelete && !author.stopping && removal.at.Before(n.returnedAt[author.machine.name]) {
+				n.report.failUnless(lateAttach(w, author), announcedAgain, "%v: %v", n, it)
+			}
+		}
+	})
+}
+
+// maxLag returns how late the watch may report a change. A change of membership takes two batches.
+func (w *watcher) maxLag() time.Duration {
+	if w.slow {
+		return 3 * slowWatchPause
+	}
+	return 0
+}
