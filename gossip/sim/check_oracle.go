@@ -202,7 +202,7 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 		if !collected && c.isFalselyReflected(n, p.Model, e) {
 			return "I22", fmt.Sprintf("claims to reflect %s, but has neither it nor its replacement", describe(&e.Update)), false
 		}
-		if explained { // its replica may have been pruned since
+		if explained || c.isPrunedAfterLoss(n, p.Model, e) { // its replica may have been pruned since
 			lost = append(lost, e)
 		}
 		excused = excused || !collected
@@ -225,6 +225,14 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 		excused = true
 	}
 	return "", "", excused
+}
+
+// isPrunedAfterLoss reports whether the replica of e was pruned after e had been superseded, by an update that the
+// node lacks and that may be lost. The oracle then retains e, although e is dead and can supersede nothing.
+func (c *checker) isPrunedAfterLoss(n *Node, m model.Model, e *record) bool {
+	return n.engine.IsVanished(e.Replica) && c.history.contains(func(w *record) bool {
+		return w.Space == e.Space && !n.observed.vector.Covers(w.Dot) && c.mayBeLost(w) && m.Supersedes(&w.Update, &e.Update)
+	})
 }
 
 // isCleanTooEarly reports whether a survey with hidden nodes explains why a node still has e. Such a survey

@@ -205,6 +205,53 @@ func TestOnlyLateDeleteExcusesPruning(t *testing.T) {
 	}
 }
 
+// A node may show a write that is older than a pruned value only if that value's successor may be lost.
+func TestOnlyLossExcusesWriteBelowPrunedValue(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := New(Config{Nodes: 2, Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: time.Minute}})
+	must(err)
+	n, writer := s.nodes[0], s.nodes[1]
+	write := func(on *Node) *record {
+		must(s.Write(on, "s", model.Draft{Key: []byte("k")}))
+		must(s.Run(5 * time.Second))
+		return s.check.history.replica(on.engine.Self()).written[1]
+	}
+	older := write(n)
+	pruned := write(writer)
+	s.Restart(writer, false)
+	must(s.Run(5 * time.Second))
+	write(writer)
+	must(s.Run(5 * time.Minute))
+	if !n.engine.IsVanished(pruned.Replica) {
+		t.Fatalf("%v was not pruned", pruned.Replica)
+	}
+
+	// check pretends that n lacks the last write, and shows the first.
+	check := func() string {
+		actual := n.observed.vector
+		defer func() { n.observed.vector = actual }()
+		n.observed.vector = clock.NewVector([]clock.Entry{clock.Entry(older.Dot), clock.Entry(pruned.Dot)})
+		shown := probe{Model: n.observed.probes["s"].Model, retained: newUpdateSet()}
+		shown.retained.add(older)
+		expected := newUpdateSet()
+		expected.add(pruned)
+		invariant, _, _ := s.check.diff(n, &shown, &expected)
+		return invariant
+	}
+	if got := check(); got != "I3" {
+		t.Errorf("without a loss, the violated invariant is %q, want I3", got)
+	}
+	s.Restart(writer, false)
+	if got := check(); got != "" {
+		t.Errorf("after a loss, %s is violated", got)
+	}
+}
+
 // deleteEverywhere deletes a key on the first node, and returns the delete once all nodes have it.
 func deleteEverywhere(t *testing.T, s *Sim) *record {
 	t.Helper()
