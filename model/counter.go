@@ -57,9 +57,8 @@ var ErrOverflow = errors.New("model: counter overflow")
 type Counter struct {
 	host           Host
 	self           SelfHost
-	counters       index.Index[counterEntry, counterKey]
+	counters       index.Index[counterEntry, counterKey] // those that do not exist are hidden
 	undo           undoLog[counterValue]
-	live           int              // number of counters that exist
 	expiredThrough clock.Timestamp  // additions that expire at or before this time do not count
 	superseded     []*Update        // backs the last Effect's Superseded
 	scratch        counterState     // see load
@@ -156,7 +155,7 @@ func (m *Counter) Len() int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.live
+	return m.counters.ShownLen()
 }
 
 // All returns an iterator over the counters, sorted by name. It reads a snapshot taken when
@@ -179,13 +178,13 @@ func (m *Counter) Type() string { return "counter" }
 
 // Apply is for the engine; see [Model].
 func (m *Counter) Apply(u *Update) Effect {
-	e := m.counters.Get(keyOf(u))
+	pos, e := m.counters.Find(keyOf(u))
 	if e == nil {
 		e = newCounterEntry(keyOf(u))
-		m.counters.Add(e)
+		pos = m.counters.Add(e)
 	}
 	c := m.load(e)
-	defer m.store(e, c)
+	defer m.store(pos, e, c)
 	clear(m.superseded)
 	m.superseded = m.superseded[:0]
 	if u.Kind == kindReset {
@@ -220,7 +219,7 @@ func (m *Counter) Prepare(u *Update) { m.counters.Prefetch(keyOf(u)) }
 
 // Discard is for the engine; see [Model].
 func (m *Counter) Discard(u *Update) {
-	e := m.counters.Get(keyOf(u))
+	pos, e := m.counters.Find(keyOf(u))
 	if e == nil {
 		return
 	}
@@ -232,7 +231,7 @@ func (m *Counter) Discard(u *Update) {
 		m.account(c, c.adds[i], -1)
 		c.adds = slices.Delete(c.adds, i, i+1)
 	}
-	m.store(e, c)
+	m.store(pos, e, c)
 }
 
 // Verify is for the engine; see [Verifier].
@@ -407,11 +406,11 @@ func (m *Counter) reset(ctx context.Context, name string, needed func(*counterSt
 
 // Expire is for the engine; see [Expirer].
 func (m *Counter) Expire(u *Update) {
-	if e := m.counters.Get(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
+	if pos, e := m.counters.Find(keyOf(u)); e != nil && u.Kind != kindReset && !u.IsTombstone() {
 		c := m.load(e)
 		if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
 			c.account(c.adds[i], -1)
-			m.store(e, c)
+			m.store(pos, e, c)
 		}
 	}
 	m.expiredThrough = u.Expires

@@ -72,20 +72,15 @@ func (e *counterEntry) load(scratch *counterState) *counterState {
 // needs exclusive access to m. After changing the state, call store.
 func (m *Counter) load(e *counterEntry) *counterState { return e.load(&m.scratch) }
 
-// store makes c the state of e, and updates the number of counters. It removes an empty counter.
-func (m *Counter) store(e *counterEntry, c *counterState) {
+// store makes c the state of e, which is at pos in the index. It removes an empty counter.
+func (m *Counter) store(pos uint32, e *counterEntry, c *counterState) {
 	// Open snapshots need the old value, so record it before e changes.
 	if m.undo.isActive() {
 		m.undo.record(e.name, e.read())
 	}
-	if e.exists {
-		m.live--
-	}
 	e.value = c.sum.clamp()
 	e.exists = c.exists()
-	if e.exists {
-		m.live++
-	}
+	m.counters.SetHidden(pos, !e.exists)
 	e.state, e.only = nil, nil
 	switch {
 	case len(c.adds) == 1 && len(c.resets) == 0:

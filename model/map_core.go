@@ -35,7 +35,7 @@ type mapCore struct {
 
 // mapTables holds the containers of a mapCore.
 type mapTables struct {
-	index index.Index[Update, updateKey] // the retained update of every key, including tombstones
+	index index.Index[Update, updateKey] // the retained update of every key; hidden unless it is visible
 	undo  undoLog[*Update]               // the earlier contents of index
 
 	// reencode decodes a value, and appends its new encoding to b. In mapCore, it would make a Map incomparable.
@@ -69,6 +69,9 @@ func (m *mapCore) apply(u *Update) Effect {
 	pos, old := m.findOrAdd(u)
 	m.willChange(u, old)
 	if old == nil {
+		if !m.isVisible(u) {
+			tablesOf(m).index.SetHidden(pos, true)
+		}
 		m.adjustLen(u, +1)
 		return Effect{}
 	}
@@ -79,6 +82,7 @@ func (m *mapCore) apply(u *Update) Effect {
 		return Effect{}
 	}
 	tablesOf(m).index.Replace(pos, u)
+	tablesOf(m).index.SetHidden(pos, !m.isVisible(u))
 	m.adjustLen(old, -1)
 	m.adjustLen(u, +1)
 	m.superseded[0] = old
@@ -97,6 +101,15 @@ func (m *mapCore) discard(u *Update) {
 		m.willChange(u, old)
 		tablesOf(m).index.Delete(keyOf(u))
 		m.adjustLen(old, -1)
+	}
+}
+
+func (m *mapCore) expire(u *Update) {
+	m.expiredThrough = u.Expires
+	m.live--
+	if pos, held := tablesOf(m).index.Find(keyOf(u)); held != nil && held.Dot == u.Dot {
+		m.willChange(u, held)
+		tablesOf(m).index.SetHidden(pos, true)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 // These limits bound how long an ordered read blocks writers.
 const (
-	maxPageKeys  = 128      // keys per page, including deleted ones
+	maxPageKeys  = 128      // keys per page
 	maxPageBytes = 64 << 10 // value bytes per page; the last value may exceed it
 )
 

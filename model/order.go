@@ -24,7 +24,7 @@ func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *in
 		done := false
 		var backlog *index.Sorter[T, K]
 		ok := whileFrozen(ctx, h, func() {
-			if sorted := x.SortedLen(); first && x.Len()-sorted > maxLockedSort+sorted {
+			if sorted := x.SortedLen(); first && x.ShownLen()-sorted > maxLockedSort+sorted {
 				backlog = x.NewSorter()
 				return
 			}
@@ -40,9 +40,9 @@ func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *in
 			return true
 		}
 		if backlog != nil {
-			if sorted := backlog.Sort(); sorted {
-				whileFrozen(ctx, h, backlog.Commit)
-			}
+			backlog.Sort()
+			// The index tracks changes until the commit, and the next reader can use the result.
+			whileFrozen(context.WithoutCancel(ctx), h, backlog.Commit)
 		}
 	}
 }

@@ -27,13 +27,13 @@ import (
 // of its run, and can be collected, because no update depends on another to find its position. See
 // runs_tend.go for when a node may write one.
 type runStore struct {
-	author     author // zero until the handle is bound
-	byName     index.Index[sequenceState, sequenceKey]
-	undo       undoLog[namedList]                 // the earlier lists of byName
-	malformed  index.Table[*run]                  // updates with malformed keys; retained, but never read
-	lastLegacy map[clock.Replica]*run             // each replica's latest legacy run, which it may still extend
-	empty      index.Index[emptyRun, emptyRunKey] // always sorted
-	superseded []*Update                          // backs the last Effect's Superseded
+	author     author                                  // zero until the handle is bound
+	byName     index.Index[sequenceState, sequenceKey] // the empty ones are hidden
+	undo       undoLog[namedList]                      // the earlier lists of byName
+	malformed  index.Table[*run]                       // updates with malformed keys; retained, but never read
+	lastLegacy map[clock.Replica]*run                  // each replica's latest legacy run, which it may still extend
+	empty      index.Index[emptyRun, emptyRunKey]      // always sorted
+	superseded []*Update                               // backs the last Effect's Superseded
 
 	removedAnchors anchorCache
 
@@ -173,10 +173,10 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		}
 		return
 	}
-	seq := r.byName.Get(key.name)
+	pos, seq := r.byName.Find(key.name)
 	if seq == nil {
 		seq = &sequenceState{name: strings.Clone(key.name)}
-		r.byName.Add(seq)
+		pos = r.byName.Add(seq)
 	}
 	// Open snapshots need the old list, so record it before updateRun changes it.
 	if r.undo.isActive() {
@@ -203,6 +203,7 @@ func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
 		seq.resolveMoves(rn, was)
 		r.trackLastLegacy(rn, was)
 	}
+	r.byName.SetHidden(pos, seq.list.Len() == 0)
 	if seq.runs.Len() == 0 {
 		r.removedAnchors.add(key.name, seq.gaps.Last(sequence.Position{}, sequence.Position{}))
 		r.byName.Delete(key.name)

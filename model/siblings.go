@@ -27,7 +27,7 @@ type siblings struct {
 type siblingTables struct {
 	// The updates of a key are its group, which is sorted by compareUpdates. Most groups have a single
 	// update, and take no memory beyond their entry in the index.
-	newest  index.Index[Update, updateKey] // the last update of each group
+	newest  index.Index[Update, updateKey] // the last update of each group; hidden unless one of the group is visible
 	several index.Table[[]*Update]         // the groups of more than one update; never modified in place
 	undo    undoLog[[]*Update]             // the earlier groups
 }
@@ -138,16 +138,19 @@ func (s *siblings) put(key string, pos uint32, old, group []*Update) {
 	if newestVisible(old, s.expiredThrough) != nil {
 		s.live--
 	}
-	if newestVisible(group, s.expiredThrough) != nil {
+	visible := newestVisible(group, s.expiredThrough) != nil
+	if visible {
 		s.live++
 	}
 	switch {
 	case len(group) == 0:
 		t.newest.Delete(key)
 	case len(old) == 0:
-		t.newest.Add(group[len(group)-1])
+		pos = t.newest.Add(group[len(group)-1])
+		t.newest.SetHidden(pos, !visible)
 	default:
 		t.newest.Replace(pos, group[len(group)-1])
+		t.newest.SetHidden(pos, !visible)
 	}
 	if len(old) > 1 {
 		t.several.Delete(key) // the table's key aliases an update in old
@@ -203,17 +206,24 @@ func isVisible(u *Update, expiredThrough clock.Timestamp) bool {
 }
 
 // expire implements Expirer.Expire. If several siblings expire at the same time, only the first one
-// adjusts the count.
+// hides the key and adjusts the count.
 func (s *siblings) expire(u *Update) {
 	s.expiredThrough = u.Expires
-	group := s.group(keyOf(u))
+	t := siblingTablesOf(s)
+	pos, newest := t.newest.Find(keyOf(u))
+	group := s.groupOf(newest, new([1]*Update))
 	if newestVisible(group, s.expiredThrough) != nil {
 		return
 	}
 	first := slices.IndexFunc(group, func(o *Update) bool { return !o.IsTombstone() && o.Expires == u.Expires })
-	if first >= 0 && group[first].Dot == u.Dot {
-		s.live--
+	if first < 0 || group[first].Dot != u.Dot {
+		return
 	}
+	if t.undo.isActive() {
+		t.undo.record(keyOf(u), slices.Concat(group))
+	}
+	t.newest.SetHidden(pos, true)
+	s.live--
 }
 
 // siblingsSnapshot is a snapshot of the groups that have a visible update.

@@ -14,6 +14,9 @@ import (
 // A snapshot of many keys is read in steps, so that writes can proceed in between. Meanwhile the
 // model records the states that those writes replace in an undoLog, and the snapshot restores them at
 // the end. A key that is not in the log has not changed, so it does not matter when it was read.
+//
+// A model hides the items of deleted and expired keys in its index, so that a snapshot does not visit them.
+// Hiding an item is a change, and must be recorded like any other.
 
 // snapshotStep is the number of keys that a snapshot reads each time it holds the lock.
 const snapshotStep = 1024
@@ -63,6 +66,7 @@ type snapshot[T any, K index.Keyer[T], S any] struct {
 
 	first          *undoEntry[S]   // the first change since the snapshot was opened; nil if it is closed
 	size           int             // the length of the index at that time
+	shown          int             // the number of its items that were not hidden
 	expiredThrough clock.Timestamp // the value of *expiry at that time
 }
 
@@ -75,7 +79,9 @@ func (s *snapshot[T, K, S]) open() {
 	if s.undo.end.Load() == nil {
 		s.undo.end.CompareAndSwap(nil, new(undoEntry[S])) // another reader may be first
 	}
-	s.first, s.size = s.undo.end.Load(), s.index.Len()
+	s.first = s.undo.end.Load()
+	s.size = s.index.Len()
+	s.shown = s.index.ShownLen()
 	if s.expiry != nil {
 		s.expiredThrough = *s.expiry
 	}
@@ -112,7 +118,7 @@ func (s *snapshot[T, K, S]) readAndClose(ctx context.Context, prefix string) []S
 func (s *snapshot[T, K, S]) read(ctx context.Context, prefix string) []S {
 	var found []S
 	if prefix == "" {
-		found = make([]S, 0, s.size)
+		found = make([]S, 0, s.shown)
 	}
 	if s.size > snapshotStep {
 		if sorted, ok := s.appendSorted(ctx, found, prefix); ok {
@@ -178,7 +184,11 @@ func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
 		reader := s.host.RLock()
 		left = min(left, s.index.Len())
 		for end := max(0, left-snapshotStep); left > end; left-- {
-			if item := s.index.At(uint32(left - 1)); strings.HasPrefix(keyer.Key(item), prefix) {
+			pos := uint32(left - 1)
+			if s.index.IsHidden(pos) {
+				continue
+			}
+			if item := s.index.At(pos); strings.HasPrefix(keyer.Key(item), prefix) {
 				found = s.appendState(found, item)
 			}
 		}

@@ -32,7 +32,8 @@ type Index[T any, K Keyer[T]] struct {
 	hasher   hasher
 	segments atomic.Pointer[directory] // nil until the first Add
 	items    array[T]
-	order    *order // allocated on demand; see sorted
+	order    *order       // allocated on demand; see sorted
+	hidden   *positionSet // allocated on demand; see SetHidden
 }
 
 // directory maps the top bits of a hash to a segment. Its length is a power of two, and adjacent
@@ -129,21 +130,22 @@ func (x *Index[T, K]) Prefetch(key string) {
 	}
 }
 
-// Add adds an item, whose key must not be in the index.
-func (x *Index[T, K]) Add(item *T) { x.addHash(x.hasher.hash(x.key(item)), item) }
+// Add adds an item, whose key must not be in the index, and returns its position.
+func (x *Index[T, K]) Add(item *T) uint32 { return x.addHash(x.hasher.hash(x.key(item)), item) }
 
-// FindOrAdd is like Find for the key of item, but adds item if that key is not in the index.
+// FindOrAdd is like Find for the key of item, but adds item if that key is not in the index. It then
+// returns the new position and nil.
 func (x *Index[T, K]) FindOrAdd(item *T) (pos uint32, old *T) {
 	key := x.key(item)
 	h := x.hasher.hash(key)
 	pos, old = x.findHash(h, key)
 	if old == nil {
-		x.addHash(h, item)
+		pos = x.addHash(h, item)
 	}
 	return pos, old
 }
 
-func (x *Index[T, K]) addHash(h uint32, item *T) {
+func (x *Index[T, K]) addHash(h uint32, item *T) (pos uint32) {
 	dir := x.segments.Load()
 	if dir == nil {
 		dir = newDirectory(&segment{groups: make([]group, minGroups)})
@@ -152,11 +154,12 @@ func (x *Index[T, K]) addHash(h uint32, item *T) {
 	for {
 		s := dir.at(h)
 		if s.count < capacity(len(s.groups)) {
-			s.add(entry(h, x.items.push(item)))
+			pos = x.items.push(item)
+			s.add(entry(h, pos))
 			if x.order != nil && x.order.catchingUp {
 				x.Sort(1)
 			}
-			return
+			return pos
 		}
 		dir = x.grow(s, h)
 	}
@@ -172,16 +175,24 @@ func (x *Index[T, K]) Delete(key string) {
 	if item == nil {
 		return
 	}
-	x.removeSorted(pos)
+	x.leaveOrder(pos)
 	dir := x.segments.Load()
 	s := dir.at(h)
 	s.remove(entry(h, pos))
-	if last, item := x.items.last(); last != pos { // fill the gap with the last item
+	last, item := x.items.last()
+	if last != pos { // fill the gap with the last item
+		x.leaveOrder(last)
 		x.items.set(pos, item)
+		x.hidden.set(pos, x.hidden.has(last))
+		x.enterOrder(pos)
 		lastHash := x.hasher.hash(x.key(item))
 		dir.at(lastHash).replace(entry(lastHash, last), entry(lastHash, pos))
 	}
 	x.items.pop()
+	x.hidden.truncate(last)
+	if x.order != nil {
+		x.order.count = min(x.order.count, x.Len())
+	}
 	if s.count < len(s.groups)*groupSize/4 {
 		x.shrink(s, h)
 	}

@@ -4,16 +4,21 @@ import (
 	"iter"
 	"slices"
 	"sort"
-	"strings"
 )
 
-// order lists the positions of the first count items of an Index, sorted by key. It takes a little
-// over 4 bytes per item. New items are left out until a reader calls Sort, so an index that is never
-// read in order does not pay for it.
+// order lists the positions of the first count items of an Index, except the hidden ones, sorted by key.
+// It takes a little over 4 bytes per item. New items are left out until a reader calls Sort, so an index
+// that is never read in order does not pay for it.
 type order struct {
-	blocks  [][]uint32 // none is empty
-	count   int
-	deletes uint64 // number of items ever deleted from the index
+	blocks [][]uint32 // none is empty
+	len    int        // number of positions in blocks
+	count  int
+
+	// While a Sorter runs, changed collects the positions whose items are hidden, shown, moved, or deleted.
+	// Otherwise it is nil.
+	changed *positionSet
+	// pending holds the shown items below count that a Sorter has left for Sort.
+	pending *positionSet
 
 	// catchingUp means that the last Sort did not finish. Until one does, each Add sorts one item,
 	// so that a fast writer cannot stay ahead of a reader forever.
@@ -30,17 +35,51 @@ func (x *Index[T, K]) sorted() *order {
 	return x.order
 }
 
-// SortedLen returns the number of items that have been sorted. Like the other methods that use the
-// order, it counts as a write to the index.
-func (x *Index[T, K]) SortedLen() int { return x.sorted().count }
+// covers reports whether the item at pos is in the blocks, provided that it is not hidden.
+func (o *order) covers(pos uint32) bool { return int(pos) < o.count && !o.pending.has(pos) }
 
-// Sort sorts at most n more items, and reports whether all are sorted.
+// IsHidden reports whether the item at pos is hidden.
+func (x *Index[T, K]) IsHidden(pos uint32) bool { return x.hidden.has(pos) }
+
+// ShownLen returns the number of items that are not hidden.
+func (x *Index[T, K]) ShownLen() int { return x.Len() - x.hidden.len() }
+
+// SetHidden hides or shows the item at pos. A hidden item, such as a tombstone, is left out of the order,
+// so ordered reads do not pay for it. Lookups and [Index.All] still find it. New items are shown, and
+// [Index.Replace] does not change whether an item is hidden.
+func (x *Index[T, K]) SetHidden(pos uint32, hidden bool) {
+	if x.hidden.has(pos) == hidden {
+		return
+	}
+	if x.hidden == nil {
+		x.hidden = new(positionSet)
+	}
+	x.leaveOrder(pos)
+	x.hidden.set(pos, hidden)
+	x.enterOrder(pos)
+}
+
+// SortedLen returns the number of shown items that have been sorted. Like the other methods that use the
+// order, it counts as a write to the index.
+func (x *Index[T, K]) SortedLen() int { return x.sorted().len }
+
+// Sort sorts at most n more of the shown items, and reports whether all are sorted.
 func (x *Index[T, K]) Sort(n int) bool {
 	o := x.sorted()
-	for end := min(o.count+n, x.Len()); o.count < end; o.count++ {
-		x.insertSorted(uint32(o.count), x.keyAt(uint32(o.count)))
+	for ; n > 0 && o.len < x.ShownLen(); n-- {
+		pos := x.hidden.skip(uint32(o.count))
+		if int(pos) < x.Len() {
+			o.count = int(pos) + 1
+		} else {
+			o.count = x.Len()
+			pos = o.pending.pop()
+		}
+		x.insertSorted(pos)
 	}
-	o.catchingUp = o.count < x.Len()
+	o.catchingUp = o.len < x.ShownLen()
+	if !o.catchingUp {
+		o.pending = nil
+	}
 	return !o.catchingUp
 }
 
@@ -58,45 +97,6 @@ func (x *Index[T, K]) From(key string) iter.Seq[*T] {
 	}
 }
 
-// Sorter sorts all items of an index at once, while the index changes. That is several times faster
-// than [Index.Sort].
-type Sorter[T any, K Keyer[T]] struct {
-	index *Index[T, K]
-	order order
-}
-
-// NewSorter returns a Sorter for the current items. It takes constant time.
-func (x *Index[T, K]) NewSorter() *Sorter[T, K] {
-	return &Sorter[T, K]{x, order{count: x.Len(), deletes: x.sorted().deletes}}
-}
-
-// Sort sorts the items, and may run concurrently with a writer. It returns false if it notices that
-// an item was deleted. Call it once.
-func (s *Sorter[T, K]) Sort() bool {
-	// Only a Delete changes the key at a position, and then Commit drops the result.
-	keys, positions := make([]string, s.order.count), make([]uint32, s.order.count)
-	for i := range positions {
-		item := s.index.At(uint32(i))
-		if item == nil {
-			return false
-		}
-		keys[i], positions[i] = s.index.key(item), uint32(i)
-	}
-	slices.SortFunc(positions, func(a, b uint32) int { return strings.Compare(keys[a], keys[b]) })
-	for block := range slices.Chunk(positions, blockLen*3/4) { // leave room for inserts
-		s.order.blocks = append(s.order.blocks, slices.Clone(block))
-	}
-	return true
-}
-
-// Commit gives the index the result of a successful Sort. It does nothing if as many items are
-// sorted already, or if a Delete has invalidated the positions.
-func (s *Sorter[T, K]) Commit() {
-	if o := s.index.sorted(); o.deletes == s.order.deletes && o.count < s.order.count {
-		*o = s.order
-	}
-}
-
 func (x *Index[T, K]) keyAt(pos uint32) string { return x.key(x.At(pos)) }
 
 // searchSorted returns the block of the first key that is at least key, and its offset in that
@@ -111,14 +111,15 @@ func (x *Index[T, K]) searchSorted(key string) (i, j int) {
 	return i, sort.Search(len(blocks[i]), func(j int) bool { return x.keyAt(blocks[i][j]) >= key })
 }
 
-// insertSorted adds the position of a key that is not in the order yet.
-func (x *Index[T, K]) insertSorted(pos uint32, key string) {
+// insertSorted adds a position that is not in the order yet.
+func (x *Index[T, K]) insertSorted(pos uint32) {
 	o := x.order
+	o.len++
 	if len(o.blocks) == 0 {
 		o.blocks = [][]uint32{{pos}}
 		return
 	}
-	i, j := x.searchSorted(key)
+	i, j := x.searchSorted(x.keyAt(pos))
 	b := slices.Insert(o.blocks[i], j, pos)
 	o.blocks[i] = b
 	if len(b) < blockLen {
@@ -129,27 +130,41 @@ func (x *Index[T, K]) insertSorted(pos uint32, key string) {
 	o.blocks = slices.Insert(o.blocks, i+1, half)
 }
 
-// removeSorted updates the order before the item at pos is deleted and the last item takes its
-// position.
-func (x *Index[T, K]) removeSorted(pos uint32) {
-	o := x.sorted()
-	o.deletes++
-	if int(pos) >= o.count {
+// locateSorted returns the block and offset of a position that is in the order.
+func (x *Index[T, K]) locateSorted(pos uint32) (i, j int) {
+	blocks := x.order.blocks
+	i, j = x.searchSorted(x.keyAt(pos))
+	if j < len(blocks[i]) && blocks[i][j] == pos {
+		return i, j
+	}
+	// A key that is damaged in memory has misled the search.
+	i = slices.IndexFunc(blocks, func(b []uint32) bool { return slices.Contains(b, pos) })
+	return i, slices.Index(blocks[i], pos)
+}
+
+// leaveOrder takes pos out of the order before its item is hidden, shown, moved, or deleted.
+func (x *Index[T, K]) leaveOrder(pos uint32) {
+	o := x.order
+	if o == nil {
 		return
 	}
-	i, j := x.searchSorted(x.keyAt(pos))
-	o.blocks[i] = slices.Delete(o.blocks[i], j, j+1)
-	o.mergeBlocks(i)
-	last, item := x.items.last()
-	switch {
-	case int(last) >= o.count:
-		x.insertSorted(pos, x.key(item))
-		return
-	case last != pos:
-		i, j := x.searchSorted(x.key(item))
-		o.blocks[i][j] = pos
+	if o.changed != nil {
+		o.changed.set(pos, true)
 	}
-	o.count--
+	if o.covers(pos) && !x.IsHidden(pos) {
+		i, j := x.locateSorted(pos)
+		o.blocks[i] = slices.Delete(o.blocks[i], j, j+1)
+		o.len--
+		o.mergeBlocks(i)
+	}
+	o.pending.set(pos, false)
+}
+
+// enterOrder puts pos back after leaveOrder, if it now belongs in the order.
+func (x *Index[T, K]) enterOrder(pos uint32) {
+	if x.order != nil && x.order.covers(pos) && !x.IsHidden(pos) {
+		x.insertSorted(pos)
+	}
 }
 
 // mergeBlocks drops block i if it is empty, or merges it with its neighbors if they are small.
