@@ -289,8 +289,13 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 	if listed == model.Present {
 		return listed // avoids reading the clock in the common case
 	}
+	// The member list omits the nodes that left before this one joined. Their presence values have ended, so only
+	// other types wait for RemoveAfter.
+	if h.presence && h.rules().HasLeft(node) {
+		return model.Removed
+	}
 	standing := h.rules().Standing(time.Now(), node, listed)
-	if listed == model.Removed && standing != listed {
+	if standing != listed {
 		h.node.maintenance.Retry() // no event signals that the engine agrees
 	}
 	return standing
@@ -317,7 +322,7 @@ func (h *host) First() bool { return h.node.standings.IsFirst() && h.mayCleanUp(
 // hasTurn implements model.Tx.HasTurn. Only time spent with a majority counts as waiting, so that the nodes
 // don't all start at once when a partition heals.
 func (h *host) hasTurn() bool {
-	return h.mayCleanUp() && h.node.maintenance.Claim(h.space, h.node.standings.Rank())
+	return h.mayCleanUp() && h.node.maintenance.Claim(h.space, h.node.standings.Rank(), h.presence)
 }
 
 func (h *host) mayCleanUp() bool {

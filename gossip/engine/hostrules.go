@@ -61,13 +61,12 @@ func (h HostRules) Standing(now time.Time, node string, listed model.Standing) m
 	if listed == model.Removed && !h.engine.isRemoved(now, node) {
 		return model.Absent
 	}
-	if listed == model.Absent && h.engine.hasLeft(node) { // the list of a node that joined later does not say so
-		return model.Removed
-	}
 	return listed
 }
 
-// hasLeft reports whether the latest incarnation of a node has left.
+// HasLeft reports whether the latest incarnation of a node has left. It is safe for concurrent readers.
+func (h HostRules) HasLeft(node string) bool { return h.engine.hasLeft(node) }
+
 func (e *Engine) hasLeft(node string) bool {
 	latest := clock.Replica{Node: node, Epoch: e.state.lastEpoch(node)}
 	return e.state.retired.HasLeft(latest) && e.IsGone(node)

@@ -90,6 +90,7 @@ type Reader interface {
 type Rules interface {
 	HasSeen(d clock.Dot) bool
 	IsPruned(d clock.Dot) bool
+	HasLeft(node string) bool
 	IsDiscardedByOthers(u *model.Update) bool
 	Standing(now time.Time, node string, listed model.Standing) model.Standing
 }

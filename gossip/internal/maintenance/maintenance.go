@@ -113,9 +113,9 @@ func (s *Scheduler) Hurry() (pending bool) {
 func (s *Scheduler) Retry() { s.job.RunIn(s.cfg.Retry) }
 
 // Claim reports whether this node should do the cleanup that is due in a space, given the number of nodes ahead of
-// it. Those may not use the space, so this node takes over after a while. The wait starts over after a pass
-// without a claim. The ordering lock must be held.
-func (s *Scheduler) Claim(space string, ahead int) bool {
+// it. Those may not use the space, so this node takes over after a delay, which is shorter if eager is set.
+// The wait starts over after a pass without a claim. The ordering lock must be held.
+func (s *Scheduler) Claim(space string, ahead int, eager bool) bool {
 	if ahead == 0 || space == s.urgent {
 		return true
 	}
@@ -125,7 +125,10 @@ func (s *Scheduler) Claim(space string, ahead int) bool {
 	}
 	c.renewed = true
 	s.claims[space] = c
-	age := min(c.since.Sub(s.added[space]), c.since.Sub(s.syncedAt))
+	age := time.Duration(math.MaxInt64)
+	if eager {
+		age = min(c.since.Sub(s.added[space]), c.since.Sub(s.syncedAt))
+	}
 	wait := s.takeoverDelay(ahead, age) - time.Since(c.since)
 	if wait > 0 {
 		s.job.RunIn(wait)
