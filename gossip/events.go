@@ -34,6 +34,9 @@ func (n *Node) publish(out *engine.Output, changes *record.Changes) (at disk.Pos
 		at = n.store.Append(changes)
 	}
 	for _, e := range out.Send {
+		if n.visibility.holdConfirmation(e) {
+			continue
+		}
 		n.throttle.NoteSent(n.core.Engine.Self(), e.Message)
 		if e.Stored && n.store.OnDisk() {
 			n.store.Defer(e)

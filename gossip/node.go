@@ -197,7 +197,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 		spaces: map[string]*host{}, jobs: new(jobs.Set), flushes: make(chan chan struct{}), stopped: make(chan struct{}),
 		departure:  newDeparture(),
 		withdrawal: withdrawal{spaces: map[string]bool{}},
-		visibility: visibility{withdrawn: map[string]withdrawalNotice{}, returning: map[string]pendingReturn{}},
+		visibility: visibility{withdrawn: map[string]withdrawalNotice{}, returning: map[string]*pendingReturn{}},
 	}
 	if author != nil {
 		n.codec = n.codec.With(author)
@@ -420,7 +420,12 @@ func (n *Node) run(t transport.Transport) (err error) {
 // and ExcludeAfter will not end the wait. The node then keeps trying, and Synced can be called again.
 //
 // [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
-func (n *Node) Synced(ctx context.Context) error { return n.startup.WaitSynced(ctx) }
+func (n *Node) Synced(ctx context.Context) error {
+	if err := n.startup.WaitSynced(ctx); err != nil {
+		return err
+	}
+	return n.awaitVisible(ctx, func(_ string, r *pendingReturn) bool { return r.beforeSync })
+}
 
 // Done returns a channel that is closed when the node stops, whether because of [Node.Close],
 // [Node.Leave], or a fatal error. [Node.Err] then reports the reason.

@@ -144,6 +144,9 @@ func (n *Node) Sync(ctx context.Context, stream io.ReadWriter, cfg SyncConfig) e
 		err = n.streams.Read(ctx, stream, cfg.options(), func(dump io.Reader) error { return n.loadDump(ctx, dump, cfg.InSync) })
 	default:
 		err = n.streams.Sync(ctx, stream, cfg.options())
+		if err == nil && !cfg.Live {
+			err = n.awaitVisible(ctx, nil)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("gossip: sync: %w", err)

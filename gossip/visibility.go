@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -14,6 +15,9 @@ import (
 // A node hides the presence values of a live member in two cases: the process has withdrawn them, or it has
 // returned from a failure, and may have deleted some in writes that have not arrived yet. Both apply only to
 // the program's spaces, because handoffs depend on the node's own.
+//
+// A call that promises that reads reflect a member's writes must not succeed while the member is hidden after its
+// return. Local calls wait in awaitVisible, and the member's own Confirm waits because of holdConfirmation.
 
 const (
 	// returnTimeout limits how long a member that has returned stays hidden.
@@ -28,16 +32,19 @@ type withdrawalNotice struct {
 	Process [16]byte // see Node.initProcess
 }
 
-// visibility holds the hidden members, by name.
+// visibility holds the hidden members, by name. Changing it requires both locks.
 type visibility struct {
 	withdrawn map[string]withdrawalNotice
-	returning map[string]pendingReturn
+	returning map[string]*pendingReturn
 }
 
 // A pendingReturn is a running call of awaitReturn.
 type pendingReturn struct {
-	process [16]byte // zero if the transport has no incarnations
-	cancel  context.CancelFunc
+	process    [16]byte // zero if the transport has no incarnations
+	beforeSync bool     // this node was not synced when the member returned
+	cancel     context.CancelFunc
+	done       <-chan struct{}   // closed when the member is visible, or is no longer live
+	held       []engine.Envelope // see holdConfirmation; guarded by the ordering lock
 }
 
 func (v *visibility) hides(p model.Process) bool {
@@ -86,18 +93,54 @@ func (n *Node) updateVisibility(c roster.Change) {
 		return
 	}
 	ctx, cancel := context.WithCancel(n.graceful)
-	v.returning[c.Name] = pendingReturn{process, cancel}
+	r := &pendingReturn{process: process, beforeSync: !n.startup.IsSynced(), cancel: cancel, done: ctx.Done()}
+	v.returning[c.Name] = r
 	n.loops.Go(func() {
 		defer cancel()
 		n.awaitReturn(ctx, c.Name)
 		_ = n.core.Do(func(time.Time, *engine.Engine) (engine.Output, error) { // the only error is ErrClosed
-			if ctx.Err() == nil { // otherwise the entry may belong to a later return
-				delete(v.returning, c.Name)
-				n.notifyStandings([]string{c.Name})
+			if ctx.Err() != nil { // the entry may belong to a later return
+				return engine.Output{}, nil
 			}
-			return engine.Output{}, nil
+			delete(v.returning, c.Name)
+			n.notifyStandings([]string{c.Name})
+			return engine.Output{Send: r.held}, nil
 		})
 	})
+}
+
+// holdConfirmation delays e if it confirms the writes of a returning member, and reports whether it did. It keeps
+// only the latest confirmation, because the member repeats unanswered requests. The ordering lock is held.
+func (v *visibility) holdConfirmation(e engine.Envelope) bool {
+	r := v.returning[e.To]
+	if r == nil || !e.Message.IsConfirmation() {
+		return false
+	}
+	r.held = []engine.Envelope{e}
+	return true
+}
+
+// awaitVisible waits for the pending returns that match, or for all of them if match is nil.
+func (n *Node) awaitVisible(ctx context.Context, match func(member string, r *pendingReturn) bool) error {
+	var pending []<-chan struct{}
+	reader := n.core.Mu.RLock()
+	for member, r := range n.visibility.returning {
+		if match == nil || match(member, r) {
+			pending = append(pending, r.done)
+		}
+	}
+	n.core.Mu.RUnlock(reader)
+	for _, done := range pending {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if n.graceful.Err() != nil || n.Err() != nil { // closing ends a return, and leaves the member hidden
+			return cmp.Or(n.Err(), ErrClosed)
+		}
+	}
+	return nil
 }
 
 // hasProgramPresence reports whether the program has attached a Presence or PresenceMap. core.Mu is held.
