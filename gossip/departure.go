@@ -141,7 +141,7 @@ func (n *Node) presenceSpaces() []string {
 }
 
 // holdsOnlyPresence reports whether the program uses presence types, and no others. A node without spaces
-// does not qualify, because it may stand in for members whose deletes have all been collected.
+// does not qualify, because it may be the only node that knows of collected deletes.
 func (n *Node) holdsOnlyPresence() bool {
 	_, all := n.core.Lock().PresenceSpaces()
 	n.core.Unlock()

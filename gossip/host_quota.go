@@ -33,7 +33,7 @@ func (h *host) retryWithoutHidden(ctx context.Context, wait bool, f func(*model.
 		return err
 	}
 	return fmt.Errorf("%w; the quota also counts hidden entries (%d), which are freed "+
-		"once their processes have left or have been failed for %v", err, hidden, h.node.cfg.RemoveAfter)
+		"once their processes have left or have been down for %v", err, hidden, h.node.cfg.RemoveAfter)
 }
 
 // countHidden returns the number of presence values that the space retains, but does not show. No lock may be held.

@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// minKeep is the least time that a member gets to restore its values, however short Config.RemoveAfter is.
+// minKeep is the minimum time that a member has to restore its values, even if Config.RemoveAfter is shorter.
 const minKeep = time.Minute
 
 // A presenceHandle is a model.Presence or a model.PresenceMap, of any value type.
@@ -20,7 +20,7 @@ type presenceHandle interface {
 
 // A keeper decides how long presence values, tags, and metadata stay visible after other nodes have freed them.
 // They stay while their member is present, until it restores or deletes them. A member may never do so, for example
-// if it has detached the space, so a timeout makes the nodes agree in the end.
+// if it has detached the space, so a timeout ensures that the nodes eventually agree.
 type keeper struct {
 	node   *Node
 	job    *jobs.Job
@@ -40,7 +40,7 @@ func newKeeper(n *Node) *keeper {
 
 func (k *keeper) timeout() time.Duration { return max(k.node.cfg.RemoveAfter, minKeep) }
 
-// add takes charge of the model of h, if it is a presence type. Both locks are held.
+// add registers the model of h, if it is a presence type. Both locks are held.
 func (k *keeper) add(h *host) {
 	m, ok := h.model.(presenceHandle)
 	if !ok {

@@ -125,6 +125,8 @@ func (n *Node) hasPeers() bool {
 //
 // The loop body may be slow and may call the node. A slow loop blocks nothing else; it may skip
 // intermediate states, but always sees the latest one.
+//
+// An event can precede the matching change in a presence type. To follow those values, use the model's Watch.
 func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 	return func(yield func(MemberEvent) bool) {
 		tracker := roster.Track(n.transport)

@@ -63,7 +63,7 @@ func (n *Node) hides(p model.Process) bool {
 // isProgramPresence reports whether the model is a Presence or PresenceMap of the program.
 func (h *host) isProgramPresence() bool { return h.presence && !h.forPart }
 
-// noteWithdrawal records the notice of a member, unless a later incarnation has sent one. It reports whether it did.
+// noteWithdrawal records the notice of a member and returns true, unless a later incarnation has sent one.
 func (n *Node) noteWithdrawal(notice withdrawalNotice) (noted bool) {
 	name := notice.Replica.Node
 	_ = n.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) { // the only error is ErrClosed

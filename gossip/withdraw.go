@@ -23,7 +23,7 @@ var errWithdrawn = fmt.Errorf("%w to presence values: this process has withdrawn
 
 // A withdrawal holds the state of this process's withdrawal.
 type withdrawal struct {
-	spaces   map[string]bool // those in which the program has set presence values; guarded by core.Mu
+	spaces   map[string]bool // the spaces in which the program has set presence values; guarded by core.Mu
 	deleting atomic.Bool     // Withdraw has been called
 	begun    atomic.Bool     // the notice is being sent; set under core.Mu
 	informed sync.Map        // the live processes that have recorded the notice; see processOf
@@ -149,7 +149,7 @@ func (n *Node) announceWithdrawal() {
 }
 
 // startNotices returns the spaces in which the program has set presence values. If there are any, it starts
-// sendNotices, unless that is running.
+// sendNotices, unless it is already running.
 func (n *Node) startNotices() (spaces []string) {
 	n.core.Mu.Lock() // no goroutine starts after the core is closed
 	defer n.core.Mu.Unlock()
@@ -161,7 +161,7 @@ func (n *Node) startNotices() (spaces []string) {
 	return slices.Sorted(maps.Keys(w.spaces))
 }
 
-// sendNotices notifies each member that is live or becomes so, until the node closes.
+// sendNotices notifies all current and future live members, until the node closes.
 func (n *Node) sendNotices() {
 	stops := map[string]func(){}
 	for m := range n.MemberEvents(n.graceful) {

@@ -1,6 +1,6 @@
 package model
 
-// Nodes that take a process for dead free its values, and the process restores them once it learns of that. The
+// Nodes that consider a process dead free its values, and the process restores them when it finds out. The
 // nodes that list it as alive keep showing the values meanwhile. A kept value is not retained, so it never spreads.
 
 // OnLoss is for the engine, which may call it once, right after Bind. The handle calls keep when a visible value of
@@ -17,13 +17,14 @@ func (m *PresenceMap[V]) OnLoss(keep func(u *Update, discarded bool) bool) (rele
 	return ensurePresenceTable(&m.state).onLoss(keep)
 }
 
-// keeps reports whether the visible value u stays although the update by has replaced it. If by is nil, u was discarded.
+// keeps reports whether the value u stays visible. The argument by is the update that replaced u,
+// or nil if u was discarded.
 func (m *membership) keeps(u, by *Update) bool {
 	byOwnNode := by != nil && by.Replica.Node == u.Replica.Node
 	return m.keep != nil && !byOwnNode && m.keep(u, by == nil)
 }
 
-// keepOrDrop decides whether node's visible value outlasts its retained update. See membership.keeps for by.
+// keepOrDrop decides whether node's visible value outlasts its retained update. The argument by is as in membership.keeps.
 func (m *presenceCore) keepOrDrop(node string, by *Update) {
 	t := presenceIndexesOf(m)
 	shown := t.present.Get(node)

@@ -213,7 +213,7 @@ func (t *presenceTable) entry(key string, owner Process) presenceEntry {
 }
 
 // lose handles an entry whose value is no longer retained, although its owner has not deleted it. The
-// local process keeps seeing its own. See membership.keeps for by.
+// local process keeps seeing its own. The argument by is as in membership.keeps.
 func (t *presenceTable) lose(key string, owner Process, by *Update) {
 	e := t.entry(key, owner)
 	if e.value == nil {

@@ -36,7 +36,7 @@ func (h HostRules) HasSeen(d clock.Dot) bool {
 func (h HostRules) IsPruned(d clock.Dot) bool { return h.engine.IsVanished(d.Replica) }
 
 // IsDiscardedByOthers reports whether a model is discarding u because of a delete by a node other than its author.
-// The tombstone has been collected, but it cannot have been the author's if this node has missed none of those.
+// The tombstone has been collected, but it cannot have been the author's if this node has all of the author's deletes.
 // The result is false outside Discard, and if u is discarded for another reason, such as damage.
 func (h HostRules) IsDiscardedByOthers(u *model.Update) bool {
 	st := &h.engine.state

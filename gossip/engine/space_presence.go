@@ -4,7 +4,7 @@ import "cmp"
 
 // PresenceSpaces returns the spaces that are known to hold a [model.Presence] or [model.PresenceMap], on this
 // node or a peer. Their values end with their processes, so no handoff can save them. The result all reports
-// whether this node knows of no other space, whose collected deletes it might have to hand off.
+// whether this node knows of no other space. Even an empty one may have collected deletes to hand off.
 func (e *Engine) PresenceSpaces() (names []string, all bool) {
 	for _, s := range e.state.spaceOrder {
 		if isPresenceType(cmp.Or(s.modelType, s.peerType)) {

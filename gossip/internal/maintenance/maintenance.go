@@ -139,8 +139,8 @@ func (s *Scheduler) Claim(space string, ahead int, eager bool) bool {
 // takeoverDelay returns how long a node leaves work to the nodes ahead of it, given how long it had used the space
 // when it found the work. The full delay is Period, plus a turn for each of them.
 //
-// All users of a space may be short-lived, so the delay grows with age. Work that a node finds at once has been
-// left undone by the others, and does not wait at all.
+// All users of a space may be short-lived, so the delay grows with age. There is no delay for work that is
+// already due when the node starts, because the other nodes have not done it.
 func (s *Scheduler) takeoverDelay(ahead int, age time.Duration) time.Duration {
 	if age < s.cfg.Retry {
 		return 0
@@ -220,7 +220,7 @@ type tendingKey struct{}
 // IsTending reports whether ctx belongs to a call of Tend by a Scheduler.
 func IsTending(ctx context.Context) bool { return ctx.Value(tendingKey{}) != nil }
 
-// tend calls m.Tend once no other call is running. Claims for the space urgent succeed during the call.
+// tend calls m.Tend once no other call is running. During the call, Claim succeeds for the space named by urgent.
 func (s *Scheduler) tend(ctx context.Context, m model.Tender, urgent string) error {
 	select {
 	case s.tending <- struct{}{}:

@@ -279,7 +279,7 @@ func (t *Table) tryKeep(node string, discarded bool) bool {
 	return true
 }
 
-// release drops the value of a node if it is only kept.
+// release drops the value of a node if the Presence no longer retains it.
 func (t *Table) release(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

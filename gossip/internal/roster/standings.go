@@ -117,8 +117,8 @@ func (s *Standings) IsFirst() bool { return s.before == 0 }
 // Rank returns the number of present nodes whose names sort before this node's.
 func (s *Standings) Rank() int { return s.before }
 
-// IsReturn reports whether c revives a process that was not live, and returns its ID. If that is unknown, a restart
-// counts too. Call it between SetProcesses and Set.
+// IsReturn reports whether c revives a process that was not live, and returns its ID. If the ID is unknown, a restart
+// also counts as a return. Call it between SetProcesses and Set.
 func (s *Standings) IsReturn(c Change) (process [16]byte, ok bool) {
 	before, isKnown := s.of[c.Name]
 	revives := isKnown && before != model.Present && c.State == engine.PeerAlive

@@ -16,8 +16,8 @@ const suspicionSteps = 4
 
 // suspicionChecker keeps another node's suspicion from expiring on a node that can reach the member.
 // memberlist ends a suspicion only for a refutation, even if the member answers every probe. It gossips
-// both to a few random nodes, so a member that reaches few nodes often misses the suspicion, or sends
-// its refutation in vain.
+// suspicions and refutations to a few random nodes, so a member that reaches few nodes often misses the
+// suspicion, or sends its refutation to unreachable nodes.
 type suspicionChecker struct {
 	ctx          context.Context // canceled when Close begins
 	name         string
@@ -95,5 +95,5 @@ func (c *suspicionChecker) fetchRefutation(report failureReport) {
 		return
 	}
 	to := meta.Contact{Addr: p.Addr, Incarnation: meta.Incarnation(p.Node.Meta)}
-	_ = c.pushPull(mlwire.JoinTarget(to)) // after an error, the suspicion stands
+	_ = c.pushPull(mlwire.JoinTarget(to)) // after an error, the suspicion remains
 }

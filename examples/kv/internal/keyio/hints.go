@@ -15,7 +15,7 @@ var (
 	consulResponse = regexp.MustCompile(`"(Create|Modify|Lock)Index"\s*:`)
 	etcdResponse   = regexp.MustCompile(`^\{\s*"(header|kvs)"\s*:|"(create|mod)_revision"\s*:`)
 
-	// plainWord matches numbers, words, and paths, but little of the base64 of binary data.
+	// plainWord matches numbers, words, and paths, but rarely base64-encoded binary data.
 	plainWord = regexp.MustCompile(`^(([A-Z]?[a-z0-9/]+)+|[A-Z0-9]+)$`)
 )
 
