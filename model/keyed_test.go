@@ -138,8 +138,14 @@ var keyedTypes = map[string]func() keyedType{
 		}
 		next := func() string { n++; return fmt.Sprint(n, ";") }
 		return keyedType{
-			handle: m, all: convertAll(m.All(), format),
-			put:        func(key, _ string, _ time.Duration) (string, error) { v := next(); return v, m.Set(ctx, key, v) },
+			handle: m, hasTTL: true, all: convertAll(m.All(), format),
+			put: func(key, _ string, ttl time.Duration) (string, error) {
+				v := next()
+				if ttl > 0 {
+					return v, m.SetTTL(ctx, key, v, ttl)
+				}
+				return v, m.Set(ctx, key, v)
+			},
 			concurrent: func(old string, u *model.Update) string { u.Value = []byte(next()); return string(u.Value) + old },
 			remove:     func(key string) error { return m.Delete(ctx, key) },
 			watch: convertChanges(m.Watch, func(c model.RegisterChange[string], _ map[string]string) (string, string) {
