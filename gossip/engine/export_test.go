@@ -124,6 +124,9 @@ func (e *Engine) SetScrub(updates, bytes int) {
 // Scrubbed returns the update that was verified last.
 func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.last }
 
+// ScrubAt is like Scrub, but does nothing unless a part is due.
+func (e *Engine) ScrubAt(now time.Time) { e.scrubber.scrub(now, new(Output)) }
+
 // Scrub verifies some of the retained updates, as an exchange that finds equal vectors does.
 func (e *Engine) Scrub() (out Output) {
 	e.scrubber.lastAt = time.Time{}

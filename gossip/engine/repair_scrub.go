@@ -8,12 +8,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Each exchange that finds equal vectors scrubs a part of the retained updates. A whole pass takes
-// scrubPeriod, or longer with more than half a million updates, because no part may take more than
+// An exchange that finds equal vectors scrubs a part of the retained updates, if one is due. A whole pass
+// takes scrubPeriod, or longer with more than half a million updates, because no part may take more than
 // a millisecond or two (BenchmarkScrub).
 const (
 	scrubPeriod     = 10 * time.Minute
-	minScrubUpdates = 64 // per part
+	maxScrubDelay   = scrubPeriod / 100 // keeps a long Interval from lengthening the pass
+	minScrubUpdates = 64                // per part
 	maxScrubUpdates = 2048
 	maxScrubBytes   = 4 << 20
 )
@@ -38,10 +39,28 @@ type scrubber struct {
 	space          *space // of the last update
 }
 
+// isDue reports whether to check the next part. Rounds can be much more frequent than Interval, so a part
+// waits for half of Interval. It waits less if it would outgrow its limits, which would lengthen the pass.
+func (sc *scrubber) isDue(now time.Time) bool {
+	elapsed := now.Sub(sc.lastAt)
+	if elapsed < 0 || elapsed >= min(sc.state.cfg.Interval/2, maxScrubDelay) {
+		return true
+	}
+	var bytes int64
+	for _, s := range sc.state.spaceOrder {
+		bytes += s.bytes
+	}
+	partsPerPass := max(float64(sc.state.countRetained())/float64(sc.limits.maxUpdates), float64(bytes)/float64(sc.limits.bytes))
+	return 2*partsPerPass*elapsed.Seconds() >= scrubPeriod.Seconds() // the part is half full
+}
+
 // scrub checks the next part of the retained updates against their content hashes. It drops the
 // damaged ones, which a resync then restores (R12). State hashes are maintained incrementally, so
 // they would never reveal a flipped bit. An update that its model has lost is applied again.
 func (sc *scrubber) scrub(now time.Time, out *Output) {
+	if !sc.isDue(now) {
+		return
+	}
 	part := int(float64(sc.state.countRetained()) * now.Sub(sc.lastAt).Seconds() / scrubPeriod.Seconds())
 	part = max(sc.limits.minUpdates, min(part, sc.limits.maxUpdates))
 	sc.lastAt = now

@@ -126,6 +126,33 @@ func TestScrubPeriod(t *testing.T) {
 	}
 }
 
+// Frequent exchanges scrub twice per Interval, unless a pass needs more parts than that.
+func TestScrubFrequency(t *testing.T) {
+	t.Parallel()
+	const retained = 2000
+	for _, tt := range []struct{ updates, bytes, minParts, maxParts int }{
+		{64, 1 << 20, 1200, 1200},
+		{1, 1 << 20, retained, 3 * retained},
+		{64, 100, retained, 3 * retained},
+	} {
+		c := newEnginePair(t)
+		n := c.nodes[0]
+		n.fill(t, c.now, retained)
+		n.SetScrub(tt.updates, tt.bytes)
+		parts := 0
+		for elapsed := time.Duration(0); elapsed < engine.ScrubPeriod; elapsed += 20 * time.Millisecond {
+			last := n.Scrubbed()
+			n.ScrubAt(c.now.Add(elapsed))
+			if n.Scrubbed() != last {
+				parts++
+			}
+		}
+		if parts < tt.minParts || parts > tt.maxParts {
+			t.Errorf("parts of %d updates or %d bytes: %d in one period, want %d to %d", tt.updates, tt.bytes, parts, tt.minParts, tt.maxParts)
+		}
+	}
+}
+
 // A damaged update with a TTL is repaired too, although state hashes exclude it.
 func TestDamagedUpdateWithTTL(t *testing.T) {
 	t.Parallel()
