@@ -69,6 +69,7 @@ type Node struct {
 	waiters     *waiters.Set
 	maintenance *maintenance.Scheduler
 	keeper      *keeper
+	packing     *mapPacking
 	monitor     *monitor.Monitor
 	counters    *pipeline.Counters
 	metadata    metadata.Table
@@ -196,6 +197,7 @@ func newNode(cfg Config, logs *logqueue.Queue) (*Node, error) {
 		cfg: cfg, started: time.Now(), logs: logs, log: cfg.Logger, codec: wire.New(cfg.Cluster), author: author,
 		spaces: map[string]*host{}, jobs: new(jobs.Set), flushes: make(chan chan struct{}), stopped: make(chan struct{}),
 		departure:  newDeparture(),
+		packing:    new(mapPacking),
 		withdrawal: withdrawal{spaces: map[string]bool{}},
 		visibility: visibility{withdrawn: map[string]withdrawalNotice{}, returning: map[string]*pendingReturn{}},
 	}
@@ -250,7 +252,7 @@ func (n *Node) engineConfig() engine.Config {
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.Flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ExcludeAfter: cfg.ExcludeAfter, ReportInterval: cfg.ReportInterval,
 		JoinTimeout: startup.AdmissionTimeout, Persist: cfg.Dir != "", Silent: cfg.temporary, SplitExpiry: true, MaxSpaces: maxSpaces, MaxReplicas: cfg.maxReplicas,
-		Clock: cfg.clock, TrustClock: isGroup, SharedLinks: isGroup,
+		Clock: cfg.clock, TrustClock: isGroup, SharedLinks: isGroup, Packing: n.packing,
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: verify.Rules(cfg.MayWrite).ForEngine(cfg.Name, n.logs),
 	}
 	if cfg.WholeVectors {
@@ -324,7 +326,7 @@ func (n *Node) connect(t transport.Transport) {
 		JoinTimeout: cfg.JoinTimeout, Interval: cfg.Interval, MinInterval: cfg.MinInterval, ExcludeAfter: cfg.ExcludeAfter,
 	})
 	n.receiver = &pipeline.Receiver{
-		Codec: n.codec, Counters: n.counters, NewIntake: n.core.Engine.Intake, NewFilter: n.verifier.NewFilter, Apply: n.apply,
+		Codec: n.codec, Counters: n.counters, NewIntake: n.newIntake, NewFilter: n.verifier.NewFilter, Apply: n.apply,
 	}
 	n.streams = streamsync.NewRouter(streamsync.Config{
 		Core: n.core, Codec: n.codec, Receiver: n.receiver, Startup: n.startup,

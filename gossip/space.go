@@ -113,6 +113,7 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 			c.OnNewTotal(h.checkTotals)
 		}
 		n.keeper.add(h)
+		n.packing.setModel(space, m)
 		n.spaces[space] = h // the model needs the changes of membership from now on
 		// Each pause releases the locks, so the node may close while the model is only partly filled. Detaching the
 		// space then makes AttachInSteps return, and the partial contents are discarded below, after DoInSteps has
@@ -233,6 +234,7 @@ func (h *host) detach(e *engine.Engine) iter.Seq[*model.Update] {
 	h.notifyStandings(n.cfg.Name) // see processStanding
 	close(h.gone)
 	delete(n.spaces, h.space)
+	n.packing.setModel(h.space, nil)
 	n.watches.End(h.space)
 	n.maintenance.Remove(h.space)
 	n.monitor.Detached(h.space)

@@ -35,8 +35,9 @@ type mapCore struct {
 
 // mapTables holds the containers of a mapCore.
 type mapTables struct {
-	index index.Index[Update, updateKey] // the retained update of every key; hidden unless it is visible
-	undo  undoLog[*Update]               // the earlier contents of index
+	index   index.Index[Stored, storedKey] // the retained update of every key; hidden unless it is visible
+	undo    undoLog[*Stored]               // the earlier contents of index
+	origins origins
 
 	// reencode decodes a value, and appends its new encoding to b. In mapCore, it would make a Map incomparable.
 	reencode func(b, stored []byte) ([]byte, error)
@@ -56,6 +57,11 @@ type updateKey struct{}
 
 func (updateKey) Key(u *Update) string { return keyOf(u) }
 
+// storedKey implements index.Keyer for stored updates.
+type storedKey struct{}
+
+func (storedKey) Key(s *Stored) string { return s.keyString() }
+
 //go:noinline
 func (m *mapCore) bind(h Host, reencode func(b, stored []byte) ([]byte, error)) {
 	m.host, tablesOf(m).reencode = h, reencode
@@ -65,41 +71,48 @@ func (m *mapCore) bind(h Host, reencode func(b, stored []byte) ([]byte, error)) 
 	}
 }
 
-func (m *mapCore) apply(u *Update) Effect {
-	pos, old := m.findOrAdd(u)
-	m.willChange(u, old)
-	if old == nil {
-		if !m.isVisible(u) {
-			tablesOf(m).index.SetHidden(pos, true)
+// apply applies u, and retains it as s.
+func (m *mapCore) apply(u *Update, s *Stored) Effect {
+	t := tablesOf(m)
+	s = t.origins.retain(u, s) // first, because readers without a lock may find s at once
+	u.linkTo(s)
+	old := m.findOrAdd(s)
+	m.willChange(s, old.stored)
+	if old.stored == nil {
+		if !m.isVisible(s) {
+			t.index.SetHidden(old.pos, true)
 		}
-		m.adjustLen(u, +1)
+		m.adjustLen(s, +1)
 		return Effect{}
 	}
-	switch c := compareUpdates(u, old); {
-	case c < 0:
-		return Effect{Redundant: true}
-	case c == 0:
-		return Effect{}
+	if c := compareUpdates(u, old.update); c <= 0 {
+		t.origins.release(s)
+		return Effect{Redundant: c < 0}
 	}
-	tablesOf(m).index.Replace(pos, u)
-	tablesOf(m).index.SetHidden(pos, !m.isVisible(u))
-	m.adjustLen(old, -1)
-	m.adjustLen(u, +1)
-	m.superseded[0] = old
+	t.index.Replace(old.pos, s)
+	t.index.SetHidden(old.pos, !m.isVisible(s))
+	t.origins.release(old.stored)
+	m.adjustLen(old.stored, -1)
+	m.adjustLen(s, +1)
+	m.superseded[0] = old.update
 	return Effect{Superseded: m.superseded[:]}
 }
 
 //go:noinline
 func (m *mapCore) find(key []byte) *Update {
-	m.lastFind.pos, m.lastFind.update = tablesOf(m).index.Find(unsafeString(key))
+	t := tablesOf(m)
+	pos, s := t.index.Find(unsafeString(key))
+	m.lastFind = findResult{pos, s, t.origins.unpack(s)}
 	return m.lastFind.update
 }
 
 func (m *mapCore) discard(u *Update) {
 	clear(m.superseded[:]) // a deleted value must not outlive its tombstone
-	if old := tablesOf(m).index.Get(keyOf(u)); old != nil && old.Dot == u.Dot {
-		m.willChange(u, old)
-		tablesOf(m).index.Delete(keyOf(u))
+	t := tablesOf(m)
+	if old := t.index.Get(keyOf(u)); t.origins.isSame(old, u) {
+		m.willChange(old, old)
+		t.index.Delete(keyOf(u))
+		t.origins.release(old)
 		m.adjustLen(old, -1)
 	}
 }
@@ -107,14 +120,23 @@ func (m *mapCore) discard(u *Update) {
 func (m *mapCore) expire(u *Update) {
 	m.expiredThrough = u.Expires
 	m.live--
-	if pos, held := tablesOf(m).index.Find(keyOf(u)); held != nil && held.Dot == u.Dot {
-		m.willChange(u, held)
-		tablesOf(m).index.SetHidden(pos, true)
+	t := tablesOf(m)
+	if pos, held := t.index.Find(keyOf(u)); t.origins.isSame(held, u) {
+		m.willChange(held, held)
+		t.index.SetHidden(pos, true)
 	}
 }
 
 //go:noinline
-func (m *mapCore) verify(u *Update) bool { return sameUpdate(tablesOf(m).index.Get(keyOf(u)), u) }
+func (m *mapCore) verify(u *Update) bool {
+	t := tablesOf(m)
+	held := t.index.Get(keyOf(u))
+	if held == nil {
+		return false
+	}
+	writer, _ := t.origins.writerOf(held)
+	return writer == u.Replica && held.Version() == u.Version && bytes.Equal(held.value(), u.Value)
+}
 
 func (m *mapCore) count() int {
 	if m.host == nil {
@@ -130,18 +152,22 @@ func (m *mapCore) prefetch(key string) { tablesOf(m).index.Prefetch(key) }
 // findResult is an update and its position in the index.
 type findResult struct {
 	pos    uint32
-	update *Update // nil if the key was not found
+	stored *Stored // nil if the key was not found
+	update *Update // unpacked from stored
 }
 
-// findOrAdd returns the update for u's key and its position, or adds u and returns nil. It uses the
+// findOrAdd returns the update for the key of s, or adds s and returns no update. It uses the
 // cached result of find if that is still valid, and clears the cache.
-func (m *mapCore) findOrAdd(u *Update) (pos uint32, old *Update) {
-	f := m.lastFind
-	m.lastFind = findResult{}
-	if f.update != nil && keyOf(f.update) == keyOf(u) && tablesOf(m).index.At(f.pos) == f.update {
-		return f.pos, f.update
+func (m *mapCore) findOrAdd(s *Stored) findResult {
+	t := tablesOf(m)
+	if f := m.lastFind; f.stored != nil {
+		m.lastFind = findResult{}
+		if keyOf(f.update) == s.keyString() && t.index.At(f.pos) == f.stored {
+			return f
+		}
 	}
-	return tablesOf(m).index.FindOrAdd(u)
+	pos, old := t.index.FindOrAdd(s)
+	return findResult{pos, old, t.origins.unpack(old)}
 }
 
 // lookup returns the visible update for key, or nil if there is none.
@@ -149,12 +175,12 @@ func (m *mapCore) findOrAdd(u *Update) (pos uint32, old *Update) {
 // It takes the lock in two cases. A miss must be confirmed, because a lock-free read can miss an
 // entry that is being moved. An update with an expiry time may have arrived already expired, and is
 // then hidden only later in the same engine step.
-func (m *mapCore) lookup(key string) *Update {
+func (m *mapCore) lookup(key string) *Stored {
 	if m.host == nil {
 		return nil
 	}
-	if u := tablesOf(m).index.Get(key); u != nil && u.Expires == 0 {
-		if !isLive(u) {
+	if u := tablesOf(m).index.Get(key); u != nil && u.expires() == 0 {
+		if !u.isLive() {
 			return nil
 		}
 		return u
@@ -164,22 +190,51 @@ func (m *mapCore) lookup(key string) *Update {
 }
 
 // lookupLocked is like lookup, but the caller holds the lock.
-func (m *mapCore) lookupLocked(key string) *Update {
+func (m *mapCore) lookupLocked(key string) *Stored {
 	if u := tablesOf(m).index.Get(key); m.isVisible(u) {
 		return u
 	}
 	return nil
 }
 
+// A mapItem is an update, or nil, with the replica that wrote it.
+type mapItem struct {
+	*Stored
+	writer clock.Replica
+}
+
+// item is like lookup, but also returns the writer.
+func (m *mapCore) item(key string) mapItem {
+	s := m.lookup(key)
+	if s == nil {
+		return mapItem{}
+	}
+	if writer, ok := tablesOf(m).origins.writerOf(s); ok {
+		return mapItem{s, writer}
+	}
+	defer m.host.RUnlock(m.host.RLock())
+	return m.itemLocked(key)
+}
+
+// itemLocked is like item, but the caller holds the lock.
+func (m *mapCore) itemLocked(key string) mapItem {
+	s := m.lookupLocked(key)
+	if s == nil {
+		return mapItem{}
+	}
+	writer, _ := tablesOf(m).origins.writerOf(s)
+	return mapItem{s, writer}
+}
+
 // adjustLen adds sign, which is +1 or -1, to the number of keys if u is visible.
-func (m *mapCore) adjustLen(u *Update, sign int) {
+func (m *mapCore) adjustLen(u *Stored, sign int) {
 	if m.isVisible(u) {
 		m.live += sign
 	}
 }
 
 // isVisible reports whether u is live and has not expired.
-func (m *mapCore) isVisible(u *Update) bool { return isLive(u) && !u.expired(m.expiredThrough) }
+func (m *mapCore) isVisible(u *Stored) bool { return u.isVisible(m.expiredThrough) }
 
 // checkKind returns an error if m must not decode a value of the given kind. A map of bytes reads sealed
 // values as ciphertext, so that a node without the key can copy them.
@@ -192,11 +247,11 @@ func (m *mapCore) checkKind(value Kind) error {
 
 // holds reports whether u, which may be nil, has the value with the given encoding. Its own bytes may differ,
 // for example if it was written before a field was added.
-func (m *mapCore) holds(u *Update, encoded []byte) bool {
-	if u == nil || m.checkKind(u.Kind) != nil {
+func (m *mapCore) holds(u *Stored, encoded []byte) bool {
+	if u == nil || m.checkKind(u.kind()) != nil {
 		return false
 	}
-	if same := bytes.Equal(u.Value, encoded); same || m.kind == kindPlain || m.kind == kindSealed {
+	if same := bytes.Equal(u.value(), encoded); same || m.kind == kindPlain || m.kind == kindSealed {
 		return same
 	}
 	tables := tablesOf(m)
@@ -204,7 +259,7 @@ func (m *mapCore) holds(u *Update, encoded []byte) bool {
 	if m.kind == kindMsgpack { // a custom codec might keep the buffer
 		buf = tables.scratch[:0]
 	}
-	again, err := tables.reencode(buf, u.Value)
+	again, err := tables.reencode(buf, u.value())
 	return err == nil && bytes.Equal(again, encoded)
 }
 
@@ -258,10 +313,10 @@ type encoding struct {
 }
 
 // A decoder returns the value of a live update, as a Map's type.
-type decoder func(*Update) (any, error)
+type decoder func(*Stored) (any, error)
 
 // compareAndSet implements Map.CompareAndSet. The arguments from and to are the encodings of its values.
-func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder, isUnchanged func(*Update) bool) error {
+func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder, isUnchanged func(*Stored) bool) error {
 	return m.write(ctx, true, func(tx *Tx) error {
 		u := m.lookupLocked(key)
 		same := from.err == nil && m.holds(u, from.bytes)
@@ -273,7 +328,7 @@ func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, 
 			return cmp.Or(from.err, ErrChanged)
 		}
 		if to.err == nil && !isUnchanged(u) {
-			tx.Put(Draft{Key: unsafeBytes(key), Value: to.bytes, Kind: m.kind, Expires: u.Expires})
+			tx.Put(Draft{Key: unsafeBytes(key), Value: to.bytes, Kind: m.kind, Expires: u.expires()})
 		}
 		return to.err
 	})
@@ -289,7 +344,7 @@ func (m *mapCore) list(decode decoder) iter.Seq2[string, any] {
 			if err != nil {
 				v = err
 			}
-			if !yield(string(u.Key), v) {
+			if !yield(string(u.key()), v) {
 				return
 			}
 		}
@@ -297,9 +352,9 @@ func (m *mapCore) list(decode decoder) iter.Seq2[string, any] {
 }
 
 // undecodable reports that a value cannot be decoded, and returns an error that wraps ErrUndecodable.
-func (m *mapCore) undecodable(u *Update, cause error) error {
-	reportUndecodable(m.host, u, cause)
-	return fmt.Errorf("%w: %q: %w", ErrUndecodable, keyOf(u), cause)
+func (m *mapCore) undecodable(u *Stored, cause error) error {
+	reportUndecodable(m.host, tablesOf(m).origins.unpackUnlocked(u), cause)
+	return fmt.Errorf("%w: %q: %w", ErrUndecodable, u.keyString(), cause)
 }
 
 //go:noinline
@@ -313,9 +368,9 @@ func negativeTTL(ttl time.Duration) error {
 }
 
 // expiryOf returns the expiry time of an update, or the zero time.
-func expiryOf(u *Update) time.Time {
-	if u.Expires == 0 {
+func expiryOf(u *Stored) time.Time {
+	if u.expires() == 0 {
 		return time.Time{}
 	}
-	return u.Expires.Reached()
+	return u.expires().Reached()
 }

@@ -106,7 +106,7 @@ func (e *MapEdit[V]) Get(key string) (V, bool) {
 func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	i, ok := e.edit.byKey[key]
 	if !ok {
-		return mapEntry(e.m, e.m.core.lookupLocked(key))
+		return mapEntry(e.m, e.m.core.itemLocked(key))
 	}
 	if e.edit.drafts[i].Kind == Tombstone {
 		return found, false, nil
@@ -131,14 +131,14 @@ func (e *MapEdit[V]) Set(key string, value V) error {
 }
 
 // set implements MapEdit.Set. The argument old is the visible update of key, or nil.
-func (e *editState) set(m *mapCore, key string, value []byte, old *Update, unchanged bool) {
+func (e *editState) set(m *mapCore, key string, value []byte, old *Stored, unchanged bool) {
 	d := m.draft(key, m.keep(value), keepExpiry)
 	if old != nil {
-		d.Expires = old.Expires
+		d.Expires = old.expires()
 	}
 	if unchanged {
-		d.Value = old.Value
-		d.Kind = old.Kind
+		d.Value = old.value()
+		d.Kind = old.kind()
 		d.TTL = keepValue
 	}
 	earlier := e.find(key)
@@ -171,7 +171,7 @@ func (e *editState) rewrite(m *mapCore, key string, value []byte) {
 	if e.find(key) == nil {
 		e.set(m, key, value, old, old != nil)
 	}
-	if d := e.find(key); old != nil && hasValue(d, old.Value) {
+	if d := e.find(key); old != nil && hasValue(d, old.value()) {
 		d.Value = m.keep(value)
 		d.Kind = m.kind
 	}

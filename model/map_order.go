@@ -29,7 +29,7 @@ type mapCursor struct {
 	paged  bool   // read current values a page at a time, instead of one snapshot
 	next   string // the key at which the next page starts
 	done   bool
-	page   []*Update
+	page   []*Stored
 }
 
 // advance reads the next page into c, and reports whether there was one.
@@ -49,17 +49,17 @@ func (m *mapCore) readPage(c *mapCursor) {
 	c.page = c.page[:0]
 	keys, bytes := 0, 0
 	for u := range tablesOf(m).index.From(c.next) {
-		if !strings.HasPrefix(keyOf(u), c.prefix) {
+		if !strings.HasPrefix(u.keyString(), c.prefix) {
 			break
 		}
 		if keys == maxPageKeys || bytes >= maxPageBytes {
-			c.next = strings.Clone(keyOf(u))
+			c.next = strings.Clone(u.keyString())
 			return
 		}
 		keys++
 		if m.isVisible(u) {
 			c.page = append(c.page, u)
-			bytes += len(u.Value)
+			bytes += len(u.value())
 		}
 	}
 	c.done = true
@@ -69,9 +69,12 @@ func (m *mapCore) readPage(c *mapCursor) {
 // readPage reads the next page of the initial state. It must run in withSortedIndex. With the last page, w
 // also takes the changes to earlier pages, so that together they add up to the current state.
 func (w *mapWatcher) readPage(m *mapCore) {
-	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: w.page}
+	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: make([]*Stored, 0, maxPageKeys)}
 	m.readPage(&c)
-	w.page = c.page
+	for _, s := range c.page {
+		writer, _ := tablesOf(m).origins.writerOf(s)
+		w.page = append(w.page, mapItem{s, writer})
+	}
 	w.nextKey = c.next
 	w.reading = !c.done
 	w.takenLen = 0

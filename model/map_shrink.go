@@ -49,8 +49,8 @@ func (tx *Tx) ungroupRepeats() bool {
 	var group, repeats []Draft
 	for _, d := range tx.drafts {
 		old := tx.edit.m.lookupLocked(unsafeString(d.Key))
-		sameExpiry := old != nil && d.TTL == 0 && d.Expires == old.Expires
-		if sameExpiry && hasValue(&d, old.Value) && tx.edit.m.checkKind(old.Kind) == nil {
+		sameExpiry := old != nil && d.TTL == 0 && d.Expires == old.expires()
+		if sameExpiry && hasValue(&d, old.value()) && tx.edit.m.checkKind(old.kind()) == nil {
 			d.Joined = false
 			repeats = append(repeats, d)
 		} else {

@@ -1,31 +1,27 @@
 package model
 
-import (
-	"slices"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-)
+import "slices"
 
 // willChange records a change to u's key for any open snapshots. It must be called for each change to
 // the index, with the lock held. The argument old is the update that the key had before, or nil.
-func (m *mapCore) willChange(u, old *Update) {
+func (m *mapCore) willChange(u, old *Stored) {
 	if tablesOf(m).undo.isActive() {
-		tablesOf(m).undo.record(keyOf(u), old)
+		tablesOf(m).undo.record(u.keyString(), old)
 	}
 }
 
 // newMapSnapshot returns an unopened snapshot of the visible updates.
-func newMapSnapshot(m *mapCore) *snapshot[Update, updateKey, *Update] {
-	return &snapshot[Update, updateKey, *Update]{
+func newMapSnapshot(m *mapCore) *snapshot[Stored, storedKey, *Stored] {
+	return &snapshot[Stored, storedKey, *Stored]{
 		host: m.host, index: &tablesOf(m).index, undo: &tablesOf(m).undo, expiry: &m.expiredThrough,
-		stateOf: func(u *Update) *Update { return u },
-		keyOf:   keyOf,
-		exists:  func(u *Update, at clock.Timestamp) bool { return u != nil && isVisible(u, at) },
+		stateOf: func(u *Stored) *Stored { return u },
+		keyOf:   (*Stored).keyString,
+		exists:  (*Stored).isVisible,
 	}
 }
 
 // snapshot returns the visible updates whose keys start with prefix, sorted by key.
-func (m *mapCore) snapshot(prefix string) []*Update {
+func (m *mapCore) snapshot(prefix string) []*Stored {
 	if m.host == nil {
 		return nil
 	}
@@ -33,11 +29,11 @@ func (m *mapCore) snapshot(prefix string) []*Update {
 }
 
 // snapshotOf returns the visible update of each key, or nil for a key that has none.
-func (m *mapCore) snapshotOf(keys []string) []*Update {
+func (m *mapCore) snapshotOf(keys []string) []*Stored {
 	if m.host == nil {
 		return nil
 	}
-	found := make([]*Update, 0, len(keys))
+	found := make([]*Stored, 0, len(keys))
 	if len(keys) <= snapshotStep {
 		defer m.host.RUnlock(m.host.RLock())
 		for _, key := range keys {

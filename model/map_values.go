@@ -30,16 +30,16 @@ func mapEncode[V any](m *Map[V], key string, value V) ([]byte, error) {
 
 // mapDecode returns u's value, even if it has expired. The result ok is false if u is nil, is a tombstone,
 // or cannot be decoded. In the last case, err wraps ErrUndecodable.
-func mapDecode[V any](m *Map[V], u *Update) (zero V, ok bool, err error) {
-	if !isLive(u) {
+func mapDecode[V any](m *Map[V], u *Stored) (zero V, ok bool, err error) {
+	if !u.isLive() {
 		return zero, false, nil
 	}
-	if u.Kind != m.core.kind {
-		err = m.core.checkKind(u.Kind)
+	if u.kind() != m.core.kind {
+		err = m.core.checkKind(u.kind())
 	}
 	if err == nil {
 		var v V
-		if v, err = m.codec.Decode(u.Value); err == nil {
+		if v, err = m.codec.Decode(u.value()); err == nil {
 			return v, true, nil
 		}
 	}
@@ -48,35 +48,36 @@ func mapDecode[V any](m *Map[V], u *Update) (zero V, ok bool, err error) {
 
 //go:noinline
 func mapDecoder[V any](m *Map[V]) decoder {
-	return func(u *Update) (any, error) {
+	return func(u *Stored) (any, error) {
 		v, _, err := mapDecode(m, u)
 		return v, err
 	}
 }
 
 // mapHolds reports whether u, which may be nil, decodes to value, whose encoding is given.
-func mapHolds[V any](m *Map[V], u *Update, value V, encoded []byte) bool {
+func mapHolds[V any](m *Map[V], u *Stored, value V, encoded []byte) bool {
 	if m.core.holds(u, encoded) {
 		return true
 	}
 	// A custom codec may encode equal values differently, as package gob does with maps.
 	isCustom := m.core.kind == 0
-	if !isCustom || u == nil || m.core.checkKind(u.Kind) != nil {
+	if !isCustom || u == nil || m.core.checkKind(u.kind()) != nil {
 		return false
 	}
-	stored, err := m.codec.Decode(u.Value)
+	stored, err := m.codec.Decode(u.value())
 	return err == nil && reflect.DeepEqual(stored, value)
 }
 
-// mapEntry returns the Entry for a visible update. The result ok is false if u is nil.
-func mapEntry[V any](m *Map[V], u *Update) (e Entry[V], ok bool, err error) {
-	if u != nil {
-		e.Replica = u.Replica
-		e.Time = u.Time
-		e.Expires = expiryOf(u)
-		e.Value, _, err = mapDecode(m, u)
+// mapEntry returns the Entry for a visible update. The result ok is false if there is none.
+func mapEntry[V any](m *Map[V], it mapItem) (e Entry[V], ok bool, err error) {
+	if it.Stored == nil {
+		return e, false, nil
 	}
-	return e, u != nil, err
+	e.Replica = it.writer
+	e.Time = it.time()
+	e.Expires = expiryOf(it.Stored)
+	e.Value, _, err = mapDecode(m, it.Stored)
+	return e, true, err
 }
 
 // mapItems returns an iterator over the decodable values that a cursor finds. It is inlined, so that a loop
@@ -86,7 +87,7 @@ func mapItems[V any](m *Map[V], start mapCursor) iter.Seq2[string, V] {
 		for c := start; m.core.advance(&c); {
 			for _, u := range c.page {
 				// Copy the key, because an alias would keep the update's value in memory.
-				if v, ok, _ := mapDecode(m, u); ok && !yield(string(u.Key), v) {
+				if v, ok, _ := mapDecode(m, u); ok && !yield(string(u.key()), v) {
 					return
 				}
 			}

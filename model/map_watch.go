@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"strings"
@@ -68,20 +69,21 @@ func mapChanges[V any](ctx context.Context, m *Map[V], cfg WatchConfig) iter.Seq
 	return func(yield func(MapChange[V]) bool) {
 		var held MapChange[V]
 		holding := false
-		m.core.watch(ctx, cfg, func(c Change, stateEnd bool) bool {
+		m.core.watch(ctx, cfg, func(c keyChange, stateEnd bool) bool {
 			next := MapChange[V]{StateEnd: stateEnd}
 			u := c.latest()
 			if u != nil {
 				var ok bool
-				next.Old, next.Existed, _ = mapDecode(m, c.Old)
-				next.Value, ok, _ = mapDecode(m, c.New)
+				next.Old, next.Existed, _ = mapDecode(m, c.before)
+				next.Value, ok, _ = mapDecode(m, c.after.Stored)
 				if !ok && !next.Existed {
 					return true
 				}
-				next.Key = string(u.Key) // copy: an alias would keep the update's value in memory
+				next.Key = string(u.key()) // copy: an alias would keep the update's value in memory
 				next.Deleted = !ok
-				if c.New != nil {
-					next.Replica, next.Time = u.Replica, u.Time
+				if c.after.Stored != nil {
+					next.Replica = c.after.writer
+					next.Time = u.time()
 				}
 			}
 			held.More = u != nil
@@ -97,9 +99,9 @@ func mapChanges[V any](ctx context.Context, m *Map[V], cfg WatchConfig) iter.Seq
 	}
 }
 
-// watch passes each change to report, and a zero Change at the end of each batch, until report returns
+// watch passes each change to report, and a zero keyChange at the end of each batch, until report returns
 // false. The StateEnd marker is a batch of its own.
-func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c Change, stateEnd bool) bool) {
+func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c keyChange, stateEnd bool) bool) {
 	marks := cfg.State && cfg.StateEnd
 	if m.host == nil {
 		return
@@ -124,15 +126,23 @@ func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c Chan
 			}
 		}
 		w.page = nil
-		if marks && !report(Change{}, true) {
+		if marks && !report(keyChange{}, true) {
 			return
 		}
-		if !report(Change{}, false) {
+		if !report(keyChange{}, false) {
 			return
 		}
 		marks = false
 	}
 }
+
+// A keyChange is a change that a watch has yet to report. At least one of its updates is live.
+type keyChange struct {
+	before *Stored // the update that the watch last reported, or nil
+	after  mapItem // the current update, or none
+}
+
+func (c *keyChange) latest() *Stored { return cmp.Or(c.after.Stored, c.before) }
 
 var _ PrefixWatcher = (*mapWatcher)(nil)
 
@@ -147,14 +157,13 @@ type mapWatcher struct {
 	// Later keys get their current values when their page is read.
 	reading bool
 	nextKey string
-	page    []*Update // the last page read; owned by the loop
+	page    []mapItem // the last page read; owned by the loop
 
-	// The pending changes are in the order of each key's latest change. In each, Old is the update
-	// that the watch last reported, and New is the current one. At least one of them is live.
-	pending keyedQueue[Change]
+	// The pending changes are in the order of each key's latest change.
+	pending keyedQueue[keyChange]
 
-	taken    keyedQueue[Change] // owned by the loop
-	takenLen int                // number of changes in page and taken
+	taken    keyedQueue[keyChange] // owned by the loop
+	takenLen int                   // number of changes in page and taken
 }
 
 // Prefix implements [PrefixWatcher].
@@ -163,7 +172,7 @@ func (w *mapWatcher) Prefix() (string, func(*Update) string) { return w.prefix, 
 // Start implements [Watcher].
 func (w *mapWatcher) Start() {}
 
-// Note implements [Watcher].
+// Note implements [Watcher]. The updates may be lent.
 func (w *mapWatcher) Note(c Change) {
 	u := c.latest()
 	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) {
@@ -173,14 +182,15 @@ func (w *mapWatcher) Note(c Change) {
 		return
 	}
 	hash := w.hash(keyOf(u))
-	if pos, p := w.pending.find(hash, func(p *Change) bool { return keyOf(p.latest()) == keyOf(u) }); p != nil {
-		c.Old = p.Old
+	next := keyChange{after: mapItem{c.New.keepStored(), u.Replica}}
+	if pos, p := w.pending.find(hash, func(p *keyChange) bool { return p.latest().keyString() == keyOf(u) }); p != nil {
+		next.before = p.before
 		w.pending.remove(pos)
-	} else if !isLive(c.Old) {
-		c.Old = nil
+	} else if isLive(c.Old) {
+		next.before = c.Old.keepStored()
 	}
-	if c.Old != nil || isLive(c.New) {
-		w.pending.push(hash, c)
+	if next.before != nil || isLive(c.New) {
+		w.pending.push(hash, next)
 	}
 }
 
@@ -200,10 +210,10 @@ func (w *mapWatcher) Len() int { return w.pending.len + w.takenLen }
 
 // drain yields the page and then the taken changes, and releases each as it goes. Only the loop
 // may call it.
-func (w *mapWatcher) drain(yield func(Change) bool) {
+func (w *mapWatcher) drain(yield func(keyChange) bool) {
 	for i, u := range w.page {
-		w.page[i] = nil
-		if !yield(Change{New: u}) {
+		w.page[i] = mapItem{}
+		if !yield(keyChange{after: u}) {
 			return
 		}
 	}

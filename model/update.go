@@ -39,6 +39,7 @@ type Update struct {
 	Kind   Kind
 	shared bool   // the proof is one of the shared proofs; otherwise any proof is stored after Value
 	proof  uint16 // the number of the shared proof, or the size of the one after Value
+	lent   loan   // see Lend
 	// Context is an optional version vector of the updates to the same key that the writer had
 	// seen. [Set] and [Register] use it to detect concurrent writes.
 	Context clock.Vector
@@ -57,7 +58,9 @@ func (u *Update) IsTombstone() bool { return u.Kind&Tombstone != 0 }
 func (u *Update) Collectable() bool { return u.IsTombstone() || u.Expires != 0 }
 
 // expired reports whether u expires at or before the given time.
-func (u *Update) expired(at clock.Timestamp) bool { return u.Expires != 0 && u.Expires <= at }
+func (u *Update) expired(at clock.Timestamp) bool { return hasExpired(u.Expires, at) }
+
+func hasExpired(expires, at clock.Timestamp) bool { return expires != 0 && expires <= at }
 
 // Draft is a write that has not been issued yet. The engine turns it into an [Update] by assigning
 // a replica, a version, and a timestamp. Key and Value are copied, so the caller may reuse them
@@ -82,6 +85,12 @@ type Draft struct {
 // millisecond after its timestamp.
 func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update {
 	u, buf := allocUpdate(len(d.Key) + len(d.Value))
+	d.issue(u, buf, dot, at, space)
+	return u
+}
+
+// issue fills in u, which must be zero. The length of buf must be that of the key and the value together.
+func (d *Draft) issue(u *Update, buf []byte, dot clock.Dot, at clock.Timestamp, space string) {
 	u.Dot = dot
 	u.Time = at
 	u.Space = space
@@ -97,7 +106,6 @@ func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update 
 	case d.Expires > 0:
 		u.Expires = max(d.Expires, at.Add(time.Millisecond)) // an update never expires before its timestamp
 	}
-	return u
 }
 
 func checkTTL(ttl time.Duration) error {

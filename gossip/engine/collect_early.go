@@ -16,7 +16,8 @@ import (
 // collects early (R10). If the members in question have failed, the reports show what the majority has. If one is alive,
 // it keeps the reports from agreeing, so the node takes a poll instead; see collect_poll.go.
 
-// retainedOverhead is the approximate memory in bytes that an update takes beyond its key and value.
+// retainedOverhead is the approximate memory in bytes that an update takes beyond its key and value, unless
+// it is packed. It applies to all updates, so that nodes agree on what is mostly dead.
 const retainedOverhead = 173
 
 func (s *space) weight() int64 { return s.bytes + retainedOverhead*int64(s.updates) }

@@ -36,10 +36,7 @@ func (s source) entry(v clock.Version) (updates.Entry, bool) {
 }
 
 // Retains implements collect.Replica.
-func (s source) Retains(v clock.Version) bool {
-	_, ok := s.entry(v)
-	return ok
-}
+func (s source) Retains(v clock.Version) bool { return !s.ended && s.log.Has(v) }
 
 // enqueue adds a newly retained update to the collection queue if it is dead, or to the expiry
 // queue if it has a TTL.

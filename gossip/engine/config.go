@@ -173,6 +173,10 @@ type Config struct {
 	// The caller must then check [Engine.Expiring] before it reads a model, and handle [ErrExpiring].
 	SplitExpiry bool
 
+	// Packing, if not nil, saves memory in the spaces that it selects. Their updates have no fixed
+	// address, and those in an [Output] may be lent; see [model.Update.Keep].
+	Packing Packing
+
 	// Silent marks a short-lived node. It writes no reports, so that other nodes don't wait for
 	// further ones.
 	Silent bool

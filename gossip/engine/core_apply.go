@@ -157,7 +157,7 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 		if fromRelay && !r.log.Has(u.Version) && st.lacksSome(u.Context, clock.Vector{}) {
 			st.requireResync() // the values that u superseded are yet to arrive; see [state.applyContextOf]
 			st.liftFloor(r, u.Version)
-			st.shadow(kept.Update)
+			st.shadow(kept.Update.Keep())
 		}
 		st.stats.UpdatesApplied++
 	}

@@ -137,6 +137,7 @@ func (st *state) applyOwn(self *replica, s *space, all []*model.Update, out *Out
 // integrate applies an update of r to its model. Unless the update is redundant or unauthorized, it
 // is retained, and the updates that it supersedes are dropped.
 func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) {
+	s.retainer.prepare(&o)
 	u := o.Update
 	if st.cfg.Rights != nil && st.cfg.Rights.Refuses(u) {
 		st.stats.Unauthorized++
@@ -149,7 +150,7 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 			r.noteHole(u.Version)
 			return
 		}
-		effect := s.model.Apply(u)
+		effect := s.retainer.apply(&o)
 		if effect.Redundant {
 			st.applyContextOf(r, s, u, out)
 			r.noteHole(u.Version)
@@ -164,7 +165,7 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		return
 	}
 	r.log.Insert(o, st.hasher)
-	st.journal.add(u)
+	st.journal.add(&o)
 	r.notifyCensus(st.census)
 	s.count(o, +1)
 	if s.model == nil {

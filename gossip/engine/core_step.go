@@ -7,7 +7,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
@@ -415,39 +414,4 @@ func (e *Engine) trackPruned(p *peer, id uint64, names bool) bool {
 	}
 	x := e.exchangeWith(p, id)
 	return p.problems.get().staleExchange == id || (x != nil && x.retirements.namedPruned)
-}
-
-// Intake hashes the updates of a message ahead of [Engine.Step], so that the work can be done
-// without holding the caller's lock on the engine. Step then neither copies nor hashes them. It is
-// meant for messages whose updates are all likely to be new.
-//
-// An Intake is not safe for concurrent use, but an engine may have several.
-type Intake struct {
-	hasher *updates.Hasher
-	all    []message.Hashed
-}
-
-// Intake returns a new [Intake] for this engine.
-func (e *Engine) Intake() *Intake { return &Intake{hasher: updates.NewHasher(e.cfg.Cluster)} }
-
-// Own hashes the updates of m and transfers their ownership, including keys and values, to the
-// engine. Pass m to [Engine.Step] before calling Own again.
-func (in *Intake) Own(m *Message) {
-	in.Forget()
-	for i := range m.Batches {
-		b := &m.Batches[i]
-		begin := len(in.all)
-		for _, u := range b.Updates {
-			o := in.hasher.Hash(u)
-			in.all = append(in.all, message.Hashed{Update: u, Content: o.Content, Member: o.Member})
-		}
-		b.Hashed = in.all[begin:len(in.all):len(in.all)]
-	}
-}
-
-// Forget releases the references to the last message's updates. Call it after Step has handled the
-// message.
-func (in *Intake) Forget() {
-	clear(in.all)
-	in.all = in.all[:0]
 }

@@ -57,6 +57,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.voters.dropPresumptions()
 	e.excludeIfOverdue(now)
 	e.retryResync(now, &out)
+	e.packer.updates.Trim()
 
 	// Finish recovery. The accounted vector advances only while the node is clean, and a survey can make it clean.
 	e.recovery.concludeSurvey(now, &out)

@@ -55,7 +55,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		if i == 0 || !d.Joined {
 			hlc.Next(at)
 		}
-		u := d.Update(dot, hlc.Last(), s.name)
+		u := s.retainer.newUpdate(d, len(drafts) == 1, dot, hlc.Last(), s.name)
 		if u.Expires != 0 {
 			e.correctExpiry(at, u)
 		}

@@ -76,7 +76,7 @@ func (e *Engine) AttachInSteps(name string, m model.Model, pause func(work func(
 // returns false if the space was detached meanwhile.
 func (st *state) attach(name string, m model.Model, pause func(work func())) bool {
 	s := st.getOrAddSpace(name)
-	f := newFilling(m, st.hasModelState(s))
+	f := newFilling(newRetainer(m, st.cfg.Packing), st.hasModelState(s))
 	s.filling = f
 	resume := func(work func()) bool {
 		pause(work)
@@ -108,6 +108,7 @@ func (st *state) attach(name string, m model.Model, pause func(work func())) boo
 func (st *state) finishFilling(s *space) {
 	f, m := s.filling, s.filling.model
 	s.model = m
+	s.retainer = f.retainer
 	s.attachment = f.attachment
 	s.filling = nil
 	s.hadModel = false
@@ -160,6 +161,7 @@ func (st *state) detach(name string) iter.Seq[*model.Update] {
 	s.hadModel = false
 	s.attachment.ended = true
 	s.model, s.attachment, s.expirer, s.verifier, s.preparer, s.finder = nil, nil, nil, nil, nil, nil
+	s.retainer = retainer{}
 	st.relayed += s.updates
 	s.isTrimmed = false
 	s.limits = Limits{}

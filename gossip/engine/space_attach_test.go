@@ -18,42 +18,61 @@ import (
 type strictModel struct {
 	model.Model
 	t        *testing.T
-	has      map[*model.Update]bool
+	has      map[*byte]*model.Update // by identity
 	applied  int
 	prepared int
 	expired  int
 }
 
+// identity distinguishes copies of an update, but not those that are unpacked from the same record.
+func identity(u *model.Update) *byte { return &u.Key[0] }
+
+// strictPacking packs the updates of each strictModel.
+type strictPacking struct{}
+
+func (strictPacking) ApplierOf(m model.Model) func(*model.Update, *model.Stored) model.Effect {
+	if _, ok := m.(*strictModel); !ok {
+		return nil
+	}
+	return func(u *model.Update, s *model.Stored) model.Effect {
+		own := new(model.Update)
+		s.Unpack(own, u.Replica, u.Space)
+		return m.Apply(own)
+	}
+}
+
 func newStrictModel(t *testing.T, m model.Model) *strictModel {
-	return &strictModel{Model: m, t: t, has: map[*model.Update]bool{}}
+	return &strictModel{Model: m, t: t, has: map[*byte]*model.Update{}}
 }
 
 func (m *strictModel) Prepare(*model.Update) { m.prepared++ }
 
 func (m *strictModel) Apply(u *model.Update) model.Effect {
-	if m.applied++; m.has[u] {
+	if m.applied++; m.has[identity(u)] != nil {
 		m.t.Errorf("%v was applied twice", u.Dot)
 	}
 	effect := m.Model.Apply(u)
 	if !effect.Redundant {
-		m.has[u] = true
+		m.has[identity(u)] = u
 	}
 	for _, old := range effect.Superseded {
-		delete(m.has, old)
+		delete(m.has, identity(old))
 	}
 	return effect
 }
 
 func (m *strictModel) Discard(u *model.Update) {
-	if !m.has[u] {
+	own := m.has[identity(u)]
+	if own == nil {
 		m.t.Errorf("%v was discarded, but the model does not have it", u.Dot)
+		return
 	}
-	delete(m.has, u)
-	m.Model.Discard(u)
+	delete(m.has, identity(u))
+	m.Model.Discard(own)
 }
 
 func (m *strictModel) Expire(u *model.Update) {
-	if m.expired++; !m.has[u] {
+	if m.expired++; m.has[identity(u)] == nil {
 		m.t.Errorf("%v expired, but the model does not have it", u.Dot)
 	}
 }
@@ -61,13 +80,13 @@ func (m *strictModel) Expire(u *model.Update) {
 // wantRetained checks that the model has exactly the updates that e retains in a space.
 func (m *strictModel) wantRetained(e *engine.Engine, space string) {
 	m.t.Helper()
-	want := map[*model.Update]bool{}
+	want := map[*byte]*model.Update{}
 	for _, u := range e.RetainedAfter(clock.Dot{}, 1<<30) {
 		if u.Space == space {
-			want[u] = true
+			want[identity(u)] = u
 		}
 	}
-	if !maps.Equal(m.has, want) {
+	if !maps.EqualFunc(m.has, want, func(a, b *model.Update) bool { return a.Dot == b.Dot }) {
 		m.t.Errorf("the model has %d updates, which differ from the %d that are retained", len(m.has), len(want))
 	}
 	if err := e.Check(); err != nil {
@@ -137,10 +156,15 @@ func TestAttachWhileClusterChanges(t *testing.T) {
 			c.until(10*time.Minute, "the relay has pruned the deleter", func() bool { return c.relay.e.IsVanished(former) })
 		},
 	} {
-		for at := range 3 {
-			t.Run(fmt.Sprint(name, at), func(t *testing.T) {
+		for i := range 6 {
+			at, packs := i%3, i >= 3
+			t.Run(fmt.Sprint(name, at, packs), func(t *testing.T) {
 				t.Parallel()
-				w := newWorld(t, 1, 3, collecting)
+				cfg := collecting
+				if packs {
+					cfg.Packing = strictPacking{}
+				}
+				w := newWorld(t, 1, 3, cfg)
 				w.skipChecks = true // the world's oracle does not know the model
 				c := &cluster{w, w.nodes[0], w.nodes[2], map[string]string{}}
 				w.detach(c.relay)

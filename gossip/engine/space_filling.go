@@ -25,24 +25,24 @@ import (
 // would reappear. Updates with contexts are therefore applied oldest first. A superseded value that
 // arrives later is rejected by a shadow, as in an attached space; see [state.shadow].
 type filling struct {
-	model      model.Model
+	retainer
 	attachment *attachment
 	resumes    bool // an earlier model saw all the initial updates, and remove has not been called
 
-	backlog backlog // the waiting updates that the space had at the start
-	started bool    // backlog has been set; no update is applied before that
-	removed bool    // backlog may have updates that are no longer retained
+	backlog backlog            // the waiting updates that the space had at the start
+	started bool               // backlog has been set; no update is applied before that
+	removed map[clock.Dot]bool // updates that have left the log; backlog may still list them
 
-	late      map[*model.Update]bool // the waiting updates that have arrived since the start
-	lateByAge collect.Queue[source]  // late, ordered by timestamp; may include updates that are no longer retained
+	late      map[clock.Dot]bool    // the waiting updates that have arrived since the start
+	lateByAge collect.Queue[source] // late, ordered by timestamp; may include updates that are no longer retained
 
 	// These queues are merged into the state's queues when the model is complete, because a relayed
 	// space neither collects nor expires updates.
 	collectable, expiries collect.Queue[source]
 }
 
-func newFilling(m model.Model, resumes bool) *filling {
-	return &filling{model: m, attachment: new(attachment), resumes: resumes, late: map[*model.Update]bool{}}
+func newFilling(rt retainer, resumes bool) *filling {
+	return &filling{retainer: rt, attachment: new(attachment), resumes: resumes, removed: map[clock.Dot]bool{}, late: map[clock.Dot]bool{}}
 }
 
 // A backlog lists updates in the order in which a new model applies them.
@@ -72,12 +72,15 @@ func (b *backlog) compare(u, v *model.Update) int {
 }
 
 func (b *backlog) has(u *model.Update) bool {
-	i, ok := slices.BinarySearchFunc(b.updates, u, b.compare)
-	return ok && b.updates[i] == u
+	_, ok := slices.BinarySearchFunc(b.updates, u, b.compare)
+	return ok
 }
 
 // holds reports whether the model has u, a retained update of its space.
-func (f *filling) holds(u *model.Update) bool { return f.started && !f.late[u] && !f.backlog.has(u) }
+func (f *filling) holds(u *model.Update) bool {
+	inBacklog := !f.removed[u.Dot] && f.backlog.has(u)
+	return f.started && !f.late[u.Dot] && !inBacklog
+}
 
 // held returns the retained updates that the model has.
 func (f *filling) held(retained iter.Seq[*model.Update]) iter.Seq[*model.Update] {
@@ -96,8 +99,9 @@ func (f *filling) remove(u *model.Update) {
 	if f.holds(u) {
 		f.model.Discard(u)
 	}
-	delete(f.late, u)
-	f.removed, f.resumes = true, false
+	delete(f.late, u.Dot)
+	f.removed[u.Dot] = true
+	f.resumes = false
 }
 
 // addToFilling adds u, an update of r that has just entered the log, to the waiting updates of s. It
@@ -105,7 +109,7 @@ func (f *filling) remove(u *model.Update) {
 // completed.
 func (st *state) addToFilling(s *space, r *replica, u *model.Update) {
 	f := s.filling
-	f.late[u] = true
+	f.late[u.Dot] = true
 	f.lateByAge.Add(collect.Item[source]{Time: u.Time, Replica: source{r, f.attachment}, Version: u.Version}, func() int { return len(f.late) })
 	if f.started {
 		st.fill(s, 1)
@@ -126,8 +130,8 @@ func (st *state) fill(s *space, n int) (done bool) {
 			return false
 		case len(next) == 0, f.backlog.byTime && f.lateByAge.Len() > 0 && f.lateByAge.First().Time < next[0].Time:
 			item := f.lateByAge.Pop()
-			if en, ok := item.Replica.entry(item.Version); ok && f.late[en.Update] {
-				delete(f.late, en.Update)
+			if en, ok := item.Replica.entry(item.Version); ok && f.late[en.Update.Dot] {
+				delete(f.late, en.Update.Dot)
 				n -= st.applyToFilling(s, item.Replica.replica, en.Update)
 			}
 			continue
@@ -139,8 +143,10 @@ func (st *state) fill(s *space, n int) (done bool) {
 			}
 		}
 		f.backlog.updates, prepared = next[1:], prepared-1
-		if r := st.lookup(next[0].Replica); !f.removed || r.retains(next[0]) {
-			n -= st.applyToFilling(s, r, next[0])
+		u := next[0]
+		next[0] = nil // a packed copy may replace it
+		if !f.removed[u.Dot] {
+			n -= st.applyToFilling(s, st.lookup(u.Replica), u)
 		}
 	}
 }
@@ -149,7 +155,7 @@ func (st *state) fill(s *space, n int) (done bool) {
 // updates that u has superseded.
 func (st *state) applyToFilling(s *space, r *replica, u *model.Update) int {
 	f := s.filling
-	effect := f.model.Apply(u)
+	effect := f.applyRetained(&r.log, u)
 	for _, d := range effect.Superseded {
 		st.dropSuperseded(s, d, r, u)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -80,9 +81,9 @@ func (j *journal) touchFrom(r *replica, stored bounds) {
 	}
 }
 
-func (j *journal) add(u *model.Update) {
+func (j *journal) add(o *updates.Hashed) {
 	if j.on {
-		j.added = append(j.added, u)
+		j.added = append(j.added, o.Kept())
 	}
 }
 
@@ -184,7 +185,7 @@ func (st *state) takeChanges(life record.Life, addVoters func(c *record.Changes,
 	added, removed := c.Came[:0], c.Went[:0]
 	*c = record.Changes{Went: j.removed, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0], Reopened: j.exempted}
 	if len(j.removed) > 0 { // an update may have been added and removed, or removed and added again
-		j.added = slices.DeleteFunc(j.added, func(u *model.Update) bool { return !st.replicas[u.Replica].retains(u) })
+		j.added = st.stillRetained(j.added)
 	}
 	c.Came = j.added
 	for _, u := range c.Came {
@@ -254,13 +255,18 @@ func (st *state) spaceRecord(s *space) record.Space {
 	return record.Space{Name: s.name, Type: s.modelType, Modelled: st.hasModelState(s)}
 }
 
-// retains reports whether u is in the log. r may be nil.
-func (r *replica) retains(u *model.Update) bool {
-	if r == nil {
-		return false
+// stillRetained removes from added the updates that have left the log since they were added. If several have the
+// same dot, only the last can be retained.
+func (st *state) stillRetained(added []*model.Update) []*model.Update {
+	seen := make(map[clock.Dot]bool, len(added))
+	for i, u := range slices.Backward(added) {
+		if r := st.lookup(u.Replica); r == nil || !r.log.Has(u.Version) || seen[u.Dot] {
+			added[i] = nil
+		} else if i > 0 {
+			seen[u.Dot] = true
+		}
 	}
-	en, ok := r.log.Get(u.Version)
-	return ok && en.Update == u
+	return slices.DeleteFunc(added, func(u *model.Update) bool { return u == nil })
 }
 
 func (st *state) ownerRecord() *record.Owner {

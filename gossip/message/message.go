@@ -293,6 +293,8 @@ type Hashed struct {
 	// Member is the hash of the replica, version, and content. It is what the update adds to the
 	// hash of a set.
 	Member Hash
+	// Packed is a packed copy of Update, or nil.
+	Packed *model.Stored
 }
 
 // MaxSpan is the largest number of versions that one batch can cover.

@@ -350,7 +350,10 @@ type probe struct {
 }
 
 // Apply implements model.Model.
-func (p *probe) Apply(u *model.Update) model.Effect {
+func (p *probe) Apply(u *model.Update) model.Effect { return p.observe(u, p.Model.Apply) }
+
+// observe records an update, and passes it to the model through apply.
+func (p *probe) observe(u *model.Update, apply func(*model.Update) model.Effect) model.Effect {
 	p.node.observed.changed = true
 	r := p.checker.recordUpdate(p.node, u)
 	l := &p.node.observed.ledger
@@ -360,7 +363,7 @@ func (p *probe) Apply(u *model.Update) model.Effect {
 	if !r.IsTombstone() {
 		l.accepted = append(l.accepted, r)
 	}
-	return p.retained.apply(p.checker.history, p.Model, u, r)
+	return p.retained.apply(p.checker.history, apply, u, r)
 }
 
 // Discard implements model.Model.

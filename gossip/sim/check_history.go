@@ -174,8 +174,8 @@ func (s *updateSet) without(o *updateSet) []*record {
 }
 
 // apply applies u, whose record is r, to a model, and mirrors the effect in the set.
-func (s *updateSet) apply(h *history, m model.Model, u *model.Update, r *record) model.Effect {
-	effect := m.Apply(u)
+func (s *updateSet) apply(h *history, apply func(*model.Update) model.Effect, u *model.Update, r *record) model.Effect {
+	effect := apply(u)
 	if effect.Redundant {
 		return effect
 	}

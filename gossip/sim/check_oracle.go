@@ -50,7 +50,7 @@ func (o *oracle) advance(c *checker, v clock.Vector) {
 	for _, r := range c.scratch {
 		if i, ok := slices.BinarySearch(c.sim.spaces, r.Space); ok {
 			s := &o.spaces[i]
-			s.retained.apply(c.history, s.model, &r.Update, r)
+			s.retained.apply(c.history, s.model.Apply, &r.Update, r)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func (c *checker) checkRelayed(n *Node) {
 		}
 		for _, r := range relayed {
 			if r.Space == space {
-				s.retained.apply(c.history, s.model, &r.Update, r)
+				s.retained.apply(c.history, s.model.Apply, &r.Update, r)
 			}
 		}
 		c.checkSpace(n, &probe{Model: s.model, retained: s.retained}, i)

@@ -64,6 +64,10 @@ type Config struct {
 	// fails before its first one is complete then does not count toward the majority.
 	InitialSync bool
 
+	// Pack makes the nodes retain the updates of each [model.Map] in packed form, as a gossip.Node does, and
+	// also those of each [Register]. It does not change the course of a run.
+	Pack bool
+
 	// Knows reports whether membership tells the node at about peer. Use it to simulate separate
 	// clusters that connect only through [Node.Sync] or [Node.Follow]. By default, every node knows
 	// every other.

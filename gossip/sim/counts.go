@@ -23,6 +23,7 @@ const (
 	countDetected
 	countSkew
 	countAttach
+	countPacked
 	countCutOff
 	countLost
 	countDuplicate
@@ -138,6 +139,7 @@ var countNames = [numCounters]string{
 
 	// The checker applied one of the exceptions that gossip/design/simulator.md lists.
 	countExcusedWithdrawn:   "I3 exception: withdrawn update",
+	countPacked:             "update packed",
 	countExcusedStranded:    "I3 exception: stranded update",
 	countExcusedForgotten:   "I7 exception: forgotten delete",
 	countExcusedOrphan:      "I7 exception: orphaned delete",

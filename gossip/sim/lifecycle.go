@@ -56,6 +56,9 @@ func (s *Sim) newIncarnation(n *Node) error {
 		n.flow = newFlow(s, s.cfg.Flow(n.name))
 		cfg.Flow = n.flow
 	}
+	if s.cfg.Pack {
+		cfg.Packing = packing{s}
+	}
 	cfg.Clock = wallClock{n}
 	e, err := engine.New(n.Clock(), cfg)
 	if err != nil {

@@ -300,7 +300,10 @@ func (s *Sim) deliver(p *packet) {
 		horizon = n.engine.Horizon()
 	}
 	owned := m.CatchUp && p.message == nil // as in a real node, the engine takes over the updates of a catch-up
-	if owned {
+	if s.cfg.Pack && p.message == nil && m.Digest.Parts <= 1 {
+		takeBack := lendUpdates(n.engine, m)
+		defer takeBack()
+	} else if owned {
 		cloneUpdates(m)
 		n.engine.Intake().Own(m)
 	}

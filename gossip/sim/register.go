@@ -49,7 +49,11 @@ func (g *Register) Discard(u *model.Update) {
 }
 
 // Verify implements [model.Verifier].
-func (g *Register) Verify(u *model.Update) bool { return g.byKey[string(u.Key)] == u }
+func (g *Register) Verify(u *model.Update) bool {
+	own := g.byKey[string(u.Key)]
+	isSameRecord := own != nil && own.Dot == u.Dot && len(u.Key) > 0 && &own.Key[0] == &u.Key[0] // see Config.Pack
+	return own == u || isSameRecord
+}
 
 // Expire implements [model.Expirer]. It does nothing, because a Register does not hide expired
 // updates.

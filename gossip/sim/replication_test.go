@@ -176,7 +176,7 @@ func TestCorruptionIsRepaired(t *testing.T) {
 	for name, how := range map[string]engine.Corruption{"drop": engine.CorruptDrop, "flip": engine.CorruptFlip, "add": engine.CorruptAdd, "model": engine.CorruptModel} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for seed := range int64(4) {
+			for seed := range int64(8) {
 				testCorruption(t, seed, how)
 			}
 		})
@@ -187,7 +187,7 @@ func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	rng := rand.New(rand.NewSource(seed))
 	s := start(t, sim.Config{ // checking is off, because a corrupted node violates the invariants
 		Seed: seed, Nodes: 5, Check: sim.Off, Link: sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: 0.1},
-		Engine: engine.Config{Collect: seed%2 == 0, ReportInterval: time.Second},
+		Engine: engine.Config{Collect: seed%2 == 0, ReportInterval: time.Second}, Pack: seed >= 4,
 	})
 	for i := range 200 {
 		put(t, s, s.Nodes()[i%5], fmt.Sprint("k", i%150), fmt.Sprint("value ", i))

@@ -18,6 +18,8 @@ import (
 // swarmOptions selects a variant of the basic swarm. Setting unsafe or tamper makes it a mutant, by
 // disabling a rule in the engines or modifying messages in flight.
 type swarmOptions struct {
+	invertsPacking bool // packs updates only with the seeds that otherwise do not
+
 	unsafe engine.Unsafe
 	tamper func(to *sim.Node, m *engine.Message)
 	disk   *sim.Disk // if not nil, nodes store their state on disks
@@ -126,6 +128,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	s.drawFaults()
 	cfg := sim.Config{
 		Seed: seed, Engine: randomEngine(rng), Link: randomLink(rng), Tamper: opts.tamper, Models: s.models, Spaces: s.spacesOf,
+		Pack: (seed%3 != 0) != opts.invertsPacking,
 	}
 	if chance(rng, 100) {
 		cfg.Check = sim.Every

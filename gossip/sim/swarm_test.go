@@ -2,6 +2,7 @@ package sim_test
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"hash/fnv"
@@ -35,7 +36,7 @@ var requiredEvents = []string{
 	"cleaning asked for", "cleaning granted", "cleaning refused", "horizon rebased",
 	"zones", "update crossed zones", "limited bandwidth", "message waited for bandwidth", "message dropped from a full queue",
 	"links", "live update applied", "live message with a gap", "link broke with updates under way", "prune", "graft",
-	"replica revived", "relayed update trimmed", "update reissued", "handoff done", "handoff abandoned",
+	"update packed", "replica revived", "relayed update trimmed", "update reissued", "handoff done", "handoff abandoned",
 	"report", "tombstone collected", "dead update removed", "retire", "false retirement", "replica vanished", "node began anew", "collection held back by a dirty member", "return with unpublished writes", "horizon given up", "agreement", "agreement within I10", "all clean at the end",
 }
 
@@ -44,6 +45,23 @@ var requiredEvents = []string{
 func TestSwarm(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "seeds", *seeds, swarmOptions{strands: true}.run).expect(t, 200, requiredEvents...)
+}
+
+// Nodes send exactly the same messages whether or not they pack updates.
+func TestPackingChangesNoMessage(t *testing.T) {
+	t.Parallel()
+	result := eachSeed(t, "seeds", *seeds, func(seed int64, _ io.Writer) (*swarm, error) {
+		usual, inverted := fnv.New64a(), fnv.New64a()
+		if _, err := (swarmOptions{invertsPacking: true}).run(seed, inverted); err != nil {
+			return nil, err
+		}
+		s, err := swarmOptions{}.run(seed, usual)
+		if err == nil && usual.Sum64() != inverted.Sum64() {
+			err = errors.New("the traces differ")
+		}
+		return s, err
+	})
+	result.expect(t, 5, "update packed")
 }
 
 // scenario runs the swarm for a seed. If trace is not nil, it receives the trace.

@@ -81,7 +81,7 @@ func markSetFields(seen map[string]bool, v reflect.Value) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			name := v.Type().String() + "." + v.Type().Field(i).Name
-			if name == "message.Batch.Hashed" || name == "model.Update.shared" || name == "clock.dotList._" {
+			if name == "message.Batch.Hashed" || name == "model.Update.shared" || name == "model.Update.lent" || name == "clock.dotList._" {
 				continue // only the receiver sets them
 			}
 			seen[name] = seen[name] || !v.Field(i).IsZero()

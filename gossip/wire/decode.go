@@ -514,6 +514,9 @@ func (r *reader) updates(out []*model.Update, replica clock.Replica, from, throu
 		if r.err != nil {
 			break
 		}
+		if r.lends {
+			slab[i].Lend()
+		}
 		out = append(out, &slab[i])
 	}
 	return out

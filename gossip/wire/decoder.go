@@ -10,6 +10,7 @@ import (
 // concurrent use.
 type Decoder struct {
 	codec   *Codec
+	lends   bool
 	message *message.Message // the last message
 	slab    slab
 	used    int             // slab entries used by the last message; the rest are zero
@@ -24,6 +25,14 @@ type Decoder struct {
 // Decoder returns a new decoder for messages of the codec's cluster.
 func (c *Codec) Decoder() *Decoder { return &Decoder{codec: c, message: new(message.Message)} }
 
+// LendingDecoder is like [Codec.Decoder], but the result also reuses the updates of a catch-up. It marks all
+// updates with [model.Update.Lend], so that the engine copies each just once, in the form that it needs.
+func (c *Codec) LendingDecoder() *Decoder {
+	d := c.Decoder()
+	d.lends = true
+	return d
+}
+
 // Decode is like [Codec.Decode], but the message, its updates, and its slices of updates are valid
 // only until the next call to Decode or Forget. The same applies to signed values, and to keys that
 // were sent without a prefix. Other keys and values alias b. There are two exceptions:
@@ -33,7 +42,10 @@ func (c *Codec) Decoder() *Decoder { return &Decoder{codec: c, message: new(mess
 //     (see the engine's Intake). The slices that hold them are still reused.
 func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	d.Forget()
-	r := reader{b: b, slab: d.slab, cloneCatchUp: true, cloned: d.cloned, values: d.values, replicas: d.replicas, spaces: d.spaces}
+	r := reader{
+		b: b, slab: d.slab, lends: d.lends, cloneCatchUp: !d.lends,
+		cloned: d.cloned, values: d.values, replicas: d.replicas, spaces: d.spaces,
+	}
 	m, err := d.codec.decode(&r, d.message)
 	d.used = len(d.slab.updates) - len(r.slab.updates)
 	d.cloned = r.cloned

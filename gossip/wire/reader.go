@@ -21,6 +21,7 @@ type reader struct {
 
 	format       message.Format
 	slab         slab
+	lends        bool            // see Codec.LendingDecoder
 	cloneCatchUp bool            // the caller wants to own the updates of a catch-up PUSH
 	clone        bool            // cloneCatchUp is set and this message is such a PUSH
 	cloned       []*model.Update // the updates cloned so far

@@ -57,6 +57,10 @@ type decodeBuffer struct {
 	intake  *engine.Intake
 }
 
+func (r *Receiver) newBuffer() *decodeBuffer {
+	return &decodeBuffer{r.Codec.LendingDecoder(), r.NewIntake()}
+}
+
 // decoded is a packet with its message, or with the error that rejected it.
 type decoded struct {
 	packet  transport.Packet
@@ -89,32 +93,37 @@ func packets(t transport.Transport) iter.Seq[transport.Packet] {
 // following ones are decoded and their updates hashed. A small message is applied on the decoding
 // goroutine, unless earlier ones are still queued.
 func (r *Receiver) Receive(src Source) {
-	free := make(chan *decodeBuffer, MaxInFlight)
-	for range MaxInFlight {
-		free <- &decodeBuffer{r.Codec.Decoder(), r.NewIntake()}
-	}
+	// Small messages reuse one buffer, which stays in the processor's cache. The other buffers grow large, so a
+	// pool frees them after a transfer.
+	small := r.newBuffer()
+	var spare sync.Pool
 	finish := func(d decoded) {
 		r.apply(d)
 		if src.Done != nil {
 			src.Done(d.err)
 		}
+		if d.buffer != small {
+			spare.Put(d.buffer)
+		}
 	}
 
-	queue := make(chan decoded, MaxInFlight)
+	queue := make(chan decoded, MaxInFlight-2) // each goroutine holds another message
 	var queued atomic.Int64 // includes the message that is being applied
 	var applier sync.WaitGroup
 	applier.Go(func() {
 		for d := range queue {
 			finish(d)
-			free <- d.buffer
 			queued.Add(-1)
 		}
 	})
 	filter := r.NewFilter()
-	var buf *decodeBuffer // small messages reuse one buffer, which stays in the processor's cache
 	for p := range src.Packets {
+		buf := small
+		if len(p.Bytes) >= largeMessage || queued.Load() > 0 {
+			buf, _ = spare.Get().(*decodeBuffer)
+		}
 		if buf == nil {
-			buf = <-free
+			buf = r.newBuffer()
 		}
 		d := decode(p, buf, src.Check, filter)
 		// With one core, queuing adds no parallelism, and the message may leave the processor's cache while it waits.
@@ -124,7 +133,6 @@ func (r *Receiver) Receive(src Source) {
 		} else {
 			queued.Add(1)
 			queue <- d
-			buf = nil
 		}
 	}
 	close(queue)

@@ -30,9 +30,11 @@ type Config struct {
 type Packer struct {
 	Config
 
-	avgSize float64 // the moving average of an update's encoded size, or 0 if unknown
-	sent    uint64
-	pool    slicePool
+	avgSize  float64 // the moving average of an update's encoded size, or 0 if unknown
+	sent     uint64
+	pool     slicePool
+	lent     updates.Pool
+	recycled bool // see Trim
 }
 
 // defaultUpdateSize is the assumed size of an update, in bytes, until one has been measured.
@@ -155,7 +157,7 @@ func (p *Builder) run(t *turn, limit int) bool {
 	}
 	before := *p
 	b := p.moveToEnd(t, limit)
-	for en := range t.Log.After(t.sent) {
+	for en := range t.Log.Lend(t.sent, &p.packer.lent) {
 		if en.Update.Version > t.end() {
 			break
 		}
@@ -317,11 +319,22 @@ func (s *slicePool) get(n int) []*model.Update {
 	return make([]*model.Update, 0, n)
 }
 
+// Trim frees the recycled memory, unless a message has been recycled since the last call.
+func (p *Packer) Trim() {
+	if !p.recycled {
+		p.pool = nil
+		p.lent = updates.Pool{}
+	}
+	p.recycled = false
+}
+
 // Reuse recycles the memory of a message that Fill or Finish has filled. The message must not be
 // used afterward. Calling Reuse is optional.
 func (p *Packer) Reuse(m *message.Message) {
+	p.recycled = true
 	for i := range m.Batches {
 		b := &m.Batches[i]
+		p.lent.Return(b.Updates)
 		if cap(b.Updates) >= minPooledCap && cap(b.Updates) <= maxPooledCap && len(p.pool) < maxPooled {
 			clear(b.Updates[:cap(b.Updates)]) // the batch may have been cut
 			p.pool = append(p.pool, b.Updates[:0])

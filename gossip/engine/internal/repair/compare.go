@@ -38,7 +38,7 @@ type Comparer struct {
 func (c *Comparer) hashOf(r *Replica, from, through clock.Version) (sum message.Hash, n int) {
 	for part := range r.Log.Segments(from, through, c.Hasher) {
 		sum = sum.Plus(part.Sums.Of(c.Space))
-		n += len(part.Entries)
+		n += part.Len
 	}
 	return sum, n
 }
@@ -98,7 +98,7 @@ func (c *Comparer) split(parts []message.ReplicaHash, r *Replica, from, through 
 	part, left := message.ReplicaHash{Replica: r.ID, From: from, Floor: r.Floor}, (n+fanout-1)/fanout
 	seen := 0
 	for segment := range r.Log.Segments(from, through, c.Hasher) {
-		seen += len(segment.Entries)
+		seen += segment.Len
 		wouldBeWhole := part.From == from && seen == n // not the first segment, because n exceeds a chunk
 		if left <= 0 || wouldBeWhole {
 			parts = append(parts, part)
@@ -106,7 +106,7 @@ func (c *Comparer) split(parts []message.ReplicaHash, r *Replica, from, through 
 		}
 		part.Hash = part.Hash.Plus(segment.Sums.Of(c.Space))
 		part.Through = segment.Last
-		left -= len(segment.Entries)
+		left -= segment.Len
 	}
 	part.Through = through
 	return append(parts, part)

@@ -15,22 +15,23 @@ const ChunkLen = 255
 // chunks holds updates in version order. Finding, removing, or inserting a version takes O(log n)
 // and a bounded move. Appending takes O(1), and iterating over k updates O(log n + k).
 type chunks struct {
-	list  []chunk // none empty; versions ascend within and across
-	count int
+	list    []chunk // none empty; versions ascend within and across
+	count   int
+	origins origins
 }
 
 // A chunk holds consecutive entries of a log. It keeps copies of their first and last versions,
 // because reading an update usually misses the cache.
 type chunk struct {
-	entries     []Entry
+	entries     []slot
 	sums        Sums
 	first, last clock.Version
 	shared      bool // a Snapshot may refer to the entries, so they can only be appended to
 }
 
 // newChunk returns a chunk with the given capacity and one entry.
-func newChunk(o Hashed, capacity int) chunk {
-	c := chunk{entries: append(make([]Entry, 0, capacity), o.Entry), first: o.Update.Version, last: o.Update.Version}
+func newChunk(o *Hashed, s slot, capacity int) chunk {
+	c := chunk{entries: append(make([]slot, 0, capacity), s), first: o.Update.Version, last: o.Update.Version}
 	c.sums.add(o)
 	return c
 }
@@ -79,10 +80,10 @@ func (l *chunks) locate(u *model.Update) (i, j int, ok bool) {
 	n := len(c.entries)
 	guess := int(float64(n-1) * float64(u.Version-c.first) / float64(max(c.last-c.first, 1)))
 	for up, down := guess, guess-1; up < n || down >= 0; up, down = up+1, down-1 {
-		if up < n && c.entries[up].Update == u {
+		if up < n && c.entries[up].stored.Backs(u) {
 			return i, up, true
 		}
-		if down >= 0 && c.entries[down].Update == u {
+		if down >= 0 && c.entries[down].stored.Backs(u) {
 			return i, down, true
 		}
 	}
@@ -110,7 +111,7 @@ func (c *chunk) search(version clock.Version) (int, bool) {
 			mid = i - 1 + int(float64(j-i+1)*float64(version-low)/float64(high-low))
 			mid = max(i, min(mid, j-1))
 		}
-		switch v := c.entries[mid].Update.Version; {
+		switch v := c.entries[mid].stored.Version(); {
 		case v < version:
 			i, low = mid+1, v
 		case v > version:
@@ -123,19 +124,20 @@ func (c *chunk) search(version clock.Version) (int, bool) {
 }
 
 // insert adds an update whose version is not retained.
-func (l *chunks) insert(o Hashed, h *Hasher) {
+func (l *chunks) insert(o *Hashed, h *Hasher) {
+	s := l.origins.slotOf(o)
 	version := o.Update.Version
 	l.count++
 	if len(l.list) == 0 {
-		l.list = []chunk{newChunk(o, 4)}
+		l.list = []chunk{newChunk(o, s, 4)}
 		return
 	}
 	if c := &l.list[len(l.list)-1]; c.last < version {
 		if len(c.entries) == ChunkLen { // a replica that has filled one chunk is likely to fill another
-			l.list = append(l.list, newChunk(o, ChunkLen))
+			l.list = append(l.list, newChunk(o, s, ChunkLen))
 			return
 		}
-		c.entries, c.last = append(c.entries, o.Entry), version
+		c.entries, c.last = append(c.entries, s), version
 		c.sums.add(o)
 		return
 	}
@@ -148,7 +150,7 @@ func (l *chunks) insert(o Hashed, h *Hasher) {
 		}
 	}
 	c := &l.list[i]
-	c.entries = slices.Insert(c.entries, j, o.Entry)
+	c.entries = slices.Insert(c.entries, j, s)
 	c.first, c.last = min(c.first, version), max(c.last, version)
 	c.sums.add(o)
 }
@@ -156,21 +158,24 @@ func (l *chunks) insert(o Hashed, h *Hasher) {
 // split moves the second half of chunk i, which is full and not shared, to a new chunk.
 func (l *chunks) split(i int, h *Hasher) {
 	c := &l.list[i]
-	half := chunk{entries: slices.Clone(c.entries[ChunkLen/2:]), first: c.entries[ChunkLen/2].Update.Version, last: c.last}
+	half := chunk{entries: slices.Clone(c.entries[ChunkLen/2:]), first: c.entries[ChunkLen/2].stored.Version(), last: c.last}
 	for _, en := range half.entries {
-		o := h.HashEntry(en)
-		c.sums.remove(o)
-		half.sums.add(o)
+		o := h.HashEntry(l.origins.entry(en, nil))
+		c.sums.remove(&o)
+		half.sums.add(&o)
 	}
 	clear(c.entries[ChunkLen/2:])
-	c.entries, c.last = c.entries[:ChunkLen/2], c.entries[ChunkLen/2-1].Update.Version
+	c.entries, c.last = c.entries[:ChunkLen/2], c.entries[ChunkLen/2-1].stored.Version()
 	l.list = slices.Insert(l.list, i+1, half)
 }
 
-// removeAt drops entry j of chunk i and returns it.
-func (l *chunks) removeAt(i, j int, h *Hasher) Hashed {
+// at returns entry j of chunk i.
+func (l *chunks) at(i, j int) Entry { return l.origins.entry(l.list[i].entries[j], nil) }
+
+// removeAt drops entry j of chunk i, whose update is u, and returns it.
+func (l *chunks) removeAt(i, j int, u *model.Update, h *Hasher) Hashed {
 	c := &l.list[i]
-	o := h.HashEntry(c.entries[j])
+	o := h.HashEntry(Entry{u, c.entries[j].content})
 	l.count--
 	if len(c.entries) == 1 {
 		l.list = Shrink(slices.Delete(l.list, i, i+1))
@@ -178,12 +183,12 @@ func (l *chunks) removeAt(i, j int, h *Hasher) Hashed {
 	}
 	c.unshare()
 	c.entries = Shrink(without(c.entries, j))
-	c.sums.remove(o)
+	c.sums.remove(&o)
 	switch j {
 	case 0:
-		c.first = c.entries[0].Update.Version
+		c.first = c.entries[0].stored.Version()
 	case len(c.entries):
-		c.last = c.entries[j-1].Update.Version
+		c.last = c.entries[j-1].stored.Version()
 	}
 	if len(c.entries) < ChunkLen/2 { // otherwise neither pair is small enough
 		l.merge(i)
@@ -194,12 +199,12 @@ func (l *chunks) removeAt(i, j int, h *Hasher) Hashed {
 
 // without removes entry j in place, by moving the shorter side. Superseded updates are usually the
 // oldest.
-func without(c []Entry, j int) []Entry {
+func without(c []slot, j int) []slot {
 	if j >= len(c)/2 {
 		return slices.Delete(c, j, j+1)
 	}
 	copy(c[1:j+1], c[:j])
-	c[0] = Entry{}
+	c[0] = slot{}
 	return c[1:]
 }
 
@@ -256,7 +261,7 @@ func (l *chunks) nextHole(version clock.Version) clock.Version {
 			continue
 		}
 		for _, en := range rest {
-			if en.Update.Version != version+1 {
+			if en.stored.Version() != version+1 {
 				break
 			}
 			version++

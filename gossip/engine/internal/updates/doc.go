@@ -7,6 +7,9 @@
 // therefore compare large logs without visiting every update ([Log.Segments]), and a node can find
 // the updates of one space ([Log.SnapshotOf]). A [Snapshot] shares chunks with the log until they change.
 //
+// A log may hold an update in packed form, and then returns a new *model.Update for it each time. Callers
+// therefore identify updates by their dots, and never by their addresses.
+//
 // A [Hasher] computes two hashes for each update. The content hash detects damage and forks. The
 // other covers the replica, version, and content, and is added to the sums. All nodes must compute
 // the same hashes, so they are part of the wire format. See gossip/design/wire-format.md.

@@ -131,16 +131,20 @@ func appendSized[T string | []byte](b []byte, s T) []byte {
 // Hashed is an update that the engine may retain, with both of its hashes.
 type Hashed struct {
 	Entry
-	Member message.Hash // the value that it adds to sums
+	Member message.Hash  // the value that it adds to sums
+	Packed *model.Stored // if not nil, the copy to retain instead of Update
 }
 
-// FromBatch returns update i of a batch, with its hashes. It copies the update, unless the batch
-// was hashed in advance and so belongs to the engine.
+// FromBatch returns update i of a batch, with its hashes. It copies the update, unless that is lent,
+// or the batch was hashed in advance and so belongs to the engine.
 func (h *Hasher) FromBatch(b *message.Batch, i int) Hashed {
 	u := b.Updates[i]
 	if i < len(b.Hashed) && b.Hashed[i].Update == u {
 		h := &b.Hashed[i]
-		return Hashed{Entry{u, h.Content}, h.Member}
+		return Hashed{Entry{u, h.Content}, h.Member, h.Packed}
+	}
+	if u.IsLent() {
+		return h.Hash(u)
 	}
 	return h.Hash(u.Clone())
 }
@@ -149,7 +153,9 @@ func (h *Hasher) FromBatch(b *message.Batch, i int) Hashed {
 func (h *Hasher) Hash(u *model.Update) Hashed { return h.HashEntry(Entry{u, h.Content(u)}) }
 
 // HashEntry returns an entry with its member hash.
-func (h *Hasher) HashEntry(en Entry) Hashed { return Hashed{en, h.Member(en.Update.Dot, en.Content)} }
+func (h *Hasher) HashEntry(en Entry) Hashed {
+	return Hashed{Entry: en, Member: h.Member(en.Update.Dot, en.Content)}
+}
 
 // IsDamaged reports whether an update no longer matches its content hash.
 func (h *Hasher) IsDamaged(en Entry) bool { return h.Content(en.Update) != en.Content }

@@ -42,9 +42,9 @@ func (l *Log) countSingle(version clock.Version) int {
 func (l *Log) Get(version clock.Version) (Entry, bool) {
 	if l.chunks != nil {
 		if i, j, ok := l.chunks.find(version); ok {
-			return l.chunks.list[i].entries[j], true
+			return l.chunks.at(i, j), true
 		}
-	} else if u := l.single.Update; u != nil && u.Version == version {
+	} else if l.Has(version) {
 		return l.single, true
 	}
 	return Entry{}, false
@@ -52,7 +52,10 @@ func (l *Log) Get(version clock.Version) (Entry, bool) {
 
 // Has reports whether a version is retained.
 func (l *Log) Has(version clock.Version) bool {
-	_, ok := l.Get(version)
+	if l.chunks == nil {
+		return l.single.Update != nil && l.single.Update.Version == version
+	}
+	_, _, ok := l.chunks.find(version)
 	return ok
 }
 
@@ -61,14 +64,30 @@ func (l *Log) Insert(o Hashed, h *Hasher) {
 	switch {
 	case l.chunks != nil:
 	case l.single.Update == nil:
-		l.single = o.Entry
+		l.single = Entry{o.Kept(), o.Content}
 		return
 	default:
 		l.chunks = new(chunks)
-		l.chunks.insert(h.HashEntry(l.single), h)
+		l.chunks.insert(new(h.HashEntry(l.single)), h)
 		l.single = Entry{}
 	}
-	l.chunks.insert(o, h)
+	l.chunks.insert(&o, h)
+}
+
+// Convert makes the log hold a retained update in the form that o has. It ignores the hashes of o.
+func (l *Log) Convert(o *Hashed) {
+	if l.chunks == nil {
+		l.single.Update = o.Kept()
+		return
+	}
+	if o.Packed == nil && len(l.chunks.origins) == 0 {
+		return
+	}
+	if i, j, ok := l.chunks.locate(o.Update); ok {
+		c := &l.chunks.list[i]
+		c.unshare()
+		c.entries[j].stored = l.chunks.origins.slotOf(o).stored
+	}
 }
 
 // Remove drops the update with this version and returns it.
@@ -82,7 +101,7 @@ func (l *Log) Remove(version clock.Version, h *Hasher) (Hashed, bool) {
 		return h.HashEntry(en), true
 	}
 	if i, j, ok := l.chunks.find(version); ok {
-		return l.removeAt(i, j, h), true
+		return l.removeAt(i, j, l.chunks.at(i, j).Update, h), true
 	}
 	return Hashed{}, false
 }
@@ -92,14 +111,14 @@ func (l *Log) Remove(version clock.Version, h *Hasher) (Hashed, bool) {
 func (l *Log) RemoveUpdate(u *model.Update, h *Hasher) (Hashed, bool) {
 	if l.chunks != nil {
 		if i, j, ok := l.chunks.locate(u); ok {
-			return l.removeAt(i, j, h), true
+			return l.removeAt(i, j, u, h), true
 		}
 	}
 	return l.Remove(u.Version, h)
 }
 
-func (l *Log) removeAt(i, j int, h *Hasher) Hashed {
-	o := l.chunks.removeAt(i, j, h)
+func (l *Log) removeAt(i, j int, u *model.Update, h *Hasher) Hashed {
+	o := l.chunks.removeAt(i, j, u, h)
 	if l.chunks.count == 0 {
 		l.chunks = nil
 	}
@@ -108,7 +127,10 @@ func (l *Log) removeAt(i, j int, h *Hasher) Hashed {
 
 // After iterates over the entries with a larger version, in order. The log
 // must not change meanwhile.
-func (l *Log) After(version clock.Version) iter.Seq[Entry] {
+func (l *Log) After(version clock.Version) iter.Seq[Entry] { return l.Lend(version, nil) }
+
+// Lend is like After, but unpacks updates into the memory of a pool.
+func (l *Log) Lend(version clock.Version, pool *Pool) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		if l.chunks == nil {
 			if l.countSingle(version) > 0 {
@@ -119,7 +141,7 @@ func (l *Log) After(version clock.Version) iter.Seq[Entry] {
 		i, j := l.chunks.above(version)
 		for ; i < len(l.chunks.list); i, j = i+1, 0 {
 			for _, e := range l.chunks.list[i].entries[j:] {
-				if !yield(e) {
+				if !yield(l.chunks.origins.entry(e, pool)) {
 					return
 				}
 			}
@@ -149,7 +171,7 @@ func (l *Log) Peek(version clock.Version, n int, prefix []*model.Update) []*mode
 func (l *Log) Next(version clock.Version) *model.Update {
 	if l.chunks != nil {
 		if i, j := l.chunks.above(version); i < len(l.chunks.list) {
-			return l.chunks.list[i].entries[j].Update
+			return l.chunks.at(i, j).Update
 		}
 	} else if l.countSingle(version) > 0 {
 		return l.single.Update
@@ -182,7 +204,7 @@ func (l *Log) Latest() *model.Update {
 		return l.single.Update
 	}
 	c := l.chunks.list[len(l.chunks.list)-1].entries
-	return c[len(c)-1].Update
+	return l.chunks.origins.entry(c[len(c)-1], nil).Update
 }
 
 // Check returns an error if the log is not valid for a replica whose vector entry is known.
@@ -207,7 +229,7 @@ func (l *Log) Check(id clock.Replica, known clock.Version) error {
 	}
 	if l.chunks != nil {
 		for _, c := range l.chunks.list {
-			if first, last := c.entries[0].Update.Version, c.entries[len(c.entries)-1].Update.Version; c.first != first || c.last != last {
+			if first, last := c.entries[0].stored.Version(), c.entries[len(c.entries)-1].stored.Version(); c.first != first || c.last != last {
 				return fmt.Errorf("engine: versions %d to %d of %v are indexed as %d to %d", first, last, id, c.first, c.last)
 			}
 		}
@@ -221,8 +243,8 @@ func (l *Log) CheckSums(id clock.Replica, h *Hasher) error {
 		return nil
 	}
 	for _, c := range l.chunks.list {
-		if !slices.Equal(c.sums, h.sumsOf(c.entries)) {
-			return fmt.Errorf("engine: updates of %v from version %d on have the wrong checksum", id, c.entries[0].Update.Version)
+		if !slices.Equal(c.sums, l.chunks.origins.sumsOf(c.entries, h)) {
+			return fmt.Errorf("engine: updates of %v from version %d on have the wrong checksum", id, c.entries[0].stored.Version())
 		}
 	}
 	return nil

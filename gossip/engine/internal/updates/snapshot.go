@@ -11,17 +11,19 @@ import (
 // with the log, which copies a chunk before changing it. It may be read while the log changes, also
 // from another goroutine.
 type Snapshot struct {
-	parts [][]Entry // none empty
+	parts   [][]slot // none empty
+	origins origins
 }
 
 // Snapshot returns the entries with a larger version. It takes O(log n + chunks).
 func (l *Log) Snapshot(version clock.Version) (s Snapshot) {
 	if l.chunks == nil {
 		if l.countSingle(version) > 0 {
-			s.parts = [][]Entry{{l.single}}
+			s.parts = [][]slot{{{l.single.Update.Stored(), l.single.Content}}}
 		}
 		return s
 	}
+	s.origins = l.chunks.origins
 	for i, j := l.chunks.above(version); i < len(l.chunks.list); i, j = i+1, 0 {
 		s.add(&l.chunks.list[i], j)
 	}
@@ -33,10 +35,11 @@ func (l *Log) Snapshot(version clock.Version) (s Snapshot) {
 func (l *Log) SnapshotOf(space string) (s Snapshot) {
 	if l.chunks == nil {
 		if u := l.single.Update; u != nil && u.Space == space {
-			s.parts = [][]Entry{{l.single}}
+			s.parts = [][]slot{{{l.single.Update.Stored(), l.single.Content}}}
 		}
 		return s
 	}
+	s.origins = l.chunks.origins
 	for i := range l.chunks.list {
 		c := &l.chunks.list[i]
 		if _, ok := c.sums.search(space); ok {
@@ -58,13 +61,13 @@ func (s Snapshot) IsEmpty() bool { return len(s.parts) == 0 }
 // After iterates over the entries with a larger version, in order.
 func (s Snapshot) After(version clock.Version) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
-		i := sort.Search(len(s.parts), func(i int) bool { return s.parts[i][len(s.parts[i])-1].Update.Version > version })
+		i := sort.Search(len(s.parts), func(i int) bool { return s.parts[i][len(s.parts[i])-1].stored.Version() > version })
 		for n, part := range s.parts[i:] {
 			if n == 0 {
-				part = part[sort.Search(len(part), func(j int) bool { return part[j].Update.Version > version }):]
+				part = part[sort.Search(len(part), func(j int) bool { return part[j].stored.Version() > version }):]
 			}
 			for _, en := range part {
-				if !yield(en) {
+				if !yield(s.origins.entry(en, nil)) {
 					return
 				}
 			}

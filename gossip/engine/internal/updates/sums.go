@@ -32,7 +32,7 @@ func (s Sums) only(space string) *spaceSum {
 	return nil
 }
 
-func (s *Sums) add(o Hashed) {
+func (s *Sums) add(o *Hashed) {
 	if sum := s.only(o.Update.Space); sum != nil {
 		sum.hash, sum.count = sum.hash.Plus(o.Member), sum.count+1
 		return
@@ -51,7 +51,7 @@ func (s *Sums) include(more spaceSum) {
 	sum.hash, sum.count = sum.hash.Plus(more.hash), sum.count+more.count
 }
 
-func (s *Sums) remove(o Hashed) {
+func (s *Sums) remove(o *Hashed) {
 	if sum := s.only(o.Update.Space); sum != nil && sum.count > 1 {
 		sum.hash, sum.count = sum.hash.Minus(o.Member), sum.count-1
 	} else if i, ok := s.search(o.Update.Space); ok {
@@ -73,19 +73,19 @@ func (s Sums) Of(space string) message.Hash {
 }
 
 // sumsOf computes the sums of some entries.
-func (h *Hasher) sumsOf(entries []Entry) Sums {
+func (all origins) sumsOf(entries []slot, h *Hasher) Sums {
 	s := make(Sums, 0, 1)
 	for _, en := range entries {
-		s.add(h.HashEntry(en))
+		s.add(new(h.HashEntry(all.entry(en, nil))))
 	}
 	return s
 }
 
 // A Segment is the part of one chunk that lies in a range of versions.
 type Segment struct {
-	Entries []Entry
-	Sums    Sums          // of Entries
-	Last    clock.Version // of the last entry
+	Len  int           // the number of entries
+	Sums Sums          // of the entries
+	Last clock.Version // of the last entry
 }
 
 // Segments iterates over the updates in (from, through]. For whole chunks it uses the stored sums,
@@ -94,8 +94,9 @@ func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment]
 	return func(yield func(Segment) bool) {
 		if l.chunks == nil {
 			if l.countSingle(from) > l.countSingle(through) {
-				all := []Entry{l.single}
-				yield(Segment{all, h.sumsOf(all), l.single.Update.Version})
+				var sums Sums
+				sums.add(new(h.HashEntry(l.single)))
+				yield(Segment{1, sums, l.single.Update.Version})
 			}
 			return
 		}
@@ -107,9 +108,10 @@ func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment]
 			if i == last {
 				all = all[:end]
 			}
-			s := Segment{all[begin:], c.sums, c.last}
+			s := Segment{len(all) - begin, c.sums, c.last}
 			if begin > 0 || i == last {
-				s.Sums, s.Last = h.sumsOf(s.Entries), all[len(all)-1].Update.Version
+				s.Sums = l.chunks.origins.sumsOf(all[begin:], h)
+				s.Last = all[len(all)-1].stored.Version()
 			}
 			if !yield(s) {
 				return

@@ -130,6 +130,7 @@ var allowedImports = map[string][]string{
 	"gossip/wire":                    {"clock", "gossip/message", "model"},
 	"model":                          {"clock"},
 	"model/internal/index":           {},
+	"model/internal/packed":          {},
 	"model/internal/sequence":        {},
 	"model/internal/testhost":        {"clock", "model"},
 	"model/internal/value":           {},

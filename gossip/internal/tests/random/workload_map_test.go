@@ -76,8 +76,16 @@ func writePair(ctx context.Context, m *model.Map[int], e *edit) error {
 	e.overwrite(pairFirst)
 	id := e.add(pairFirst).id
 	return m.Edit(ctx, func(tx *model.MapEdit[int]) error {
+		mustBePacked(m, pairFirst)
 		return errors.Join(tx.Set(pairFirst, id), tx.Set(pairSecond, id))
 	})
+}
+
+// mustBePacked checks that these tests cover packed updates, which Find unpacks anew each time. The node is locked.
+func mustBePacked(m *model.Map[int], key string) {
+	if u := m.Find([]byte(key)); u != nil && u.ProofSize() == 0 && u == m.Find([]byte(key)) {
+		panic(fmt.Sprintf("%v is not packed", u.Dot))
+	}
 }
 
 func (l *mapLoad) handle() model.Handle                     { return &l.m }

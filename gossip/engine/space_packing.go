@@ -1,0 +1,65 @@
+package engine
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Packing selects the models whose updates an engine retains in packed form; see [model.Stored].
+type Packing interface {
+	// ApplierOf returns the function to call instead of m.Apply for a packed update, or nil if m needs
+	// ordinary updates. The function must not retain u.
+	ApplierOf(m model.Model) func(u *model.Update, packed *model.Stored) model.Effect
+}
+
+// A retainer passes updates to a model, in the form in which the model and the log then share them.
+// The zero value serves a space without a model, and cannot apply updates.
+type retainer struct {
+	model       model.Model
+	applyPacked func(*model.Update, *model.Stored) model.Effect // may be nil
+	packer      model.Packer
+}
+
+func newRetainer(m model.Model, packing Packing) retainer {
+	if packing == nil {
+		return retainer{model: m}
+	}
+	return retainer{model: m, applyPacked: packing.ApplierOf(m)}
+}
+
+// newUpdate is like [model.Draft.Update]. If d is the only draft of its write, the result may be lent until the next write.
+func (rt *retainer) newUpdate(d *model.Draft, isOnly bool, dot clock.Dot, at clock.Timestamp, space string) *model.Update {
+	if isOnly && rt.applyPacked != nil {
+		return rt.packer.Lend(d, dot, at, space)
+	}
+	return d.Update(dot, at, space)
+}
+
+// prepare makes o ready to be retained. Afterward, o.Update can be lent only if o has a packed copy.
+func (rt *retainer) prepare(o *updates.Hashed) {
+	if rt.applyPacked == nil {
+		o.Packed = nil // the model may have changed since an Intake packed the update
+	} else if o.Packed == nil {
+		o.Packed = rt.packer.Pack(o.Update)
+	}
+	if o.Packed == nil {
+		o.Update = o.Update.Keep()
+	}
+}
+
+// apply applies a prepared update to the model.
+func (rt *retainer) apply(o *updates.Hashed) model.Effect {
+	if o.Packed != nil {
+		return rt.applyPacked(o.Update, o.Packed)
+	}
+	return rt.model.Apply(o.Update)
+}
+
+// applyRetained applies an update that is already in a log.
+func (rt *retainer) applyRetained(log *updates.Log, u *model.Update) model.Effect {
+	o := updates.Hashed{Entry: updates.Entry{Update: u}}
+	rt.prepare(&o)
+	log.Convert(&o)
+	return rt.apply(&o)
+}

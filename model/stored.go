@@ -1,0 +1,154 @@
+package model
+
+import (
+	"slices"
+	"unsafe"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/packed"
+)
+
+// Stored is for the engine; programs and custom models never get one. A *Stored refers to an update in the form
+// in which the engine's log and a [Map] share it: either the [Update] itself, or a packed copy that is 112 bytes
+// smaller. A packed update has only a hash of its replica and space, so its holders record those once for all updates.
+type Stored struct{ _ byte }
+
+// Stored returns u as it is, without packing it. It is for the engine.
+func (u *Update) Stored() *Stored { return (*Stored)(unsafe.Pointer(u)) }
+
+// IsPacked reports whether s is a result of [Packer.Pack]. It is false for nil.
+func (s *Stored) IsPacked() bool { return packed.IsTag(unsafe.Pointer(s)) }
+
+func (s *Stored) record() *packed.Record { return packed.FromTag(unsafe.Pointer(s)) }
+
+func (s *Stored) plain() *Update { return (*Update)(unsafe.Pointer(s)) }
+
+// Update is the inverse of [Update.Stored]. It returns nil if s is packed.
+func (s *Stored) Update() *Update {
+	if s.IsPacked() {
+		return nil
+	}
+	return s.plain()
+}
+
+// Origin returns the hash of the replica and the space of s, which must be packed. Hashes can collide.
+func (s *Stored) Origin() uint32 { return s.record().Origin }
+
+// Unpack fills in u, which must be zero, from s, which must be packed. The two share the key and the value.
+func (s *Stored) Unpack(u *Update, replica clock.Replica, space string) {
+	r := s.record()
+	u.Replica = replica
+	u.Version = clock.Version(r.Version)
+	u.Time = clock.Timestamp(r.Time)
+	u.Space = space
+	u.Key = r.Key()
+	u.Value = r.Value()
+	u.Kind = Kind(r.Kind)
+	u.Expires = clock.Timestamp(r.Expires())
+}
+
+// Backs reports whether u is s, or was unpacked from it. It compares only addresses.
+func (s *Stored) Backs(u *Update) bool {
+	if s.IsPacked() {
+		return s.record().OwnsKey(u.Key)
+	}
+	return s.plain() == u
+}
+
+// Version returns the version of the update.
+func (s *Stored) Version() clock.Version {
+	if s.IsPacked() {
+		return clock.Version(s.record().Version)
+	}
+	return s.plain().Version
+}
+
+func (s *Stored) time() clock.Timestamp {
+	if s.IsPacked() {
+		return clock.Timestamp(s.record().Time)
+	}
+	return s.plain().Time
+}
+
+// keyString returns the key without copying it.
+func (s *Stored) keyString() string { return unsafeString(s.key()) }
+
+func (s *Stored) key() []byte {
+	if s.IsPacked() {
+		return s.record().Key()
+	}
+	return s.plain().Key
+}
+
+func (s *Stored) value() []byte {
+	if s.IsPacked() {
+		return s.record().Value()
+	}
+	return s.plain().Value
+}
+
+func (s *Stored) kind() Kind {
+	if s.IsPacked() {
+		return Kind(s.record().Kind)
+	}
+	return s.plain().Kind
+}
+
+func (s *Stored) expires() clock.Timestamp {
+	if s.IsPacked() {
+		return clock.Timestamp(s.record().Expires())
+	}
+	return s.plain().Expires
+}
+
+// isLive reports whether s is neither nil nor a tombstone.
+func (s *Stored) isLive() bool { return s != nil && s.kind()&Tombstone == 0 }
+
+// isVisible reports whether s is live, and has not expired by the given time.
+func (s *Stored) isVisible(at clock.Timestamp) bool {
+	return s.isLive() && !hasExpired(s.expires(), at)
+}
+
+// A Packer packs updates for the engine. The zero value is ready to use. It is not safe for concurrent use.
+type Packer struct {
+	replica clock.Replica // of the last update
+	space   string
+	origin  uint32 // the hash of both
+
+	lent *Update // the last result of Lend
+	buf  []byte  // backs its key and value
+}
+
+// Pack returns a packed copy of u. It returns nil if u has a context, dependencies, or a proof, or is too large.
+func (p *Packer) Pack(u *Update) *Stored {
+	hasExtras := u.Context.Len() > 0 || u.Deps.Len() > 0 || u.shared || u.proof > 0
+	if hasExtras || !packed.Fits(u.Key, u.Value) {
+		return nil
+	}
+	if u.Replica != p.replica || u.Space != p.space {
+		p.replica = u.Replica
+		p.space = u.Space
+		p.origin = packed.Origin(u.Replica.Node, u.Replica.Epoch, u.Space)
+	}
+	r := packed.New(u.Key, u.Value, uint64(u.Expires))
+	r.Version = uint64(u.Version)
+	r.Time = uint64(u.Time)
+	r.Origin = p.origin
+	r.Kind = uint8(u.Kind)
+	return (*Stored)(r.Tag())
+}
+
+// Lend is like [Draft.Update], for an update that is about to be packed. The result may be lent until the next call.
+func (p *Packer) Lend(d *Draft, dot clock.Dot, at clock.Timestamp, space string) *Update {
+	if !packed.Fits(d.Key, d.Value) {
+		return d.Update(dot, at, space)
+	}
+	if p.lent == nil {
+		p.lent = new(Update)
+	}
+	*p.lent = Update{lent: onLoan}
+	size := len(d.Key) + len(d.Value)
+	p.buf = slices.Grow(p.buf[:0], size)
+	d.issue(p.lent, p.buf[:size:size], dot, at, space)
+	return p.lent
+}
