@@ -15,6 +15,9 @@ const (
 	windowGain = 4
 	// minWindowPeriod is the shortest time over which the delivery rate is measured.
 	minWindowPeriod = 5 * time.Millisecond
+	// maxWindowSlack limits the bytes that a shorter round trip gets for that period, which absorb scheduling delays.
+	// More would only queue up in memory, and leave the processor's cache before they are applied.
+	maxWindowSlack = 512 << 10
 	// messagesPerWindow is the number of grants for each window, and of messages in the first one.
 	messagesPerWindow = 4
 
@@ -47,16 +50,17 @@ func (w *receiveWindow) observe(now time.Time, bytes int, peerRTT time.Duration)
 		if peerRTT > 0 {
 			elapsed = min(elapsed, peerRTT) // the first message may have taken long to transmit
 		}
-		w.rtt = max(elapsed, minWindowPeriod)
+		w.rtt = max(elapsed, 1)
 		w.since = now
 		return
 	}
 	w.received += bytes
 
 	// Until a round trip has passed, the rate is only a lower bound, so the window can only grow.
-	rate := float64(w.received) / max(elapsed, w.rtt).Seconds()
+	period := max(w.rtt, minWindowPeriod)
+	rate := float64(w.received) / max(elapsed, period).Seconds()
 	least := w.size
-	if elapsed >= w.rtt {
+	if elapsed >= period {
 		least = max(w.size/2, minReceiveWindow)
 		w.since = now
 		w.received = 0
@@ -71,7 +75,8 @@ func (w *receiveWindow) sizeFor(rate float64) float64 {
 		rtt = min(rtt, maxSharedRTT)
 	}
 	floor := min(usualReceiveWindow, rate*maxQueueTime.Seconds())
-	return max(floor, windowGain*rate*rtt.Seconds())
+	slack := min(maxWindowSlack, windowGain*rate*minWindowPeriod.Seconds())
+	return max(floor, slack, windowGain*rate*rtt.Seconds())
 }
 
 // isDue reports whether to grant more, given the credit that remains.
