@@ -11,8 +11,8 @@ const (
 	onLoanPacked // in addition, Key points into a packed copy of the update
 )
 
-// Lend marks an update whose memory its creator will reuse. It is for the engine, which passes
-// no such update to a program or a custom model.
+// Lend marks an update whose memory its creator will reuse. It is for the engine. A custom model
+// sees such an update only in Prepare, which must not retain it.
 func (u *Update) Lend() { u.lent = onLoan }
 
 // IsLent reports whether [Update.Lend] was called.
@@ -26,7 +26,7 @@ func (u *Update) Keep() *Update {
 	return u
 }
 
-// linkTo lets keepStored find s, the copy of u that a map retains.
+// linkTo points the key of a lent update into s, its packed copy, so that keepStored can return s instead of a clone.
 func (u *Update) linkTo(s *Stored) {
 	if u.IsLent() && s.IsPacked() {
 		u.Key = s.key()

@@ -28,7 +28,7 @@ func (m *Map[V]) coreOfMap() *mapCore { return &m.core }
 // An origin holds the fields that one replica's packed updates omit.
 type origin struct {
 	hash    [4]byte // see Stored.Origin
-	updates int     // the number that the map retains
+	updates int     // how many of the map's updates have this origin
 	replica clock.Replica
 	space   string
 }
@@ -49,7 +49,7 @@ type origins struct {
 	last  *origin // caches the result of find
 }
 
-// get returns the origin of a packed update, or nil. It needs no lock, but may then miss the origin.
+// get returns the origin of a packed update, or nil. Without the lock, it can miss an origin that is being moved or removed.
 func (all *origins) get(s *Stored) *origin {
 	hash := originHash(s)
 	return all.index.Get(unsafeString(hash[:]))
@@ -97,7 +97,7 @@ func (all *origins) release(s *Stored) {
 	}
 }
 
-// writerOf returns the replica that wrote s. See get for when that is unknown.
+// writerOf returns the replica that wrote s. It can fail if the lock is not held, or if s is damaged.
 func (all *origins) writerOf(s *Stored) (_ clock.Replica, ok bool) {
 	if !s.IsPacked() {
 		return s.plain().Replica, true

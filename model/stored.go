@@ -138,7 +138,8 @@ func (p *Packer) Pack(u *Update) *Stored {
 	return (*Stored)(r.Tag())
 }
 
-// Lend is like [Draft.Update], for an update that is about to be packed. The result may be lent until the next call.
+// Lend is like [Draft.Update], for an update that is about to be packed. The result may be lent, and is
+// then valid only until the next call.
 func (p *Packer) Lend(d *Draft, dot clock.Dot, at clock.Timestamp, space string) *Update {
 	if !packed.Fits(d.Key, d.Value) {
 		return d.Update(dot, at, space)

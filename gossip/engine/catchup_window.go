@@ -15,8 +15,8 @@ const (
 	windowGain = 4
 	// minWindowPeriod is the shortest time over which the delivery rate is measured.
 	minWindowPeriod = 5 * time.Millisecond
-	// maxWindowSlack limits the bytes that a shorter round trip gets for that period, which absorb scheduling delays.
-	// More would only queue up in memory, and leave the processor's cache before they are applied.
+	// maxWindowSlack is the size in bytes up to which a window assumes a round trip of at least minWindowPeriod, to absorb
+	// scheduling delays. More data would only wait in queues, and leave the processor's cache before it is applied.
 	maxWindowSlack = 512 << 10
 	// messagesPerWindow is the number of grants for each window, and of messages in the first one.
 	messagesPerWindow = 4

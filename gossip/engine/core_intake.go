@@ -25,7 +25,7 @@ type Intake struct {
 func (e *Engine) Intake() *Intake { return &Intake{hasher: updates.NewHasher(e.cfg.Cluster)} }
 
 // Own hashes the updates of m and transfers their ownership, including keys and values, to the
-// engine. It copies those that are lent. Pass m to [Engine.Step] before calling Own again.
+// engine. It packs or copies those that are lent. Pass m to [Engine.Step] before calling Own again.
 func (in *Intake) Own(m *Message) {
 	in.Forget()
 	var space string

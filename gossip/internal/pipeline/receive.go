@@ -108,7 +108,7 @@ func (r *Receiver) Receive(src Source) {
 	}
 
 	queue := make(chan decoded, MaxInFlight-2) // each goroutine holds another message
-	var queued atomic.Int64 // includes the message that is being applied
+	var queued atomic.Int64                    // includes the message that is being applied
 	var applier sync.WaitGroup
 	applier.Go(func() {
 		for d := range queue {

@@ -34,7 +34,7 @@ type Packer struct {
 	sent     uint64
 	pool     slicePool
 	lent     updates.Pool
-	recycled bool // see Trim
+	recycled bool // Reuse has been called since the last Trim
 }
 
 // defaultUpdateSize is the assumed size of an update, in bytes, until one has been measured.

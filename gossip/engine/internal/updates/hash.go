@@ -135,8 +135,8 @@ type Hashed struct {
 	Packed *model.Stored // if not nil, the copy to retain instead of Update
 }
 
-// FromBatch returns update i of a batch, with its hashes. It copies the update, unless that is lent,
-// or the batch was hashed in advance and so belongs to the engine.
+// FromBatch returns update i of a batch, with its hashes. It copies the update, unless the batch was hashed
+// in advance, or the update is lent. The caller must pack or copy a lent update before retaining it.
 func (h *Hasher) FromBatch(b *message.Batch, i int) Hashed {
 	u := b.Updates[i]
 	if i < len(b.Hashed) && b.Hashed[i].Update == u {
