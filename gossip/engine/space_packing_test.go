@@ -46,3 +46,54 @@ func TestQuotaTrialIsNotLent(t *testing.T) {
 		t.Errorf("the applied updates now have the values %q, want %q", got, want)
 	}
 }
+
+// A trialMap is packed, so only a trial calls its Apply.
+type trialMap struct {
+	model.Map[string]
+	trials int
+}
+
+func (m *trialMap) Apply(u *model.Update) model.Effect {
+	m.trials++
+	return m.Map.Apply(u)
+}
+
+func (m *trialMap) ApplierOf(other model.Model) func(*model.Update, *model.Stored) model.Effect {
+	if other != m {
+		return nil
+	}
+	return model.PackedApplier(&m.Map)
+}
+
+// Map.Get takes no lock, so it would see the trial of a write that is then rejected.
+func TestQuotaOfMapNeedsNoTrial(t *testing.T) {
+	t.Parallel()
+	m := new(trialMap)
+	w := newWorld(t, 1, 1, engine.Config{Packing: m})
+	w.skipChecks = true // the world's oracle does not know the model
+	e := w.nodes[0].e
+	if err := e.Attach("full", m); err != nil {
+		t.Fatal(err)
+	}
+	e.SetLimits("full", engine.Limits{MaxKeys: 1, MaxBytes: 4})
+	deleteA := model.Draft{Key: []byte("a"), Kind: model.Tombstone}
+	for i, tt := range []struct {
+		drafts []model.Draft
+		want   error
+	}{
+		{[]model.Draft{draft("a", "1"), draft("a", "2")}, nil},
+		{[]model.Draft{draft("a", "123")}, nil},
+		{[]model.Draft{draft("a", "1234")}, engine.ErrQuota},
+		{[]model.Draft{draft("a", "1"), draft("b", "1")}, engine.ErrQuota},
+		{[]model.Draft{deleteA, deleteA, draft("b", "1"), draft("c", "1")}, engine.ErrQuota},
+		{[]model.Draft{deleteA, draft("b", "1")}, nil},
+		{[]model.Draft{draft("a", "1")}, engine.ErrQuota},
+	} {
+		if _, err := e.Write(w.now, "full", tt.drafts); !errors.Is(err, tt.want) {
+			t.Errorf("write %d: got %v, want %v", i, err, tt.want)
+		}
+	}
+	if m.trials != 0 {
+		t.Errorf("the map applied %d updates as a trial, want none", m.trials)
+	}
+}
