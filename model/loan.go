@@ -8,7 +8,8 @@ type loan uint8
 const (
 	owned loan = iota
 	onLoan
-	onLoanPacked // in addition, Key points into a packed copy of the update
+	onLoanAlone  // it comes from Packer.Lend, so the update that it supersedes may be lent for as long
+	onLoanPacked // Key points into a packed copy of the update
 )
 
 // Lend marks an update whose memory its creator will reuse. It is for the engine. A custom model

@@ -75,8 +75,8 @@ func (m *mapCore) bind(h Host, reencode func(b, stored []byte) ([]byte, error)) 
 func (m *mapCore) apply(u *Update, s *Stored) Effect {
 	t := tablesOf(m)
 	s = t.origins.retain(u, s) // first, because readers without a lock may find s at once
+	old := m.findOrAdd(s, u.lent == onLoanAlone)
 	u.linkTo(s)
-	old := m.findOrAdd(s)
 	m.willChange(s, old.stored)
 	if old.stored == nil {
 		if !m.isVisible(s) {
@@ -158,7 +158,7 @@ type findResult struct {
 
 // findOrAdd returns the update for the key of s, or adds s and returns no update. It uses the
 // cached result of find if that is still valid, and clears the cache.
-func (m *mapCore) findOrAdd(s *Stored) findResult {
+func (m *mapCore) findOrAdd(s *Stored, mayLend bool) findResult {
 	t := tablesOf(m)
 	if f := m.lastFind; f.stored != nil {
 		m.lastFind = findResult{}
@@ -167,6 +167,9 @@ func (m *mapCore) findOrAdd(s *Stored) findResult {
 		}
 	}
 	pos, old := t.index.FindOrAdd(s)
+	if mayLend && old.IsPacked() {
+		return findResult{pos, old, t.origins.lend(old)}
+	}
 	return findResult{pos, old, t.origins.unpack(old)}
 }
 

@@ -47,6 +47,7 @@ func originHash(s *Stored) (hash [4]byte) {
 type origins struct {
 	index index.Index[origin, originKey]
 	last  *origin // caches the result of find
+	lent  Update  // the last result of lend
 }
 
 // get returns the origin of a packed update, or nil. Without the lock, it can miss an origin that is being moved or removed.
@@ -113,7 +114,13 @@ func (all *origins) unpack(s *Stored) *Update {
 	if !s.IsPacked() {
 		return s.plain()
 	}
-	return all.find(s).unpack(s)
+	return all.find(s).unpack(s, new(Update))
+}
+
+// lend is like unpack for a packed update, but the result is valid only until the next call.
+func (all *origins) lend(s *Stored) *Update {
+	all.lent = Update{lent: onLoanPacked}
+	return all.find(s).unpack(s, &all.lent)
 }
 
 // unpackUnlocked is like unpack, but needs no lock.
@@ -121,15 +128,14 @@ func (all *origins) unpackUnlocked(s *Stored) *Update {
 	if !s.IsPacked() {
 		return s.plain()
 	}
-	return all.get(s).unpack(s)
+	return all.get(s).unpack(s, new(Update))
 }
 
-// unpack unpacks an update from o. If o is nil, the replica and the space are zero.
-func (o *origin) unpack(s *Stored) *Update {
+// unpack unpacks an update of o into u. If o is nil, the replica and the space are zero.
+func (o *origin) unpack(s *Stored, u *Update) *Update {
 	if o == nil {
 		o = new(origin)
 	}
-	u := new(Update)
 	s.Unpack(u, o.replica, o.space)
 	return u
 }

@@ -90,7 +90,7 @@ type Verifier interface {
 type Preparer interface {
 	Model
 	// Prepare hints that Apply or Verify will soon be called with u, possibly after calls for other
-	// updates. It must not change the model's visible state.
+	// updates. It must not retain u, or change the model's visible state.
 	Prepare(u *Update)
 }
 

@@ -138,8 +138,8 @@ func (p *Packer) Pack(u *Update) *Stored {
 	return (*Stored)(r.Tag())
 }
 
-// Lend is like [Draft.Update], for an update that is about to be packed. The result may be lent, and is
-// then valid only until the next call.
+// Lend is like [Draft.Update], for an update that is about to be packed. The result, and the update that it
+// supersedes, may be lent, and are then valid only until the next call.
 func (p *Packer) Lend(d *Draft, dot clock.Dot, at clock.Timestamp, space string) *Update {
 	if !packed.Fits(d.Key, d.Value) {
 		return d.Update(dot, at, space)
@@ -147,7 +147,7 @@ func (p *Packer) Lend(d *Draft, dot clock.Dot, at clock.Timestamp, space string)
 	if p.lent == nil {
 		p.lent = new(Update)
 	}
-	*p.lent = Update{lent: onLoan}
+	*p.lent = Update{lent: onLoanAlone}
 	size := len(d.Key) + len(d.Value)
 	p.buf = slices.Grow(p.buf[:0], size)
 	d.issue(p.lent, p.buf[:size:size], dot, at, space)

@@ -58,8 +58,11 @@ func (rt *retainer) apply(o *updates.Hashed) model.Effect {
 
 // applyRetained applies an update that is already in a log.
 func (rt *retainer) applyRetained(log *updates.Log, u *model.Update) model.Effect {
-	o := updates.Hashed{Entry: updates.Entry{Update: u}}
+	held := log.Packed(u)
+	o := updates.Hashed{Entry: updates.Entry{Update: u}, Packed: held}
 	rt.prepare(&o)
-	log.Convert(&o)
+	if o.Packed != held {
+		log.Convert(&o)
+	}
 	return rt.apply(&o)
 }

@@ -74,13 +74,23 @@ func (l *Log) Insert(o Hashed, h *Hasher) {
 	l.chunks.insert(&o, h)
 }
 
+// Packed returns the record from which u was unpacked, if it is in a chunk, and otherwise nil.
+func (l *Log) Packed(u *model.Update) *model.Stored {
+	if l.chunks == nil || len(l.chunks.origins) == 0 {
+		return nil
+	}
+	if i, j, ok := l.chunks.locate(u); ok {
+		if s := l.chunks.list[i].entries[j].stored; s.IsPacked() {
+			return s
+		}
+	}
+	return nil
+}
+
 // Convert makes the log hold a retained update in the form that o has. It ignores the hashes of o.
 func (l *Log) Convert(o *Hashed) {
 	if l.chunks == nil {
 		l.single.Update = o.Kept()
-		return
-	}
-	if o.Packed == nil && len(l.chunks.origins) == 0 {
 		return
 	}
 	if i, j, ok := l.chunks.locate(o.Update); ok {

@@ -162,7 +162,7 @@ var thirdParty = map[string][]string{
 // pure lists the packages that only compute, in the same notation.
 var pure = []string{
 	"clock", "flowcontrol",
-	"model", "model/internal/index", "model/internal/sequence", "model/internal/value", "model/modeltest",
+	"model", "model/internal/index", "model/internal/packed", "model/internal/sequence", "model/internal/value", "model/modeltest",
 	"gossip/engine/...", "gossip/message", "gossip/proof", "gossip/sim", "gossip/wire",
 	"gossip/store", "gossip/store/record", "gossip/store/storetest",
 }
