@@ -46,7 +46,8 @@ type SyncConfig struct {
 
 	// InSync, if not nil, is called once, when each end has everything that the other had to send
 	// at the start. Updates may keep arriving while it runs, and Sync does not return until it has
-	// returned. It must be nil when writing a dump.
+	// returned. It must be nil when writing a dump. The presence values of a member that has just
+	// returned from a failure may still be hidden when it is called.
 	InSync func()
 
 	// IdleTimeout is how long the other end may stay silent before Sync returns [ErrSilent]. The

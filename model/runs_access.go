@@ -166,6 +166,7 @@ var ErrIndex = errors.New("model: no such index")
 // ErrTooDeep indicates that a position in a [List] or [Text] is nested too deeply to insert or move
 // anything there. It takes thousands of inserts, each in the middle of the previous ones, to reach
 // this limit. The write changes nothing. Removals, and inserts at other positions, still work.
+// Until the limit is reached, the memory for such inserts grows quadratically.
 var ErrTooDeep = errors.New("model: inserts are nested too deeply")
 
 const (

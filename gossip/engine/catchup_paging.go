@@ -11,7 +11,10 @@ import (
 
 // Exchanges carry only the latest changes to the seats and retirements. A node that lacks older records, such as
 // a new one, fetches them in pages from one peer at a time. Pages are sorted by name, and omit most of the records that
-// the node already has. The peer keeps no state, so any other peer can continue. See gossip/design/membership.md.
+// the node already has. The peer keeps no state, so any other peer can continue.
+//
+// To omit records, the node divides its own into buckets, and sends the hash of each. The peer skips the buckets
+// whose hashes match its own.
 
 const (
 	// The size of a page in bytes starts at firstPageSize, and doubles while answers take less than half of the timeout.

@@ -25,7 +25,8 @@ type SyncConfig struct {
 	// ReadOnly accepts updates but sends none. Use it to load a dump. Sync writes nothing to a
 	// file, a bytes.Buffer, or another stream that holds a dump written by this package. It sends
 	// a header and the SYNC marker to a peer, but ignores write errors. ReadOnly cannot be combined
-	// with WriteOnly.
+	// with WriteOnly. If you wrap a file in another type, and JavaScript wrote the dump, open the file
+	// read-only.
 	ReadOnly bool
 
 	// Metadata, if not nil, is encoded as JSON and sent in the "meta" field of the header.

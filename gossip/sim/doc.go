@@ -28,6 +28,9 @@
 //   - Node faults: [Sim.Crash], [Sim.Restart], [Sim.Pause], [Node.SetClock], and [Disk].
 //   - Running: [Sim.Run], [Sim.Until], and [Sim.Converge], which return a [*Violation] on failure.
 //
+// For measurements, set Config.Check to [Off] and Config.Remember to -1. Config.Uniform, [CountUpdates], and
+// [Precise] reproduce the setup of the Scuttlebutt paper.
+//
 // [Simulator] in the manual describes the checks and their exceptions, and how to replay a
 // failing seed. [Invariants] defines the numbered invariants.
 //

@@ -83,7 +83,8 @@ func (s *Sim) Start() time.Time { return s.start }
 func (s *Sim) Now() time.Time { return s.start.Add(s.now) }
 
 // Rand returns a seeded random number generator for the caller. Drawing from it does not affect the
-// simulator's own random choices.
+// simulator's own random choices. To keep a run reproducible, draw all randomness from it, or from the
+// generator that is passed to a callback.
 func (s *Sim) Rand() *rand.Rand { return s.rng }
 
 // Events returns the number of events so far, such as message deliveries, ticks, writes, and calls

@@ -20,7 +20,7 @@
 //   - memnet, an in-memory network with fault injection, for tests.
 //   - transporttest, a conformance suite for implementations.
 //
-// See [Transports] in the manual for the full contract.
+// See [Transports] in the manual for a summary of the contract, and the design of swim and stream.
 //
 // [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 package transport

@@ -4,6 +4,9 @@
 // pair and mesh drive their engines directly instead of using package sim. To fit 10,000 nodes in
 // memory, they give most nodes a partial view with fixed links, or let one engine answer for all.
 // They also hand the engines their initial state, and measure the CPU time of single calls.
+// A run of that size takes over an hour:
+//
+//	GOMEMLIMIT=18GiB go run ./bench scale -nodes 10000 -writers 1000 -real 0
 package scale
 
 import (

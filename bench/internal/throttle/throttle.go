@@ -181,7 +181,7 @@ func (o options) summary(with, without *runResult) *report.Table {
 	return t
 }
 
-// thirds returns the mean of p99 in the second and in the last third.
+// thirds returns the mean of p99 in the second and in the last third. The first third of a run is a warm-up.
 func (r *runResult) thirds() (second, last float64) {
 	n := len(r.p99) / 3
 	return report.Mean(r.p99[n : 2*n]), report.Mean(r.p99[len(r.p99)-n:])

@@ -29,7 +29,8 @@ var rateUnits = []struct {
 	bits float64
 }{{"Gbit", 1e9}, {"Mbit", 1e6}, {"kbit", 1e3}}
 
-// faults returns the delay in one direction.
+// faults returns the delay in one direction. It is drawn uniformly for each message, but the messages on a
+// connection stay in order.
 func (p path) faults() memnet.Faults {
 	return memnet.Faults{MinDelay: p.minRTT / 2, MaxDelay: p.maxRTT / 2}
 }

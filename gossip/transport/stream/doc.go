@@ -27,7 +27,7 @@
 //
 // A message arrives intact or not at all, and messages on one connection arrive in order. If a
 // connection breaks, the messages in flight are lost, and queued messages use the next connection.
-// If the peer cannot be reached, its queue is dropped.
+// If the peer cannot be reached, its queue is dropped, because it would be stale when the peer returns.
 //
 // A call is a separate connection that carries the program's own bytes, after the same handshake. See
 // [Links.Call]. Incoming calls begin with the byte [FirstCall], and go to [Links.ServeCall].

@@ -15,7 +15,8 @@ import (
 //
 // An introduction is a member list exchange. The rejected process may have ended long ago, and each
 // exchange can prompt the next, so only one runs at a time, and each process gets at most one per
-// interval. Other requests are dropped, because later member lists repeat them.
+// interval. Other requests are dropped, because later member lists repeat them. A process that cannot be
+// dialed hears of the other one only when it starts an exchange itself.
 type introducer struct {
 	interval time.Duration // Config.RedialInterval
 	pushPull func(addr string) error

@@ -21,6 +21,8 @@ import (
 //	blocked -> doubted  UDP was so late on some path that the echoes may still come
 //	direct  -> unknown  another path became blocked, so this one may have too
 //	any     -> unknown  the peer failed, left, or restarted, or its detour is no longer used
+//
+// Distance alone never makes a path blocked, because it delays both echoes equally.
 type pathState uint8
 
 const (

@@ -115,7 +115,8 @@ func (t *probeTable) forget(peer string) (outstanding []uint32) {
 
 // A fallback is the second stage of a probe, which memberlist starts when the first has had no
 // answer for Config.ProbeTimeout. To memberlist, it is the connection for a TCP probe: it writes a
-// ping, and reads the answer. In fact, any fresh sign of life produces that answer.
+// ping, and reads the answer. In fact, any fresh sign of life produces that answer. An open link alone is
+// not one, because a suspended process keeps its links open.
 type fallback struct {
 	s       *sockets
 	to      memberlist.Address

@@ -18,7 +18,8 @@ import (
 
 // router carries packets where UDP does not. Packets are memberlist's messages, including probes and
 // datagrams. A detour takes them over a link to the peer, or over the links of the peer's relays if
-// the peer cannot be dialed. See "Detours" in gossip/design/transports.md.
+// the peer cannot be dialed. A relay forwards only over an open link, and only one hop. See pathState for
+// when a packet takes a detour, and "Detours" in gossip/design/transports.md for the format.
 type router struct {
 	ctx       context.Context // canceled when Close begins
 	name      string

@@ -21,7 +21,7 @@
 //     be read even after their writer has left.
 //
 // The suite waits on channels with a timeout. It resends datagrams, because they may be lost.
-// See [Transports] in the manual for the full contract.
+// Package transport defines the contract, and [Transports] in the manual summarizes it.
 //
 // [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/transports.md
 package transporttest

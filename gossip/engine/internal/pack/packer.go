@@ -22,7 +22,8 @@ type Config struct {
 
 	// Successor returns the retained update that superseded a given one, if that is known.
 	Successor func(clock.Dot) (clock.Dot, bool)
-	// Drop is called with the damaged updates that were left out of a message.
+	// Drop is called with the damaged updates that were left out of a message. A receiver would mistake
+	// them for forks.
 	Drop func([]updates.Entry)
 }
 

@@ -21,6 +21,9 @@ const (
 
 // departures remembers the processes that have left. It has no time limit, because a node that was
 // suspended repeats old news when it resumes, however late. The zero value is empty.
+//
+// Failures are not recorded, because a failed process may return. Unless its successor is known, old news
+// can therefore list a crashed process as alive until it fails another probe.
 type departures struct {
 	byID    map[uint64]departure
 	encoded []byte // a cache; nil after a change

@@ -15,7 +15,8 @@ import (
 //
 // Each process starts at a random revision, and raises it by a random number of windows above that of any
 // other process with its name that it hears of. Windows can therefore overlap only by chance, between
-// processes that have not heard of each other.
+// processes that have not heard of each other. The chance is about one in ten million, or one in a thousand if
+// both have superseded the same process. A process refutes an accusation that matches it by chance.
 const RevisionWindow = 64
 
 // A Verdict says what to do with news.
