@@ -18,7 +18,7 @@ import (
 type SyncConfig struct {
 	// Live keeps the stream open after the initial exchange, and forwards each new write from
 	// either end's cluster immediately. Sync then returns when the context ends or the other end
-	// stops.
+	// stops. Set it on both ends.
 	Live bool
 
 	// WriteOnly makes this end send updates but accept none. It cannot be combined with ReadOnly.

@@ -50,7 +50,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		{"one of several totals", &shared, adds, func() { shared.counters.Get("k").state.adds[0].plus ^= 1 }},
 		{"counter reset", &other, resets, func() { other.counters.Get("k").value ^= 1 }},
 		{"map key", &m, value, func() { tablesOf(&m.core).index.Delete("k") }},
-		{"stale map value", &m, value, func() { tablesOf(&m.core).index.Delete("k"); tablesOf(&m.core).index.Add(&flipped) }},
+		{"stale map value", &m, value, func() { tablesOf(&m.core).index.Delete("k"); tablesOf(&m.core).index.Add(flipped.Stored()) }},
 		{"set element", &set, elem, func() { siblingTablesOf(&set.core.state).newest.Delete(keyOf(elem)) }},
 		{"register value", &register, value, func() { siblingTablesOf(&register.state).newest.Delete("k") }},
 		{"log event", &log, event, func() { log.nodes.Delete("n") }},

@@ -81,7 +81,7 @@ func TestMapWatcherReusesEntries(t *testing.T) {
 			w.Note(Change{New: &updates[i]})
 		}
 		w.Take()
-		w.drain(func(Change) bool { return true })
+		w.drain(func(keyChange) bool { return true })
 	}
 	batch()
 	if n := testing.AllocsPerRun(10, batch); n != 0 || w.Len() != len(updates) {

@@ -23,7 +23,7 @@ func TestReadersChangeNothing(t *testing.T) {
 		c, replicas := stoppedWhileCollecting(t)
 		samples := []any{
 			time.Now(), time.Now().Add(time.Hour), coretest.Space, true, false, 10, clock.Version(0), clock.Dot{}, engine.FormatJoin,
-			model.Absent, model.Removed, c.Engine.AppendLimits(nil)[:0:0], func(name string) bool { return name == "b" },
+			new(model.Update), model.Absent, model.Removed, c.Engine.AppendLimits(nil)[:0:0], func(name string) bool { return name == "b" },
 		}
 		for _, r := range append(replicas, clock.Replica{Node: "unknown", Epoch: 1}) {
 			samples = append(samples, r, r.Node, r.Epoch, clock.Dot{Replica: r, Version: 1}, clock.Dot{Replica: r, Version: 99})
