@@ -8,7 +8,7 @@ package model
 // If keep returns true, the value stays until its node sets or deletes it, or until the host calls release.
 // The host calls release under the same lock as Apply, and then calls [MemberWatcher.NoteMember].
 func (m *Presence[V]) OnLoss(keep func(u *Update, discarded bool) bool) (release func(node string)) {
-	m.core.members.keep = keep
+	m.core.members.keep = &keep
 	return m.core.release
 }
 
@@ -21,7 +21,7 @@ func (m *PresenceMap[V]) OnLoss(keep func(u *Update, discarded bool) bool) (rele
 // or nil if u was discarded.
 func (m *membership) keeps(u, by *Update) bool {
 	byOwnNode := by != nil && by.Replica.Node == u.Replica.Node
-	return m.keep != nil && !byOwnNode && m.keep(u, by == nil)
+	return m.keep != nil && !byOwnNode && (*m.keep)(u, by == nil)
 }
 
 // keepOrDrop decides whether node's visible value outlasts its retained update. The argument by is as in membership.keeps.
@@ -47,7 +47,7 @@ type releaseLog struct {
 }
 
 func (t *presenceTable) onLoss(keep func(*Update, bool) bool) func(node string) {
-	t.members.keep = keep
+	t.members.keep = &keep
 	return t.release
 }
 

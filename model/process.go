@@ -85,7 +85,8 @@ type membership struct {
 	versions VersionHost // may be nil
 	hasID    bool        // the host has set Tx.ProcessID
 
-	keep func(u *Update, discarded bool) bool // see Presence.OnLoss; may be nil
+	// keep is the argument of Presence.OnLoss, or nil. The pointer keeps a Presence comparable.
+	keep *func(u *Update, discarded bool) bool
 }
 
 // bind connects m to h. Unless m is polled, h calls changed whenever the standing of a node changes.

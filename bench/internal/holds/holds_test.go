@@ -63,7 +63,7 @@ func TestEveryMethodHasACase(t *testing.T) {
 	// Only the node calls these methods. Each runs in the given case.
 	calledIn := map[string]string{
 		"Apply": "fill", "Supersedes": "fill", "Prepare": "fill", "Find": "fill", "Verify": "idle",
-		"Bind": "Attach", "Type": "Attach", "OnNewTotal": "Attach", "Discard": "Detach", "Expire": "expiry and collection",
+		"Bind": "Attach", "Type": "Attach", "OnNewTotal": "Attach", "OnLoss": "Attach", "Discard": "Detach", "Expire": "expiry and collection",
 	}
 	names := caseNames()
 	types := 0
