@@ -1,6 +1,9 @@
 package model
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/model/internal/packed"
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/packed"
+)
 
 // A loan says whether an update's memory will be reused.
 type loan uint8
@@ -8,13 +11,29 @@ type loan uint8
 const (
 	owned loan = iota
 	onLoan
-	onLoanAlone  // it comes from Packer.Lend, so the update that it supersedes may be lent for as long
+	onLoanAlone  // it is the only update of its write, so the update that it supersedes may be lent for as long
 	onLoanPacked // Key points into a packed copy of the update
 )
 
 // Lend marks an update whose memory its creator will reuse. It is for the engine. A custom model
 // sees such an update only in Prepare, which must not retain it.
 func (u *Update) Lend() { u.lent = onLoan }
+
+// Lend is for the engine. It is like [Draft.Update], for draft i of a write whose updates are about to be packed. The
+// argument memory has one element for each draft. The result may be lent, and then shares the key and value of d.
+// The update that it supersedes may also be lent, until the next write.
+func (d *Draft) Lend(memory []Update, i int, dot clock.Dot, at clock.Timestamp, space string) *Update {
+	if !packed.Fits(d.Key, d.Value) {
+		return d.Update(dot, at, space)
+	}
+	u := &memory[i]
+	*u = Update{Key: d.Key, Value: d.Value, lent: onLoan}
+	if len(memory) == 1 {
+		u.lent = onLoanAlone
+	}
+	d.issue(u, dot, at, space)
+	return u
+}
 
 // IsLent reports whether [Update.Lend] was called.
 func (u *Update) IsLent() bool { return u.lent != owned }
@@ -27,10 +46,11 @@ func (u *Update) Keep() *Update {
 	return u
 }
 
-// linkTo points the key of a lent update into s, its packed copy, so that keepStored can return s instead of a clone.
+// linkTo points the key and value of a lent update into s, its packed copy, so that keepStored can return s instead of a clone.
 func (u *Update) linkTo(s *Stored) {
 	if u.IsLent() && s.IsPacked() {
 		u.Key = s.key()
+		u.Value = s.value()
 		u.lent = onLoanPacked
 	}
 }

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"slices"
 	"unsafe"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -114,9 +113,6 @@ type Packer struct {
 	replica clock.Replica // of the last update
 	space   string
 	origin  uint32 // the hash of both
-
-	lent *Update // the last result of Lend
-	buf  []byte  // backs its key and value
 }
 
 // Pack returns a packed copy of u. It returns nil if u has a context, dependencies, or a proof, or is too large.
@@ -136,20 +132,4 @@ func (p *Packer) Pack(u *Update) *Stored {
 	r.Origin = p.origin
 	r.Kind = uint8(u.Kind)
 	return (*Stored)(r.Tag())
-}
-
-// Lend is like [Draft.Update], for an update that is about to be packed. The result, and the update that it
-// supersedes, may be lent, and are then valid only until the next call.
-func (p *Packer) Lend(d *Draft, dot clock.Dot, at clock.Timestamp, space string) *Update {
-	if !packed.Fits(d.Key, d.Value) {
-		return d.Update(dot, at, space)
-	}
-	if p.lent == nil {
-		p.lent = new(Update)
-	}
-	*p.lent = Update{lent: onLoanAlone}
-	size := len(d.Key) + len(d.Value)
-	p.buf = slices.Grow(p.buf[:0], size)
-	d.issue(p.lent, p.buf[:size:size], dot, at, space)
-	return p.lent
 }

@@ -15,7 +15,7 @@ func TestPackRoundTrip(t *testing.T) {
 		for _, valueLen := range []int{0, 1, 8, 1024, 1025} {
 			for _, expires := range []clock.Timestamp{0, 1<<64 - 1} {
 				d := Draft{Key: bytes.Repeat([]byte("k"), keyLen), Value: bytes.Repeat([]byte("v"), valueLen), Kind: 0xff, Expires: expires}
-				s := p.Pack(p.Lend(&d, dot, 1<<63, "s"))
+				s := p.Pack(d.Lend(make([]Update, 1), 0, dot, 1<<63, "s"))
 				if fits := keyLen > 0 && keyLen < 256 && valueLen <= 1024; s.IsPacked() != fits {
 					t.Fatalf("%d + %d bytes: packed is %t, want %t", keyLen, valueLen, !fits, fits)
 				}

@@ -85,21 +85,21 @@ type Draft struct {
 // millisecond after its timestamp.
 func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update {
 	u, buf := allocUpdate(len(d.Key) + len(d.Value))
-	d.issue(u, buf, dot, at, space)
+	n := copy(buf, d.Key)
+	copy(buf[n:], d.Value)
+	u.Key, u.Value = buf[:n:n], buf[n:]
+	d.issue(u, dot, at, space)
 	return u
 }
 
-// issue fills in u, which must be zero. The length of buf must be that of the key and the value together.
-func (d *Draft) issue(u *Update, buf []byte, dot clock.Dot, at clock.Timestamp, space string) {
+// issue fills in the fields of u other than the key and the value.
+func (d *Draft) issue(u *Update, dot clock.Dot, at clock.Timestamp, space string) {
 	u.Dot = dot
 	u.Time = at
 	u.Space = space
 	u.Kind = d.Kind
 	u.Context = d.Context
 	u.Deps = clock.NewDots(d.Deps)
-	n := copy(buf, d.Key)
-	copy(buf[n:], d.Value)
-	u.Key, u.Value = buf[:n:n], buf[n:]
 	switch {
 	case d.TTL > 0:
 		u.Expires = at.Add(d.TTL)

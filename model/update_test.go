@@ -65,12 +65,15 @@ func TestCloneCopiesAllFields(t *testing.T) {
 		Expires: 9,
 	}
 	u.ShareProofs(&Proofs{Size: 1}, 2)
+	u.Lend()
 	for f, v := range reflect.ValueOf(u).Fields() {
 		if v.IsZero() {
 			t.Fatalf("the test does not set %s", f.Name)
 		}
 	}
-	if clone := u.Clone(); !reflect.DeepEqual(*clone, u) {
+	clone := u.Clone()
+	u.lent = owned // a clone has its own memory
+	if !reflect.DeepEqual(*clone, u) {
 		t.Errorf("Clone of %+v = %+v, want an equal update", u, *clone)
 	}
 }

@@ -103,8 +103,8 @@ func (pk *packer) exceedsUnpaced(p *peer, missing []candidate) bool {
 	size := p.backlog.get().bytes
 	limit := min(maxUnpaced, cmp.Or(pk.cfg.Window, maxUnpaced))
 	for _, c := range missing {
-		for en := range c.replica.log.After(c.from) {
-			size += updateOverhead + len(en.Update.Key) + len(en.Update.Value)
+		for u := range c.replica.log.Scan(c.from) {
+			size += updateOverhead + len(u.Key) + len(u.Value)
 			if size > limit {
 				return true
 			}

@@ -40,6 +40,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if len(drafts) != 1 {
 		updates = make([]*model.Update, len(drafts))
 	}
+	memory := s.retainer.memoryFor(len(drafts))
 	hlc, at := e.time.hlc, e.Time(now)
 	joined := joinedGroup{maxBytes: e.cfg.MaxUpdate}
 	for i := range drafts {
@@ -55,7 +56,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		if i == 0 || !d.Joined {
 			hlc.Next(at)
 		}
-		u := s.retainer.newUpdate(d, len(drafts) == 1, dot, hlc.Last(), s.name)
+		u := memory.newUpdate(d, i, dot, hlc.Last(), s.name)
 		if u.Expires != 0 {
 			e.correctExpiry(at, u)
 		}

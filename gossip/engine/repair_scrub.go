@@ -35,6 +35,7 @@ type scrubber struct {
 	updates, bytes int             // the remaining budget
 	group          []updates.Entry // taken and not yet checked; backed by buffer
 	buffer         [scrubGroupSize]updates.Entry
+	pool           updates.Pool // lends the updates of group
 	damaged        []updates.Entry
 	space          *space // of the last update
 }
@@ -100,6 +101,7 @@ func (sc *scrubber) scrub(now time.Time, out *Output) {
 	clear(sc.buffer[:]) // let the garbage collector free the updates
 	sc.state.discardDamaged(sc.damaged, out)
 	sc.damaged = nil
+	sc.pool = updates.Pool{}
 }
 
 // scrubGroupSize is how many updates are checked together.
@@ -107,7 +109,7 @@ const scrubGroupSize = 64
 
 // take adds the updates of r in (after, through] to the part, and reports whether budget remains.
 func (sc *scrubber) take(r *replica, after, through clock.Version, out *Output) bool {
-	for en := range r.log.After(after) {
+	for en := range r.log.Lend(after, &sc.pool) {
 		pastEnd := through < r.version && en.Update.Version > through
 		if sc.updates == 0 || sc.bytes <= 0 || pastEnd {
 			break
@@ -136,6 +138,7 @@ func (sc *scrubber) checkGroup(out *Output) {
 	if len(all) == 0 {
 		return
 	}
+	sc.last = all[len(all)-1].Update.Dot // before the pool clears the updates
 	for _, en := range all {
 		if s := sc.spaceOf(en.Update); s != nil && s.preparer != nil {
 			s.preparer.Prepare(en.Update) // s is nil if the space name is damaged
@@ -148,10 +151,10 @@ func (sc *scrubber) checkGroup(out *Output) {
 			continue
 		}
 		if s := sc.spaceOf(u); s.verifier != nil && !s.midExpiry && !s.verifier.Verify(u) {
-			sc.state.reapply(s, u, out)
+			sc.state.reapply(s, u.Keep(), out)
 		}
+		sc.pool.Return(u)
 	}
-	sc.last = all[len(all)-1].Update.Dot
 }
 
 func (sc *scrubber) spaceOf(u *model.Update) *space {

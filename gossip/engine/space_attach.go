@@ -84,8 +84,8 @@ func (st *state) attach(name string, m model.Model, pause func(work func())) boo
 	}
 	var ordered backlog
 	if n := s.updates; n > 0 {
-		all := st.updatesIn(s)
-		if !resume(func() { ordered = replayOrder(all, n) }) {
+		logs := st.logsOf(s)
+		if !resume(func() { ordered = newBacklog(logs, name, n) }) {
 			return false
 		}
 	}
@@ -181,14 +181,21 @@ func (st *state) detach(name string) iter.Seq[*model.Update] {
 
 // updatesIn returns an iterator over the updates that a space retains now, in dot order. The
 // iterator does not use the state.
-func (st *state) updatesIn(s *space) iter.Seq[*model.Update] {
+func (st *state) updatesIn(s *space) iter.Seq[*model.Update] { return updatesOf(st.logsOf(s), s.name) }
+
+// logsOf returns snapshots that contain the updates of a space, in dot order. None is empty.
+func (st *state) logsOf(s *space) []updates.Snapshot {
 	var logs []updates.Snapshot
 	for _, r := range st.order {
 		if log := r.log.SnapshotOf(s.name); !log.IsEmpty() {
 			logs = append(logs, log)
 		}
 	}
-	name := s.name
+	return logs
+}
+
+// updatesOf iterates over the updates of the named space in logs.
+func updatesOf(logs []updates.Snapshot, name string) iter.Seq[*model.Update] {
 	return func(yield func(*model.Update) bool) {
 		for _, log := range logs {
 			for en := range log.After(0) {

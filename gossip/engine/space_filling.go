@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"cmp"
 	"iter"
-	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
@@ -45,41 +43,9 @@ func newFilling(rt retainer, resumes bool) *filling {
 	return &filling{retainer: rt, attachment: new(attachment), resumes: resumes, removed: map[clock.Dot]bool{}, late: map[clock.Dot]bool{}}
 }
 
-// A backlog lists updates in the order in which a new model applies them.
-type backlog struct {
-	updates []*model.Update
-	byTime  bool // they are sorted by timestamp and then by dot, rather than only by dot
-}
-
-// replayOrder returns the backlog for the n updates of a space, which are given in dot order. It
-// sorts them only if one has a context.
-func replayOrder(retained iter.Seq[*model.Update], n int) backlog {
-	b := backlog{updates: make([]*model.Update, 0, n)}
-	for u := range retained {
-		b.updates, b.byTime = append(b.updates, u), b.byTime || u.Context.Len() > 0
-	}
-	if b.byTime {
-		slices.SortFunc(b.updates, b.compare)
-	}
-	return b
-}
-
-func (b *backlog) compare(u, v *model.Update) int {
-	if b.byTime && u.Time != v.Time {
-		return cmp.Compare(u.Time, v.Time)
-	}
-	return u.Dot.Compare(v.Dot)
-}
-
-func (b *backlog) has(u *model.Update) bool {
-	_, ok := slices.BinarySearchFunc(b.updates, u, b.compare)
-	return ok
-}
-
 // holds reports whether the model has u, a retained update of its space.
 func (f *filling) holds(u *model.Update) bool {
-	inBacklog := !f.removed[u.Dot] && f.backlog.has(u)
-	return f.started && !f.late[u.Dot] && !inBacklog
+	return f.started && !f.late[u.Dot] && f.backlog.hasPassed(u)
 }
 
 // held returns the retained updates that the model has.
@@ -142,12 +108,13 @@ func (st *state) fill(s *space, n int) (done bool) {
 				preparer.Prepare(u)
 			}
 		}
-		f.backlog.updates, prepared = next[1:], prepared-1
-		u := next[0]
-		next[0] = nil // a packed copy may replace it
+		prepared--
+		u, work := f.backlog.take()
+		n -= work
 		if !f.removed[u.Dot] {
 			n -= st.applyToFilling(s, st.lookup(u.Replica), u)
 		}
+		f.backlog.pool.Return(u)
 	}
 }
 

@@ -19,6 +19,7 @@ type retainer struct {
 	model       model.Model
 	applyPacked func(*model.Update, *model.Stored) model.Effect // may be nil
 	packer      model.Packer
+	single      writeMemory // reused for each write of one draft
 }
 
 func newRetainer(m model.Model, packing Packing) retainer {
@@ -28,17 +29,39 @@ func newRetainer(m model.Model, packing Packing) retainer {
 	return retainer{model: m, applyPacked: packing.ApplierOf(m)}
 }
 
-// newUpdate is like [model.Draft.Update]. If d is the only draft of its write, the result may be lent until the next write.
-func (rt *retainer) newUpdate(d *model.Draft, isOnly bool, dot clock.Dot, at clock.Timestamp, space string) *model.Update {
-	if isOnly && rt.applyPacked != nil {
-		return rt.packer.Lend(d, dot, at, space)
+// writeMemory holds the updates of a local write until they are packed. It is nil if they will not be.
+type writeMemory []model.Update
+
+func (rt *retainer) memoryFor(drafts int) writeMemory {
+	switch {
+	case rt.applyPacked == nil:
+		return nil
+	case drafts != 1:
+		return make(writeMemory, drafts)
+	case rt.single == nil:
+		rt.single = make(writeMemory, 1)
 	}
-	return d.Update(dot, at, space)
+	return rt.single
+}
+
+// newUpdate is like [model.Draft.Update], for draft i of the write.
+func (m writeMemory) newUpdate(d *model.Draft, i int, dot clock.Dot, at clock.Timestamp, space string) *model.Update {
+	if m == nil {
+		return d.Update(dot, at, space)
+	}
+	return d.Lend(m, i, dot, at, space)
 }
 
 // prepare makes o ready to be retained. Afterward, o.Update can be lent only if o has a packed copy.
-func (rt *retainer) prepare(o *updates.Hashed) {
-	if rt.applyPacked == nil {
+func (rt *retainer) prepare(o *updates.Hashed) { rt.prepareAs(o, rt.applyPacked != nil) }
+
+// prepareRestored prepares a stored update. Its space has no model yet, but is likely to get one of the stored type.
+func (s *space) prepareRestored(o *updates.Hashed, packing Packing) {
+	s.retainer.prepareAs(o, packing != nil && s.modelType == "map")
+}
+
+func (rt *retainer) prepareAs(o *updates.Hashed, packed bool) {
+	if !packed {
 		o.Packed = nil // the model may have changed since an Intake packed the update
 	} else if o.Packed == nil {
 		o.Packed = rt.packer.Pack(o.Update)
@@ -62,7 +85,7 @@ func (rt *retainer) applyRetained(log *updates.Log, u *model.Update) model.Effec
 	o := updates.Hashed{Entry: updates.Entry{Update: u}, Packed: held}
 	rt.prepare(&o)
 	if o.Packed != held {
-		log.Convert(&o)
+		log.Convert(u, &o)
 	}
 	return rt.apply(&o)
 }

@@ -11,7 +11,7 @@ import (
 
 // Restore loads one record of the state that an earlier incarnation stored: part of a snapshot, or
 // later changes. Pass all records in order, right after [New], and then call [Engine.Restored]. The
-// engine takes ownership of the updates.
+// engine takes ownership of the updates, unless they are lent.
 //
 // Restore returns [ErrOwner] if the state belongs to another node or cluster, and [record.ErrSum]
 // if it does not match a stored checksum.
@@ -65,6 +65,7 @@ func (st *state) restore(c *record.Changes) error {
 		}
 		if _, ok := r.log.Get(u.Version); !ok {
 			o := st.hasher.Hash(u)
+			s.prepareRestored(&o, st.cfg.Packing)
 			r.log.Insert(o, st.hasher)
 			s.count(o, +1)
 			st.relayed++

@@ -127,7 +127,7 @@ func release() string {
 func (s *Store) loader(ctx context.Context, e *engine.Engine, foreign *error) func(records []byte) (apply func() error) {
 	updates, logged := 0, time.Now()
 	var measured measurement
-	buffers := &sync.Pool{New: func() any { return new(record.Buffer) }}
+	buffers := &sync.Pool{New: func() any { return &record.Buffer{Lend: true} }}
 	return func(records []byte) func() error {
 		buf := buffers.Get().(*record.Buffer)
 		err := buf.Decode(records)

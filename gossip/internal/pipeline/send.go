@@ -61,6 +61,9 @@ func (s *Sender) Send(e engine.Envelope) {
 		return
 	}
 	s.Counters.Sent(ch, e.Message.Kind, size)
+	if e.Size > 0 {
+		s.Recycle(e.Message)
+	}
 }
 
 // sendLazily leaves encoding and signing to the goroutine that writes the message, so that the

@@ -14,6 +14,10 @@ import (
 // The zero value is ready to use. A Buffer keeps the memory that its largest input needed, and is not
 // safe for concurrent use.
 type Buffer struct {
+	// Lend makes the buffer reuse the updates too; see [model.Update.Lend]. They then refer to the input of Decode.
+	Lend bool
+
+	lent    []model.Update
 	entries []entry
 	// These hold the fields that ordinary writes have, for all entries in order.
 	went  []clock.Dot
@@ -39,7 +43,13 @@ func (buf *Buffer) Decode(b []byte) error {
 		c = Changes{Went: c.Went[:0], Came: c.Came[:0], Marks: c.Marks[:0]}
 		return &c
 	}
-	return new(decoder).all(b, next, buf.add)
+	var d decoder
+	if buf.Lend {
+		clear(buf.lent)
+		buf.lent = buf.lent[:0]
+		d.lent = &buf.lent
+	}
+	return d.all(b, next, buf.add)
 }
 
 func (buf *Buffer) add(c *Changes) error {
@@ -58,7 +68,7 @@ func (buf *Buffer) add(c *Changes) error {
 
 // All returns an iterator over the values in buf, in order. A value, and its slices Went, Came, and
 // Marks, are valid only until the loop body returns. The caller may retain everything else that the
-// value refers to, including the updates.
+// value refers to, including the updates unless they are lent.
 func (buf *Buffer) All() iter.Seq[*Changes] {
 	return func(yield func(*Changes) bool) {
 		var c Changes

@@ -61,6 +61,7 @@ type decoder struct {
 	replicas []clock.Replica
 	spaces   []string
 	interned map[string]string // all names read so far
+	lent     *[]model.Update   // if not nil, holds the updates; see Buffer.Lend
 }
 
 // record decodes the data of a record into c. It returns false if the type is unknown.
@@ -287,9 +288,19 @@ func (d *decoder) updates(c *Changes) {
 			d.refs(&u)
 		}
 		if !d.bad {
-			c.Came = append(c.Came, u.Clone())
+			c.Came = append(c.Came, d.copyOf(&u))
 		}
 	}
+}
+
+func (d *decoder) copyOf(u *model.Update) *model.Update {
+	if d.lent == nil {
+		return u.Clone()
+	}
+	*d.lent = push(*d.lent, *u)
+	lent := &(*d.lent)[len(*d.lent)-1]
+	lent.Lend()
+	return lent
 }
 
 // proofs decodes signatures and attaches them to their updates. Each is preceded by the number of

@@ -335,7 +335,7 @@ func (p *Packer) Reuse(m *message.Message) {
 	p.recycled = true
 	for i := range m.Batches {
 		b := &m.Batches[i]
-		p.lent.Return(b.Updates)
+		p.lent.Return(b.Updates...)
 		if cap(b.Updates) >= minPooledCap && cap(b.Updates) <= maxPooledCap && len(p.pool) < maxPooled {
 			clear(b.Updates[:cap(b.Updates)]) // the batch may have been cut
 			p.pool = append(p.pool, b.Updates[:0])

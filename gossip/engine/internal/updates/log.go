@@ -87,13 +87,13 @@ func (l *Log) Packed(u *model.Update) *model.Stored {
 	return nil
 }
 
-// Convert makes the log hold a retained update in the form that o has. It ignores the hashes of o.
-func (l *Log) Convert(o *Hashed) {
+// Convert makes the log hold u, a retained update, in the form that o has. It ignores the hashes of o.
+func (l *Log) Convert(u *model.Update, o *Hashed) {
 	if l.chunks == nil {
 		l.single.Update = o.Kept()
 		return
 	}
-	if i, j, ok := l.chunks.locate(o.Update); ok {
+	if i, j, ok := l.chunks.locate(u); ok {
 		c := &l.chunks.list[i]
 		c.unshare()
 		c.entries[j].stored = l.chunks.origins.slotOf(o).stored
@@ -155,6 +155,19 @@ func (l *Log) Lend(version clock.Version, pool *Pool) iter.Seq[Entry] {
 					return
 				}
 			}
+		}
+	}
+}
+
+// Scan is like After, but each update is valid only until the loop body returns.
+func (l *Log) Scan(version clock.Version) iter.Seq[*model.Update] {
+	return func(yield func(*model.Update) bool) {
+		var pool Pool
+		for en := range l.Lend(version, &pool) {
+			if !yield(en.Update) {
+				return
+			}
+			pool.Return(en.Update)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func (o *Hashed) Kept() *model.Update {
 	return u
 }
 
-// A Pool lends the memory into which the updates of outgoing messages are unpacked. The zero value is empty.
+// A Pool lends the memory into which updates are unpacked. The zero value is empty.
 type Pool struct {
 	free []*model.Update
 }
@@ -97,7 +97,7 @@ func (p *Pool) get() *model.Update {
 }
 
 // Return takes back and clears the updates that p has lent, and ignores the others. Calling it is optional.
-func (p *Pool) Return(all []*model.Update) {
+func (p *Pool) Return(all ...*model.Update) {
 	for _, u := range all {
 		if len(p.free) < maxFree && u.IsLent() {
 			*u = model.Update{}

@@ -62,7 +62,7 @@ func TestRepackingHidesNoDamage(t *testing.T) {
 		u.Value[0] ^= 1
 		o := h.Hash(u)
 		o.Packed = new(model.Packer).Pack(u)
-		l.Convert(&o)
+		l.Convert(u, &o)
 		if en, _ := l.Get(u.Version); !o.Packed.Backs(en.Update) || !h.IsDamaged(en) {
 			t.Errorf("in a log of %d, the update is not both repacked and damaged", size)
 		}
@@ -74,7 +74,7 @@ func TestPoolClearsOnlyLentUpdates(t *testing.T) {
 	var p Pool
 	lent, owned := p.get(), new(model.Update)
 	lent.Version, owned.Version = 1, 1
-	p.Return([]*model.Update{lent, owned})
+	p.Return(lent, owned)
 	if lent.Version != 0 || owned.Version != 1 || p.get() != lent {
 		t.Errorf("got the lent %+v and the owned %+v, want only the first cleared and reused", lent, owned)
 	}

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A Snapshot holds entries of a log in version order, as they were at one time. It shares memory
@@ -53,6 +54,33 @@ func (l *Log) SnapshotOf(space string) (s Snapshot) {
 func (s *Snapshot) add(c *chunk, j int) {
 	c.shared = true
 	s.parts = append(s.parts, c.entries[j:])
+}
+
+// HasContexts reports whether an update of a space has a context.
+func (s Snapshot) HasContexts(space string) bool {
+	for _, part := range s.parts {
+		for _, en := range part {
+			if u := en.stored.Update(); u != nil && u.Context.Len() > 0 && u.Space == space { // packed updates have none
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// TakeChunk removes the first chunk from s, which must not be empty, and appends its updates in a space to all.
+// They may be lent by the pool. Copies of s become invalid.
+func (s *Snapshot) TakeChunk(all []*model.Update, space string, pool *Pool) []*model.Update {
+	for _, en := range s.parts[0] {
+		if u := s.origins.entry(en, pool).Update; u.Space == space {
+			all = append(all, u)
+		} else {
+			pool.Return(u)
+		}
+	}
+	s.parts[0] = nil
+	s.parts = s.parts[1:]
+	return all
 }
 
 // IsEmpty reports whether s has no entries.

@@ -23,7 +23,7 @@ import (
 
 // These tests limit the allocations on the paths that the command "bench versus" measures. The limits
 // are for 64-bit systems; 32-bit systems need less. An update with one of these keys and values takes
-// 256 bytes. The race detector adds allocations of its own, so the tests are not built with it.
+// 144 bytes when packed. The race detector adds allocations of its own, so the tests are not built with it.
 
 const countedKeys = 10_000
 
@@ -79,13 +79,13 @@ func TestCountsOfMap(t *testing.T) {
 		startNoThreads()
 		n := fixture.StartAlone(t, "a")
 		before := fixture.LiveHeap()
-		checkCost(t, "an insert", len(keys), cost{1.05, 340}, func() { setCounted(t, n, keys) })
-		const maxOverhead = 190
+		checkCost(t, "an insert", len(keys), cost{1.05, 230}, func() { setCounted(t, n, keys) })
+		const maxOverhead = 90
 		overhead := (fixture.LiveHeap()-before)/countedKeys - int64(len(keys[0])+len(countedValue))
 		if t.Logf("overhead: %d", overhead); overhead > maxOverhead {
 			t.Errorf("a key retains %d bytes besides its key and value, want at most %d", overhead, maxOverhead)
 		}
-		checkCost(t, "an overwrite", len(keys), cost{1.05, 300}, func() { setCounted(t, n, keys) })
+		checkCost(t, "an overwrite", len(keys), cost{1.05, 190}, func() { setCounted(t, n, keys) })
 		checkCost(t, "a read", len(keys), cost{0.01, 1}, func() {
 			for _, key := range keys {
 				if v, _ := n.Map.Get(key); v != countedValue {
