@@ -174,6 +174,9 @@ func (vs *voters) isObsolete(now time.Time, r *Report) bool {
 	if vs.state.isRetired(r.Member) {
 		return true
 	}
+	if p := vs.peers.byName[r.Member.Node]; p != nil && p.state == PeerAlive {
+		return false // collection waits for this report, however long it has taken to arrive
+	}
 	return vs.seats.IsExcluded(r.Member.Node) && vs.time.clusterTime(now).Sub(r.HLC.Time()) > vs.cfg.RemoveAfter
 }
 
