@@ -438,3 +438,31 @@ func TestValuesExpire(t *testing.T) {
 		}
 	}
 }
+
+// Members that return after their exclusion are readmitted, even if their reports take longer than RemoveAfter to arrive.
+func TestCollectionResumesWithSlowReports(t *testing.T) {
+	t.Parallel()
+	s := start(t, sim.Config{
+		Nodes: 5, Detect: 500 * time.Millisecond,
+		Engine: engine.Config{Collect: true, Interval: 200 * time.Millisecond, ReportInterval: 200 * time.Millisecond, RemoveAfter: time.Second},
+	})
+	nodes := s.Nodes()
+	for _, n := range nodes {
+		put(t, s, n, n.Name(), "v")
+	}
+	run(t, s, 5*time.Second)
+	s.Pause(nodes[3])
+	s.Pause(nodes[4])
+	remove(t, s, nodes[0], "n0")
+	run(t, s, 30*time.Second)
+	if n := tombstones(nodes[:3]); n != 0 {
+		t.Fatalf("the majority has %d tombstones, want none", n)
+	}
+
+	must(t, s.SetLink(sim.Link{Delay: sim.Constant(1500 * time.Millisecond)}))
+	s.Resume(nodes[3])
+	s.Resume(nodes[4])
+	run(t, s, 30*time.Second)
+	remove(t, s, nodes[0], "n1")
+	must(t, s.Until(2*time.Minute, "the tombstone is collected", func() bool { return tombstones(nodes) == 0 }))
+}
