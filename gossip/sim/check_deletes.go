@@ -246,7 +246,7 @@ func (c *checker) checkLoss(n *Node, e *record) {
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
 		// It also counts if it expired and was collected, once ExcludeAfter has taken effect.
 		wasCollected := w.collected != nil && c.sim.counts[countForcedExclusion] > 0
-		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w) || wasCollected
+		counts := !w.withdrawn || w.IsTombstone() || c.mayBeLost(w) || wasCollected || c.isReissuedWithout(w, e)
 		if w.Space != e.Space {
 			return false
 		}
@@ -261,6 +261,13 @@ func (c *checker) checkLoss(n *Node, e *record) {
 		return
 	}
 	_ = c.sim.violate("I19", n, "discarded %s, but no update supersedes it", describe(&e.Update))
+}
+
+// isReissuedWithout reports whether a writer has withdrawn both w and e, and has reissued w. If w had overwritten e,
+// its copy takes the place of both, even if its corrected timestamp is the earliest of the three.
+func (c *checker) isReissuedWithout(w, e *record) bool {
+	isCopy := func(r *record) bool { return r != w && r.isReissue && r.isCopyOf(w) }
+	return e.withdrawn && w.Replica == e.Replica && slices.ContainsFunc(c.history.writesTo(w), isCopy)
 }
 
 // majorityVersion returns the highest version of a replica that more than half of the running nodes have.

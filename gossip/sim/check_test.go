@@ -252,6 +252,31 @@ func TestOnlyLossExcusesWriteBelowPrunedValue(t *testing.T) {
 	}
 }
 
+// A writer may withdraw a value together with its overwrite only if it reissues the overwrite.
+func TestOnlyReissueExcusesWithdrawnOverwrite(t *testing.T) {
+	for _, reissues := range []bool{false, true} {
+		s, err := New(Config{Nodes: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		add := func(epoch uint64, version clock.Version, at clock.Timestamp, value string) *record {
+			d := model.Draft{Key: []byte("k"), Value: []byte(value)}
+			r, _ := s.check.history.add(d.Update(clock.Dot{Replica: clock.Replica{Node: "w", Epoch: epoch}, Version: version}, at, "s"))
+			return r
+		}
+		first := add(1, 1, 2, "first")
+		first.withdrawn = true
+		add(1, 2, 3, "second").withdrawn = true
+		if reissues {
+			add(2, 1, 1, "second").isReissue = true
+		}
+		s.check.checkLoss(s.nodes[0], first)
+		if err := s.Run(0); (err == nil) != reissues {
+			t.Errorf("with a reissue %t, the result is %v", reissues, err)
+		}
+	}
+}
+
 // deleteEverywhere deletes a key on the first node, and returns the delete once all nodes have it.
 func deleteEverywhere(t *testing.T, s *Sim) *record {
 	t.Helper()
