@@ -507,6 +507,10 @@ func (rc *recovery) forgetPeer(p *peer) {
 func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
 	if rs := &rc.resync; rs.stage == asking && rs.peer == p && exchange >= rs.exchange && rc.state.hasRoomFor(theirs, nil, nil) {
 		rc.awaitEnd(now, theirs)
+		// If the states still differ, this exchange would start the next resync with p, and no other peer would get a turn.
+		if rc.mayRepair(now, p) && !rs.trims {
+			p.problems.edit().nextRepairAt = now.Add(min(rc.cfg.MinInterval, minRepairInterval))
+		}
 	}
 }
 

@@ -285,3 +285,26 @@ func TestFetchEndsWithItsExchange(t *testing.T) {
 		t.Error("the node still waits for the fetch after its exchange has ended")
 	}
 }
+
+// The ACK that ends a slow resync does not start the next one, or this node would never turn to another peer.
+func TestSlowResyncDoesNotRepeatAtOnce(t *testing.T) {
+	n := newResyncFixture(t, Config{})
+	n.state.requireResync()
+	ack := &Message{Exchange: 1, Hashes: n.state.hashes(), RetiredSum: n.state.retired.Sum(), Exceptions: []clock.Entry{{Replica: n.other}}}
+	start := func() bool {
+		return n.recovery.startAtEqualVectors(n.now, n.peer, vector.Of(n.digest(5)), ack, nil, new(Output))
+	}
+	if !start() {
+		t.Fatal("the first resync did not start")
+	}
+	n.now = n.now.Add(4 * minRepairInterval)
+	n.settle(5)
+	n.recovery.finishResync(new(Output))
+	if start() {
+		t.Fatal("the resync was repeated at once")
+	}
+	n.now = n.now.Add(minRepairInterval)
+	if !start() {
+		t.Error("the resync cannot be repeated later")
+	}
+}
