@@ -122,7 +122,7 @@ func (c *checker) reset(n *Node) {
 		clean: true, probes: map[string]*probe{}, epoch: n.engine.Self().Epoch,
 		snapshots: map[snapshotKey]*senderState{}, parts: map[multipartKey]*multipart{},
 		reported: map[clock.Replica]bool{}, depWaits: map[clock.Replica]depWait{},
-		ledger: ledger{applied: map[*record]bool{}, awaited: n.engine.Horizon()},
+		ledger: ledger{applied: map[*record]bool{}, collected: map[*record]*collection{}, awaited: n.engine.Horizon()},
 	}
 	c.observe(n) // pick up the state restored from its store
 }

@@ -18,6 +18,8 @@ type ledger struct {
 	awaited     clock.Vector     // updates that may explain the holes that it has received since
 	accepted    []*record        // values applied to its models in this event
 	discarded   []*record        // values discarded from its models in this event
+
+	collected map[*record]*collection // what it has collected since ExcludeAfter first took effect
 }
 
 // await records the updates that may have superseded the holes of a message.
@@ -88,6 +90,10 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 		if (l.applied[t] || l.cleanVector.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(n, p.Model, t, e) {
 			if c.lostRelayedDelete(n, t) {
 				c.sim.counts.add(countExcusedMixed, 1)
+				continue
+			}
+			if l.collected[t].orphans(t, e) && !n.clean { // its side of a partition had only the tombstone
+				c.sim.counts.add(countExcusedOrphan, 1)
 				continue
 			}
 			_ = c.sim.violate("I7", n, "accepted %s after it had known of its deletion by %s", describe(&e.Update), describe(&t.Update))
@@ -200,10 +206,15 @@ func (w *observation) knowsDeleted(t, e *record) bool {
 	return !shows && (w.ledger.applied[t] || w.ledger.cleanVector.Covers(t.Dot))
 }
 
-// collection describes the first collection of an update.
+// collection describes a collection of an update.
 type collection struct {
 	known   clock.Vector    // the collector's vector
 	members []clock.Replica // the collector and its live peers
+}
+
+// orphans reports whether a collection, which may be nil, had neither e nor the writer of t.
+func (c *collection) orphans(t, e *record) bool {
+	return c != nil && !c.known.Covers(e.Dot) && !slices.Contains(c.members, t.Replica)
 }
 
 // recordCollection records that a node has collected some updates. A single node is never a
@@ -217,6 +228,9 @@ func (c *checker) recordCollection(n *Node, collected []*record) {
 	}
 	hasShrunk := c.sim.counts[countLeave]+c.sim.counts[countStateLost] > 0
 	for _, t := range collected {
+		if c.sim.counts[countForcedExclusion] > 0 {
+			n.observed.ledger.collected[t] = first
+		}
 		if t.collected == nil && (len(first.members) > 1 || hasShrunk || c.mayBeLost(t)) {
 			t.collected = first
 		}
@@ -227,8 +241,7 @@ func (c *checker) recordCollection(n *Node, collected []*record) {
 // neither e nor the writer of t.
 func (c *checker) isOrphan(m model.Model, t, e *record) bool {
 	return slices.ContainsFunc(c.history.writesTo(t), func(w *record) bool {
-		return w.collected != nil && (w == t || m.Supersedes(&w.Update, &t.Update)) &&
-			!w.collected.known.Covers(e.Dot) && !slices.Contains(w.collected.members, t.Replica)
+		return w.collected.orphans(t, e) && (w == t || m.Supersedes(&w.Update, &t.Update))
 	})
 }
 
