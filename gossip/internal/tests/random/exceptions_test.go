@@ -111,3 +111,12 @@ func lateAttach(w *watcher, author *node) exception {
 	}
 	return "late attach"
 }
+
+// slowReturn applies to a deleted entry whose author returned so long ago that the node has stopped hiding it.
+func slowReturn(n, author *node) exception {
+	const maxHidden = 30 * time.Second
+	if time.Since(n.returnedAt[author.machine.name]) < maxHidden {
+		return noException
+	}
+	return "slow return"
+}

@@ -3,6 +3,7 @@
 package random
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -75,7 +76,7 @@ func (w *watcher) checkAppeared(id int) {
 		for _, removal := range it.removals {
 			isDelete := removal.author == author && len(removal.effect.added) == 0
 			if isDelete && !author.stopping && removal.at.Before(n.returnedAt[author.machine.name]) {
-				n.report.failUnless(lateAttach(w, author), announcedAgain, "%v: %v", n, it)
+				n.report.failUnless(cmp.Or(lateAttach(w, author), slowReturn(n, author)), announcedAgain, "%v: %v", n, it)
 			}
 		}
 	})
