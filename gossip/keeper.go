@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -59,7 +60,9 @@ func (k *keeper) keep(h *host, u *model.Update, discarded bool) bool {
 	if h.attaching || h.detached || member == k.node.cfg.Name || !k.isPresent(member) {
 		return false
 	}
-	if discarded && !h.rules().IsDiscardedByOthers(u) {
+	// A process never deletes its profile. Its successor does, which matters only if no key tells the two apart.
+	mayDelete := h.space != metadata.ProfileSpace || len(u.Key) == 0
+	if discarded && !h.rules().IsDiscardedByOthers(u, mayDelete) {
 		return false
 	}
 	k.spaces[h].lostAt[member] = time.Now()

@@ -36,14 +36,15 @@ func (h HostRules) HasSeen(d clock.Dot) bool {
 func (h HostRules) IsPruned(d clock.Dot) bool { return h.engine.IsVanished(d.Replica) }
 
 // IsDiscardedByOthers reports whether a model is discarding u because of a delete by a node other than its author.
-// The tombstone has been collected, but it cannot have been the author's if this node has all of the author's deletes.
+// The tombstone has been collected, but it cannot have been the author's if this node has all of the author's deletes,
+// or if authorMayDelete is false.
 // The result is false outside Discard, and if u is discarded for another reason, such as damage.
-func (h HostRules) IsDiscardedByOthers(u *model.Update) bool {
+func (h HostRules) IsDiscardedByOthers(u *model.Update, authorMayDelete bool) bool {
 	st := &h.engine.state
 	if st.discardingDead == nil || st.discardingDead.Dot != u.Dot {
 		return false
 	}
-	return !slices.ContainsFunc(st.order, func(r *replica) bool {
+	return !authorMayDelete || !slices.ContainsFunc(st.order, func(r *replica) bool {
 		missedDeletes := r.id.Node == u.Replica.Node && r.accounted < r.floor
 		return missedDeletes && u.Dot.Compare(clock.Dot{Replica: r.id, Version: r.floor}) < 0
 	})

@@ -91,7 +91,7 @@ type Rules interface {
 	HasSeen(d clock.Dot) bool
 	IsPruned(d clock.Dot) bool
 	HasLeft(node string) bool
-	IsDiscardedByOthers(u *model.Update) bool
+	IsDiscardedByOthers(u *model.Update, authorMayDelete bool) bool
 	Standing(now time.Time, node string, listed model.Standing) model.Standing
 }
 

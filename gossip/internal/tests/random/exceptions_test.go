@@ -120,3 +120,12 @@ func slowReturn(n, author *node) exception {
 	}
 	return "slow return"
 }
+
+// returningMetadata applies to the metadata of a member from which the node has been cut off. The node may have missed
+// its collected deletes, and unlike presence values, metadata is not hidden until the node has caught up.
+func returningMetadata(n *node, member string) exception {
+	if n.failedAt[member].IsZero() {
+		return noException
+	}
+	return "metadata of a returning member"
+}

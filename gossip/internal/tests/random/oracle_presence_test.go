@@ -28,8 +28,12 @@ func (c *cluster) followMembers(n *node) {
 			case !old.Live():
 				n.returnedAt[m.Name] = time.Now()
 			case len(m.Tags) < len(old.Tags) || len(m.Metadata) < len(old.Metadata):
+				excuse := startingNode(n)
+				if len(m.Tags) >= len(old.Tags) {
+					excuse = cmp.Or(excuse, returningMetadata(n, m.Name))
+				}
 				if c.isRunning(m) {
-					n.report.failUnless(startingNode(n), droppedLive, "%v: %s has the tags %v and the metadata %q", n, m.Name, m.Tags, m.Metadata)
+					n.report.failUnless(excuse, droppedLive, "%v: %s has the tags %v and the metadata %q", n, m.Name, m.Tags, m.Metadata)
 				}
 			}
 		})

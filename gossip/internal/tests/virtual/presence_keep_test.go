@@ -117,3 +117,24 @@ func TestPresenceIsNotKeptAfterCollectedDelete(t *testing.T) {
 		d.shows("k@e=1")
 	})
 }
+
+// A process never deletes its tags, so they stay even on a node that has missed some of its collected deletes.
+func TestTagsAreKeptDespiteMissedDeletes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network, d, e := startSite(t, "a", "b", "c", "d", "e")
+		network.Partition([]string{"d"})
+		fixture.Must(t, e.entries.Delete(t.Context(), "deleted"))
+		time.Sleep(4 * testRemoveAfter)
+		network.Partition([]string{"d"}, []string{"e"})
+		time.Sleep(4 * testRemoveAfter)
+		go d.MemberEvents(t.Context())(func(ev gossip.MemberEvent) bool {
+			if ev.Member.Name == "e" && ev.Member.Live() && len(ev.Member.Tags) == 0 {
+				t.Error("d lists e as alive, but without its tags")
+			}
+			return true
+		})
+		network.Heal()
+		time.Sleep(2 * testRemoveAfter)
+		d.shows("e=1 k@e=1")
+	})
+}
