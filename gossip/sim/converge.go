@@ -42,6 +42,7 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 //
 //   - All nodes are clean, agree on which incarnations are retired, and have always had correct
 //     clocks.
+//   - No node still runs as a retired incarnation. It may have to wait for a Timeout to start another.
 //   - No node has restarted from its disk, which may have lost data and so forced a resync.
 //   - No node lacks an update that has been collected, which forces a resync. No node has excluded
 //     others without a majority, after which it may lack one unknowingly.
@@ -62,6 +63,7 @@ func (s *Sim) Bound() time.Duration {
 		interval = max(interval, n.interval)
 		budget = min(budget, n.budget)
 		simple = simple && n.clean && n.state == running && n.digestFits() && slices.EqualFunc(n.engine.Retired(), s.upNodes[0].engine.Retired(), sameRetirement)
+		simple = simple && !n.isRetired()
 	}
 	rounds := (4*math.Log(float64(max(len(s.upNodes), 1))) + 10) * float64(interval)
 	var bytes, updates int
@@ -84,6 +86,12 @@ func (s *Sim) removalDelay() (d time.Duration) {
 		}
 	}
 	return d
+}
+
+// isRetired reports whether a node knows that its current incarnation is retired.
+func (n *Node) isRetired() bool {
+	self := n.engine.Self()
+	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool { return t.Node == self.Node && t.Gone >= self.Epoch })
 }
 
 // digestFits reports whether a node's full digest and its largest update fit in one message.
