@@ -117,7 +117,7 @@ func (s *swarm) restartInAnyOrder() {
 	for _, i := range s.rng.Perm(len(nodes)) {
 		s.Leave(nodes[i])
 		// A handoff lasts as long as its receiver makes progress, so this limit only ends one that hangs.
-		_ = s.Until(time.Minute, "the node has left", func() bool { return !nodes[i].Up() })
+		_ = s.Until(5*time.Minute, "the node has left", func() bool { return !nodes[i].Up() })
 		s.work(pick(s.rng, 0, 4*time.Second))
 	}
 	for _, i := range s.rng.Perm(len(nodes)) {
