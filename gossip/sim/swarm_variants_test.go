@@ -133,7 +133,7 @@ func (s *swarm) replaceUnderNewName() {
 	}
 	// A deployment stops while a new node is not ready. Otherwise, it could kill the last node that knows of the
 	// collected deletes, and only Retire helps then.
-	if slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && n.Engine().IsUnsure() }) {
+	if slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && (n.Engine().IsUnsure() || n.Starting()) }) {
 		return
 	}
 	s.seen["replaced under a new name"]++
