@@ -184,6 +184,11 @@ func (c *cluster) start(m *machine) *node {
 	m.latest = n
 	n.Node, err = gossip.Start(c.driver.ctx, cfg)
 	c.must(err)
+	n.earlier = map[*node]clock.Dot{}
+	for _, other := range c.running {
+		s := other.Status()
+		n.earlier[other] = clock.Dot{Replica: s.Self, Version: s.Vector.Version(s.Self)}
+	}
 	n.failedAt = map[string]time.Time{}
 	n.returnedAt = map[string]time.Time{}
 	go c.followMembers(n)
@@ -306,7 +311,7 @@ func (c *cluster) observe() {
 	var vectors []clock.Vector
 	for _, n := range c.running {
 		if s := n.Status(); s.Clean {
-			n.caughtUp = n.caughtUp || s.Synced
+			n.caughtUp = n.caughtUp || (s.Synced && c.hasEarlierWrites(n, s.Vector))
 			n.machine.held.Merge(s.Vector)
 			clean, vectors = append(clean, n), append(vectors, s.Vector)
 		}

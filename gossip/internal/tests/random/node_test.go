@@ -35,10 +35,11 @@ type node struct {
 	history  *history
 	report   *report
 	attached map[*space]*attachment
-	uploads  model.Map[[]byte] // see outpace
-	stopped  time.Time         // zero while it runs
-	stopping bool              // it has begun to stop
-	caughtUp bool              // it has been seen clean and synced
+	uploads  model.Map[[]byte]   // see outpace
+	stopped  time.Time           // zero while it runs
+	stopping bool                // it has begun to stop
+	caughtUp bool                // it has been seen clean and synced, with the writes in earlier
+	earlier  map[*node]clock.Dot // the last write of each node that was running when it started
 
 	failedAt, returnedAt map[string]time.Time // by member; see followMembers
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -44,6 +45,15 @@ func (c *cluster) followMembers(n *node) {
 func (c *cluster) isRunning(m gossip.Member) bool {
 	isProcess := func(self gossip.Member) bool { return self.Self && self.Incarnation == m.Incarnation }
 	return slices.ContainsFunc(c.running, func(n *node) bool { return !n.stopping && slices.ContainsFunc(n.Members(), isProcess) })
+}
+
+// hasEarlierWrites reports whether n, with the vector v, has what the running nodes wrote before it started. A node
+// that starts behind a partition becomes synced without that.
+func (c *cluster) hasEarlierWrites(n *node, v clock.Vector) bool {
+	return !slices.ContainsFunc(c.running, func(other *node) bool {
+		last := n.earlier[other]
+		return v.Version(last.Replica) < last.Version
+	})
 }
 
 func (n *node) listsAsLive(name string) bool {
