@@ -216,6 +216,9 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 		for err != nil && exceedsLimit(err) && h.tx.Shrink() {
 			out, err = e.Write(now, h.space, h.tx.Drafts())
 		}
+		if err == nil && h.isProgramPresence() {
+			n.visibility.noteOwnWrite(e)
+		}
 		n.throttle.Charge(now, e, out.Changed)
 		return out, err
 	})

@@ -18,10 +18,14 @@ import (
 //
 // A call that promises that reads reflect a member's writes must not succeed while the member is hidden after its
 // return. Local calls wait in awaitVisible, and the member's own Confirm waits because of holdConfirmation.
+// Such a call already has the writes that it asked for, and must not fail because later ones are slow. So after a
+// short wait, it makes the member visible.
 
 const (
 	// returnTimeout limits how long a member that has returned stays hidden.
 	returnTimeout = 30 * time.Second
+	// returnGrace limits how long that member stays hidden once a call waits for it.
+	returnGrace = time.Second
 	// returnPoll is the time between two checks for that member's writes.
 	returnPoll = 10 * time.Millisecond
 )
@@ -36,15 +40,18 @@ type withdrawalNotice struct {
 type visibility struct {
 	withdrawn map[string]withdrawalNotice
 	returning map[string]*pendingReturn
+
+	ownWrite clock.Dot // this process's latest write to a presence space of the program, or zero
 }
 
 // A pendingReturn is a running call of awaitReturn.
 type pendingReturn struct {
-	process    [16]byte // zero if the transport has no incarnations
-	beforeSync bool     // this node was not synced when the member returned
-	cancel     context.CancelFunc
-	done       <-chan struct{}   // closed when the member is visible, or is no longer live
-	held       []engine.Envelope // see holdConfirmation; guarded by the ordering lock
+	process    [16]byte           // zero if the transport has no incarnations
+	beforeSync bool               // this node was not synced when the member returned
+	cancel     context.CancelFunc // ends the return without making the member visible
+	reveal     context.CancelFunc // stops waiting for the member's writes
+	done       <-chan struct{}    // closed when the member is visible, or is no longer live
+	held       []engine.Envelope  // see holdConfirmation; guarded by the ordering lock
 }
 
 func (v *visibility) hides(p model.Process) bool {
@@ -93,11 +100,12 @@ func (n *Node) updateVisibility(c roster.Change) {
 		return
 	}
 	ctx, cancel := context.WithCancel(n.graceful)
-	r := &pendingReturn{process: process, beforeSync: !n.startup.IsSynced(), cancel: cancel, done: ctx.Done()}
+	hidden, reveal := context.WithTimeout(ctx, returnTimeout)
+	r := &pendingReturn{process: process, beforeSync: !n.startup.IsSynced(), cancel: cancel, reveal: reveal, done: ctx.Done()}
 	v.returning[c.Name] = r
 	n.loops.Go(func() {
 		defer cancel()
-		n.awaitReturn(ctx, c.Name)
+		n.awaitReturn(hidden, c.Name)
 		_ = n.core.Do(func(time.Time, *engine.Engine) (engine.Output, error) { // the only error is ErrClosed
 			if ctx.Err() != nil { // the entry may belong to a later return
 				return engine.Output{}, nil
@@ -116,25 +124,39 @@ func (v *visibility) holdConfirmation(e engine.Envelope) bool {
 	if r == nil || !e.Message.IsConfirmation() {
 		return false
 	}
+	if r.held == nil {
+		time.AfterFunc(returnGrace, r.reveal)
+	}
 	r.held = []engine.Envelope{e}
 	return true
 }
 
-// awaitVisible waits for the pending returns that match, or for all of them if match is nil.
+// awaitVisible waits for the pending returns that match, or for all of them if match is nil. It ends them after
+// returnGrace, or after half of the context's remaining time. It fails only if the node stops.
 func (n *Node) awaitVisible(ctx context.Context, match func(member string, r *pendingReturn) bool) error {
-	var pending []<-chan struct{}
+	var pending []*pendingReturn
 	reader := n.core.Mu.RLock()
 	for member, r := range n.visibility.returning {
 		if match == nil || match(member, r) {
-			pending = append(pending, r.done)
+			pending = append(pending, r)
 		}
 	}
 	n.core.Mu.RUnlock(reader)
-	for _, done := range pending {
+	if len(pending) == 0 {
+		return nil
+	}
+	grace := returnGrace
+	if deadline, ok := ctx.Deadline(); ok {
+		grace = min(grace, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	for _, r := range pending {
 		select {
-		case <-done:
+		case <-r.done:
 		case <-ctx.Done():
-			return ctx.Err()
+			r.reveal()
+			<-r.done
 		}
 		if n.graceful.Err() != nil || n.Err() != nil { // closing ends a return, and leaves the member hidden
 			return cmp.Or(n.Err(), ErrClosed)
@@ -153,12 +175,10 @@ func (n *Node) hasProgramPresence() bool {
 	return false
 }
 
-// awaitReturn waits until this node has the writes that a peer has made so far, or gives up.
+// awaitReturn waits until this node has the presence writes that a peer has made so far, or until ctx ends.
 func (n *Node) awaitReturn(ctx context.Context, peer string) {
-	ctx, cancel := context.WithTimeout(ctx, returnTimeout)
-	defer cancel()
 	last, ok := n.askLastWrite(ctx, peer)
-	for ok && n.lacks(last) {
+	for ok && last.Version > 0 && n.lacks(last) {
 		select {
 		case <-time.After(returnPoll):
 		case <-ctx.Done():
@@ -169,7 +189,7 @@ func (n *Node) awaitReturn(ctx context.Context, peer string) {
 	}
 }
 
-// askLastWrite returns a peer's latest write, and records its withdrawal, if any.
+// askLastWrite returns a peer's latest presence write, or a later write. It also records the peer's withdrawal, if any.
 func (n *Node) askLastWrite(ctx context.Context, peer string) (last clock.Dot, ok bool) {
 	c := n.contact(peer)
 	if c.Life.Epoch != 0 && !c.ReadsAsk && c.Format < message.FormatNotes { // its release ignores requests
@@ -194,9 +214,22 @@ func (n *Node) askLastWrite(ctx context.Context, peer string) (last clock.Dot, o
 	return clock.Dot{Replica: writer, Version: state.Reach.Version}, true
 }
 
+// noteOwnWrite records that the engine's latest write went to a presence space of the program. Both locks are held.
+func (v *visibility) noteOwnWrite(e *engine.Engine) {
+	v.ownWrite = clock.Dot{Replica: e.Self(), Version: e.LastVersion()}
+}
+
+// ownLastWrite returns the write that a peer needs before it shows this process's presence values again. Its version is
+// zero if the process has written none.
 func (n *Node) ownLastWrite() clock.Dot {
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
-	return clock.Dot{Replica: n.core.Engine.Self(), Version: n.core.Engine.LastVersion()}
+	e := n.core.Engine
+	last := n.visibility.ownWrite
+	if last.Version > 0 && last.Replica != e.Self() { // the write may have been reissued under an unknown version
+		last.Version = e.LastVersion()
+	}
+	last.Replica = e.Self()
+	return last
 }
 
 // lacks reports whether a write has yet to arrive.
