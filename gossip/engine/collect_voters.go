@@ -168,8 +168,8 @@ func (vs *voters) mergeReport(now time.Time, r *Report) {
 	}
 }
 
-// isObsolete reports whether a report can no longer affect a view. All nodes drop and refuse such reports, so that
-// their hashes agree with those of nodes that start later.
+// isObsolete reports whether a report can no longer affect a view. Nodes drop and refuse such reports, so that
+// their hashes agree with those of nodes that start later and list the same members as alive.
 func (vs *voters) isObsolete(now time.Time, r *Report) bool {
 	if vs.state.isRetired(r.Member) {
 		return true

@@ -85,7 +85,7 @@ func (st *state) attach(name string, m model.Model, pause func(work func())) boo
 	var ordered backlog
 	if n := s.updates; n > 0 {
 		logs := st.logsOf(s)
-		if !resume(func() { ordered = newBacklog(logs, name, n) }) {
+		if !resume(func() { ordered = newBacklog(logs, name, n, f.applyPacked != nil) }) {
 			return false
 		}
 	}

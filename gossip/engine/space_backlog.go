@@ -16,20 +16,24 @@ type backlog struct {
 	byTime  bool               // they are sorted by timestamp and then by dot, rather than only by dot
 	space   string
 	buffer  []*model.Update // backs updates
-	pool    updates.Pool
+	pool    *updates.Pool   // nil if the model may retain the updates
 }
 
 // chunkWork is the cost of reading a chunk, as a number of applied updates.
 const chunkWork = 16
 
 // newBacklog returns the backlog for the n updates of a space. It sorts them only if one has a context.
-func newBacklog(logs []updates.Snapshot, space string, n int) backlog {
+// If lend is set, it reuses the memory of the updates that have been applied.
+func newBacklog(logs []updates.Snapshot, space string, n int, lend bool) backlog {
 	b := backlog{space: space}
 	b.byTime = slices.ContainsFunc(logs, func(s updates.Snapshot) bool { return s.HasContexts(space) })
 	if b.byTime {
 		b.updates = slices.AppendSeq(make([]*model.Update, 0, n), updatesOf(logs, space))
 		slices.SortFunc(b.updates, b.compare)
 		return b
+	}
+	if lend {
+		b.pool = new(updates.Pool)
 	}
 	b.logs = logs
 	b.refill()
@@ -57,7 +61,7 @@ func (b *backlog) take() (u *model.Update, work int) {
 
 func (b *backlog) refill() (work int) {
 	for len(b.updates) == 0 && len(b.logs) > 0 {
-		b.buffer = b.logs[0].TakeChunk(b.buffer[:0], b.space, &b.pool)
+		b.buffer = b.logs[0].TakeChunk(b.buffer[:0], b.space, b.pool)
 		b.updates = b.buffer
 		if b.logs[0].IsEmpty() {
 			b.logs = b.logs[1:]

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -95,5 +96,43 @@ func TestQuotaOfMapNeedsNoTrial(t *testing.T) {
 	}
 	if m.trials != 0 {
 		t.Errorf("the map applied %d updates as a trial, want none", m.trials)
+	}
+}
+
+// A preparingMap is not packed, and keeps the updates that Prepare announces.
+type preparingMap struct {
+	model.Map[string]
+	prepared map[*model.Update]string // their keys at that time
+}
+
+func (m *preparingMap) Prepare(u *model.Update) { m.prepared[u] = string(u.Key) }
+
+func TestAttachLendsNothingToCustomModel(t *testing.T) {
+	t.Parallel()
+	const keys = 1000
+	packed := new(trialMap)
+	w := newWorld(t, 1, 1, engine.Config{Packing: packed})
+	w.skipChecks = true // the world's oracle does not know the model
+	e := w.nodes[0].e
+	if err := e.Attach("custom", packed); err != nil {
+		t.Fatal(err)
+	}
+	for i := range keys {
+		if _, err := e.Write(w.now, "custom", []model.Draft{draft(strconv.Itoa(i), "v")}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	e.Detach("custom")
+	m := &preparingMap{prepared: map[*model.Update]string{}}
+	if err := e.Attach("custom", m); err != nil {
+		t.Fatal(err)
+	}
+	if len(m.prepared) == 0 {
+		t.Fatal("Attach did not call Prepare")
+	}
+	for u, key := range m.prepared {
+		if string(u.Key) != key {
+			t.Fatalf("a prepared update now has the key %q, want %q", u.Key, key)
+		}
 	}
 }

@@ -97,9 +97,10 @@ func (p *Pool) get() *model.Update {
 }
 
 // Return takes back and clears the updates that p has lent, and ignores the others. Calling it is optional.
+// A nil Pool lends nothing.
 func (p *Pool) Return(all ...*model.Update) {
 	for _, u := range all {
-		if len(p.free) < maxFree && u.IsLent() {
+		if u.IsLent() && len(p.free) < maxFree {
 			*u = model.Update{}
 			p.free = append(p.free, u)
 		}
