@@ -25,6 +25,26 @@ func isSorted(all []model.Event[string]) bool {
 	})
 }
 
+// reissuedValue marks the reissued events in TestLogKeepsTheLaws.
+const reissuedValue = "again"
+
+// truncateAndCheck truncates m, and checks that the newest keep events remain.
+func truncateAndCheck(ctx context.Context, m *model.Log[string], keep int) error {
+	before := events(m)
+	if err := m.Truncate(ctx, keep); err != nil {
+		return err
+	}
+	after := events(m)
+	drop := max(0, len(before)-keep)
+	for _, e := range before[drop:] {
+		mayBeCovered := e.Value == reissuedValue && drop > 0 && e.Time == before[drop-1].Time // see Log.Truncate
+		if !mayBeCovered && !slices.Contains(after, e) {
+			return fmt.Errorf("after Truncate(%d) of %v, %v is missing", keep, before, e)
+		}
+	}
+	return nil
+}
+
 // Besides the laws, this checks that appended events come last and that Truncate keeps enough. The
 // drafts are reissued events of arbitrary incarnations.
 func TestLogKeepsTheLaws(t *testing.T) {
@@ -36,13 +56,7 @@ func TestLogKeepsTheLaws(t *testing.T) {
 			ctx, before := context.Background(), m.Len()
 			switch rng.IntN(6) {
 			case 0:
-				keep := rng.IntN(4)
-				if err := m.Truncate(ctx, keep); err != nil {
-					return err
-				}
-				if m.Len() < min(before, keep) {
-					return fmt.Errorf("%d events of %d left by Truncate(%d)", m.Len(), before, keep)
-				}
+				return truncateAndCheck(ctx, m, rng.IntN(4))
 			case 1:
 				if err := m.TruncateBefore(ctx, time.UnixMilli(int64(rng.IntN(4)))); err != nil {
 					return err
@@ -59,7 +73,7 @@ func TestLogKeepsTheLaws(t *testing.T) {
 			return nil
 		},
 		Drafts: func(rng *rand.Rand, _ *model.Log[string]) []model.Draft {
-			return []model.Draft{{Key: []byte{byte(1 + rng.IntN(2)), byte(1 + rng.IntN(3))}, Value: []byte("again")}}
+			return []model.Draft{{Key: []byte{byte(1 + rng.IntN(2)), byte(1 + rng.IntN(3))}, Value: []byte(reissuedValue)}}
 		},
 		Value: func(m *model.Log[string]) any {
 			all := events(m)
