@@ -217,7 +217,7 @@ func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
 			out, err = e.Write(now, h.space, h.tx.Drafts())
 		}
 		if err == nil && h.isProgramPresence() {
-			n.visibility.noteOwnWrite(e)
+			n.visibility.noteOwnWrite(e, drafts)
 		}
 		n.throttle.Charge(now, e, out.Changed)
 		return out, err

@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -24,8 +25,10 @@ import (
 const (
 	// returnTimeout limits how long a member that has returned stays hidden.
 	returnTimeout = 30 * time.Second
-	// returnGrace limits how long that member stays hidden once a call waits for it.
-	returnGrace = time.Second
+	// callGrace limits how long that member stays hidden once a call on this node waits for it.
+	callGrace = time.Second
+	// confirmGrace is the same limit for the member's own Confirm. It is shorter, because that call's deadline is unknown.
+	confirmGrace = 100 * time.Millisecond
 	// returnPoll is the time between two checks for that member's writes.
 	returnPoll = 10 * time.Millisecond
 )
@@ -36,12 +39,13 @@ type withdrawalNotice struct {
 	Process [16]byte // see Node.initProcess
 }
 
-// visibility holds the hidden members, by name. Changing it requires both locks.
+// visibility holds the hidden members, by name, and what peers need in order to show this process.
+// Changing it requires both locks.
 type visibility struct {
 	withdrawn map[string]withdrawalNotice
 	returning map[string]*pendingReturn
 
-	ownWrite clock.Dot // this process's latest write to a presence space of the program, or zero
+	ownDelete clock.Dot // covers this process's deletes in the program's presence spaces; zero if there are none
 }
 
 // A pendingReturn is a running call of awaitReturn.
@@ -49,7 +53,7 @@ type pendingReturn struct {
 	process    [16]byte           // zero if the transport has no incarnations
 	beforeSync bool               // this node was not synced when the member returned
 	cancel     context.CancelFunc // ends the return without making the member visible
-	reveal     context.CancelFunc // stops waiting for the member's writes
+	reveal     context.CancelFunc // makes the member visible without its writes
 	done       <-chan struct{}    // closed when the member is visible, or is no longer live
 	held       []engine.Envelope  // see holdConfirmation; guarded by the ordering lock
 }
@@ -105,7 +109,7 @@ func (n *Node) updateVisibility(c roster.Change) {
 	v.returning[c.Name] = r
 	n.loops.Go(func() {
 		defer cancel()
-		n.awaitReturn(hidden, c.Name)
+		n.awaitReturn(hidden, model.Process{Node: c.Name, ID: process})
 		_ = n.core.Do(func(time.Time, *engine.Engine) (engine.Output, error) { // the only error is ErrClosed
 			if ctx.Err() != nil { // the entry may belong to a later return
 				return engine.Output{}, nil
@@ -118,21 +122,23 @@ func (n *Node) updateVisibility(c roster.Change) {
 }
 
 // holdConfirmation delays e if it confirms the writes of a returning member, and reports whether it did. It keeps
-// only the latest confirmation, because the member repeats unanswered requests. The ordering lock is held.
+// only the latest confirmation, because the member repeats unanswered requests. After confirmGrace, it makes the member
+// visible, which sends the confirmation. The ordering lock is held.
 func (v *visibility) holdConfirmation(e engine.Envelope) bool {
 	r := v.returning[e.To]
 	if r == nil || !e.Message.IsConfirmation() {
 		return false
 	}
 	if r.held == nil {
-		time.AfterFunc(returnGrace, r.reveal)
+		time.AfterFunc(confirmGrace, r.reveal)
 	}
 	r.held = []engine.Envelope{e}
 	return true
 }
 
 // awaitVisible waits for the pending returns that match, or for all of them if match is nil. It ends them after
-// returnGrace, or after half of the context's remaining time. It fails only if the node stops.
+// callGrace, after half of the context's remaining time, or on cancellation, whichever comes first. It fails only if
+// the node stops.
 func (n *Node) awaitVisible(ctx context.Context, match func(member string, r *pendingReturn) bool) error {
 	var pending []*pendingReturn
 	reader := n.core.Mu.RLock()
@@ -145,7 +151,7 @@ func (n *Node) awaitVisible(ctx context.Context, match func(member string, r *pe
 	if len(pending) == 0 {
 		return nil
 	}
-	grace := returnGrace
+	grace := callGrace
 	if deadline, ok := ctx.Deadline(); ok {
 		grace = min(grace, time.Until(deadline)/2)
 	}
@@ -175,10 +181,14 @@ func (n *Node) hasProgramPresence() bool {
 	return false
 }
 
-// awaitReturn waits until this node has the presence writes that a peer has made so far, or until ctx ends.
-func (n *Node) awaitReturn(ctx context.Context, peer string) {
-	last, ok := n.askLastWrite(ctx, peer)
-	for ok && last.Version > 0 && n.lacks(last) {
+// awaitReturn waits until this node has a peer's deletes of presence values, or until ctx ends.
+func (n *Node) awaitReturn(ctx context.Context, peer model.Process) {
+	last, ok := n.askLastWrite(ctx, peer.Node)
+	hasID := peer.ID != [16]byte{} // otherwise, this node would also show the values of the peer's earlier processes
+	if hasID && last.Version == 0 {
+		return
+	}
+	for ok && n.lacks(last) {
 		select {
 		case <-time.After(returnPoll):
 		case <-ctx.Done():
@@ -189,7 +199,7 @@ func (n *Node) awaitReturn(ctx context.Context, peer string) {
 	}
 }
 
-// askLastWrite returns a peer's latest presence write, or a later write. It also records the peer's withdrawal, if any.
+// askLastWrite returns a write that covers a peer's deletes of presence values, and records its withdrawal, if any.
 func (n *Node) askLastWrite(ctx context.Context, peer string) (last clock.Dot, ok bool) {
 	c := n.contact(peer)
 	if c.Life.Epoch != 0 && !c.ReadsAsk && c.Format < message.FormatNotes { // its release ignores requests
@@ -214,17 +224,20 @@ func (n *Node) askLastWrite(ctx context.Context, peer string) (last clock.Dot, o
 	return clock.Dot{Replica: writer, Version: state.Reach.Version}, true
 }
 
-// noteOwnWrite records that the engine's latest write went to a presence space of the program. Both locks are held.
-func (v *visibility) noteOwnWrite(e *engine.Engine) {
-	v.ownWrite = clock.Dot{Replica: e.Self(), Version: e.LastVersion()}
+// noteOwnWrite is called after e has written drafts to a presence space of the program. Both locks are held.
+func (v *visibility) noteOwnWrite(e *engine.Engine, drafts []model.Draft) {
+	isDelete := func(d model.Draft) bool { return d.Kind == model.Tombstone }
+	if slices.ContainsFunc(drafts, isDelete) {
+		v.ownDelete = clock.Dot{Replica: e.Self(), Version: e.LastVersion()}
+	}
 }
 
 // ownLastWrite returns the write that a peer needs before it shows this process's presence values again. Its version is
-// zero if the process has written none.
+// zero if the peer needs no write of the current incarnation.
 func (n *Node) ownLastWrite() clock.Dot {
 	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
 	e := n.core.Engine
-	last := n.visibility.ownWrite
+	last := n.visibility.ownDelete
 	if last.Version > 0 && last.Replica != e.Self() { // the write may have been reissued under an unknown version
 		last.Version = e.LastVersion()
 	}

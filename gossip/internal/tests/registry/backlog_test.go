@@ -51,18 +51,19 @@ func (s *slowReturn) heal() {
 
 func (s *slowReturn) checkVisibleBeforeBacklog(t *testing.T) {
 	t.Helper()
-	if s.seen.role.Len() != 1 {
-		t.Error("the owner's values are hidden")
+	if got := s.seen.role.Len(); got != 1 {
+		t.Errorf("the reader shows %d roles, want 1", got)
 	}
 	if s.received.Len() == s.sent.Len() {
 		t.Error("the wait lasted until the whole map had arrived")
 	}
 }
 
-func TestBacklogDoesNotHideUnchangedValues(t *testing.T) {
+func TestBacklogWithoutDeleteHidesNothing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := partitionOwner(t)
 		s.writeBacklog(t)
+		must(t, s.own.role.Set(t.Context(), "refreshed"))
 		s.heal()
 		gossiptest.Eventually(t, "the values return", func() bool { return s.seen.count() == 2 })
 		s.checkVisibleBeforeBacklog(t)
@@ -84,11 +85,12 @@ func TestDeleteBehindBacklogHidesValues(t *testing.T) {
 
 func TestAwaitDoesNotWaitForLaterWrites(t *testing.T) {
 	for _, timeout := range []time.Duration{10 * time.Millisecond, time.Hour} {
+		t.Logf("timeout %v", timeout)
 		bubble.Test(t, func(t *testing.T) {
 			s := partitionOwner(t)
 			token := s.owner.Token()
 			s.writeBacklog(t)
-			must(t, s.own.services.Set(t.Context(), "db", "v"))
+			must(t, s.own.services.Delete(t.Context(), "web"))
 			s.heal()
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
@@ -106,19 +108,19 @@ func TestConfirmDoesNotWaitForLaterWrites(t *testing.T) {
 		go func() { done <- s.owner.Confirm(t.Context(), gossip.All) }()
 		synctest.Wait() // Confirm must not cover the backlog
 		s.writeBacklog(t)
-		must(t, s.own.services.Set(t.Context(), "db", "v"))
+		must(t, s.own.services.Delete(t.Context(), "web"))
 		s.heal()
 		must(t, <-done)
 		s.checkVisibleBeforeBacklog(t)
 	})
 }
 
-func TestSyncDoesNotWaitForOtherMembers(t *testing.T) {
+func TestSyncDoesNotWaitForBacklogOfOtherMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := partitionOwner(t)
 		other := gossiptest.Start(t, "other").Node("other")
 		s.writeBacklog(t)
-		must(t, s.own.services.Set(t.Context(), "db", "v"))
+		must(t, s.own.services.Delete(t.Context(), "web"))
 		s.heal()
 		near, far := net.Pipe()
 		done := make(chan error, 1)
