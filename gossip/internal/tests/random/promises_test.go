@@ -139,7 +139,10 @@ func (c *cluster) leave(n *node) (handedOff bool) {
 func (c *cluster) writesOf(n *node) []*write {
 	own := n.snapshot()
 	return filter(c.history.writes, func(w *write) bool {
-		return (n.holds(w) || own.status.Vector.Covers(w.dot)) && own.contradiction(w) == nil
+		// The vector of a dirty node also covers collected deletes that it has missed. Only its reads can reveal those.
+		mayHaveMissed := !own.status.Clean && n.attached[w.space] == nil && w.author != n && len(w.effect.removed) > 0
+		isCovered := own.status.Vector.Covers(w.dot) && !mayHaveMissed
+		return (n.holds(w) || isCovered) && own.contradiction(w) == nil
 	})
 }
 
