@@ -121,6 +121,34 @@ func slowReturn(n, author *node) exception {
 	return "slow return"
 }
 
+// waitingCall applies to a deleted entry if a call has waited for its returning author as long as the manual allows.
+func waitingCall(n *node, removal *write) exception {
+	const (
+		callGrace    = time.Second
+		confirmGrace = 100 * time.Millisecond
+		requestLife  = 5 * time.Second // how long a node may still answer the request of a Confirm that has ended
+	)
+	name := removal.author.machine.name
+	returned := n.returnedAt[name]
+	for _, c := range n.waits {
+		since := c.start
+		if returned.After(since) {
+			since = returned
+		}
+		remaining := c.start.Add(callTimeout).Sub(since)
+		limit := since.Add(min(callGrace, remaining/2))
+		if (c.member == name || c.member == anyMember) && c.ranUntil(limit) && remaining >= 0 && !limit.After(time.Now()) {
+			return "waiting call"
+		}
+	}
+	for _, c := range removal.author.confirms {
+		if !c.start.After(removal.at) && c.ranUntil(returned.Add(-requestLife)) && time.Since(returned) >= confirmGrace {
+			return "waiting call"
+		}
+	}
+	return noException
+}
+
 // returningMetadata applies to the metadata of a member from which the node has been cut off. The node may have missed
 // its collected deletes, and unlike presence values, metadata is not hidden until the node has caught up.
 func returningMetadata(n *node, member string) exception {

@@ -42,6 +42,9 @@ type node struct {
 	earlier  map[*node]clock.Dot // the last write of each node that was running when it started
 
 	failedAt, returnedAt map[string]time.Time // by member; see followMembers
+
+	waits    callLog // Await and Join
+	confirms callLog
 }
 
 // An attachment is a handle on one node, and what the oracle has seen it show.

@@ -90,7 +90,8 @@ func (w *watcher) checkAppeared(id int) {
 		for _, removal := range it.removals {
 			isDelete := removal.author == author && len(removal.effect.added) == 0
 			if isDelete && !author.stopping && removal.at.Before(n.returnedAt[author.machine.name]) {
-				n.report.failUnless(cmp.Or(lateAttach(w, author), slowReturn(n, author)), announcedAgain, "%v: %v", n, it)
+				excuse := cmp.Or(lateAttach(w, author), slowReturn(n, author), waitingCall(n, removal))
+				n.report.failUnless(excuse, announcedAgain, "%v: %v", n, it)
 			}
 		}
 	})
@@ -102,4 +103,22 @@ func (w *watcher) maxLag() time.Duration {
 		return 3 * slowWatchPause
 	}
 	return 0
+}
+
+// A loggedCall is a call that can make a returning member visible; see waitingCall.
+type loggedCall struct {
+	member     string    // the member that it waits for, or anyMember
+	start, end time.Time // end is zero while it runs
+}
+
+const anyMember = ""
+
+func (c *loggedCall) ranUntil(t time.Time) bool { return c.end.IsZero() || !c.end.Before(t) }
+
+type callLog []*loggedCall
+
+func (l *callLog) begin(member string) *loggedCall {
+	c := &loggedCall{member: member, start: time.Now()}
+	*l = append(*l, c)
+	return c
 }
