@@ -7,6 +7,8 @@ import (
 	"errors"
 	"strconv"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // uploadSpace is the space in which a node outpaces its line. The oracle does not track it.
@@ -41,14 +43,22 @@ func (c *cluster) outpace() {
 		}
 	})
 	received := map[*node]int{}
-	for range periods {
+	for i := 1; i <= periods; i++ {
 		c.writeFor(period)
+		total := 0
 		for _, n := range readers {
 			arrived := n.uploads.Len() - received[n]
 			received[n] += arrived
-			if 100*arrived < minPercent*possible {
-				c.report.fail(starved, "%v got %d uploads of %v in %v, want %d%% of %d", n, arrived, writer, period, minPercent, possible)
+			total += arrived
+			if c.config.Flow == gossip.FlowOff { // nothing then divides each period evenly among the readers
+				arrived = received[n] / i
 			}
+			if 100*arrived < minPercent*possible {
+				c.report.fail(starved, "%v got %d uploads of %v per %v, want %d%% of %d", n, arrived, writer, period, minPercent, possible)
+			}
+		}
+		if 100*total < minPercent*possible*len(readers) {
+			c.report.fail(starved, "the readers got %d uploads of %v in %v, want %d%% of %d", total, writer, period, minPercent, possible*len(readers))
 		}
 	}
 
