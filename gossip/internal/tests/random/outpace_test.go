@@ -42,9 +42,11 @@ func (c *cluster) outpace() {
 			c.report.fail(callFailed, "upload on %v: %v", writer, err)
 		}
 	})
+	// Each write to the union repeats all earlier ones, so late in a run those writes alone take much of the line.
+	spaces := filter(c.spaces, func(s *space) bool { return s.name != unionName })
 	received := map[*node]int{}
 	for i := 1; i <= periods; i++ {
-		c.writeFor(period)
+		c.writeSpacesFor(spaces, period)
 		total := 0
 		for _, n := range readers {
 			arrived := n.uploads.Len() - received[n]

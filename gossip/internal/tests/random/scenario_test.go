@@ -62,7 +62,9 @@ func (c *cluster) play() {
 }
 
 // writeFor makes random writes on random nodes for the given time, and checks the nodes meanwhile.
-func (c *cluster) writeFor(duration time.Duration) {
+func (c *cluster) writeFor(duration time.Duration) { c.writeSpacesFor(c.spaces, duration) }
+
+func (c *cluster) writeSpacesFor(spaces []*space, duration time.Duration) {
 	const racePercent, followPercent = 20, 8
 	checked := time.Now()
 	for end := time.Now().Add(duration); time.Now().Before(end); {
@@ -71,7 +73,7 @@ func (c *cluster) writeFor(duration time.Duration) {
 			c.checkNodes(!c.slowWatches)
 			checked = time.Now()
 		}
-		n, s := c.anyNode(), oneOf(c.dice, c.spaces...)
+		n, s := c.anyNode(), oneOf(c.dice, spaces...)
 		if c.write(n, s) != nil && c.dice.percent(followPercent) {
 			c.followWrite(n)
 		}
