@@ -136,9 +136,9 @@ func (v *visibility) holdConfirmation(e engine.Envelope) bool {
 	return true
 }
 
-// awaitVisible waits for the pending returns that match, or for all of them if match is nil. It ends them after
-// callGrace, after half of the context's remaining time, or on cancellation, whichever comes first. It fails only if
-// the node stops.
+// awaitVisible waits for the pending returns that match, or for all of them if match is nil. It makes their members
+// visible after callGrace, after half of the context's remaining time, or on cancellation, whichever comes first.
+// It fails only if the node stops.
 func (n *Node) awaitVisible(ctx context.Context, match func(member string, r *pendingReturn) bool) error {
 	var pending []*pendingReturn
 	reader := n.core.Mu.RLock()
@@ -184,7 +184,8 @@ func (n *Node) hasProgramPresence() bool {
 // awaitReturn waits until this node has a peer's deletes of presence values, or until ctx ends.
 func (n *Node) awaitReturn(ctx context.Context, peer model.Process) {
 	last, ok := n.askLastWrite(ctx, peer.Node)
-	hasID := peer.ID != [16]byte{} // otherwise, this node would also show the values of the peer's earlier processes
+	// Without a process ID, the values of the peer's earlier processes become visible too, and those may have deleted some.
+	hasID := peer.ID != [16]byte{}
 	if hasID && last.Version == 0 {
 		return
 	}

@@ -99,8 +99,8 @@ func (m *Log[T]) nextVersions(n int) clock.Version {
 // the whole log. That includes events from this node's earlier incarnations. Each node truncates
 // its own events, so the log shrinks to about keep events only if every writer calls Truncate.
 // Truncate deletes only events that this node has. An older event that arrives later stays until the
-// next call, even if a node with the same name appended it. If a reissued event has exactly the timestamp of a
-// deleted one, it is treated as if it had not moved.
+// next call, even if a node with the same name appended it. Truncate may also delete a reissued event (see [Log])
+// that has exactly the timestamp of the newest deleted event, and so leave fewer than keep events.
 //
 // One node of the majority also deletes the old events of [Removed] nodes; see [MemberHost.First].
 // Truncate writes nothing if there is nothing to delete. It blocks and fails as [Map.Set] does.
