@@ -374,3 +374,23 @@ func TestQueues(t *testing.T) {
 		}
 	}
 }
+
+// Two nodes may disagree on the version of a pruned replica only if both have sealed the pruning.
+func TestConvergenceIgnoresOnlySealedVersions(t *testing.T) {
+	s, err := New(Config{Seed: 1, Nodes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pruned := clock.Replica{Node: "gone", Epoch: 1}
+	for _, turns := range [][2]uint64{{0, 0}, {message.Sealed, 0}, {0, message.Sealed}, {message.Sealed, message.Sealed}} {
+		for i, n := range s.nodes {
+			n.observed.vector = clock.NewVector([]clock.Entry{{Replica: pruned, Version: clock.Version(i + 1)}})
+			n.observed.pruned.records = map[clock.Replica]uint64{pruned: turns[i]}
+		}
+		agree := s.vectorMismatch(s.nodes[0], s.nodes[1]) == ""
+		want := turns[0] == message.Sealed && turns[1] == message.Sealed
+		if agree != want {
+			t.Errorf("turns %v: the vectors agree = %t, want %t", turns, agree, want)
+		}
+	}
+}

@@ -177,10 +177,23 @@ func (s *Sim) disagreement() string {
 
 // vectorMismatch describes the vectors of two nodes if they differ, and returns "" otherwise.
 func (s *Sim) vectorMismatch(a, b *Node) string {
-	if va, vb := s.vector(a), s.vector(b); va.Compare(vb) != clock.Equal {
-		return fmt.Sprintf("%s has vector %v, but %s has %v", a.name, va, b.name, vb)
+	va, vb := s.vector(a), s.vector(b)
+	if va.Compare(vb) == clock.Equal || (coversUnsealed(a, b, va, vb) && coversUnsealed(b, a, vb, va)) {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("%s has vector %v, but %s has %v", a.name, va, b.name, vb)
+}
+
+// coversUnsealed reports whether the vector of a covers that of b, apart from the prunings that both have sealed. Those
+// versions come from the checker, and no exchange reconciles them if two majorities have pruned at different ones.
+func coversUnsealed(a, b *Node, va, vb clock.Vector) bool {
+	for id, version := range vb.All() {
+		isSealed := a.observed.pruned.isSealed(id) && b.observed.pruned.isSealed(id)
+		if !isSealed && va.Version(id) < version {
+			return false
+		}
+	}
+	return true
 }
 
 // stateMismatch describes why connected nodes with equal vectors have not converged. It returns ""
