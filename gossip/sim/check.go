@@ -153,7 +153,7 @@ func (c *checker) recordUpdate(n *Node, u *model.Update) *record {
 		c.checkWrite(n, r)
 	}
 	if u.Deps.Len() > 0 {
-		c.checkDeps(n, u)
+		c.checkDeps(n, u, r.isReissue && u.Replica == n.engine.Self())
 	}
 	if !fresh && !r.equals(u) {
 		_ = c.sim.violate("I2", n, "dot %v identifies two different updates: %s and %s", u.Dot, describe(&r.Update), describe(u))

@@ -137,7 +137,8 @@ func (c *checker) checkTime(n *Node, r *record, reissued bool) {
 // checkDeps checks that a node has an update's dependencies before it applies the update (Deps). A
 // dependency from a retired or pruned incarnation may be lost, so the node may proceed without it after
 // waiting for Timeout. It need not wait if the pruning is sealed, because it will never accept the dependency.
-func (c *checker) checkDeps(n *Node, u *model.Update) {
+// Nor does it wait again when it reissues an update, because it has already applied the original.
+func (c *checker) checkDeps(n *Node, u *model.Update, isReissuing bool) {
 	w := &n.observed
 	if w.vector.Covers(u.Dot) {
 		return // already applied
@@ -151,7 +152,7 @@ func (c *checker) checkDeps(n *Node, u *model.Update) {
 		hasEnded := isPruned || c.isRetired(n, d.Replica)
 		switch {
 		case v.Covers(d):
-		case c.isTruncated(n, d.Replica), isSealed, waited && hasEnded:
+		case c.isTruncated(n, d.Replica), isSealed, (waited || isReissuing) && hasEnded:
 			c.sim.counts.add(countExcusedDeps, 1)
 		default:
 			_ = c.sim.violate("Deps", n, "applied %s before its dependency %v (vector %v)", describe(u), d, v)

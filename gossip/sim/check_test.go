@@ -72,12 +72,16 @@ func TestChecksDetectViolations(t *testing.T) {
 		}},
 		{"Deps", func(s *Sim, n *Node) {
 			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
-			s.check.checkDeps(n, u)
+			s.check.checkDeps(n, u, false)
+		}},
+		{"Deps", func(s *Sim, n *Node) { // as if n had reissued an update without a dependency that can still arrive
+			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
+			s.check.checkDeps(n, u, true)
 		}},
 		{"Deps", func(s *Sim, n *Node) { // as if n had not waited for a replica that can be revived
 			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
 			n.observed.pruned.records[unknown] = 0
-			s.check.checkDeps(n, u)
+			s.check.checkDeps(n, u, false)
 		}},
 	} {
 		s, err := New(Config{Seed: 1, Nodes: 2, Engine: engine.Config{MaxInterval: time.Second}})
