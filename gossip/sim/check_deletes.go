@@ -92,6 +92,10 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 				c.sim.counts.add(countExcusedMixed, 1)
 				continue
 			}
+			if c.relayMissedDelete(n, t) {
+				c.sim.counts.add(countExcusedForgotten, 1)
+				continue
+			}
 			if l.collected[t].orphans(t, e) && !n.clean { // its side of a partition had only the tombstone
 				c.sim.counts.add(countExcusedOrphan, 1)
 				continue
@@ -107,6 +111,14 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 func (c *checker) lostRelayedDelete(n *Node, t *record) bool {
 	wasRelayed := !n.observed.ledger.applied[t]
 	return c.sim.sealsPrunings && wasRelayed && !n.clean && n.engine.IsVanished(t.Replica)
+}
+
+// relayMissedDelete reports whether a node is attaching a space, and its vector covers the delete t only because it
+// ended a survey without a true majority. The node has then relayed the value all along, and has never known of t.
+func (c *checker) relayMissedDelete(n *Node, t *record) bool {
+	w := &n.observed
+	isFromOwnLog := w.incoming == nil
+	return isFromOwnLog && !n.clean && !w.ledger.applied[t] && c.hidesNodes() && w.surveyed.Covers(t.Dot)
 }
 
 // isExcused reports whether a documented limit allows e to outlive its deletion by t on a node.

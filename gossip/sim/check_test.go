@@ -398,3 +398,33 @@ func TestConvergenceIgnoresOnlySealedVersions(t *testing.T) {
 		}
 	}
 }
+
+// A survey without a true majority excuses a deleted value only on a dirty relay that already had the value.
+func TestSurveyExcusesOnlyRelayedValue(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		change  func(n *Node, deleted *record)
+		excused bool
+	}{
+		{"relayed", func(*Node, *record) {}, true},
+		{"received", func(n *Node, _ *record) { n.observed.incoming = new(engine.Message) }, false},
+		{"clean", func(n *Node, _ *record) { n.clean = true }, false},
+		{"delete applied", func(n *Node, deleted *record) { n.observed.ledger.applied[deleted] = true }, false},
+		{"no survey", func(n *Node, _ *record) { n.observed.surveyed = clock.Vector{} }, false},
+	} {
+		s, err := New(Config{Seed: 1, Nodes: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := s.nodes[1]
+		deleted := deleteEverywhere(t, s)
+		s.counts.add(countForcedExclusion, 1)
+		n.clean = false
+		n.observed.surveyed = n.observed.vector
+		delete(n.observed.ledger.applied, deleted)
+		tt.change(n, deleted)
+		if got := s.check.relayMissedDelete(n, deleted); got != tt.excused {
+			t.Errorf("%s: excused = %t, want %t", tt.name, got, tt.excused)
+		}
+	}
+}
