@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -119,6 +120,37 @@ func TestDetachedStreamsShareBudget(t *testing.T) {
 		}
 		if got := table.detachedBytes.Load(); got != 0 {
 			t.Errorf("%d bytes count toward the budget with no stream detached", got)
+		}
+	})
+}
+
+// A detached stream can fill its backlog long after its client has gone. Dropping it must release that memory too.
+func TestEvictionReleasesMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 100_000
+		node, keys := kvtest.StartMemoryNode(t, gossip.SpaceConfig{})
+		table := newStreamTable(t.Context(), keys, node.Synced)
+		cur, err := table.create(streamConfig{}, func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		table.release(cur)
+		time.Sleep(time.Second) // virtual time, in which the memory of the connection is released
+
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for i := range maxDetachedBytes/size + 1 {
+			if err := keys.Set(t.Context(), fmt.Sprint(i), make([]byte, size)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		if got := table.detachedBytes.Load(); got != 0 {
+			t.Fatalf("the stream still holds %d bytes, want 0", got)
+		}
+		runtime.ReadMemStats(&after)
+		if after.NumForcedGC == before.NumForcedGC {
+			t.Error("no garbage was collected after the stream was dropped")
 		}
 	})
 }

@@ -236,6 +236,7 @@ func (s *streamTable) remove(st *stream) {
 // produce converts changes to events until ctx is done or the node is closed. A stream with a
 // state-end event starts only once synced returns, so that the state before the event is complete.
 func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
+	defer st.table.memory.schedule() // a detached stream keeps allocating after its connection has ended
 	defer st.end()
 	if st.config.stateEnd {
 		err := synced(ctx)
