@@ -19,13 +19,14 @@ import (
 
 var writeFormat = flag.String("write-format", "", "write a store into this new subdirectory of testdata")
 
-// formats maps each store in testdata to its contents. Each was written by the first release with
-// its format or its optional record types, and every later release must open it.
+// formats maps each store in testdata to its contents. Each was written by a release, and every
+// later release must open it. A new format or optional record type needs a new store.
 var formats = map[string][]*record.Changes{
 	"format-1":          {snapshot1, write1, retire1},
 	"format-1-627c2be":  {snapshot1, write1, signed1, recovery1, membership1},
 	"format-1-d4e7f7d0": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1},
 	"format-1-31e2fee4": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1, doubts1, noDoubts1},
+	"format-1-9502752a": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1, doubts1, noDoubts1},
 }
 
 var (

@@ -17,7 +17,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var writePresence = flag.String("write-presence", "", "record presence values in the new file testdata/NAME.zip")
+var (
+	writePresence = flag.String("write-presence", "", "record presence values in the new file testdata/NAME.zip")
+	writeInvented = flag.String("write-invented", "", "record presence values with invented process IDs in the new file testdata/NAME.zip")
+)
 
 // The process IDs in the recordings. The second process replaced the first.
 const (
@@ -25,18 +28,40 @@ const (
 	secondRecordedProcess = "process number 2"
 )
 
+// unknownProcess is the ID that a transport without incarnations lists. The node then invents its own.
+const unknownProcess = ""
+
 // The current code reads the presence values that earlier releases wrote, and shows them only for their process.
 func TestPresenceOfReleases(t *testing.T) {
 	if *writePresence != "" {
-		bubble.Test(t, recordPresence)
+		bubble.Test(t, func(t *testing.T) { recordPresence(t, *writePresence, firstRecordedProcess, secondRecordedProcess) })
 	}
-	for _, name := range []string{"presence-31e2fee4"} {
+	for _, name := range []string{"presence-31e2fee4", "presence-9502752a"} {
 		for _, source := range []string{"store", "backup"} {
 			for _, process := range []string{firstRecordedProcess, secondRecordedProcess} {
 				t.Run(name+"/"+source+"/"+process, func(t *testing.T) {
 					bubble.Test(t, func(t *testing.T) {
 						time.Sleep(time.Minute) // each bubble starts at the same time, so this follows the recording
-						checkRecordedPresence(t, unpackNode(t, name, source), process)
+						checkRecordedPresence(t, unpackNode(t, name, source), process, process == secondRecordedProcess)
+					})
+				})
+			}
+		}
+	}
+}
+
+// The current code recognizes the process IDs that earlier releases invented, and shows their values for any process.
+func TestInventedProcessesOfReleases(t *testing.T) {
+	if *writeInvented != "" {
+		bubble.Test(t, func(t *testing.T) { recordPresence(t, *writeInvented, unknownProcess, unknownProcess) })
+	}
+	for _, name := range []string{"invented-9502752a"} {
+		for _, source := range []string{"store", "backup"} {
+			for listed, process := range map[string]string{"no ID": unknownProcess, "another ID": firstRecordedProcess} {
+				t.Run(name+"/"+source+"/"+listed, func(t *testing.T) {
+					bubble.Test(t, func(t *testing.T) {
+						time.Sleep(time.Minute) // each bubble starts at the same time, so this follows the recording
+						checkRecordedPresence(t, unpackNode(t, name, source), process, true)
 					})
 				})
 			}
@@ -67,6 +92,7 @@ func (f fixedProcess) Members() (members []transport.Member, changed <-chan stru
 	listed, changed := f.Transport.Members()
 	for _, m := range listed {
 		if m.Name == "b" {
+			clear(m.Incarnation[:])
 			copy(m.Incarnation[:], f.id)
 		}
 		members = append(members, m)
@@ -88,12 +114,12 @@ func attachRecordedPresence(t *testing.T, n *fixture.Node) (*model.Presence[stri
 
 // recordPresence records the directory and the backup of a node that has the values of two processes of b,
 // including a deleted entry and a freed one.
-func recordPresence(t *testing.T) {
+func recordPresence(t *testing.T, name, firstProcess, secondProcess string) {
 	net, dir, ctx := memnet.New(memnet.Config{}), t.TempDir(), t.Context()
-	a := fixture.Start(t, net, "a", fixture.Dir(filepath.Join(dir, "node")), withFixedProcess(secondRecordedProcess))
+	a := fixture.Start(t, net, "a", fixture.Dir(filepath.Join(dir, "node")), withFixedProcess(secondProcess))
 	attachRecordedPresence(t, a)
 
-	b := fixture.Start(t, net, "b", withFixedProcess(firstRecordedProcess))
+	b := fixture.Start(t, net, "b", withFixedProcess(firstProcess))
 	role, services := attachRecordedPresence(t, b)
 	fixture.Must(t, role.Set(ctx, "replaced"))
 	fixture.Must(t, services.Set(ctx, "freed", "gone"))
@@ -101,7 +127,7 @@ func recordPresence(t *testing.T) {
 	fixture.Must(t, b.Close())
 	time.Sleep(time.Second)
 
-	b = fixture.Start(t, net, "b", withFixedProcess(secondRecordedProcess))
+	b = fixture.Start(t, net, "b", withFixedProcess(secondProcess))
 	role, services = attachRecordedPresence(t, b)
 	fixture.Must(t, b.Synced(ctx))
 	fixture.Must(t, role.Set(ctx, "primary"))
@@ -114,10 +140,10 @@ func recordPresence(t *testing.T) {
 
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "backup"), fixture.Backup(t, a), 0o600))
 	fixture.Must(t, a.Close())
-	fixture.Record(t, *writePresence, dir)
+	fixture.Record(t, name, dir)
 }
 
-func checkRecordedPresence(t *testing.T, dir, process string) {
+func checkRecordedPresence(t *testing.T, dir, process string, wantVisible bool) {
 	net := memnet.New(memnet.Config{})
 	_, err := net.Join("b") // a live member that sends nothing
 	fixture.Must(t, err)
@@ -126,7 +152,7 @@ func checkRecordedPresence(t *testing.T, dir, process string) {
 	time.Sleep(time.Second)
 
 	var wantRoles, wantServices map[string]string
-	if process == secondRecordedProcess {
+	if wantVisible {
 		wantRoles = map[string]string{"b": "primary"}
 		wantServices = map[string]string{"web": "new", "\x00\xff": "binary key"}
 	}
