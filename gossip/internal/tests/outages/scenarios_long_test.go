@@ -1,0 +1,89 @@
+//go:build long
+
+package outages
+
+import (
+	"testing"
+	"time"
+)
+
+// nearLimit is the longest outage in which the tests require deletes to win.
+const nearLimit = removeAfter - 2*time.Second
+
+func TestLongOutages(t *testing.T) {
+	playAll(t, []scenario{
+		{
+			name:      "busy-queue-until-just-under-the-limit",
+			setup:     setup{nodes: 3},
+			workloads: []workload{queue},
+			past:      busy,
+			script:    func(r *run) { r.outage(r.oldest(1), nearLimit) },
+		},
+		{
+			name:      "group-deploy-until-just-under-the-limit",
+			setup:     setup{nodes: 3, inGroup: true},
+			workloads: light,
+			past:      unused,
+			script:    func(r *run) { r.outage(r.oldest(1), nearLimit, wait(time.Minute), replaceOthers(leave)) },
+		},
+		{
+			name:      "two-of-five-while-others-crash",
+			setup:     setup{nodes: 5},
+			workloads: mixed,
+			past:      lull,
+			script:    func(r *run) { r.outage(r.oldest(2), 4*time.Minute, wait(30*time.Second), restartOthers(crash)) },
+		},
+		{
+			name:      "both-sides-of-a-stored-group-restart",
+			setup:     setup{nodes: 3, stored: true, inGroup: true},
+			workloads: mixed,
+			past:      unused,
+			script: func(r *run) {
+				r.outage(r.oldest(1), 4*time.Minute, wait(40*time.Second), restartMinority, restartOthers(crash))
+			},
+		},
+		{
+			name:      "newcomer-is-cut-off-once-synced",
+			setup:     setup{nodes: 3},
+			workloads: []workload{leases},
+			past:      unused,
+			script: func(r *run) {
+				r.outage([]*node{r.addReader()}, 5*time.Minute, wait(20*time.Second), restartOthers(leave))
+			},
+		},
+		{
+			name:      "two-outages-that-together-exceed-the-limit",
+			setup:     setup{nodes: 3, stored: true},
+			workloads: light,
+			past:      busy,
+			script: func(r *run) {
+				flapping := r.oldest(1)
+				r.outage(flapping, 6*time.Minute)
+				r.stayConnected(5 * time.Second)
+				r.outage(flapping, 6*time.Minute, wait(time.Minute), restartOthers(crash))
+			},
+		},
+		pastLimit("3s-past-the-limit", 3*time.Second),
+		pastLimit("12s-past-the-limit", 12*time.Second),
+		pastLimit("25s-past-the-limit", 25*time.Second),
+		{
+			name:      "group-far-past-the-limit",
+			setup:     setup{nodes: 3, inGroup: true},
+			workloads: []workload{leases, queue.at(4)},
+			past:      busy,
+			script:    func(r *run) { r.outage(r.oldest(1), 13*time.Minute) },
+		},
+	})
+}
+
+// pastLimit returns an outage that ends while the nodes collect the tombstones that they had kept. One node has
+// restarted, so the nodes have not all seen the outage begin.
+func pastLimit(name string, excess time.Duration) scenario {
+	return scenario{
+		name:      name,
+		setup:     setup{nodes: 3},
+		workloads: []workload{leases},
+		past:      busy,
+		script:    func(r *run) { r.outage(r.oldest(1), removeAfter+excess, wait(time.Minute), restartOne(crash)) },
+	}
+}
