@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -118,10 +119,11 @@ func (e *Engine) runCollection(now time.Time) {
 // the oldest uncollected update expired. It considers only attached spaces, and returns 0 if
 // nothing is waiting to be collected.
 func (e *Engine) OldestDead() clock.Timestamp {
-	if e.state.collectable.Len() == 0 || e.state.countDead() == 0 {
+	q := e.state.collectable.due(allThrough(math.MaxUint64))
+	if q == nil || e.state.countDead() == 0 {
 		return 0
 	}
-	return e.state.collectable.First().Time
+	return q.First().Time
 }
 
 // collectSome collects one batch, and schedules another if more is due. That one recomputes the

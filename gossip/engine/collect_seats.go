@@ -29,6 +29,7 @@ func (e *Engine) hurrySeats(now time.Time) {
 		e.changeSeats(now, []message.Seat{FirstSeat(self, true)})
 	}
 	e.excludeDeparted(now)
+	e.recordFailures(now)
 	v := e.voters.view(now)
 	if !v.HasSeatWork() || now.Sub(e.voters.seatsCheckedAt).Abs() < time.Duration(v.Others)*seatCheckPerNode {
 		return

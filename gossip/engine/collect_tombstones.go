@@ -38,43 +38,6 @@ func (s source) entry(v clock.Version) (updates.Entry, bool) {
 // Retains implements collect.Replica.
 func (s source) Retains(v clock.Version) bool { return !s.ended && s.log.Has(v) }
 
-// enqueue adds a newly retained update to the collection queue if it is dead, or to the expiry
-// queue if it has a TTL.
-func (st *state) enqueue(r *replica, u *model.Update) {
-	if !u.Collectable() {
-		return
-	}
-	switch s := st.spaces[u.Space]; {
-	case s.isDead(u):
-		st.collectable.Add(collect.Item[source]{Time: deadSince(u), Replica: source{r, s.attachment}, Version: u.Version}, st.countDead)
-	case s.expirer != nil && u.Expires != 0:
-		st.expiries.Add(collect.Item[source]{Time: u.Expires, Replica: source{r, s.attachment}, Version: u.Version}, st.countExpiring)
-	}
-}
-
-// countDead counts the updates that wait to be collected, in attached spaces.
-func (st *state) countDead() int {
-	n := 0
-	for _, s := range st.spaceOrder {
-		if s.model != nil {
-			n += s.tombstones + s.expired
-		}
-	}
-	return n
-}
-
-// skipSuperseded removes the first items of the collection queue if their updates are gone. It
-// reports whether it stopped at its limit.
-func (st *state) skipSuperseded() (more bool) {
-	for n := 0; st.collectable.Len() > 0 && !st.collectable.First().IsRetained(); n++ {
-		if n == maxSkipPerTick {
-			return true
-		}
-		st.collectable.Pop()
-	}
-	return false
-}
-
 // collect drops the updates of attached spaces that were dead at the stable time through. It reports
 // whether it stopped at its limit.
 //
@@ -83,31 +46,33 @@ func (st *state) skipSuperseded() (more bool) {
 // and become clean. So dropping an update raises the floor of its replica, every batch carries that
 // floor, and a node that receives an open hole below it resyncs; see [recovery.acceptBelowFloor].
 func (st *state) collect(through clock.Timestamp) (more bool) {
-	// Collection changes models, so it waits while an expiry is split across calls.
-	for n := 0; n < maxCollectPerTick && st.split.at == 0 && st.isDue(through); n++ {
-		item := st.collectable.Pop()
-		dropped := st.collectOne(item, through)
+	cut := allThrough(through)
+	for n := 0; ; n++ {
+		q := st.collectable.due(cut)
+		if q == nil {
+			return false
+		}
+		// Collection changes models, so it waits while an expiry is split across calls.
+		if n == maxCollectPerTick || st.split.at != 0 {
+			return true
+		}
+		item := q.Pop()
+		dropped := st.collectOne(item, cut)
 		if dropped {
 			st.announceCollection(item.Time)
 		}
 	}
-	return st.isDue(through)
 }
 
-// isDue reports whether any update can be collected at the stable time through.
-func (st *state) isDue(through clock.Timestamp) bool {
-	return st.collectable.Len() > 0 && st.collectable.First().Time <= through
-}
-
-// collectOne drops an update if it is still retained, and was dead at the time through.
-func (st *state) collectOne(item collect.Item[source], through clock.Timestamp) bool {
+// collectOne drops an update if it is still retained, and is within the cutoffs.
+func (st *state) collectOne(item collect.Item[source], cut cutoffs) bool {
 	en, ok := item.Replica.entry(item.Version)
 	if !ok {
 		return false
 	}
 	u := en.Update
 	s := st.spaces[u.Space]
-	if s.model == nil || !s.isDead(u) || deadSince(u) > through {
+	if s.model == nil || !s.isDead(u) || !cut.includes(u) {
 		return false
 	}
 	s.model.Discard(u)
@@ -173,24 +138,20 @@ func (st *state) announceCollection(through clock.Timestamp) {
 // collectMatching is like [state.collect], but drops only the updates for which match is true. It
 // takes the others out of the queue and appends them to kept, which the caller must pass to
 // [state.requeue] when it is done.
-func (st *state) collectMatching(through clock.Timestamp, match func(collect.Item[source]) bool, kept *[]collect.Item[source]) (more bool) {
-	for n := 0; st.isDue(through); n++ {
+func (st *state) collectMatching(cut cutoffs, match func(collect.Item[source]) bool, kept *[]collect.Item[source]) (more bool) {
+	for n := 0; ; n++ {
+		q := st.collectable.due(cut)
+		if q == nil {
+			return false
+		}
 		if n == maxCollectPerTick || st.split.at != 0 {
 			return true
 		}
-		item := st.collectable.Pop()
+		item := q.Pop()
 		if match(item) || item.Replica.ended {
-			st.collectOne(item, through)
+			st.collectOne(item, cut)
 		} else {
 			*kept = append(*kept, item)
 		}
-	}
-	return false
-}
-
-// requeue returns items to the collection queue.
-func (st *state) requeue(items []collect.Item[source]) {
-	for _, item := range items {
-		st.collectable.Add(item, st.countDead)
 	}
 }

@@ -18,7 +18,7 @@ func (e *Engine) IsAbsent(node string) bool { return e.voters.census.IsAbsent(no
 func (e *Engine) ExcludedFor(now time.Time, node string) time.Duration {
 	failed := e.voters.seats.Of(node).Failed
 	isExcluded := failed > 0 && e.voters.seats.IsExcluded(node)
-	if !isExcluded || !e.IsGone(node) || e.IsAbsent(node) {
+	if !isExcluded || !e.IsGone(node) || e.voters.census.WasMember(node) {
 		return 0
 	}
 	return max(0, e.Time(now).Sub(failed.Time()))

@@ -101,6 +101,7 @@ type upstreamCollection struct {
 	through clock.Timestamp
 	target  *target         // the upstream's vector
 	done    clock.Timestamp // this node has collected the same updates up to this time
+	partly  clock.Timestamp // likewise, except for those that it holds for a failed member
 
 	coveredBy map[*peer]bool // the members that are known to cover target
 }
@@ -147,10 +148,10 @@ func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *v
 func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *vector.Vector) {
 	c := &p.stream.edit().collected
 	for _, r := range m.Reports {
-		if r.Member != m.From || r.Safe <= c.done {
+		if r.Member != m.From || r.Safe <= max(c.done, c.partly) {
 			continue
 		}
-		if c.through <= c.done || !up.state.reachesTarget(now, known, c.target) ||
+		if c.through <= max(c.done, c.partly) || !up.state.reachesTarget(now, known, c.target) ||
 			!up.state.reachesTarget(now, up.state.snapshot(now), c.target) {
 			c.through = r.Safe
 			c.target = up.state.newTarget(now, known)
@@ -218,18 +219,41 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 		if !p.isUpstream() || c.through <= c.done || !up.isCoveredByAll(now, c) {
 			continue
 		}
+		cut := up.cutoffsFor(now, c.through)
+		isWhole := cut == allThrough(c.through)
+		if !isWhole && c.partly == c.through {
+			continue
+		}
 		inTarget := func(item collect.Item[source]) bool { return item.Version <= c.target.want.Version(item.Replica.id) }
-		if up.state.collectMatching(c.through, inTarget, &up.kept) {
+		if up.state.collectMatching(cut, inTarget, &up.kept) {
 			return true
 		}
-		c.done = c.through
+		c.partly = c.through
+		if isWhole {
+			c.done = c.through
+		}
 		if len(up.kept) == 0 {
-			up.collectedThrough = max(up.collectedThrough, c.through)
+			up.collectedThrough = max(up.collectedThrough, cut.expired)
 		}
 		up.requeueKept()
 	}
 	up.requeueKept() // the upstream for which they were kept may be gone
 	return false
+}
+
+// cutoffsFor returns how much of an upstream's collection this node may repeat. It holds tombstones for the failed members
+// of its own cluster, like any other node (R10).
+func (up *upstreams) cutoffsFor(now time.Time, through clock.Timestamp) cutoffs {
+	cut := allThrough(through)
+	if !up.voters.view(now).Has(members.FailedRecently) && len(up.voters.absentNames(now)) == 0 {
+		return cut
+	}
+	heldSince := up.voters.time.clusterTime(now).Add(-up.cfg.RemoveAfter)
+	cut.tombstones = min(through, clock.TimestampOf(heldSince))
+	if !up.state.isMostlyDead() {
+		cut.expired = cut.tombstones
+	}
+	return cut
 }
 
 // isCoveredByAll reports whether this node and all its members cover an upstream's target. Like an early

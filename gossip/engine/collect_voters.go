@@ -23,6 +23,7 @@ type voters struct {
 	hasher *updates.Hasher
 
 	departures map[string]departure // the nodes that have left, and may still be voters
+	ended      map[string]bool      // the nodes that this process has seen leave, stay failed for RemoveAfter, or go away unsynced
 
 	census          members.Census // call Touch for a node whenever an input of describe changes
 	reports         members.Reports
@@ -67,12 +68,15 @@ func (vs *voters) initCensus() {
 // in the census.
 func (vs *voters) describe(now time.Time, node string) members.Node {
 	n := members.Node{RemoteEpoch: max(vs.remote[node], vs.former[node]), StoredEpoch: vs.absent.epochs[node], Newcomer: vs.isNewcomer(node)}
+	n.Released = vs.ended[node]
 	if node == vs.state.self.Node {
 		n.Epoch = vs.state.self.Epoch
 	} else if p := vs.peers.byName[node]; p != nil {
 		n.Epoch = p.epoch
 		n.Peer = vs.isMember(now, p)
 		n.Confirms = vs.canConfirm(now, p)
+		n.Unsynced = vs.isUnsynced(p)
+		n.Released = n.Released || p.isUpstream()
 		if p.state == PeerFailed {
 			n.Failed = p.problems.get().failedAt
 		}
@@ -177,15 +181,18 @@ func (vs *voters) isObsolete(now time.Time, r *Report) bool {
 	if p := vs.peers.byName[r.Member.Node]; p != nil && p.state == PeerAlive {
 		return false // collection waits for this report, however long it has taken to arrive
 	}
-	return vs.seats.IsExcluded(r.Member.Node) && vs.time.clusterTime(now).Sub(r.HLC.Time()) > vs.cfg.RemoveAfter
+	// While tombstones are held for a node, its report may be the only sign that it has run since it last retired.
+	lastSign := max(r.HLC, vs.seats.Of(r.Member.Node).Failed)
+	return vs.seats.IsExcluded(r.Member.Node) && vs.time.clusterTime(now).Sub(lastSign.Time()) > vs.cfg.RemoveAfter
 }
 
-// dropObsoleteReports drops the obsolete reports, at most once per report interval.
+// dropObsoleteReports drops the obsolete reports and entries of ended, at most once per report interval.
 func (vs *voters) dropObsoleteReports(now time.Time) {
 	if now.Sub(vs.sweptAt).Abs() < vs.reportInterval {
 		return
 	}
 	vs.sweptAt = now
+	vs.forgetEnded(now)
 	for _, node := range vs.reports.Matching(func(r *Report) bool { return vs.isObsolete(now, r) }) {
 		vs.reports.Remove(vs.hasher, node)
 		vs.census.Touch(node)
@@ -254,8 +261,11 @@ func (vs *voters) mergeSeat(seat message.Seat) {
 	}
 	vs.state.journal.seat(seat.Node)
 	vs.census.Touch(seat.Node)
-	if seat.Turn >= turnExcluded {
-		vs.establish(seat.Node) // from now on, the seat says whether it counts
+	switch {
+	case seat.Turn > turnExcluded:
+		vs.establish(seat.Node)
+	case seat.Turn == turnExcluded:
+		vs.endNewcomer(seat.Node) // from now on, the seat says whether it counts
 	}
 	if vs.seats.IsExcluded(seat.Node) && vs.former[seat.Node] > 0 {
 		delete(vs.former, seat.Node) // the seat remembers it from now on

@@ -120,7 +120,7 @@ type Config struct {
 	// voters anyway (R16). It must be at least RemoveAfter. By default, the node waits until they return or are retired.
 	ExcludeAfter time.Duration
 	// DeadMargin is the number of bytes by which dead updates must outweigh live ones before this node stops
-	// keeping them for members that have failed or fallen behind (R10). The default is 1 MiB.
+	// keeping expired values for members that have failed or fallen behind (R10). The default is 1 MiB.
 	DeadMargin int64
 	// ReportInterval is the minimum time between two of this node's reports (R6). The default is 10
 	// seconds.

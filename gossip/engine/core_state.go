@@ -26,7 +26,7 @@ import (
 //	confirm_intact.go      the writers that a dirty node can acknowledge
 //	repair_doubts.go       the holes that remain when a horizon is given up
 //	repair_accounting.go   the accounted vector, the need for a resync, and shadows
-//	collect_tombstones.go  dropping tombstones
+//	collect_tombstones.go  dropping tombstones; collect_queues.go has those that are waiting
 //	collect_pruning.go     retiring and dropping incarnations
 //	space_expiry.go        updates with a TTL
 //	space.go               spaces and their limits; space_attach.go and space_filling.go have their models
@@ -75,7 +75,7 @@ type state struct {
 
 	discardingDead *model.Update // set during discardDead
 
-	collectable collect.Queue[source] // dead updates, by the time that must be stable to collect them
+	collectable deadQueues
 	expiries    collect.Queue[source] // updates with a TTL, by expiry time
 	split       expirySplit
 	collected   clock.Timestamp // the time of the latest collected update

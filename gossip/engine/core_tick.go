@@ -79,6 +79,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.updateBridge(now, &out)
 	e.startRound(now, &out)
 	e.planTrim(now, &out)
+	e.planAudit(now, &out)
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
 	e.queryVoters(now, &out)

@@ -108,7 +108,9 @@ func (e *Engine) Break(id clock.Replica, invariant string) {
 func (e *Engine) CollectSome(stable clock.Timestamp) bool { return e.state.collect(stable) }
 
 // Queued returns the length of the collection queue.
-func (e *Engine) Queued() int { return e.state.collectable.Len() }
+func (e *Engine) Queued() int {
+	return e.state.collectable.tombstones.Len() + e.state.collectable.expired.Len()
+}
 
 // MaxScrubUpdates is the maximum number of updates that one Scrub verifies.
 const MaxScrubUpdates = maxScrubUpdates

@@ -61,6 +61,9 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 		l.Background, l.Muted = e.peers.sideOf(peer) == sideStream, p != nil && p.isUpstream()
 	}
 	e.broadcast.updateRoom(now)
+	if wasUp {
+		e.recovery.onLinkReplaced(now, p)
+	}
 	switch {
 	case p == nil || p.state == PeerRemoved:
 	case !up && lost, up && e.isBusy(now, p):

@@ -43,6 +43,7 @@ type peer struct {
 	leaving         bool   // its latest ACK said that it is shutting down
 	clean           bool   // its latest ACK said that it is clean
 	mayBeNew        bool   // it appeared after this node had synced, and is not known to have synced
+	unsynced        bool   // it has been a newcomer, and is not known to have synced; this outlasts its exclusion
 	wasStarting     bool   // it has said that it was starting
 	formatShown     bool   // its current incarnation has sent a SYN or an ACK, so format is final
 
@@ -100,6 +101,7 @@ func (e *Engine) SetPeer(now time.Time, name string, s PeerState) {
 		if isLive(p) {
 			e.initialSync.noteLoss(now, p)
 		}
+		e.voters.noteRemoval(now, p)
 		e.voters.recordFormer(name, max(p.epoch, e.state.lastEpoch(name), 1)) // 1 stands for an unknown epoch
 		if e.voters.former[name] > 0 {
 			e.onVoterRemoved(now)
@@ -202,6 +204,7 @@ func (e *Engine) forgetIncarnation(p *peer) {
 // if there is no room for the peer.
 func (e *Engine) listPeer(now time.Time, name string, s PeerState, r role) *peer {
 	delete(e.voters.departures, name) // a new process has the name
+	delete(e.voters.ended, name)
 	if len(e.peers.byName) >= e.cfg.MaxPeers && e.peers.byName[name] == nil {
 		e.evictNonMember()
 	}

@@ -88,7 +88,11 @@ func (e *Engine) continueRepair(now time.Time, out *Output) {
 		c, hashes := e.recovery.startSpace()
 		e.sendHashes(now, c, hashes, out)
 	}
-	if len(rs.open) == 0 {
+	switch {
+	case len(rs.open) > 0:
+	case rs.audits && len(rs.dead) == 0:
+		e.recovery.endResync()
+	default:
 		p := rs.peer
 		e.startExchange(now, p, out)
 		e.recovery.endComparison(now, p.outgoing)
@@ -297,6 +301,9 @@ func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 			e.recovery.onDead(u.Dot)
 		}
 		send, want = nil, nil
+	case rs.audits:
+		e.requestVerdict(now, c, rng, slices.DeleteFunc(only, e.state.actsAsDelete), out)
+		send, want = nil, nil
 	case givesVerdicts(rs.peer.format):
 		e.requestVerdict(now, c, rng, only, out)
 	case rs.recovering && rs.grade >= adopts && e.cfg.Collect: // an earlier release that is clean has A = V
@@ -346,6 +353,9 @@ func (e *Engine) onVerdict(now time.Time, c *comparison, m *Message, out *Output
 	}
 	if advanced {
 		e.recovery.onAdvance(now)
+	}
+	if rs.audits && len(live.Dots) > 0 && !e.recovery.maySendInAudit() {
+		return
 	}
 	send := e.recovery.comparer(step.Space).Wanted(&live, len(live.Dots))
 	e.sendUpdates(now, rs.peer, rs.exchange, step.Space, step.Range, nil, send, out)
@@ -429,7 +439,7 @@ func (rc *recovery) replicaHashes(s *space, theirs []DigestEntry) []ReplicaHash 
 // unless it retains them. If a space retains none of those updates, comparing r would have no effect.
 func (rc *recovery) isSettled(r *replica, through clock.Version) bool {
 	st := rc.state
-	mayTrustPeer := st.isClean() && !rc.resync.trims // see trusts
+	mayTrustPeer := st.isClean() && !rc.resync.staysClean() // see trusts
 	rejectsAll := st.collecting && through <= r.accounted && !st.hasExemptions() && !rc.cfg.Unsafe.Unaccounted
 	return rejectsAll && !mayTrustPeer && !rc.voters.isCurrent(rc.time.lastRead, r)
 }

@@ -24,6 +24,7 @@ type recovery struct {
 	survey survey // read it through currentSurvey
 	trim   trimSchedule
 	plan   trimPlan
+	audit  auditSchedule
 	trims  map[*space]*spaceTrims // read it through trimsOf
 
 	attempts resyncAttempts
@@ -51,6 +52,7 @@ type resync struct {
 	covered    int           // the number of entries of Q that this node is known to cover
 	grade      grade
 	trims      bool          // it only drops relayed updates; see repair_trim.go
+	audits     bool          // it only looks for dead updates; see repair_audit.go
 	trim       trimProgress  // zero unless trims is set
 	fetched    clock.Version // the number of versions that its own exchange has delivered
 	steps      int           // the number of answers that have advanced its comparison
@@ -71,6 +73,9 @@ type resync struct {
 	replaced *resync // the waiting resync that this one has replaced, until the fetch ends; may be nil
 }
 
+// staysClean reports whether rs is a trim or an audit, which leave the horizon and the need for a resync alone.
+func (rs *resync) staysClean() bool { return rs.trims || rs.audits }
+
 // A comparison is the part of a resync that concerns one space.
 type comparison struct {
 	space    *space
@@ -81,7 +86,7 @@ type comparison struct {
 //
 //	idle      -> fetching    startResync, on an ACK with a snapshot
 //	idle      -> comparing   startAtEqualVectors, on an ACK with an equal vector
-//	idle      -> comparing   startTrim
+//	idle      -> comparing   startTrim or startAudit
 //	fetching  -> comparing   endFetch
 //	fetching  -> waiting     endFetch, if this node has only copied the snapshot
 //	comparing -> asking      endComparison
@@ -300,7 +305,7 @@ func (rc *recovery) endFetch(now time.Time, covered bool, out *Output) (compare 
 
 // unapplied returns a copy of rs if it has compared with a clean peer, and is only waiting for Q. Otherwise it returns nil.
 func (rs *resync) unapplied() *resync {
-	if rs.stage != waiting || rs.trims || rs.grade < adopts {
+	if rs.stage != waiting || rs.staysClean() || rs.grade < adopts {
 		return nil
 	}
 	return &resync{start: rs.start, end: rs.end, dead: rs.dead}
@@ -476,6 +481,15 @@ func (rc *recovery) retry(now time.Time, isLinked func(peer string) bool) bool {
 	return true
 }
 
+// onLinkReplaced makes a comparison with p repeat its requests in the next round, without a backoff, because the
+// messages on the old link are lost.
+func (rc *recovery) onLinkReplaced(now time.Time, p *peer) {
+	if rs := &rc.resync; rs.stage == comparing && rs.peer == p && rs.steps > 0 {
+		rs.deadline = now
+		rs.retries = resyncRetries + 1 // this repetition does not count
+	}
+}
+
 // keepAlive postpones the deadline of a resync with p, whose stream is carrying messages. A stream keeps their
 // order, so once p has answered a later exchange, no answer to a step is in flight.
 func (rc *recovery) keepAlive(now time.Time, p *peer) {
@@ -508,7 +522,7 @@ func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 	if rs := &rc.resync; rs.stage == asking && rs.peer == p && exchange >= rs.exchange && rc.state.hasRoomFor(theirs, nil, nil) {
 		rc.awaitEnd(now, theirs)
 		// If the states still differ, this exchange would start the next resync with p, and no other peer would get a turn.
-		if rc.mayRepair(now, p) && !rs.trims {
+		if rc.mayRepair(now, p) && !rs.staysClean() {
 			p.problems.edit().nextRepairAt = now.Add(min(rc.cfg.MinInterval, minRepairInterval))
 		}
 	}
@@ -522,13 +536,16 @@ func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 // the horizon.
 func (rc *recovery) awaitEnd(now time.Time, theirs *vector.Vector) {
 	rs := &rc.resync
+	rs.stage = waiting
+	rs.end = theirs.Entries()
+	if rs.audits {
+		return
+	}
 	for id, floor := range rs.floors { // order: the replicas are independent
 		if r := rc.state.lookup(id); r != nil {
 			rc.state.liftFloor(r, floor)
 		}
 	}
-	rs.stage = waiting
-	rs.end = theirs.Entries()
 	if rs.trims {
 		return
 	}
@@ -558,6 +575,10 @@ func (rc *recovery) finishResync(out *Output) {
 	rc.endResync()
 	if rs.trims {
 		rc.finishTrim(&rs)
+		return
+	}
+	if rs.audits {
+		rc.finishAudit(&rs)
 		return
 	}
 	rc.attempts.finish(rs.peer.name)

@@ -96,7 +96,7 @@ func (st *state) attach(name string, m model.Model, pause func(work func())) boo
 		}
 	}
 	st.finishFilling(s)
-	for !st.expiries.Settle(attachBatch) || !st.collectable.Settle(attachBatch) {
+	for !st.expiries.Settle(attachBatch) || !st.collectable.tombstones.Settle(attachBatch) {
 		if !resume(func() {}) {
 			return false
 		}
@@ -122,7 +122,7 @@ func (st *state) finishFilling(s *space) {
 	}
 	st.journal.attach(s)
 	st.expiries.Merge(&f.expiries)
-	st.collectable.Merge(&f.collectable)
+	st.collectable.tombstones.Merge(&f.tombstones)
 	if s.updates > 0 && st.collecting && !f.resumes {
 		st.requireResync() // the tombstones that superseded some of them may have been collected
 	}
@@ -171,7 +171,7 @@ func (st *state) detach(name string) iter.Seq[*model.Update] {
 	s.expired = 0
 	s.deadBytes = s.tombstoneBytes
 	if st.countDead() == 0 {
-		st.collectable = collect.Queue[source]{}
+		st.collectable = deadQueues{}
 	}
 	if st.countExpiring() == 0 {
 		st.expiries = collect.Queue[source]{}

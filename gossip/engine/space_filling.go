@@ -36,7 +36,7 @@ type filling struct {
 
 	// These queues are merged into the state's queues when the model is complete, because a relayed
 	// space neither collects nor expires updates.
-	collectable, expiries collect.Queue[source]
+	tombstones, expiries collect.Queue[source]
 }
 
 func newFilling(rt retainer, resumes bool) *filling {
@@ -137,7 +137,7 @@ func (st *state) applyToFilling(s *space, r *replica, u *model.Update) int {
 		}
 	case u.IsTombstone():
 		item.Time = deadSince(u)
-		f.collectable.Add(item, func() int { return s.tombstones })
+		f.tombstones.Add(item, func() int { return s.tombstones })
 	case u.Expires != 0:
 		if _, ok := f.model.(model.Expirer); ok {
 			item.Time = u.Expires

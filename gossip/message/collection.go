@@ -92,8 +92,8 @@ type Seat struct {
 	// Turn counts the node's steps through the cycle of states: voter, leaving, excluded,
 	// returning.
 	Turn uint64
-	// Failed is when the node last entered the leaving state. Its earlier reports no longer make it
-	// a member.
+	// Failed is when the node last entered the leaving state, or was seen to fail without entering it. Its
+	// earlier reports no longer make it a member, and tombstones are held for it from then on.
 	Failed clock.Timestamp
 	// Pinned is set when the node is declared lost without a majority, or when it follows an
 	// upstream. No incarnation of any node is then pruned if its epoch is at most Pinned, because

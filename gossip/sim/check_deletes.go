@@ -339,12 +339,14 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 			continue
 		}
 		for _, t := range removed {
+			isOld := n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond
+			mayGoEarly := isEarly && (isOld || !t.IsTombstone())
 			switch {
 			case p.startedAt > t.at, p.observed.vector.Covers(t.Dot):
-			case n.peers[p].state == engine.PeerFailed && n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond:
+			case n.peers[p].state == engine.PeerFailed && isOld:
 				// A failed member holds a tombstone back only until the tombstone is RemoveAfter
 				// old.
-			case isEarly && (n.peers[p].state == engine.PeerFailed || c.sim.now-t.at >= n.minLag || c.sim.counts[countSkew] > 0):
+			case mayGoEarly && (n.peers[p].state == engine.PeerFailed || c.sim.now-t.at >= n.minLag || c.sim.counts[countSkew] > 0):
 				c.sim.counts.addIf(countExcusedFailed, n.peers[p].state == engine.PeerFailed)
 				c.sim.counts.addIf(countExcusedBehind, n.peers[p].state != engine.PeerFailed)
 			case isDeclaredLost(n, p):

@@ -32,9 +32,13 @@ func (s *swarm) step() error {
 			return err
 		}
 	}
-	for range s.garbage {
+	for i := range s.garbage {
+		n := s.randomUpNode()
 		d := model.Draft{Kind: model.Tombstone, Key: fmt.Appendf(nil, "%-200d", s.rng.Int63())}
-		_ = s.Write(s.randomUpNode(), "a", d) // the node may be unable to write, and Run reports any violation
+		if _, ok := n.Model("a").(model.Expirer); ok && i%2 == 1 {
+			d = model.Draft{Key: d.Key, TTL: 100 * time.Millisecond}
+		}
+		_ = s.Write(n, "a", d) // the node may be unable to write, and Run reports any violation
 	}
 	if err := s.Run(time.Duration(s.rng.Int63n(int64(s.pace)))); err != nil {
 		return err

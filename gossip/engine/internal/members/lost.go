@@ -1,7 +1,14 @@
 package members
 
-// IsAbsent reports whether a node had failed less than RemoveAfter before the latest view. It does not modify c.
-func (c *Census) IsAbsent(node string) bool { return c.statusOf(node).absent }
+// IsAbsent reports whether tombstones are held for a node, as of the latest view. It does not modify c.
+func (c *Census) IsAbsent(node string) bool {
+	s := c.statusOf(node)
+	return c.holdsTombstones(&s)
+}
+
+// WasMember reports whether a node that is not a member was one less than RemoveAfter before the latest view, according to
+// membership or its reports. It does not modify c.
+func (c *Census) WasMember(node string) bool { return c.statusOf(node).absent }
 
 // Unreachable returns the sorted names of the counted nodes that are not members, and have neither left nor
 // been retired. They include every voter that is not a member. It takes O(nodes).

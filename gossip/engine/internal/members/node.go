@@ -13,6 +13,8 @@ type Node struct {
 	Peer        bool      // it is alive, or failed less than RemoveAfter ago
 	Confirms    bool      // it is a peer that counts when writes are confirmed
 	Newcomer    bool      // it has never completed an initial sync
+	Unsynced    bool      // it is a peer that has neither synced nor written, as far as this process has seen
+	Released    bool      // this process knows that it needs no tombstones, whatever its seat says
 	Failed      time.Time // when membership reported its failure, or zero if it is not failed
 	RemoteEpoch uint64    // the epoch with which it may be a member elsewhere, or 0
 	StoredEpoch uint64    // the epoch with which it was a member before this node restarted; 0 once membership reports it

@@ -67,6 +67,9 @@ func (s *Seats) phaseOf(node string) phase { return phase(s.Of(node).Turn % uint
 // IsExcluded reports whether a node does not count toward the majority.
 func (s *Seats) IsExcluded(node string) bool { return s.phaseOf(node) == excluded }
 
+// IsVoter reports whether a node counts toward the majority, and that is not changing.
+func (s *Seats) IsVoter(node string) bool { return s.phaseOf(node) == voter }
+
 // Merge merges a seat, and reports whether anything changed. It ignores a new node if there are
 // already limit seats.
 func (s *Seats) Merge(h *updates.Hasher, t message.Seat, limit int) bool {
@@ -194,6 +197,9 @@ func (v View) WantsToReturn() bool {
 	return v.census.Seats.IsExcluded(v.census.Self) && v.canChangeSeats()
 }
 
+// HasReturningMember reports whether a member has failed and come back, and has not caught up yet.
+func (v View) HasReturningMember() bool { return v.Has(returned) }
+
 func (v View) canChangeSeats() bool { return v.HasMajority() && !v.Has(legacy) }
 
 // BeginSeatChanges returns the seats that begin to change: failed voters start to leave, and
@@ -230,12 +236,14 @@ func (v View) BeginSeatChanges(now clock.Timestamp) (changed []message.Seat) {
 }
 
 // ExcludeMissing returns the seats that exclude every voter that is not a member, without the consent of a majority.
-// The result is empty only if [View.HasAllVoters] is true.
+// Each of them pins the incarnations that exist now. The result is empty only if [View.HasAllVoters] is true.
 func (v View) ExcludeMissing(now clock.Timestamp) (changed []message.Seat) {
 	c := v.census
 	c.walk(&c.root, active, func(s *status) {
 		if t := c.tallyOf(s, c.Hasher); t.votes != t.voters {
-			changed = append(changed, c.Seats.exclusion(s.id.Node, now))
+			seat := c.Seats.exclusion(s.id.Node, now)
+			seat.Pinned = max(seat.Pinned, pinAt(now))
+			changed = append(changed, seat)
 		}
 	})
 	return changed

@@ -44,7 +44,8 @@ const (
 	PrunableFormer                   // the same, for an incarnation that is not a member's current one
 	Missing                          // updates of one of its incarnations are known to be missing; a steady one does not count
 	Distant                          // it is a member with which this node does not gossip
-	Absent                           // it was a member less than RemoveAfter ago
+	Absent                           // it is not a member, and tombstones are held for it
+	FailedRecently                   // it is absent, and known to have failed less than RemoveAfter ago
 	away                             // it is a voter, and not a member
 	failed                           // it is away, and was seen to fail or to be removed
 	aborted                          // it is a newcomer that is no longer a member, and has not been excluded yet
@@ -156,7 +157,6 @@ func (c *Census) tallyOf(s *status, h *updates.Hasher) tally {
 		t.requestedAt = s.slot.arrived
 	}
 	t.confirming = oneIf(s.Peer && s.Confirms)
-	t.addTrait(Absent, s.absent)
 	if s.remote {
 		t.addTrait(Distant, s.member)
 		t.reports, t.local = ageOf(s.slot.HLC, c.at.RemoveBefore), ageOf(c.elapsed(s.slot.arrived), c.cutoff)
@@ -164,6 +164,7 @@ func (c *Census) tallyOf(s *status, h *updates.Hasher) tally {
 	if !s.Failed.IsZero() {
 		t.local.add(ageOf(c.elapsed(s.Failed), c.cutoff))
 	}
+	c.countHold(&t, s)
 	c.countSeat(&t, s)
 	t.addTrait(active, s.member || t.voters != [2]int{} || t.traits&(Absent|changing) != 0)
 	return t
@@ -193,16 +194,22 @@ func (c *Census) countSeat(t *tally, s *status) {
 // mayBeAlive reports whether a node that is not a member may be running behind a partition: there
 // is evidence of it, and it has neither left nor been declared lost since.
 func (c *Census) mayBeAlive(s *status) bool {
-	latest := clock.Replica{Node: s.id.Node, Epoch: max(s.RemoteEpoch, s.StoredEpoch)}
+	latest := clock.Replica{Node: s.id.Node, Epoch: c.latestEpoch(s)}
+	return latest.Epoch > 0 && !c.Retirements.HasLeft(latest)
+}
+
+// latestEpoch returns the highest epoch with which a node may be running, or 0 if there is no evidence of the node.
+func (c *Census) latestEpoch(s *status) uint64 {
+	epoch := max(s.RemoteEpoch, s.StoredEpoch)
 	if !s.Failed.IsZero() || s.absent || c.Seats.Of(s.id.Node).Turn > 0 {
-		latest.Epoch = max(latest.Epoch, s.Epoch, 1) // 1 stands for an unknown epoch
+		epoch = max(epoch, s.Epoch, 1) // 1 stands for an unknown epoch
 	}
 	for _, r := range s.Replicas {
 		if (r.Head > 0 || r.Version > 0) && !r.Pruned {
-			latest.Epoch = max(latest.Epoch, r.ID.Epoch)
+			epoch = max(epoch, r.ID.Epoch)
 		}
 	}
-	return latest.Epoch > 0 && !c.Retirements.HasLeft(latest)
+	return epoch
 }
 
 // tallyOfReplicas returns the part of a node's tally that depends on its replicas.

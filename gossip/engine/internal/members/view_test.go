@@ -62,6 +62,7 @@ func (k *cluster) census() *Census {
 	for name, epoch := range k.remote {
 		n := nodes[name]
 		n.RemoteEpoch = epoch
+		n.Released = true // no tombstones are held for it
 		nodes[name] = n
 	}
 	c := &Census{

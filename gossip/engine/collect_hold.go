@@ -1,0 +1,91 @@
+package engine
+
+import (
+	"maps"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// This file keeps the evidence from which the census decides whether to hold tombstones for a node that is away (R10).
+// The hold must outlast the processes that saw the node fail, so most of that evidence is gossiped.
+
+// noteEnded records that no tombstones need to be held for a node, although its seat may say that it failed recently.
+func (vs *voters) noteEnded(name string) {
+	if vs.ended == nil {
+		vs.ended = map[string]bool{}
+	}
+	if len(vs.ended) < vs.cfg.MaxPeers {
+		vs.ended[name] = true
+		vs.census.Touch(name)
+	}
+}
+
+// noteRemoval is called before a peer is dropped. Membership can forget a failed node sooner than RemoveAfter, and that
+// must not end the hold.
+func (vs *voters) noteRemoval(now time.Time, p *peer) {
+	isAwaited := p.state == PeerFailed && vs.isMember(now, p) && !vs.isUnsynced(p)
+	if !isAwaited {
+		vs.noteEnded(p.name)
+	}
+}
+
+// forgetEnded drops the entries of vs.ended that no longer affect a view.
+func (vs *voters) forgetEnded(now time.Time) {
+	maps.DeleteFunc(vs.ended, func(name string, _ bool) bool {
+		sinceFailure := vs.time.clusterTime(now).Sub(vs.seats.Of(name).Failed.Time())
+		isSettled := sinceFailure.Abs() > vs.cfg.RemoveAfter && vs.census.IsGone(name)
+		if isSettled {
+			vs.census.Touch(name)
+		}
+		return isSettled
+	})
+}
+
+// isUnsynced reports whether a peer is a newcomer, or was excluded as one, and is not known to have synced or written.
+func (vs *voters) isUnsynced(p *peer) bool { return p.unsynced && vs.state.lastEpoch(p.name) == 0 }
+
+// recordFailures writes the time of a failure into the seats that no exclusion is going to update.
+func (e *Engine) recordFailures(now time.Time) {
+	var changed []message.Seat
+	for _, p := range e.peers.failed {
+		seat := e.voters.seats.Of(p.name)
+		if e.voters.needsFailureTime(now, p, seat, e.upstreams.follows) {
+			seat.Failed = e.time.now(now)
+			changed = append(changed, seat)
+		}
+	}
+	e.changeSeats(now, changed)
+}
+
+// needsFailureTime reports whether later processes would not learn of the failure of p from its seat.
+func (vs *voters) needsFailureTime(now time.Time, p *peer, seat message.Seat, isFollower bool) bool {
+	if p.lastHeard.IsZero() || !vs.isMember(now, p) || vs.isUnsynced(p) {
+		return false
+	}
+	silentFor := max(now.Sub(p.lastHeard), now.Sub(p.problems.get().failedAt))
+	if vs.time.clusterTime(now).Sub(seat.Failed.Time()) <= silentFor+time.Millisecond { // timestamps are rounded down
+		return false
+	}
+	if !vs.seats.IsVoter(p.name) {
+		return true // it has failed again before its readmission
+	}
+	// Without a majority, the node remains a voter. Later processes notice a missing voter only if it has written, and
+	// a follower cannot tell its own cluster's voters from the upstream's.
+	goesUnnoticed := isFollower || vs.state.lastEpoch(p.name) == 0
+	return goesUnnoticed && len(vs.peers.alive) > 0 && !vs.view(now).HasMajority()
+}
+
+// seemsRetired reports whether later processes would take this node for one that has left. That is so if an earlier
+// incarnation has retired, and this one has neither written nor reported.
+func (gc *collector) seemsRetired(v members.View) bool {
+	self := gc.state.self
+	t := gc.state.retired.Of(self.Node)
+	if t == nil || t.Gone == 0 || gc.state.isRetired(self) || v.Others == 0 {
+		return false
+	}
+	own := gc.voters.reports.Of(self.Node)
+	hasReported := own != nil && own.Member == self
+	return !hasReported && gc.state.versionOf(self) == 0
+}
