@@ -235,12 +235,17 @@ type Config struct {
 	// limit, so set a larger value on all nodes.
 	MaxDatagram int
 
-	// RemoveAfter is how long a failed node still counts as a member. Tombstones younger than
-	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns, unless
-	// dead data outweighs live data. The default is 10 minutes. With a longer time, that exception
-	// applies only to expired values, and tombstones are kept regardless of their size.
-	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/tombstone-gc.md.
+	// RemoveAfter is how long a failed node still counts as a member. If a node is away for less than
+	// that, a later delete beats its earlier writes, because the other nodes keep their tombstones for it.
+	// The default is 10 minutes.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/consistency.md#deleting.
 	RemoveAfter time.Duration
+
+	// DeadMargin is the number of bytes by which deleted and expired data must outweigh live data before this
+	// node stops keeping expired values for a failed or slow member. An expired value that is gone no longer
+	// hides that member's earlier writes of the key. If writes with a TTL must win like deletes, raise it on all
+	// nodes to more than is deleted or expires within RemoveAfter. The default is 1 MiB.
+	DeadMargin int64
 
 	// ExcludeAfter is how long this node goes without a majority before it excludes the missing voters
 	// anyway, and resumes the collection of deleted and expired keys. Set it on all nodes if many of them can
@@ -418,6 +423,8 @@ func (c Config) Validate() error {
 		return bad("Refill", "requires Dir")
 	case c.JoinTimeout < 0:
 		return bad("JoinTimeout", "%v is negative", c.JoinTimeout)
+	case c.DeadMargin < 0:
+		return bad("DeadMargin", "%d is negative", c.DeadMargin)
 	case c.RemoveAfter < 0:
 		return bad("RemoveAfter", "%v is negative", c.RemoveAfter)
 	case c.ReportInterval < 0:
@@ -504,7 +511,7 @@ func (c Config) withDefaults() Config {
 	}
 	e := engine.Config{
 		Interval: c.Interval, MinInterval: c.MinInterval, MaxInterval: c.MaxInterval, Budget: c.Budget, MaxUpdate: c.MaxUpdate,
-		RemoveAfter: c.RemoveAfter, ReportInterval: c.ReportInterval,
+		RemoveAfter: c.RemoveAfter, DeadMargin: c.DeadMargin, ReportInterval: c.ReportInterval,
 	}.WithDefaults()
 	c.Interval = e.Interval
 	c.MinInterval = e.MinInterval
@@ -512,6 +519,7 @@ func (c Config) withDefaults() Config {
 	c.Budget = e.Budget
 	c.MaxUpdate = e.MaxUpdate
 	c.RemoveAfter = e.RemoveAfter
+	c.DeadMargin = e.DeadMargin
 	c.ReportInterval = e.ReportInterval
 	c.JoinTimeout = cmp.Or(c.JoinTimeout, startup.DefaultJoinTimeout)
 	c.Window = cmp.Or(c.Window, 16<<20)

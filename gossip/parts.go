@@ -106,8 +106,23 @@ func (f forParts) Adopt(cfg any, isHolder func() bool) {
 	c := cfg.(*Config)
 	c.parentCaller, _ = f.node.transport.(transport.Caller)
 	c.clock, c.isHolder = f.node.clock, isHolder
+	c.DeadMargin = cmp.Or(c.DeadMargin, f.node.cfg.DeadMargin)
+	c.inheritRemoveAfter(f.node.cfg.RemoveAfter)
 	if c.ExcludeAfter == 0 && f.node.cfg.ExcludeAfter > 0 {
 		c.inheritExcludeAfter(f.node.cfg.ExcludeAfter)
+	}
+}
+
+func (f forParts) RemoveAfter() time.Duration { return f.node.cfg.RemoveAfter }
+
+// inheritRemoveAfter gives a group its parent's RemoveAfter, as far as the group's own ExcludeAfter allows. It never
+// shortens the default, on which a group may rely to keep its deletes.
+func (c *Config) inheritRemoveAfter(parent time.Duration) {
+	if c.ExcludeAfter > 0 {
+		parent = min(parent, c.ExcludeAfter)
+	}
+	if c.RemoveAfter == 0 && parent > c.withDefaults().RemoveAfter {
+		c.RemoveAfter = parent
 	}
 }
 

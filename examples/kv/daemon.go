@@ -93,6 +93,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		Flow:           o.flow,
 		RemoveAfter:    o.removeAfter,
 		ExcludeAfter:   o.excludeAfter,
+		DeadMargin:     o.deadMargin,
 		ReportInterval: o.reportInterval,
 		Dir:            o.data,
 		Sync:           o.sync,

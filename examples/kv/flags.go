@@ -46,6 +46,9 @@ const (
 	minReportInterval     = 100 * time.Millisecond
 )
 
+// defaultDeadMargin is the default of -dead-margin.
+const defaultDeadMargin = 1 << 20
+
 // options holds the validated flags.
 type options struct {
 	name           string
@@ -67,6 +70,7 @@ type options struct {
 	heartbeat      time.Duration
 	removeAfter    time.Duration
 	excludeAfter   time.Duration
+	deadMargin     int64
 	reportInterval time.Duration
 	maxKeys        int
 	maxBytes       int64
@@ -120,6 +124,8 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
 	flagutil.DurationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
 	flagutil.DurationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
+	o.deadMargin = defaultDeadMargin
+	fs.Var((*flagutil.Size)(&o.deadMargin), "dead-margin", "stop keeping expired values for a failed or slow daemon once deleted and expired data outweighs live data by this many `bytes`; that daemon's earlier writes can then replace them")
 	flagutil.DurationVar(fs, &o.excludeAfter, "exclude-after", 0, "`time` without a majority after which the daemon excludes the missing daemons, and resumes collecting tombstones; deleted keys can come back if a partition lasts longer; at least -remove-after, and three times -report-interval (default: wait until they return or are retired)")
 	flagutil.DurationVar(fs, &o.reportInterval, "report-interval", defaultReportInterval, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
 	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
@@ -202,6 +208,9 @@ func (o *options) check(fs *flag.FlagSet, raw rawFlags) error {
 	}
 	if err := o.checkExcludeAfter(); err != nil {
 		return err
+	}
+	if o.deadMargin <= 0 {
+		return fmt.Errorf("-dead-margin: want more than 0, got %d", o.deadMargin)
 	}
 	if o.maxKeys < 0 {
 		return fmt.Errorf("-max-keys: want 0 or more, got %d", o.maxKeys)

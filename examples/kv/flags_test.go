@@ -79,6 +79,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-heartbeat", "-15s"}, "-heartbeat"},
 		{[]string{"-heartbeat", "99ms"}, "-heartbeat"},
 		{[]string{"-heartbeat", "61m"}, "-heartbeat"},
+		{[]string{"-dead-margin", "0"}, "-dead-margin: want more than 0, got 0"},
 		{[]string{"-remove-after", "10"}, "remove-after"},
 		{[]string{"-remove-after", "999ms"}, "-remove-after: want 1s or more, got 999ms"},
 		{[]string{"-exclude-after", "10"}, "exclude-after"},
@@ -118,13 +119,14 @@ func TestGoodFlags(t *testing.T) {
 		"-name", "a", "-bind", ":0", "-http", "[::1]:0", "-advertise", "node.example:7946",
 		"-join", "127.0.0.1:7946, [::1]:7947,db-1.example:7946", "-key", strings.Repeat("0f", 32), "-log-level", "debug",
 		"-heartbeat", "100ms", "-remove-after", "1m", "-report-interval", "2s", "-flow", "aimd", "-max-keys", "5", "-max-bytes", "5000000000",
+		"-dead-margin", "1GiB",
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(o.join) != 3 || o.join[1] != "[::1]:7947" || len(o.keys) != 1 || len(o.keys[0]) != 32 || o.level != -4 || o.cluster != "kv" ||
 		o.heartbeat != 100*time.Millisecond || o.removeAfter != time.Minute || o.reportInterval != 2*time.Second ||
-		o.flow != gossip.FlowAIMD || o.maxKeys != 5 || o.maxBytes != 5e9 {
+		o.flow != gossip.FlowAIMD || o.maxKeys != 5 || o.maxBytes != 5e9 || o.deadMargin != 1<<30 {
 		t.Errorf("options = %+v, which do not match the flags", o)
 	}
 	host, err := os.Hostname()

@@ -26,7 +26,7 @@ func TestHelp(t *testing.T) {
 	if code := run(t.Context(), []string{"-help"}, &stdout, &stderr); code != 0 || stderr.Len() > 0 {
 		t.Errorf("kv -help = %d, stderr %q; want 0 and no error", code, stderr.String())
 	}
-	for _, flag := range []string{"name", "zone", "bind", "http", "join", "join-timeout", "cluster", "key", "key-file", "advertise", "flow", "heartbeat", "remove-after", "exclude-after", "report-interval", "max-keys", "max-bytes", "log-level", "version"} {
+	for _, flag := range []string{"name", "zone", "bind", "http", "join", "join-timeout", "cluster", "key", "key-file", "advertise", "flow", "heartbeat", "remove-after", "dead-margin", "exclude-after", "report-interval", "max-keys", "max-bytes", "log-level", "version"} {
 		if !strings.Contains(stdout.String(), "\n  -"+flag+" ") && !strings.Contains(stdout.String(), "\n  -"+flag+"\n") {
 			t.Errorf("help does not list -%s", flag)
 		}

@@ -26,7 +26,8 @@ type HostConfig struct {
 
 	// RemoveAfter is how long an in-memory copy stays listed while its node is down. After that, new
 	// members no longer wait for it. A stored copy stays listed until [Host.Forget] is called. The
-	// default is 10 minutes.
+	// default is the parent's gossip.Config.RemoveAfter, but at least 10 minutes. If a group's node has a longer
+	// RemoveAfter, set this one to match, or a new member's deletes may lose to the unlisted copy's earlier writes.
 	RemoveAfter time.Duration
 
 	// Logger receives the log output of the host, and of the groups that have no logger of their own.
@@ -38,7 +39,7 @@ type HostConfig struct {
 	Metrics prometheus.Registerer
 }
 
-func (c HostConfig) withDefaults() (HostConfig, error) {
+func (c HostConfig) withDefaults(parentRemoveAfter time.Duration) (HostConfig, error) {
 	switch {
 	case c.MaxGroups < 0:
 		return c, fmt.Errorf("HostConfig.MaxGroups: %d is negative", c.MaxGroups)
@@ -46,7 +47,7 @@ func (c HostConfig) withDefaults() (HostConfig, error) {
 		return c, fmt.Errorf("HostConfig.RemoveAfter: %v is negative", c.RemoveAfter)
 	}
 	c.MaxGroups = cmp.Or(c.MaxGroups, 1000)
-	c.RemoveAfter = cmp.Or(c.RemoveAfter, 10*time.Minute)
+	c.RemoveAfter = cmp.Or(c.RemoveAfter, max(parentRemoveAfter, 10*time.Minute))
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c, nil
 }
@@ -66,12 +67,14 @@ type Config struct {
 	Admit func(node string) bool
 
 	// Node configures the group's node. Name, Cluster, Zone, Dir, Transport, and the network settings must
-	// be unset. The node has the parent's name, zone, cluster time, and ExcludeAfter, but no other setting, not
-	// even Sign or MayWrite. The default MaxInterval is 30 seconds, or four times Interval if that is longer. Set
-	// Metrics only if there are few groups, because each group adds over a hundred series.
+	// be unset. The node has the parent's name, zone, and cluster time. Its RemoveAfter, DeadMargin, and
+	// ExcludeAfter default to the parent's, but no other setting does, not even Sign or MayWrite. The default
+	// MaxInterval is 30 seconds, or four times Interval if that is longer. Set Metrics only if there are few groups,
+	// because each group adds over a hundred series.
 	//
-	// An ExcludeAfter that is set here replaces the parent's. An inherited value is raised if a RemoveAfter or
-	// ReportInterval that is set here requires it. If they are unset, their defaults are lowered as needed.
+	// An inherited RemoveAfter is at least 10 minutes, and at most the group's ExcludeAfter. An inherited
+	// ExcludeAfter is raised if a RemoveAfter or ReportInterval that is set here requires it. If they are unset,
+	// their defaults are lowered as needed.
 	Node gossip.Config
 }
 

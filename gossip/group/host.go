@@ -98,7 +98,7 @@ func OpenWith(ctx context.Context, node *gossip.Node, cfg HostConfig) (*Host, er
 }
 
 func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
-	if cfg, err = cfg.withDefaults(); err != nil {
+	if cfg, err = cfg.withDefaults(parts.Of(node).RemoveAfter()); err != nil {
 		return nil, err
 	}
 	if cfg.Dir != "" {

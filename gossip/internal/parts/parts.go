@@ -86,14 +86,17 @@ type Node interface {
 	// HasSeen reports whether the node is known to have a write, or a later one that replaced it.
 	HasSeen(d clock.Dot) bool
 
+	// RemoveAfter returns the node's Config.RemoveAfter, or its default.
+	RemoveAfter() time.Duration
+
 	// ExcludedFor is engine.Engine.ExcludedFor at the current time.
 	ExcludedFor(node string) time.Duration
 
 	// Underreplicated returns the number of blobs with too few copies, which the node exports as a metric.
 	Underreplicated() *atomic.Int64
 
-	// Adopt changes a *gossip.Config so that its node uses this node's cluster time and, by default, its ExcludeAfter.
-	// That node promises leaving members to keep their data only while isHolder returns true.
+	// Adopt changes a *gossip.Config so that its node uses this node's cluster time and, by default, its RemoveAfter,
+	// DeadMargin, and ExcludeAfter. That node promises leaving members to keep their data only while isHolder returns true.
 	Adopt(cfg any, isHolder func() bool)
 
 	// Withdraw is gossip.Node.Withdraw.

@@ -13,6 +13,7 @@ var terms = []string{
 	"Config.Advertise", "-advertise",
 	"Config.Bind", "-bind",
 	"Config.Cluster", "-cluster",
+	"Config.DeadMargin", "-dead-margin",
 	"Config.Detector", "-detector",
 	"Config.Dir", "-data",
 	"Config.ExcludeAfter", "-exclude-after",

@@ -47,6 +47,7 @@ func TestConfigValidate(t *testing.T) {
 		{"", func(c *gossip.Config) { c.Dir, c.Sync = "dir", gossip.SyncNever }},
 		{"Sync", func(c *gossip.Config) { c.Dir, c.Sync = "dir", 3 }},
 		{"Sync", func(c *gossip.Config) { c.Sync = gossip.SyncInterval }},
+		{"DeadMargin", func(c *gossip.Config) { c.DeadMargin = -1 }},
 		{"RemoveAfter", func(c *gossip.Config) { c.RemoveAfter = -1 }},
 		{"ExcludeAfter", func(c *gossip.Config) { c.ExcludeAfter = -1 }},
 		{"ExcludeAfter", func(c *gossip.Config) { c.ExcludeAfter = defaultRemoveAfter - 1 }},

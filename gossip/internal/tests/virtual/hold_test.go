@@ -1,0 +1,287 @@
+package virtual
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+// A holdCluster has synced nodes without directories, on which tests check for how long tombstones are held.
+type holdCluster struct {
+	t     *testing.T
+	net   *memnet.Network
+	opts  []fixture.Option
+	nodes map[string]*fixture.Node
+}
+
+// newHoldCluster starts one node for each letter of names.
+func newHoldCluster(t *testing.T, names string, opts ...fixture.Option) *holdCluster {
+	net := memnet.New(memnet.Config{DetectAfter: 5 * time.Second, Faults: memnet.Faults{MinDelay: time.Millisecond}})
+	c := &holdCluster{t: t, net: net, opts: opts, nodes: map[string]*fixture.Node{}}
+	for name := range strings.SplitSeq(names, "") {
+		c.start(name)
+	}
+	return c
+}
+
+func (c *holdCluster) start(name string) *fixture.Node {
+	n := fixture.Start(c.t, c.net, name, c.opts...)
+	fixture.Must(c.t, n.Synced(c.t.Context()))
+	c.nodes[name] = n
+	time.Sleep(5 * time.Second)
+	return n
+}
+
+// deploy restarts the named nodes one at a time, so that they forget what they have seen.
+func (c *holdCluster) deploy(names ...string) {
+	for _, name := range names {
+		fixture.Must(c.t, c.nodes[name].Leave(c.t.Context()))
+		time.Sleep(time.Second)
+		c.start(name)
+	}
+}
+
+// writeThenDelete writes a key on a node that is cut off, and then deletes it on another one.
+func (c *holdCluster) writeThenDelete(writer, deleter string) {
+	c.nodes[writer].Set(c.t, "job", "running")
+	time.Sleep(20 * time.Second)
+	c.nodes[deleter].Delete(c.t, "job")
+}
+
+func (c *holdCluster) mustStayDeleted() {
+	c.t.Helper()
+	for name, n := range c.nodes {
+		if value, ok := n.Map.Get("job"); ok {
+			c.t.Errorf("%s has the deleted key again, with the value %q", name, value)
+		}
+	}
+}
+
+// mustCollectSoon checks that nothing holds back a new tombstone.
+func (c *holdCluster) mustCollectSoon(name string) {
+	c.t.Helper()
+	n := c.nodes[name]
+	n.Delete(c.t, "probe")
+	time.Sleep(time.Minute)
+	if left := tombstones(n); left > 0 {
+		c.t.Errorf("%s still has %d tombstones: %q", name, left, n.Status().Waiting)
+	}
+}
+
+// fillWithTombstones makes the data of the cluster mostly dead.
+func (c *holdCluster) fillWithTombstones(name string) {
+	for i := range 1200 {
+		c.nodes[name].Delete(c.t, fmt.Sprintf("%01000d", i))
+	}
+}
+
+// A delete beats the earlier write of a node that is cut off, although no remaining process saw that node fail.
+func TestHoldOutlastsDeploy(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		nodes  string
+		cutOff []string
+		before func(*holdCluster)
+	}{
+		{name: "never wrote", nodes: "abc", cutOff: []string{"c"}, before: func(*holdCluster) {}},
+		{name: "no majority", nodes: "abcd", cutOff: []string{"c", "d"}, before: func(*holdCluster) {}},
+		{name: "silent since a restart", nodes: "abc", cutOff: []string{"c"}, before: func(c *holdCluster) {
+			c.deploy("c")
+			time.Sleep(2 * defaultRemoveAfter)
+		}},
+		{name: "failed again before its readmission", nodes: "abc", cutOff: []string{"c"}, before: func(c *holdCluster) {
+			c.net.Partition([]string{"c"})
+			time.Sleep(2 * defaultRemoveAfter)
+			c.net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true}) // so that it cannot catch up
+			c.net.SetLink("b", "c", memnet.Faults{Loss: 1, Streams: true})
+			c.net.Heal()
+			time.Sleep(20 * time.Second)
+			c.net.Partition([]string{"c"})
+			c.net.SetLink("a", "c", memnet.Faults{})
+			c.net.SetLink("b", "c", memnet.Faults{})
+		}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newHoldCluster(t, tt.nodes)
+				tt.before(c)
+				c.net.Partition(tt.cutOff)
+				c.writeThenDelete("c", "a")
+				c.deploy("a", "b")
+				time.Sleep(defaultRemoveAfter - 2*time.Minute)
+				c.net.Heal()
+				time.Sleep(time.Minute)
+				c.mustStayDeleted()
+			})
+		})
+	}
+}
+
+// The hold ends on a process that knows of the failure only from others.
+func TestHoldEnds(t *testing.T) {
+	for name, end := range map[string]func(*holdCluster){
+		"after RemoveAfter": func(c *holdCluster) {
+			c.deploy("a", "b")
+			time.Sleep(defaultRemoveAfter)
+		},
+		"retired before the deploy": func(c *holdCluster) {
+			fixture.Must(c.t, c.nodes["a"].Retire(c.t.Context(), "c"))
+			c.deploy("a", "b")
+		},
+		"retired after the deploy": func(c *holdCluster) {
+			c.deploy("a", "b")
+			fixture.Must(c.t, c.nodes["a"].Retire(c.t.Context(), "c"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newHoldCluster(t, "abc")
+				c.deploy("c")
+				c.net.Crash("c")
+				time.Sleep(20 * time.Second)
+				end(c)
+				c.mustCollectSoon("a")
+			})
+		})
+	}
+}
+
+// ExcludeAfter has waited for longer than RemoveAfter, so no hold follows it, not even on a later process.
+func TestNoHoldAfterForcedExclusion(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "abc", func(cfg *gossip.Config) { cfg.ExcludeAfter = defaultRemoveAfter })
+		c.net.Crash("b")
+		c.net.Crash("c")
+		time.Sleep(defaultRemoveAfter + time.Minute)
+		c.start("d")
+		c.mustCollectSoon("d")
+	})
+}
+
+func TestNoHoldForNodeThatLeftWithoutHandoff(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "ab")
+		endpoint, err := c.net.Join("c")
+		fixture.Must(t, err)
+		n, err := gossip.Start(t.Context(), gossip.Config{Name: "c", Transport: endpoint})
+		fixture.Must(t, err)
+		defer n.Close()
+		fixture.Must(t, n.Synced(t.Context()))
+		fixture.Must(t, endpoint.Close(t.Context())) // announces the departure, but retires nothing
+		c.mustCollectSoon("a")
+	})
+}
+
+func TestNoHoldForNodeThatNeverSynced(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "ab")
+		for i := range 20 {
+			c.nodes["a"].Set(t, fmt.Sprint("file", i), strings.Repeat("v", 10_000))
+		}
+		c.net.SetBandwidth("c", 200_000)
+		for range 3 {
+			fixture.Start(t, c.net, "c")
+			time.Sleep(2 * time.Second)
+			c.net.Crash("c")
+			time.Sleep(10 * time.Second)
+		}
+		c.mustCollectSoon("a")
+	})
+}
+
+// A member that is alive but receives nothing cannot make the others keep tombstones for much longer than RemoveAfter.
+func TestHoldForDeafMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "abc")
+		c.net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true})
+		c.net.SetLink("b", "c", memnet.Faults{Loss: 1, Streams: true})
+		c.fillWithTombstones("a")
+		all := tombstones(c.nodes["a"])
+		time.Sleep(defaultRemoveAfter - time.Second)
+		if left := tombstones(c.nodes["a"]); left != all {
+			t.Errorf("before RemoveAfter, a has %d tombstones, want all %d", left, all)
+		}
+		time.Sleep(time.Minute)
+		if left := tombstones(c.nodes["a"]); left > 0 {
+			t.Errorf("a minute after RemoveAfter, a still has %d tombstones", left)
+		}
+	})
+}
+
+// A node that returns just in time may need much longer to deliver its writes.
+func TestHoldForReturningMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "abc")
+		c.net.Partition([]string{"c"})
+		for i := range 200 {
+			c.nodes["c"].Set(t, fmt.Sprint("result", i), strings.Repeat("v", 2000))
+		}
+		c.writeThenDelete("c", "a")
+		c.fillWithTombstones("a")
+		c.fillWithTombstones("b")
+		for i := range 1200 {
+			c.nodes["b"].Delete(t, fmt.Sprintf("b%01000d", i))
+		}
+		time.Sleep(defaultRemoveAfter - 30*time.Second)
+		c.net.SetBandwidth("c", 16_000)
+		c.net.Heal()
+		time.Sleep(2 * time.Minute)
+		c.net.SetBandwidth("c", 0)
+		time.Sleep(time.Minute)
+		c.mustStayDeleted()
+	})
+}
+
+// A follower repeats the collections of its upstream, but not while one of its own members is away.
+func TestFollowerHoldsTombstones(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		there, here := newHoldCluster(t, "uvwx"), newHoldCluster(t, "abc")
+		end := startOneWay(t, there.nodes["u"], here.nodes["a"])
+		defer end()
+		time.Sleep(2 * defaultRemoveAfter) // the followers first take the upstream's members for absent ones of their own
+		here.net.Partition([]string{"c"})
+		here.nodes["c"].Set(t, "job", "running")
+		time.Sleep(20 * time.Second)
+		there.nodes["u"].Delete(t, "job")
+		there.fillWithTombstones("u")
+		time.Sleep(5 * time.Minute)
+		here.net.Heal()
+		time.Sleep(time.Minute)
+		here.mustStayDeleted()
+		if left := tombstones(here.nodes["a"]); left > 0 {
+			t.Errorf("after the outage, the follower still has %d tombstones: %q", left, here.nodes["a"].Status().Waiting)
+		}
+	})
+}
+
+// An expired value hides an earlier write until the dead data exceeds Config.DeadMargin. Tombstones stay in both cases.
+func TestDeadMargin(t *testing.T) {
+	for margin, wantsKept := range map[int64]bool{0: false, 1 << 30: true} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newHoldCluster(t, "abc", func(cfg *gossip.Config) { cfg.DeadMargin = margin })
+			a := c.nodes["a"]
+			c.net.Partition([]string{"c"})
+			c.writeThenDelete("c", "a")
+			c.nodes["c"].Set(t, "session", "valid")
+			time.Sleep(time.Second)
+			fixture.Must(t, a.Map.SetTTL(t.Context(), "session", strings.Repeat("v", 600_000), time.Second))
+			fixture.Must(t, a.Map.SetTTL(t.Context(), "page", strings.Repeat("v", 600_000), time.Second))
+			time.Sleep(2 * time.Minute)
+			if kept := a.Status().Spaces[0].Expired > 0; kept != wantsKept {
+				t.Errorf("DeadMargin %d: expired values are kept = %t, want %t", margin, kept, wantsKept)
+			}
+			c.net.Heal()
+			time.Sleep(time.Minute)
+			c.mustStayDeleted()
+			if _, isBack := a.Map.Get("session"); isBack && wantsKept {
+				t.Errorf("DeadMargin %d: the earlier write has replaced the expired value", margin)
+			}
+		})
+	}
+}
