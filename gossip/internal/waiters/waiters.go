@@ -29,7 +29,7 @@ func (tooOldError) Is(target error) bool { return target == ErrLost }
 type Set struct {
 	// OnStall, if not nil, is called with core.Mu held while a call of Confirm has waited for stallAfter,
 	// at most once in that time. Set it before the first use.
-	OnStall func(copies engine.Copies, lacking []string)
+	OnStall func(copies engine.Copies, short Shortfall)
 
 	core    *core.Core
 	cluster string
@@ -88,8 +88,7 @@ func (s *Set) reportStall(now time.Time, e *engine.Engine) {
 	}
 	if c := s.confirms[0]; now.Sub(c.started) >= stallAfter && now.Sub(s.stalled) >= stallAfter {
 		s.stalled = now
-		lacking, _ := e.Lacking(now, c.request)
-		s.OnStall(c.copies, lacking)
+		s.OnStall(c.copies, c.shortfall(now, e))
 	}
 }
 
@@ -111,6 +110,12 @@ type confirmCall struct {
 type Shortfall struct {
 	Have    int      // nodes that have the writes, including this one
 	Lacking []string // members that have not confirmed them
+	Blocked string   // the result of [BlockedRepair]
+}
+
+func (c *confirmCall) shortfall(now time.Time, e *engine.Engine) Shortfall {
+	lacking, have := e.Lacking(now, c.request)
+	return Shortfall{Have: have, Lacking: lacking, Blocked: BlockedRepair(now, e)}
 }
 
 // Confirm waits until the given number of nodes have all local writes so far. If the wait is
@@ -148,8 +153,8 @@ func (s *Set) Confirm(ctx context.Context, copies engine.Copies) (*Shortfall, er
 	}
 	s.confirms = slices.DeleteFunc(s.confirms, func(o *confirmCall) bool { return o == c })
 	s.stopAskingIfIdle(e)
-	lacking, have := e.Lacking(time.Now(), c.request)
-	return &Shortfall{Have: have, Lacking: lacking}, err
+	short := c.shortfall(time.Now(), e)
+	return &short, err
 }
 
 type awaitCall struct {
@@ -196,9 +201,12 @@ func (s *Set) Await(ctx context.Context, tokens ...string) error {
 	case <-s.core.Done():
 		return s.core.Err()
 	case <-ctx.Done():
-		s.core.Mu.Lock()
-		defer s.core.Mu.Unlock()
+		e := s.core.Lock()
+		defer s.core.Unlock()
 		s.awaits = slices.DeleteFunc(s.awaits, func(o *awaitCall) bool { return o == a })
+		if cause := BlockedRepair(time.Now(), e); cause != "" {
+			return fmt.Errorf("gossip: await: %w; %s", ctx.Err(), cause)
+		}
 		return fmt.Errorf("gossip: await: the write has not reached this node yet: %w", ctx.Err())
 	}
 }
