@@ -7,10 +7,11 @@ import (
 )
 
 // A Ledger computes the inputs of the rule from a test's writes, without asking a node: the peak of the
-// live data, and the writes of the busiest minute. Sizes include the overhead. The zero value is empty.
+// live data, the writes of the busiest minute, and the deletes that are held. Sizes include the overhead. The zero value is empty.
 type Ledger struct {
-	data   gauge
-	writes gauge
+	data    gauge
+	writes  gauge
+	deletes gauge
 }
 
 // Add records a new item that expires or is deleted after the given time.
@@ -21,6 +22,9 @@ func (l *Ledger) Add(size int, lifetime time.Duration) {
 
 // Write records a write that adds no live data, such as an overwrite or a delete.
 func (l *Ledger) Write(size int) { l.writes.add(size, time.Minute) }
+
+// Hold records a delete while a member is failed or slow, with the default Config.RemoveAfter.
+func (l *Ledger) Hold(size int) { l.deletes.add(size, 10*time.Minute) }
 
 // ResetWrites forgets the busiest minute, so that an initial load does not raise the limit for a whole test.
 func (l *Ledger) ResetWrites() { l.writes = gauge{} }

@@ -92,7 +92,7 @@ func readPage(t testing.TB) string {
 
 // Limit returns the live heap that the rule allows one node.
 func (r Rule) Limit(l *Ledger) int {
-	return r.Fixed + r.DataFactor*l.data.peak + r.WritesFactor*l.writes.peak
+	return r.Fixed + r.DataFactor*l.data.peak + r.WritesFactor*l.writes.peak + l.deletes.peak
 }
 
 // Retained estimates the size of the live and dead updates that a node reports, as if all were map keys.

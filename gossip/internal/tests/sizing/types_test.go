@@ -198,6 +198,9 @@ func TestHeapOfEachType(t *testing.T) {
 					c.ledger.Add(size, ttl)
 					if i >= live {
 						fixture.Must(c.t, writer.remove("c", item(i-live)))
+						if c.nodes["sick"] == nil {
+							c.ledger.Hold(overhead.Item + c.rule.TTL)
+						}
 					}
 				}
 			}
@@ -208,4 +211,29 @@ func TestHeapOfEachType(t *testing.T) {
 			c.checkEachHeap()
 		})
 	}
+}
+
+// TestHeapOfQueue deletes each key soon after writing it, so the held tombstones are almost all of the heap.
+func TestHeapOfQueue(t *testing.T) {
+	const perSecond = 200
+	runCluster(t, "crash", func(c *cluster) {
+		c.newModel = func() model.Handle { return new(model.Map[string]) }
+		c.start("sick")
+		c.start("b")
+		c.start("a")
+		size := itemSize + c.rule.Types["Map"].Item
+		c.workload = func() {
+			jobs := c.nodes["a"].model.(*model.Map[string])
+			for i := c.seconds * perSecond; i < (c.seconds+1)*perSecond; i++ {
+				fixture.Must(c.t, jobs.Set(c.t.Context(), item(i), ""))
+				c.ledger.Add(size, time.Second)
+				fixture.Must(c.t, jobs.Delete(c.t.Context(), item(i)))
+				c.ledger.Write(size)
+				c.ledger.Hold(size + c.rule.TTL)
+			}
+		}
+		c.crash("sick")
+		c.run(3 * outage) // the hold ends after two thirds of that
+		c.checkEachHeap()
+	})
 }
