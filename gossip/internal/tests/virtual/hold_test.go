@@ -222,16 +222,15 @@ func TestHoldForReturningMember(t *testing.T) {
 		for i := range 200 {
 			c.nodes["c"].Set(t, fmt.Sprint("result", i), strings.Repeat("v", 2000))
 		}
+		c.fillWithTombstones("a") // first, so that c also receives the delete late
 		c.writeThenDelete("c", "a")
-		c.fillWithTombstones("a")
-		c.fillWithTombstones("b")
-		for i := range 1200 {
-			c.nodes["b"].Delete(t, fmt.Sprintf("b%01000d", i))
-		}
 		time.Sleep(defaultRemoveAfter - 30*time.Second)
 		c.net.SetBandwidth("c", 16_000)
 		c.net.Heal()
 		time.Sleep(2 * time.Minute)
+		if tombstones(c.nodes["a"]) == 0 {
+			t.Error("a has collected its tombstones while c is catching up")
+		}
 		c.net.SetBandwidth("c", 0)
 		time.Sleep(time.Minute)
 		c.mustStayDeleted()
@@ -251,6 +250,9 @@ func TestFollowerHoldsTombstones(t *testing.T) {
 		there.nodes["u"].Delete(t, "job")
 		there.fillWithTombstones("u")
 		time.Sleep(5 * time.Minute)
+		if tombstones(here.nodes["a"]) == 0 {
+			t.Error("the follower has collected its tombstones during the outage")
+		}
 		here.net.Heal()
 		time.Sleep(time.Minute)
 		here.mustStayDeleted()
