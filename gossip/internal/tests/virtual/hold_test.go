@@ -74,9 +74,11 @@ func (c *holdCluster) mustCollectSoon(name string) {
 	}
 }
 
+const manyDeletes = 2000
+
 // fillWithTombstones makes the data of the cluster mostly dead.
 func (c *holdCluster) fillWithTombstones(name string) {
-	for i := range 1200 {
+	for i := range manyDeletes {
 		c.nodes[name].Delete(c.t, fmt.Sprintf("%01000d", i))
 	}
 }
@@ -228,8 +230,8 @@ func TestHoldForReturningMember(t *testing.T) {
 		c.net.SetBandwidth("c", 16_000)
 		c.net.Heal()
 		time.Sleep(2 * time.Minute)
-		if tombstones(c.nodes["a"]) == 0 {
-			t.Error("a has collected its tombstones while c is catching up")
+		if left := tombstones(c.nodes["a"]); left <= manyDeletes {
+			t.Errorf("while c is catching up, a has %d tombstones, want all %d", left, manyDeletes+1)
 		}
 		c.net.SetBandwidth("c", 0)
 		time.Sleep(time.Minute)
@@ -250,8 +252,8 @@ func TestFollowerHoldsTombstones(t *testing.T) {
 		there.nodes["u"].Delete(t, "job")
 		there.fillWithTombstones("u")
 		time.Sleep(5 * time.Minute)
-		if tombstones(here.nodes["a"]) == 0 {
-			t.Error("the follower has collected its tombstones during the outage")
+		if left := tombstones(here.nodes["a"]); left <= manyDeletes {
+			t.Errorf("during the outage, the follower has %d tombstones, want all %d", left, manyDeletes+1)
 		}
 		here.net.Heal()
 		time.Sleep(time.Minute)
