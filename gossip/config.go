@@ -244,7 +244,8 @@ type Config struct {
 	// DeadMargin is the number of bytes by which deleted and expired data must outweigh live data before this
 	// node stops keeping expired values for a failed or slow member. An expired value that is gone no longer
 	// hides that member's earlier writes of the key. If writes with a TTL must win like deletes, raise it on all
-	// nodes to more than is deleted or expires within RemoveAfter. The default is 1 MiB.
+	// nodes to more than the total size of the data that is deleted or expires within RemoveAfter.
+	// The default is 1 MiB.
 	DeadMargin int64
 
 	// ExcludeAfter is how long this node goes without a majority before it excludes the missing voters

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -46,15 +46,22 @@ func (vs *voters) forgetEnded(now time.Time) {
 // isUnsynced reports whether a peer is a newcomer, or was excluded as one, and is not known to have synced or written.
 func (vs *voters) isUnsynced(p *peer) bool { return p.unsynced && vs.state.lastEpoch(p.name) == 0 }
 
-// recordFailures writes the time of a failure into the seats that no exclusion is going to update.
+// recordFailures gossips what later processes need to know about the members that are away.
 func (e *Engine) recordFailures(now time.Time) {
-	var changed []message.Seat
+	vs := &e.voters
+	changed := e.upstreams.releaseNodes(now)
 	for _, p := range e.peers.failed {
-		seat := e.voters.seats.Of(p.name)
-		if e.voters.needsFailureTime(now, p, seat, e.upstreams.follows) {
+		seat := vs.seats.Of(p.name)
+		if vs.needsFailureTime(now, p, seat, e.upstreams.follows) {
 			seat.Failed = e.time.now(now)
 			changed = append(changed, seat)
 		}
+		if vs.isMember(now, p) && !vs.isUnsynced(p) {
+			vs.recordIncarnation(now, clock.Replica{Node: p.name, Epoch: p.epoch})
+		}
+	}
+	for _, name := range vs.absentNames(now) {
+		vs.recordIncarnation(now, clock.Replica{Node: name, Epoch: vs.absent.epochs[name]})
 	}
 	e.changeSeats(now, changed)
 }
@@ -77,15 +84,15 @@ func (vs *voters) needsFailureTime(now time.Time, p *peer, seat message.Seat, is
 	return goesUnnoticed && len(vs.peers.alive) > 0 && !vs.view(now).HasMajority()
 }
 
-// seemsRetired reports whether later processes would take this node for one that has left. That is so if an earlier
-// incarnation has retired, and this one has neither written nor reported.
-func (gc *collector) seemsRetired(v members.View) bool {
-	self := gc.state.self
-	t := gc.state.retired.Of(self.Node)
-	if t == nil || t.Gone == 0 || gc.state.isRetired(self) || v.Others == 0 {
-		return false
+// recordIncarnation adds a placeholder report for a member that is away, if later processes would take it for a node that
+// has left. That is so if an earlier incarnation has retired, and this one has neither written nor reported.
+func (vs *voters) recordIncarnation(now time.Time, id clock.Replica) {
+	t := vs.state.retired.Of(id.Node)
+	seemsRetired := t != nil && t.Gone > 0 && t.Gone < id.Epoch && vs.state.lastEpoch(id.Node) <= t.Gone
+	if seemsRetired && vs.reports.Of(id.Node) == nil {
+		vs.mergeReport(now, &Report{Member: id})
 	}
-	own := gc.voters.reports.Of(self.Node)
-	hasReported := own != nil && own.Member == self
-	return !hasReported && gc.state.versionOf(self) == 0
 }
+
+// isPlaceholder reports whether r only shows that an incarnation exists. It is too old to have any other effect.
+func isPlaceholder(r *Report) bool { return r.HLC == 0 }

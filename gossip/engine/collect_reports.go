@@ -47,8 +47,8 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 }
 
 // reportDue reports whether this node should write a report. It does so, at most once per report
-// interval, if it has work, another node has asked for reports, or nothing else shows that it is
-// running. A dirty node reports only so that seats can change.
+// interval, if it has work or another node has asked for reports. A dirty node reports only so that
+// seats can change.
 func (gc *collector) reportDue(now time.Time, v members.View) bool {
 	if gc.cfg.Silent || now.Sub(gc.reportedAt) < gc.voters.reportInterval {
 		return false
@@ -56,7 +56,7 @@ func (gc *collector) reportDue(now time.Time, v members.View) bool {
 	if !gc.state.isClean() && !v.WantsSeatChange() {
 		return false
 	}
-	return gc.hasWork(v) || v.ReportRequested(gc.state.self) || gc.seemsRetired(v)
+	return gc.hasWork(v) || v.ReportRequested(gc.state.self)
 }
 
 func (e *Engine) writeReport(now time.Time, v members.View) {

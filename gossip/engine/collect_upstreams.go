@@ -24,6 +24,7 @@ type upstreams struct {
 	accepting        bool                   // acceptsUpstreams has returned true
 	collectedThrough clock.Timestamp        // the time up to which this node has repeated its upstreams' collections
 	kept             []collect.Item[source] // items that this node keeps while it repeats an upstream's collection
+	writers          map[string]bool        // the nodes whose updates an upstream has sent
 	lastRetired      members.Retirements    // the retirements that the last upstream had sent when its stream ended
 }
 
@@ -177,6 +178,35 @@ func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 	}
 }
 
+// observeWriters records the writers in a message from an upstream.
+func (up *upstreams) observeWriters(m *Message) {
+	if up.writers == nil {
+		up.writers = map[string]bool{}
+	}
+	for i := range m.Batches {
+		if len(up.writers) < up.cfg.MaxReplicas {
+			up.writers[m.Batches[i].Replica.Node] = true
+		}
+	}
+}
+
+// releaseNodes returns the seats that end the hold for the nodes of the upstreams' clusters. This cluster excludes them like failed
+// members of its own. If it also held tombstones for them, it would reject late writes that the upstream accepts.
+func (up *upstreams) releaseNodes(now time.Time) (changed []message.Seat) {
+	if !up.follows {
+		return nil
+	}
+	for _, name := range up.voters.view(now).With(members.FailedRecently) {
+		p := up.peers.byName[name]
+		isOwnMember := p != nil && !p.isUpstream()
+		isBehindStream := up.writers[name] || up.voters.remote[name] > 0
+		if isBehindStream && !isOwnMember {
+			changed = append(changed, members.WithoutHold(up.voters.seats.Of(name)))
+		}
+	}
+	return changed
+}
+
 // keepRetirements keeps the retirements that a peer has sent, if it is an upstream that is being dropped.
 func (up *upstreams) keepRetirements(p *peer) {
 	if p.isUpstream() {
@@ -248,8 +278,7 @@ func (up *upstreams) cutoffsFor(now time.Time, through clock.Timestamp) cutoffs 
 	if !up.voters.view(now).Has(members.FailedRecently) && len(up.voters.absentNames(now)) == 0 {
 		return cut
 	}
-	heldSince := up.voters.time.clusterTime(now).Add(-up.cfg.RemoveAfter)
-	cut.tombstones = min(through, clock.TimestampOf(heldSince))
+	cut.tombstones = min(through, up.voters.timeAgo(now, up.cfg.RemoveAfter))
 	if !up.state.isMostlyDead() {
 		cut.expired = cut.tombstones
 	}

@@ -37,6 +37,7 @@ type voters struct {
 	sweptAt         time.Time // when dropObsoleteReports last ran
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
 	departedAt      time.Time // when membership last removed a voter whose retirement had not arrived
+	arrivedAt       time.Time // when a peer last joined or recovered
 	reachChangedAt  time.Time // when a peer last failed or recovered
 	witnesses       []*peer   // the peers heard since then
 	seatsCheckedAt  time.Time // when Engine.hurrySeats last ran
@@ -76,7 +77,6 @@ func (vs *voters) describe(now time.Time, node string) members.Node {
 		n.Peer = vs.isMember(now, p)
 		n.Confirms = vs.canConfirm(now, p)
 		n.Unsynced = vs.isUnsynced(p)
-		n.Released = n.Released || p.isUpstream()
 		if p.state == PeerFailed {
 			n.Failed = p.problems.get().failedAt
 		}
@@ -95,12 +95,16 @@ const overdueReports = 3
 // view returns the current view of the cluster. Its cost depends on how many nodes have changed
 // since the last call.
 func (vs *voters) view(now time.Time) members.View {
-	ago := func(d time.Duration) clock.Timestamp { return clock.TimestampOf(vs.time.clusterTime(now).Add(-d)) }
 	v := vs.census.View(members.Moment{
-		Now: now, RemoveBefore: ago(vs.cfg.RemoveAfter), OverdueBefore: ago(overdueReports * vs.reportInterval),
+		Now: now, RemoveBefore: vs.timeAgo(now, vs.cfg.RemoveAfter), OverdueBefore: vs.timeAgo(now, overdueReports*vs.reportInterval),
 	})
 	vs.reportInterval = max(vs.cfg.ReportInterval, time.Duration(v.Others)*reportIntervalPerNode)
 	return v
+}
+
+// timeAgo returns the cluster time d before now.
+func (vs *voters) timeAgo(now time.Time, d time.Duration) clock.Timestamp {
+	return clock.TimestampOf(vs.time.clusterTime(now).Add(-d))
 }
 
 // addUnseen makes an uninformed node count the voters that it has heard of, but has no updates from. One of them may
@@ -179,7 +183,7 @@ func (vs *voters) isObsolete(now time.Time, r *Report) bool {
 		return true
 	}
 	if p := vs.peers.byName[r.Member.Node]; p != nil && p.state == PeerAlive {
-		return false // collection waits for this report, however long it has taken to arrive
+		return isPlaceholder(r) // collection waits for any other report, however long it has taken to arrive
 	}
 	// While tombstones are held for a node, its report may be the only sign that it has run since it last retired.
 	lastSign := max(r.HLC, vs.seats.Of(r.Member.Node).Failed)

@@ -173,6 +173,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		return m
 	case p.isUpstream():
 		e.upstreams.observeRetirements(p, m.Retired)
+		e.upstreams.observeWriters(m)
 		e.voters.pinUpstream(m)
 	default:
 		e.mergeReports(now, m.Reports, out)

@@ -167,6 +167,7 @@ func (e *Engine) onPeerState(now time.Time, p *peer) {
 		e.expectSeatChange(now)
 		return
 	}
+	e.voters.arrivedAt = now
 	e.initialSync.awaitLate(p)
 	if len(e.peers.alive) >= e.cfg.Mesh && e.Links() > 0 {
 		e.rounds.Wake() // its neighbors start exchanges with it

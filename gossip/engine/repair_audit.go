@@ -28,7 +28,7 @@ type auditSchedule struct {
 	failed  bool      // the audit has found a dead update, and the resync has yet to start
 }
 
-// planAudit starts an exchange with the next peer if an audit is due, or the resync that the last audit has called for.
+// planAudit starts an exchange if an audit is due, or if the last audit found that a resync is needed.
 func (e *Engine) planAudit(now time.Time, out *Output) {
 	rc := &e.recovery
 	if rc.resync.audits && rc.state.needsResync() {

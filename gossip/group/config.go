@@ -27,7 +27,8 @@ type HostConfig struct {
 	// RemoveAfter is how long an in-memory copy stays listed while its node is down. After that, new
 	// members no longer wait for it. A stored copy stays listed until [Host.Forget] is called. The
 	// default is the parent's gossip.Config.RemoveAfter, but at least 10 minutes. If a group's node has a longer
-	// RemoveAfter, set this one to match, or a new member's deletes may lose to the unlisted copy's earlier writes.
+	// RemoveAfter, set this one to match. Otherwise, a copy that returns after this time can bring back keys that
+	// a new member has deleted.
 	RemoveAfter time.Duration
 
 	// Logger receives the log output of the host, and of the groups that have no logger of their own.

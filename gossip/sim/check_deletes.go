@@ -321,6 +321,9 @@ func (n *Node) isCollectable(r *record) bool {
 // update. Updates that the node dropped because of a peer's floor are checked on that peer.
 func (c *checker) checkCollected(n *Node, m *engine.Message) {
 	w := &n.observed
+	if m != nil && m.Kind == engine.Syn {
+		w.synced[m.From.Node] = !m.IsFromNewcomer()
+	}
 	removed := w.discarded
 	w.discarded = nil
 	collected := n.engine.Stats().Collected
@@ -338,9 +341,10 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 		if p == n || !c.sim.isMember(n, p) {
 			continue
 		}
+		mayBeUnsynced := c.sim.cfg.InitialSync && n.peers[p].state == engine.PeerFailed && !w.synced[p.name]
 		for _, t := range removed {
 			isOld := n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond
-			mayGoEarly := isEarly && (isOld || !t.IsTombstone())
+			mayGoEarly := isEarly && (isOld || !t.IsTombstone() || mayBeUnsynced)
 			switch {
 			case p.startedAt > t.at, p.observed.vector.Covers(t.Dot):
 			case n.peers[p].state == engine.PeerFailed && isOld:

@@ -6,8 +6,8 @@ import (
 )
 
 // A node that is away may have writes that later deletes must beat, so tombstones are held for it (R10). A process that
-// saw the node fail or leave decides from that. Any other process, such as one that has started since, relies on the
-// node's seat, which is gossiped and stored.
+// saw the node fail or leave uses its own observation. Any other process, such as one that has started since, relies on
+// the node's seat, which is gossiped and stored.
 
 // hasFailedRecently reports whether a node that is not a member is known to have failed less than RemoveAfter ago.
 func (c *Census) hasFailedRecently(s *status) bool {
@@ -20,7 +20,7 @@ func (c *Census) hasFailedRecently(s *status) bool {
 		return false
 	}
 	seat := c.Seats.Of(s.id.Node)
-	if !c.isRecentFailure(seat.Failed) || wasForced(seat) {
+	if !c.isRecentFailure(seat.Failed) || seat == WithoutHold(seat) {
 		return false
 	}
 	latest := clock.Replica{Node: s.id.Node, Epoch: max(c.latestEpoch(s), 1)} // 1 stands for an unknown epoch
@@ -30,9 +30,12 @@ func (c *Census) hasFailedRecently(s *status) bool {
 	return !c.Retirements.HasLeft(latest)
 }
 
-// holdsTombstones reports whether tombstones are held for a node. That includes a missing voter that has yet to
-// be excluded, because its seat does not say when it failed.
-func (c *Census) holdsTombstones(s *status) bool {
+// isAbsent reports whether the ordinary collection waits for a node. It also waits for one that failed before it synced.
+func (c *Census) isAbsent(s *status) bool { return s.absent || c.isProtected(s) }
+
+// isProtected reports whether tombstones are held for a node regardless of their size. That includes a missing voter that
+// has yet to be excluded, because its seat does not say when it failed.
+func (c *Census) isProtected(s *status) bool {
 	if c.hasFailedRecently(s) {
 		return true
 	}
@@ -58,7 +61,8 @@ func (c *Census) plausibleFrom(t clock.Timestamp) clock.Timestamp {
 // countHold adds the traits of a node for which tombstones are held, and the times at which they change.
 func (c *Census) countHold(t *tally, s *status) {
 	t.addTrait(FailedRecently, c.hasFailedRecently(s))
-	t.addTrait(Absent, c.holdsTombstones(s))
+	t.addTrait(Protected, c.isProtected(s))
+	t.addTrait(Absent, c.isAbsent(s))
 	failed := c.Seats.Of(s.id.Node).Failed
 	if s.member || failed == 0 {
 		return
@@ -71,6 +75,10 @@ func (c *Census) countHold(t *tally, s *status) {
 // pinAt returns the value of Seat.Pinned that covers the incarnations that have started by a time.
 func pinAt(t clock.Timestamp) uint64 { return uint64(t.Time().UnixMilli()) }
 
-// wasForced reports whether a node's last exclusion came from [View.ExcludeMissing]. The members have then already
-// waited for longer than RemoveAfter.
-func wasForced(seat message.Seat) bool { return seat.Pinned >= pinAt(seat.Failed) }
+// WithoutHold returns a seat whose latest failure causes no hold. It pins the incarnations up to that failure, so it suits
+// only a node that this cluster has given up on, although it may be running: one that is excluded by force, or belongs
+// to an upstream's cluster.
+func WithoutHold(seat message.Seat) message.Seat {
+	seat.Pinned = max(seat.Pinned, pinAt(seat.Failed))
+	return seat
+}

@@ -16,8 +16,6 @@ func TestHold(t *testing.T) {
 	exclusion := func(failed time.Duration) message.Seat {
 		return message.Seat{Node: "d", Turn: uint64(excluded), Failed: clock.TimestampOf(start.Add(failed))}
 	}
-	forced := exclusion(0)
-	forced.Pinned = pinAt(forced.Failed)
 	for _, tt := range []struct {
 		name string
 		seat message.Seat
@@ -26,7 +24,7 @@ func TestHold(t *testing.T) {
 		{"not excluded yet", message.Seat{Node: "d"}, forever},
 		{"excluded", exclusion(-20 * time.Second), 40 * time.Second},
 		{"excluded long ago", exclusion(-time.Hour), 0},
-		{"excluded by force", forced, 0},
+		{"excluded by force", WithoutHold(exclusion(0)), 0},
 		{"excluded after a wrong clock", exclusion(1000 * time.Hour), time.Minute},
 	} {
 		k := newCluster()

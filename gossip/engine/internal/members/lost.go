@@ -3,7 +3,7 @@ package members
 // IsAbsent reports whether tombstones are held for a node, as of the latest view. It does not modify c.
 func (c *Census) IsAbsent(node string) bool {
 	s := c.statusOf(node)
-	return c.holdsTombstones(&s)
+	return c.isAbsent(&s)
 }
 
 // WasMember reports whether a node that is not a member was one less than RemoveAfter before the latest view, according to

@@ -14,7 +14,7 @@ type Node struct {
 	Confirms    bool      // it is a peer that counts when writes are confirmed
 	Newcomer    bool      // it has never completed an initial sync
 	Unsynced    bool      // it is a peer that has neither synced nor written, as far as this process has seen
-	Released    bool      // this process knows that it needs no tombstones, whatever its seat says
+	Released    bool      // this process knows that no tombstones need to be held for it, regardless of its seat
 	Failed      time.Time // when membership reported its failure, or zero if it is not failed
 	RemoteEpoch uint64    // the epoch with which it may be a member elsewhere, or 0
 	StoredEpoch uint64    // the epoch with which it was a member before this node restarted; 0 once membership reports it

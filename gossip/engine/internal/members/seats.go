@@ -197,9 +197,6 @@ func (v View) WantsToReturn() bool {
 	return v.census.Seats.IsExcluded(v.census.Self) && v.canChangeSeats()
 }
 
-// HasReturningMember reports whether a member has failed and come back, and has not caught up yet.
-func (v View) HasReturningMember() bool { return v.Has(returned) }
-
 func (v View) canChangeSeats() bool { return v.HasMajority() && !v.Has(legacy) }
 
 // BeginSeatChanges returns the seats that begin to change: failed voters start to leave, and
@@ -241,9 +238,7 @@ func (v View) ExcludeMissing(now clock.Timestamp) (changed []message.Seat) {
 	c := v.census
 	c.walk(&c.root, active, func(s *status) {
 		if t := c.tallyOf(s, c.Hasher); t.votes != t.voters {
-			seat := c.Seats.exclusion(s.id.Node, now)
-			seat.Pinned = max(seat.Pinned, pinAt(now))
-			changed = append(changed, seat)
+			changed = append(changed, WithoutHold(c.Seats.exclusion(s.id.Node, now)))
 		}
 	})
 	return changed

@@ -44,8 +44,9 @@ const (
 	PrunableFormer                   // the same, for an incarnation that is not a member's current one
 	Missing                          // updates of one of its incarnations are known to be missing; a steady one does not count
 	Distant                          // it is a member with which this node does not gossip
-	Absent                           // it is not a member, and tombstones are held for it
-	FailedRecently                   // it is absent, and known to have failed less than RemoveAfter ago
+	Absent                           // it is not a member, and collection waits for it
+	Protected                        // it is absent, and even an early collection holds tombstones for it
+	FailedRecently                   // it is protected, and known to have failed less than RemoveAfter ago
 	away                             // it is a voter, and not a member
 	failed                           // it is away, and was seen to fail or to be removed
 	aborted                          // it is a newcomer that is no longer a member, and has not been excluded yet

@@ -175,13 +175,13 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 func (v View) objection(s *status, h *updates.Hasher) string {
 	switch {
 	case s.self:
-	case v.census.hasFailedRecently(s):
+	case s.absent || v.census.hasFailedRecently(s):
 		return "%s has not reported, and seems to have failed"
 	case !s.member:
 		if !v.HasMajority() && v.census.tallyOf(s, h).voters != [2]int{} {
 			return "%s is unreachable, and counts toward the majority until it returns or is retired"
 		}
-		if v.census.holdsTombstones(s) {
+		if v.census.isProtected(s) {
 			return "%s is unreachable, and has not been excluded yet"
 		}
 	case s.report == nil:

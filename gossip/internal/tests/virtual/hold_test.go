@@ -1,7 +1,9 @@
 package virtual
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A holdCluster has synced nodes without directories, on which tests check for how long tombstones are held.
@@ -52,6 +55,15 @@ func (c *holdCluster) writeThenDelete(writer, deleter string) {
 	c.nodes[writer].Set(c.t, "job", "running")
 	time.Sleep(20 * time.Second)
 	c.nodes[deleter].Delete(c.t, "job")
+}
+
+// mustStayDeletedAfter ends the partition after d, and checks that the delete has won.
+func (c *holdCluster) mustStayDeletedAfter(d time.Duration) {
+	c.t.Helper()
+	time.Sleep(d)
+	c.net.Heal()
+	time.Sleep(time.Minute)
+	c.mustStayDeleted()
 }
 
 func (c *holdCluster) mustStayDeleted() {
@@ -116,13 +128,28 @@ func TestHoldOutlastsDeploy(t *testing.T) {
 				c.net.Partition(tt.cutOff)
 				c.writeThenDelete("c", "a")
 				c.deploy("a", "b")
-				time.Sleep(defaultRemoveAfter - 2*time.Minute)
-				c.net.Heal()
-				time.Sleep(time.Minute)
-				c.mustStayDeleted()
+				c.mustStayDeletedAfter(defaultRemoveAfter - 2*time.Minute)
 			})
 		})
 	}
+}
+
+// Only the stores show that the absent node has run since it left, because it has not written, and reports are not stored.
+func TestHoldOutlastsRestartOfAllOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dirs := t.TempDir()
+		c := newHoldCluster(t, "abc", func(cfg *gossip.Config) { cfg.Dir = filepath.Join(dirs, cfg.Name) })
+		c.deploy("c")
+		time.Sleep(time.Hour)
+		c.net.Partition([]string{"c"})
+		c.writeThenDelete("c", "a")
+		fixture.Must(t, c.nodes["a"].Confirm(t.Context(), 2))
+		fixture.Must(t, errors.Join(c.nodes["a"].Close(), c.nodes["b"].Close()))
+		for _, name := range []string{"a", "b", "d"} {
+			c.start(name)
+		}
+		c.mustStayDeletedAfter(5 * time.Minute)
+	})
 }
 
 // The hold ends on a process that knows of the failure only from others.
@@ -180,6 +207,7 @@ func TestNoHoldForNodeThatLeftWithoutHandoff(t *testing.T) {
 	})
 }
 
+// A node that never synced cannot make the others keep more than Config.DeadMargin.
 func TestNoHoldForNodeThatNeverSynced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newHoldCluster(t, "ab")
@@ -193,7 +221,11 @@ func TestNoHoldForNodeThatNeverSynced(t *testing.T) {
 			c.net.Crash("c")
 			time.Sleep(10 * time.Second)
 		}
-		c.mustCollectSoon("a")
+		c.fillWithTombstones("a")
+		time.Sleep(time.Minute)
+		if left := tombstones(c.nodes["a"]); left > 0 {
+			t.Errorf("a still has %d tombstones: %q", left, c.nodes["a"].Status().Waiting)
+		}
 	})
 }
 
@@ -218,9 +250,14 @@ func TestHoldForDeafMember(t *testing.T) {
 
 // A node that returns just in time may need much longer to deliver its writes.
 func TestHoldForReturningMember(t *testing.T) {
+	t.Run("excluded", func(t *testing.T) { testHoldForReturningMember(t, "abc", "c") })
+	t.Run("no majority", func(t *testing.T) { testHoldForReturningMember(t, "abcd", "c", "d") })
+}
+
+func testHoldForReturningMember(t *testing.T, names string, cutOff ...string) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newHoldCluster(t, "abc")
-		c.net.Partition([]string{"c"})
+		c := newHoldCluster(t, names)
+		c.net.Partition(cutOff[:1], cutOff[1:])
 		for i := range 200 {
 			c.nodes["c"].Set(t, fmt.Sprint("result", i), strings.Repeat("v", 2000))
 		}
@@ -245,7 +282,6 @@ func TestFollowerHoldsTombstones(t *testing.T) {
 		there, here := newHoldCluster(t, "uvwx"), newHoldCluster(t, "abc")
 		end := startOneWay(t, there.nodes["u"], here.nodes["a"])
 		defer end()
-		time.Sleep(2 * defaultRemoveAfter) // the followers first take the upstream's members for absent ones of their own
 		here.net.Partition([]string{"c"})
 		here.nodes["c"].Set(t, "job", "running")
 		time.Sleep(20 * time.Second)
@@ -260,6 +296,37 @@ func TestFollowerHoldsTombstones(t *testing.T) {
 		here.mustStayDeleted()
 		if left := tombstones(here.nodes["a"]); left > 0 {
 			t.Errorf("after the outage, the follower still has %d tombstones: %q", left, here.nodes["a"].Status().Waiting)
+		}
+	})
+}
+
+// Followers exclude the upstream's writers like failed members, but hold no tombstones for them.
+func TestNoHoldForWritersOfUpstream(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		there, here := newHoldCluster(t, "uvw"), newHoldCluster(t, "abcd")
+		end := startOneWay(t, there.nodes["u"], here.nodes["a"])
+		defer end()
+		there.nodes["v"].Delete(t, "job")
+		time.Sleep(2 * time.Minute)
+		for name, n := range here.nodes {
+			if left := tombstones(n); left > 0 {
+				t.Errorf("%s still has %d tombstones: %q", name, left, n.Status().Waiting)
+			}
+		}
+	})
+}
+
+// The tombstones that are held for a failed member don't fill a quota that suits the healthy cluster.
+func TestHoldLeavesRoomInQuota(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "abc")
+		var jobs model.Map[string]
+		fixture.Must(t, c.nodes["a"].AttachWith("jobs", &jobs, gossip.SpaceConfig{MaxBytes: 2 << 20}))
+		c.net.Crash("c")
+		for i := range 3000 {
+			key := fmt.Sprintf("%01000d", i)
+			fixture.Must(t, errors.Join(jobs.Set(t.Context(), key, "queued"), jobs.Delete(t.Context(), key)))
+			time.Sleep(100 * time.Millisecond)
 		}
 	})
 }
