@@ -96,7 +96,7 @@ func freePage(tx *Tx, p *processEntries, start int) (next int) {
 	})
 }
 
-// restore writes the lost values again. After an error it tries smaller pages, to fill what is left of a quota.
+// restore writes the lost values and deletes again. After an error it tries smaller pages, to fill what is left of a quota.
 func (t *presenceTable) restore(ctx context.Context) error {
 	reader := t.host.RLock()
 	left := t.lost.Len()

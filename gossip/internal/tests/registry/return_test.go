@@ -36,8 +36,8 @@ func awaitListed(n *gossip.Node, peers int) {
 	time.Sleep(2 * time.Millisecond) // the node applies membership changes in batches
 }
 
-// A call that promises a live member's writes also waits until that member's presence values are visible again.
-func TestCallsWaitForReturningMember(t *testing.T) {
+// Once a call that promises a live member's writes has returned, that member's presence values are visible.
+func TestCallsShowReturningMember(t *testing.T) {
 	calls := map[string]func(ctx context.Context, owner, reader *gossip.Node) error{
 		"Await":   func(ctx context.Context, owner, reader *gossip.Node) error { return reader.Await(ctx, owner.Token()) },
 		"Confirm": func(ctx context.Context, owner, _ *gossip.Node) error { return owner.Confirm(ctx, 3) },
@@ -81,7 +81,7 @@ func TestCallsWaitForReturningMember(t *testing.T) {
 	}
 }
 
-func TestSyncedWaitsForReturningMember(t *testing.T) {
+func TestSyncedShowsReturningMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := gossiptest.Start(t, "a")
 		must(t, attach(t, c.Node("a")).role.Set(t.Context(), "v"))
@@ -101,4 +101,52 @@ func TestSyncedWaitsForReturningMember(t *testing.T) {
 			t.Errorf("b shows %d values, want 1", seen.count())
 		}
 	})
+}
+
+// A delete that is later freed by the majority must still reach a reader as the owner's delete. Otherwise, the reader would
+// keep showing the value, and wait for the owner to restore it.
+func TestOwnerRepeatsFreedDelete(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		withMetadata := func(name string) gossip.Config { return gossip.Config{Metadata: []byte(name)} }
+		c := gossiptest.StartWith(t, withMetadata, "a", "b", "c", "owner")
+		attach(t, c.Node("a"))
+		stored := gossip.Config{Name: "reader", Dir: t.TempDir()}
+		owner := c.Node("owner")
+		own, _ := register(t, owner, c.JoinWith(stored))
+		c.Agree()
+		c.Partition([]string{"owner"})
+		time.Sleep(time.Minute)
+		must(t, own.role.Delete(ctx), own.services.Delete(ctx, "web"), owner.SetMetadata(ctx, nil))
+		time.Sleep(8 * time.Minute)
+		must(t, c.Node("reader").Close()) // its failure keeps the tombstones that free the values from being collected
+		time.Sleep(3 * time.Minute)
+		c.Heal()
+		time.Sleep(5 * time.Second)
+
+		c.Network.SetFaults(memnet.Faults{MinDelay: 20 * time.Millisecond}) // so that the reader attaches before it catches up
+		endpoint, err := c.Network.Join("reader")
+		must(t, err)
+		stored.Transport = endpoint
+		reader, err := gossip.Start(ctx, stored)
+		must(t, err)
+		defer reader.Close()
+		seen := attach(t, reader)
+		must(t, reader.Synced(ctx), reader.Await(ctx, owner.Token()))
+		if seen.role.Len() != 0 || seen.services.Len() != 0 {
+			t.Errorf("the reader shows %d roles and %d services, want none", seen.role.Len(), seen.services.Len())
+		}
+		if got := memberOf(reader, "owner").Metadata; got != nil {
+			t.Errorf("the reader shows the metadata %q, want none", got)
+		}
+	})
+}
+
+func memberOf(n *gossip.Node, name string) gossip.Member {
+	for _, m := range n.Members() {
+		if m.Name == name {
+			return m
+		}
+	}
+	return gossip.Member{}
 }
