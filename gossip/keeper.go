@@ -3,9 +3,11 @@ package gossip
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -20,8 +22,9 @@ type presenceHandle interface {
 }
 
 // A keeper decides how long presence values, tags, and metadata stay visible after other nodes have freed them.
-// They stay while their member is present, until it restores or deletes them. A member may never do so, for example
-// if it has detached the space, so a timeout ensures that the nodes eventually agree.
+// They stay while their member is present, until it restores or deletes them. A member that has detached the space
+// never does so, and a timeout ensures that the nodes eventually agree. Tags and metadata cannot be detached, so they
+// have no timeout.
 type keeper struct {
 	node   *Node
 	job    *jobs.Job
@@ -66,7 +69,9 @@ func (k *keeper) keep(h *host, u *model.Update, discarded bool) bool {
 		return false
 	}
 	k.spaces[h].lostAt[member] = time.Now()
-	k.job.RunIn(k.timeout())
+	if h.mayDetach() {
+		k.job.RunIn(k.timeout())
+	}
 	return true
 }
 
@@ -100,7 +105,10 @@ func (k *keeper) expire() {
 	// The only error is ErrClosed.
 	_ = k.node.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		released := map[string]bool{}
-		for _, s := range k.spaces {
+		for h, s := range k.spaces {
+			if !h.mayDetach() {
+				continue
+			}
 			for member, lostAt := range s.lostAt {
 				switch left := k.timeout() - now.Sub(lostAt); {
 				case left > 0:
@@ -117,3 +125,6 @@ func (k *keeper) expire() {
 		return engine.Output{}, nil
 	})
 }
+
+// mayDetach reports whether a member can detach the space.
+func (h *host) mayDetach() bool { return !strings.HasPrefix(h.space, core.ReservedPrefix) }
