@@ -52,7 +52,7 @@ func (n *Node) Decommission(ctx context.Context) error {
 		return n.awaitDeparture(ctx)
 	}
 	n.departure.report(nil)
-	n.announceWithdrawal()
+	n.announceDeparture()
 
 	// The removal travels by gossip, so it must precede the shutdown, which closes the transport.
 	err = n.announceRemoval()

@@ -38,7 +38,8 @@ const (
 // It then announces the departure and closes the node like [Node.Close]. With the built-in transport, the
 // announcement takes up to ten seconds if no peer answers.
 //
-// The members hide this process's presence values as soon as Leave begins. To wait for that, call [Node.Withdraw] first.
+// The members hide this process's presence values once every live member has its writes, including those in groups, or when
+// the node has left. To hide them sooner, call [Node.Withdraw] first.
 //
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
 // only the data that no other live member has. To discard a node's disks, use [Node.Decommission].
@@ -70,7 +71,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		return n.awaitDeparture(ctx)
 	}
 	n.suspend()
-	n.announceWithdrawal()
+	n.announceDeparture()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(n.graceful, cancel)

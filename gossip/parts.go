@@ -139,7 +139,18 @@ func (c *Config) inheritExcludeAfter(parent time.Duration) {
 
 func (f forParts) Withdraw(ctx context.Context) error { return f.node.Withdraw(ctx) }
 
-func (f forParts) AnnounceWithdrawal() { f.node.announceWithdrawal() }
+func (f forParts) HasPublishedPresence() bool { return f.node.hasPublishedPresence() }
+
+func (f forParts) AnnounceWithdrawal() { f.node.startNotices() }
+
+func (f forParts) ConfirmLive(ctx context.Context) (lacking []string) {
+	f.node.flushMembers()
+	short, _ := f.node.waiters.ConfirmLive(ctx) // the shortfall is all that matters
+	if short == nil {
+		return nil
+	}
+	return short.Lacking
+}
 
 func (f forParts) Suspend() (resume func()) { return f.node.suspend() }
 

@@ -27,9 +27,6 @@ func (h *Host) Close() error {
 	h.closing = true
 	h.mu.Unlock()
 	if first && h.node.Err() == nil {
-		for _, n := range (part{h}).Nodes() {
-			n.AnnounceWithdrawal()
-		}
 		_, loss := part{h}.HandOff(h.ctx, false)
 		if loss != nil {
 			h.cfg.Logger.Error("group: closed the host without a handoff of some groups", "error", loss)

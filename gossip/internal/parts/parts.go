@@ -102,6 +102,13 @@ type Node interface {
 	// Withdraw is gossip.Node.Withdraw.
 	Withdraw(ctx context.Context) error
 
+	// ConfirmLive waits until every live member has the node's writes. If ctx ends or the node closes first, it returns
+	// the members that have not confirmed them.
+	ConfirmLive(ctx context.Context) (lacking []string)
+
+	// HasPublishedPresence reports whether the program has ever set a presence value on the node.
+	HasPublishedPresence() bool
+
 	// AnnounceWithdrawal makes the members hide the node's presence values, and does not wait for them.
 	AnnounceWithdrawal()
 

@@ -65,13 +65,13 @@ func (s *Set) Check(now time.Time, e *engine.Engine, m *engine.Message) {
 	if !mayConfirm {
 		return
 	}
-	var unmet []engine.Copies // if a call lacks these copies, so do all later calls
+	var unmet []quorum // if a call lacks one of these, so do all later calls
 	s.confirms = slices.DeleteFunc(s.confirms, func(c *confirmCall) bool {
-		if slices.Contains(unmet, c.copies) {
+		if slices.Contains(unmet, c.quorum) {
 			return false
 		}
-		if !e.IsConfirmed(now, c.request) {
-			unmet = append(unmet, c.copies)
+		if !c.isMet(now, e) {
+			unmet = append(unmet, c.quorum)
 			return false
 		}
 		close(c.done)
@@ -86,9 +86,9 @@ func (s *Set) reportStall(now time.Time, e *engine.Engine) {
 	if s.OnStall == nil || len(s.confirms) == 0 {
 		return
 	}
-	if c := s.confirms[0]; now.Sub(c.started) >= stallAfter && now.Sub(s.stalled) >= stallAfter {
+	if c := s.confirms[0]; !c.quorum.onlyLive && now.Sub(c.started) >= stallAfter && now.Sub(s.stalled) >= stallAfter {
 		s.stalled = now
-		s.OnStall(c.copies, c.shortfall(now, e))
+		s.OnStall(c.quorum.copies, c.shortfall(now, e))
 	}
 }
 
@@ -99,11 +99,31 @@ func (s *Set) stopAskingIfIdle(e *engine.Engine) {
 	}
 }
 
+// A quorum says which nodes must have the writes.
+type quorum struct {
+	copies   engine.Copies
+	onlyLive bool // it is enough that no live member lacks them
+}
+
 type confirmCall struct {
-	copies  engine.Copies
+	quorum  quorum
 	request *engine.Inquiry
 	started time.Time
 	done    chan struct{} // closed when enough nodes have the writes
+}
+
+func (c *confirmCall) isMet(now time.Time, e *engine.Engine) bool {
+	if e.IsConfirmed(now, c.request) {
+		return true
+	}
+	if !c.quorum.onlyLive {
+		return false
+	}
+	lacking, _ := e.Lacking(now, c.request)
+	return !slices.ContainsFunc(lacking, func(name string) bool {
+		contact, ok := e.Contact(name)
+		return ok && contact.Member && contact.Failed.IsZero()
+	})
 }
 
 // A Shortfall describes how far an interrupted call of Confirm got.
@@ -121,10 +141,19 @@ func (c *confirmCall) shortfall(now time.Time, e *engine.Engine) Shortfall {
 // Confirm waits until the given number of nodes have all local writes so far. If the wait is
 // interrupted, it returns a Shortfall along with the cause.
 func (s *Set) Confirm(ctx context.Context, copies engine.Copies) (*Shortfall, error) {
-	c := &confirmCall{copies: copies, done: make(chan struct{})}
+	return s.confirm(ctx, quorum{copies: copies})
+}
+
+// ConfirmLive is like [Set.Confirm] for all members, but does not wait for those that have failed.
+func (s *Set) ConfirmLive(ctx context.Context) (*Shortfall, error) {
+	return s.confirm(ctx, quorum{copies: engine.All, onlyLive: true})
+}
+
+func (s *Set) confirm(ctx context.Context, q quorum) (*Shortfall, error) {
+	c := &confirmCall{quorum: q, done: make(chan struct{})}
 	err := s.core.Do(func(now time.Time, e *engine.Engine) (out engine.Output, _ error) {
-		c.request, out = e.Inquire(now, copies)
-		if e.IsConfirmed(now, c.request) {
+		c.request, out = e.Inquire(now, q.copies)
+		if c.isMet(now, e) {
 			close(c.done)
 		} else {
 			c.started = now

@@ -1,8 +1,6 @@
 package registry
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -24,12 +22,7 @@ func TestSlowMemberKeepsTagsAndMetadata(t *testing.T) {
 		must(t, c.Node("a").Attach("files", &files))
 		c.Agree()
 		c.Partition([]string{"reader", "slow"})
-		random := rand.NewChaCha8([32]byte{})
-		for i := range 300 {
-			file := make([]byte, 10_000)
-			_, err := random.Read(file)
-			must(t, err, files.Set(t.Context(), fmt.Sprint(i), file))
-		}
+		fill(t, &files, 300)
 		time.Sleep(2 * time.Minute)
 		c.Network.SetBandwidth("slow", 64_000)
 		c.Heal()
