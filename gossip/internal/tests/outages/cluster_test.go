@@ -16,6 +16,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+// detectAfter is how long the failure detector takes.
+const detectAfter = 5 * time.Second
+
 // removeAfter is the documented default of gossip.Config.RemoveAfter.
 const removeAfter = 10 * time.Minute
 
@@ -53,7 +56,7 @@ func newCluster(t *testing.T, s setup, seed uint64) *cluster {
 	c := &cluster{t: t, setup: s, dir: t.TempDir()}
 	c.net = memnet.New(memnet.Config{
 		Seed:        int64(seed),
-		DetectAfter: 5 * time.Second,
+		DetectAfter: detectAfter,
 		Faults:      memnet.Faults{MinDelay: time.Millisecond},
 	})
 	t.Cleanup(func() {

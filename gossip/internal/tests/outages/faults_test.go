@@ -2,6 +2,7 @@ package outages
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -29,6 +30,9 @@ func (r *run) outage(minority []*node, d time.Duration, events ...event) {
 		n.serving = true
 	}
 	r.client.creating = true
+	if slices.ContainsFunc(minority, isSilent) {
+		r.client.serve(detectAfter) // until then, a new node cannot learn that it exists
+	}
 	for _, happen := range events {
 		happen(r)
 	}
@@ -43,6 +47,12 @@ func (r *run) outage(minority []*node, d time.Duration, events ...event) {
 		r.t.Error("the outage has no late write, so it tests nothing")
 	}
 	r.cluster.heal()
+}
+
+// isSilent reports whether a node's process has never written.
+func isSilent(n *node) bool {
+	s := n.replica.Status()
+	return s.Vector.Version(s.Self) == 0
 }
 
 // oldest returns the nodes that have run for the longest time.
