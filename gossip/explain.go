@@ -12,6 +12,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
@@ -208,7 +209,7 @@ func (n *Node) askTarget(ctx context.Context, d *diagnosis, req keyRequest) {
 	req.Type = d.modelType()
 	d.writes = d.presenceWrites()
 	for _, w := range d.writes {
-		req.Writes = append(req.Writes, w.keyUpdate)
+		req.Writes = append(req.Writes, w.KeyUpdate)
 	}
 	if latest, ok := d.latest(); ok {
 		req.Writer, req.At = latest.Replica, latest.Time
@@ -217,7 +218,7 @@ func (n *Node) askTarget(ctx context.Context, d *diagnosis, req keyRequest) {
 	if d.state == nil || len(d.writes) == 0 {
 		return
 	}
-	isOldRelease := d.state.Presence == nil && d.state.Space.Type == presenceType
+	isOldRelease := d.state.Presence == nil && d.state.Space.Type == presence.Type
 	if !isOldRelease || !d.state.Space.Attached {
 		return
 	}
@@ -246,10 +247,10 @@ type diagnosis struct {
 	joining     bool                    // the asking node is alone, and still waits for its cluster
 	strangers   uint64                  // messages that it recently rejected because of their key or cluster name
 
-	writes []presenceUpdate // the presence updates that the target was asked about
-	others []memberState    // the answers of the other members
-	silent []string         // the other members that did not answer
-	heard  time.Time        // the latest contact with any of those
+	writes []presence.Update // the presence updates that the target was asked about
+	others []memberState     // the answers of the other members
+	silent []string          // the other members that did not answer
+	heard  time.Time         // the latest contact with any of those
 }
 
 // A memberState is one member's answer.
@@ -267,13 +268,13 @@ func (d *diagnosis) all() []memberState {
 }
 
 // latest returns the latest update of the key that any member has.
-func (d *diagnosis) latest() (latest keyUpdate, ok bool) {
-	if len(d.writes) > 0 && isPresence(d.modelType()) {
-		return slices.MaxFunc(d.writes, compareRelevance).keyUpdate, true
+func (d *diagnosis) latest() (latest query.KeyUpdate, ok bool) {
+	if len(d.writes) > 0 && presence.IsType(d.modelType()) {
+		return slices.MaxFunc(d.writes, compareRelevance).KeyUpdate, true
 	}
 	for _, m := range d.all() {
 		for _, u := range m.state.Updates {
-			if !ok || u.compare(latest) > 0 {
+			if !ok || u.Compare(latest) > 0 {
 				latest, ok = u, true
 			}
 		}
@@ -294,7 +295,7 @@ func (d *diagnosis) modelType() string {
 // hasKeys reports whether the space's model has keys that users know.
 func (d *diagnosis) hasKeys() bool {
 	switch d.modelType() {
-	case "", "map", "register", "counter", presenceType, presenceMapType:
+	case "", "map", "register", "counter", presence.Type, presence.MapType:
 		return true
 	case "set", "log", "list", "text", "original-map", "original-doc", "original-events":
 		return false
@@ -321,7 +322,7 @@ func (d *diagnosis) explain() Explanation {
 }
 
 func (d *diagnosis) conclude() (e Explanation) {
-	if d.state != nil && isPresence(d.modelType()) {
+	if d.state != nil && presence.IsType(d.modelType()) {
 		if e, ok := d.explainPresence(); ok {
 			return e
 		}
@@ -336,10 +337,10 @@ func (d *diagnosis) conclude() (e Explanation) {
 	case !written:
 		e.Cause, e.Text = d.explainUnwritten()
 		e.Text += d.unsearched()
-	case slices.ContainsFunc(d.state.Updates, func(u keyUpdate) bool { return u.Dot == latest.Dot }):
+	case slices.ContainsFunc(d.state.Updates, func(u query.KeyUpdate) bool { return u.Dot == latest.Dot }):
 		e.Cause, e.Text = d.explainPresent(latest)
 	default:
-		e.Cause, e.Text = d.explainMissing(latest, writeProgress{d.state.Reach, d.state.Barred})
+		e.Cause, e.Text = d.explainMissing(latest, query.WriteProgress{Reach: d.state.Reach, Barred: d.state.Barred})
 		e.Text += d.staleValue()
 	}
 	return e
@@ -428,7 +429,7 @@ func formatLimits(l engine.Limits) string {
 }
 
 // explainPresent covers the case in which the target has the latest update.
-func (d *diagnosis) explainPresent(latest keyUpdate) (Cause, string) {
+func (d *diagnosis) explainPresent(latest query.KeyUpdate) (Cause, string) {
 	writer, when := latest.Replica.Node, ago(d.now.Sub(latest.Time.Time()))
 	switch s := d.state.Space; {
 	case latest.Tombstone:
@@ -444,7 +445,7 @@ func (d *diagnosis) explainPresent(latest keyUpdate) (Cause, string) {
 }
 
 // explainMissing covers the case in which the target lacks the latest update.
-func (d *diagnosis) explainMissing(latest keyUpdate, progress writeProgress) (Cause, string) {
+func (d *diagnosis) explainMissing(latest query.KeyUpdate, progress query.WriteProgress) (Cause, string) {
 	writer, when := latest.Replica.Node, ago(d.now.Sub(latest.Time.Time()))
 	reach := progress.Reach
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -21,11 +22,11 @@ func TestDiagnosis(t *testing.T) {
 	dot := func(node string, v clock.Version) clock.Dot {
 		return clock.Dot{Replica: clock.Replica{Node: node, Epoch: 1}, Version: v}
 	}
-	newest := keyUpdate{Dot: dot("b", 7), Time: clock.TimestampOf(now.Add(-3 * time.Second))}
-	removed := keyUpdate{Dot: dot("b", 7), Time: newest.Time, Tombstone: true}
+	newest := query.KeyUpdate{Dot: dot("b", 7), Time: clock.TimestampOf(now.Add(-3 * time.Second))}
+	removed := query.KeyUpdate{Dot: dot("b", 7), Time: newest.Time, Tombstone: true}
 	for _, tt := range []struct {
-		latest keyUpdate // at b
-		state  keyState  // of c
+		latest query.KeyUpdate // at b
+		state  keyState        // of c
 		err    error
 		want   string
 	}{
@@ -40,7 +41,7 @@ func TestDiagnosis(t *testing.T) {
 		{removed, keyState{Reach: engine.Reach{Version: 7}}, nil, "deleted: b deleted the key 3s ago"},
 		{newest, keyState{Now: now, Ahead: -time.Hour, Reach: engine.Reach{Early: clock.TimestampOf(now.Add(time.Hour))}}, nil,
 			"clock: c is holding back updates from b because their timestamps are 1h0m0s in the future; the clock of c is 1h0m0s behind"},
-		{newest, keyState{Updates: []keyUpdate{newest}, Space: engine.SpaceStatus{Attached: true, Type: "map", Conflict: "counter at b"}}, nil,
+		{newest, keyState{Updates: []query.KeyUpdate{newest}, Space: engine.SpaceStatus{Attached: true, Type: "map", Conflict: "counter at b"}}, nil,
 			`conflict: c has the key, but the model types conflict: "s" is a map there and a counter at b`},
 		{newest, keyState{}, fmt.Errorf("%w of c", query.ErrNoAnswer), "away: c is a member but did not answer; there has been no contact with it"},
 		{newest, keyState{}, fmt.Errorf("%w, %w", query.ErrNoAnswer, errCut),
@@ -48,7 +49,7 @@ func TestDiagnosis(t *testing.T) {
 	} {
 		d := diagnosis{
 			space: "s", key: "k", node: "c", self: "a", now: now, member: &Member{Member: transport.Member{Name: "c"}},
-			state: &tt.state, err: tt.err, unreached: errors.Is(tt.err, errCut), others: []memberState{{"b", &keyState{Updates: []keyUpdate{tt.latest}}}},
+			state: &tt.state, err: tt.err, unreached: errors.Is(tt.err, errCut), others: []memberState{{"b", &keyState{Updates: []query.KeyUpdate{tt.latest}}}},
 		}
 		if tt.err != nil {
 			d.state = nil
@@ -73,7 +74,7 @@ func TestDiagnosisAlone(t *testing.T) {
 	seed := transport.SeedFailure{Seed: "x:1", Cause: "refused"}
 	self := &Member{Member: transport.Member{Name: "a"}}
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	own := keyUpdate{Dot: clock.Dot{Replica: clock.Replica{Node: "a", Epoch: 1}, Version: 1}, Time: clock.TimestampOf(now)}
+	own := query.KeyUpdate{Dot: clock.Dot{Replica: clock.Replica{Node: "a", Epoch: 1}, Version: 1}, Time: clock.TimestampOf(now)}
 	for want, d := range map[string]diagnosis{
 		"away: a does not have the key, and cannot tell whether other nodes do; a is still trying to join its cluster": {
 			node: "a", member: self, state: &keyState{}, joining: true,
@@ -82,7 +83,7 @@ func TestDiagnosisAlone(t *testing.T) {
 			node: "a", member: self, state: &keyState{}, failedSeeds: []transport.SeedFailure{seed, seed, seed, seed, seed},
 		},
 		"shown: a shows it, as a wrote it just now; a is alone because it failed to join its cluster (x:1: refused)": {
-			node: "a", member: self, state: &keyState{Updates: []keyUpdate{own}, Space: engine.SpaceStatus{Attached: true}}, failedSeeds: []transport.SeedFailure{seed},
+			node: "a", member: self, state: &keyState{Updates: []query.KeyUpdate{own}, Space: engine.SpaceStatus{Attached: true}}, failedSeeds: []transport.SeedFailure{seed},
 		},
 		"unknown: a knows no member called b; a is alone because it failed to join its cluster (x:1: refused)": {
 			node: "b", strangers: 1, failedSeeds: []transport.SeedFailure{seed},
@@ -97,21 +98,21 @@ func TestDiagnosisAlone(t *testing.T) {
 
 // A released node reports only the tombstones of a Presence, how far it has the writer's updates, and its members.
 func TestDiagnosisOfPresenceOnOldRelease(t *testing.T) {
-	value := presenceUpdate{Owner: model.Process{Node: "b"}, State: restarted}
-	value.keyUpdate = keyUpdate{Dot: clock.Dot{Replica: clock.Replica{Node: "b", Epoch: 1}, Version: 7}, Time: 1}
-	space := engine.SpaceStatus{Attached: true, Type: presenceType}
+	value := presence.Update{Owner: model.Process{Node: "b"}, State: presence.Restarted}
+	value.KeyUpdate = query.KeyUpdate{Dot: clock.Dot{Replica: clock.Replica{Node: "b", Epoch: 1}, Version: 7}, Time: 1}
+	space := engine.SpaceStatus{Attached: true, Type: presence.Type}
 	for _, tt := range []struct {
 		version clock.Version
-		updates []keyUpdate
+		updates []query.KeyUpdate
 		state   string
 		want    Cause
 	}{
 		{7, nil, "alive", CauseShown},
 		{7, nil, "failed", CauseHidden},
 		{6, nil, "alive", CauseUnderway},
-		{7, []keyUpdate{{Time: 2, Tombstone: true}}, "alive", CauseDeleted},
+		{7, []query.KeyUpdate{{Time: 2, Tombstone: true}}, "alive", CauseDeleted},
 	} {
-		own := &keyState{Space: space, Presence: &presenceState{Updates: []presenceUpdate{value}}}
+		own := &keyState{Space: space, Presence: &presence.KeyState{Updates: []presence.Update{value}}}
 		d := diagnosis{key: "b", node: "c", others: []memberState{{"a", own}}}
 		d.writes = d.presenceWrites()
 		d.state = &keyState{Space: space, Updates: tt.updates, Reach: engine.Reach{Version: tt.version}}

@@ -16,7 +16,7 @@ func (h *host) retryWithoutHidden(ctx context.Context, wait bool, f func(*model.
 	if maintenance.IsTending(ctx) {
 		return err
 	}
-	hidden := h.countHidden()
+	hidden := h.presence.CountHidden()
 	for wait && hidden > 0 {
 		_ = h.node.maintenance.TendNow(ctx, h.space) // the write reports any error that matters to it
 		err = h.write(ctx, wait, writeRequest{f: f})
@@ -24,7 +24,7 @@ func (h *host) retryWithoutHidden(ctx context.Context, wait bool, f func(*model.
 			return err
 		}
 		before := hidden
-		hidden = h.countHidden()
+		hidden = h.presence.CountHidden()
 		if hidden >= before {
 			break
 		}
@@ -34,23 +34,4 @@ func (h *host) retryWithoutHidden(ctx context.Context, wait bool, f func(*model.
 	}
 	return fmt.Errorf("%w; the quota also counts hidden entries (%d), which are freed "+
 		"once their processes have left or have been down for %v", err, hidden, h.node.cfg.RemoveAfter)
-}
-
-// countHidden returns the number of presence values that the space retains, but does not show. No lock may be held.
-func (h *host) countHidden() int {
-	m, ok := h.model.(interface {
-		model.Typed
-		Len() int
-	})
-	if !ok || !isPresence(m.Type()) {
-		return 0
-	}
-	spaces := h.node.core.Lock().Spaces()
-	h.node.core.Unlock()
-	for _, s := range spaces {
-		if s.Space == h.space {
-			return max(s.Keys()-m.Len(), 0)
-		}
-	}
-	return 0
 }

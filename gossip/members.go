@@ -225,6 +225,7 @@ func (n *Node) initProcess() {
 		id = model.InventProcessID(n.core.Engine.Self().Epoch, rand.Uint32())
 	}
 	n.processID = id
+	n.presence.SetProcess(id)
 	n.standings.SetProcesses(n.started, transport.Member{Name: n.cfg.Name, State: transport.Alive, Incarnation: id})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -79,11 +80,7 @@ func (f forParts) LastWrite(space, key string) (clock.Dot, bool) {
 func (f forParts) Updates(space string) iter.Seq[*model.Update] { return f.node.updatesOf(space) }
 
 func (f forParts) ReplacedProcesses() func(model.Process) bool {
-	members := map[string]transport.Member{}
-	for _, m := range f.node.members() {
-		members[m.Name] = m
-	}
-	return func(p model.Process) bool { return stateOfProcess(p, members) == restarted }
+	return f.node.presence.ReplacedProcesses()
 }
 
 func (f forParts) HasSeen(d clock.Dot) bool {
@@ -137,20 +134,7 @@ func (c *Config) inheritExcludeAfter(parent time.Duration) {
 	}
 }
 
-func (f forParts) Withdraw(ctx context.Context) error { return f.node.Withdraw(ctx) }
-
-func (f forParts) HasPublishedPresence() bool { return f.node.hasPublishedPresence() }
-
-func (f forParts) AnnounceWithdrawal() { f.node.startNotices() }
-
-func (f forParts) ConfirmLive(ctx context.Context) (lacking []string) {
-	f.node.flushMembers()
-	short, _ := f.node.waiters.ConfirmLive(ctx) // the shortfall is all that matters
-	if short == nil {
-		return nil
-	}
-	return short.Lacking
-}
+func (f forParts) Presence() *presence.Service { return f.node.presence }
 
 func (f forParts) Suspend() (resume func()) { return f.node.suspend() }
 

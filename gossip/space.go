@@ -89,15 +89,13 @@ func (n *Node) newHost(space string, m model.Handle) *host {
 		node: n, mu: n.core.Mu, space: space, model: m, urgent: space == metadata.ProfileSpace,
 		gone: make(chan struct{}), ready: make(chan struct{}), attaching: true,
 	}
-	if t, ok := m.(model.Typed); ok {
-		h.presence = isPresence(t.Type()) && !strings.HasPrefix(space, core.ReservedPrefix)
-	}
 	h.tx = model.Tx{ProcessID: n.processID, HasTurn: h.hasTurn}
 	return h
 }
 
 func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 	space := h.space
+	h.presence = n.presence.NewSpace(space, m, h.forPart)
 	defer h.open()
 	var abandoned iter.Seq[*model.Update] // the contents of the model, if the node was closed before it was complete
 	err := n.core.DoInSteps(func(e *engine.Engine, pause func(work func())) error {
@@ -113,7 +111,7 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 		if c, ok := m.(*model.Counter); ok {
 			c.OnNewTotal(h.checkTotals)
 		}
-		n.keeper.add(h)
+		h.presence.Bind(h)
 		n.packing.setModel(space, m)
 		n.spaces[space] = h // the model needs the changes of membership from now on
 		// Each pause releases the locks, so the node may close while the model is only partly filled. Detaching the
@@ -187,6 +185,7 @@ func (h *host) open() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.attaching = false
+	h.presence.Open()
 	close(h.ready)
 }
 
@@ -232,6 +231,7 @@ func (n *Node) Detach(space string) error {
 func (h *host) detach(e *engine.Engine) iter.Seq[*model.Update] {
 	n := h.node
 	h.detached = true
+	h.presence.Detach()
 	h.notifyStandings(n.cfg.Name) // see processStanding
 	close(h.gone)
 	delete(n.spaces, h.space)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -99,18 +100,8 @@ type Node interface {
 	// DeadMargin, and ExcludeAfter. That node promises leaving members to keep their data only while isHolder returns true.
 	Adopt(cfg any, isHolder func() bool)
 
-	// Withdraw is gossip.Node.Withdraw.
-	Withdraw(ctx context.Context) error
-
-	// ConfirmLive waits until every live member has the node's writes. If ctx ends or the node closes first, it returns
-	// the members that have not confirmed them.
-	ConfirmLive(ctx context.Context) (lacking []string)
-
-	// HasPublishedPresence reports whether the program has ever set a presence value on the node.
-	HasPublishedPresence() bool
-
-	// AnnounceWithdrawal makes the members hide the node's presence values, and does not wait for them.
-	AnnounceWithdrawal()
+	// Presence returns the node's presence service, through which a parent withdraws the values of its groups.
+	Presence() *presence.Service
 
 	// Suspend makes the node reject writes and handoffs until resume is called.
 	Suspend() (resume func())

@@ -1,23 +1,23 @@
-package gossip
+package presence
 
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/jobs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// minKeep is the minimum time that a member has to restore its values, even if Config.RemoveAfter is shorter.
+// minKeep is the minimum time that a member has to restore its values, even if RemoveAfter is shorter.
 const minKeep = time.Minute
 
-// A presenceHandle is a model.Presence or a model.PresenceMap, of any value type.
-type presenceHandle interface {
+// A keptModel is a model.Presence or a model.PresenceMap, of any value type.
+type keptModel interface {
 	OnLoss(keep func(u *model.Update, discarded bool) bool) (release func(node string))
 }
 
@@ -26,9 +26,13 @@ type presenceHandle interface {
 // never does so, and a timeout ensures that the nodes eventually agree. Tags and metadata cannot be detached, so they
 // have no timeout.
 type keeper struct {
-	node   *Node
-	job    *jobs.Job
-	spaces map[*host]*keptSpace // guarded by core.Mu
+	core      *core.Core
+	self      string
+	standings *roster.Standings
+	onChange  func(members []string)
+	timeout   time.Duration
+	job       *jobs.Job
+	spaces    map[*Space]*keptSpace // guarded by core.Mu
 }
 
 type keptSpace struct {
@@ -36,60 +40,59 @@ type keptSpace struct {
 	lostAt  map[string]time.Time // by member: when it last lost a value
 }
 
-func newKeeper(n *Node) *keeper {
-	k := &keeper{node: n, spaces: map[*host]*keptSpace{}}
-	k.job = n.jobs.Add(k.expire)
+func newKeeper(c *core.Core, cfg Config) *keeper {
+	k := &keeper{
+		core: c, self: cfg.Name, standings: cfg.Standings, onChange: cfg.OnChange,
+		timeout: max(cfg.RemoveAfter, minKeep), spaces: map[*Space]*keptSpace{},
+	}
+	k.job = cfg.Jobs.Add(k.expire)
 	return k
 }
 
-func (k *keeper) timeout() time.Duration { return max(k.node.cfg.RemoveAfter, minKeep) }
-
-// add registers the model of h, if it is a presence type. Both locks are held.
-func (k *keeper) add(h *host) {
-	m, ok := h.model.(presenceHandle)
+// add registers the model of a space, whose host is h. Both locks are held.
+func (k *keeper) add(sp *Space, h model.StandingHost) {
+	m, ok := sp.model.(keptModel)
 	if !ok {
 		return
 	}
-	k.spaces[h] = &keptSpace{
-		release: m.OnLoss(func(u *model.Update, discarded bool) bool { return k.keep(h, u, discarded) }),
+	k.spaces[sp] = &keptSpace{
+		release: m.OnLoss(func(u *model.Update, discarded bool) bool { return k.keep(sp, u, discarded) }),
 		lostAt:  map[string]time.Time{},
 	}
-	h.OnStanding(func(member string) { k.noteStanding(h, member) })
+	h.OnStanding(func(member string) { k.noteStanding(sp, member) })
 }
 
 // keep implements the argument of [model.Presence.OnLoss].
-func (k *keeper) keep(h *host, u *model.Update, discarded bool) bool {
+func (k *keeper) keep(sp *Space, u *model.Update, discarded bool) bool {
 	member := u.Replica.Node
-	if h.attaching || h.detached || member == k.node.cfg.Name || !k.isPresent(member) {
+	if !sp.isOpen || sp.isDetached || member == k.self || !k.isPresent(member) {
 		return false
 	}
 	// A process never deletes its profile. Its successor does, which matters only if no key tells the two apart.
-	mayDelete := h.space != metadata.ProfileSpace || len(u.Key) == 0
-	if discarded && !h.rules().IsDiscardedByOthers(u, mayDelete) {
+	mayDelete := sp.name != metadata.ProfileSpace || len(u.Key) == 0
+	if discarded && !k.core.Rules.IsDiscardedByOthers(u, mayDelete) {
 		return false
 	}
-	k.spaces[h].lostAt[member] = time.Now()
-	if h.mayDetach() {
-		k.job.RunIn(k.timeout())
+	k.spaces[sp].lostAt[member] = time.Now()
+	if !sp.isReserved {
+		k.job.RunIn(k.timeout)
 	}
 	return true
 }
 
-func (k *keeper) isPresent(member string) bool {
-	return k.node.standings.Of(member, 0) == model.Present
-}
+func (k *keeper) isPresent(member string) bool { return k.standings.Of(member, 0) == model.Present }
 
 // noteStanding releases the values of a member that is gone, or all values if the model was detached.
-func (k *keeper) noteStanding(h *host, member string) {
-	s := k.spaces[h]
+func (k *keeper) noteStanding(sp *Space, member string) {
+	s := k.spaces[sp]
 	if s == nil {
 		return
 	}
-	if h.detached {
+	if sp.isDetached {
 		for name := range s.lostAt {
 			s.end(name)
 		}
-		delete(k.spaces, h)
+		delete(k.spaces, sp)
 	} else if _, ok := s.lostAt[member]; ok && !k.isPresent(member) {
 		s.end(member)
 	}
@@ -103,14 +106,14 @@ func (s *keptSpace) end(member string) {
 // expire releases the values that were not restored in time.
 func (k *keeper) expire() {
 	// The only error is ErrClosed.
-	_ = k.node.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+	_ = k.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		released := map[string]bool{}
-		for h, s := range k.spaces {
-			if !h.mayDetach() {
+		for sp, s := range k.spaces {
+			if sp.isReserved {
 				continue
 			}
 			for member, lostAt := range s.lostAt {
-				switch left := k.timeout() - now.Sub(lostAt); {
+				switch left := k.timeout - now.Sub(lostAt); {
 				case left > 0:
 					k.job.RunIn(left)
 				case !e.Clean(): // the restored values may be among the updates that this node lacks
@@ -121,10 +124,7 @@ func (k *keeper) expire() {
 				}
 			}
 		}
-		k.node.notifyStandings(slices.Collect(maps.Keys(released)))
+		k.onChange(slices.Collect(maps.Keys(released)))
 		return engine.Output{}, nil
 	})
 }
-
-// mayDetach reports whether a member can detach the space.
-func (h *host) mayDetach() bool { return !strings.HasPrefix(h.space, core.ReservedPrefix) }

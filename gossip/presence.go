@@ -1,0 +1,90 @@
+package gossip
+
+import (
+	"context"
+	"iter"
+	"sync"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/waiters"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// This file connects the node and its groups to package presence.
+
+// Withdraw deletes all of this process's values in every [model.Presence] and [model.PresenceMap] of the node
+// and its running groups, and waits until no live member shows them. A registered server calls Withdraw, stops
+// gracefully, and then calls [Node.Leave]. Tags, metadata, and readiness are not affected; see [Node.Drain].
+// A withdrawal can overtake the process's earlier writes, so it is no signal for another node to take over its work.
+//
+// The withdrawal lasts until the node restarts, even if Withdraw fails. Setting a presence value then returns an
+// error that wraps [ErrClosed]. Other writes continue to work. It is safe to call Withdraw again.
+//
+// Like Drain, Withdraw does not wait for failed members, flow control, disks, or data that the members are still
+// receiving. However, a member of release 0.6 or earlier has to confirm the deletes, as in [Node.Confirm]. If the
+// wait ends first, the error wraps a [*ConfirmError].
+func (n *Node) Withdraw(ctx context.Context) error {
+	if err := n.Err(); err != nil {
+		return err
+	}
+	var inGroups error
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		inGroups = parts.Each(n.groupPresence(), func(g *presence.Service) error { return withdraw(ctx, g) })
+	})
+	err := withdraw(ctx, n.presence)
+	wg.Wait()
+	return parts.Join(err, inGroups)
+}
+
+func withdraw(ctx context.Context, s *presence.Service) error {
+	short, err := s.Withdraw(ctx)
+	if short != nil {
+		return &ConfirmError{Have: short.Have, Lacking: short.Lacking, Err: err}
+	}
+	return err
+}
+
+// announceDeparture makes the members hide this process's presence values once they have its writes.
+//
+// A group's own node sends no notice, because that could overtake the writes of its parent or of another group. Its
+// members learn of its departure from a write of the parent.
+func (n *Node) announceDeparture() {
+	if n.cfg.isHolder == nil {
+		n.presence.AnnounceDeparture(n.groupPresence())
+	}
+}
+
+// groupPresence returns the services of the node's running groups.
+func (n *Node) groupPresence() (all []*presence.Service) {
+	for _, g := range n.parts.Nodes() {
+		all = append(all, g.Presence())
+	}
+	return all
+}
+
+func (n *Node) presenceConfig() presence.Config {
+	return presence.Config{
+		Name: n.cfg.Name, RemoveAfter: n.cfg.RemoveAfter, Interval: n.cfg.Interval, MinInterval: n.cfg.MinInterval,
+		Jobs: n.jobs, Standings: n.standings, Waiters: n.waiters, Context: n.graceful, Go: n.loops.Go,
+		Members:  presence.Membership{List: n.members, Events: n.changedMembers, Flush: n.flushMembers, HasPending: n.hasPendingMembers},
+		OnChange: n.notifyStandings, Model: n.Model, Updates: n.updatesOf,
+		ConfirmAll: func(ctx context.Context) (*waiters.Shortfall, error) { return n.confirm(ctx, All) },
+		SendNotice: func(ctx context.Context, peer string, notice presence.Notice) (bool, error) {
+			r, err := n.ask(ctx, peer, request{Withdrawn: &notice})
+			return r.Noted, err
+		},
+	}
+}
+
+// changedMembers is like [Node.MemberEvents], but yields only what the transport knows.
+func (n *Node) changedMembers(ctx context.Context) iter.Seq[transport.Member] {
+	return func(yield func(transport.Member) bool) {
+		for e := range n.MemberEvents(ctx) {
+			if !yield(e.Member.Member) {
+				return
+			}
+		}
+	}
+}
