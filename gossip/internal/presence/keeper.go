@@ -24,7 +24,7 @@ type keptModel interface {
 // A keeper decides how long presence values, tags, and metadata stay visible after other nodes have freed them.
 // They stay while their member is present, until it restores or deletes them. A member that has detached the space
 // never does so, and a timeout ensures that the nodes eventually agree. Tags and metadata cannot be detached, so they
-// have no timeout.
+// have a timeout only if the transport cannot tell a member's processes apart.
 type keeper struct {
 	core      *core.Core
 	self      string
@@ -74,10 +74,16 @@ func (k *keeper) keep(sp *Space, u *model.Update, discarded bool) bool {
 		return false
 	}
 	k.spaces[sp].lostAt[member] = time.Now()
-	if !sp.isReserved {
+	if k.hasTimeout(sp, member) {
 		k.job.RunIn(k.timeout)
 	}
 	return true
+}
+
+// hasTimeout reports whether a member may never restore or delete its values in a space. If membership does not list its
+// process, the member may restart unnoticed, and its next process does not know the values.
+func (k *keeper) hasTimeout(sp *Space, member string) bool {
+	return !sp.isReserved || !k.standings.HasProcess(member)
 }
 
 func (k *keeper) isPresent(member string) bool { return k.standings.Of(member, 0) == model.Present }
@@ -109,11 +115,9 @@ func (k *keeper) expire() {
 	_ = k.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		released := map[string]bool{}
 		for sp, s := range k.spaces {
-			if sp.isReserved {
-				continue
-			}
 			for member, lostAt := range s.lostAt {
 				switch left := k.timeout - now.Sub(lostAt); {
+				case !k.hasTimeout(sp, member):
 				case left > 0:
 					k.job.RunIn(left)
 				case !e.Clean(): // the restored values may be among the updates that this node lacks

@@ -10,6 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A staticTransport lists every member as alive, without an incarnation, so it does not reveal restarts.
@@ -51,6 +52,63 @@ func TestWithdrawalEndsWithProcess(t *testing.T) {
 			}
 			must(t, a.Leave(ctx))
 			gossiptest.Eventually(t, "the values are hidden", func() bool { return seen.count() == 0 })
+		}
+	})
+}
+
+// An anonymousTransport reports no incarnations, so it does not reveal a restart that is faster than failure detection.
+type anonymousTransport struct{ *memnet.Endpoint }
+
+func (a anonymousTransport) Members() ([]transport.Member, <-chan struct{}) {
+	members, changed := a.Endpoint.Members()
+	members = slices.Clone(members)
+	for i := range members {
+		members[i].Incarnation = [16]byte{}
+	}
+	return members, changed
+}
+
+// The reader keeps a member's freed tags and metadata. The member restarts unnoticed, and so never restores or deletes them.
+func TestKeptTagsEndAfterUnnoticedRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network, ctx := gossiptest.Start(t).Network, t.Context()
+		network.SetFaults(memnet.Faults{MinDelay: 10 * time.Millisecond, Calls: true})
+		start := func(cfg gossip.Config) *gossip.Node {
+			endpoint, err := network.Join(cfg.Name)
+			must(t, err)
+			cfg.Transport = anonymousTransport{endpoint}
+			cfg.RemoveAfter = 30 * time.Second
+			n, err := gossip.Start(ctx, cfg)
+			must(t, err)
+			t.Cleanup(func() { _ = n.Close() }) // the test may have closed it
+			must(t, n.Synced(ctx))
+			return n
+		}
+		start(gossip.Config{Name: "a"})
+		start(gossip.Config{Name: "b"})
+		var files model.Map[[]byte]
+		must(t, start(gossip.Config{Name: "c"}).Attach("files", &files))
+		reader := start(gossip.Config{Name: "reader"})
+		owner := start(gossip.Config{Name: "owner", Metadata: []byte("old"), Tags: map[string]string{"version": "old"}})
+		must(t, owner.Confirm(ctx, gossip.All))
+
+		network.Partition([]string{"owner", "reader"})
+		fill(t, &files, 100)
+		time.Sleep(45 * time.Second)
+		network.SetBandwidth("owner", 64_000)
+		network.Heal()
+		time.Sleep(10 * time.Second)
+		if m := memberOf(reader, "owner"); m.Tags == nil || m.Metadata == nil {
+			t.Fatalf("before the restart, the member has the tags %v and the metadata %q", m.Tags, m.Metadata)
+		}
+
+		network.Crash("owner")
+		must(t, owner.Close())
+		network.SetBandwidth("owner", 0)
+		start(gossip.Config{Name: "owner"})
+		time.Sleep(5 * time.Minute)
+		if m := memberOf(reader, "owner"); m.Tags != nil || m.Metadata != nil {
+			t.Errorf("after the restart, the member has the tags %v and the metadata %q, want none", m.Tags, m.Metadata)
 		}
 	})
 }
