@@ -39,7 +39,8 @@ const (
 // announcement takes up to ten seconds if no peer answers.
 //
 // The members hide this process's presence values once every live member has its writes, including those in groups, or when
-// the node has left. To hide them sooner, call [Node.Withdraw] first.
+// the node has left. Leave does not wait for every member, so a program whose members take over its work should first
+// call [Node.Confirm] with [All]. To hide the values sooner, call [Node.Withdraw] first.
 //
 // Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
 // only the data that no other live member has. To discard a node's disks, use [Node.Decommission].
@@ -71,14 +72,14 @@ func (n *Node) Leave(ctx context.Context) error {
 		return n.awaitDeparture(ctx)
 	}
 	n.suspend()
-	n.announceDeparture()
+	delivered := n.announceDeparture()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(n.graceful, cancel)
 	defer stop()
 
 	// The loss must be reported before the shutdown, which waits for that report.
-	overtime, cutShort, loss := n.handOffAll(ctx)
+	overtime, cutShort, loss := n.handOffAll(ctx, delivered)
 	n.departure.report(loss)
 
 	// The handoff may have used up ctx. Without an announcement, the members would see the node as failed.
@@ -103,13 +104,13 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // handOffAll hands off the parts and the spaces of a suspended node, and retires its incarnation. It returns
 // how much of announceGrace it has used, the context's error if that ended the handoff, and an error that
-// describes the data that may be lost.
-func (n *Node) handOffAll(ctx context.Context) (overtime time.Duration, cutShort, loss error) {
+// describes the data that may be lost. The channel is the result of announceDeparture.
+func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overtime time.Duration, cutShort, loss error) {
 	// The node's own spaces are handed off concurrently with the parts, so that a slow part cannot use up their time.
 	h := n.beginHandoff()
 	hadTime := ctx.Err() == nil
 	spacesDone := false
-	hasParts, leftOfParts := n.parts.Leave(ctx, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
+	hasParts, leftOfParts := n.parts.Leave(ctx, delivered, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
 	if hasParts && !spacesDone { // a receiver may have appeared after Complete gave up
 		spacesDone = h.IsDone()
 	}

@@ -16,7 +16,7 @@ import (
 // Withdraw deletes all of this process's values in every [model.Presence] and [model.PresenceMap] of the node
 // and its running groups, and waits until no live member shows them. A registered server calls Withdraw, stops
 // gracefully, and then calls [Node.Leave]. Tags, metadata, and readiness are not affected; see [Node.Drain].
-// A withdrawal can overtake the process's earlier writes, so it is no signal for another node to take over its work.
+// A withdrawal can overtake the process's earlier writes, so other nodes must not use it as a signal to take over its work.
 //
 // The withdrawal lasts until the node restarts, even if Withdraw fails. Setting a presence value then returns an
 // error that wraps [ErrClosed]. Other writes continue to work. It is safe to call Withdraw again.
@@ -46,14 +46,21 @@ func withdraw(ctx context.Context, s *presence.Service) error {
 	return err
 }
 
-// announceDeparture makes the members hide this process's presence values once they have its writes.
+// announceDeparture makes the members hide this process's presence values once they have its writes. The result is closed
+// once it no longer waits for that. The node must be suspended.
 //
 // A group's own node sends no notice, because that could overtake the writes of its parent or of another group. Its
 // members learn of its departure from a write of the parent.
-func (n *Node) announceDeparture() {
-	if n.cfg.isHolder == nil {
-		n.presence.AnnounceDeparture(n.groupPresence())
+func (n *Node) announceDeparture() (delivered <-chan struct{}) {
+	if n.cfg.isHolder != nil {
+		done := make(chan struct{})
+		close(done)
+		return done
 	}
+	for _, g := range n.parts.Nodes() {
+		g.Suspend() // permanently, so that no write follows those that the notice waits for
+	}
+	return n.presence.AnnounceDeparture(n.groupPresence())
 }
 
 // groupPresence returns the services of the node's running groups.

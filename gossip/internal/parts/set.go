@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 )
@@ -76,32 +77,43 @@ func (s *Set) Remove(ctx context.Context) error {
 // cannot use up the time of another. If there are any parts, it also calls the function meanwhile, with a context
 // that ends when they are done.
 func (s *Set) HandOff(ctx context.Context, meanwhile func(context.Context)) error {
-	_, err := s.together(ctx, meanwhile, func(ctx context.Context, p Part) error {
+	return together(ctx, s.freeze(), meanwhile, func(ctx context.Context, p Part) error {
 		_, err := p.HandOff(ctx, false)
 		return err
 	})
-	return err
 }
 
 // Leave is like [Set.HandOff], but also calls [Part.Depart], and reports whether there are any parts.
-func (s *Set) Leave(ctx context.Context, meanwhile func(context.Context)) (exist bool, err error) {
-	return s.together(ctx, meanwhile, func(ctx context.Context, p Part) error {
+//
+// While another part is still handing off, a part departs only once delivered is closed. A group that has departed
+// cannot learn that its members have its writes.
+func (s *Set) Leave(ctx context.Context, delivered <-chan struct{}, meanwhile func(context.Context)) (exist bool, err error) {
+	all := s.freeze()
+	var finished atomic.Int64
+	allFinished := make(chan struct{})
+	return len(all) > 0, together(ctx, all, meanwhile, func(ctx context.Context, p Part) error {
 		_, err := p.HandOff(ctx, false)
+		if finished.Add(1) == int64(len(all)) {
+			close(allFinished)
+		}
+		select {
+		case <-delivered:
+		case <-allFinished: // at the latest when ctx ends
+		}
 		return Join(err, p.Depart(ctx, false))
 	})
 }
 
-func (s *Set) together(ctx context.Context, meanwhile func(context.Context), f func(context.Context, Part) error) (exist bool, err error) {
-	all := s.freeze()
+func together(ctx context.Context, all []Part, meanwhile func(context.Context), f func(context.Context, Part) error) error {
 	if len(all) == 0 {
-		return false, nil
+		return nil
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { meanwhile(ctx) })
-	return true, Each(all, func(p Part) error { return f(ctx, p) })
+	return Each(all, func(p Part) error { return f(ctx, p) })
 }
 
 // Nodes returns the nodes that the parts are running.

@@ -8,17 +8,23 @@ import (
 )
 
 // AnnounceDeparture makes the members of the cluster and of the node's groups hide this process's values, once every live
-// member has its writes. It sends only notices, and does not wait for them. The node must reject further writes.
-func (s *Service) AnnounceDeparture(groups []*Service) {
+// member has its writes. It sends only notices, and does not wait for them. The node and its groups must reject further
+// writes. The result is closed once it no longer waits for any member.
+func (s *Service) AnnounceDeparture(groups []*Service) (delivered <-chan struct{}) {
+	done := make(chan struct{})
 	all := append([]*Service{s}, groups...)
-	if !slices.ContainsFunc(all, (*Service).hasSetValues) {
-		return
-	}
+	hasValues := slices.ContainsFunc(all, (*Service).hasSetValues)
 	s.core.Mu.Lock() // no goroutine starts after the core is closed
 	defer s.core.Mu.Unlock()
-	if !s.core.IsClosed() {
-		s.cfg.Go(func() { s.notifyAfterDelivery(all) })
+	if !hasValues || s.core.IsClosed() {
+		close(done)
+		return done
 	}
+	s.cfg.Go(func() {
+		defer close(done)
+		s.notifyAfterDelivery(all)
+	})
+	return done
 }
 
 func (s *Service) hasSetValues() bool {
@@ -34,7 +40,7 @@ func (s *Service) notifyAfterDelivery(all []*Service) {
 	}
 	wg.Wait()
 	if s.core.Err() != nil || s.cfg.Context.Err() != nil {
-		return // that has ended the waits
+		return // the node has stopped, so the writes may not have been delivered
 	}
 	for _, writer := range all {
 		writer.startNotices()
@@ -44,11 +50,11 @@ func (s *Service) notifyAfterDelivery(all []*Service) {
 // awaitDelivery waits until no live member lacks the writes of this node or one of its groups, or until this node stops.
 func (s *Service) awaitDelivery(writer *Service) {
 	writer.cfg.Members.Flush()
-	short, _ := writer.cfg.Waiters.ConfirmLive(s.cfg.Context) // the shortfall says all that matters
+	short, _ := writer.cfg.Waiters.ConfirmLive(s.cfg.Context) // a shortfall accompanies any interrupted wait
 	if short == nil || len(short.Lacking) == 0 {
 		return
 	}
-	// A group closes once one member has its data, and then cannot learn when the others have it too.
+	// The group has closed, and cannot learn when the other members have its data.
 	mayLack := func(m transport.Member) bool { return m.Live() && slices.Contains(short.Lacking, m.Name) }
 	for range s.cfg.Members.Events(s.cfg.Context) {
 		if !slices.ContainsFunc(s.cfg.Members.List(), mayLack) {

@@ -3,6 +3,7 @@ package registry
 import (
 	"bytes"
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -79,9 +80,53 @@ func TestStandbyHasLastWrites(t *testing.T) {
 	}
 }
 
-// The notice of Leave waits neither for a blob, nor for a member that has failed or is about to be declared failed.
+// Leave needs only one member to have the writes, so a worker with several standbys confirms them first.
+func TestAllStandbysHaveConfirmedWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const checkpoints = 90
+		ctx, c := t.Context(), gossiptest.Start(t, "worker", "b", "c", "d")
+		worker := c.Node("worker")
+		var saved model.Map[[]byte]
+		must(t, worker.Attach("checkpoints", &saved), attach(t, worker).role.Set(ctx, "working"), worker.Confirm(ctx, gossip.All))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for _, name := range []string{"b", "c", "d"} {
+			var received model.Map[[]byte]
+			must(t, c.Node(name).Attach("checkpoints", &received))
+			seen := attach(t, c.Node(name))
+			wg.Go(func() {
+				for change := range seen.role.Watch(ctx, model.WatchConfig{}) {
+					if change.Gone {
+						break
+					}
+				}
+				if received.Len() != checkpoints {
+					t.Errorf("%s resumes with %d of %d checkpoints", name, received.Len(), checkpoints)
+				}
+			})
+		}
+		c.Network.SetFaults(memnet.Faults{MinDelay: time.Millisecond, Calls: true})
+		c.Network.SetBandwidth("worker", 4e6)
+		fill(t, &saved, checkpoints)
+		must(t, worker.Confirm(ctx, gossip.All), worker.Leave(ctx))
+	})
+}
+
+// The notice of Leave waits neither for a blob, nor for a member that has failed or is about to be declared failed. A
+// distant member confirms the group's writes only after the group has been handed off.
 func TestNoticeWaitsOnlyForLiveMembers(t *testing.T) {
-	for name, sinceCrash := range map[string]time.Duration{"failed": time.Minute, "not detected yet": 0} {
+	for name, impair := range map[string]func(*memnet.Network){
+		"failed": func(network *memnet.Network) {
+			network.Crash("c")
+			time.Sleep(time.Minute)
+		},
+		"not detected yet": func(network *memnet.Network) { network.Crash("c") },
+		"distant": func(network *memnet.Network) {
+			far := memnet.Faults{MinDelay: 300 * time.Millisecond, Calls: true}
+			network.SetLink("a", "c", far)
+			network.SetLink("c", "a", far)
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				ctx, c := t.Context(), gossiptest.Start(t, "a", "b", "c")
@@ -98,8 +143,7 @@ func TestNoticeWaitsOnlyForLiveMembers(t *testing.T) {
 						must(t, err)
 					}
 				}
-				c.Network.Crash("c")
-				time.Sleep(sinceCrash)
+				impair(c.Network)
 				var inGroup model.Map[string]
 				must(t, a.nodes["g"].Attach("m", &inGroup), inGroup.Set(ctx, "k", "v"), own.role.Set(ctx, "stopping"))
 				c.Network.SetFaults(memnet.Faults{MinDelay: time.Millisecond, Calls: true})
