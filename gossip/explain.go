@@ -59,7 +59,7 @@ const (
 	CauseDetached Cause = "detached"
 
 	// CauseHidden means that the node has a presence value, but hides it because the process that set it has
-	// failed, left, or been replaced by a restart.
+	// withdrawn its values, failed, left, or been replaced by a restart.
 	CauseHidden Cause = "hidden"
 
 	// CauseConflict means that nodes have attached different model types to the space, or that the node cannot

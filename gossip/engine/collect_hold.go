@@ -84,8 +84,8 @@ func (vs *voters) needsFailureTime(now time.Time, p *peer, seat message.Seat, is
 	return goesUnnoticed && len(vs.peers.alive) > 0 && !vs.view(now).HasMajority()
 }
 
-// recordIncarnation adds a placeholder report for a member that is away, if later processes would take it for a node that
-// has left. That is so if an earlier incarnation has retired, and this one has neither written nor reported.
+// recordIncarnation adds a placeholder report for a member that is away, if later processes would mistake it for a node that
+// has left. That happens if an earlier incarnation has retired, and the current one has neither written nor reported.
 func (vs *voters) recordIncarnation(now time.Time, id clock.Replica) {
 	t := vs.state.retired.Of(id.Node)
 	seemsRetired := t != nil && t.Gone > 0 && t.Gone < id.Epoch && vs.state.lastEpoch(id.Node) <= t.Gone

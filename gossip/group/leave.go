@@ -14,7 +14,8 @@ import (
 // Leave removes this node from the group, while the parent keeps running. It hands off this node's copy,
 // erases it, and closes the group's node. The copy is erased only once a holder that is not leaving has all
 // of its data, on disk if the copies are stored. The copy rejects writes during the handoff. Its presence
-// values stay visible until the handoff has succeeded, unless you call [gossip.Node.Withdraw] first.
+// values stay visible until the handoff has succeeded and the members have the parent's earlier writes. To hide them
+// sooner, call [gossip.Node.Withdraw] first.
 //
 // If no other member is live, Leave returns [ErrLastMember]. To delete the last copy, call [Group.Drop]. A new
 // member that is not synced and has no data can always leave.

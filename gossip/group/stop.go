@@ -21,6 +21,9 @@ import (
 // for five seconds, or longer if data may be queued on a slow connection. If that loses data, Close logs an
 // error, and the parent's Leave returns it. Close itself returns only the errors of closing the groups, and
 // the same result if it is called again.
+//
+// The members hide the groups' presence values only after they have the parent's earlier writes. To hide them
+// sooner, call [gossip.Node.Withdraw] first.
 func (h *Host) Close() error {
 	h.mu.Lock()
 	first := !h.closing

@@ -1,4 +1,4 @@
-// Package presence holds what a node does for the models Presence and PresenceMap, and for the tags and metadata that
+// Package presence implements the node's side of the Presence and PresenceMap models, and of the tags and metadata that
 // build on them. It follows one rule: a node shows the last value that it has from a live process that has not
 // withdrawn, and only that process changes the value.
 //
@@ -33,7 +33,7 @@ const (
 // IsType reports whether a type name is that of a Presence or a PresenceMap.
 func IsType(modelType string) bool { return modelType == Type || modelType == MapType }
 
-// Config holds what a [Service] needs from its node.
+// Config holds the dependencies of a [Service].
 type Config struct {
 	Name                               string
 	RemoveAfter, Interval, MinInterval time.Duration
