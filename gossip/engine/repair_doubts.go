@@ -9,8 +9,9 @@ import (
 )
 
 // A node that gives up a horizon becomes clean with holes whose superseding updates it may lack. This file
-// records those holes as doubts, so that the node does not acknowledge writes that it may have lost. Doubts
-// have no effect on replication or collection. See gossip/design/tombstone-gc.md.
+// records those holes as doubts, so that the node does not acknowledge writes that it may have lost. It does
+// the same for collected deletes that no peer may know of. Doubts have no effect on replication or collection.
+// See gossip/design/tombstone-gc.md.
 
 // IsInDoubt reports whether this node may lack both an update of d's replica up to d and the update that
 // superseded it, even if [Engine.HasSeen] reports d as seen. It is safe for concurrent readers.

@@ -66,6 +66,7 @@ type resync struct {
 	dead        []clock.Dot                     // retained here, and dead according to the peer
 	cleanPeer   bool                            // the peer was clean at the start
 	partialPeer bool                            // the peer said at the start that its state is incomplete
+	unsurePeer  bool                            // the peer has said that it needs a resync itself
 	recovering  bool                            // this node was not clean at the start
 	reasons     uint64                          // the resyncNeed.reasons that it settles
 	floorRaises uint64                          // state.floorRaises when the comparison started
@@ -248,6 +249,7 @@ func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vec
 func (rc *recovery) observe(p *peer, m *Message) {
 	if rs := &rc.resync; rs.peer == p && m.NeedsResync() {
 		rs.grade = min(rs.grade, merges)
+		rs.unsurePeer = true
 	}
 }
 
@@ -607,6 +609,9 @@ func (rc *recovery) finishResync(out *Output) {
 	if s := rc.currentSurvey(); s.peers != nil && rc.peers.byName[rs.peer.name] == rs.peer {
 		s.peers[rs.peer.name] = true
 		s.hadCleanPeer = s.hadCleanPeer || rs.cleanPeer
+		if !rs.unsurePeer {
+			s.vouch(rs.end)
+		}
 	}
 }
 

@@ -12,11 +12,22 @@ import (
 // has every live update that a member has, and none that a member knows to be dead. Collection
 // needs a majority, so if the members are a majority, one of them knows of each collected delete.
 type survey struct {
-	spell   uint64                     // state.dirtySpell when it began
-	peers   map[string]bool            // the peers with which a resync has finished; nil if none has started
-	horizon map[*replica]clock.Version // the horizons of the replicas that were behind when the first resync started
+	spell   uint64                          // state.dirtySpell when it began
+	peers   map[string]bool                 // the peers with which a resync has finished; nil if none has started
+	horizon map[*replica]clock.Version      // the horizons of the replicas that were behind when the first resync started
+	vouched map[clock.Replica]clock.Version // a peer that needs no resync has known of all deletes up to these versions
 
 	hadCleanPeer bool // one of the peers was clean
+}
+
+// vouch records the vector of a surveyed peer that needs no resync.
+func (s *survey) vouch(theirs []DigestEntry) {
+	if s.vouched == nil {
+		s.vouched = map[clock.Replica]clock.Version{}
+	}
+	for _, d := range theirs {
+		s.vouched[d.Replica] = max(s.vouched[d.Replica], d.Version)
+	}
 }
 
 // currentSurvey returns the survey in progress, or an empty one. A survey is void once the node has
@@ -109,6 +120,7 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 		// Each member has delivered its own writes, or the updates that superseded them.
 		rc.state.doubtHoles(abandoned, func(r *replica) bool { return rc.voters.isCurrent(now, r) })
 	}
+	rc.doubtForgottenDeletes(now)
 
 	// Drop the updates of pruned replicas before clearing the need for a resync, because dropping them
 	// makes the holes suspect, which would renew that need.
@@ -119,4 +131,23 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 	}
 	rc.survey = survey{}
 	rc.endResync()
+}
+
+// doubtForgottenDeletes records permanent doubts about the collected deletes that this node has missed, unless their writer
+// or another surveyed peer is sure to know of them. All nodes that had those deletes may have restarted without their state.
+func (rc *recovery) doubtForgottenDeletes(now time.Time) {
+	st := rc.state
+	if !st.isUninformed() {
+		return
+	}
+	var ranges []Range
+	for _, r := range st.order {
+		known := max(r.accounted, rc.survey.vouched[r.id])
+		if known < min(r.floor, r.version) && !rc.voters.isCurrent(now, r) {
+			ranges = append(ranges, Range{Replica: r.id, From: known, Through: r.head})
+		}
+	}
+	if len(ranges) > 0 {
+		st.addDoubts(ranges, []clock.Entry{{Replica: st.self, Version: neverReached}})
+	}
 }
