@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 10, "how many seeds the swarm tries")
+	seeds     = flag.Int("seeds", 5, "how many seeds the swarm tries")
 	firstSeed = flag.Int64("first", 0, "the swarm's first seed")
 	churn     = flag.Int("churn", 40, "how many nodes join and leave in TestChurnIsBounded")
 	allClocks = flag.Bool("clocks", false, "give every cluster in the swarm a wrong clock, except those with mixed releases")

@@ -1,0 +1,108 @@
+package strict
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+var (
+	firstSeed = flag.Int64("first", 1, "first seed")
+	seeds     = flag.Int64("seeds", 2, "number of seeds for each profile")
+	showTrace = flag.Bool("trace", false, "print every event")
+)
+
+// coverage counts the runs in which each event occurred. It is safe for concurrent use.
+type coverage struct {
+	mu     sync.Mutex
+	runs   int
+	events map[string]int
+}
+
+const collectionWhileAway = "collection while a node is away"
+
+func (cov *coverage) add(c *cluster) {
+	cov.mu.Lock()
+	defer cov.mu.Unlock()
+	cov.runs++
+	if c.collectedWhileAway {
+		cov.events[collectionWhileAway]++
+	}
+	for event, n := range c.Counts() {
+		if n > 0 {
+			cov.events[event]++
+		}
+	}
+}
+
+// check fails if a large sweep has missed what the swarm is meant to test.
+func (cov *coverage) check(t *testing.T) {
+	const minRuns = 100
+	t.Logf("%d runs; runs with each event: %v", cov.runs, cov.events)
+	if cov.runs < minRuns {
+		return
+	}
+	if n := cov.events[collectionWhileAway]; 2*n <= cov.runs {
+		t.Errorf("%d of %d runs collected while a node was away, want most", n, cov.runs)
+	}
+	for _, event := range []string{"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed"} {
+		if cov.events[event] == 0 {
+			t.Errorf("no run had the event %q", event)
+		}
+	}
+}
+
+func TestStrictSwarm(t *testing.T) {
+	cov := &coverage{events: map[string]int{}}
+	t.Cleanup(func() { cov.check(t) })
+	for _, p := range profiles {
+		for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+			t.Run(fmt.Sprint(p.name, "-", seed), func(t *testing.T) {
+				t.Parallel()
+				var trace io.Writer
+				if *showTrace {
+					trace = os.Stdout
+				}
+				c, err := newCluster(p, seed, engine.Unsafe{}, trace)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := c.run(); err != nil {
+					t.Errorf("%v\nreplay: go test ./gossip/internal/tests/strict -run 'TestStrictSwarm/%s' -first %d -seeds 1", err, p.name, seed)
+				}
+				cov.add(c)
+			})
+		}
+	}
+}
+
+// The rule catches engines that lose or restore data.
+func TestStrictSwarmFindsDefects(t *testing.T) {
+	const maxSeeds = 100
+	for name, defect := range map[string]engine.Unsafe{
+		"no horizon":                      {Classic: true},
+		"collection after a grace period": {Grace: time.Second},
+		"no accounted vector":             {Unaccounted: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for seed := range int64(maxSeeds) {
+				c, err := newCluster(profiles[0], seed, defect, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if errors.Is(c.run(), errWrong) {
+					return
+				}
+			}
+			t.Errorf("%d runs did not find the defect", maxSeeds)
+		})
+	}
+}

@@ -1,0 +1,183 @@
+package strict
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A dataType presents the keys of a built-in model as lists of numbers. Each number is written only once.
+type dataType struct {
+	space string
+	new   func() model.Model
+	read  func(m model.Model, k *key) []int
+	// write adds a number to a key, and combine returns the result. The TTL is 0 unless expires is set.
+	write   func(m model.Model, k *key, value int, ttl time.Duration) error
+	combine func(old []int, value int) []int
+	// remove deletes a key, and removeFirst its first number. Either may be nil.
+	remove, removeFirst func(m model.Model, k *key) error
+
+	expires    bool // writes can have a TTL
+	replaces   bool // a write replaces the whole key
+	perProcess bool // a key belongs to one process, and ends with it
+	onePerNode bool // a process has only one key
+}
+
+var ctx = context.Background()
+
+func replace(_ []int, value int) []int  { return []int{value} }
+func extend(old []int, value int) []int { return append(slices.Clone(old), value) }
+
+func add(old []int, value int) []int {
+	if len(old) == 0 {
+		return []int{value}
+	}
+	return []int{old[0] + value}
+}
+
+func optional(value int, ok bool) []int {
+	if !ok {
+		return nil
+	}
+	return []int{value}
+}
+
+// firstRune is the character that represents 0 in a text. It is above the surrogates.
+const firstRune = 0x10000
+
+// An event is an entry of the log.
+type event struct {
+	Key   string
+	Value int
+}
+
+var dataTypes = []*dataType{
+	{
+		space: "map", combine: replace, expires: true, replaces: true,
+		new:  func() model.Model { return new(model.Map[int]) },
+		read: func(m model.Model, k *key) []int { return optional(m.(*model.Map[int]).Get(k.name)) },
+		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
+			if ttl > 0 {
+				return m.(*model.Map[int]).SetTTL(ctx, k.name, value, ttl)
+			}
+			return m.(*model.Map[int]).Set(ctx, k.name, value)
+		},
+		remove: func(m model.Model, k *key) error { return m.(*model.Map[int]).Delete(ctx, k.name) },
+	},
+	{
+		space: "register", combine: replace, expires: true, replaces: true,
+		new: func() model.Model { return new(model.Register[int]) },
+		read: func(m model.Model, k *key) (values []int) {
+			for _, sibling := range m.(*model.Register[int]).Values(k.name) {
+				values = append(values, sibling.Value)
+			}
+			return values
+		},
+		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
+			if ttl > 0 {
+				return m.(*model.Register[int]).SetTTL(ctx, k.name, value, ttl)
+			}
+			return m.(*model.Register[int]).Set(ctx, k.name, value)
+		},
+		remove: func(m model.Model, k *key) error { return m.(*model.Register[int]).Delete(ctx, k.name) },
+	},
+	{
+		space: "set", combine: extend, expires: true,
+		new:  func() model.Model { return new(model.Set[int]) },
+		read: func(m model.Model, k *key) []int { return slices.Sorted(m.(*model.Set[int]).All(k.name)) },
+		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
+			if ttl > 0 {
+				return m.(*model.Set[int]).AddTTL(ctx, k.name, ttl, value)
+			}
+			return m.(*model.Set[int]).Add(ctx, k.name, value)
+		},
+		remove:      func(m model.Model, k *key) error { return m.(*model.Set[int]).Clear(ctx, k.name) },
+		removeFirst: func(m model.Model, k *key) error { return m.(*model.Set[int]).Remove(ctx, k.name, k.want[0]) },
+	},
+	{
+		space: "counter", combine: add, expires: true,
+		new: func() model.Model { return new(model.Counter) },
+		read: func(m model.Model, k *key) []int {
+			total := m.(*model.Counter).Value(k.name)
+			return optional(int(total), total != 0)
+		},
+		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
+			if ttl > 0 {
+				return m.(*model.Counter).AddTTL(ctx, k.name, int64(value), ttl)
+			}
+			return m.(*model.Counter).Add(ctx, k.name, int64(value))
+		},
+		remove: func(m model.Model, k *key) error { return m.(*model.Counter).Delete(ctx, k.name) },
+	},
+	{
+		// The log is never truncated, because Truncate also deletes the events of nodes that are away.
+		space: "log", combine: extend,
+		new: func() model.Model { return new(model.Log[event]) },
+		read: func(m model.Model, k *key) (values []int) {
+			for e := range m.(*model.Log[event]).All() {
+				if e.Value.Key == k.name {
+					values = append(values, e.Value.Value)
+				}
+			}
+			return values
+		},
+		write: func(m model.Model, k *key, value int, _ time.Duration) error {
+			return m.(*model.Log[event]).Append(ctx, event{k.name, value})
+		},
+	},
+	{
+		space: "list", combine: extend,
+		new: func() model.Model { return new(model.List[int]) },
+		read: func(m model.Model, k *key) (values []int) {
+			for _, value := range m.(*model.List[int]).All(k.name) {
+				values = append(values, value)
+			}
+			return values
+		},
+		write: func(m model.Model, k *key, value int, _ time.Duration) error {
+			return m.(*model.List[int]).Append(ctx, k.name, value)
+		},
+		remove:      func(m model.Model, k *key) error { return m.(*model.List[int]).Delete(ctx, k.name) },
+		removeFirst: func(m model.Model, k *key) error { return m.(*model.List[int]).Remove(ctx, k.name, 0, 1) },
+	},
+	{
+		space: "text", combine: extend,
+		new: func() model.Model { return new(model.Text) },
+		read: func(m model.Model, k *key) (values []int) {
+			for _, r := range m.(*model.Text).Get(k.name) {
+				values = append(values, int(r-firstRune))
+			}
+			return values
+		},
+		write: func(m model.Model, k *key, value int, _ time.Duration) error {
+			return m.(*model.Text).Insert(ctx, k.name, len(k.want), string(rune(firstRune+value)))
+		},
+		remove:      func(m model.Model, k *key) error { return m.(*model.Text).Delete(ctx, k.name) },
+		removeFirst: func(m model.Model, k *key) error { return m.(*model.Text).Remove(ctx, k.name, 0, 1) },
+	},
+	{
+		space: "presence", combine: replace, perProcess: true, onePerNode: true,
+		new:  func() model.Model { return new(model.Presence[int]) },
+		read: func(m model.Model, k *key) []int { return optional(m.(*model.Presence[int]).Get(k.creator)) },
+		write: func(m model.Model, _ *key, value int, _ time.Duration) error {
+			return m.(*model.Presence[int]).Set(ctx, value)
+		},
+		remove: func(m model.Model, _ *key) error { return m.(*model.Presence[int]).Delete(ctx) },
+	},
+	{
+		space: "presencemap", combine: replace, perProcess: true,
+		new: func() model.Model { return new(model.PresenceMap[int]) },
+		read: func(m model.Model, k *key) (values []int) {
+			for _, value := range m.(*model.PresenceMap[int]).Get(k.name) {
+				values = append(values, value)
+			}
+			return values
+		},
+		write: func(m model.Model, k *key, value int, _ time.Duration) error {
+			return m.(*model.PresenceMap[int]).Set(ctx, k.name, value)
+		},
+		remove: func(m model.Model, k *key) error { return m.(*model.PresenceMap[int]).Delete(ctx, k.name) },
+	},
+}
