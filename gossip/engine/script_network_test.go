@@ -90,6 +90,7 @@ func (s *script) run(d time.Duration) {
 			if p.side != 0 && !s.now.Before(p.engine.Next()) {
 				s.deliver(p, p.engine.Tick(s.now).Send, math.MaxInt)
 			}
+			p.pollSync()
 		}
 	}
 }

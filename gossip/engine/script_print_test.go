@@ -86,6 +86,11 @@ func (pr *scriptPrinter) show(aspect string, p *process) error {
 		text = "vector " + pr.vector(p.engine.Vector())
 	case "horizon":
 		text = "horizon " + pr.vector(p.engine.Horizon())
+	case "sync":
+		text = "is synced"
+		if p.starting {
+			text = "is starting"
+		}
 	case "majority":
 		text = "has no majority"
 		if p.engine.HasMajority(p.script.now) {

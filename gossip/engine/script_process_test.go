@@ -23,6 +23,7 @@ type process struct {
 	engine    *engine.Engine
 	model     model.Model // nil if the process only relays the space
 	lastWrite clock.Dot
+	starting  bool // its initial sync is in progress
 
 	side     int                         // its side of the partition, or 0 if it is suspended
 	members  map[string]engine.PeerState // what membership has reported
@@ -66,6 +67,10 @@ func (s *script) applyOption(p *process, option string) {
 		p.cfg.Budget = s.number(value)
 	case name == "margin":
 		p.cfg.DeadMargin = int64(s.number(value))
+	case name == "exclude":
+		var err error
+		p.cfg.ExcludeAfter, err = time.ParseDuration(value)
+		s.must(err)
 	case name == "name":
 		p.cfg.Self.Node = value
 	case name == "clone":
@@ -95,6 +100,28 @@ func (s *script) boot(p *process, stored *record.Changes) {
 	s.printer.learn(e.Self())
 }
 
+// beginSync begins the initial sync of a process that has not exchanged yet.
+func (p *process) beginSync() {
+	p.starting = true
+	p.engine.SetStarting(true)
+	p.engine.DeferVote()
+	p.engine.Await(p.script.now)
+}
+
+// pollSync ends the initial sync once the process is synced, and the members count its vote.
+func (p *process) pollSync() {
+	if !p.starting {
+		return
+	}
+	if synced, _ := p.engine.Synced(p.script.now); !synced {
+		return
+	}
+	if counted, _ := p.engine.ClaimVote(p.script.now); counted {
+		p.starting = false
+		p.engine.SetStarting(false)
+	}
+}
+
 // restart starts the next incarnation of p, with its stored state.
 func (s *script) restart(p *process) {
 	stored := p.engine.Standing()
@@ -110,6 +137,19 @@ func (s *script) leave(p, peer *process) {
 	s.converse(p, peer, math.MaxInt)
 	p.engine.Depart(s.now)
 	s.converse(peer, p, math.MaxInt)
+	s.remove(p)
+}
+
+// quit makes p announce its departure without a handoff.
+func (s *script) quit(p *process) {
+	s.remove(p)
+	for _, other := range s.processes {
+		other.engine.NoteLeft(s.now, p.name())
+	}
+}
+
+// remove ends p, and removes it from the membership of all processes.
+func (s *script) remove(p *process) {
 	s.processes = slices.DeleteFunc(s.processes, func(other *process) bool { return other == p })
 	for _, other := range s.processes {
 		delete(other.members, p.name())

@@ -71,6 +71,12 @@ func (s *script) runLine(line string) {
 		s.restart(s.process(args[0]))
 	case "leave":
 		s.leave(s.process(args[0]), s.process(args[1]))
+	case "quit":
+		s.quit(s.process(args[0]))
+	case "sync":
+		for _, label := range args {
+			s.process(label).beginSync()
+		}
 	case "retire":
 		for _, name := range args[1:] {
 			s.must(s.process(args[0]).engine.Retire(s.now, name))
