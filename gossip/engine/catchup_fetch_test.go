@@ -86,6 +86,21 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 	}
 }
 
+// A SYN to the source of a catch-up follows the PULLs on the link. As a datagram, it could overtake them, and replace
+// the exchange that they name.
+func TestSynDoesNotOvertakeCatchUp(t *testing.T) {
+	t.Parallel()
+	w, seeded, joiners := newCatchUpWorld(t, 1, 1)
+	source, joiner := seeded[0], joiners[0]
+	w.announce()
+	w.until(time.Minute, "the catch-up has begun", func() bool { return joiner.e.Stats().CatchUps > 0 })
+	w.connect()
+	sent := joiner.e.StartExchange(w.now.Add(3*time.Second), source.name).Send
+	if len(sent) != 1 || sent[0].Message.Kind != engine.Syn || !sent[0].Stream {
+		t.Errorf("sent %+v, want one SYN on the link", sent)
+	}
+}
+
 // CatchUp reports a newcomer's progress.
 func TestCatchUpProgress(t *testing.T) {
 	t.Parallel()

@@ -88,6 +88,30 @@ func TestHandoffProgressesDuringResync(t *testing.T) {
 	}
 }
 
+// A dirty node may be unable to pass on its writes before it has recovered. So its own transfers count as progress.
+func TestHandoffProgressesDuringOwnRecovery(t *testing.T) {
+	t.Parallel()
+	w, _, joiners := newCatchUpWorld(t, 1, 1)
+	n := joiners[0]
+	w.announce()
+	w.until(time.Minute, "the catch-up is delivering", func() bool { return n.e.Stats().UpdatesApplied >= catchUpKeys/4 })
+	writer := clock.Replica{Node: "writer", Epoch: 1}
+	makeDirty(t, w, n, writer, updateOf(writer, 2, "k"))
+	w.mustWrite(n, "s", "own", "v")
+	n.e.BeginHandoff(w.now)
+
+	// No message is delivered. The first round could count merely because the peer has just been heard.
+	for round := range 3 {
+		before := n.e.Handoff().Progress
+		n.e.Hurry(w.now)
+		w.now = w.now.Add(100 * time.Millisecond)
+		n.e.Tick(w.now)
+		if n.e.Handoff().Progress == before {
+			t.Errorf("round %d of the node's own catch-up is not progress", round)
+		}
+	}
+}
+
 // A new node has copied the leaving node's state while that node was dirty. It lacks the deleted value, but
 // cannot tell that it is dead, and would accept it from the member that missed the delete.
 func TestHandoffWaitsUntilReceiverIsInformed(t *testing.T) {

@@ -46,7 +46,7 @@ func TestLeaveThatNeedsSlowResync(t *testing.T) {
 				net.SetBandwidth("leaver", 64_000)
 				net.Heal()
 				fixture.Eventually(t, time.Minute, "the node is dirty", func() bool { return !leaver.Status().Clean })
-				fixture.Must(t, leaver.Leave(within(t, time.Hour)))
+				fixture.Must(t, leaver.Leave(t.Context())) // with a deadline, Leave would wait out a stall
 				fixture.Eventually(t, time.Minute, "the write is handed off", a.Has("own", "1999"))
 			})
 		})
