@@ -264,7 +264,8 @@ func (c *checker) checkLoss(n *Node, e *record) {
 		return
 	}
 	if e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
-		return // a writer withdraws its own updates in order to reissue them
+		n.observed.owed = append(n.observed.owed, e) // a writer withdraws its own updates in order to reissue them
+		return
 	}
 	replaces := func(w *record) bool {
 		reissued := w.isReissue && w.isCopyOf(e)
@@ -286,6 +287,28 @@ func (c *checker) checkLoss(n *Node, e *record) {
 		return
 	}
 	_ = c.sim.violate("I19", n, "discarded %s, but no update supersedes it", describe(&e.Update))
+}
+
+// findOwed returns a value that a running node has withdrawn in order to reissue it, and that is not back, reissued, or
+// superseded. It returns nil if there is none.
+func (c *checker) findOwed() (*Node, *record) {
+	for _, n := range c.sim.upNodes {
+		if n.state != running || !n.clean {
+			continue
+		}
+		for _, e := range n.observed.owed {
+			p := n.observed.probes[e.Space]
+			_, isBack := p.retained.records[e]
+			replaces := func(w *record) bool {
+				reissued := w.isReissue && w.isCopyOf(e)
+				return w.Space == e.Space && (reissued || p.Supersedes(&w.Update, &e.Update))
+			}
+			if !isBack && !n.isCollectable(e) && !c.history.contains(replaces) {
+				return n, e
+			}
+		}
+	}
+	return nil, nil
 }
 
 // isReissuedWithout reports whether a writer has withdrawn both w and e, and has reissued w. If w had overwritten e,

@@ -281,6 +281,31 @@ func TestOnlyReissueExcusesWithdrawnOverwrite(t *testing.T) {
 	}
 }
 
+// A writer that withdraws its own value must reissue it.
+func TestPromisedReissueMustHappen(t *testing.T) {
+	for _, reissues := range []bool{false, true} {
+		s, err := New(Config{Nodes: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := s.nodes[0]
+		add := func(epoch uint64) *record {
+			d := model.Draft{Key: []byte("k"), Value: []byte("v")}
+			r, _ := s.check.history.add(d.Update(clock.Dot{Replica: clock.Replica{Node: n.name, Epoch: epoch}, Version: 1}, 1, "s"))
+			return r
+		}
+		original := add(1)
+		original.withdrawn = true
+		s.check.checkLoss(n, original)
+		if reissues {
+			add(2).isReissue = true
+		}
+		if _, err := s.Converge(0); (err == nil) != reissues {
+			t.Errorf("with a reissue %t, the result is %v", reissues, err)
+		}
+	}
+}
+
 // deleteEverywhere deletes a key on the first node, and returns the delete once all nodes have it.
 func deleteEverywhere(t *testing.T, s *Sim) *record {
 	t.Helper()

@@ -34,7 +34,28 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 		_ = s.Step() // the error is kept in s.err
 	}
 	s.counts.addIf(countExcusedDirty, slices.ContainsFunc(s.upNodes, func(n *Node) bool { return n.state == running && !n.clean }))
+	s.awaitReissues()
 	return s.now - begin, s.Check()
+}
+
+// awaitReissues checks that nodes reissue the values that they have withdrawn for that purpose (I19). A node may first wait
+// for a timeout, during which the cluster already looks converged.
+func (s *Sim) awaitReissues() {
+	if s.check == nil {
+		return
+	}
+	n, owed := s.check.findOwed()
+	if owed == nil {
+		return
+	}
+	for end := s.now + 2*time.Minute; s.err == nil && s.now < end; {
+		_ = s.Run(time.Second) // the error is kept in s.err
+		_, still := s.check.findOwed()
+		if still == nil && s.Converged() {
+			return
+		}
+	}
+	_ = s.violate("I19", n, "withdrew %s, but did not reissue it", describe(&owed.Update))
 }
 
 // Bound returns how long convergence may take from now, given no further writes or faults. The

@@ -23,7 +23,8 @@ func TestSwarmOfDepartures(t *testing.T) {
 			}
 			s.leaveHastily()
 		}
-		// A handoff with release 0.3 can end before the receiver knows of the collected deletes (D1).
+		// Mixed clusters can violate I7 here (D1). A node of release 0.3 ends its handoff once the receiver has its vector, even
+		// if the receiver has yet to learn of the collected deletes. The remaining nodes then conclude a survey without them.
 		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true}.run(seed, trace)
 		if err != nil || seed%2 == 1 {
 			return s, err
