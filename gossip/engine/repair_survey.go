@@ -15,7 +15,7 @@ type survey struct {
 	spell   uint64                          // state.dirtySpell when it began
 	peers   map[string]bool                 // the peers with which a resync has finished; nil if none has started
 	horizon map[*replica]clock.Version      // the horizons of the replicas that were behind when the first resync started
-	vouched map[clock.Replica]clock.Version // a peer that needs no resync has known of all deletes up to these versions
+	vouched map[clock.Replica]clock.Version // the highest versions of the surveyed peers that needed no resync
 
 	hadCleanPeer bool // one of the peers was clean
 }
@@ -135,9 +135,12 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 
 // doubtForgottenDeletes records permanent doubts about the collected deletes that this node has missed, unless their writer
 // or another surveyed peer is sure to know of them. All nodes that had those deletes may have restarted without their state.
+//
+// It records none once a majority has been restored by force, which leaves a pin. Both sides of a partition may then have
+// collected, so that every peer needs a resync although no delete is forgotten.
 func (rc *recovery) doubtForgottenDeletes(now time.Time) {
 	st := rc.state
-	if !st.isUninformed() {
+	if !st.isUninformed() || rc.voters.seats.Pinned() > 0 {
 		return
 	}
 	var ranges []Range
