@@ -301,7 +301,7 @@ func TestPromisedReissueMustHappen(t *testing.T) {
 			add(2).isReissue = true
 		}
 		if _, err := s.Converge(0); (err == nil) != reissues {
-			t.Errorf("with a reissue %t, the result is %v", reissues, err)
+			t.Errorf("reissued = %t: Converge returned %v, want an error only without a reissue", reissues, err)
 		}
 	}
 }

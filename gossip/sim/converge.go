@@ -21,6 +21,8 @@ func (s *Sim) Converged() bool { return s.disagreement() == "" }
 // Converge runs the simulation until [Sim.Converged] is true, checks all invariants, and returns
 // the virtual time that it took. Taking longer than limit is a violation of I10. A limit of 0 means
 // [Sim.Bound]. Stop faults and writes before calling it.
+//
+// If a node has yet to reissue a write, Converge also runs until it has. That time does not count.
 func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 	begin := s.now
 	if limit == 0 {
@@ -34,8 +36,9 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 		_ = s.Step() // the error is kept in s.err
 	}
 	s.counts.addIf(countExcusedDirty, slices.ContainsFunc(s.upNodes, func(n *Node) bool { return n.state == running && !n.clean }))
+	took := s.now - begin
 	s.awaitReissues()
-	return s.now - begin, s.Check()
+	return took, s.Check()
 }
 
 // awaitReissues checks that nodes reissue the values that they have withdrawn for that purpose (I19). A node may first wait
@@ -48,14 +51,18 @@ func (s *Sim) awaitReissues() {
 	if owed == nil {
 		return
 	}
-	for end := s.now + 2*time.Minute; s.err == nil && s.now < end; {
-		_ = s.Run(time.Second) // the error is kept in s.err
-		_, still := s.check.findOwed()
-		if still == nil && s.Converged() {
-			return
+	end := s.now + s.Bound() + max(2*time.Minute, 2*s.cfg.engineOf(n.name, 0, 0).Timeout)
+	for s.err == nil && (owed != nil || !s.Converged()) {
+		switch {
+		case s.now < end:
+			_ = s.Run(time.Second) // the error is kept in s.err
+			n, owed = s.check.findOwed()
+		case owed != nil:
+			_ = s.violate("I19", n, "withdrew %s, but did not reissue it", describe(&owed.Update))
+		default:
+			_ = s.violate("I10", nil, "the nodes did not converge after a reissue: %s", s.disagreement())
 		}
 	}
-	_ = s.violate("I19", n, "withdrew %s, but did not reissue it", describe(&owed.Update))
 }
 
 // Bound returns how long convergence may take from now, given no further writes or faults. The
