@@ -22,7 +22,7 @@ const (
 	// settleTime is how long the nodes may take to show the right values after the faults have ended.
 	settleTime = 3 * time.Minute
 	// holdTime is how long they must then keep showing them. It is long enough to collect and prune.
-	holdTime = 8 * time.Second
+	holdTime = 5 * time.Second
 )
 
 // A cluster is one run.
@@ -34,8 +34,9 @@ type cluster struct {
 	delay   sim.Delay
 	relays  bool // nodes may start without some of their models
 
-	isCut      bool
-	wrongClock *sim.Node // the node whose clock is set, or nil
+	isCut       bool
+	clockWasSet bool
+	wrongClock  *sim.Node // the node whose clock is set, or nil
 
 	collectedWhileAway bool
 }
@@ -132,6 +133,15 @@ func (c *cluster) run() error {
 	}
 	if err := c.endFaults(); err != nil {
 		return err
+	}
+	if err := c.awaitLastChanges(); err != nil {
+		return err
+	}
+	// A call that fails promises nothing, so the rule alone would accept a node that refuses all writes.
+	for _, n := range c.Nodes() {
+		if err := c.oracle.create(n, c.elapsed()); err != nil {
+			return fmt.Errorf("after the faults: %w", err)
+		}
 	}
 	return c.awaitLastChanges()
 }

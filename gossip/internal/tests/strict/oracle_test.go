@@ -37,19 +37,27 @@ type oracle struct {
 // errWrong is wrapped by the errors of check.
 var errWrong = errors.New("a node lacks the last change of a key")
 
-// change makes a random change on n. A call that fails must change nothing.
+// change makes a random change on n, unless n refuses it. A call that fails must change nothing.
 func (o *oracle) change(n *sim.Node, at time.Duration) error {
 	k := o.chooseKey(n)
-	m := n.Model(k.space)
-	if m == nil {
+	if n.Model(k.space) == nil {
 		return nil
 	}
-	what, want, err := o.changeKey(m, k)
+	err := o.apply(n, k, at)
 	for _, refusal := range []error{sim.ErrDown, engine.ErrClock, engine.ErrJoining} {
 		if errors.Is(err, refusal) {
 			return nil
 		}
 	}
+	return err
+}
+
+// create writes a new key on n, which must accept it.
+func (o *oracle) create(n *sim.Node, at time.Duration) error { return o.apply(n, o.newKey(n), at) }
+
+// apply changes k on n, and records the change if the call succeeds.
+func (o *oracle) apply(n *sim.Node, k *key, at time.Duration) error {
+	what, want, err := o.changeKey(n.Model(k.space), k)
 	if err != nil {
 		return fmt.Errorf("%s: %s in %s/%s: %w", n.Name(), what, k.space, k.name, err)
 	}
@@ -67,6 +75,11 @@ func (o *oracle) chooseKey(n *sim.Node) *key {
 	if len(current) > 0 && !chance(o.rng, 3) {
 		return pick(o.rng, current...)
 	}
+	return o.newKey(n)
+}
+
+// newKey returns an unused key of a random type, or the key of n if the type allows only one.
+func (o *oracle) newKey(n *sim.Node) *key {
 	t := pick(o.rng, o.types...)
 	for _, k := range o.keys {
 		if t.onePerNode && k.dataType == t && k.creator == n.Name() {

@@ -46,7 +46,8 @@ func (cov *coverage) add(c *cluster) {
 func (cov *coverage) check(t *testing.T) {
 	const minRuns = 100
 	t.Logf("%d runs; runs with each event: %v", cov.runs, cov.events)
-	if cov.runs < minRuns {
+	isFiltered := cov.runs < len(profiles)*int(*seeds)
+	if cov.runs < minRuns || isFiltered {
 		return
 	}
 	if n := cov.events[collectionWhileAway]; 2*n <= cov.runs {
