@@ -46,8 +46,8 @@ func withdraw(ctx context.Context, s *presence.Service) error {
 	return err
 }
 
-// announceDeparture makes the members hide this process's presence values once they have its writes. The result is closed
-// once it no longer waits for that. The node must be suspended.
+// announceDeparture makes the members hide this process's presence values once they have its writes. The returned
+// channel is closed when the wait ends. The node must be suspended.
 //
 // A group's own node sends no notice, because that could overtake the writes of its parent or of another group. Its
 // members learn of its departure from a write of the parent.

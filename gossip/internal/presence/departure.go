@@ -9,7 +9,7 @@ import (
 
 // AnnounceDeparture makes the members of the cluster and of the node's groups hide this process's values, once every live
 // member has its writes. It sends only notices, and does not wait for them. The node and its groups must reject further
-// writes. The result is closed once it no longer waits for any member.
+// writes. The returned channel is closed when the wait ends.
 func (s *Service) AnnounceDeparture(groups []*Service) (delivered <-chan struct{}) {
 	done := make(chan struct{})
 	all := append([]*Service{s}, groups...)

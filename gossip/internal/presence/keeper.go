@@ -80,8 +80,8 @@ func (k *keeper) keep(sp *Space, u *model.Update, discarded bool) bool {
 	return true
 }
 
-// hasTimeout reports whether a member may never restore or delete its values in a space. If membership does not list its
-// process, the member may restart unnoticed, and its next process does not know the values.
+// hasTimeout reports whether a member's kept values in a space expire. They do if the member might never restore or delete
+// them. If membership does not list its process, it may restart unnoticed, and its next process does not know the values.
 func (k *keeper) hasTimeout(sp *Space, member string) bool {
 	return !sp.isReserved || !k.standings.HasProcess(member)
 }
