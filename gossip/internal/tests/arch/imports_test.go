@@ -94,6 +94,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/tests/registry":          {},
 	"gossip/internal/tests/sizing":            {"gossip"},
 	"gossip/internal/tests/split":             {},
+	"gossip/internal/tests/strict":            {},
 	"gossip/internal/tests/virtual":           {},
 	"gossip/internal/testutil":                {},
 	"gossip/internal/throttle":                {"clock", "flowcontrol", "gossip/engine", "gossip/internal/core", "model"},
