@@ -263,10 +263,6 @@ func (c *checker) checkLoss(n *Node, e *record) {
 	if _, back := p.retained.records[e]; back || n.isCollectable(e) {
 		return
 	}
-	if e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
-		n.observed.owed = append(n.observed.owed, e) // a writer withdraws its own updates in order to reissue them
-		return
-	}
 	replaces := func(w *record) bool {
 		reissued := w.isReissue && w.isCopyOf(e)
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
@@ -284,6 +280,10 @@ func (c *checker) checkLoss(n *Node, e *record) {
 	// The replica cannot be revived, and was pruned while most running nodes lacked the write.
 	if n.observed.pruned.isSealed(e.Replica) && e.Version > c.prunings[e.Replica].majority {
 		c.sim.counts.add(countExcusedPrunedWrite, 1)
+		return
+	}
+	if e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
+		n.observed.owed = append(n.observed.owed, e) // a writer withdraws its own updates in order to reissue them
 		return
 	}
 	_ = c.sim.violate("I19", n, "discarded %s, but no update supersedes it", describe(&e.Update))
