@@ -114,6 +114,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("sim: Config.Nodes: got %d, must not be negative", c.Nodes)
 	case c.Detect < 0:
 		return fmt.Errorf("sim: Config.Detect: got %v, must not be negative", c.Detect)
+	case c.Disk != nil && c.Disk.Lag <= 0:
+		return fmt.Errorf("sim: Config.Disk.Lag: got %d, must be positive", c.Disk.Lag)
 	case c.Check > Off:
 		return fmt.Errorf("sim: Config.Check: got %d, must be Touched, Every, or Off", c.Check)
 	}
