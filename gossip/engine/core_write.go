@@ -131,7 +131,7 @@ func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Ou
 		e.broadcast.links.RecordWrite(u)
 	}
 	e.time.cluster.Begin()
-	e.time.lastWrite = writeTime{updates[len(updates)-1].Time, e.time.lastRead, e.time.latestSeen}
+	e.time.recordWrite(updates[len(updates)-1])
 	e.stats.UpdatesWritten += uint64(len(updates))
 }
 

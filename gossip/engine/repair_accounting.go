@@ -214,6 +214,17 @@ func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
 	st.suspectAllHoles()
 }
 
+// withdrawReissued removes an update that its writer reissues. In a space with contexts, the copy replaces the same
+// updates, whatever its timestamp. Those must stay dead, because its context may no longer name them.
+func (st *state) withdrawReissued(r *replica, en updates.Entry, out *Output) {
+	if !st.spaces[en.Update.Space].hasContexts() {
+		st.withdraw(r, en, out)
+		return
+	}
+	st.discard(r, en, out)
+	st.suspectAllHoles()
+}
+
 // refetchAfter withdraws the updates of r after a version, and lowers V to it. The node is then dirty
 // until it has received the same versions from its peers.
 func (st *state) refetchAfter(now time.Time, r *replica, kept clock.Version, out *Output) {

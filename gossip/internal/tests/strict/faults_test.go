@@ -144,8 +144,8 @@ func (c *cluster) attachAll() {
 	}
 }
 
-// setClock makes the clock of one node wrong, once in each run. A node that is away while another corrects its timestamps
-// twice misses the first correction, and can bring a deleted key back (D10).
+// setClock makes the clock of one node wrong, once in each run. After several steps, a node that is away
+// could miss a correction of timestamps, and bring a deleted key back (D10).
 func (c *cluster) setClock() {
 	if c.clockWasSet {
 		return
