@@ -20,5 +20,5 @@
 //
 //	go test -tags long ./gossip/internal/tests/outages -run TestRandomOutages -first 100 -seeds 20
 //
-// The flag -v prints the faults and the numbers of late writes, and -trace adds the nodes' logs.
+// Use -v to print each fault and the number of late writes. Use -trace to print the nodes' logs as well.
 package outages

@@ -97,6 +97,11 @@ func (c *cluster) cutOneWay() {
 func (c *cluster) chooseExit(n *node, returns bool) (exit, bool) {
 	c.observe()
 	how, near := oneOf(c.dice, byLeave, byClose, byCrash), c.neighbors(n.machine)
+	// Leave promises no handoff of presence values, and a one-way cut can keep them from every neighbor.
+	hasPresence := slices.ContainsFunc(c.spaces, func(s *space) bool { return s.transient })
+	if how == byLeave && hasPresence && len(c.oneWay) > 0 {
+		how = byClose
+	}
 	switch {
 	case len(c.running) == 1:
 		return how, false

@@ -231,8 +231,13 @@ func (r *groupRun) leave(h *groupHost, g *groupOracle, c *groupCopy) {
 	g.hadDeparture = true
 	r.driver.spawn(r.dice.upTo(20*time.Second), c.Leave, func(err error) {
 		r.report.tracef("%s has left %s: %v", h.name, g.name, err)
-		if c.leaving = false; err == nil && h.copies[g] == c {
+		c.leaving = false
+		switch {
+		case h.copies[g] != c:
+		case err == nil:
 			delete(h.copies, g)
+		case c.Err() != nil && !h.stopping:
+			r.report.fail(nodeStopped, "%s in %s: Leave returned %q, and Err returns %v", h.name, g.name, err, c.Err())
 		}
 	})
 }
