@@ -23,6 +23,7 @@ func TestConfig(t *testing.T) {
 	}{
 		{"Config.Nodes", sim.Config{Nodes: -1}},
 		{"Config.Check", sim.Config{Check: 9}},
+		{"Config.Disk.Lag", sim.Config{Disk: &sim.Disk{}}},
 		{"Config.Link: Loss", sim.Config{Link: sim.Link{Loss: 1.1}}},
 		{"Config.Link: Duplicate", sim.Config{Link: sim.Link{Duplicate: math.NaN()}}},
 		{"Config.Link: Late", sim.Config{Link: sim.Link{Late: -1}}},
