@@ -154,3 +154,38 @@ func TestEvictionReleasesMemory(t *testing.T) {
 		}
 	})
 }
+
+// Events that many streams have sent count toward the budget once, so clients that missed nothing can all resume.
+func TestSharedEventsCountOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const clients, count, size = 100, 10, 20_000
+		node, keys := kvtest.StartMemoryNode(t, gossip.SpaceConfig{})
+		for i := range count {
+			if err := keys.Set(t.Context(), fmt.Sprint(i), make([]byte, size)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		table := newStreamTable(t.Context(), keys, node.Synced)
+		var lastIDs []string
+		for range clients {
+			cur, err := table.create(streamConfig{}, func() {})
+			if err != nil {
+				t.Fatal(err)
+			}
+			readSizes(t, cur)
+			table.release(cur)
+			lastIDs = append(lastIDs, fmt.Sprint(cur.stream.token, "-", cur.pos))
+		}
+		if got := table.detachedBytes.Load(); got < size || got > maxBufferedBytes {
+			t.Errorf("%d bytes count toward the budget, want those of one stream", got)
+		}
+		for i, id := range lastIDs {
+			if table.resume(id, streamConfig{}, func() {}) == nil {
+				t.Fatalf("client %d cannot resume", i)
+			}
+		}
+		if got := table.detachedBytes.Load(); got != 0 {
+			t.Errorf("%d bytes count toward the budget with no stream detached", got)
+		}
+	})
+}

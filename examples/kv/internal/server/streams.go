@@ -45,7 +45,8 @@ type streamTable struct {
 	memory memoryReleaser
 	synced func(context.Context) error // waits until the daemon has caught up
 
-	detachedBytes atomic.Int64 // the sum of stream.charged
+	detachedBytes atomic.Int64 // the size of sent, plus the sum of stream.charged
+	sent          sharedEvents
 
 	mu   sync.Mutex
 	open map[string]*stream // by token
@@ -84,7 +85,7 @@ type stream struct {
 	ended       bool    // no more changes will be added
 	backlog     backlog // the changes that follow the events
 	isDetached  bool    // it is waiting for its client to resume it
-	charged     int     // the bytes that it counts toward maxDetachedBytes
+	charged     int     // the unsent bytes that it counts toward maxDetachedBytes
 }
 
 // event is the text of an event without its ID. It is interned because most streams have the same
@@ -195,7 +196,11 @@ func (s *streamTable) evict() {
 		var maxCost float64
 		for _, st := range s.open {
 			st.mu.Lock()
-			cost := float64(st.charged) * (reconnectDelay + time.Since(st.detachedAt)).Seconds()
+			size := st.charged
+			if st.isDetached {
+				size += st.sentBytes
+			}
+			cost := float64(size) * (reconnectDelay + time.Since(st.detachedAt)).Seconds()
 			st.mu.Unlock()
 			if cost > maxCost {
 				costliest, maxCost = st, cost
@@ -327,7 +332,7 @@ func (st *stream) addEvent(c change) {
 func (st *stream) charge() {
 	size := 0
 	if st.isDetached {
-		size = st.sentBytes + st.unsentBytes + st.backlog.bytes
+		size = st.unsentBytes + st.backlog.bytes
 	}
 	if size != st.charged {
 		st.table.detachedBytes.Add(int64(size - st.charged))
@@ -338,9 +343,24 @@ func (st *stream) charge() {
 func (st *stream) setDetached(isDetached bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.isDetached = isDetached
-	st.charge()
+	st.markDetached(isDetached)
 	notify(st.hasRoom)
+}
+
+// markDetached sets isDetached, and updates the budget. The sent events don't change while the stream is detached.
+// The caller holds st.mu.
+func (st *stream) markDetached(isDetached bool) {
+	if isDetached == st.isDetached {
+		return
+	}
+	st.isDetached = isDetached
+	sent := st.events[:len(st.events)-st.unsent]
+	if t := st.table; isDetached {
+		t.detachedBytes.Add(int64(t.sent.hold(sent)))
+	} else {
+		t.detachedBytes.Add(-int64(t.sent.release(sent)))
+	}
+	st.charge()
 }
 
 // discard invalidates the stream's cursor, and frees its contents at once, because a stopped timer may
@@ -350,10 +370,9 @@ func (st *stream) discard() {
 	defer st.mu.Unlock()
 	st.generation++
 	st.ended = true
+	st.markDetached(false) // it needs the events
 	st.events = nil
 	st.backlog = backlog{}
-	st.isDetached = false
-	st.charge()
 }
 
 // takeOver invalidates the stream's current cursor, provided that the stream can resume after event

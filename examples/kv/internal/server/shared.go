@@ -1,0 +1,43 @@
+package server
+
+import "sync"
+
+// sharedEvents counts the references that detached streams have to the events that they have sent. Most streams have the
+// same events, and each takes memory only once. The zero value is empty.
+type sharedEvents struct {
+	mu   sync.Mutex
+	refs map[event]int
+}
+
+// hold adds a reference to each event, and returns the size of those that had none.
+func (s *sharedEvents) hold(events []event) (bytes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refs == nil {
+		s.refs = make(map[event]int)
+	}
+	for _, e := range events {
+		if s.refs[e] == 0 {
+			bytes += len(e.Value())
+		}
+		s.refs[e]++
+	}
+	return bytes
+}
+
+// release undoes hold, and returns the size of the events that have no references left.
+func (s *sharedEvents) release(events []event) (bytes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range events {
+		s.refs[e]--
+		if s.refs[e] == 0 {
+			delete(s.refs, e)
+			bytes += len(e.Value())
+		}
+	}
+	if len(s.refs) == 0 {
+		s.refs = nil // a map never shrinks
+	}
+	return bytes
+}
