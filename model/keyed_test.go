@@ -345,11 +345,13 @@ func TestSmallSetsInLargeSpace(t *testing.T) {
 		must(t, m.Add(ctx, set, elems...))
 	}
 	must(t, m.Add(ctx, "large", numberedElems(2000)...))
-	h.OnWatch = func() { t.Fatal("a small set was read in steps") }
+	steps := 0
+	h.OnRead = func() { steps++ }
 	for set, elems := range want {
 		for ; len(elems) > 1; elems = elems[1:] {
-			if got := slices.Collect(m.All(set)); !slices.Equal(got, elems) {
-				t.Fatalf("All(%q) = %q, want %q", set, got, elems)
+			steps = 0
+			if got := slices.Collect(m.All(set)); !slices.Equal(got, elems) || steps != 1 {
+				t.Fatalf("All(%q) = %q in %d steps, want %q in one", set, got, steps, elems)
 			}
 			must(t, m.Remove(ctx, set, elems[0]))
 		}
@@ -384,6 +386,7 @@ func TestAbandonedSnapshotsAreReleased(t *testing.T) {
 					cancel()
 				}
 			}
+			h.OnRead = h.OnWatch
 			read(ctx)
 			cancel()
 		}

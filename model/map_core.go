@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -35,6 +36,12 @@ type mapCore struct {
 
 // mapTables holds the containers of a mapCore.
 type mapTables struct {
+	// hiddenThrough is mapCore.expiredThrough for readers without the lock. It rises earlier for an update that
+	// arrives expired; see mapCore.prepare.
+	hiddenThrough atomic.Uint64
+	// withdrawals counts the visible values that Discard has removed. A reader that holds the lock copies it to settled.
+	withdrawals, settled atomic.Uint32
+
 	index   index.Index[Stored, storedKey] // the retained update of every key; hidden unless it is visible
 	undo    undoLog[*Stored]               // the earlier contents of index
 	origins origins
@@ -87,6 +94,7 @@ func (m *mapCore) apply(u *Update, s *Stored) Effect {
 	}
 	if c := compareUpdates(u, old.update); c <= 0 {
 		t.origins.release(s)
+		t.hideThrough(m.expiredThrough) // undoes prepare
 		return Effect{Redundant: c < 0}
 	}
 	t.index.Replace(old.pos, s)
@@ -111,6 +119,9 @@ func (m *mapCore) discard(u *Update) {
 	t := tablesOf(m)
 	if old := t.index.Get(keyOf(u)); t.origins.isSame(old, u) {
 		m.willChange(old, old)
+		if m.isVisible(old) {
+			t.withdrawals.Add(1)
+		}
 		t.index.Delete(keyOf(u))
 		t.origins.release(old)
 		m.adjustLen(old, -1)
@@ -121,10 +132,30 @@ func (m *mapCore) expire(u *Update) {
 	m.expiredThrough = u.Expires
 	m.live--
 	t := tablesOf(m)
+	t.hideThrough(u.Expires)
 	if pos, held := t.index.Find(keyOf(u)); t.origins.isSame(held, u) {
 		m.willChange(held, held)
 		t.index.SetHidden(pos, true)
 	}
+}
+
+func (t *mapTables) hideThrough(at clock.Timestamp) {
+	if t.hiddenThrough.Load() != uint64(at) { // a store would evict the line from the readers' caches
+		t.hiddenThrough.Store(uint64(at))
+	}
+}
+
+// prepare implements Preparer.Prepare. An update without a version announces that the next one has already expired,
+// as have all that expire earlier. Readers without the lock would otherwise see it between Apply and Expire.
+//
+//go:noinline
+func (m *mapCore) prepare(u *Update) {
+	t := tablesOf(m)
+	if u.Version == 0 && u.Expires > m.expiredThrough {
+		t.hideThrough(u.Expires)
+		return
+	}
+	t.index.Prefetch(keyOf(u))
 }
 
 //go:noinline
@@ -175,20 +206,32 @@ func (m *mapCore) findOrAdd(s *Stored, mayLend bool) findResult {
 
 // lookup returns the visible update for key, or nil if there is none.
 //
-// It takes the lock in two cases. A miss must be confirmed, because a lock-free read can miss an
-// entry that is being moved. An update with an expiry time may have arrived already expired, and is
-// then hidden only later in the same engine step.
+// It takes the lock only for the first miss after a repair or a correction has withdrawn a visible value. The engine
+// may be about to apply that value again.
 func (m *mapCore) lookup(key string) *Stored {
 	if m.host == nil {
 		return nil
 	}
-	if u := tablesOf(m).index.Get(key); u != nil && u.expires() == 0 {
-		if !u.isLive() {
+	t := tablesOf(m)
+	settled := t.settled.Load()
+	u := t.index.Get(key)
+	for u.isLive() {
+		expires := u.expires()
+		if expires == 0 || uint64(expires) > t.hiddenThrough.Load() {
+			return u
+		}
+		// It may have been overwritten before it expired.
+		current := t.index.Get(key)
+		if current == u {
 			return nil
 		}
-		return u
+		u = current
+	}
+	if u != nil || t.withdrawals.Load() == settled {
+		return nil
 	}
 	defer m.host.RUnlock(m.host.RLock())
+	t.settled.Store(t.withdrawals.Load())
 	return m.lookupLocked(key)
 }
 
@@ -208,15 +251,18 @@ type mapItem struct {
 
 // item is like lookup, but also returns the writer.
 func (m *mapCore) item(key string) mapItem {
-	s := m.lookup(key)
-	if s == nil {
-		return mapItem{}
+	for s := m.lookup(key); s != nil; {
+		if writer, ok := tablesOf(m).origins.writerOf(s); ok {
+			return mapItem{s, writer}
+		}
+		// Either s was the last update of its writer and has just been replaced, or it is damaged.
+		current := m.lookup(key)
+		if current == s {
+			return mapItem{Stored: s}
+		}
+		s = current
 	}
-	if writer, ok := tablesOf(m).origins.writerOf(s); ok {
-		return mapItem{s, writer}
-	}
-	defer m.host.RUnlock(m.host.RLock())
-	return m.itemLocked(key)
+	return mapItem{}
 }
 
 // itemLocked is like item, but the caller holds the lock.

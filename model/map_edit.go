@@ -119,14 +119,22 @@ func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 // encoded.
 //
 // A value is unchanged if this node's stored value decodes to an equal one, as defined by [Map.CompareAndSet].
-// An unchanged value keeps its stored encoding, including any fields that V lacks.
+// An unchanged value keeps its stored encoding, including any fields that V lacks. If a custom codec varies its
+// output but not its length, as one that encrypts does, an edit that writes uses the new encoding. To be sure of a
+// new encoding, use [MapEdit.SetTTL].
 func (e *MapEdit[V]) Set(key string, value V) error {
 	b, err := mapEncode(e.m, key, value)
 	if err != nil {
 		return err
 	}
 	old := e.m.core.lookupLocked(key)
-	e.edit.set(&e.m.core, key, b, old, mapHolds(e.m, old, value, b))
+	sameEncoding := e.m.core.holds(old, b)
+	unchanged := sameEncoding || mapDecodesTo(e.m, old, value)
+	e.edit.set(&e.m.core, key, b, old, unchanged)
+	// The codec may encrypt, and have a new key. But an encoding of another length may have fields that V lacks.
+	if unchanged && !sameEncoding && len(b) == len(old.value()) {
+		e.edit.rewrite(&e.m.core, key, b)
+	}
 	return nil
 }
 

@@ -3,6 +3,7 @@ package model_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -148,5 +149,35 @@ func TestKeptEditIsHarmless(t *testing.T) {
 				t.Errorf("Get(%d) = %q, want %q", i, got, value)
 			}
 		}
+	}
+}
+
+// keyedCodec imitates encryption: each encoding has the ID of a key and a nonce.
+type keyedCodec struct{ key, nonce byte }
+
+func (c *keyedCodec) Append(b []byte, v string) ([]byte, error) {
+	c.nonce++
+	return append(append(b, c.key, c.nonce), v...), nil
+}
+
+func (*keyedCodec) Decode(b []byte) (string, error) { return string(b[2:]), nil }
+
+// An edit that writes gives its unchanged values the codec's current key. One that changes nothing writes nothing.
+func TestEditReencrypts(t *testing.T) {
+	t.Parallel()
+	codec := &keyedCodec{key: 1}
+	m := model.Map[string]{Codec: codec}
+	h := testhost.Attach(&m)
+	must(t, m.Set(ctx, "secret", "v"))
+	codec.key = 2
+	must(t, m.Edit(ctx, func(e *model.MapEdit[string]) error { return e.Set("secret", "v") }))
+	if h.Version != 1 {
+		t.Errorf("an edit that changes nothing made %d writes", h.Version-1)
+	}
+	must(t, m.Edit(ctx, func(e *model.MapEdit[string]) error {
+		return errors.Join(e.Set("secret", "v"), e.Set("rotated", "yes"))
+	}))
+	if got := m.Find([]byte("secret")).Value[0]; got != codec.key {
+		t.Errorf("the value has the key %d, want %d", got, codec.key)
 	}
 }

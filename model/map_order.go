@@ -41,7 +41,7 @@ func (m *mapCore) advance(c *mapCursor) bool {
 		c.page, c.done = m.snapshot(c.prefix), true
 		return true
 	}
-	return withSortedIndex(context.Background(), m.host, &tablesOf(m).index, func() { m.readPage(c) })
+	return withSortedIndex(context.Background(), m.host, &tablesOf(m).index, whileLocked, func() { m.readPage(c) })
 }
 
 // readPage reads the next page into c. It must run in withSortedIndex.
@@ -66,12 +66,15 @@ func (m *mapCore) readPage(c *mapCursor) {
 	c.next = ""
 }
 
-// readPage reads the next page of the initial state. It must run in withSortedIndex. With the last page, w
-// also takes the changes to earlier pages, so that together they add up to the current state.
+// readPage reads the next page of the initial state. It must run in whileFrozen, with the index sorted. With the last
+// page, w also takes the changes to earlier pages, so that together they add up to the current state.
 func (w *mapWatcher) readPage(m *mapCore) {
 	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: make([]*Stored, 0, maxPageKeys)}
 	m.readPage(&c)
 	for _, s := range c.page {
+		if _, isNew := w.findPending(w.hash(s.keyString()), s.keyString()); isNew != nil {
+			continue
+		}
 		writer, _ := tablesOf(m).origins.writerOf(s)
 		w.page = append(w.page, mapItem{s, writer})
 	}

@@ -50,7 +50,7 @@ type origins struct {
 	lent  Update  // the last result of lend
 }
 
-// get returns the origin of a packed update, or nil. Without the lock, it can miss an origin that is being moved or removed.
+// get returns the origin of a packed update, or nil. Without the lock, the origin of an update that was just replaced may be gone.
 func (all *origins) get(s *Stored) *origin {
 	hash := originHash(s)
 	return all.index.Get(unsafeString(hash[:]))

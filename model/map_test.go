@@ -585,25 +585,35 @@ type lockCountingHost struct {
 
 func (c *lockCountingHost) RLock() int { c.locks++; return c.Host.RLock() }
 
-// Get takes the lock only for a key that is missing or may have expired.
+// Get and Lookup take no lock, even after other keys have expired or been collected.
 func TestMapGetLocks(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
 	n := &lockCountingHost{Host: testhost.New(&m)}
 	must(t, m.Bind(n))
-	if err := errors.Join(
-		m.Set(ctx, "plain", 1), m.Set(ctx, "deleted", 1), m.Delete(ctx, "deleted"), m.SetTTL(ctx, "expires", 1, time.Hour),
-	); err != nil {
-		t.Fatal(err)
+	must(t, m.Delete(ctx, "collected"), m.Set(ctx, "plain", 1), m.Set(ctx, "deleted", 1), m.Delete(ctx, "deleted"))
+	must(t, m.SetTTL(ctx, "expires", 1, time.Hour), m.SetTTL(ctx, "expired", 1, time.Millisecond))
+	n.Expire(10)
+	n.Discard(n.Log[0])
+	for key, want := range map[string]bool{"plain": true, "expires": true, "deleted": false, "collected": false, "absent": false, "expired": false} {
+		_, got := m.Get(key)
+		_, found, err := m.Lookup(key)
+		if got != want || found != want || err != nil || n.locks != 0 {
+			t.Errorf("Get and Lookup of %q = %v, %v, %v with %d locks, want %v without a lock", key, got, found, err, n.locks, want)
+		}
 	}
-	for _, tt := range []struct {
-		key   string
-		ok    bool
-		locks int
-	}{{"plain", true, 0}, {"deleted", false, 0}, {"absent", false, 1}, {"expires", true, 1}} {
-		n.locks = 0
-		if _, ok := m.Get(tt.key); ok != tt.ok || n.locks != tt.locks {
-			t.Errorf("get %q: %v with %d locks, want %v with %d", tt.key, ok, n.locks, tt.ok, tt.locks)
+}
+
+// The engine may apply a value again after it has discarded it, so the next miss waits for the lock.
+func TestMapGetAfterWithdrawal(t *testing.T) {
+	t.Parallel()
+	var m model.Map[int]
+	n := &lockCountingHost{Host: testhost.New(&m)}
+	must(t, m.Bind(n), m.Set(ctx, "k", 1))
+	n.Discard(n.Log[0])
+	for range 3 {
+		if _, ok := m.Get("k"); ok || n.locks != 1 {
+			t.Errorf("Get = %v after %d locks in all, want false after 1", ok, n.locks)
 		}
 	}
 }

@@ -56,10 +56,12 @@ func mapDecoder[V any](m *Map[V]) decoder {
 
 // mapHolds reports whether u, which may be nil, decodes to value, whose encoding is given.
 func mapHolds[V any](m *Map[V], u *Stored, value V, encoded []byte) bool {
-	if m.core.holds(u, encoded) {
-		return true
-	}
-	// A custom codec may encode equal values differently, as package gob does with maps.
+	return m.core.holds(u, encoded) || mapDecodesTo(m, u, value)
+}
+
+// mapDecodesTo reports whether m has a custom codec, and u, which may be nil, decodes to value. Such a codec may encode
+// equal values differently, as package gob does with maps.
+func mapDecodesTo[V any](m *Map[V], u *Stored, value V) bool {
 	isCustom := m.core.kind == 0
 	if !isCustom || u == nil || m.core.checkKind(u.kind()) != nil {
 		return false

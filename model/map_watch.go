@@ -47,7 +47,7 @@ type MapChange[V any] struct {
 // With [WatchConfig].State set, no change is lost or repeated between the initial state and the
 // changes that follow. Applying the changes in order reproduces the map at the end of each batch
 // (see [MapChange].More). The initial state is read one page at a time, as the loop consumes it.
-// Changes to keys that were already yielded follow the last page, in the same batch.
+// New keys, and changes to keys that were already yielded, follow the last page in the same batch.
 //
 // A slow loop never delays writes. It receives only the latest change to each key, at that change's
 // position in the sequence. The watch holds at most two entries per changed key: one in the batch
@@ -114,7 +114,7 @@ func (m *mapCore) watch(ctx context.Context, cfg WatchConfig, report func(c keyC
 		// The initial state is read page by page, and followed by the changes made to it in the meantime.
 		for more := true; more; more = w.reading {
 			if w.reading {
-				ok := withSortedIndex(ctx, m.host, &tablesOf(m).index, func() { w.readPage(m) })
+				ok := withSortedIndex(ctx, m.host, &tablesOf(m).index, whileFrozen, func() { w.readPage(m) })
 				if !ok {
 					return
 				}
@@ -153,8 +153,9 @@ type mapWatcher struct {
 	prefix string
 	hash   func(key string) uint32 // the seeded hash function of the map
 
-	// While the initial state is being read, only changes to keys before nextKey are recorded.
-	// Later keys get their current values when their page is read.
+	// While the initial state is being read, the existing keys from nextKey on get their current values when their
+	// page is read. A key that is created meanwhile is recorded as a change, and the pages skip it. Otherwise, a slow
+	// loop would never reach the last page of a map whose keys ascend.
 	reading bool
 	nextKey string
 	page    []mapItem // the last page read; owned by the loop
@@ -178,20 +179,27 @@ func (w *mapWatcher) Note(c Change) {
 	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) {
 		return
 	}
-	if w.reading && keyOf(u) >= w.nextKey {
-		return
-	}
 	hash := w.hash(keyOf(u))
-	next := keyChange{after: mapItem{c.New.keepStored(), u.Replica}}
-	if pos, p := w.pending.find(hash, func(p *keyChange) bool { return p.latest().keyString() == keyOf(u) }); p != nil {
+	var next keyChange
+	switch pos, p := w.findPending(hash, keyOf(u)); {
+	case p != nil:
 		next.before = p.before
 		w.pending.remove(pos)
-	} else if isLive(c.Old) {
+	case !isLive(c.Old):
+	case w.reading && keyOf(u) >= w.nextKey:
+		return
+	default:
 		next.before = c.Old.keepStored()
 	}
+	next.after = mapItem{c.New.keepStored(), u.Replica}
 	if next.before != nil || isLive(c.New) {
 		w.pending.push(hash, next)
 	}
+}
+
+// findPending returns the pending change of a key and its position, or nil.
+func (w *mapWatcher) findPending(hash uint32, key string) (pos uint32, _ *keyChange) {
+	return w.pending.find(hash, func(p *keyChange) bool { return p.latest().keyString() == key })
 }
 
 // Take implements [Watcher]. Its running time does not grow with the number of changes. While the

@@ -6,8 +6,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
-// An index is sorted by the readers that need its order, so that writes do not pay for it. Those
-// readers must exclude each other as well as writers, which the read lock does not do.
+// An index is sorted by the readers that need its order, so that writes do not pay for it. They hold only the read
+// lock, and take turns only while the index has unsorted keys.
 
 // These limits bound how long sorting blocks writers.
 const (
@@ -15,36 +15,84 @@ const (
 	maxLockedSort = 4096 // a larger backlog is sorted without the lock
 )
 
-// withSortedIndex brings the order of x up to date, and then calls f as whileFrozen does. It returns
-// false if the space is detached or ctx is done.
-func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], f func()) bool {
+// A readSection calls f while the model cannot change. It returns false instead if ctx is done or, for some
+// sections, if the space is detached.
+type readSection func(ctx context.Context, h Host, f func()) bool
+
+// withSortedIndex brings the order of x up to date, and then calls f in the given kind of section. It returns false
+// if a section does.
+func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], section readSection, f func()) bool {
 	// Each pass blocks writers only briefly. They may add keys between passes, so f must run in the same
 	// pass that finishes the sorting.
-	for first := true; ; first = false {
-		done := false
-		var backlog *index.Sorter[T, K]
-		ok := whileFrozen(ctx, h, func() {
-			if sorted := x.SortedLen(); first && x.ShownLen()-sorted > maxLockedSort+sorted {
-				backlog = x.NewSorter()
-				return
-			}
-			done = x.Sort(sortBatch)
-			if done {
-				f()
-			}
-		})
-		if !ok {
-			return false
+	var (
+		done    bool
+		backlog *index.Sorter[T, K]
+	)
+	isFirst := true
+	pass := func() {
+		if isFirst && hasLargeBacklog(x) {
+			backlog = x.NewSorter()
+			return
 		}
+		done = x.Sort(sortBatch)
 		if done {
-			return true
+			f()
+		}
+	}
+	for ; !done; isFirst = false {
+		if !withOrder(ctx, h, x, section, pass) {
+			return false
 		}
 		if backlog != nil {
 			backlog.Sort()
 			// The index tracks changes until the commit, and the next reader can use the result.
-			whileFrozen(context.WithoutCancel(ctx), h, backlog.Commit)
+			retry(context.Background(), h, whileLocked, backlog.Commit)
+			backlog = nil
 		}
 	}
+	return true
+}
+
+// withOrder calls f in the given kind of section, at a moment when f may use the order of x.
+func withOrder[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], section readSection, f func()) bool {
+	return retry(ctx, h, section, func() bool { return x.TryWithOrder(f) })
+}
+
+// quickAttempts is how often retry tries in a row. That takes about as long as another reader needs to sort a few keys.
+const quickAttempts = 128
+
+// retry calls try in the given kind of section until it succeeds. It returns false if a section does.
+func retry(ctx context.Context, h Host, section readSection, try func() bool) bool {
+	done := false
+	attempt := func() { done = try() }
+	for failures := 0; !done; failures++ {
+		if failures > 0 && failures%quickAttempts == 0 {
+			whileFrozen(ctx, h, func() {}) // a node makes this wait for the current readers
+		}
+		if !section(ctx, h, attempt) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasLargeBacklog reports whether x is best sorted from scratch. It must run in withOrder.
+func hasLargeBacklog[T any, K index.Keyer[T]](x *index.Index[T, K]) bool {
+	if x.IsSorted() || x.ShownLen() <= maxLockedSort {
+		return false
+	}
+	sorted := x.SortedLen()
+	return x.ShownLen()-sorted > maxLockedSort+sorted
+}
+
+// whileLocked calls f with the read lock held. It returns false if ctx is done.
+func whileLocked(ctx context.Context, h Host, f func()) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	defer h.RUnlock(h.RLock())
+	f()
+	return true
 }
 
 // whileFrozen calls f at a point where the model cannot change and every watch has received all

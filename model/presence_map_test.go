@@ -159,7 +159,8 @@ func TestPresenceMapSnapshotInSteps(t *testing.T) {
 		}
 		a.hear(b)
 		a.first = true
-		a.OnWatch = func() {
+		a.OnRead = func() {
+			a.OnRead = nil
 			a.report("b", model.Removed)
 			must(t, a.m.Tend(ctx))
 		}

@@ -110,6 +110,26 @@ func testReadCost(t *testing.T, typ keyedType, ttl time.Duration, sorted bool) {
 	check("read after a key has returned", live+1, all)
 }
 
+// An ordered read takes only the read lock, even if it has to sort. Starting a watch would exclude other readers.
+func TestOrderedReadsShareLock(t *testing.T) {
+	t.Parallel()
+	for name, open := range readCostTypes() {
+		typ := open()
+		h := testhost.Attach(typ.handle)
+		h.OnWatch = func() { t.Errorf("%s: a read started a watch", name) }
+		for i, key := range numberedElems(1500) {
+			_, err := typ.put(key, "", 0)
+			must(t, err)
+			if i < 1498 {
+				continue
+			}
+			if got := len(maps.Collect(typ.all)); got != i+1 {
+				t.Errorf("%s: got %d keys, want %d", name, got, i+1)
+			}
+		}
+	}
+}
+
 // The first ordered read sorts in bulk, although keys are deleted, expire, and are collected meanwhile.
 func TestBulkSortSurvivesChanges(t *testing.T) {
 	t.Parallel()
@@ -120,7 +140,7 @@ func TestBulkSortSurvivesChanges(t *testing.T) {
 		must(t, m.SetTTL(ctx, key, "x", time.Duration(1+i)*time.Second))
 	}
 	steps := 0
-	h.OnWatch = func() {
+	h.OnRead = func() {
 		steps++
 		h.Expire(1000*steps + 900)
 		must(t, m.Delete(ctx, keys[1000+steps]), m.Delete(ctx, keys[2000+steps]))

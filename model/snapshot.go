@@ -82,6 +82,10 @@ func (s *snapshot[T, K, S]) open() {
 	s.first = s.undo.end.Load()
 	s.size = s.index.Len()
 	s.shown = s.index.ShownLen()
+	s.recordExpiry()
+}
+
+func (s *snapshot[T, K, S]) recordExpiry() {
 	if s.expiry != nil {
 		s.expiredThrough = *s.expiry
 	}
@@ -101,10 +105,26 @@ func (s *snapshot[T, K, S]) close() {
 	}
 }
 
-// take opens s, reads the keys that start with prefix, and closes it. No lock may be held.
+// take returns the current states of the keys that start with prefix, sorted by key. No lock may be held.
 func (s *snapshot[T, K, S]) take(prefix string) []S {
-	s.lockAndOpen()
+	if found, done := s.readPageOrOpen(prefix); done {
+		return found
+	}
 	return s.readAndClose(context.Background(), prefix)
+}
+
+// readPageOrOpen returns the states for a prefix if they fit in one page of a large, sorted index. Readers then share
+// no counter, and writers record nothing. Otherwise it opens s.
+func (s *snapshot[T, K, S]) readPageOrOpen(prefix string) (found []S, done bool) {
+	defer s.host.RUnlock(s.host.RLock())
+	if prefix != "" && s.index.Len() > snapshotStep && s.index.IsSorted() {
+		s.recordExpiry()
+		if page, _, more := s.appendPage(nil, prefix, prefix, maxPageKeys); !more {
+			return page, true
+		}
+	}
+	s.open()
+	return nil, false
 }
 
 // readAndClose calls read, and then close.
@@ -120,33 +140,36 @@ func (s *snapshot[T, K, S]) read(ctx context.Context, prefix string) []S {
 	if prefix == "" {
 		found = make([]S, 0, s.shown)
 	}
-	if s.size > snapshotStep {
-		if sorted, ok := s.appendSorted(ctx, found, prefix); ok {
-			return s.restore(sorted, prefix)
-		} else if ctx.Err() != nil {
-			return nil
-		}
+	if s.size <= snapshotStep {
+		return s.restore(s.scan(found, prefix), prefix)
 	}
-	return s.restore(s.scan(found, prefix), prefix)
+	found, ok := s.appendSorted(ctx, found, prefix)
+	if !ok {
+		return nil
+	}
+	return s.restore(found, prefix)
 }
 
 // appendSorted appends the current states of the keys with prefix to found, using the order of the
-// index. It returns false if the space is detached or ctx is done.
+// index. It returns false if ctx is done.
 func (s *snapshot[T, K, S]) appendSorted(ctx context.Context, found []S, prefix string) (_ []S, ok bool) {
 	var page []S // separate from found, which is too large to grow under the lock
 	next, more := prefix, true
-	step := func() { page, next, more = s.appendPage(page[:0], prefix, next) }
+	step := func() { page, next, more = s.appendPage(page[:0], prefix, next, snapshotStep) }
 	// Keys that are added later are not part of the snapshot, so one sort is enough.
-	ok = withSortedIndex(ctx, s.host, s.index, step)
+	ok = withSortedIndex(ctx, s.host, s.index, whileLocked, step)
 	for found = append(found, page...); ok && more; found = append(found, page...) {
-		ok = whileFrozen(ctx, s.host, step)
+		ok = withOrder(ctx, s.host, s.index, whileLocked, func() {
+			s.index.Sort(sortBatch) // so that other readers need not wait for their turn
+			step()
+		})
 	}
 	return found, ok
 }
 
-// appendPage reads one step of the sorted keys that start with prefix, beginning at from, and
+// appendPage reads up to limit of the sorted keys that start with prefix, beginning at from, and
 // appends their states to page. It also returns the key to continue at, if there is one.
-func (s *snapshot[T, K, S]) appendPage(page []S, prefix, from string) (_ []S, next string, more bool) {
+func (s *snapshot[T, K, S]) appendPage(page []S, prefix, from string, limit int) (_ []S, next string, more bool) {
 	var keyer K
 	keys := 0
 	for item := range s.index.From(from) {
@@ -154,7 +177,7 @@ func (s *snapshot[T, K, S]) appendPage(page []S, prefix, from string) (_ []S, ne
 		if !strings.HasPrefix(key, prefix) {
 			break
 		}
-		if keys == snapshotStep {
+		if keys == limit {
 			return page, key, true
 		}
 		keys++
@@ -170,30 +193,21 @@ func (s *snapshot[T, K, S]) appendState(states []S, item *T) []S {
 	return states
 }
 
-// scan is like appendSorted, but examines every key, and sorts the result itself. It needs only the
-// read lock, so it suits a small index, and also works once the space is detached.
+// scan is like appendSorted, for a small index. It examines every key, and sorts the result itself.
 //
-// A delete moves the last item into the gap, so the scan goes backward. It may then find an item
-// twice, but misses none.
+// A delete moves the last item into the gap, so every item that was there when s was opened is below s.size.
 func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
 	var keyer K
-	for left := s.size; left > 0; {
-		if len(found) > snapshotStep { // too large to grow under the lock
-			found = slices.Grow(found, min(left, snapshotStep))
+	reader := s.host.RLock()
+	for pos := range uint32(min(s.size, s.index.Len())) {
+		if s.index.IsHidden(pos) {
+			continue
 		}
-		reader := s.host.RLock()
-		left = min(left, s.index.Len())
-		for end := max(0, left-snapshotStep); left > end; left-- {
-			pos := uint32(left - 1)
-			if s.index.IsHidden(pos) {
-				continue
-			}
-			if item := s.index.At(pos); strings.HasPrefix(keyer.Key(item), prefix) {
-				found = s.appendState(found, item)
-			}
+		if item := s.index.At(pos); strings.HasPrefix(keyer.Key(item), prefix) {
+			found = s.appendState(found, item)
 		}
-		s.host.RUnlock(reader)
 	}
+	s.host.RUnlock(reader)
 	return s.sortUnique(found)
 }
 

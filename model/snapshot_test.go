@@ -306,22 +306,11 @@ func TestPresenceOfManyNodes(t *testing.T) {
 	}
 }
 
-// betweenHolds is a model.StandingHost that calls a function before each step of a snapshot.
-type betweenHolds struct {
-	*standingHost
-	step func()
-}
-
-func (h *betweenHolds) Watch(ctx context.Context, w model.Watcher) func(func() bool) {
-	h.step()
-	return h.standingHost.Watch(ctx, w)
-}
-
 // All shows the nodes as they were at its start, although they come and go between its steps.
 func TestPresenceSnapshotInSteps(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
-	h := &betweenHolds{standingHost: &standingHost{memberHost: attachMember(new(model.Map[int]))}}
+	h := &standingHost{memberHost: attachMember(new(model.Map[int]))}
 	h.Model = &m
 	must(t, m.Bind(h))
 	nodes, want := numberedElems(3000), map[string]string{}
@@ -330,7 +319,7 @@ func TestPresenceSnapshotInSteps(t *testing.T) {
 		want[node] = "old"
 	}
 	steps := 0
-	h.step = func() {
+	h.OnRead = func() {
 		steps++
 		gone, changed := nodes[len(nodes)-steps], nodes[len(nodes)/2+steps]
 		h.standing[gone] = model.Absent

@@ -91,14 +91,14 @@ func TestMapPrefixCost(t *testing.T) {
 		must(t, m.Set(ctx, fmt.Sprintf("%05d", i), "v"))
 	}
 	steps := 0
-	h.OnWatch = func() { steps++ }
+	h.OnRead = func() { steps++ }
 	for range 2 {
 		steps = 0
 		if got := maps.Collect(m.Prefix("0123")); len(got) != 10 {
 			t.Fatalf("Prefix gives %v, want 10 keys", got)
 		}
 	}
-	if steps > 1 {
+	if steps != 1 {
 		t.Errorf("Prefix took %d steps, want 1", steps)
 	}
 }

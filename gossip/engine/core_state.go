@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -74,6 +75,7 @@ type state struct {
 	recentWrites  writeCache
 
 	discardingDead *model.Update // set during discardDead
+	expiredNotice  model.Update  // reused by prepareForExpired
 
 	collectable deadQueues
 	expiries    collect.Queue[source] // updates with a TTL, by expiry time
@@ -144,11 +146,15 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		r.noteHole(u.Version)
 		return
 	}
+	isOverdue := u.Expires != 0 && st.arrivesExpired(r, s, u)
 	if s.model != nil {
 		st.finishExpiry(s, out)
 		if st.isShadowed(s, u) {
 			r.noteHole(u.Version)
 			return
+		}
+		if isOverdue {
+			st.prepareForExpired(s, u, out)
 		}
 		effect := s.retainer.apply(&o)
 		if effect.Redundant {
@@ -159,7 +165,11 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		for _, d := range effect.Superseded {
 			st.dropSuperseded(s, d, r, u)
 		}
-		s.emitChange(u, effect.Superseded, out)
+		shown := u
+		if isOverdue {
+			shown = nil
+		}
+		s.emitChange(shown, effect.Superseded, out)
 	} else if s.filling != nil && st.isShadowed(s, u) {
 		r.noteHole(u.Version)
 		return
@@ -178,6 +188,9 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		return
 	}
 	st.enqueue(r, u)
+	if isOverdue {
+		st.expireThrough(u.Expires, math.MaxInt, nil) // only u is left to expire, and no watch has seen it
+	}
 }
 
 // dropSuperseded removes u from the log, because by, an update of author, has superseded it.

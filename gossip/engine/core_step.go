@@ -46,7 +46,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	if !isCurrent {
 		return out, nil
 	}
-	if e.awaitsExpiry(m) {
+	if e.awaitsExpiry(now, m) {
 		return out, ErrExpiring
 	}
 
@@ -92,7 +92,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 
 	// Act on the new updates. A write that is in doubt is not acknowledged, so the answers come after
 	// doubts have been inherited, and after advanceAccounted has resolved those that it can.
-	e.state.expireDue(now, &out) // some updates had expired before they arrived
+	e.state.expireDue(now, &out) // reissued updates may have expired
 	e.answerAckRequests(now, &out)
 	if e.state.changes-before != e.broadcast.announced-announced && e.catchup.exchange == nil {
 		e.announce(now) // peers may lack the new updates

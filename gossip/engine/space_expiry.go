@@ -113,7 +113,7 @@ func (st *state) expireThrough(at clock.Timestamp, limit int, out *Output) (cut 
 	return 0
 }
 
-// expire expires u, the update that item refers to.
+// expire expires u, the update that item refers to. If out is nil, it reports no change.
 func (st *state) expire(item collect.Item[source], u *model.Update, out *Output) {
 	s := st.spaces[u.Space]
 	if s.expirer == nil || u.Expires != item.Time || u.IsTombstone() {
@@ -128,7 +128,32 @@ func (st *state) expire(item collect.Item[source], u *model.Update, out *Output)
 	st.time.hlc.Observe(item.Time)
 	st.time.lastExpiry = item.Time
 	s.expirer.Expire(u)
-	out.Changed = append(out.Changed, model.Change{Old: u})
+	if out != nil {
+		out.Changed = append(out.Changed, model.Change{Old: u})
+	}
+}
+
+// arrivesExpired reports whether u, an update of r with an expiry time, is already due, although the model of s would
+// show it. Such an update must replace older values without ever being visible.
+func (st *state) arrivesExpired(r *replica, s *space, u *model.Update) bool {
+	if s.expirer == nil || r.id == st.self || s.isDead(u) {
+		return false
+	}
+	at, ok := st.time.expiryTime(st.time.lastRead)
+	return ok && u.Expires <= at
+}
+
+// prepareForExpired must be called just before the model of s applies u, which arrives expired. Models expire updates
+// in order, so it first expires those that come before u; see [Engine.awaitsExpiry].
+//
+// A model.Map has readers that take no lock, and must hide u from the start. It learns of that from an update
+// without a version. Prepare is only a hint, so a model that embeds a Map is not misled.
+func (st *state) prepareForExpired(s *space, u *model.Update, out *Output) {
+	st.expireThrough(u.Expires, math.MaxInt, out)
+	if s.preparer != nil && s.modelType == "map" {
+		st.expiredNotice = model.Update{Space: u.Space, Expires: u.Expires}
+		s.preparer.Prepare(&st.expiredNotice)
+	}
 }
 
 // markSplit records which spaces are in the middle of a split group. The argument cut is the result of
@@ -153,11 +178,25 @@ func (st *state) finishExpiry(s *space, out *Output) {
 	}
 }
 
-// awaitsExpiry reports whether a message may change a model that is in the middle of a split group.
-func (e *Engine) awaitsExpiry(m *Message) bool {
-	return e.AnyExpiring() && (m.Kind == Repair || slices.ContainsFunc(m.Batches, func(b Batch) bool {
-		return slices.ContainsFunc(b.Updates, func(u *model.Update) bool { return e.Expiring(u.Space) })
-	}))
+// awaitsExpiry reports whether a message has to wait for more calls of expireDue. That is so if it may change a model
+// that is in the middle of a split group, or has an expired update that would make all earlier ones expire at once.
+func (e *Engine) awaitsExpiry(now time.Time, m *Message) bool {
+	if !e.cfg.SplitExpiry {
+		return false
+	}
+	at, ok := e.time.expiryTime(now)
+	isBehind := ok && e.state.expiries.Len() > 0 && e.state.expiries.First().Time <= at
+	if !isBehind && !e.AnyExpiring() {
+		return false
+	}
+	mustWait := func(u *model.Update) bool {
+		comesLater := isBehind && u.Expires >= e.state.expiries.First().Time && u.Expires <= at
+		return comesLater || e.Expiring(u.Space)
+	}
+	if m.Kind == Repair {
+		return e.AnyExpiring() || slices.ContainsFunc(m.Repair.Updates, mustWait)
+	}
+	return slices.ContainsFunc(m.Batches, func(b Batch) bool { return slices.ContainsFunc(b.Updates, mustWait) })
 }
 
 // nextExpiry returns when expireDue next has work to do, if that time is known.

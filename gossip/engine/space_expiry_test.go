@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -83,8 +84,8 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 	}
 	second := clock.Replica{Node: "second", Epoch: 1}
 	out := inject(t, w, n, message(engine.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
-	if got := changes(out); got != "+k +l -k " { // watchers receive these together
-		t.Errorf("an expired and an unexpired update: got changes %q, want +k +l -k", got)
+	if got := changes(out); got != "+l " {
+		t.Errorf("an expired and an unexpired update: got changes %q, want +l", got)
 	}
 	out = inject(t, w, n, message(engine.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
 	if got := changes(out); got != "" {
@@ -274,5 +275,37 @@ func TestManyExpireTogether(t *testing.T) {
 	}
 	if err := n.e.Check(); err != nil {
 		t.Error(err)
+	}
+}
+
+// An update that arrives expired makes all earlier ones expire first. If those are many, the message waits for them, so
+// that no call does all the work.
+func TestExpiredArrivalWaitsForBacklog(t *testing.T) {
+	t.Parallel()
+	const many = 3000
+	w := newWorld(t, 1, 1, engine.Config{SplitExpiry: true})
+	n, now := w.nodes[0], clock.TimestampOf(w.now)
+	var all []*model.Update
+	for v := range clock.Version(many + 1) {
+		u := updateOf(writer, v+1, fmt.Sprint(v))
+		u.Time = now
+		u.Expires = now.Add(time.Second + time.Duration(v)*time.Millisecond)
+		all = append(all, u)
+	}
+	inject(t, w, n, message(engine.Push, 1, batch(writer, all[:many]...)))
+	late := message(engine.Push, 2, batch(writer, all[many]))
+	late.To = n.e.Self().Epoch
+	late.MaxUpdate = 1 << 20
+	expired := 0
+	for err := engine.ErrExpiring; errors.Is(err, engine.ErrExpiring); {
+		var out engine.Output
+		out, err = n.e.Step(w.now.Add(time.Minute), late)
+		if len(out.Changed) == 0 || len(out.Changed) > many/2 {
+			t.Fatalf("a step expired %d of %d updates and returned %v, want a small part", len(out.Changed), many, err)
+		}
+		expired += len(out.Changed)
+	}
+	if got := n.e.Vector().Version(writer); got != many+1 || expired != many {
+		t.Errorf("got version %d after %d changes, want %d after %d", got, expired, many+1, many)
 	}
 }

@@ -21,9 +21,8 @@ type Keyer[T any] interface {
 // Index is an extendible hash table with at most one item per key. An item's key must not change. The
 // index stores no keys of its own, so an entry takes about 20 bytes. The zero value is empty.
 //
-// Get, Find, At, and Prefetch may run concurrently with one writer. An item that they return was in
-// the index at some point during the call. But they can miss an item that is being moved, so a
-// caller that needs to be sure of a miss must retry with writers excluded.
+// Get, Find, At, and Prefetch may run concurrently with one writer. The result of Get, whether it is an item
+// or nil, was right at some point during the call.
 //
 // The hash table holds positions in an array instead of pointers. The garbage collector scans that
 // array sequentially, and finds items that were allocated together next to each other. Pointers in
@@ -34,6 +33,10 @@ type Index[T any, K Keyer[T]] struct {
 	items    array[T]
 	order    *order       // allocated on demand; see sorted
 	hidden   *positionSet // allocated on demand; see SetHidden
+
+	moves     atomic.Uint32 // counts the items that Delete has moved; see findHash
+	isSorted  atomic.Bool   // see IsSorted
+	isClaimed atomic.Bool   // one reader is using the order; see TryWithOrder
 }
 
 // directory maps the top bits of a hash to a segment. Its length is a power of two, and adjacent
@@ -96,10 +99,25 @@ func (x *Index[T, K]) key(item *T) string {
 	return k.Key(item)
 }
 
+// findHash finds a key with hash h.
+//
+// A concurrent Delete can move an item after probe has read its position. That position then has another item, or
+// none. Delete counts the move before it frees the position, so a miss is true if the count has not changed.
 func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
+	pos, item, inDoubt := x.probe(h, key)
+	for inDoubt {
+		moves := x.moves.Load()
+		pos, item, inDoubt = x.probe(h, key)
+		inDoubt = inDoubt && x.moves.Load() != moves
+	}
+	return pos, item
+}
+
+// probe searches the table once. A miss is in doubt if an entry had the right hash, but not the right item.
+func (x *Index[T, K]) probe(h uint32, key string) (pos uint32, item *T, inDoubt bool) {
 	dir := x.segments.Load()
 	if dir == nil {
-		return 0, nil
+		return 0, nil, false
 	}
 	s := dir.at(h)
 	i := s.home(h)
@@ -108,15 +126,16 @@ func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
 		for found := g.matches(h); found != 0; found &= found - 1 {
 			e := atomic.LoadUint64(&g.entries[bits.TrailingZeros(found)])
 			if item := x.items.at(uint32(e)); item != nil && x.key(item) == key {
-				return uint32(e), item
+				return uint32(e), item, false
 			}
+			inDoubt = true
 		}
 		if atomic.LoadUint32(&g.overflow) == 0 {
 			break
 		}
 		i = s.next(i)
 	}
-	return 0, nil
+	return 0, nil, inDoubt
 }
 
 // Prefetch starts loading the cache lines that a lookup of key reads first, so that the cache misses
@@ -156,6 +175,7 @@ func (x *Index[T, K]) addHash(h uint32, item *T) (pos uint32) {
 		if s.count < capacity(len(s.groups)) {
 			pos = x.items.push(item)
 			s.add(entry(h, pos))
+			x.enterOrder(pos)
 			if x.order != nil && x.order.catchingUp {
 				x.Sort(1)
 			}
@@ -187,6 +207,7 @@ func (x *Index[T, K]) Delete(key string) {
 		x.enterOrder(pos)
 		lastHash := x.hasher.hash(x.key(item))
 		dir.at(lastHash).replace(entry(lastHash, last), entry(lastHash, pos))
+		x.moves.Add(1)
 	}
 	x.items.pop()
 	x.hidden.truncate(last)

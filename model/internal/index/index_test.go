@@ -375,3 +375,38 @@ func TestSplitShortensProbes(t *testing.T) {
 		}
 	}
 }
+
+// A concurrent reader never misses an item that stays in the index, although deletes keep moving it.
+func TestIndexReadsDuringMoves(t *testing.T) {
+	t.Parallel()
+	const fillers, rounds = 200, 300
+	type target struct{ key string }
+	var (
+		x       = testIndex{hasher: newHasher(1)}
+		current atomic.Pointer[target] // in the index for as long as it is here
+		stop    atomic.Bool
+		reader  sync.WaitGroup
+	)
+	reader.Go(func() {
+		for !stop.Load() {
+			if want := current.Load(); want != nil && x.Get(want.key) == nil && current.Load() == want {
+				t.Errorf("Get(%q) = nil, although the key is in the index", want.key)
+				return
+			}
+		}
+	})
+	for range rounds {
+		for i := range fillers {
+			x.Add(&item{Key: fmt.Append(nil, i)})
+		}
+		x.Add(&item{Key: []byte("moved")})
+		current.Store(&target{"moved"})
+		for i := fillers - 1; i >= 0; i-- { // each delete moves the last item down by one
+			x.Delete(fmt.Sprint(i))
+		}
+		current.Store(nil)
+		x.Delete("moved")
+	}
+	stop.Store(true)
+	reader.Wait()
+}

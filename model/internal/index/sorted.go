@@ -9,6 +9,9 @@ import (
 // order lists the positions of the first count items of an Index, except the hidden ones, sorted by key.
 // It takes a little over 4 bytes per item. New items are left out until a reader calls Sort, so an index
 // that is never read in order does not pay for it.
+//
+// The methods that use the order must not run concurrently with a writer. Concurrent readers call them
+// through [Index.TryWithOrder].
 type order struct {
 	blocks [][]uint32 // none is empty
 	len    int        // number of positions in blocks
@@ -59,12 +62,36 @@ func (x *Index[T, K]) SetHidden(pos uint32, hidden bool) {
 	x.enterOrder(pos)
 }
 
-// SortedLen returns the number of shown items that have been sorted. Like the other methods that use the
-// order, it counts as a write to the index.
+// IsSorted reports whether all shown items are sorted. If so, only a writer can change the order.
+func (x *Index[T, K]) IsSorted() bool { return x.isSorted.Load() }
+
+// TryWithOrder calls f, which may use the order, and reports whether it did. If the index is sorted, any number of calls
+// run at once. Otherwise f might change the order, so only one call succeeds at a time. It never waits.
+func (x *Index[T, K]) TryWithOrder(f func()) bool {
+	if x.IsSorted() {
+		f()
+		return true
+	}
+	return x.tryAlone(f)
+}
+
+func (x *Index[T, K]) tryAlone(f func()) bool {
+	if x.isClaimed.Load() || !x.isClaimed.CompareAndSwap(false, true) {
+		return false
+	}
+	defer x.isClaimed.Store(false)
+	f()
+	return true
+}
+
+// SortedLen returns the number of shown items that have been sorted.
 func (x *Index[T, K]) SortedLen() int { return x.sorted().len }
 
 // Sort sorts at most n more of the shown items, and reports whether all are sorted.
 func (x *Index[T, K]) Sort(n int) bool {
+	if x.IsSorted() {
+		return true
+	}
 	o := x.sorted()
 	for ; n > 0 && o.len < x.ShownLen(); n-- {
 		pos := x.hidden.skip(uint32(o.count))
@@ -77,10 +104,12 @@ func (x *Index[T, K]) Sort(n int) bool {
 		x.insertSorted(pos)
 	}
 	o.catchingUp = o.len < x.ShownLen()
-	if !o.catchingUp {
-		o.pending = nil
+	if o.catchingUp {
+		return false
 	}
-	return !o.catchingUp
+	o.pending = nil
+	x.isSorted.Store(true) // last, because other readers may then use the order
+	return true
 }
 
 // From iterates in order over the sorted items whose keys are at least key.
@@ -160,10 +189,14 @@ func (x *Index[T, K]) leaveOrder(pos uint32) {
 	o.pending.set(pos, false)
 }
 
-// enterOrder puts pos back after leaveOrder, if it now belongs in the order.
+// enterOrder puts a new or changed position into the order, or leaves that to Sort.
 func (x *Index[T, K]) enterOrder(pos uint32) {
-	if x.order != nil && x.order.covers(pos) && !x.IsHidden(pos) {
+	switch {
+	case x.order == nil || x.IsHidden(pos):
+	case x.order.covers(pos):
 		x.insertSorted(pos)
+	case x.IsSorted():
+		x.isSorted.Store(false)
 	}
 }
 

@@ -56,7 +56,10 @@ func sortIntoBlocks(keys []keyedPosition) (blocks [][]uint32) {
 }
 
 // Commit gives the index the result of Sort, unless another Sorter or [Index.Sort] has finished first.
-func (s *Sorter[T, K]) Commit() {
+// Like [Index.TryWithOrder], it does nothing and returns false if another reader is in the way.
+func (s *Sorter[T, K]) Commit() bool { return s.index.tryAlone(s.commit) }
+
+func (s *Sorter[T, K]) commit() {
 	x := s.index
 	old := x.order
 	if old.changed != s.changed {
@@ -64,7 +67,7 @@ func (s *Sorter[T, K]) Commit() {
 	}
 	old.changed = nil
 	count := min(s.count, x.Len())
-	if old.count >= count {
+	if old.count >= count || x.IsSorted() {
 		return
 	}
 	x.order = &order{count: count, pending: new(positionSet)}

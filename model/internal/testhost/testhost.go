@@ -28,6 +28,7 @@ type Host struct {
 	Waits      bool  // the wait argument of the last Write
 	Watches    []model.Watcher
 	OnWatch    func() // if not nil, called after a watch has started
+	OnRead     func() // if not nil, called after a reader has released the lock
 }
 
 // New returns a host for m that writes as replica a/1. It does not bind m.
@@ -50,9 +51,19 @@ func (h *Host) Next() clock.Version { return h.Version + 1 }
 // Self implements model.SelfHost.
 func (h *Host) Self() clock.Replica { return h.Replica }
 
-// RLock and RUnlock implement model.Host.
-func (h *Host) RLock() int  { h.Mu.RLock(); return 0 }
-func (h *Host) RUnlock(int) { h.Mu.RUnlock() }
+// RLock implements model.Host.
+func (h *Host) RLock() int {
+	h.Mu.RLock()
+	return 0
+}
+
+// RUnlock implements model.Host.
+func (h *Host) RUnlock(int) {
+	h.Mu.RUnlock()
+	if h.OnRead != nil {
+		h.OnRead()
+	}
+}
 
 // Write implements model.Host.
 func (h *Host) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
