@@ -79,6 +79,11 @@ func (q *Queue) Log(level slog.Level, msg string, args ...any) {
 // cannot flood the log. The next line of that kind reports how many were omitted. Kinds are never
 // forgotten, so they must come from a small set.
 func (q *Queue) Limited(kind string, level slog.Level, msg string, args ...any) {
+	q.Every(minInterval, kind, level, msg, args...)
+}
+
+// Every is like Limited, with the given time between two lines.
+func (q *Queue) Every(interval time.Duration, kind string, level slog.Level, msg string, args ...any) {
 	if q == nil {
 		return
 	}
@@ -100,7 +105,7 @@ func (q *Queue) Limited(kind string, level slog.Level, msg string, args ...any) 
 	if k.omitted > 0 {
 		args = append(args, "omitted", k.omitted)
 	}
-	*k = limiter{next: now.Add(minInterval)}
+	*k = limiter{next: now.Add(interval)}
 	q.log(now, level, msg, args)
 }
 

@@ -256,9 +256,11 @@ func TestUndecodable(t *testing.T) {
 		if n := fixture.Scrape(t, registry)[`scuttlebutt_undecodable_total{node="b"}`]; n != 1 {
 			t.Errorf("scuttlebutt_undecodable_total = %v, want 1", n)
 		}
+		time.Sleep(30 * time.Second)
+		number.Get("k")
 		b.Close() // flushes the log
-		if l := log.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "author=a") {
-			t.Errorf("want one line that names the space and the writer, got:\n%s", l)
+		if l := log.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed key=k author=a") {
+			t.Errorf("want one line that names the space, the key, and the writer, got:\n%s", l)
 		}
 	})
 }
