@@ -1,6 +1,7 @@
 // Command bench measures the library, both in the simulator and on real sockets.
 //
 //	go run ./bench latency -throughput   # your own workload; -h lists the flags that describe it
+//	go run ./bench reads                 # reads of a Map, compared with sync.Map
 //	go run ./bench paper                 # the paper's experiments, in the simulator
 //	go run ./bench paper -quick          # a small version, without figures
 //	go run ./bench versus                # the working tree, compared with every release
@@ -38,6 +39,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/groups"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/holds"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/paper"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/reads"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/text"
@@ -50,6 +52,7 @@ import (
 var commands = []cli.Command{
 	{Name: "latency", Summary: "write latency and throughput of your own workload, or compared with memberlist", Run: compare.Latency.Run},
 	{Name: "maxrate", Summary: "highest write throughput, at saturation or under a latency limit", Run: compare.MaxRate.Run},
+	{Name: "reads", Summary: "time to read a Map, alone and beside writers, compared with sync.Map", Run: reads.Run},
 	{Name: "paper", Summary: "the paper's experiments in the simulator, compared with the published results", Run: paper.Run},
 	{Name: "versus", Summary: "the main benchmarks of the working tree, compared with earlier releases", Run: versus.Run},
 	{Name: "throttle", Summary: "flow control on real sockets, with every node writing as fast as allowed", Run: throttle.Run},

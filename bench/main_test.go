@@ -57,6 +57,7 @@ func TestUsageErrors(t *testing.T) {
 		{"groups", "-settle", "-1s"}, {"groups", "-mb", "0"}, {"groups", "-mb", "NaN"},
 		{"blobs", "more"}, {"blobs", "-mib", "0"}, {"blobs", "-mib", "65537"}, {"blobs", "-runs", "0"}, {"blobs", "-duration", "0s"},
 		{"blobs", "-dir", file}, {"blobs", "-cpuprofile", filepath.Join(file, "below")},
+		{"reads", "more"}, {"reads", "-n", "9"}, {"reads", "-readers", "1"}, {"reads", "-runs", "0"}, {"reads", "-duration", "0s"},
 		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
 		{"text"}, {"text", file}, {"text", "-trace", file}, {"text", "-trace", filepath.Join(file, "below")},
 		{"wan", "more"}, {"wan", "-cases", ""}, {"wan", "-cases", "far,near"}, {"wan", "-nodes", "5"}, {"wan", "-duration", "0s"},
