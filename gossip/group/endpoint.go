@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/listing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -23,6 +24,7 @@ type endpoint struct {
 	admit        func(node string) bool
 	linksChanged chan struct{} // capacity 1
 	received     atomic.Uint64 // bytes
+	list         listing.Cache // reset under mu
 
 	mu           sync.Mutex // taken before carrier.mu
 	arrived      sync.Cond  // signals a packet, or the close
@@ -59,6 +61,7 @@ func (e *endpoint) setMembers(members []transport.Member, runs map[string]uint64
 	defer e.mu.Unlock()
 	e.awaitsHolder = awaitsHolder
 	if !slices.Equal(members, e.members) {
+		e.list.Reset()
 		close(e.changed)
 		e.members, e.changed = members, make(chan struct{})
 	}
@@ -76,9 +79,7 @@ func (e *endpoint) hasLivePeer() bool {
 }
 
 func (e *endpoint) Members() ([]transport.Member, <-chan struct{}) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return slices.Clone(e.members), e.changed
+	return e.list.Get(&e.mu, func() ([]transport.Member, <-chan struct{}) { return e.members, e.changed })
 }
 
 func (e *endpoint) AwaitsHolder() bool {

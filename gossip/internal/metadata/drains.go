@@ -49,8 +49,8 @@ func (t *Table) Profile(m transport.Member) Profile {
 }
 
 func (t *Table) hasDrainNotice(m transport.Member) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	n, ok := t.drains[m.Name]
 	if !ok || !m.Live() {
 		return false

@@ -42,7 +42,7 @@ type Table struct {
 	key      []byte                                     // the key of the values that this process writes
 	keep     func(u *model.Update, discarded bool) bool // see handle.OnLoss; may be nil
 
-	mu     sync.Mutex               // taken after the node's locks
+	mu     sync.RWMutex             // taken after the node's locks
 	values map[string]*model.Update // by node: the update that the Presence retains, unless it is a withdrawal
 	kept   map[string]bool          // the nodes whose entries in values stay although the Presence no longer retains them
 	drains map[string]DrainNotice   // by node; only the table of profiles has any
@@ -76,9 +76,9 @@ func (t *Table) Get(m transport.Member) []byte {
 	if !m.Live() {
 		return nil
 	}
-	t.mu.Lock()
+	t.mu.RLock()
 	own, u := t.own, t.values[m.Name]
-	t.mu.Unlock()
+	t.mu.RUnlock()
 	switch {
 	case m.Self:
 		return bytes.Clone(own)

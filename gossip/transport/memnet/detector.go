@@ -115,6 +115,7 @@ func (e *Endpoint) forget(name string) {
 
 // notifyMembers signals that e's member list has changed. The caller holds e.net.mu.
 func (e *Endpoint) notifyMembers() {
+	e.list.Reset()
 	close(e.changed)
 	e.changed = make(chan struct{})
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/listing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -28,6 +29,7 @@ type Endpoint struct {
 
 	queue    chan transport.Packet // written and closed under net.mu
 	handlers sync.WaitGroup        // the goroutines that run handleCall
+	list     listing.Cache         // reset under net.mu
 
 	// The rest is guarded by net.mu.
 	zone         string
@@ -95,8 +97,11 @@ func (e *Endpoint) Receive() <-chan transport.Packet { return e.queue }
 // Members returns the nodes that this endpoint knows, sorted by name, and a channel that is closed
 // when the list next changes. After Close, the list is empty and never changes.
 func (e *Endpoint) Members() ([]transport.Member, <-chan struct{}) {
-	e.net.mu.Lock()
-	defer e.net.mu.Unlock()
+	return e.list.Get(&e.net.mu, e.listMembers)
+}
+
+// listMembers implements Members. The caller holds e.net.mu.
+func (e *Endpoint) listMembers() ([]transport.Member, <-chan struct{}) {
 	if e.closed {
 		return nil, e.changed
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/listing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
@@ -51,8 +52,8 @@ type Roster struct {
 	earlier  int                      // alive or suspect peers that run release 0.4 or earlier
 	trackers []*tracker               // those that have been read and not stopped
 	shared   tracker                  // used by Changes
-	list     []transport.Member       // sorted cache; nil after a change
-	changed  chan struct{}            // closed at the next change
+	list     listing.Cache
+	changed  chan struct{} // closed at the next change
 	closed   bool
 }
 
@@ -287,13 +288,11 @@ func (r *Roster) Sweep(now time.Time) {
 
 // Members returns all members, sorted by name, and a channel that is closed at the next change.
 func (r *Roster) Members() ([]transport.Member, <-chan struct{}) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.list == nil {
-		r.list = r.all()
-		slices.SortFunc(r.list, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
-	}
-	return slices.Clone(r.list), r.changed
+	return r.list.Get(&r.mu, func() ([]transport.Member, <-chan struct{}) {
+		all := r.all()
+		slices.SortFunc(all, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
+		return all, r.changed
+	})
 }
 
 // all returns the members in no particular order. The caller holds r.mu.
@@ -451,7 +450,7 @@ func (r *Roster) Close() {
 
 // notify announces a change. The caller holds r.mu.
 func (r *Roster) notify() {
-	r.list = nil
+	r.list.Reset()
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
