@@ -65,7 +65,7 @@ func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batc
 // That is its writer, unless it was handed off, or was reissued by a node without a model.
 func (c *checker) checkWrite(n *Node, r *record) {
 	isOwn := r.Replica == n.engine.Self() && !n.observed.vector.Covers(r.Dot)
-	o := c.original(r)
+	o := c.original(n, r)
 	keepsTimeInNewEpoch := o != nil && r.Replica.Epoch != n.observed.epoch && r.Time <= o.Time
 	r.isReissue = o != nil && (!c.sim.writing || keepsTimeInNewEpoch)
 	if r.isReissue {
@@ -81,10 +81,12 @@ func (c *checker) checkWrite(n *Node, r *record) {
 	c.checkTime(n, r, r.isReissue)
 }
 
-// original returns the update that r may reissue, or nil: the one with the same timestamp, or else the
-// most recently written one with the same content. Timestamps don't tell which that is, because an
-// earlier incarnation's clock may have been ahead.
-func (c *checker) original(r *record) (found *record) {
+// original returns the update that r, first seen on n, may reissue, or nil. That is the one with the same timestamp, or else
+// the most recently written one with the same content. Timestamps don't tell which that is, because an earlier
+// incarnation's clock may have been ahead. A write of the incarnation that n has just ended is more recent than any other,
+// even if the checker sees the handoff of a replaced process later.
+func (c *checker) original(n *Node, r *record) (found *record) {
+	ended := clock.Replica{Node: n.name, Epoch: n.observed.epoch}
 	for _, o := range c.history.writesTo(r) {
 		if !r.isCopyOf(o) {
 			continue
@@ -92,7 +94,9 @@ func (c *checker) original(r *record) (found *record) {
 		if o.Time == r.Time {
 			return o
 		}
-		found = o
+		if found == nil || found.Replica != ended || o.Replica == ended {
+			found = o
+		}
 	}
 	return found
 }

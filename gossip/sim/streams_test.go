@@ -181,7 +181,7 @@ func TestClustersFollow(t *testing.T) {
 		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
 			t.Parallel()
 			for seed := *firstSeed; seed < *firstSeed+int64(*followSeeds); seed++ {
-				if err := followAndPause(seed, sizes); err != nil {
+				if err := followAndPause(seed, sizes, true); err != nil {
 					t.Errorf("%v\n%s", err, replayCommand(t.Name(), "follow-seeds", seed))
 				}
 			}
@@ -195,7 +195,7 @@ func TestClustersFollow(t *testing.T) {
 func TestFollowerRestarts(t *testing.T) {
 	t.Parallel()
 	for seed, sizes := range map[int64][]int{265: {1, 3}, 558: {1, 3}, 609: {2, 2}} {
-		if err := followAndPause(seed, sizes); err != nil {
+		if err := followAndPause(seed, sizes, false); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 	}
@@ -261,13 +261,18 @@ func TestFollowerKeepsUpstreamReplicas(t *testing.T) {
 	}
 }
 
-func followAndPause(seed int64, sizes []int) error {
+func followAndPause(seed int64, sizes []int, anchored bool) error {
 	s, err := clusters(seed, sizes)
 	if err != nil {
 		return err
 	}
 	m := streamRun{Sim: s, rng: rand.New(rand.NewSource(seed))}
 	upstreams, followers := s.Nodes()[:sizes[0]], s.Nodes()[sizes[0]:]
+	if anchored {
+		if err := anchor(s, upstreams[0], followers[0]); err != nil {
+			return err
+		}
+	}
 	for range 4 {
 		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
 			return fmt.Errorf("while disconnected: %w", err)
@@ -300,6 +305,20 @@ func followAndPause(seed int64, sizes []int) error {
 		}
 	}
 	return s.Check()
+}
+
+// anchor gives a follower a key of its upstream that is never changed. A follower that shares no replica with its
+// upstream can prune one and finish the resulting resync in a single event, which I17 takes for a missing resync.
+func anchor(s *sim.Sim, upstream, follower *sim.Node) error {
+	follower.Follow(upstream, true)
+	defer follower.Follow(upstream, false)
+	if err := s.Until(settleTimeout, "the upstream may write", admitted(upstream)); err != nil {
+		return err
+	}
+	if err := s.Write(upstream, "s", model.Draft{Key: []byte("anchor"), Value: []byte("value")}); err != nil {
+		return err
+	}
+	return s.Until(settleTimeout, "the follower has the key", func() bool { return covers(follower, upstream) })
 }
 
 // agree reports whether the nodes are clean and have equal vectors and state hashes.
