@@ -30,6 +30,9 @@ type mapCursor struct {
 	next   string // the key at which the next page starts
 	done   bool
 	page   []*Stored
+
+	skip       func(key string) bool // if not nil, selects keys to leave out
+	maxSkipped int                   // for each page
 }
 
 // advance reads the next page into c, and reports whether there was one.
@@ -47,14 +50,18 @@ func (m *mapCore) advance(c *mapCursor) bool {
 // readPage reads the next page into c. It must run in withSortedIndex.
 func (m *mapCore) readPage(c *mapCursor) {
 	c.page = c.page[:0]
-	keys, bytes := 0, 0
+	keys, bytes, skipped := 0, 0, 0
 	for u := range tablesOf(m).index.From(c.next) {
 		if !strings.HasPrefix(u.keyString(), c.prefix) {
 			break
 		}
-		if keys == maxPageKeys || bytes >= maxPageBytes {
+		if keys == maxPageKeys || bytes >= maxPageBytes || skipped > c.maxSkipped {
 			c.next = strings.Clone(u.keyString())
 			return
+		}
+		if c.skip != nil && c.skip(u.keyString()) {
+			skipped++
+			continue
 		}
 		keys++
 		if m.isVisible(u) {
@@ -69,12 +76,16 @@ func (m *mapCore) readPage(c *mapCursor) {
 // readPage reads the next page of the initial state. It must run in whileFrozen, with the index sorted. With the last
 // page, w also takes the changes to earlier pages, so that together they add up to the current state.
 func (w *mapWatcher) readPage(m *mapCore) {
-	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: make([]*Stored, 0, maxPageKeys)}
+	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: make([]*Stored, 0, maxPageKeys), skip: w.isPending, maxSkipped: maxPageKeys}
+	// After a page with only new keys, the loop has done no work. Skipping more keys than were created in that
+	// short time ensures that the pages overtake any writer.
+	if w.onlySkipped {
+		c.maxSkipped += 2 * w.createdAhead
+	}
 	m.readPage(&c)
+	w.onlySkipped = len(c.page) == 0
+	w.createdAhead = 0
 	for _, s := range c.page {
-		if _, isNew := w.findPending(w.hash(s.keyString()), s.keyString()); isNew != nil {
-			continue
-		}
 		writer, _ := tablesOf(m).origins.writerOf(s)
 		w.page = append(w.page, mapItem{s, writer})
 	}

@@ -160,6 +160,9 @@ type mapWatcher struct {
 	nextKey string
 	page    []mapItem // the last page read; owned by the loop
 
+	createdAhead int  // the keys from nextKey on that were created since the last page
+	onlySkipped  bool // the last page had no other keys
+
 	// The pending changes are in the order of each key's latest change.
 	pending keyedQueue[keyChange]
 
@@ -181,15 +184,18 @@ func (w *mapWatcher) Note(c Change) {
 	}
 	hash := w.hash(keyOf(u))
 	var next keyChange
-	switch pos, p := w.findPending(hash, keyOf(u)); {
-	case p != nil:
-		next.before = p.before
+	pos, pending := w.findPending(hash, keyOf(u))
+	isAhead := w.reading && keyOf(u) >= w.nextKey
+	switch {
+	case pending != nil:
+		next.before = pending.before
 		w.pending.remove(pos)
-	case !isLive(c.Old):
-	case w.reading && keyOf(u) >= w.nextKey:
+	case isLive(c.Old) && isAhead:
 		return
-	default:
+	case isLive(c.Old):
 		next.before = c.Old.keepStored()
+	case isAhead:
+		w.createdAhead++
 	}
 	next.after = mapItem{c.New.keepStored(), u.Replica}
 	if next.before != nil || isLive(c.New) {
@@ -200,6 +206,11 @@ func (w *mapWatcher) Note(c Change) {
 // findPending returns the pending change of a key and its position, or nil.
 func (w *mapWatcher) findPending(hash uint32, key string) (pos uint32, _ *keyChange) {
 	return w.pending.find(hash, func(p *keyChange) bool { return p.latest().keyString() == key })
+}
+
+func (w *mapWatcher) isPending(key string) bool {
+	_, pending := w.findPending(w.hash(key), key)
+	return pending != nil
 }
 
 // Take implements [Watcher]. Its running time does not grow with the number of changes. While the

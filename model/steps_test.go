@@ -162,3 +162,34 @@ func TestLogTruncatesInSteps(t *testing.T) {
 		t.Errorf("the watch yields %v, want %d events in order", got, 1+keep)
 	}
 }
+
+// The pages of the initial state overtake a writer that adds many ascending keys between any two of them.
+func TestWatchOvertakesBatches(t *testing.T) {
+	t.Parallel()
+	const batch, maxBatches = 300, 100
+	var m model.Map[int]
+	h := testhost.Attach(&m)
+	must(t, m.Set(ctx, "last", 0))
+	batches := 0
+	write := func() {
+		batches++
+		if batches > maxBatches {
+			t.Fatalf("no StateEnd after %d batches", maxBatches)
+		}
+		for i := range batch {
+			must(t, m.Set(ctx, fmt.Sprintf("job/%03d/%03d", batches, i), i))
+		}
+	}
+	write()
+	h.OnWatch = write // before each page, and each step of sorting
+	keys := 0
+	for c := range m.Watch(ctx, model.WatchConfig{State: true, StateEnd: true}) {
+		if c.StateEnd {
+			break
+		}
+		keys++
+	}
+	if want := m.Len(); keys < want-batch || keys > want { // the last batch follows the last page
+		t.Errorf("the initial state has %d keys, want %d to %d", keys, want-batch, want)
+	}
+}
