@@ -145,8 +145,8 @@ func (t *mapTables) hideThrough(at clock.Timestamp) {
 	}
 }
 
-// prepare implements Preparer.Prepare. An update without a version announces that the next one has already expired,
-// as have all that expire earlier. Readers without the lock would otherwise see it between Apply and Expire.
+// prepare implements Preparer.Prepare. An update without a version announces that the next update has already expired,
+// as has every update with an earlier expiry time. Readers without the lock would otherwise see it between Apply and Expire.
 //
 //go:noinline
 func (m *mapCore) prepare(u *Update) {
@@ -206,7 +206,7 @@ func (m *mapCore) findOrAdd(s *Stored, mayLend bool) findResult {
 
 // lookup returns the visible update for key, or nil if there is none.
 //
-// It takes the lock only for the first miss after a repair or a correction has withdrawn a visible value. The engine
+// It takes the lock only for a miss just after a repair or a clock correction has withdrawn a visible value. The engine
 // may be about to apply that value again.
 func (m *mapCore) lookup(key string) *Stored {
 	if m.host == nil {
@@ -220,7 +220,7 @@ func (m *mapCore) lookup(key string) *Stored {
 		if expires == 0 || uint64(expires) > t.hiddenThrough.Load() {
 			return u
 		}
-		// It may have been overwritten before it expired.
+		// u may have been overwritten before it expired.
 		current := t.index.Get(key)
 		if current == u {
 			return nil

@@ -90,7 +90,8 @@ type Verifier interface {
 type Preparer interface {
 	Model
 	// Prepare hints that Apply or Verify will soon be called with u, possibly after calls for other
-	// updates. It must not retain u, or change the model's visible state.
+	// updates. It must not retain u, or change the model's visible state. If the update has already expired, u may be
+	// a copy whose Version is 0. A model that wraps a [Map] should forward Prepare, so that Get never finds such an update.
 	Prepare(u *Update)
 }
 

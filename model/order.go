@@ -20,7 +20,7 @@ const (
 type readSection func(ctx context.Context, h Host, f func()) bool
 
 // withSortedIndex brings the order of x up to date, and then calls f in the given kind of section. It returns false
-// if a section does.
+// if section returns false.
 func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], section readSection, f func()) bool {
 	// Each pass blocks writers only briefly. They may add keys between passes, so f must run in the same
 	// pass that finishes the sorting.
@@ -58,16 +58,16 @@ func withOrder[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.In
 	return retry(ctx, h, section, func() bool { return x.TryWithOrder(f) })
 }
 
-// quickAttempts is how often retry tries in a row. That takes about as long as another reader needs to sort a few keys.
+// quickAttempts is the number of times that retry tries before it blocks. Together they take about as long as sorting a few keys.
 const quickAttempts = 128
 
-// retry calls try in the given kind of section until it succeeds. It returns false if a section does.
+// retry calls try in the given kind of section until it succeeds. It returns false if section returns false.
 func retry(ctx context.Context, h Host, section readSection, try func() bool) bool {
 	done := false
 	attempt := func() { done = try() }
 	for failures := 0; !done; failures++ {
 		if failures > 0 && failures%quickAttempts == 0 {
-			whileFrozen(ctx, h, func() {}) // a node makes this wait for the current readers
+			whileFrozen(ctx, h, func() {}) // on a node, this waits for the current readers
 		}
 		if !section(ctx, h, attempt) {
 			return false

@@ -28,8 +28,8 @@ var (
 	// ErrNotAttached is returned by [Engine.Write] if the space has no model.
 	ErrNotAttached = errors.New("engine: space has no model")
 	// ErrExpiring is returned by [Engine.Write] and [Engine.Step] if the write or message could change a
-	// space for which [Engine.Expiring] is true. Step also returns it for a message with an expired update
-	// while many earlier ones have yet to expire. Repeat the call once Expiring is false.
+	// space for which [Engine.Expiring] is true. Step also returns it if a message has an expired update,
+	// and updates with earlier expiry times have yet to expire. Repeat the call once Expiring is false. It may fail again.
 	ErrExpiring = errors.New("engine: space is expiring updates")
 	// ErrClock is returned by [Engine.Write] while this node's clock is more than Config.MaxDrift
 	// ahead of most peers, if Config.Formats is too low to allow clock correction.

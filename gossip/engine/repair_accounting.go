@@ -214,8 +214,8 @@ func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
 	st.suspectAllHoles()
 }
 
-// withdrawReissued removes an update that its writer reissues. In a space with contexts, the copy replaces the same
-// updates, whatever its timestamp. Those must stay dead, because its context may no longer name them.
+// withdrawReissued removes an update that its writer reissues. In a space with contexts, it stores no exemption. The
+// updates that the original superseded must stay dead, and the copy's context may no longer name them.
 func (st *state) withdrawReissued(r *replica, en updates.Entry, out *Output) {
 	if !st.spaces[en.Update.Space].hasContexts() {
 		st.withdraw(r, en, out)

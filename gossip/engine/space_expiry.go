@@ -146,14 +146,17 @@ func (st *state) arrivesExpired(r *replica, s *space, u *model.Update) bool {
 // prepareForExpired must be called just before the model of s applies u, which arrives expired. Models expire updates
 // in order, so it first expires those that come before u; see [Engine.awaitsExpiry].
 //
-// A model.Map has readers that take no lock, and must hide u from the start. It learns of that from an update
-// without a version. Prepare is only a hint, so a model that embeds a Map is not misled.
+// A model.Map has readers that take no lock, so it must hide u before applying it. A copy without a version tells it
+// to do so. For any other model, that copy is an ordinary hint.
 func (st *state) prepareForExpired(s *space, u *model.Update, out *Output) {
 	st.expireThrough(u.Expires, math.MaxInt, out)
-	if s.preparer != nil && s.modelType == "map" {
-		st.expiredNotice = model.Update{Space: u.Space, Expires: u.Expires}
-		s.preparer.Prepare(&st.expiredNotice)
+	if s.preparer == nil {
+		return
 	}
+	st.expiredNotice = *u
+	st.expiredNotice.Version = 0
+	s.preparer.Prepare(&st.expiredNotice)
+	st.expiredNotice = model.Update{} // do not keep the value in memory
 }
 
 // markSplit records which spaces are in the middle of a split group. The argument cut is the result of

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
@@ -84,9 +85,10 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	table := &report.Table{
-		Title: "Time per read in ns: the mean, and the p99.9, which includes reading the clock. Each is the median of the runs.\n" +
-			"With several readers, the mean is the elapsed time divided by the reads of all.",
-		Header: []string{"load", "read", "Map", "sync.Map", "RWMutex", "Map ÷ sync.Map", "writes/s to the Map"},
+		Title: "Time per read in ns: mean / p99.9. The p99.9 includes reading the clock. Each is the median of the runs.\n" +
+			"With several readers, the mean is the elapsed time divided by the reads of all.\n" +
+			"The last column has the writer's rate while each of the three maps is read.",
+		Header: []string{"load", "read", "Map", "sync.Map", "RWMutex", "Map ÷ sync.Map", "thousands of writes/s"},
 	}
 	var targets []report.Target
 	data := newDataset(o.keys)
@@ -167,12 +169,14 @@ func (r row) ratio() report.Estimate {
 
 func (r row) cells(l load) []string {
 	cells := []string{l.name, r.kind.name}
+	var writes []string
 	for store := range storeCount {
 		mean := r.median(store, func(s sample) float64 { return s.mean })
 		tail := r.median(store, func(s sample) float64 { return s.tail })
-		cells = append(cells, report.Fixed(mean, 0)+", "+report.Fixed(tail, 0))
+		rate := r.median(store, func(s sample) float64 { return s.writeRate })
+		cells = append(cells, report.Fixed(mean, 0)+" / "+report.Fixed(tail, 0))
+		writes = append(writes, report.Fixed(rate/1000, 0))
 	}
 	ratio := r.ratio()
-	writes := r.median(replicatedIndex, func(s sample) float64 { return s.writeRate })
-	return append(cells, report.Fixed(ratio.Median, 2)+" ("+ratio.Interval(2)+")", report.Fixed(writes, 0))
+	return append(cells, report.Fixed(ratio.Median, 2)+" ("+ratio.Interval(2)+")", strings.Join(writes, " / "))
 }

@@ -42,6 +42,6 @@ func (c *Cache) fill(mu *sync.Mutex, build func() ([]transport.Member, <-chan st
 	return l
 }
 
-// Reset empties the cache. The caller must hold the mutex that Get uses. It must close the channel only afterward,
-// so that the goroutines that it wakes get the new list.
+// Reset empties the cache. The caller must hold the mutex that Get uses, and must call Reset before closing the channel,
+// so that woken goroutines get the new list.
 func (c *Cache) Reset() { c.current.Store(nil) }

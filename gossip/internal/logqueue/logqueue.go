@@ -82,7 +82,7 @@ func (q *Queue) Limited(kind string, level slog.Level, msg string, args ...any) 
 	q.Every(minInterval, kind, level, msg, args...)
 }
 
-// Every is like Limited, with the given time between two lines.
+// Every is like Limited, but logs at most one line of each kind per interval.
 func (q *Queue) Every(interval time.Duration, kind string, level slog.Level, msg string, args ...any) {
 	if q == nil {
 		return

@@ -21,8 +21,8 @@ type Keyer[T any] interface {
 // Index is an extendible hash table with at most one item per key. An item's key must not change. The
 // index stores no keys of its own, so an entry takes about 20 bytes. The zero value is empty.
 //
-// Get, Find, At, and Prefetch may run concurrently with one writer. The result of Get, whether it is an item
-// or nil, was right at some point during the call.
+// Get, Find, At, and Prefetch may run concurrently with one writer. Get returns a result, either an item or
+// nil, that was correct at some point during the call.
 //
 // The hash table holds positions in an array instead of pointers. The garbage collector scans that
 // array sequentially, and finds items that were allocated together next to each other. Pointers in
@@ -102,7 +102,7 @@ func (x *Index[T, K]) key(item *T) string {
 // findHash finds a key with hash h.
 //
 // A concurrent Delete can move an item after probe has read its position. That position then has another item, or
-// none. Delete counts the move before it frees the position, so a miss is true if the count has not changed.
+// none. Delete counts the move before it frees the position, so a miss is certain if the count has not changed.
 func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
 	pos, item, inDoubt := x.probe(h, key)
 	for inDoubt {

@@ -76,7 +76,11 @@ func (x *Index[T, K]) TryWithOrder(f func()) bool {
 }
 
 func (x *Index[T, K]) tryAlone(f func()) bool {
-	if x.isClaimed.Load() || !x.isClaimed.CompareAndSwap(false, true) {
+	if x.isClaimed.Load() { // unlike a failed swap, a load does not slow down the reader that has the claim
+		return false
+	}
+	claimed := x.isClaimed.CompareAndSwap(false, true)
+	if !claimed {
 		return false
 	}
 	defer x.isClaimed.Store(false)

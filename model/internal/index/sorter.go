@@ -56,7 +56,7 @@ func sortIntoBlocks(keys []keyedPosition) (blocks [][]uint32) {
 }
 
 // Commit gives the index the result of Sort, unless another Sorter or [Index.Sort] has finished first.
-// Like [Index.TryWithOrder], it does nothing and returns false if another reader is in the way.
+// Like [Index.TryWithOrder], it does nothing and returns false if another reader is using the order.
 func (s *Sorter[T, K]) Commit() bool { return s.index.tryAlone(s.commit) }
 
 func (s *Sorter[T, K]) commit() {

@@ -355,11 +355,13 @@ func (st *stream) markDetached(isDetached bool) {
 	}
 	st.isDetached = isDetached
 	sent := st.events[:len(st.events)-st.unsent]
-	if t := st.table; isDetached {
-		t.detachedBytes.Add(int64(t.sent.hold(sent)))
+	var growth int
+	if isDetached {
+		growth = st.table.sent.hold(sent)
 	} else {
-		t.detachedBytes.Add(-int64(t.sent.release(sent)))
+		growth = -st.table.sent.release(sent)
 	}
+	st.table.detachedBytes.Add(int64(growth))
 	st.charge()
 }
 
@@ -370,7 +372,7 @@ func (st *stream) discard() {
 	defer st.mu.Unlock()
 	st.generation++
 	st.ended = true
-	st.markDetached(false) // it needs the events
+	st.markDetached(false) // first, because it reads st.events
 	st.events = nil
 	st.backlog = backlog{}
 }

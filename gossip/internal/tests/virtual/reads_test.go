@@ -24,6 +24,8 @@ type peekingMap struct {
 	found atomic.Int64
 }
 
+func (*peekingMap) Type() string { return "peeking" }
+
 func (m *peekingMap) Apply(u *model.Update) model.Effect {
 	effect := m.Map.Apply(u)
 	if _, ok := m.Get(string(u.Key)); ok && u.Expires != 0 {
