@@ -52,8 +52,8 @@ type Config struct {
 	Tags map[string]string
 
 	// Bind is the host:port on which the node listens for both UDP and TCP. Port 0 selects a free
-	// port, and an empty host, as in ":7946", listens on all local addresses. The default is
-	// "127.0.0.1:7946", which other machines cannot reach.
+	// port. ":7946" and "[::]:7946" listen on all local addresses, and "0.0.0.0:7946" on those of IPv4.
+	// The default is "127.0.0.1:7946", which other machines cannot reach.
 	//
 	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10).
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md.

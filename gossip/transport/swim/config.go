@@ -61,7 +61,7 @@ type Config struct {
 	TLSSharedName string
 
 	// Bind is the host:port to listen on, for both UDP and TCP. The default is "127.0.0.1:7946".
-	// Port 0 selects a port that is free for both protocols. An empty host listens on all
+	// Port 0 selects a port that is free for both protocols. An empty host or [::] listens on all
 	// addresses, and 0.0.0.0 on all IPv4 addresses.
 	//
 	// Bind, Advertise, and Join reject link-local IPv6 addresses (fe80::/10), because they need a

@@ -141,6 +141,10 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 		_ = s.udp.Close()
 		return nil, err
 	}
+	if addr.MissesSocket(s.addr, s.bound()) {
+		cfg.Logger.Warn("swim: this node does not listen on the address that it advertises: unless that address is forwarded, correct Config.Bind or Config.Advertise",
+			"addr", s.addr.String(), "bind", s.bound().String())
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if s.tls != nil {
 		s.sessions = certs.NewSessions(s.ctx, certs.Config{

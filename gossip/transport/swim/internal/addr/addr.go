@@ -122,12 +122,12 @@ func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	return ips, err
 }
 
-// Resolve returns one address for a host:port. If the host is empty, the IP address is the zero
-// value.
+// Resolve returns one address for a host:port. If the host is empty or "::", the IP address is the zero
+// value, with which [Listen] uses every IP version that the machine has.
 func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	host, port, err := split(hostport)
-	if err != nil || host == "" {
-		return netip.AddrPortFrom(netip.Addr{}, port), err // listens on both IPv4 and IPv6
+	if err != nil || host == "" || isIPv6Wildcard(host) {
+		return netip.AddrPortFrom(netip.Addr{}, port), err
 	}
 	ips, err := lookupHost(ctx, host)
 	if err != nil {
@@ -139,6 +139,12 @@ func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
 		}
 	}
 	return netip.AddrPortFrom(ips[0], port), nil
+}
+
+// isIPv6Wildcard reports whether host is a form of "::", to which the resolver would add 0.0.0.0.
+func isIPv6Wildcard(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.WithZone("") == netip.IPv6Unspecified()
 }
 
 // Advertised returns the address at which other nodes reach a socket. If advertise lacks a host or
@@ -224,6 +230,28 @@ func IsOwn(a, bound, advertised netip.AddrPort) bool {
 		return true
 	}
 	return slices.Contains(interfaceAddrs(), a.Addr())
+}
+
+// MissesSocket reports whether traffic to the advertised address probably does not reach the socket that is
+// bound to bound. It assumes that an address of another machine is a NAT, which can forward to any
+// address of the same IP version other than loopback.
+func MissesSocket(advertised, bound netip.AddrPort) bool {
+	return missesSocket(advertised, bound, interfaceAddrs())
+}
+
+func missesSocket(advertised, bound netip.AddrPort, local []netip.Addr) bool {
+	ip := advertised.Addr()
+	boundIP := bound.Addr().Unmap().WithZone("")
+	hasBothVersions := boundIP == netip.IPv6Unspecified()
+	if !hasBothVersions && ip.Is4() != boundIP.Is4() {
+		return true
+	}
+	isLocal := ip == boundIP || ip.IsLoopback() || slices.Contains(local, ip)
+	if !isLocal {
+		return boundIP.IsLoopback()
+	}
+	listensOnIP := boundIP.IsUnspecified() || ip == boundIP
+	return !listensOnIP || advertised.Port() != bound.Port()
 }
 
 // FindRemote returns the least of the addresses that do not belong to this machine, if there are any.

@@ -1,6 +1,7 @@
 package addr
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 )
@@ -19,6 +20,53 @@ func TestCheck(t *testing.T) {
 		field, err := Check(tt.bind, tt.advertise, []string{tt.seed})
 		if field != tt.field || (err == nil) != (field == "") || err != nil && !strings.Contains(err.Error(), tt.cause) {
 			t.Errorf("Check(%q, %q, %q) = %q, %v; want %q, %q", tt.bind, tt.advertise, tt.seed, field, err, tt.field, tt.cause)
+		}
+	}
+}
+
+func TestResolveWildcards(t *testing.T) {
+	bothVersions := netip.Addr{}
+	for bind, want := range map[string]netip.Addr{
+		":1":                 bothVersions,
+		"[::]:1":             bothVersions,
+		"[0:0::0]:1":         bothVersions,
+		"[::%lo]:1":          bothVersions,
+		"0.0.0.0:1":          netip.IPv4Unspecified(),
+		"[::ffff:0.0.0.0]:1": netip.IPv4Unspecified(),
+		"[::1]:1":            netip.IPv6Loopback(),
+	} {
+		got, err := Resolve(t.Context(), bind)
+		if err != nil || got != netip.AddrPortFrom(want, 1) {
+			t.Errorf("Resolve(%q) = %v, %v; want %v and port 1", bind, got.Addr(), err, want)
+		}
+	}
+}
+
+func TestMissesSocket(t *testing.T) {
+	local := []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd00::1")}
+	for _, tt := range []struct {
+		advertised, bound string
+		want              bool
+	}{
+		{"10.0.0.1:1", "10.0.0.1:1", false},
+		{"10.0.0.1:1", "[::ffff:10.0.0.1]:1", false},
+		{"10.0.0.1:1", "0.0.0.0:1", false},
+		{"10.0.0.1:1", "[::]:1", false},
+		{"[fd00::1]:1", "[::]:1", false},
+		{"127.0.0.2:1", "127.0.0.2:1", false},
+		{"192.0.2.1:2", "10.0.0.1:1", false}, // behind a NAT
+		{"192.0.2.1:2", "[::]:1", false},
+
+		{"[fd00::1]:1", "0.0.0.0:1", true},
+		{"10.0.0.1:1", "[fd00::1]:1", true},
+		{"10.0.0.2:1", "10.0.0.1:1", true},
+		{"10.0.0.1:2", "[::]:1", true},
+		{"10.0.0.1:1", "127.0.0.1:1", true},
+		{"192.0.2.1:1", "127.0.0.1:1", true},
+	} {
+		got := missesSocket(netip.MustParseAddrPort(tt.advertised), netip.MustParseAddrPort(tt.bound), local)
+		if got != tt.want {
+			t.Errorf("missesSocket(%s, %s) = %t, want %t", tt.advertised, tt.bound, got, tt.want)
 		}
 	}
 }
