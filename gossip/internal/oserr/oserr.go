@@ -13,6 +13,7 @@ import (
 // A Class is a set of error codes with the same meaning.
 type Class struct {
 	posix   []syscall.Errno // also valid on Windows, where simulated networks and disks return them
+	bsd     []syscall.Errno // only on macOS and FreeBSD
 	windows []syscall.Errno
 }
 
@@ -47,6 +48,7 @@ var (
 	// Unroutable means that this machine has no route, source address, or support for an IP version.
 	Unroutable = Class{
 		posix: []syscall.Errno{syscall.ENETUNREACH, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT},
+		bsd:   []syscall.Errno{syscall.EHOSTUNREACH}, // on Linux, it also means that a host is down
 		windows: []syscall.Errno{
 			1231,  // ERROR_NETWORK_UNREACHABLE
 			10047, // WSAEAFNOSUPPORT
@@ -90,7 +92,7 @@ var (
 // ErrUndialable accompanies the error of a dial that is expected to fail even while the peer is running.
 var ErrUndialable = errors.New("the member has announced that it cannot be dialed")
 
-// goos is a variable so that tests can check the codes of Windows on any system.
+// goos is a variable so that tests can check the codes of any system.
 var goos = runtime.GOOS
 
 // Match reports whether err is or wraps an error of the class.
@@ -105,6 +107,10 @@ func (c Class) MatchText(text string) bool {
 
 func (c Class) contains(match func(syscall.Errno) bool) bool {
 	if goos == "windows" && slices.ContainsFunc(c.windows, match) {
+		return true
+	}
+	isBSD := goos == "darwin" || goos == "freebsd"
+	if isBSD && slices.ContainsFunc(c.bsd, match) {
 		return true
 	}
 	return slices.ContainsFunc(c.posix, match)

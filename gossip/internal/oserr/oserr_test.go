@@ -40,6 +40,16 @@ func TestCodes(t *testing.T) {
 	}
 }
 
+func TestHostUnreachable(t *testing.T) {
+	defer func() { goos = runtime.GOOS }()
+	for system, want := range map[string]bool{"darwin": true, "freebsd": true, "linux": false, "windows": false} {
+		goos = system
+		if got := Unroutable.MatchText(syscall.EHOSTUNREACH.Error()); got != want {
+			t.Errorf("EHOSTUNREACH on %s: Unroutable = %t, want %t", system, got, want)
+		}
+	}
+}
+
 func TestRealSockets(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
