@@ -48,18 +48,18 @@ func (n *Node) outcome() outcome {
 	}
 }
 
-// missesOthers reports whether a node that is alone should not be: a member has failed, a stored member has
-// not been found, a seed has a different key or cluster name, or no seed has ever led to another node.
+// missesOthers reports whether a node that is alone should not be: a member has failed and was not retired, a stored
+// member has not been found, a seed has a different key or cluster name, or no seed has ever led to another node.
 func (n *Node) missesOthers() bool {
 	n.core.Mu.Lock()
 	missing := n.core.Engine.MissesMembers(time.Now())
 	n.core.Mu.Unlock()
 	met := false
 	for _, m := range n.members() {
-		if m.State == transport.Failed {
+		if m.State == transport.Failed && !n.isRetired(m.Name) {
 			return true
 		}
-		met = met || m.State == transport.Left
+		met = met || !m.Live()
 	}
 	return missing || slices.ContainsFunc(n.Status().FailedSeeds, func(f transport.SeedFailure) bool { return f.Foreign || !met })
 }
