@@ -515,10 +515,15 @@ func (n *seedName) lookupFailure(seed string) string {
 		return ""
 	case !errors.As(n.err, &dns):
 		return n.err.Error()
-	case strings.Contains(seed, dns.Name):
-		return "the name does not resolve: " + dns.Err
 	}
-	return "the name does not resolve: " + dns.Err + " (" + dns.Name + ")"
+	cause := "the name does not resolve: " + dns.Err
+	if !strings.Contains(seed, dns.Name) {
+		cause += " (" + dns.Name + ")"
+	}
+	if hint := addr.Hint(n.text); hint != "" {
+		cause += "; " + hint
+	}
+	return cause
 }
 
 // A limiter limits concurrent calls to its capacity. A call stops counting after slowCall, so that

@@ -141,11 +141,33 @@ type Address struct {
 
 // Addr parses a host, a host:port whose port is at least minPort, or an HTTP or HTTPS URL
 // without a path. It does not resolve host names.
-func Addr(text string, minPort int) (a Address, err error) {
+func Addr(text string, minPort int) (Address, error) {
 	text = strings.TrimSpace(text)
 	if strings.Contains(text, "@") { // do not repeat a password
-		return a, errors.New("an address cannot contain a user name or password")
+		return Address{}, errors.New("an address cannot contain a user name or password")
 	}
+	a, err := splitAddr(text, minPort)
+	if err != nil {
+		return a, cmp.Or(checkPunctuation(text), err)
+	}
+	return a, nil
+}
+
+// checkPunctuation returns an error if an invalid address has the quotes or brackets of a list in JSON or YAML.
+func checkPunctuation(text string) error {
+	if strings.ContainsAny(text, `"'“”‘’`) {
+		return fmt.Errorf("%q has quotes; write addresses without quotes or JSON brackets", text)
+	}
+	// A list has been split at its commas, unless it has only one item.
+	isUnbalanced := strings.Count(text, "[") != strings.Count(text, "]")
+	inner := Unbracket(text)
+	if isUnbalanced || inner != text && !IsIP(inner) {
+		return fmt.Errorf("%q: brackets can enclose only an IPv6 address", text)
+	}
+	return nil
+}
+
+func splitAddr(text string, minPort int) (a Address, err error) {
 	hostPort := text
 	if strings.Contains(text, "://") {
 		u, err := url.Parse(text)
@@ -185,7 +207,7 @@ func Seed(text string) (Address, error) {
 	}
 	name = strings.TrimSuffix(name, "/")
 	if IsIP(name) || !isHost(name) {
-		return Address{}, fmt.Errorf("%q: srv:// must be followed by a DNS name without a port", text)
+		return Address{}, cmp.Or(checkPunctuation(text), fmt.Errorf("%q: srv:// must be followed by a DNS name without a port", text))
 	}
 	return Address{Scheme: SRV, Host: name}, nil
 }

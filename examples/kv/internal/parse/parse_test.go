@@ -49,3 +49,23 @@ func TestAddr(t *testing.T) {
 		}
 	}
 }
+
+func TestSeedErrorNamesPunctuation(t *testing.T) {
+	for text, want := range map[string]string{
+		`"10.0.0.1:1"`: "has quotes",
+		`["a:1"`:       "has quotes",
+		`'a'`:          "has quotes",
+		`“a:1”`:        "has quotes",
+		`"srv://a"`:    "has quotes",
+		`srv://a"`:     "has quotes",
+		`[a:1]`:        "brackets",
+		`[a:1`:         "brackets",
+		`a:1]`:         "brackets",
+		`[::1]:x`:      "the port must be",
+		`"me:pw@a:1"`:  "password",
+	} {
+		if _, err := Seed(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Seed(%q) = %v, want an error with %q", text, err, want)
+		}
+	}
+}

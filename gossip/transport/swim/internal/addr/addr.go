@@ -37,7 +37,7 @@ func Check(bind, advertise string, join []string) (field string, err error) {
 			err = checkAddress(f.addr, f.check)
 		}
 		if err != nil {
-			return f.name, err
+			return f.name, withHint(f.addr, err)
 		}
 	}
 	for _, seed := range join {

@@ -16,6 +16,10 @@ func TestCheck(t *testing.T) {
 		{":0", "", ":0", "Join", "empty address"},
 		{":0", "", "a:65536", "Join", "port must be"},
 		{":0", "", "1.2.3.256", "Join", "neither an IP address"},
+		{`":0"`, "", "a", "Bind", "without quotes"},
+		{":0", "", `"10.0.0.1:1"`, "Join", "without quotes"},
+		{":0", "", "provider=aws tag_key=kv", "Join", "auto-join"},
+		{":0", "", "dns+a:1", "", ""},
 	} {
 		field, err := Check(tt.bind, tt.advertise, []string{tt.seed})
 		if field != tt.field || (err == nil) != (field == "") || err != nil && !strings.Contains(err.Error(), tt.cause) {

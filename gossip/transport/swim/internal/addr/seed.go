@@ -14,7 +14,9 @@ import (
 const srvScheme = "srv://"
 
 // CheckSeed validates a seed without resolving it.
-func CheckSeed(seed string) error {
+func CheckSeed(seed string) error { return withHint(seed, checkSeed(seed)) }
+
+func checkSeed(seed string) error {
 	if name, ok := srvName(seed); ok {
 		host, _, err := split(name)
 		if _, notIP := netip.ParseAddr(host); err != nil || host == "" || host != name || notIP == nil {
