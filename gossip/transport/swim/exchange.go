@@ -106,9 +106,6 @@ func (x *exchange) receive() error {
 	return nil
 }
 
-// tlsFirst is the first byte of a TLS connection.
-const tlsFirst = 22
-
 // handshake runs TLS on the connection, within its deadline, and begins a session.
 func (x *exchange) handshake() error {
 	role := secure.Acceptor

@@ -268,7 +268,7 @@ func (s *sockets) dispatch(c *conn, serve, serveCall func(net.Conn)) {
 		serveCall(c)
 	default:
 		x := &exchange{s: s, conn: c}
-		if first == tlsFirst && s.tls != nil {
+		if first == mlwire.TLSFirst && s.tls != nil {
 			if err := x.handshake(); err != nil {
 				if !isHangup(err) { // the peer abandons a probe that takes too long
 					s.reject(c.RemoteAddr(), err)
@@ -485,7 +485,7 @@ func (s *sockets) reject(from net.Addr, err error) {
 		return // closed by this node
 	case errors.Is(err, mlwire.ErrWrongRecipient), errors.Is(err, mlwire.ErrNoSession): // the sender will find out by itself
 		reason, level = stats.RejectRecipient, slog.LevelDebug
-	case errors.Is(err, mlwire.ErrLabel):
+	case errors.Is(err, mlwire.ErrLabel), errors.Is(err, mlwire.ErrNoLabel), errors.Is(err, mlwire.ErrTLS):
 		reason = stats.RejectLabel
 	case errors.Is(err, errCertificate), secure.IsAlert(err, secure.RemoteAlert):
 		reason = stats.RejectCertificate

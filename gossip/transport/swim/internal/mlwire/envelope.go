@@ -105,6 +105,9 @@ func (e *Envelope) SealWith(msg []byte, aead cipher.AEAD) []byte {
 // Open returns a copy of the message in a packet. It tries the envelope's keys, and then the
 // published packet keys in more. If one of the latter fits, Open returns it as key.
 func (e *Envelope) Open(b []byte, more ...Key) (msg, key []byte, err error) {
+	if len(b) == 0 || b[0] != labelType {
+		return nil, nil, ErrNoLabel
+	}
 	b, ok := bytes.CutPrefix(b, e.label)
 	if !ok {
 		return nil, nil, ErrLabel

@@ -16,6 +16,9 @@ import (
 // Reasons for rejecting a message.
 var (
 	ErrLabel          = errors.New("the sender's cluster name does not match this node's")
+	ErrNoLabel        = errors.New("the message has no cluster name, so the sender is probably another program")
+	ErrHTTP           = errors.New("an HTTP request arrived at the gossip port")
+	ErrTLS            = errors.New("the sender uses TLS, but this node has no certificate for gossip")
 	ErrKey            = errors.New("not encrypted with this cluster's key")
 	ErrMalformed      = errors.New("malformed message")
 	ErrNoSession      = errors.New("the packet does not belong to a session with a verified peer")

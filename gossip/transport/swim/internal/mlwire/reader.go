@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // MaxMessage is the maximum size of a stream message with its envelope, in bytes.
@@ -156,8 +157,28 @@ func (e *Envelope) readLabel(r *Reader) error {
 			return err
 		}
 		if !bytes.HasSuffix(e.label[:r.pos], b) {
-			return ErrLabel
+			return streamLabelError(r.b)
 		}
 	}
 	return nil
+}
+
+// TLSFirst is the first byte of a TLS connection.
+const TLSFirst = 22
+
+// httpStarts holds the first two bytes of each HTTP method, and of the preface of HTTP/2.
+var httpStarts = []string{"CO", "DE", "GE", "HE", "OP", "PA", "PO", "PR", "PU", "TR"}
+
+// streamLabelError explains why a connection does not begin with this cluster's label. b holds at
+// least its first two bytes.
+func streamLabelError(b []byte) error {
+	switch {
+	case b[0] == labelType:
+		return ErrLabel
+	case b[0] == TLSFirst:
+		return ErrTLS
+	case slices.Contains(httpStarts, string(b[:2])):
+		return ErrHTTP
+	}
+	return ErrNoLabel
 }
