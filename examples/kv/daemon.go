@@ -156,6 +156,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	// A node that has stopped by itself still needs Close, which Leave then skips. Its result would
 	// only repeat the cause.
 	defer func() { _ = d.node.Close() }()
+	go d.logReady(ctx)
 	select {
 	case err := <-d.served:
 		_ = d.server.Shutdown() // the listener's error matters more
@@ -175,6 +176,22 @@ func (d *daemon) serve(ctx context.Context) error {
 		d.log.Warn("HTTP server stopped unexpectedly", "error", err)
 	}
 	return d.leave()
+}
+
+// logReady logs when /readyz begins to succeed, unless the daemon stops first.
+func (d *daemon) logReady(ctx context.Context) {
+	err := d.node.Synced(ctx)
+	for errors.Is(err, gossip.ErrStalled) { // the node keeps trying
+		err = d.node.Synced(ctx)
+	}
+	if err != nil {
+		return
+	}
+	if s := d.node.Status(); s.Peers == 0 {
+		d.log.Info("ready: serving alone", "node", s.Self.Node)
+	} else {
+		d.log.Info("ready: caught up with the cluster", "node", s.Self.Node)
+	}
 }
 
 // leave hands off the keys that only this daemon has, and closes the node. By default it sets no

@@ -330,10 +330,10 @@ func TestJoinFails(t *testing.T) {
 				t.Errorf("%v: Foreign = %v, want the opposite", f, f.Foreign)
 			}
 		}
-		testutil.Eventually(t, "the failure is logged", func() bool { return len(logs.lines("serving alone, trying again")) > 0 })
+		testutil.Eventually(t, "the failure is logged", func() bool { return len(logs.lines("through any seed: trying again")) > 0 })
 		before := node.Counters()["joins_failed"]
 		testutil.Eventually(t, "there were more attempts", func() bool { return node.Counters()["joins_failed"] > before+2*uint64(len(want)) })
-		logged := logs.lines("serving alone, trying again")
+		logged := logs.lines("through any seed: trying again")
 		if len(logged) != 1 {
 			t.Fatalf("logged %d times, want once: %q", len(logged), logged)
 		}
@@ -366,8 +366,8 @@ func TestJoinFailsOnRealSockets(t *testing.T) {
 	cfg := realConfig("node", c.LocalAddr().String(), "name.invalid:7946")
 	cfg.Logger = logs.logger()
 	node := start(t, cfg)
-	testutil.Eventually(t, "the failure is logged", func() bool { return len(logs.lines("serving alone, trying again")) > 0 })
-	failed, logged := node.FailedSeeds(), logs.lines("serving alone, trying again")[0]
+	testutil.Eventually(t, "the failure is logged", func() bool { return len(logs.lines("through any seed: trying again")) > 0 })
+	failed, logged := node.FailedSeeds(), logs.lines("through any seed: trying again")[0]
 	if len(failed) != len(want) {
 		t.Errorf("%d seeds failed, want %d: %v", len(failed), len(want), failed)
 	}

@@ -21,8 +21,8 @@ const (
 
 // warnings holds the log message for each kind of problem.
 var warnings = map[transport.ProblemKind]string{
-	transport.ProblemAlone:    "swim: cannot join the cluster through any seed: serving alone, trying again",
-	transport.ProblemIsolated: "swim: no other member answers: serving alone, trying again",
+	transport.ProblemAlone:    "swim: cannot join the cluster through any seed: trying again",
+	transport.ProblemIsolated: "swim: no other member answers: trying again",
 	transport.ProblemLink:     "swim: cannot connect to running members: check their advertised addresses, and the firewalls",
 	transport.ProblemLoopback: "swim: other machines cannot connect to this node: bind to and advertise an address that they can reach",
 	transport.ProblemName:     "swim: another process has this node's name: stop or rename one of them",
