@@ -60,7 +60,7 @@ type View struct {
 
 	// News is the replication delay of the most recent update from another node: the update's age
 	// on arrival. It has millisecond resolution and is at least one millisecond, or zero if no
-	// update has arrived.
+	// update has arrived. Updates from before the member started do not count.
 	News time.Duration
 
 	// Lacks is the member's [Status.Pending].

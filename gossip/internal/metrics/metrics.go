@@ -35,6 +35,7 @@ var waitBuckets = []float64{.0001, .001, .005, .01, .025, .05, .1, .25, .5, 1, 2
 // nil *Collector.
 type Collector struct {
 	cluster, name string
+	started       time.Time
 	snapshot      func() *Snapshot
 	registerer    prometheus.Registerer // adds the label that names the node
 	staleness     prometheus.Histogram
@@ -47,7 +48,7 @@ var _ prometheus.Collector = (*Collector)(nil)
 // uses "exported_node", as Prometheus does when labels collide. snapshot is called for each scrape.
 func Register(r prometheus.Registerer, cluster, name string, snapshot func() *Snapshot) (*Collector, error) {
 	c := &Collector{
-		cluster: cluster, name: name, snapshot: snapshot,
+		cluster: cluster, name: name, started: time.Now(), snapshot: snapshot,
 		staleness: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "scuttlebutt_staleness_seconds",
 			Help:    "Age of updates from other nodes at the time they were applied.",
@@ -99,15 +100,21 @@ func (c *Collector) Unregister() {
 	}
 }
 
-// ObserveStaleness records the age of each remote update among the changes.
+// ObserveStaleness records the age of each remote update among the changes. It omits updates that are
+// older than the node, because their age is not a delay of replication.
 func (c *Collector) ObserveStaleness(changes []model.Change) {
 	if c == nil {
 		return
 	}
 	now := time.Now()
+	maxAge := now.Sub(c.started) + time.Millisecond // timestamps are rounded down
 	for _, change := range changes {
-		if u := change.New; u != nil && u.Replica.Node != c.name {
-			c.staleness.Observe(max(now.Sub(u.Time.Time()), 0).Seconds())
+		u := change.New
+		if u == nil || u.Replica.Node == c.name {
+			continue
+		}
+		if age := now.Sub(u.Time.Time()); age <= maxAge {
+			c.staleness.Observe(max(age, 0).Seconds())
 		}
 	}
 }

@@ -32,9 +32,10 @@ const (
 
 // A Monitor watches one engine.
 type Monitor struct {
-	core *core.Core
-	log  *logqueue.Queue
-	self string
+	core    *core.Core
+	log     *logqueue.Queue
+	self    string
+	started time.Time
 
 	// Guarded by the ordering lock.
 	incidents   incidents // already logged
@@ -69,7 +70,7 @@ type Monitor struct {
 // New returns a Monitor for the node named self, which adds a job to set.
 func New(c *core.Core, set *jobs.Set, log *logqueue.Queue, self string, reportInterval time.Duration) *Monitor {
 	m := &Monitor{
-		core: c, log: log, self: self, conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}},
+		core: c, log: log, self: self, started: time.Now(), conflicting: map[string]bool{}, lag: lagTracker{peers: map[string]peerLag{}},
 		stalls: stallDetector{reportInterval: reportInterval}, holds: stallDetector{reportInterval: reportInterval},
 		limitsDue: map[limitLine]time.Time{},
 	}
@@ -92,8 +93,19 @@ func (m *Monitor) Observe(changes []model.Change) {
 		return
 	}
 	if u := changes[len(changes)-1].New; u != nil && u.Replica.Node != m.self {
-		m.arrived.Store(time.Now().UnixMilli())
-		m.written.Store(u.Time.Time().UnixMilli())
+		clockAhead, _ := e.ClockAhead()
+		m.noteArrival(u.Time.Time(), clockAhead)
+	}
+}
+
+// noteArrival records a remote update for Delay, unless it was written before this node started.
+func (m *Monitor) noteArrival(written time.Time, clockAhead time.Duration) {
+	now := time.Now()
+	age := now.Sub(written) - clockAhead
+	maxAge := now.Sub(m.started) + time.Millisecond // timestamps are rounded down
+	if age <= maxAge {
+		m.arrived.Store(now.UnixMilli())
+		m.written.Store(written.UnixMilli())
 	}
 }
 

@@ -196,6 +196,34 @@ func TestStalenessBuckets(t *testing.T) {
 	}
 }
 
+// The data that a new node fetches is old, but was not delayed.
+func TestFirstFetchIsNotDelay(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		registry := prometheus.NewRegistry()
+		a := fixture.Start(t, net, "a")
+		a.Set(t, "old", "v")
+		time.Sleep(5 * time.Minute)
+		b := fixture.Start(t, net, "b", fixture.Metrics(registry))
+		check := func(key string, want float64) {
+			t.Helper()
+			fixture.Eventually(t, time.Minute, "b has "+key, b.Has(key, "v"))
+			views := b.Views(t.Context())
+			if got := fixture.Sum(t, registry, "scuttlebutt_staleness_seconds_count"); got != want {
+				t.Errorf("after the key %s: %v delays were recorded, want %v", key, got, want)
+			}
+			for _, v := range views {
+				if v.News > time.Minute {
+					t.Errorf("after the key %s: a view has a delay of %v, want at most a minute", key, v.News)
+				}
+			}
+		}
+		check("old", 0)
+		a.Set(t, "new", "v")
+		check("new", 1)
+	})
+}
+
 func TestMetricsLint(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
