@@ -6,8 +6,13 @@ import (
 	"time"
 )
 
-// hangTimeout is how long a commit may take before the disk counts as failing.
-const hangTimeout = 20 * time.Second
+const (
+	// hangTimeout is how long a commit may take before the disk counts as failing.
+	hangTimeout = 20 * time.Second
+	// The watchdog measures hangTimeout in steps. A suspension of the process, however long, counts as one.
+	hangSteps = 4
+	hangStep  = hangTimeout / hangSteps
+)
 
 var errHung = fmt.Errorf("disk: a write has not completed in %v", hangTimeout)
 
@@ -17,14 +22,14 @@ type watchdog struct {
 	timer  *time.Timer
 
 	mu    sync.Mutex // held during onHang
-	began time.Time  // the start of the current I/O, or zero
-	hung  bool
+	began time.Time  // the start of the current step, or zero if there is no I/O
+	steps int        // completed during the current I/O
 }
 
 // newWatchdog returns a watchdog that calls onHang, between begin and end, once hangTimeout has passed.
 func newWatchdog(onHang func()) *watchdog {
 	w := &watchdog{onHang: onHang}
-	w.timer = time.AfterFunc(hangTimeout, w.check)
+	w.timer = time.AfterFunc(hangStep, w.check)
 	w.timer.Stop()
 	return w
 }
@@ -32,8 +37,14 @@ func newWatchdog(onHang func()) *watchdog {
 func (w *watchdog) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.began, w.hung = time.Now(), false
-	w.timer.Reset(hangTimeout)
+	w.steps = 0
+	w.beginStep()
+}
+
+// beginStep sets the timer. The caller holds w.mu.
+func (w *watchdog) beginStep() {
+	w.began = time.Now()
+	w.timer.Reset(hangStep)
 }
 
 // end reports whether onHang was called since begin.
@@ -42,14 +53,19 @@ func (w *watchdog) end() (hung bool) {
 	defer w.mu.Unlock()
 	w.began = time.Time{}
 	w.timer.Stop()
-	return w.hung
+	return w.steps >= hangSteps
 }
 
 func (w *watchdog) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.began.IsZero() && time.Since(w.began) >= hangTimeout { // the timer may have fired for earlier I/O
-		w.hung = true
-		w.onHang()
+	if w.began.IsZero() || time.Since(w.began) < hangStep { // the timer fired for earlier I/O
+		return
 	}
+	w.steps++
+	if w.steps < hangSteps {
+		w.beginStep()
+		return
+	}
+	w.onHang()
 }
