@@ -210,7 +210,7 @@ func TestImportHints(t *testing.T) {
 		stderr string // a pattern
 	}{
 		{`[{"LockIndex":0,"Key":"k","Flags":0,"Value":"dg==","CreateIndex":7}]`, 1, "", "use consul kv export"},
-		{`{"header":{"revision":2},"kvs":[{"key":"aw==","value":"dg=="}]}`, 1, "", "etcdctl.*jq"},
+		{`{"header":{"revision":2},"kvs":[{"key":"aw==","value":"dg=="}]}`, 1, "", "etcdctl.*lease.*permanent.*jq"},
 		{"{\n  \"header\": {\n    \"revision\": 2\n  }\n}", 1, "", "etcdctl.*jq"},
 		{`{"key":"a","value":"true"}` + "\n" + `{"key":"b","value":"8080"}`, 0, "imported keys=2\n", `warning: .*"text".*: 2, the first on line 1\n$`},
 		{`{"key":"a","value":"true"}` + "\n" + `{"key":"b","value":"/w=="}`, 0, "imported keys=2\n", "^$"},

@@ -25,7 +25,7 @@ func withFormatHint(err error, object []byte) error {
 	case consulResponse.Match(object):
 		return fmt.Errorf(`%w; this looks like a response of Consul's HTTP API: use consul kv export, or convert it with jq 'map({key: .Key, flags: .Flags, value: .Value})'`, err)
 	case etcdResponse.Match(object):
-		return fmt.Errorf(`%w; this looks like the JSON of etcdctl get: convert it with jq '.kvs[]? | {key_base64: .key, value: (.value // "")}'`, err)
+		return fmt.Errorf(`%w; this looks like the JSON of etcdctl get, which has no TTLs, so keys with a lease would become permanent: convert it with jq '.kvs[]? | {key_base64: .key, value: (.value // "")}'`, err)
 	}
 	return err
 }
