@@ -99,7 +99,7 @@ func openBackup(ctx context.Context, cfg Config, from io.Reader) (n *Node, clust
 		n.core.Unlock()
 	}
 	if err == nil {
-		err = n.run(cfg.Transport)
+		err = n.run(ctx, cfg.Transport)
 	}
 	if err != nil {
 		return nil, "", err

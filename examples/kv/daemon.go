@@ -57,7 +57,12 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		reload["key-file"] = reloader.reload
 	}
 	warnIfExposed(o, log)
-	gossipTLS, httpTLS, err := loadTLS(o.tls, reload, log)
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
+	gossipTLS, httpTLS, err := loadTLS(o, reload, registry, log)
 	if err != nil {
 		return nil, err
 	}
@@ -72,11 +77,6 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	if err != nil {
 		return nil, fmt.Errorf("-http: %w", err)
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(
-		collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-	)
 	cfg := gossip.Config{
 		Name:           o.name,
 		Cluster:        o.cluster,
@@ -235,8 +235,9 @@ func restore(ctx context.Context, cfg gossip.Config, name string) error {
 }
 
 // loadTLS returns the TLS configurations for gossip and HTTP. Each is nil if it does not use TLS.
-// If the node will not reload the files itself, they are added to reload.
-func loadTLS(f flagutil.TLSFiles, reload map[string]func() error, log *slog.Logger) (gossipTLS, httpTLS *tls.Config, err error) {
+// If the node will not watch the files itself, they are added to reload, and their expiry to metrics.
+func loadTLS(o options, reload map[string]func() error, metrics prometheus.Registerer, log *slog.Logger) (gossipTLS, httpTLS *tls.Config, err error) {
+	f := o.tls
 	if f.Cert == "" {
 		return nil, nil, nil
 	}
@@ -253,11 +254,16 @@ func loadTLS(f flagutil.TLSFiles, reload map[string]func() error, log *slog.Logg
 		c.ClientAuth = tls.VerifyClientCertIfGiven // a client may use a token instead
 		return c, nil
 	}}
-	if f.CA == "" {
-		reload["tls"] = func() error { return gossip.ReloadTLS(certs) }
-		return nil, httpTLS, nil
+	if f.CA != "" {
+		return certs, httpTLS, nil
 	}
-	return certs, httpTLS, nil // the node reloads its own configuration
+	expiry, err := newHTTPSExpiry(certs, o.name, log)
+	if err != nil {
+		return nil, nil, err
+	}
+	metrics.MustRegister(expiry)
+	reload["tls"] = func() error { return errors.Join(gossip.ReloadTLS(certs), expiry.check()) }
+	return nil, httpTLS, nil
 }
 
 // tlsFlag returns the flag of the file that an error names.

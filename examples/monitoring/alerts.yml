@@ -150,6 +150,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} is rejecting messages that use a different key or cluster name"
+      - alert: CertificateExpiring
+        # The node decides what is overdue, because only it knows each certificate's lifetime.
+        expr: scuttlebutt_certificate_expiry_timestamp_seconds{overdue="true"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} uses a certificate or CA that is valid only until {{ $value | humanizeTimestamp }}"
+          description: Renew it. The node's log names its subject.
       - alert: CertificateRefused
         expr: rate(scuttlebutt_transport_total{counter="reject_certificate"}[5m]) > 0
         for: 5m

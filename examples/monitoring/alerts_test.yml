@@ -255,3 +255,17 @@ tests:
               summary: Dead data outweighs live data on 2 nodes that wait for c
               description: Deleted and expired keys use memory until they are collected. Restart or retire that node, or give it more bandwidth.
       - {eval_time: 7m, alertname: DeadDataHeld, exp_alerts: []}
+  # Only an overdue certificate raises the alert, however soon the others expire.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_certificate_expiry_timestamp_seconds{node="a",use="gossip",overdue="true"}', values: "864000x5 stale"}
+      - {series: 'scuttlebutt_certificate_expiry_timestamp_seconds{node="b",use="gossip",overdue="false"}', values: "600x10"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: CertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a, use: gossip, overdue: "true"}
+            exp_annotations:
+              summary: a uses a certificate or CA that is valid only until 1970-01-11 00:00:00 +0000 UTC
+              description: Renew it. The node's log names its subject.
+      - {eval_time: 7m, alertname: CertificateExpiring, exp_alerts: []}

@@ -2,12 +2,14 @@ package metrics
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/expiry"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
@@ -48,6 +50,7 @@ type Snapshot struct {
 	Throttle              *throttle.Stats   // nil without flow control
 	Refusals              map[verify.Refusal]uint64
 	Reloads               map[string]error // the latest result of each source
+	Expiry                expiry.Report
 	Undecodable           uint64
 	Watches, WatchPending int64
 }
@@ -328,6 +331,18 @@ var nodeMetrics = []metric{
 			}
 			for source, err := range s.Reloads {
 				emit(oneIf(err != nil), source)
+			}
+		}),
+	// The kv daemon adds series for HTTPS, which must have the same help text.
+	family("certificate_expiry_timestamp_seconds", "Unix time of the earliest expiry among the certificates and CAs in use, by whether their renewal is overdue.",
+		[]string{"use", "overdue"}, func(s *Snapshot, emit emitFunc) {
+			onTime := math.Inf(1)
+			if c := s.Expiry.OnTime; c != nil {
+				onTime = float64(c.NotAfter.Unix())
+			}
+			emit(onTime, "gossip", "false")
+			if c := s.Expiry.Overdue; c != nil {
+				emit(float64(c.NotAfter.Unix()), "gossip", "true")
 			}
 		}),
 }

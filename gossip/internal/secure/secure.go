@@ -23,6 +23,10 @@ const (
 	Acceptor
 )
 
+// OfTransport returns the TLS configuration of a built-in transport, and nil for any other transport. Package
+// swim sets it, so that the transport needs no exported method.
+var OfTransport func(transport any) *tls.Config
+
 // Config returns the configuration for one end of a connection, made from the program's. It looks
 // up the certificate and the CAs anew each time. The program's callbacks receive ctx and raw, which
 // is nil if there is no connection.
