@@ -22,6 +22,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is not responding to scrapes"
+          description: If it is running, read its log. An unreadable access file or an expired certificate also fails scrapes.
       - alert: MembersMissing
         # Compares the live members, or 0 if no node is scraped, with the most that lasted 15 minutes in the past day.
         expr: >-
@@ -166,7 +167,10 @@ groups:
           summary: "{{ $labels.node }} is rejecting a certificate, or its own is being rejected"
           description: Its log names the other node and the reason, such as an expired certificate.
       - alert: ReloadFails
-        expr: scuttlebutt_reload_failed == 1
+        # A kv daemon that cannot read its access file soon denies Prometheus too, so the last scrape counts.
+        expr: >-
+          scuttlebutt_reload_failed == 1
+          or (last_over_time(scuttlebutt_reload_failed[1d]) == 1 and on (job, instance) up == 0)
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -71,7 +71,9 @@ tests:
         alertname: NodeGone
         exp_alerts:
           - exp_labels: {severity: critical, job: kv, instance: "c:1"}
-            exp_annotations: {summary: "c:1 is not responding to scrapes"}
+            exp_annotations:
+              summary: c:1 is not responding to scrapes
+              description: If it is running, read its log. An unreadable access file or an expired certificate also fails scrapes.
       - eval_time: 10m
         alertname: CertificateRefused
         exp_alerts:
@@ -269,3 +271,19 @@ tests:
               summary: a uses a certificate or CA that is valid only until 1970-01-11 00:00:00 +0000 UTC
               description: Renew it. The node's log names its subject.
       - {eval_time: 7m, alertname: CertificateExpiring, exp_alerts: []}
+  # A failed reload still counts after it has locked Prometheus out, but not if it ended before the node stopped.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_reload_failed{job="kv",instance="a:1",node="a",source="access"}', values: "0 1 stale _x7 0"}
+      - {series: 'up{job="kv",instance="a:1"}', values: "1 1 0x7 1"}
+      - {series: 'scuttlebutt_reload_failed{job="kv",instance="b:1",node="b",source="access"}', values: "1 0 stale"}
+      - {series: 'up{job="kv",instance="b:1"}', values: "1 1 0x10"}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: ReloadFails
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, instance: "a:1", node: a, source: access}
+            exp_annotations:
+              summary: a cannot reload access
+              description: A change, such as a revocation, may not be in force. The node's log and status give the cause.
+      - {eval_time: 10m, alertname: ReloadFails, exp_alerts: []}
