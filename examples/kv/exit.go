@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// The exit statuses of a daemon. A supervisor should restart it only after exitFailed; see
-// deploy/kv.service. Commands use 3 for a missing key.
+// The exit statuses of a daemon. A supervisor must not restart it after exitReplaced; see
+// deploy/kv.service. Go's runtime also uses 2 for a crash. Commands use 3 for a missing key.
 const (
 	exitFailed   = 1 // another attempt may succeed
 	exitInvalid  = 2 // the operator must correct the settings

@@ -14,7 +14,7 @@ import (
 
 func TestUnitRestartsOnlyAfterFailures(t *testing.T) {
 	unit, err := os.ReadFile("deploy/kv.service")
-	if want := fmt.Sprintf("\nRestartPreventExitStatus=%d %d\n", exitInvalid, exitReplaced); err != nil || !strings.Contains(strings.ReplaceAll(string(unit), "\r", ""), want) {
+	if want := fmt.Sprintf("\nRestartPreventExitStatus=%d\n", exitReplaced); err != nil || !strings.Contains(strings.ReplaceAll(string(unit), "\r", ""), want) {
 		t.Errorf("kv.service lacks %q; error %v", want, err)
 	}
 }

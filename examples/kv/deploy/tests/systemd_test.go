@@ -6,7 +6,10 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -60,7 +63,6 @@ func TestSystemd(t *testing.T) {
 	for _, h := range hosts {
 		installService(t, h, service)
 	}
-	mebibytes(t, "GOMEMLIMIT", hosts[0].env["GOMEMLIMIT"], "MiB")
 	d := checkCluster(t, hosts, path.Join("/var/lib", service["StateDirectory"]), "/readyz")[0]
 	checkProtected(t, d)
 	grace, err := time.ParseDuration(service["TimeoutStopSec"])
@@ -70,6 +72,41 @@ func TestSystemd(t *testing.T) {
 	reload := strings.Fields(strings.ReplaceAll(service["ExecReload"], "$MAINPID", fmt.Sprint(d.Cmd.Process.Pid)))
 	must(t, proctest.Run(exec.Command(reload[0], reload[1:]...)))
 	d.Await("ExecReload to take effect", func() bool { return strings.Contains(d.Stderr.String(), "reloaded the key file") })
+}
+
+// The unit restarts a daemon after a crash, but not after a name conflict.
+func TestSystemdRestartsAfterCrash(t *testing.T) {
+	t.Parallel()
+	service := readService(t)
+	if got := service["Restart"]; got != "on-failure" {
+		t.Errorf("Restart is %q, want on-failure", got)
+	}
+	prevented := strings.Fields(service["RestartPreventExitStatus"])
+	if !slices.Contains(prevented, "4") {
+		t.Errorf("RestartPreventExitStatus is %q, want 4 in it", prevented)
+	}
+
+	h := newHosts(t, "kv1")[0]
+	installService(t, h, service)
+	publish([]*host{h}, func(h *host) string { return h.name + ".example.com" })
+	d := launch(t, h.command(h.args...), h.ip+":"+h.port)
+	d.awaitOK("/healthz")
+	status := d.Stop(syscall.SIGABRT) // the runtime exits as it does after a panic
+	if status == 0 || slices.Contains(prevented, fmt.Sprint(status)) {
+		t.Errorf("a crash ends with status %d, after which the unit does not restart the daemon", status)
+	}
+}
+
+// GOMEMLIMIT alone would only slow down a daemon whose data outgrows it.
+func TestSystemdMemoryLimit(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../kv.service")
+	must(t, err)
+	limits := regexp.MustCompile(`(?m)^#MemoryMax=(\S+)\n#Environment=GOMEMLIMIT=(\S+)$`).FindStringSubmatch(string(text))
+	if limits == nil || strings.Contains(readService(t)["Environment"], "GOMEMLIMIT") {
+		t.Fatal("kv.service must offer MemoryMax and GOMEMLIMIT together, and set neither")
+	}
+	checkMemoryLimit(t, limits[2], limits[1], "M")
 }
 
 func TestSystemdAnalyze(t *testing.T) {
