@@ -34,6 +34,9 @@ type object struct {
 			Spec     pod
 		}
 
+		// Of a PodDisruptionBudget.
+		MaxUnavailable int
+
 		Selector map[string]any
 	}
 }
@@ -46,6 +49,7 @@ type metadata struct {
 type pod struct {
 	TerminationGracePeriodSeconds int
 	SecurityContext               struct{ RunAsUser, FSGroup int }
+	TopologySpreadConstraints     []struct{ TopologyKey string }
 	Containers                    []container
 	Volumes                       []struct {
 		Name   string
@@ -156,6 +160,19 @@ func checkSelectors(t *testing.T, objects map[string]object, podLabels map[strin
 	}
 }
 
+// checkSurvivesDrain checks that a workload's pods are spread over machines, and are evicted one at a time.
+func checkSurvivesDrain(t *testing.T, objects map[string]object, workload string) {
+	t.Helper()
+	w := objects[workload]
+	if got := objects["PodDisruptionBudget/"+w.Metadata.Name].Spec.MaxUnavailable; got != 1 || w.Spec.Replicas < 2 {
+		t.Errorf("%s: a disruption budget lets %d of %d pods be unavailable, want 1 of several", workload, got, w.Spec.Replicas)
+	}
+	spread := w.Spec.Template.Spec.TopologySpreadConstraints
+	if len(spread) == 0 || spread[0].TopologyKey != "kubernetes.io/hostname" {
+		t.Errorf("%s: the pods are spread by %v, want by host name", workload, spread)
+	}
+}
+
 func TestKubernetes(t *testing.T) {
 	t.Parallel()
 	objects := readManifests(t)
@@ -171,6 +188,7 @@ func TestKubernetes(t *testing.T) {
 	}
 	checkContainerMemory(t, c)
 	checkSelectors(t, objects, set.Template.Metadata.Labels)
+	checkSurvivesDrain(t, objects, "StatefulSet/kv")
 	if got, want := fmt.Sprintf("%d:%d", p.SecurityContext.RunAsUser, p.SecurityContext.FSGroup), argsOf(t, "USER")[0]; got != want {
 		t.Errorf("the pod's user and the group of its volumes: got %s, want %s as in the image", got, want)
 	}

@@ -3,6 +3,7 @@
 // It is a separate module, so that its parsers and its OpenAPI validator are not dependencies of
 // the library. It needs Linux, iproute2, systemd-analyze, and either root or unprivileged user
 // namespaces. The tests run in their own network namespace, so they can use fixed addresses.
+// The test with the tag soak also needs etcd, kube-apiserver, and kubectl.
 package tests
 
 import (

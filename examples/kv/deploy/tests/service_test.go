@@ -61,6 +61,7 @@ func TestServiceManifest(t *testing.T) {
 	c := template.Spec.Containers[0]
 	checkContainerMemory(t, c)
 	checkSelectors(t, objects, template.Metadata.Labels)
+	checkSurvivesDrain(t, objects, "Deployment/app")
 	peers := objects["Service/app-peers"].Spec
 	if peers.ClusterIP != "None" || !peers.PublishNotReadyAddresses {
 		t.Error("the service app-peers must be headless, and publish pods that are not ready")
