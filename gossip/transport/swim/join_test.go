@@ -432,3 +432,21 @@ func TestSlowSeedLookup(t *testing.T) {
 	}
 	release()
 }
+
+// A node with "[::]" starts on IPv4 if its port is taken on IPv6, or if the machine has no IPv6.
+func TestIPv6WildcardFallsBack(t *testing.T) {
+	t.Parallel()
+	port := "0"
+	if l, err := net.Listen("tcp6", "[::1]:0"); err == nil {
+		defer l.Close()
+		_, port, _ = net.SplitHostPort(l.Addr().String())
+	}
+	cfg := realConfig("node")
+	cfg.Bind = "[::]:" + port
+	cfg.Advertise = "127.0.0.1:0"
+	c, err := net.Dial("tcp4", start(t, cfg).Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = c.Close()
+}

@@ -85,6 +85,32 @@ const (
 	readBackoff    = 5 * time.Millisecond
 )
 
+// open opens the TCP and the UDP socket.
+func (s *sockets) open(cfg *Config, bind netip.AddrPort) (err error) {
+	open := cfg.hooks.Listen
+	if open == nil {
+		open = func(bind netip.AddrPort) (net.Listener, testhook.PacketConn, error) { return addr.Listen(bind) }
+	}
+	for range bindAttempts {
+		s.tcp, s.udp, err = open(bind)
+		if err == nil || bind.Port() != 0 {
+			break
+		}
+	}
+	if err == nil || !addr.HasIPv6Wildcard(cfg.Bind) {
+		return err
+	}
+
+	// Releases up to 0.7 listen only on IPv4 for "[::]", and so start even if the port is taken on IPv6.
+	var ipv4Err error
+	s.tcp, s.udp, ipv4Err = open(netip.AddrPortFrom(netip.IPv4Unspecified(), bind.Port()))
+	if ipv4Err != nil {
+		return err
+	}
+	cfg.Logger.Warn("swim: cannot listen on IPv6, so this node listens only on IPv4", "error", err)
+	return nil
+}
+
 // listen opens the sockets. The cut function replaces cfg.Cut.
 func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, to string, ch transport.Channel) bool, count *stats.Counters) (*sockets, error) {
 	bind, err := addr.Resolve(ctx, cfg.Bind)
@@ -124,17 +150,8 @@ func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, 
 		d := net.Dialer{Timeout: cfg.DialTimeout}
 		s.connect = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	}
-	open := cfg.hooks.Listen
-	if open == nil {
-		open = func(bind netip.AddrPort) (net.Listener, testhook.PacketConn, error) { return addr.Listen(bind) }
-	}
-	for attempt := 1; ; attempt++ {
-		if s.tcp, s.udp, err = open(bind); err == nil {
-			break
-		}
-		if bind.Port() != 0 || attempt == bindAttempts {
-			return nil, fmt.Errorf("swim: %w", err) // err names the operation and the address
-		}
+	if err := s.open(&cfg, bind); err != nil {
+		return nil, fmt.Errorf("swim: %w", err) // err names the operation and the address
 	}
 	if s.addr, err = addr.Advertised(ctx, cfg.Advertise, s.bound()); err != nil {
 		_ = s.tcp.Close()

@@ -141,6 +141,12 @@ func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(ips[0], port), nil
 }
 
+// HasIPv6Wildcard reports whether the host of a host:port is a form of "::".
+func HasIPv6Wildcard(hostport string) bool {
+	host, _, err := split(hostport)
+	return err == nil && isIPv6Wildcard(host)
+}
+
 // isIPv6Wildcard reports whether host is a form of "::", to which the resolver would add 0.0.0.0.
 func isIPv6Wildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
@@ -233,7 +239,7 @@ func IsOwn(a, bound, advertised netip.AddrPort) bool {
 }
 
 // MissesSocket reports whether traffic to the advertised address probably does not reach the socket that is
-// bound to bound. It assumes that an address of another machine is a NAT, which can forward to any
+// bound to bound. It assumes that an address that is not local belongs to a NAT, which can forward to any
 // address of the same IP version other than loopback.
 func MissesSocket(advertised, bound netip.AddrPort) bool {
 	return missesSocket(advertised, bound, interfaceAddrs())
