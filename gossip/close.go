@@ -13,7 +13,7 @@ import (
 // Close waits for writes in progress, including functions passed to Update, and for all of the
 // node's goroutines. It must therefore not be called from a function that the node or one of its
 // groups calls. The exception is the handler of [Config.Logger], for which Close waits at most one second.
-// Close does not wait for a reload or a periodic check of certificates that is in progress. With the
+// Close does not wait for a reload, or for a read of [TLSFiles], that is in progress. With the
 // built-in transport, a probe of a member can also outlive Close by a few seconds, and then ends by itself.
 //
 // Blocked writes return [ErrClosed]. Watches and [Node.MemberEvents] iterations end after the last

@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -153,10 +154,12 @@ func startNode(ctx context.Context, o options, cfg gossip.Config) (*gossip.Node,
 // the cluster, so that the handoff includes the writes of requests in flight. When it returns, the
 // node's store is closed and its log is flushed.
 func (d *daemon) serve(ctx context.Context) error {
+	var logging sync.WaitGroup
+	logging.Go(func() { d.logReady(ctx) })
+	defer logging.Wait() // it runs after Close, which ends logReady
 	// A node that has stopped by itself still needs Close, which Leave then skips. Its result would
 	// only repeat the cause.
 	defer func() { _ = d.node.Close() }()
-	go d.logReady(ctx)
 	select {
 	case err := <-d.served:
 		_ = d.server.Shutdown() // the listener's error matters more
@@ -235,7 +238,7 @@ func restore(ctx context.Context, cfg gossip.Config, name string) error {
 }
 
 // loadTLS returns the TLS configurations for gossip and HTTP. Each is nil if it does not use TLS.
-// If the node will not watch the files itself, they are added to reload, and their expiry to metrics.
+// If only HTTPS uses the files, loadTLS adds them to reload, and registers their expiry with metrics.
 func loadTLS(o options, reload map[string]func() error, metrics prometheus.Registerer, log *slog.Logger) (gossipTLS, httpTLS *tls.Config, err error) {
 	f := o.tls
 	if f.Cert == "" {
@@ -262,7 +265,11 @@ func loadTLS(o options, reload map[string]func() error, metrics prometheus.Regis
 		return nil, nil, err
 	}
 	metrics.MustRegister(expiry)
-	reload["tls"] = func() error { return errors.Join(gossip.ReloadTLS(certs), expiry.check()) }
+	reload["tls"] = func() error {
+		reloadErr := gossip.ReloadTLS(certs) // first, so that the check sees the new files
+		checkErr := expiry.check()
+		return errors.Join(reloadErr, checkErr)
+	}
 	return nil, httpTLS, nil
 }
 

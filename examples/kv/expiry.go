@@ -23,7 +23,7 @@ type httpsExpiry struct {
 	desc   *prometheus.Desc
 	chain  atomic.Pointer[[]*x509.Certificate] // sorted by expiry
 
-	warned   *x509.Certificate // the subject of the latest warning
+	warned   *x509.Certificate // the certificate in the latest warning
 	warnedAt time.Time
 }
 
@@ -33,7 +33,10 @@ func newHTTPSExpiry(config *tls.Config, node string, log *slog.Logger) (*httpsEx
 		"Unix time of the earliest expiry among the certificates and CAs in use, by whether their renewal is overdue.",
 		[]string{"overdue"}, prometheus.Labels{"node": node, "use": "https"})
 	e := &httpsExpiry{config: config, log: log.With("node", node), desc: desc}
-	return e, e.check()
+	if err := e.check(); err != nil {
+		return nil, err
+	}
+	return e, nil
 }
 
 // check reads the current certificate chain, and warns once a day while it is overdue. Calls must not be concurrent.
@@ -71,7 +74,7 @@ func (e *httpsExpiry) check() error {
 func isOverdue(c *x509.Certificate) bool {
 	lifetime := c.NotAfter.Sub(c.NotBefore)
 	notice := min(lifetime/4, 30*day)
-	if lifetime <= 30*day {
+	if lifetime <= 33*day {
 		notice = lifetime / 10
 	}
 	return time.Until(c.NotAfter) < notice

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tlsfiles"
 )
 
 const (
@@ -18,8 +20,9 @@ const (
 	day = 24 * time.Hour
 	// maxNotice is the longest time before its expiry at which a certificate is overdue.
 	maxNotice = 30 * day
-	// maxShortLife is the longest lifetime of a certificate that counts as short-lived.
-	maxShortLife = 30 * day
+	// maxShortLife is the longest lifetime of a certificate that counts as short-lived. It covers a month, with a start
+	// that is backdated.
+	maxShortLife = 33 * day
 )
 
 // isOverdue reports whether a certificate should have been renewed by now. Tools renew short-lived
@@ -35,8 +38,8 @@ func isOverdue(c *x509.Certificate, now time.Time) bool {
 	return c.NotAfter.Sub(now) < notice
 }
 
-// A Report holds the certificates that expire first. They are separate, because a short-lived certificate
-// would otherwise hide a CA that is overdue. A field is nil if there is no such certificate.
+// A Report holds the overdue certificate and the on-time certificate that expire first. They are separate because a
+// short-lived certificate would otherwise hide a CA that is overdue. A field is nil if there is no such certificate.
 type Report struct {
 	OnTime  *x509.Certificate
 	Overdue *x509.Certificate
@@ -59,19 +62,19 @@ func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter
 
 // A Watcher checks one TLS configuration periodically.
 type Watcher struct {
-	config *tls.Config
-	log    *slog.Logger
-	report atomic.Pointer[Report]
+	config  *tls.Config
+	fileCAs func(*x509.CertPool) []*x509.Certificate // nil unless config comes from files
+	log     *slog.Logger
+	report  atomic.Pointer[Report]
 
-	warned   *x509.Certificate // the subject of the latest warning
-	warnedAt time.Time
+	certs    []*x509.Certificate  // as of the last check that succeeded
+	warnedAt map[string]time.Time // for each overdue certificate, by its encoding
 }
 
 // NewWatcher returns a Watcher that has checked the configuration once.
 func NewWatcher(ctx context.Context, config *tls.Config, log *slog.Logger) *Watcher {
-	w := &Watcher{config: config, log: log}
-	w.report.Store(new(Report))
-	w.update(inUse(ctx, config))
+	w := &Watcher{config: config, fileCAs: tlsfiles.CAs(config), log: log}
+	w.update(w.inUse(ctx))
 	return w
 }
 
@@ -83,45 +86,60 @@ func (w *Watcher) Report() Report {
 	return *w.report.Load()
 }
 
-// Run repeats the check until done is closed.
+// Run repeats the check until done is closed. It then waits for a check in progress, unless that reads files: a read
+// from a dead mount cannot be interrupted, and must not keep the node from closing.
 func (w *Watcher) Run(done <-chan struct{}) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
+	result := make(chan []*x509.Certificate, 1)
+	isChecking := false
 	for {
 		select {
-		case <-time.After(checkInterval):
-		case <-done:
-			return
-		}
-		// A read from a dead mount cannot be interrupted, and must not keep the node from closing.
-		result := make(chan []*x509.Certificate, 1)
-		go func() { result <- inUse(ctx, w.config) }()
-		select {
+		case <-ticker.C:
+			if isChecking {
+				w.update(nil) // the check hangs, but time passes
+				continue
+			}
+			isChecking = true
+			go func() { result <- w.inUse(ctx) }()
 		case certs := <-result:
+			isChecking = false
 			w.update(certs)
 		case <-done:
+			cancel()
+			if isChecking && w.fileCAs == nil {
+				<-result
+			}
 			return
 		}
 	}
 }
 
-// update reports on the certificates. Without any, the previous report stays.
+// update reports on the given certificates or, if there are none, on the previous ones.
 func (w *Watcher) update(certs []*x509.Certificate) {
-	if len(certs) == 0 {
-		return
+	if len(certs) > 0 {
+		w.certs = certs
 	}
 	now := time.Now()
-	r := newReport(certs, now)
+	r := newReport(w.certs, now)
 	w.report.Store(&r)
-	if r.Overdue == nil {
-		return
+
+	warnedAt := map[string]time.Time{}
+	for _, c := range w.certs {
+		id := string(c.Raw)
+		_, isRepeated := warnedAt[id]
+		if isRepeated || !isOverdue(c, now) {
+			continue
+		}
+		warnedAt[id] = w.warnedAt[id]
+		if now.Sub(warnedAt[id]) >= warnInterval {
+			warnedAt[id] = now
+			w.log.Warn("a certificate expires soon or has expired: renew it", "subject", describe(c), "expires", c.NotAfter)
+		}
 	}
-	if r.Overdue.Equal(w.warned) && now.Sub(w.warnedAt) < warnInterval {
-		return
-	}
-	w.warned = r.Overdue
-	w.warnedAt = now
-	w.log.Warn("a certificate expires soon or has expired: renew it", "subject", describe(r.Overdue), "expires", r.Overdue.NotAfter)
+	w.warnedAt = warnedAt
 }
 
 // describe returns a name by which an operator can find a certificate.

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -84,6 +85,7 @@ func TestIsOverdue(t *testing.T) {
 	for lifetime, notice := range map[time.Duration]time.Duration{
 		time.Hour: 6 * time.Minute,
 		30 * day:  3 * day,
+		32 * day:  32 * day / 10,
 		88 * day:  22 * day,
 		year:      30 * day,
 		10 * year: 30 * day,
@@ -192,4 +194,48 @@ func TestWarningIsRepeated(t *testing.T) {
 			t.Errorf("got %d warnings in 50 hours, want 3:\n%s", got, &log)
 		}
 	})
+}
+
+// A CA that is overdue does not keep the node's own certificate out of the log.
+func TestWarnsOfEachCertificate(t *testing.T) {
+	ca := issue(t, "ca", year, 9*year, nil)
+	var log bytes.Buffer
+	config := inFiles(t, issue(t, "leaf", year, 2*day, ca), ca, issue(t, "former", 10*year, -day, nil))
+	NewWatcher(t.Context(), config, slog.New(slog.NewTextHandler(&log, nil)))
+	for _, subject := range []string{"CN=leaf", "CN=former"} {
+		if got := strings.Count(log.String(), subject); got != 1 {
+			t.Errorf("got %d warnings for %s, want 1:\n%s", got, subject, &log)
+		}
+	}
+}
+
+// A certificate becomes overdue even if its source fails or hangs. Run waits for the program's callback.
+func TestBrokenSource(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			own := issue(t, "leaf", 0, 10*time.Minute, nil)
+			config := inMemory(own, own)
+			var isBroken, isRunning atomic.Bool
+			config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+				if !isBroken.Load() {
+					return own, nil
+				}
+				if hangs {
+					isRunning.Store(true)
+					defer isRunning.Store(false)
+					<-hello.Context().Done()
+					time.Sleep(time.Second)
+				}
+				return nil, errors.New("the source is down")
+			}
+			w := NewWatcher(t.Context(), config, slog.New(slog.DiscardHandler))
+			isBroken.Store(true)
+			done := make(chan struct{})
+			time.AfterFunc(10*time.Minute, func() { close(done) })
+			w.Run(done)
+			if got := w.Report().Overdue; got == nil || isRunning.Load() {
+				t.Errorf("hangs = %t: overdue is %s, and the callback is running: %t; want the certificate and false", hangs, summary(got), isRunning.Load())
+			}
+		})
+	}
 }

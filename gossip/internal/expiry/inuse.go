@@ -3,19 +3,17 @@ package expiry
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tlsfiles"
 )
 
 // inUse returns the node's current certificate, its issuers, and the other CAs in its CA file. It returns nil if the
 // configuration is unusable, which handshakes report.
-func inUse(ctx context.Context, given *tls.Config) []*x509.Certificate {
-	c, err := secure.Config(ctx, given, secure.Acceptor, nil)
+func (w *Watcher) inUse(ctx context.Context) []*x509.Certificate {
+	c, err := secure.Config(ctx, w.config, secure.Acceptor, nil)
 	if err != nil {
 		return nil
 	}
@@ -26,13 +24,15 @@ func inUse(ctx context.Context, given *tls.Config) []*x509.Certificate {
 	var certs []*x509.Certificate
 	for _, pool := range slices.Compact([]*x509.CertPool{c.RootCAs, c.ClientCAs}) {
 		certs = append(certs, chainOf(presented, pool)...)
-		certs = append(certs, withoutReplaced(tlsfiles.CAs(given, pool))...)
+		if w.fileCAs != nil {
+			certs = append(certs, withoutReplaced(w.fileCAs(pool))...)
+		}
 	}
 	return certs
 }
 
-// chainOf returns the longest-lasting chain from a certificate to a CA in roots, which cannot be listed in any
-// other way. If there is none, it returns the presented chain.
+// chainOf returns the longest-lasting chain from the presented certificate to a CA in roots, or the presented chain if
+// there is none. It verifies the certificate because a CertPool cannot list its contents.
 func chainOf(presented []*x509.Certificate, roots *x509.CertPool) []*x509.Certificate {
 	if roots == nil { // the program's callbacks verify
 		return presented
@@ -42,8 +42,9 @@ func chainOf(presented []*x509.Certificate, roots *x509.CertPool) []*x509.Certif
 	for _, c := range presented[1:] {
 		opts.Intermediates.AddCert(c)
 	}
-	// The second time finds a CA that has expired since it issued the certificate.
-	for _, opts.CurrentTime = range []time.Time{time.Now(), leaf.NotBefore} {
+	// Verifying as of NotBefore finds a CA that has expired since it issued the certificate.
+	for _, at := range []time.Time{time.Now(), leaf.NotBefore} {
+		opts.CurrentTime = at
 		if chains, err := leaf.Verify(opts); err == nil {
 			return slices.MaxFunc(chains, byFirstExpiry)
 		}
@@ -55,7 +56,7 @@ func byFirstExpiry(a, b []*x509.Certificate) int {
 	return byExpiry(slices.MinFunc(a, byExpiry), slices.MinFunc(b, byExpiry))
 }
 
-// withoutReplaced omits each CA that another with the same subject outlasts. Tools that rotate a CA keep
+// withoutReplaced omits each CA for which a CA with the same subject expires later. Tools that rotate a CA keep
 // the old one in the file until it expires.
 func withoutReplaced(cas []*x509.Certificate) (current []*x509.Certificate) {
 	for _, ca := range cas {

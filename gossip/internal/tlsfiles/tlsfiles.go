@@ -76,19 +76,21 @@ func Reloader(c *tls.Config, log *slog.Logger) func() error {
 	}
 }
 
-// CAs returns the certificates in pool if that pool holds the current CA file behind c, and otherwise nil.
-// The caller must not modify the result.
-func CAs(c *tls.Config, pool *x509.CertPool) []*x509.Certificate {
+// CAs returns a function that lists the CAs behind c, or nil if c does not come from files. The function returns nil
+// unless pool holds the current CA file. Its caller must not modify the result.
+func CAs(c *tls.Config) func(pool *x509.CertPool) []*x509.Certificate {
 	r := readerOf(c)
 	if r == nil {
 		return nil
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if pool != r.current.pool {
-		return nil
+	return func(pool *x509.CertPool) []*x509.Certificate {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if pool != r.current.pool {
+			return nil
+		}
+		return r.cas
 	}
-	return r.cas
 }
 
 // readerKey is the context key under which readerOf asks a reader to identify itself.
