@@ -52,7 +52,7 @@ type Config struct {
 	Tags map[string]string
 
 	// Bind is the host:port on which the node listens for both UDP and TCP. Port 0 selects a free
-	// port. ":7946" and "[::]:7946" listen on all local addresses, and "0.0.0.0:7946" on those of IPv4.
+	// port. ":7946" and "[::]:7946" listen on all local addresses, and "0.0.0.0:7946" on all IPv4 addresses.
 	// The default is "127.0.0.1:7946", which other machines cannot reach.
 	//
 	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10).

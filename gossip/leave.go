@@ -58,7 +58,7 @@ const (
 // Leave returns an error that wraps [ErrNotHandedOver] if writes or deletes that are only in this node's
 // memory may be lost, or if no other live store has one of its pinned blobs. Keys in a working [Config.Dir]
 // or stored group never cause that error, because they are back after a restart. Neither do presence values,
-// which end with their processes. If all other members have left, are leaving, or were retired, the cluster ends. Leave then
+// which end with their processes. If all other members have left, are leaving, or have been retired, the cluster ends. Leave then
 // returns the error only if the node should have had other peers: a member is missing, its seeds fail and have
 // never led to another node, or a seed has a different key or cluster name.
 //

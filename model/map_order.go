@@ -77,8 +77,8 @@ func (m *mapCore) readPage(c *mapCursor) {
 // page, w also takes the changes to earlier pages, so that together they add up to the current state.
 func (w *mapWatcher) readPage(m *mapCore) {
 	c := mapCursor{prefix: w.prefix, next: w.nextKey, page: make([]*Stored, 0, maxPageKeys), skip: w.isPending, maxSkipped: maxPageKeys}
-	// After a page with only new keys, the loop has done no work. Skipping more keys than were created in that
-	// short time ensures that the pages overtake any writer.
+	// After an empty page, the next one is read at once. It may skip more keys than were created in between, so the
+	// pages overtake any writer.
 	if w.onlySkipped {
 		c.maxSkipped += 2 * w.createdAhead
 	}

@@ -161,7 +161,7 @@ type mapWatcher struct {
 	page    []mapItem // the last page read; owned by the loop
 
 	createdAhead int  // the keys from nextKey on that were created since the last page
-	onlySkipped  bool // the last page had no other keys
+	onlySkipped  bool // the last page was empty, because its keys were skipped or hidden
 
 	// The pending changes are in the order of each key's latest change.
 	pending keyedQueue[keyChange]

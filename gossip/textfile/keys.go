@@ -55,7 +55,7 @@ func ParseKey(text string) ([]byte, error) {
 	case text == "":
 		return nil, errors.New("0 bytes: the key is empty, or there is an extra comma")
 	case strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{"):
-		return nil, errors.New("found a bracket, but JSON is not supported; list only the keys, separated by commas")
+		return nil, errors.New("this looks like JSON, which is not supported; list only the keys, separated by commas")
 	case strings.ContainsFunc(text, unicode.IsSpace):
 		return nil, errors.New("found white space; separate keys with commas")
 	}

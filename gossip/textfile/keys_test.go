@@ -55,9 +55,9 @@ func TestKeyFileForms(t *testing.T) {
 		{text: digits + "\n\n0x" + digits, err: "key: line 3: key 2 is there twice"},
 		{text: base64.StdEncoding.EncodeToString(key[:20]), err: "20 bytes in base64"},
 		{text: "KEY=" + digits, err: "key: line 1: key 1: not hexadecimal"},
-		{text: `["` + digits + `"]`, err: "key: line 1: key 1: found a bracket, but JSON"},
-		{text: "[\n  \"" + digits + "\"\n]\n", err: "key: line 1: key 1: found a bracket, but JSON"},
-		{text: `{"encrypt": "` + digits + `"}`, err: "key: line 1: key 1: found a bracket, but JSON"},
+		{text: `["` + digits + `"]`, err: "key: line 1: key 1: this looks like JSON"},
+		{text: "[\n  \"" + digits + "\"\n]\n", err: "key: line 1: key 1: this looks like JSON"},
+		{text: `{"encrypt": "` + digits + `"}`, err: "key: line 1: key 1: this looks like JSON"},
 		// Each of these is also valid base64 for a key.
 		{text: digits[:31] + "O", err: "correct the typo"},
 		{text: digits[:42] + "0", err: "43 hex digits"},

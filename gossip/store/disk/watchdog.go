@@ -9,7 +9,7 @@ import (
 const (
 	// hangTimeout is how long a commit may take before the disk counts as failing.
 	hangTimeout = 20 * time.Second
-	// The watchdog measures hangTimeout in steps. A suspension of the process, however long, counts as one.
+	// The watchdog measures hangTimeout in steps. A suspension of the process, however long, counts as one step.
 	hangSteps = 4
 	hangStep  = hangTimeout / hangSteps
 )

@@ -158,10 +158,11 @@ func checkPunctuation(text string) error {
 	if strings.ContainsAny(text, `"'“”‘’`) {
 		return fmt.Errorf("%q has quotes; write addresses without quotes or JSON brackets", text)
 	}
-	// A list has been split at its commas, unless it has only one item.
+	// The caller splits a list at its commas, so an item has only one of the brackets, unless it is the only item.
 	isUnbalanced := strings.Count(text, "[") != strings.Count(text, "]")
 	inner := Unbracket(text)
-	if isUnbalanced || inner != text && !IsIP(inner) {
+	enclosesNonIP := inner != text && !IsIP(inner)
+	if isUnbalanced || enclosesNonIP {
 		return fmt.Errorf("%q: brackets can enclose only an IPv6 address", text)
 	}
 	return nil
