@@ -115,7 +115,7 @@ func checkLogs(fset *token.FileSet, f *ast.File, info *types.Info, schema map[st
 			}
 			return true
 		})
-		if fn, ok := decl.(*ast.FuncDecl); spreads || ok && fn.Name.Name == "Limited" { // Limited spreads through a helper
+		if fn, ok := decl.(*ast.FuncDecl); spreads || ok && fn.Name.Name == "Every" { // Every spreads through a helper
 			for _, elements := range built {
 				pairs(elements)
 			}
