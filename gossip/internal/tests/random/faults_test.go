@@ -116,6 +116,18 @@ func (c *cluster) chooseExit(n *node, returns bool) (exit, bool) {
 	}
 }
 
+// mayPublish reports whether n may set presence values. A process that starts during a long partition waits until every
+// node lists it and is clean, and never has metadata. A node that meets such a process late may drop its values while
+// catching up, but the oracle allows that only after the node's start or a known process's return.
+func (c *cluster) mayPublish(n *node) bool {
+	if !n.isUnknown {
+		return true
+	}
+	hasNotMet := func(other *node) bool { return !other.listsAsLive(n.machine.name) || !other.Status().Clean }
+	n.isUnknown = !c.isConnected() || slices.ContainsFunc(c.running, hasNotMet)
+	return !n.isUnknown
+}
+
 func (c *cluster) stopForAWhile() {
 	const restartNowPercent = 50
 	n := c.anyNode()

@@ -233,7 +233,8 @@ func (c *cluster) checkMembers() {
 	const key = "any key"
 	same := func(a, b gossip.Member) bool {
 		start := slices.IndexFunc(c.nodes, func(n *node) bool { return n.machine.name == a.Name && n.machine.latest == n })
-		return a.Name == b.Name && (!c.metadata || string(a.Metadata) == a.Name && a.Tags["start"] == strconv.Itoa(start))
+		hasTags := !c.metadata || a.Tags["start"] == strconv.Itoa(start)
+		return a.Name == b.Name && hasTags && string(a.Metadata) == c.nodes[start].metadata
 	}
 	want := c.running[0].OwnersAcrossZones(key, len(c.machines))
 	for _, n := range c.running {
