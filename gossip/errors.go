@@ -55,8 +55,11 @@ var (
 	// the space.
 	ErrNoRight = engine.ErrNoRight
 
-	// ErrClock means that a write was rejected because the node's clock is far ahead of most other
-	// clocks. Only earlier releases return it; a current node corrects its timestamps instead.
+	// ErrClock meant that a write was rejected because the node's clock was far ahead of most other clocks.
+	//
+	// Deprecated: No call returns ErrClock, whichever releases the peers run. Only a node of release 0.1
+	// rejected such writes; later ones correct their timestamps instead. To detect a wrong clock, check
+	// [Status.ClockAhead].
 	ErrClock = engine.ErrClock
 
 	// ErrJoining is returned by a non-blocking write, such as TrySet, on a node that has just found

@@ -222,7 +222,7 @@ func (skewedHost) RLock() int { return 0 }
 func (skewedHost) RUnlock(int) {}
 
 func (skewedHost) Write(context.Context, bool, func(*model.Tx) error) error {
-	return gossip.ErrClock
+	return gossip.ErrClock //nolint:staticcheck // the handler still maps the deprecated error
 }
 
 // Writes that fail because of the clock get status 503, and a rate-limited warning.

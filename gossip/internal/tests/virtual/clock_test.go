@@ -133,7 +133,7 @@ func TestFastClockIsHeld(t *testing.T) {
 		started := time.Now()
 
 		time.Sleep(time.Minute)
-		if err := fast.set("k", "no"); !errors.Is(err, gossip.ErrClock) {
+		if err := fast.set("k", "no"); !errors.Is(err, gossip.ErrClock) { //nolint:staticcheck // the peer acts as release 0.1
 			t.Errorf("a write under a clock %v ahead of all peers: %v, want ErrClock", skew, err)
 		}
 		for i := range 12 { // up to 13 minutes
