@@ -18,7 +18,7 @@ import (
 // as of just before Backup returns. The node does not need a [Config.Dir].
 //
 // Backup first waits for [Node.Synced], so that a node that has not caught up cannot produce a
-// backup that only looks complete.
+// backup that only looks complete. If that wait stalls, the error wraps [ErrStalled].
 //
 // Backup fails if the context ends, if the node closes ([ErrClosed]), if w returns an error, or if
 // w is so slow that more than 64 MiB of concurrent changes accumulate. The output is then

@@ -70,10 +70,13 @@ var (
 	// for each address.
 	ErrNotJoined = transport.ErrNotJoined
 
-	// ErrStalled is returned by [Node.Synced], [Node.Join], and [Node.Sync] if the node may still show keys that were
-	// deleted while it was away, and the repair that removes them keeps failing. They also return it if the limit on
-	// replicas stops the transfer, or if the nodes that have the data have been gone for longer than [Config.RemoveAfter].
-	// The call can be repeated.
+	// ErrStalled means that the node cannot finish catching up, so it may lack data or still show deleted keys.
+	// The node keeps trying, and the call can be repeated. Either the repair that removes deleted keys keeps
+	// failing, the limit on replicas has stopped the transfer, or the nodes with the data have been gone for
+	// longer than [Config.RemoveAfter] and [Config.ExcludeAfter] will not end the wait.
+	//
+	// [Node.Synced], [Node.Join], [Node.Sync], [Node.SetReady], and [Node.Backup] return it, for a group as for
+	// a node. So do group.Open, group.OpenWith, blob.Open, and the Reseal method of sealed.Map.
 	ErrStalled = core.ErrStalled
 
 	// ErrUnknownNode is returned by [Node.Retire] and [Node.Dial] if no node with that name is known.

@@ -27,7 +27,7 @@ func (n *Node) SetTags(ctx context.Context, tags map[string]string) error {
 // waits for [Node.Synced].
 //
 // SetReady does not wait for the other members, and writes nothing if the value is unchanged. It returns
-// the errors of Synced and of [Node.SetTags].
+// the errors of Synced, including [ErrStalled], and those of [Node.SetTags].
 func (n *Node) SetReady(ctx context.Context, ready bool) error {
 	if ready {
 		if err := n.Synced(ctx); err != nil {
