@@ -6,24 +6,16 @@ import (
 	"fmt"
 )
 
-// Close stops the node immediately, without a handoff, so the other members see it as failed. Use
-// [Node.Leave] for a graceful shutdown. Close also closes the node's groups and its blob store. If it
-// interrupts Leave, HandOff, or Decommission, that call reports any data that was not handed off.
+// Close stops the node, its groups, and its blob store immediately, without a handoff, so the other members
+// see it as failed. Use [Node.Leave] for a graceful shutdown. Blocked writes return [ErrClosed], and
+// watches and [Node.MemberEvents] iterations end after the last change. Attached models can still be read.
 //
-// Close waits for writes in progress, including functions passed to Update, and for all of the
-// node's goroutines. It must therefore not be called from a function that the node or one of its
-// groups calls. The exception is the handler of [Config.Logger], for which Close waits at most one second.
-// Close does not wait for a reload, or for a read of [TLSFiles], that is in progress. With the
-// built-in transport, a probe of a member can also outlive Close by a few seconds, and then ends by itself.
+// Close normally returns nil. The error wraps [ErrNotDurable] if some changes could not be written to
+// [Config.Dir] or to a stored group. If the node was already closed, Close returns [Node.Err].
 //
-// Blocked writes return [ErrClosed]. Watches and [Node.MemberEvents] iterations end after the last
-// change, and Close does not wait for them. Attached models can still be read.
-//
-// After Close returns, the node does not log, call any function in its Config, or send on its
-// transport. Its memory can be reclaimed once the node and its models are unreachable.
-//
-// Close returns an error that wraps [ErrNotDurable] if some changes could not be written to
-// [Config.Dir] or to a stored group. If the node was already closed, Close returns the same error as [Node.Err].
+// Close waits for writes in progress and for the node's goroutines, so it must not be called from a
+// function that the node or its groups call, except the handler of [Config.Logger]. See [Node] for what can
+// outlive Close.
 func (n *Node) Close() error {
 	n.abort()
 	first, err := n.shutdown(canceled())

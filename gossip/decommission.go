@@ -12,24 +12,18 @@ import (
 var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned of the departure: " +
 	"if this node had stored groups, use Host.Forget for them on another node")
 
-// Decommission removes the node from its cluster permanently. It restores the number of copies of the
-// node's pinned blobs on other stores, and hands off its groups and its own spaces. Data that this node has
-// on disk must reach another member's disk. Decommission then erases the stored groups, and closes the node
-// like [Node.Leave]. Once it returns nil, all of the node's directories can be discarded.
+// Decommission removes the node from its cluster permanently. It hands off the node's spaces and groups,
+// restores the number of copies of its pinned blobs, erases its stored groups, and closes it like
+// [Node.Leave]. Once it returns nil, all of the node's directories can be discarded.
 //
 // Open the node's blob store and group host, and join its stored groups, before you call Decommission.
-// Presence values stay visible until the handoff has succeeded, unless you call [Node.Withdraw] first.
 //
-// If something cannot be handed off before the context ends, the error wraps [ErrNotHandedOver] and says
-// what is left and why. Nothing has been erased then, and the node keeps running and accepts writes again. Call
-// Decommission again later, or call Leave and keep the directories. A drained node stays draining. After any
-// other error, the node is closed.
+// If something cannot be handed off, the error wraps [ErrNotHandedOver] and says what is left and why.
+// Nothing has been erased then, and the node keeps running and accepts writes again. Call Decommission
+// again later, or call Leave and keep the directories. After any other error, the node is closed. See
+// [Leaving].
 //
-// Decommission fails early if no other member is live, or if the other stores refuse a blob. If the context has
-// no deadline, it also gives up on stores that are stuck, and on members that have been leaving for five seconds.
-//
-// The context does not limit the announcement that follows a complete handoff; [Node.Close] interrupts it.
-// If Leave is in progress, Decommission waits for it like a second call of Leave.
+// [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Decommission(ctx context.Context) error {
 	if n.Err() != nil || n.departure.hasBegun() {
 		return n.awaitDeparture(ctx)

@@ -44,12 +44,24 @@
 //
 // # Where to start
 //
-//   - [Start] and [Config] start a node, and [Node.Leave] stops it. [Node.Decommission] removes it permanently.
+//   - [Start] and [Config] start a node, and [Node.Leave] stops it.
 //   - [Node.Attach] adds a data type, such as a [model.Map].
 //   - [Node.Synced] waits until a new node has the cluster's data.
 //   - [Node.Confirm] waits until other nodes have a write.
 //   - [Node.Token] and [Node.Await] let a client read its own writes on another node.
 //   - [Node.Members] lists the members, and [Node.Owners] assigns keys to them.
+//
+// # Stopping a node
+//
+// Six calls stop a node or take it out of service. Most programs need only [Node.Leave].
+//
+//	Call          Use it to                               The node then
+//	Leave         Stop a node: the usual choice           Is closed
+//	Drain         Make ReadyOwners skip it before Leave   Runs
+//	Withdraw      Hide its presence values before Leave   Runs
+//	Decommission  Stop it and discard its directories     Is closed, unless the handoff fails
+//	HandOff       Check the handoff before Leave          Runs, but rejects writes
+//	Close         Stop it at once, as in a crash          Is closed
 //
 // # Packages
 //

@@ -15,23 +15,18 @@ import (
 // the drain.
 const drainGrace = 2 * time.Second
 
-// Drain marks this node as draining, and waits until every live member knows. From then on, their
-// [Node.ReadyOwners] skips this node. The node keeps replicating, accepting writes, and serving calls,
-// so that it can finish the requests that are in flight. For a shutdown without failed requests,
-// call Drain, then stop your servers gracefully, and then call [Node.Leave]. Drain does not affect presence
-// values, so a server that is registered in one also calls [Node.Withdraw].
+// Drain makes [Node.ReadyOwners] skip this node until it restarts, and returns nil once every live member
+// knows. The node keeps replicating, accepting writes, and serving calls. For a shutdown without failed
+// requests, call Drain, stop your servers gracefully, and then call [Node.Leave].
 //
-// Draining lasts until the node restarts. To take a node out of service for a while, use [Node.SetReady].
+// Drain does not hide presence values; use [Node.Withdraw] for that. Nor does it prove that the members
+// have this node's earlier writes; use [Node.Confirm]. To take a node out of service for a while, use
+// [Node.SetReady].
 //
-// The members learn of the drain ahead of any data that they are still receiving. Drain also waits up to two
-// seconds for them to receive this node's earlier writes, and longer if none of them has those writes yet. If
-// the context ends during that wait, Drain still returns nil. To be sure that the writes have arrived, call
-// [Node.Confirm] or [Node.Leave].
+// If the wait ends before all members know, the error is a [*ConfirmError], and the node is still draining.
+// Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again. See [Leaving].
 //
-// Drain does not depend on later writes, flow control, or any node's disk. It does not wait for members that
-// have failed, but it waits for a crashed member until that member is declared failed. If the wait ends
-// before all members know, the error is a [*ConfirmError], and the node is still draining. Drain also returns
-// the errors of [Node.SetTags]. It is safe to call Drain again.
+// [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Drain(ctx context.Context) error {
 	if err := n.editProfile(ctx, func(p *metadata.Profile) { p.Draining = true }); err != nil {
 		return err

@@ -85,8 +85,16 @@ var (
 	// ErrAlive is returned by [Node.Retire] if the named node has not failed or left.
 	ErrAlive = engine.ErrAlive
 
-	// ErrNotHandedOver is wrapped by the error from [Node.Leave] if the handoff failed, so that
-	// data held only by this node may be lost. [Node.HandOff] and [Node.Decommission] also return it.
+	// ErrNotHandedOver means that [Node.Leave], [Node.HandOff], or [Node.Decommission] could not hand off all
+	// of the node's data.
+	//
+	// Leave returns it if writes or deletes that are only in this node's memory may be lost, or if no other
+	// live store has one of its pinned blobs. Keys in a working [Config.Dir] or stored group never cause it,
+	// because they are back after a restart. Neither do presence values, which end with their processes.
+	//
+	// If all other members have left, are leaving, or have been retired, the cluster ends. Leave then returns
+	// the error only if the node should have had other peers: a member is missing, its seeds fail and have
+	// never led to another node, or a seed has a different key or cluster name.
 	ErrNotHandedOver = errors.New("gossip: no other member received the handoff")
 )
 

@@ -33,37 +33,18 @@ const (
 	retireGrace = announceGrace / 2
 )
 
-// Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
-// waits until members that are not leaving have every update that this node has, from any writer.
-// It then announces the departure and closes the node like [Node.Close]. With the built-in transport, the
-// announcement takes up to ten seconds if no peer answers.
+// Leave shuts the node down gracefully. It stops accepting writes, hands off the node's data, groups, and
+// blobs, announces the departure, and closes the node even if the handoff fails. If you will discard the
+// node's directories, use [Node.Decommission] instead.
 //
-// The members hide this process's presence values once every live member has its writes, including those in groups, or when
-// the node has left. Leave does not wait for every member, so a program whose members take over its work should first
-// call [Node.Confirm] with [All]. To hide the values sooner, call [Node.Withdraw] first.
+// Leave returns nil if other members or the node's own disk have its data, or if the cluster ends with this
+// node. The error wraps [ErrNotHandedOver] if data may be lost, and the context's error if the context cut
+// the handoff short.
 //
-// Leave also hands off and closes the node's groups and its open blob store. It keeps their files, and copies
-// only the data that no other live member has. To discard a node's disks, use [Node.Decommission].
+// While data may be lost, Leave retries a stalled handoff until the context's deadline. Otherwise, or
+// without a deadline, it normally gives up after five seconds without progress. See [Leaving].
 //
-// The handoff continues for as long as it makes progress. If it stalls while data may be lost, Leave logs the
-// cause, and waits until the context's deadline for any live member that could take the data. If there is no
-// deadline or nothing to lose, Leave gives up after five seconds without progress. It allows more time for
-// blobs, and for data that may be queued on a slow connection.
-//
-// Leave announces the departure even if the handoff has failed or a disk hangs. If the context ends, Leave stops
-// the handoff, and gives the announcement one more second. [Node.Close] interrupts both. If the handoff
-// was cut short, the error wraps the context's error. The node is closed in every case. Even without a handoff, the
-// announcement lets the remaining members keep their majority, unless they still needed this node to catch up.
-//
-// Leave returns an error that wraps [ErrNotHandedOver] if writes or deletes that are only in this node's
-// memory may be lost, or if no other live store has one of its pinned blobs. Keys in a working [Config.Dir]
-// or stored group never cause that error, because they are back after a restart. Neither do presence values,
-// which end with their processes. If all other members have left, are leaving, or have been retired, the cluster ends. Leave then
-// returns the error only if the node should have had other peers: a member is missing, its seeds fail and have
-// never led to another node, or a seed has a different key or cluster name.
-//
-// A second call waits for the first. Its error wraps [ErrClosed], and also ErrNotHandedOver if the first
-// call reports a loss, or is still handing off when the second call's context ends.
+// [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Leave(ctx context.Context) error {
 	if n.Err() != nil {
 		return n.awaitDeparture(ctx)
@@ -185,14 +166,16 @@ func (n *Node) withGrace(ctx context.Context, grace time.Duration) (context.Cont
 	}
 }
 
-// HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It stops
-// accepting writes permanently, and waits until members that are not leaving have every update that this
-// node has. It also waits for in-memory groups and for the last live copies of blobs. Unlike Leave, it never
-// gives up by itself, and the node keeps running. Its presence values stay visible. Call Leave afterward.
+// HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It
+// permanently stops accepting writes, and hands off the data, but the node keeps running. Its presence
+// values stay visible. Call Leave afterward.
 //
-// If the context ends first, as it does if no other member remains, the error wraps [ErrNotHandedOver] and the
-// context's error, and HandOff can be called again. If the node closes first, the error wraps ErrNotHandedOver
-// and [ErrClosed]. On a node that is already closed, HandOff returns the same error as Leave.
+// HandOff returns nil once members that are not leaving have every update that this node has, its in-memory
+// groups, and its last live copies of blobs. It never gives up by itself, even if no other member remains.
+//
+// If the context ends or the node closes first, the error wraps [ErrNotHandedOver], and the context's error
+// or [ErrClosed]. After a timeout, HandOff can be called again. On a closed node, it returns the same error
+// as Leave.
 func (n *Node) HandOff(ctx context.Context) error {
 	if n.Err() != nil {
 		return n.awaitDeparture(ctx)

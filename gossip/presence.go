@@ -13,17 +13,19 @@ import (
 
 // This file connects the node and its groups to package presence.
 
-// Withdraw deletes all of this process's values in every [model.Presence] and [model.PresenceMap] of the node
-// and its running groups, and waits until no live member shows them. A registered server calls Withdraw, stops
-// gracefully, and then calls [Node.Leave]. Tags, metadata, and readiness are not affected; see [Node.Drain].
-// A withdrawal can overtake the process's earlier writes, so other nodes must not use it as a signal to take over its work.
+// Withdraw deletes this process's values in every [model.Presence] and [model.PresenceMap] of the node and
+// its running groups, and returns nil once no live member shows them. A registered server calls Withdraw,
+// stops gracefully, and then calls [Node.Leave]. Tags, metadata, and readiness are not affected; see
+// [Node.Drain].
 //
-// The withdrawal lasts until the node restarts, even if Withdraw fails. Setting a presence value then returns an
-// error that wraps [ErrClosed]. Other writes continue to work. It is safe to call Withdraw again.
+// If the wait ends first, the error wraps a [*ConfirmError], and Withdraw can be called again. The
+// withdrawal lasts until the node restarts, even if Withdraw fails. Setting a presence value then fails
+// with [ErrClosed], but other writes still work.
 //
-// Like Drain, Withdraw does not wait for failed members, flow control, disks, or data that the members are still
-// receiving. However, a member of release 0.6 or earlier has to confirm the deletes, as in [Node.Confirm]. If the
-// wait ends first, the error wraps a [*ConfirmError].
+// A withdrawal can overtake the process's earlier writes, so other nodes must not use it as a signal to
+// take over its work. See [Leaving].
+//
+// [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Withdraw(ctx context.Context) error {
 	if err := n.Err(); err != nil {
 		return err
