@@ -41,20 +41,18 @@ func (n *Node) writeBackup(ctx context.Context, w io.Writer) error {
 	return n.store.Backup(ctx, w, func(records []byte) ([]byte, error) { return verify.SignRecords(n.author, records) })
 }
 
-// Restore reads a backup and writes it to cfg.Dir, creating the directory if necessary. A later
-// call to [Start] with the same configuration loads it. The node name and cluster name may differ
-// from those in the backup. If Restore fails, it leaves the directory as it was and can be retried.
+// Restore reads a backup and writes it to cfg.Dir, creating the directory if necessary. After it returns
+// nil, [Start] with the same configuration loads that state. The node name and cluster name may differ from
+// those in the backup.
 //
-// Call Restore once, not on every start: it returns [ErrExists] if the directory already holds a
-// state. It returns [ErrDamaged] if the backup is damaged or incomplete.
+// Call Restore once, not on every start: it returns [ErrExists] if the directory already holds a state. It
+// returns [ErrDamaged] if the backup is damaged or incomplete. If Restore fails, it leaves the directory as
+// it was and can be retried.
 //
-// If the restored node joins a running cluster, it catches up as if it had been offline since the
-// backup, so keys that were deleted in the meantime are deleted on this node too. To return to the
-// old state, start a new cluster from the backup, either with a different [Config.Cluster] or
-// without any of the old nodes. To copy old values into a running cluster, use [OpenBackup].
+// Restoring does not roll back a running cluster, whose later writes and deletes take precedence. To copy
+// old values into one, use [OpenBackup]. See [Restore a backup].
 //
-// Under a different cluster name, the backup's nodes no longer count toward the majority. Under the same
-// name they may still be running, so call [Node.Retire] for those that will not return.
+// [Restore a backup]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md#restore-a-backup
 func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 	if err := cfg.Validate(); err != nil {
 		return err

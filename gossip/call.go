@@ -19,8 +19,8 @@ import (
 //	}
 //	go http.Serve(listener, handler)
 //
-// The remote address of each connection, such as Request.RemoteAddr, is the caller's node name. Only
-// [Config.TLS] without [Config.TLSSharedName] proves that name. See [Services].
+// Each call has its own TCP connection. Its remote address, such as Request.RemoteAddr, is the caller's node
+// name. Only [Config.TLS] without [Config.TLSSharedName] proves that name. See [Services].
 //
 // Closing the listener frees the service's name, and leaves the accepted connections open. Closing the
 // node closes both. Listen returns [ErrListening] if the service already has a listener, and
@@ -35,24 +35,19 @@ func (n *Node) Listen(service string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial opens a call, which is a connection to a service of the named member; see [Node.Listen]. The
-// member may be this node. A call uses the cluster's port and credentials, and has its own TCP
-// connection. Opening one takes several round trips, so reuse it, as [net/http.Transport] does.
+// Dial opens a call, which is a connection to a service of the named member; see [Node.Listen]. The member
+// may be this node. Opening a call takes several round trips, so reuse it. The context limits only the
+// opening.
 //
-// The context limits only the opening. The call ends when either side closes it or its node, when the
-// member is declared failed, or when its credentials are no longer accepted. The connection has a
-// CloseWrite method like that of [net.TCPConn]. If the call is encrypted, with a key or with certificates,
-// then as with [crypto/tls.Conn], all writes fail once one has timed out.
+// Dial tries once. If it fails, the service has received nothing, so it is safe to try another member. The
+// usual errors are [ErrNoService], [ErrTooManyCalls], and [ErrUnreachable]; see [Call errors].
 //
-// Dial tries once. If it fails, the service has received nothing. Unless the service name is invalid,
-// the error wraps one of these:
+// The call ends when either side closes it or its node, the member is declared failed, or its credentials
+// are no longer accepted. It has a CloseWrite method like that of [net.TCPConn]. If it is encrypted, all
+// writes fail once one has timed out. See [Services].
 //
-//   - [ErrNoService], if the member does not listen for the service
-//   - [ErrTooManyCalls], if the member cannot take another call
-//   - [ErrUnreachable] and the cause, such as [ErrUnknownNode] or a network error
-//   - [errors.ErrUnsupported], if the member runs a release without calls, or if [Config.Transport]
-//     is not a [transport.Caller]
-//   - [ErrClosed], or the context's error
+// [Call errors]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/errors.md#calls
+// [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md
 func (n *Node) Dial(ctx context.Context, member, service string) (net.Conn, error) {
 	c, err := n.calls.Dial(ctx, member, service)
 	if err != nil {

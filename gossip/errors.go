@@ -133,7 +133,9 @@ var (
 	ErrOwner = engine.ErrOwner
 )
 
-// Errors returned by [Node.Dial] and [Node.Listen]. See [Services].
+// Errors returned by [Node.Dial] and [Node.Listen]. Dial also returns [ErrClosed], the context's error, an
+// error for an invalid service name, and [errors.ErrUnsupported] if the member runs a release without calls
+// or [Config.Transport] is not a [transport.Caller]. See [Services].
 //
 // [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md
 var (
@@ -144,8 +146,8 @@ var (
 	// backlog has stayed full for 5 seconds.
 	ErrTooManyCalls = calls.ErrTooManyCalls
 
-	// ErrUnreachable means that no connection to the member could be opened. The error also gives the
-	// cause.
+	// ErrUnreachable means that no connection to the member could be opened. The error also wraps the
+	// cause, such as [ErrUnknownNode] or a network error.
 	ErrUnreachable = calls.ErrUnreachable
 
 	// ErrListening is returned by Listen if the service already has a listener on this node.

@@ -74,7 +74,11 @@ const (
 	CauseUnknown Cause = "unknown"
 )
 
-// An Explanation is the result of [Node.Explain].
+// An Explanation is the result of [Node.Explain]. If the asking node has not joined its cluster, the
+// explanation says so, and why. A member may fail to answer because its release is too old.
+//
+// In a [model.PresenceMap], the text covers each node that has the key, and the cause is [CauseShown] if
+// any of their values is shown. To ask about one of them, use the key followed by "@" and that node's name.
 type Explanation struct {
 	// Cause is the reason in a form that programs can compare.
 	Cause Cause
@@ -96,20 +100,16 @@ type Explanation struct {
 // String returns e.Text.
 func (e Explanation) String() string { return e.Text }
 
-// Explain reports why a key in a space is or is not visible on the named node, which can be any
-// member of n's cluster. It asks every member what it holds for the key and compares the answers.
-// If n has not joined its cluster, the explanation says so, and why.
+// Explain reports why a key in a space is or is not visible on the named member. It asks every member what
+// it holds for the key, and compares the answers. A member that does not answer is reported in the
+// [Explanation] rather than as an error.
 //
-// The key is a key of a [model.Map], [model.Register], [model.Counter], or [model.PresenceMap], a node name in
-// a [model.Presence], or the Key of a custom model's updates. Explain returns an error for other models.
+// The key is a key of a [model.Map], [model.Register], [model.Counter], or [model.PresenceMap], a node name
+// in a [model.Presence], or the Key of a custom model's updates. Explain returns an error for other models.
+// It returns [ErrClosed] if n is closed, and the context's error if the context is already done.
 //
-// In a PresenceMap, the text covers each node that has the key, and the cause is [CauseShown] if any of their
-// values is shown. To ask about one of them, use the key followed by "@" and that node's name.
-//
-// Explain waits up to two seconds for the other members and then up to five seconds for the named
-// node, or until the context ends. A member that does not answer, for example because its release
-// is too old, is reported in the [Explanation] rather than as an error. Explain returns [ErrClosed]
-// if n is closed, and the context's error if the context is already done.
+// Explain waits up to two seconds for the other members and then five for the named one, or until the
+// context ends.
 func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanation, error) {
 	if err := cmp.Or(ctx.Err(), n.core.Available()); err != nil {
 		return Explanation{}, err

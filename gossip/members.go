@@ -249,24 +249,18 @@ func (n *Node) initMetadata() error {
 	return start(&n.profiles, metadata.ProfileSpace, "Tags", n.cfg.initialProfile())
 }
 
-// Retire declares that a failed node is permanently gone. The node no longer counts toward the
-// majority that tombstone collection needs, and collection stops waiting for it and for its missing
-// updates. The other nodes learn of the retirement through gossip.
+// Retire declares that a failed node is permanently gone, so that it no longer counts toward the majority
+// that tombstone collection needs. Call it if the majority is lost, as after a scale-down without
+// [Node.Leave], or if the name will not be used again. [Node.RetireUnreachable] retires all such nodes at
+// once.
 //
-// A majority stops counting a failed node automatically. Call Retire when too few nodes remain to form
-// one, as after a scale-down without [Node.Leave], or to let the cluster prune the version vector
-// entry of a name that will not be used again. [Node.RetireUnreachable] retires all such nodes at once,
-// and [Config.ExcludeAfter] restores the majority without a call.
-//
-// Retire does not remove writes that some node still holds; see [Membership] for the
-// limits. If this node is not part of a majority, all existing replicas stay in the version vector
-// permanently, because unreachable nodes may hold more of their writes. If the retired node turns
-// out to be running, it continues as a new incarnation and keeps its writes.
+// A nil error means that this node has recorded the retirement, which then spreads through gossip. The
+// retired node's writes remain. If it is still running, it continues as a new incarnation.
 //
 // Retire returns [ErrAlive] if the named node is alive, [ErrUnknownNode] if the name is unknown,
-// [ErrClosed], or the context's error. It also fails at the limit on node names.
+// [ErrClosed], or the context's error. It also fails at the limit on node names. See [Retiring a node].
 //
-// [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
+// [Retiring a node]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#retiring-a-node
 func (n *Node) Retire(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -10,15 +10,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
 )
 
-// StableName returns the name of the node that dir belongs to. It lets a program use [Config.Dir] although
-// its own names are random, or its host name changes. The node then returns from a crash as the same
-// member, and leaves no failed one for [Node.Confirm] to wait for.
-//
-//	name, err := gossip.StableName(dir, "")
-//	if err != nil {
-//		return err
-//	}
-//	node, err := gossip.Start(ctx, gossip.Config{Name: name, Dir: dir})
+// StableName returns the name of the node that dir belongs to. Use it as [Config.Name] if the program sets
+// [Config.Dir], but its own names are random or its host name changes. The node then returns from a crash
+// as the same member, and leaves no failed one for [Node.Confirm] to wait for.
 //
 // If dir is new, StableName creates it and gives it the name initial, or a random name if initial is empty.
 // The name survives [Config.Refill]. A copy of the directory has the same name, so use [Restore] to make

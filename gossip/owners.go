@@ -9,22 +9,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Owners returns the count live members that own key, in order of preference. Use it to divide
-// work, such as cache entries or jobs, among the members. The key can be any string, and ownership
-// has no effect on replication.
+// Owners returns the count live members that own key, in order of preference. Use it to divide work, such
+// as jobs, among the members. The key can be any string, and ownership has no effect on replication.
 //
-// Owners uses rendezvous hashing of the key and the members' names, so all nodes that see the same
-// live members get the same result, on any platform and in any release. Each member owns about the
-// same number of keys. A member that joins takes an equal share from the others, and one that
-// leaves or fails gives up only its own keys.
+// Ownership is not a lock: while a membership change spreads, and during a partition, nodes can disagree.
+// Nodes that see the same live members get the same result, on any platform and in any release. This node
+// always counts as live.
 //
-// Ownership is not a lock: while a membership change spreads, and during a partition, nodes can
-// disagree. This node always counts as live; see [Member.Live].
+// If fewer than count members are live, Owners returns them all. It returns nil if count is not positive or
+// the node is closed. See [Key ownership].
 //
-// If fewer than count members are live, Owners returns them all. It returns nil if count is not
-// positive or the node is closed. See [Membership].
-//
-// [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
+// [Key ownership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#key-ownership
 func (n *Node) Owners(key string, count int) []Member {
 	return n.describeAll(chooseOwners(n.members(), key, count, false, nil))
 }

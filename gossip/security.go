@@ -11,23 +11,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// SetKeys replaces [Config.Key] and [Config.Keys] on a running node. The keys have the same meaning as
-// in [Config.Keys].
+// SetKeys replaces [Config.Key] and [Config.Keys] on a running node. The keys have the same meaning as in
+// Config.Keys. Connections that use a key other than the first are replaced within seconds, without losing
+// updates.
 //
-// To change a cluster's key without downtime, take three steps, and complete each one on all nodes
-// before starting the next:
+// If any key is invalid, SetKeys returns an error and changes nothing. It returns [ErrClosed] if the node
+// is closed, and an error that wraps [errors.ErrUnsupported] if [Config.Transport] does not support keys.
 //
-//	                     step 1              step 2              step 3
-//	rotate the key       SetKeys(old, new)   SetKeys(new, old)   SetKeys(new)
-//	enable encryption    SetKeys(nil, new)   SetKeys(new, nil)   SetKeys(new)
-//	disable encryption   SetKeys(old, nil)   SetKeys(nil, old)   SetKeys(nil)
+// To change a cluster's key without downtime, call SetKeys(old, new) on all nodes, then SetKeys(new, old),
+// and then SetKeys(new). A nil key stands for no encryption. A node that starts during the change needs the
+// same keys in its Config. See [Rotate the key].
 //
-// Connections that use a key other than the first are replaced within seconds, without losing
-// updates. A node that starts during the change needs the same keys in its Config.
-//
-// If any key is invalid, SetKeys returns an error and changes nothing. It returns [ErrClosed] if
-// the node is closed, and an error that wraps [errors.ErrUnsupported] if [Config.Transport] does
-// not support keys.
+// [Rotate the key]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/security.md#rotate-the-key
 func (n *Node) SetKeys(keys ...[]byte) error {
 	t, ok := n.transport.(transport.Keyed)
 	if !ok {

@@ -47,24 +47,25 @@ func (c SpaceConfig) Validate() error {
 	return nil
 }
 
-// Attach makes h the model of the named space. A space is a named collection of replicated data, and
-// its model is the data type, such as [model.Map], through which the program reads and writes it. When
-// Attach returns, h holds everything that the node has received for the space. Attach passes that data
-// to h in short steps, so writes to other spaces and gossip continue meanwhile. A concurrent Attach or
-// Detach of the same space waits until it returns.
+// Attach makes h the model of the named space. A space is a named collection of replicated data, and its
+// model is the data type, such as [model.Map], through which the program uses it. When Attach returns nil,
+// h holds everything that the node has received for the space.
 //
-// A node can attach a space at any time, and stores and relays the updates of spaces that it has
-// not attached. All nodes must attach the same type of model to a space. The name must be 1 to 128
-// bytes of valid UTF-8, and must not begin with the reserved prefix "gossip:".
+// All nodes must attach the same type of model to a space. The name must be 1 to 128 bytes of valid UTF-8,
+// and must not begin with "gossip:".
 //
-// Attach returns [ErrAttached] if the space already has a model, [ErrModelType] if the space is
-// known to have a different type, and [ErrClosed] if the node is closed. It also fails if h has
-// been attached before, or if the space would exceed the limit of 999 spaces for programs.
+// Attach returns [ErrAttached] if the space already has a model, [ErrModelType] if it has a different type,
+// and [ErrClosed]. It also fails if h has been attached before, or at the limit of 999 spaces. See
+// [Node.AttachWith] for concurrency.
 func (n *Node) Attach(space string, h model.Handle) error {
 	return n.AttachWith(space, h, SpaceConfig{})
 }
 
-// AttachWith is like [Node.Attach], but applies the limits in cfg to local writes.
+// AttachWith is like [Node.Attach], but applies cfg to the space.
+//
+// A node can attach a space at any time, and stores and relays the updates of spaces that it has not
+// attached. Both calls pass that data to h in short steps, so writes to other spaces and gossip continue
+// meanwhile. A concurrent Attach or Detach of the same space waits until the call returns.
 func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 	switch {
 	case space == "" || len(space) > engine.MaxName:
