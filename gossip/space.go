@@ -61,7 +61,7 @@ func (n *Node) Attach(space string, h model.Handle) error {
 	return n.AttachWith(space, h, SpaceConfig{})
 }
 
-// AttachWith is like [Node.Attach], but applies cfg to the space.
+// AttachWith is like [Node.Attach], but applies the limits in cfg to local writes.
 //
 // A node can attach a space at any time, and stores and relays the updates of spaces that it has not
 // attached. Both calls pass that data to h in short steps, so writes to other spaces and gossip continue
