@@ -59,8 +59,8 @@
 //	Leave         Stop a node: the usual choice           Is closed
 //	Drain         Make ReadyOwners skip it before Leave   Runs
 //	Withdraw      Hide its presence values before Leave   Runs
-//	Decommission  Stop it and discard its directories     Is closed, unless the handoff fails
-//	HandOff       Check the handoff before Leave          Runs, but rejects writes
+//	Decommission  Stop it before you discard its disks    Is closed, unless the handoff fails
+//	HandOff       Verify the handoff before Leave         Runs, but never writes again
 //	Close         Stop it at once, as in a crash          Is closed
 //
 // # Packages
