@@ -50,7 +50,9 @@ func (m *mapCore) advance(c *mapCursor) bool {
 // readPage reads the next page into c. It must run in withSortedIndex.
 func (m *mapCore) readPage(c *mapCursor) {
 	c.page = c.page[:0]
-	keys, bytes, skipped := 0, 0, 0
+	keys := 0
+	bytes := 0
+	skipped := 0
 	for u := range tablesOf(m).index.From(c.next) {
 		if !strings.HasPrefix(u.keyString(), c.prefix) {
 			break

@@ -20,5 +20,6 @@
 //
 //	go test -tags long ./gossip/internal/tests/outages -run TestRandomOutages -first 100 -seeds 20
 //
-// Use -v to print each fault and the number of late writes. Use -trace to print the nodes' logs as well.
+// With the -v flag, a test prints each fault that it injects, and how many late writes the client made.
+// Add the -trace flag to print the nodes' logs as well.
 package outages
