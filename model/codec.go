@@ -167,12 +167,12 @@ func (stringCodec) Append(b []byte, v string) ([]byte, error) { return append(b,
 // Decode returns a string that aliases b.
 func (stringCodec) Decode(b []byte) (string, error) { return unsafeString(b), nil }
 
-// SealedCodec is the codec of package gossip/sealed; applications do not need it. It stores bytes unchanged,
+// SealedCodec is only for the engine. It is the codec of package gossip/sealed. It stores bytes unchanged,
 // but marks them as ciphertext, which only a [Map] of []byte can decode. It reads values of any type.
 type SealedCodec struct{}
 
-// Append implements [Codec].
+// Append is only for the engine. It implements [Codec].
 func (SealedCodec) Append(b, v []byte) ([]byte, error) { return append(b, v...), nil }
 
-// Decode implements [Codec].
+// Decode is only for the engine. It implements [Codec].
 func (SealedCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b...), nil }

@@ -283,7 +283,7 @@ func (m *Counter) Bind(h Host) error {
 	return nil
 }
 
-// OnNewTotal registers a callback. The node calls it when it attaches m; applications should not. When a local addition
+// OnNewTotal is only for the engine. It registers the callback f when m is attached. When a local addition
 // begins a running total, m calls f, under the host's lock, with the number of totals in that counter.
 func (m *Counter) OnNewTotal(f func(totals int)) { m.onNewTotal = f }
 

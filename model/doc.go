@@ -14,8 +14,28 @@
 //	}
 //	enabled, ok := flags.Get("new-search") // never waits for the network
 //
-// Start with [Map]. The interfaces, such as [Model] and [Host], matter only if you write a data type of
-// your own.
+// # Which names you need
+//
+// Applications need only these names, and can start with [Map]:
+//
+//   - The data types in the next section, and the types in their methods: [MapEdit], [Entry], [Event],
+//     [Sibling], [PresenceKey], and [Cursor].
+//   - [WatchConfig], and the change that each type's watch yields, such as [MapChange].
+//   - [Codec], [DefaultCodec], and the errors.
+//
+// A custom model, including one that wraps a built-in type, also uses these:
+//
+//   - [Model], [Handle], and [Effect], and the optional interfaces [Typed], [Expirer], [Verifier],
+//     [Preparer], [Finder], [Tender], and [Lister].
+//   - [Update], [Draft], [Tx], [Kind], and [Tombstone].
+//   - [Host], and the optional interfaces whose names end in Host, such as [SelfHost].
+//   - [Watcher], [PrefixWatcher], [MemberWatcher], and [Change].
+//   - [Process], [Standing] and its values, [PresenceOwner], and [PresenceMapEntry].
+//
+// The remaining names are only for the engine, which here means the packages of this module that
+// replicate, store, and encrypt updates. They are [Stored], [Packer], [PackedApplier], [Proofs],
+// [MaxProof], [SealedCodec], [InventProcessID], and [ParseProcess], and some methods of the types
+// above. Each of their comments begins by saying that the name "is only for the engine."
 //
 // # Choosing a type
 //
@@ -44,8 +64,8 @@
 // Before a handle is attached, and after its space is detached, it reads as empty and its writes
 // return [ErrDetached].
 //
-// The methods Apply, Bind, Discard, Expire, Find, Prepare, Supersedes, Tend, and Verify are for the
-// engine, which is the part of a node that replicates updates. Applications must not call them.
+// The engine calls a handle's methods Apply, Bind, Discard, Expire, Find, OnLoss, Prepare, Supersedes,
+// Tend, Type, and Verify. Applications must not call them, but a model that wraps a handle forwards them.
 //
 // # Values
 //

@@ -85,7 +85,8 @@ func (tx *Tx) putGroup(drafts []Draft) {
 	}
 }
 
-// Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.
+// Reset is only for the engine. It removes all drafts so that tx can be reused.
+// It keeps its buffer if the buffer is small.
 func (tx *Tx) Reset() {
 	tx.edit = committedEdit{}
 	clear(tx.drafts)

@@ -15,13 +15,13 @@ const (
 	onLoanPacked // Key points into a packed copy of the update
 )
 
-// Lend marks an update whose memory its creator will reuse. It is for the engine. A custom model
+// Lend is only for the engine. It marks an update whose memory its creator will reuse. A custom model
 // sees such an update only in Prepare, which must not retain it.
 func (u *Update) Lend() { u.lent = onLoan }
 
-// Lend is for the engine. It is like [Draft.Update], for draft i of a write whose updates are about to be packed. The
-// argument memory has one element for each draft. The result may be lent, and then shares the key and value of d.
-// The update that it supersedes may also be lent, until the next write.
+// Lend is only for the engine. It is like [Draft.Update], for draft i of a write whose updates are about to be
+// packed. The argument memory has one element for each draft. The result may be lent, and then shares the key and
+// value of d. The update that it supersedes may also be lent, until the next write.
 func (d *Draft) Lend(memory []Update, i int, dot clock.Dot, at clock.Timestamp, space string) *Update {
 	if !packed.Fits(d.Key, d.Value) {
 		return d.Update(dot, at, space)
@@ -35,10 +35,10 @@ func (d *Draft) Lend(memory []Update, i int, dot clock.Dot, at clock.Timestamp, 
 	return u
 }
 
-// IsLent reports whether [Update.Lend] was called.
+// IsLent is only for the engine. It reports whether [Update.Lend] was called.
 func (u *Update) IsLent() bool { return u.lent != owned }
 
-// Keep returns u, or a copy if u is lent. It is for the engine.
+// Keep is only for the engine. It returns u, or a copy if u is lent.
 func (u *Update) Keep() *Update {
 	if u != nil && u.IsLent() {
 		return u.Clone()

@@ -163,7 +163,7 @@ func (e *editState) set(m *mapCore, key string, value []byte, old *Stored, uncha
 
 func hasValue(d *Draft, value []byte) bool { return d.Kind != Tombstone && bytes.Equal(d.Value, value) }
 
-// Rewrite is for package gossip/sealed; applications do not need it. It is like [MapEdit.Set] for a value
+// Rewrite is only for the engine. Package gossip/sealed uses it. It is like [MapEdit.Set] for a value
 // that is equivalent to the current one, and counts as unchanged even if its encoding differs. If the key is
 // written, it gets the new encoding. Rewrite does nothing if the edit has already changed the value of key.
 func (e *MapEdit[V]) Rewrite(key string, value V) error {

@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
-// PackedApplier is for the engine. If m is a [Map], it returns a function that is like Apply, but retains a packed
-// copy of the update. Otherwise it returns nil, also if m embeds a Map, because m may then override Apply.
+// PackedApplier is only for the engine. If m is a [Map], it returns a function that is like Apply, but retains a
+// packed copy of the update. Otherwise it returns nil, also if m embeds a Map, because m may then override Apply.
 func PackedApplier(m Model) func(u *Update, packed *Stored) Effect {
 	x, ok := m.(interface{ coreOfMap() *mapCore })
 	if !ok {

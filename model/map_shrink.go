@@ -2,9 +2,9 @@ package model
 
 import "slices"
 
-// Shrink makes the group of a [Map.Edit] smaller, without changing its result on this node, and reports whether
-// it could. A [Host] calls it if the drafts exceed a limit, and tries again for as long as it returns true. The
-// model must not have changed since the drafts were added.
+// Shrink is only for the engine. It makes the group of a [Map.Edit] smaller, without changing its result on this
+// node, and reports whether it could. A [Host] calls it if the drafts exceed a limit, and tries again for as long as
+// it returns true. The model must not have changed since the drafts were added.
 func (tx *Tx) Shrink() bool {
 	if tx.edit.m == nil {
 		return false

@@ -20,8 +20,9 @@ const processIDLen = len(Process{}.ID)
 // inventedMark ends every result of InventProcessID.
 const inventedMark = "\xf5inv"
 
-// InventProcessID returns a value of [Tx.ProcessID] for a host whose membership has no ID for the local process.
-// It distinguishes the process from others of its node, but membership never lists it; see [Process.Matches].
+// InventProcessID is only for the engine. It returns a value of [Tx.ProcessID] for a host whose membership has no ID
+// for the local process. The value distinguishes the process from others of its node, but membership never lists it;
+// see [Process.Matches].
 func InventProcessID(firstEpoch uint64, random uint32) (id [16]byte) {
 	binary.BigEndian.PutUint64(id[:], firstEpoch) // a PresenceMap prefers the greater ID
 	binary.BigEndian.PutUint32(id[8:], random)
@@ -37,7 +38,7 @@ const processMark = "\xff"
 // Name returns the name under which [MemberHost.Standing] answers for p, rather than for its node.
 func (p Process) Name() string { return processMark + string(p.ID[:]) + p.Node }
 
-// ParseProcess reverses [Process.Name]. The result ok is false for the name of a node.
+// ParseProcess is only for the engine. It reverses [Process.Name]. The result ok is false for the name of a node.
 func ParseProcess(name string) (p Process, ok bool) {
 	rest, ok := strings.CutPrefix(name, processMark)
 	if !ok || len(rest) < processIDLen {
@@ -48,9 +49,9 @@ func ParseProcess(name string) (p Process, ok bool) {
 	return p, true
 }
 
-// Matches reports whether the values of p belong to the process that membership lists for its node.
-// Membership and data travel separately, so either can be the first to report a restart. If either ID is
-// unknown, or that of p is invented, the node's name has to suffice, and the result is true.
+// Matches is only for the engine. It reports whether the values of p belong to the process that membership lists
+// for its node. Membership and data travel separately, so either can be the first to report a restart. If either ID
+// is unknown, or that of p is invented, the node's name has to suffice, and the result is true.
 func (p Process) Matches(listed [16]byte) bool {
 	var unknown [processIDLen]byte
 	canCompare := p.hasID() && !p.hasInventedID() && listed != unknown

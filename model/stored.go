@@ -7,22 +7,22 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/packed"
 )
 
-// Stored is for the engine; programs and custom models never get one. A *Stored refers to an update in the form
+// Stored is only for the engine. A *Stored refers to an update in the form
 // in which the engine's log and a [Map] share it: either the [Update] itself, or a packed copy that is 112 bytes
 // smaller. A packed update has only a hash of its replica and space, so its holders record those once for all updates.
 type Stored struct{ _ byte }
 
-// Stored returns u as it is, without packing it. It is for the engine.
+// Stored is only for the engine. It returns u as it is, without packing it.
 func (u *Update) Stored() *Stored { return (*Stored)(unsafe.Pointer(u)) }
 
-// IsPacked reports whether s is a result of [Packer.Pack]. It is false for nil.
+// IsPacked is only for the engine. It reports whether s is a result of [Packer.Pack]. It is false for nil.
 func (s *Stored) IsPacked() bool { return packed.IsTag(unsafe.Pointer(s)) }
 
 func (s *Stored) record() *packed.Record { return packed.FromTag(unsafe.Pointer(s)) }
 
 func (s *Stored) plain() *Update { return (*Update)(unsafe.Pointer(s)) }
 
-// Update is the inverse of [Update.Stored]. It returns nil if s is packed.
+// Update is only for the engine. It is the inverse of [Update.Stored], and returns nil if s is packed.
 func (s *Stored) Update() *Update {
 	if s.IsPacked() {
 		return nil
@@ -30,10 +30,12 @@ func (s *Stored) Update() *Update {
 	return s.plain()
 }
 
-// Origin returns the hash of the replica and the space of s, which must be packed. Hashes can collide.
+// Origin is only for the engine. It returns the hash of the replica and the space of s, which must be packed.
+// Hashes can collide.
 func (s *Stored) Origin() uint32 { return s.record().Origin }
 
-// Unpack fills in u, which must be zero, from s, which must be packed. The two share the key and the value.
+// Unpack is only for the engine. It fills in u, which must be zero, from s, which must be packed.
+// The two share the key and the value.
 func (s *Stored) Unpack(u *Update, replica clock.Replica, space string) {
 	r := s.record()
 	u.Replica = replica
@@ -46,7 +48,8 @@ func (s *Stored) Unpack(u *Update, replica clock.Replica, space string) {
 	u.Expires = clock.Timestamp(r.Expires())
 }
 
-// Backs reports whether u is s, or was unpacked from it. It compares only addresses.
+// Backs is only for the engine. It reports whether u is s, or was unpacked from it.
+// It compares only addresses.
 func (s *Stored) Backs(u *Update) bool {
 	if s.IsPacked() {
 		return s.record().OwnsKey(u.Key)
@@ -54,7 +57,7 @@ func (s *Stored) Backs(u *Update) bool {
 	return s.plain() == u
 }
 
-// Version returns the version of the update.
+// Version is only for the engine. It returns the version of the update.
 func (s *Stored) Version() clock.Version {
 	if s.IsPacked() {
 		return clock.Version(s.record().Version)
@@ -108,14 +111,16 @@ func (s *Stored) isVisible(at clock.Timestamp) bool {
 	return s.isLive() && !hasExpired(s.expires(), at)
 }
 
-// A Packer packs updates for the engine. The zero value is ready to use. It is not safe for concurrent use.
+// Packer is only for the engine. It packs updates. The zero value is ready to use.
+// It is not safe for concurrent use.
 type Packer struct {
 	replica clock.Replica // of the last update
 	space   string
 	origin  uint32 // the hash of both
 }
 
-// Pack returns a packed copy of u. It returns nil if u has a context, dependencies, or a proof, or is too large.
+// Pack is only for the engine. It returns a packed copy of u, or nil if u has a context,
+// dependencies, or a proof, or is too large.
 func (p *Packer) Pack(u *Update) *Stored {
 	hasExtras := u.Context.Len() > 0 || u.Deps.Len() > 0 || u.shared || u.proof > 0
 	if hasExtras || !packed.Fits(u.Key, u.Value) {

@@ -80,9 +80,9 @@ type Draft struct {
 	Expires clock.Timestamp
 }
 
-// Update returns the update that d becomes when it is issued with the given dot, timestamp, and
-// space. The update has its own copies of the key and value. If it expires, it does so at least one
-// millisecond after its timestamp.
+// Update is only for the engine. It returns the update that d becomes when it is issued with the
+// given dot, timestamp, and space. The update has its own copies of the key and value. If it expires,
+// it does so at least one millisecond after its timestamp.
 func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update {
 	u, buf := allocUpdate(len(d.Key) + len(d.Value))
 	n := copy(buf, d.Key)
@@ -194,11 +194,12 @@ func allocUpdate(n int) (*Update, []byte) {
 	return new(Update), make([]byte, n)
 }
 
-// MaxProof is the maximum size in bytes of a proof, the signature data attached to an update.
+// MaxProof is only for the engine. It is the maximum size in bytes of a proof, the signature data
+// attached to an update.
 const MaxProof = 1<<16 - 1
 
-// Proofs generates the proofs (signature data) for a batch of updates on demand. The updates share
-// it, so it must not be modified.
+// Proofs is only for the engine. It generates the proofs (signature data) for a batch of updates on
+// demand. The updates share it, so it must not be modified.
 type Proofs struct {
 	// Size is the size of each proof in bytes. It must not exceed [MaxProof].
 	Size int
@@ -243,8 +244,9 @@ func (u *Update) proofs() *Proofs {
 	return nil
 }
 
-// Proof returns the signature data that proves which node wrote u, or nil if u is unsigned. The
-// proof is not part of the update's content, and two copies of an update may have different proofs.
+// Proof is only for the engine. It returns the signature data that proves which node wrote u, or nil
+// if u is unsigned. The proof is not part of the update's content, and two copies of an update may have
+// different proofs.
 func (u *Update) Proof() []byte {
 	if p := u.proofs(); p != nil {
 		return u.AppendProof(make([]byte, 0, p.Size))
@@ -252,7 +254,7 @@ func (u *Update) Proof() []byte {
 	return u.ownProof()
 }
 
-// AppendProof appends u's proof, if any, to b and returns the extended slice.
+// AppendProof is only for the engine. It appends u's proof, if any, to b and returns the extended slice.
 func (u *Update) AppendProof(b []byte) []byte {
 	if p := u.proofs(); p != nil {
 		return p.Maker.AppendProof(b, int(u.proof))
@@ -260,7 +262,7 @@ func (u *Update) AppendProof(b []byte) []byte {
 	return append(b, u.ownProof()...)
 }
 
-// ProofSize returns the size of u's proof in bytes, or 0 if u is unsigned.
+// ProofSize is only for the engine. It returns the size of u's proof in bytes, or 0 if u is unsigned.
 func (u *Update) ProofSize() int {
 	if p := u.proofs(); p != nil {
 		return p.Size
@@ -277,9 +279,9 @@ func (u *Update) ownProof() []byte {
 	return u.Value[n : n+int(u.proof) : n+int(u.proof)]
 }
 
-// SetValue sets the value and proof of an update that is under construction. The last proof bytes
-// of valueAndProof are the proof, and the rest is the value. The proof size must not exceed
-// [MaxProof]. The update retains the slice.
+// SetValue is only for the engine. It sets the value and proof of an update that is under construction.
+// The last proof bytes of valueAndProof are the proof, and the rest is the value. The proof size must
+// not exceed [MaxProof]. The update retains the slice.
 func (u *Update) SetValue(valueAndProof []byte, proof int) {
 	n := len(valueAndProof)
 	u.Value, u.proof = valueAndProof[:n-proof:n], uint16(proof)
@@ -288,14 +290,15 @@ func (u *Update) SetValue(valueAndProof []byte, proof int) {
 	}
 }
 
-// ShareProofs sets the proof of an update that is under construction to the proof with the given
-// number in p. A proof covers the update's dependencies, so assigning other Deps drops it.
+// ShareProofs is only for the engine. It sets the proof of an update that is under construction to the
+// proof with the given number in p. A proof covers the update's dependencies, so assigning other Deps
+// drops it.
 func (u *Update) ShareProofs(p *Proofs, number int) {
 	u.shared, u.proof = true, uint16(number)
 	*u.depList() = p.listOf(u.Deps.All())
 }
 
-// SharesProofs reports whether u's proof was set by [Update.ShareProofs].
+// SharesProofs is only for the engine. It reports whether u's proof was set by [Update.ShareProofs].
 func (u *Update) SharesProofs() bool { return u.proofs() != nil }
 
 // isLive reports whether u is neither nil nor a tombstone.
