@@ -19,6 +19,8 @@ import (
 const (
 	// slowTimeout is the deadline of calls that may wait for a transfer. It only ends a call that hangs.
 	slowTimeout = 20 * time.Minute
+	// maxQueueTime is about how long the slowest line takes to carry all of the ballast.
+	maxQueueTime = time.Minute
 
 	initialBlocks = 60
 	maxBlocks     = 120
