@@ -43,8 +43,8 @@ func (n *Node) Listen(service string) (net.Listener, error) {
 // usual errors are [ErrNoService], [ErrTooManyCalls], and [ErrUnreachable]; see [Call errors].
 //
 // The call ends when either side closes it or its node, the member is declared failed, or its credentials
-// are no longer accepted. It has a CloseWrite method like that of [net.TCPConn]. If it is encrypted, all
-// writes fail once one has timed out. See [Services].
+// are no longer accepted. The connection has a CloseWrite method like that of [net.TCPConn]. If it is
+// encrypted, all writes fail once one has timed out. See [Services].
 //
 // [Call errors]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/errors.md#calls
 // [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md

@@ -14,8 +14,8 @@ import (
 // [Config.Dir] or to a stored group. If the node was already closed, Close returns [Node.Err].
 //
 // Close waits for writes in progress and for the node's goroutines, so it must not be called from a
-// function that the node or its groups call, except the handler of [Config.Logger]. See [Node] for what can
-// outlive Close.
+// function that the node or its groups call, such as one passed to Update. The handler of [Config.Logger]
+// may call it. See [Node] for what can outlive Close.
 func (n *Node) Close() error {
 	n.abort()
 	first, err := n.shutdown(canceled())

@@ -71,12 +71,15 @@ var (
 	ErrNotJoined = transport.ErrNotJoined
 
 	// ErrStalled means that the node cannot finish catching up, so it may lack data or still show deleted keys.
-	// The node keeps trying, and the call can be repeated. Either the repair that removes deleted keys keeps
-	// failing, the limit on replicas has stopped the transfer, or the nodes with the data have been gone for
-	// longer than [Config.RemoveAfter] and [Config.ExcludeAfter] will not end the wait.
+	// The node keeps trying, and the call can be repeated. These are the usual causes:
 	//
-	// [Node.Synced], [Node.Join], [Node.Sync], [Node.SetReady], and [Node.Backup] return it, for a group as for
-	// a node. So do group.Open, group.OpenWith, blob.Open, and the Reseal method of sealed.Map.
+	//   - The repair that removes deleted keys keeps failing.
+	//   - The limit on replicas has stopped the transfer.
+	//   - The nodes with the data have been gone for longer than [Config.RemoveAfter], and
+	//     [Config.ExcludeAfter] will not end the wait.
+	//
+	// [Node.Synced], [Node.Join], [Node.Sync], [Node.SetReady], and [Node.Backup] return it. So do a group's
+	// Synced and Backup, group.Open, group.OpenWith, blob.Open, and the Reseal method of sealed.Map.
 	ErrStalled = core.ErrStalled
 
 	// ErrUnknownNode is returned by [Node.Retire] and [Node.Dial] if no node with that name is known.

@@ -37,9 +37,9 @@ const (
 // blobs, announces the departure, and closes the node even if the handoff fails. If you will discard the
 // node's directories, use [Node.Decommission] instead.
 //
-// Leave returns nil if other members or the node's own disk have its data, or if the cluster ends with this
-// node. The error wraps [ErrNotHandedOver] if data may be lost, and the context's error if the context cut
-// the handoff short.
+// A nil error means that other members or the node's own disk have its data, or that the cluster ends with
+// this node. The error wraps [ErrNotHandedOver] if data may be lost, and the context's error if the context
+// cut the handoff short.
 //
 // While data may be lost, Leave retries a stalled handoff until the context's deadline. Otherwise, or
 // without a deadline, it normally gives up after five seconds without progress. See [Leaving].
@@ -166,9 +166,9 @@ func (n *Node) withGrace(ctx context.Context, grace time.Duration) (context.Cont
 	}
 }
 
-// HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It
-// permanently stops accepting writes, and hands off the data, but the node keeps running. Its presence
-// values stay visible. Call Leave afterward.
+// HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It hands
+// off the data, but the node keeps running, and its presence values stay visible. Writes stop permanently,
+// even if HandOff fails. Call Leave once it succeeds.
 //
 // HandOff returns nil once members that are not leaving have every update that this node has, its in-memory
 // groups, and its last live copies of blobs. It never gives up by itself, even if no other member remains.
