@@ -331,6 +331,57 @@ func TestHoldLeavesRoomInQuota(t *testing.T) {
 	})
 }
 
+// Held tombstones must not start to count toward the quota again, whatever happens later in the outage.
+func TestHeldTombstonesStayOutOfQuota(t *testing.T) {
+	quota := gossip.SpaceConfig{MaxBytes: 2 << 20}
+	reattach := func(c *holdCluster, n *fixture.Node) *model.Map[string] {
+		jobs := new(model.Map[string])
+		fixture.Must(c.t, n.AttachWith("jobs", jobs, quota))
+		return jobs
+	}
+	addLiveData := func(c *holdCluster) {
+		for i := range 40 {
+			c.nodes["a"].Set(c.t, fmt.Sprint(i), strings.Repeat("v", 100_000))
+		}
+		time.Sleep(30 * time.Second)
+	}
+	for name, event := range map[string]func(c *holdCluster, jobs *model.Map[string]) *model.Map[string]{
+		"live data grows": func(c *holdCluster, jobs *model.Map[string]) *model.Map[string] {
+			addLiveData(c)
+			return jobs
+		},
+		"majority is lost": func(c *holdCluster, jobs *model.Map[string]) *model.Map[string] {
+			c.net.Partition([]string{"a"})
+			time.Sleep(30 * time.Second)
+			return jobs
+		},
+		"space is attached later": func(c *holdCluster, _ *model.Map[string]) *model.Map[string] {
+			return reattach(c, c.nodes["b"])
+		},
+		"new node gets the tombstones": func(c *holdCluster, _ *model.Map[string]) *model.Map[string] {
+			addLiveData(c)
+			jobs := reattach(c, fixture.Start(c.t, c.net, "d"))
+			time.Sleep(30 * time.Second)
+			return jobs
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newHoldCluster(t, "abc")
+				jobs := reattach(c, c.nodes["a"])
+				c.net.Crash("c")
+				for i := range 600 {
+					key := fmt.Sprintf("%04000d", i)
+					fixture.Must(t, jobs.Delete(t.Context(), key))
+					time.Sleep(100 * time.Millisecond)
+				}
+				jobs = event(c, jobs)
+				fixture.Must(t, jobs.Set(t.Context(), "job", "queued"))
+			})
+		})
+	}
+}
+
 // An expired value hides an earlier write until the dead data exceeds Config.DeadMargin. Tombstones stay in both cases.
 func TestDeadMargin(t *testing.T) {
 	for margin, wantsKept := range map[int64]bool{0: false, 1 << 30: true} {
