@@ -49,7 +49,7 @@ func (s *space) charged() usage {
 
 // waiveTombstones exempts tombstones from Limits.MaxBytes once there are many. Held tombstones can far exceed a quota
 // that suits a healthy cluster, and one failed member must not stop all writes. An exemption lasts until the tombstones are
-// collected. Without a majority, none is added, because nothing then limits how long tombstones stay.
+// collected. Without a majority, nothing limits how long tombstones stay, so only setLimits adds one.
 func (e *Engine) waiveTombstones(now time.Time) {
 	isMostlyDead := e.IsMostlyDead()
 	for _, s := range e.state.spaceOrder {
@@ -58,6 +58,14 @@ func (e *Engine) waiveTombstones(now time.Time) {
 		if hasMany && e.HasMajority(now) {
 			s.waivedBytes = s.tombstoneBytes
 		}
+	}
+}
+
+// waiveNewTombstones applies the rule of waiveTombstones before a write, to the tombstones that have arrived since.
+func (e *Engine) waiveNewTombstones(now time.Time, s *space) {
+	hasNew := s.limits.MaxBytes > 0 && s.waivedBytes < s.tombstoneBytes
+	if hasNew && e.state.hasManyTombstones(s) && e.HasMajority(now) {
+		s.waivedBytes = s.tombstoneBytes
 	}
 }
 
@@ -129,7 +137,11 @@ func (s *space) checkQuota(updates []*model.Update, awaited func() []string) err
 		return fmt.Errorf("%w: %q has %d of at most %d keys; delete keys or raise MaxKeys", ErrQuota, s.name, used.keys, l.MaxKeys)
 	}
 	remedy := "delete data or raise MaxBytes"
-	if dead := s.tombstones + s.expired; dead > 0 {
+	dead := s.expired
+	if s.waivedBytes < s.tombstoneBytes { // otherwise, no tombstone counts
+		dead += s.tombstones
+	}
+	if dead > 0 {
 		if nodes := awaited(); len(nodes) > 0 {
 			remedy = fmt.Sprintf("that includes %d deleted or expired entries whose collection is waiting for %s; "+
 				"restart or retire any of those nodes that have failed, or else %s", dead, strings.Join(nodes[:min(len(nodes), 5)], ", "), remedy)

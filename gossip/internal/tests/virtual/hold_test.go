@@ -382,6 +382,33 @@ func TestHeldTombstonesStayOutOfQuota(t *testing.T) {
 	}
 }
 
+// A member that returns receives the held tombstones at once, and can write before the next round of collection.
+func TestReturningMemberHasRoomInQuota(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newHoldCluster(t, "abc")
+		var jobs, returning model.Map[string]
+		fixture.Must(t, c.nodes["a"].Attach("jobs", &jobs))
+		fixture.Must(t, c.nodes["c"].AttachWith("jobs", &returning, gossip.SpaceConfig{MaxBytes: 2 << 20}))
+		c.net.Partition([]string{"c"})
+		for i := range 700 {
+			fixture.Must(t, jobs.Delete(t.Context(), fmt.Sprintf("%04000d", i)))
+			time.Sleep(100 * time.Millisecond)
+		}
+		c.net.Heal()
+		fixture.Must(t, c.nodes["c"].Await(t.Context(), c.nodes["a"].Token()))
+		fixture.Must(t, returning.Set(t.Context(), "job", "queued"))
+
+		// Retiring a member would free nothing that counts, so the error must not suggest it.
+		var err error
+		for i := 0; err == nil; i++ {
+			err = returning.Set(t.Context(), fmt.Sprint(i), strings.Repeat("v", 700_000))
+		}
+		if !errors.Is(err, gossip.ErrQuota) || strings.Contains(err.Error(), "retire") {
+			t.Errorf("got %v, want ErrQuota without advice to retire a node", err)
+		}
+	})
+}
+
 // An expired value hides an earlier write until the dead data exceeds Config.DeadMargin. Tombstones stay in both cases.
 func TestDeadMargin(t *testing.T) {
 	for margin, wantsKept := range map[int64]bool{0: false, 1 << 30: true} {
