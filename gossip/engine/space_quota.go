@@ -53,10 +53,10 @@ func (s *space) charged() usage {
 func (e *Engine) waiveTombstones(now time.Time) {
 	isMostlyDead := e.IsMostlyDead()
 	for _, s := range e.state.spaceOrder {
-		s.waivedBytes = min(s.waivedBytes, s.tombstoneBytes)
+		e.state.setWaived(s, s.waivedBytes) // some tombstones may have been collected
 		hasMany := isMostlyDead || e.state.hasManyTombstones(s)
 		if hasMany && e.HasMajority(now) {
-			s.waivedBytes = s.tombstoneBytes
+			e.state.setWaived(s, s.tombstoneBytes)
 		}
 	}
 }
@@ -65,9 +65,12 @@ func (e *Engine) waiveTombstones(now time.Time) {
 func (e *Engine) waiveNewTombstones(now time.Time, s *space) {
 	hasNew := s.limits.MaxBytes > 0 && s.waivedBytes < s.tombstoneBytes
 	if hasNew && e.state.hasManyTombstones(s) && e.HasMajority(now) {
-		s.waivedBytes = s.tombstoneBytes
+		e.state.setWaived(s, s.tombstoneBytes)
 	}
 }
+
+// setWaived exempts up to the given number of bytes of a space's current tombstones.
+func (st *state) setWaived(s *space, bytes int64) { s.waivedBytes = min(bytes, s.tombstoneBytes) }
 
 func (st *state) hasManyTombstones(s *space) bool { return s.tombstoneWeight() > st.marginPerSpace() }
 
@@ -107,7 +110,7 @@ func (st *state) setLimits(name string, l Limits) {
 	if s := st.spaces[name]; s != nil && s.model != nil {
 		s.limits = l
 		if st.hasManyTombstones(s) { // an earlier process may have exempted them
-			s.waivedBytes = s.tombstoneBytes
+			st.setWaived(s, s.tombstoneBytes)
 		}
 	}
 }
