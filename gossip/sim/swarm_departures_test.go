@@ -19,13 +19,17 @@ func TestSwarmOfDepartures(t *testing.T) {
 	eachSeed(t, "departure-seeds", *departureSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		fault := func(s *swarm) {
 			if seed%2 == 1 {
+				s.rejoin()
 				s.shiftPartition()
 			}
 			s.leaveHastily()
 		}
 		// Mixed clusters can violate I7 here (D1). A node of release 0.3 ends its handoff once the receiver has its vector, even
 		// if the receiver has yet to learn of the collected deletes. The remaining nodes then conclude a survey without them.
-		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true}.run(seed, trace)
+		//
+		// A wrong clock causes false alarms of I17. The last node collects its own deletes and then withdraws them, to correct
+		// their timestamps. They stay in effect, but the checker no longer counts them.
+		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true, rightClocks: true}.run(seed, trace)
 		if err != nil || seed%2 == 1 {
 			return s, err
 		}
@@ -36,8 +40,14 @@ func TestSwarmOfDepartures(t *testing.T) {
 	})
 }
 
-// leaveHastily restarts the nodes that are down, and then makes all but one or two leave with short timeouts.
-func (s *swarm) leaveHastily() {
+// rejoin ends the partition, and restarts the nodes that are down. If they restarted behind a partition, a second side could
+// collect a delete without having the deleted value. That is exception D4, but the checker considers only the first collection.
+func (s *swarm) rejoin() {
+	s.Heal()
+	s.restartAndWork()
+}
+
+func (s *swarm) restartAndWork() {
 	s.stoppedNodes = true
 	for _, n := range s.Nodes() {
 		if !n.Up() {
@@ -45,6 +55,11 @@ func (s *swarm) leaveHastily() {
 		}
 	}
 	s.work(4 * time.Second)
+}
+
+// leaveHastily restarts the nodes that are down, and then makes all but one or two leave with short timeouts.
+func (s *swarm) leaveHastily() {
+	s.restartAndWork()
 	staying := 1 + s.rng.Intn(2)
 	for _, i := range s.rng.Perm(len(s.Nodes())) {
 		if s.numStaying() > staying {

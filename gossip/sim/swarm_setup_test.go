@@ -32,6 +32,7 @@ type swarmOptions struct {
 	initialSync bool                              // every cluster has sim.Config.InitialSync, and has ExcludeAfter only if excludes is set
 	excludes    bool                              // every cluster has ExcludeAfter, instead of only some
 	unmixed     bool                              // no node acts as an earlier release
+	rightClocks bool                              // no node has a wrong clock
 	mostlyDead  bool                              // a recovery swarm in which nodes often collect early
 	mainFault   func(*swarm)                      // the main fault of a recovery swarm
 }
@@ -194,7 +195,8 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	}
 	// Mixed clusters (seed%4 == 1) get no wrong clock. Earlier releases hold back an update until its
 	// timestamp has passed, which takes too long for a swarm.
-	if (*allClocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
+	wantsWrongClock := (*allClocks || seed%12 == 3 || seed%12 == 4) && !opts.rightClocks
+	if wantsWrongClock && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
 		s.clockRand = rand.New(rand.NewSource(seed)) // a separate generator leaves the other choices unchanged
 	}
 	return s, nil
