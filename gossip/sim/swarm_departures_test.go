@@ -19,8 +19,7 @@ func TestSwarmOfDepartures(t *testing.T) {
 	eachSeed(t, "departure-seeds", *departureSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		fault := func(s *swarm) {
 			if seed%2 == 1 {
-				s.rejoin()
-				s.shiftPartition()
+				s.splitAfterRestarts()
 			}
 			s.leaveHastily()
 		}
@@ -40,11 +39,16 @@ func TestSwarmOfDepartures(t *testing.T) {
 	})
 }
 
-// rejoin ends the partition, and restarts the nodes that are down. If they restarted behind a partition, a second side could
-// collect a delete without having the deleted value. That is exception D4, but the checker considers only the first collection.
-func (s *swarm) rejoin() {
+// splitAfterRestarts restarts the nodes that are down in a connected network, and then splits it if all nodes are clean.
+// A partition during their return would cause false alarms of I7, because both sides may have collected. A side may then
+// collect a delete without the deleted value (D4), or become clean without the only node that knows of a delete (D2).
+func (s *swarm) splitAfterRestarts() {
 	s.Heal()
 	s.restartAndWork()
+	isDirty := func(n *sim.Node) bool { return n.Up() && !n.Engine().Clean() }
+	if !slices.ContainsFunc(s.Nodes(), isDirty) {
+		s.shiftPartition()
+	}
 }
 
 func (s *swarm) restartAndWork() {
