@@ -26,10 +26,7 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 	n.e.EndInquiries()
 	have, want := 0, int(copies)
 	for _, m := range w.nodes {
-		lacks := func(d engine.DigestEntry) bool {
-			seen, _ := m.e.HasSeen(clock.Dot(d.Entry))
-			return !seen && !m.lastClean.Covers(clock.Dot(d.Entry)) // it may have become dirty since it confirmed
-		}
+		lacks := func(d engine.DigestEntry) bool { return !w.showsWrites(m, clock.Dot(d.Entry)) }
 		if !slices.ContainsFunc(written, lacks) {
 			have++
 		}
@@ -43,6 +40,21 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 		w.t.Fatalf("%s: confirmed with %d copies, want %d", n.name, have, want)
 	}
 	return w.now.Sub(begin), true
+}
+
+// showsWrites reports whether the models of n hold each update of a replica up to last, or one that supersedes it.
+func (w *world) showsWrites(n *node, last clock.Dot) bool {
+	for dot, u := range w.written {
+		if dot.Replica != last.Replica || dot.Version > last.Version {
+			continue
+		}
+		g := n.models[u.Space]
+		shown := g.byKey[string(u.Key)]
+		if shown == nil || shown.Dot != dot && !g.Supersedes(shown, u) {
+			return false
+		}
+	}
+	return true
 }
 
 // Over links, a write is confirmed after one round trip, for any number of copies.

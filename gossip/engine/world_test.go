@@ -40,15 +40,14 @@ type delivery struct {
 
 // node is one engine of a world.
 type node struct {
-	name      string
-	cfg       engine.Config
-	e         *engine.Engine
-	models    map[string]*register
-	up        bool
-	skew      time.Duration // how far its clock is ahead of the world's
-	seen      nodeSummary   // its state at the last check
-	lastClean clock.Vector  // its vector when it was last clean
-	oracle    oracle
+	name   string
+	cfg    engine.Config
+	e      *engine.Engine
+	models map[string]*register
+	up     bool
+	skew   time.Duration // how far its clock is ahead of the world's
+	seen   nodeSummary   // its state at the last check
+	oracle oracle
 }
 
 // clock returns the time on n's clock.
@@ -767,9 +766,7 @@ func (w *world) finishEvent(n *node, before clock.Vector, m *engine.Message, out
 	}
 	now := nodeSummary{n.e.Clean(), n.e.Spaces()}
 	changed := o != clock.Equal || len(out.Changed) > 0 || now.clean != n.seen.clean || !slices.Equal(now.spaces, n.seen.spaces)
-	if n.seen = now; now.clean {
-		n.lastClean = v
-	}
+	n.seen = now
 	if w.events++; w.events%(checkAllEvery*len(w.nodes)) == 0 {
 		w.checkAll()
 	} else if changed {
