@@ -49,7 +49,7 @@ func (s *space) charged() usage {
 
 // waiveTombstones exempts tombstones from Limits.MaxBytes once there are many. Held tombstones can far exceed a quota
 // that suits a healthy cluster, and one failed member must not stop all writes. An exemption lasts until the tombstones are
-// collected. Without a majority, nothing limits how long tombstones stay, so only setLimits adds one.
+// collected. Without a majority, nothing limits how long tombstones stay, so only setLimits adds an exemption.
 func (e *Engine) waiveTombstones(now time.Time) {
 	isMostlyDead := e.IsMostlyDead()
 	for _, s := range e.state.spaceOrder {
@@ -61,7 +61,7 @@ func (e *Engine) waiveTombstones(now time.Time) {
 	}
 }
 
-// waiveNewTombstones applies the rule of waiveTombstones before a write, to the tombstones that have arrived since.
+// waiveNewTombstones exempts a space's new tombstones before a write, if the space has many and there is a majority.
 func (e *Engine) waiveNewTombstones(now time.Time, s *space) {
 	hasNew := s.limits.MaxBytes > 0 && s.waivedBytes < s.tombstoneBytes
 	if hasNew && e.state.hasManyTombstones(s) && e.HasMajority(now) {

@@ -28,7 +28,7 @@ func TestSwarmOfDepartures(t *testing.T) {
 		//
 		// A wrong clock causes false alarms of I17. The last node collects its own deletes and then withdraws them, to correct
 		// their timestamps. They stay in effect, but the checker no longer counts them.
-		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true, rightClocks: true}.run(seed, trace)
+		s, err := swarmOptions{mainFault: fault, disk: &disks[0], initialSync: true, unmixed: true, correctClocks: true}.run(seed, trace)
 		if err != nil || seed%2 == 1 {
 			return s, err
 		}
@@ -39,7 +39,7 @@ func TestSwarmOfDepartures(t *testing.T) {
 	})
 }
 
-// splitAfterRestarts restarts the nodes that are down in a connected network, and then splits it if all nodes are clean.
+// splitAfterRestarts heals the network, restarts the nodes that are down, and then partitions it if all nodes are clean.
 // A partition during their return would cause false alarms of I7, because both sides may have collected. A side may then
 // collect a delete without the deleted value (D4), or become clean without the only node that knows of a delete (D2).
 func (s *swarm) splitAfterRestarts() {

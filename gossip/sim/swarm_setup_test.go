@@ -24,17 +24,17 @@ type swarmOptions struct {
 	tamper func(to *sim.Node, m *engine.Message)
 	disk   *sim.Disk // if not nil, nodes store their state on disks
 
-	sketches    func(node string) engine.Sketches // configures when each node sends sketches
-	busy        bool                              // nodes always write in the background
-	signing     *signing                          // if not nil, nodes sign their updates
-	revivals    bool                              // a short recovery swarm with many relays, and with any earlier release
-	strands     bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
-	initialSync bool                              // every cluster has sim.Config.InitialSync, and has ExcludeAfter only if excludes is set
-	excludes    bool                              // every cluster has ExcludeAfter, instead of only some
-	unmixed     bool                              // no node acts as an earlier release
-	rightClocks bool                              // no node has a wrong clock
-	mostlyDead  bool                              // a recovery swarm in which nodes often collect early
-	mainFault   func(*swarm)                      // the main fault of a recovery swarm
+	sketches      func(node string) engine.Sketches // configures when each node sends sketches
+	busy          bool                              // nodes always write in the background
+	signing       *signing                          // if not nil, nodes sign their updates
+	revivals      bool                              // a short recovery swarm with many relays, and with any earlier release
+	strands       bool                              // some runs end by stranding writes, because the other faults revive a replica only in rare seeds
+	initialSync   bool                              // every cluster has sim.Config.InitialSync, and has ExcludeAfter only if excludes is set
+	excludes      bool                              // every cluster has ExcludeAfter, instead of only some
+	unmixed       bool                              // no node acts as an earlier release
+	correctClocks bool                              // no node has a wrong clock
+	mostlyDead    bool                              // a recovery swarm in which nodes often collect early
+	mainFault     func(*swarm)                      // the main fault of a recovery swarm
 }
 
 // swarm is a simulation together with its random workload and faults.
@@ -195,7 +195,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	}
 	// Mixed clusters (seed%4 == 1) get no wrong clock. Earlier releases hold back an update until its
 	// timestamp has passed, which takes too long for a swarm.
-	wantsWrongClock := (*allClocks || seed%12 == 3 || seed%12 == 4) && !opts.rightClocks
+	wantsWrongClock := (*allClocks || seed%12 == 3 || seed%12 == 4) && !opts.correctClocks
 	if wantsWrongClock && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
 		s.clockRand = rand.New(rand.NewSource(seed)) // a separate generator leaves the other choices unchanged
 	}
