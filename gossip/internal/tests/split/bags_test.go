@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"testing/synctest"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -50,16 +51,22 @@ func (n *node) attachBags() error {
 // put adds an item to all bags of a node.
 func (c *cluster) put(n *node, item string) {
 	c.t.Helper()
-	for _, kind := range keys(maps.All(n.bags)) {
-		c.must(n.bags[kind].put(c.ctx(), item))
-	}
+	c.change(n, bag.put, item)
 }
 
 // remove removes an item from all bags of a node.
 func (c *cluster) remove(n *node, item string) {
 	c.t.Helper()
+	c.change(n, bag.remove, item)
+}
+
+// change makes the same change to all bags of a node.
+func (c *cluster) change(n *node, apply func(bag, context.Context, string) error, item string) {
+	c.t.Helper()
 	for _, kind := range keys(maps.All(n.bags)) {
-		c.must(n.bags[kind].remove(c.ctx(), item))
+		// The list and the text read an index and then write at it, so no update may arrive in between.
+		synctest.Wait()
+		c.must(apply(n.bags[kind], c.ctx(), item))
 	}
 }
 
