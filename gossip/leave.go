@@ -41,8 +41,9 @@ const (
 // this node. The error wraps [ErrNotHandedOver] if data may be lost, and the context's error if the context
 // cut the handoff short.
 //
-// While data may be lost, Leave retries a stalled handoff until the context's deadline. Otherwise, or
-// without a deadline, it normally gives up after five seconds without progress. See [Leaving].
+// While data may be lost and another member is live, Leave retries a stalled handoff until the context's
+// deadline. With nothing to lose, or without a deadline, it normally gives up after five seconds without
+// progress. See [Leaving].
 //
 // [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Leave(ctx context.Context) error {
@@ -168,7 +169,7 @@ func (n *Node) withGrace(ctx context.Context, grace time.Duration) (context.Cont
 
 // HandOff is the first half of [Node.Leave], for a program that must not lose the node's data. It hands
 // off the data, but the node keeps running, and its presence values stay visible. Writes stop permanently,
-// even if HandOff fails. Call Leave once it succeeds.
+// even if HandOff fails, so any call of [Node.Drain] must come first. Call Leave once HandOff succeeds.
 //
 // HandOff returns nil once members that are not leaving have every update that this node has, its in-memory
 // groups, and its last live copies of blobs. It never gives up by itself, even if no other member remains.
