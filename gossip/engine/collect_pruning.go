@@ -11,6 +11,11 @@ import (
 
 func (st *state) isPruned(id clock.Replica) bool { return st.retired.Stage(id) == members.Pruned }
 
+func (st *state) isRevived(id clock.Replica) bool {
+	p, _ := st.retired.Pruning(id)
+	return p.IsRevived()
+}
+
 func (st *state) isForgotten(id clock.Replica) bool {
 	p, ok := st.retired.Pruning(id)
 	return ok && p.Version == 0
@@ -154,6 +159,9 @@ func (st *state) relaysAnyOf(r *replica) bool {
 // revive puts back into the vector a replica that this node had pruned at the given version. All
 // updates up to that version are dead. They count as collected, so a peer that lacks one of them
 // resyncs, and a peer that retains one cannot bring it back.
+//
+// If this node still retains some of them, the replica stays in st.pruned until [state.dropPruned]. A
+// comparison might not find them, because the peer's vector can lack the replica.
 func (st *state) revive(id clock.Replica, version clock.Version) {
 	r := st.getOrAddReplica(id)
 	if r == nil {
@@ -161,7 +169,6 @@ func (st *state) revive(id clock.Replica, version clock.Version) {
 	}
 	st.stats.Revived++
 	st.touch(r)
-	st.pruned.remove(r)
 	r.pruned = false
 	r.changedAt = st.time.hlc.Last()
 	st.advance(r, max(r.version, version))
@@ -307,21 +314,39 @@ func (st *state) actsAsDelete(u *model.Update) bool {
 	return u.IsTombstone() || st.spaces[u.Space].isDead(u)
 }
 
-// releasePruned releases the pruned replicas that no longer retain updates.
+// deadThrough returns the version up to which a pruning has declared the updates of r dead. r must be in st.pruned.
+func (st *state) deadThrough(r *replica) clock.Version {
+	if r.pruned {
+		return r.version
+	}
+	revival, _ := st.retired.Pruning(r.id)
+	return revival.Version
+}
+
+// releasePruned removes the replicas without dead updates from st.pruned, and releases those that were not revived.
 func (st *state) releasePruned() {
 	for _, r := range slices.Clone(st.pruned) {
-		if r.log.Len() == 0 {
+		hasDeadUpdates := r.log.Len() > r.log.CountAfter(st.deadThrough(r))
+		switch {
+		case hasDeadUpdates:
+		case r.pruned:
 			st.release(r)
+		default:
+			st.pruned.remove(r)
 		}
 	}
 }
 
-// dropPruned drops the updates of pruned replicas. That is put off until a resync, so that readers
-// don't miss a key whose newer value has yet to arrive.
+// dropPruned drops the updates that prunings have declared dead. That is put off until a resync, so that
+// readers don't miss a key whose newer value has yet to arrive.
 func (st *state) dropPruned(out *Output) {
 	dropped := false
 	for _, r := range st.pruned {
+		through := st.deadThrough(r)
 		for _, en := range slices.Collect(r.log.After(0)) {
+			if en.Update.Version > through {
+				break
+			}
 			st.stats.Dead++
 			st.stats.DeadBytes += uint64(bytesOf(en.Update))
 			st.discardDead(r, en, out)

@@ -1,8 +1,10 @@
 package engine_test
 
 import (
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,6 +82,103 @@ func TestHolderRevivesPrunedIncarnation(t *testing.T) {
 	w.heal()
 	if seen, void := newcomer.e.HasSeen(late); !seen || void || newcomer.e.IsForgotten(w.former) {
 		t.Errorf("HasSeen(%v) = %t, %t on a new node; want true, false", late, seen, void)
+	}
+}
+
+// addStaleNode adds a node that has the deleted value of the pruned incarnation, and knows of the pruning.
+func (w *lateWorld) addStaleNode(t *testing.T) *node {
+	n := w.add("stale")
+	inject(t, w.world, n, message(engine.Push, 1, batch(w.former, w.holder.e.Retained(w.former)[0])))
+	w.tell(t, n, w.majority[0].e.Retired())
+	return n
+}
+
+// tell delivers retirements to a node.
+func (w *lateWorld) tell(t *testing.T, n *node, retired []engine.Retirement) {
+	m := message(engine.Push, 0)
+	m.Retired = retired
+	inject(t, w.world, n, m)
+}
+
+// revive tells nodes that the holder has revived the incarnation.
+func (w *lateWorld) revive(t *testing.T, nodes ...*node) {
+	w.tell(t, w.holder, w.majority[0].e.Retired())
+	for _, n := range nodes {
+		w.tell(t, n, w.holder.e.Retired())
+		if n.e.IsVanished(w.former) {
+			t.Fatalf("%s has not revived the incarnation", n.name)
+		}
+	}
+}
+
+// wantDeletedWhenClean waits until n is clean, and checks that it no longer shows the deleted value.
+func (w *lateWorld) wantDeletedWhenClean(t *testing.T, n *node) {
+	w.until(time.Minute, "the node is clean", n.e.Clean)
+	if got := n.valueOf("deleted"); got != "" {
+		t.Errorf("the node is clean, and the deleted key has the value %q", got)
+	}
+}
+
+// A node that learns of a pruning keeps its updates of that incarnation until a resync drops them. They are dead, so
+// they must be gone when the node is clean, even if the incarnation is revived during that resync.
+func TestRevivalDuringResync(t *testing.T) {
+	t.Parallel()
+	const keys = 4
+	cfg := collecting
+	cfg.MaxUpdate = 700
+	cfg.MaxStream = 1300 // the snapshot takes one message for each key
+	for fetched := clock.Version(1); fetched < keys; fetched++ {
+		for _, compares := range []bool{false, true} {
+			t.Run(fmt.Sprintf("fetched=%d,compares=%t", fetched, compares), func(t *testing.T) {
+				w := newLateWorld(t, cfg)
+				peer := w.majority[0]
+				before := peer.e.Vector().Version(peer.e.Self())
+				for i := range keys {
+					w.mustWrite(peer, "s", fmt.Sprint("key", i), strings.Repeat("v", 600))
+				}
+				n := w.addStaleNode(t)
+				if compares { // the snapshot is then not the node's whole state
+					inject(t, w.world, n, message(engine.Push, 1, batch(writer, update(1, "shared"))))
+					inject(t, w.world, peer, message(engine.Push, 1, batch(writer, update(1, "shared"))))
+				}
+				w.connectOnly(n, peer)
+				w.announce()
+				w.until(time.Minute, "the node has fetched some keys", func() bool {
+					return n.e.Vector().Version(peer.e.Self()) >= before+fetched
+				})
+				w.revive(t, n)
+				w.wantDeletedWhenClean(t, n)
+			})
+		}
+	}
+}
+
+// The dead updates must also go if the revival comes first, and no peer can say that they are dead.
+func TestRevivalBeforeResync(t *testing.T) {
+	t.Parallel()
+	for name, connect := range map[string]func(t *testing.T, w *lateWorld, n *node){
+		"no peer": func(_ *testing.T, w *lateWorld, n *node) { w.isolate(n) },
+		"empty peer": func(t *testing.T, w *lateWorld, n *node) {
+			peer := w.add("empty")
+			w.revive(t, peer)
+			w.connectOnly(n, peer)
+			w.announce()
+		},
+		"upstream that missed the revival": func(_ *testing.T, w *lateWorld, n *node) {
+			upstream := w.majority[0]
+			w.connectOnly(n, upstream)
+			upstream.e.SetFollower(n.name, true)
+			n.e.SetGuest(w.now, upstream.name, true)
+			n.e.Follow(w.now, upstream.name)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newLateWorld(t, collecting)
+			n := w.addStaleNode(t)
+			w.revive(t, n)
+			connect(t, w, n)
+			w.wantDeletedWhenClean(t, n)
+		})
 	}
 }
 

@@ -44,7 +44,7 @@ type state struct {
 	self        clock.Replica
 	replicas    map[clock.Replica]*replica
 	order       replicaList                // all replicas
-	pruned      replicaList                // the pruned replicas that still retain updates
+	pruned      replicaList                // the replicas that retain updates from before a pruning, even if they were revived since
 	lagging     replicaList                // the replicas that are behind their horizon, and some that were
 	future      replicaList                // the replicas whose next update may be held because its timestamp is too far ahead
 	futureSince time.Time                  // since when such an update has been held, or zero
