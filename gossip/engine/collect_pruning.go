@@ -11,11 +11,6 @@ import (
 
 func (st *state) isPruned(id clock.Replica) bool { return st.retired.Stage(id) == members.Pruned }
 
-func (st *state) isRevived(id clock.Replica) bool {
-	p, _ := st.retired.Pruning(id)
-	return p.IsRevived()
-}
-
 func (st *state) isForgotten(id clock.Replica) bool {
 	p, ok := st.retired.Pruning(id)
 	return ok && p.Version == 0
@@ -161,7 +156,7 @@ func (st *state) relaysAnyOf(r *replica) bool {
 // resyncs, and a peer that retains one cannot bring it back.
 //
 // If this node still retains some of them, the replica stays in st.pruned until [state.dropPruned]. A
-// comparison might not find them, because the peer's vector can lack the replica.
+// comparison might not find those updates, because the peer's vector can lack the replica.
 func (st *state) revive(id clock.Replica, version clock.Version) {
 	r := st.getOrAddReplica(id)
 	if r == nil {
@@ -170,6 +165,10 @@ func (st *state) revive(id clock.Replica, version clock.Version) {
 	st.stats.Revived++
 	st.touch(r)
 	r.pruned = false
+	st.revivedAt[r] = version
+	if !st.retainsDead(r) {
+		st.removeFromPruned(r)
+	}
 	r.changedAt = st.time.hlc.Last()
 	st.advance(r, max(r.version, version))
 	r.noteHole(version)
@@ -314,25 +313,34 @@ func (st *state) actsAsDelete(u *model.Update) bool {
 	return u.IsTombstone() || st.spaces[u.Space].isDead(u)
 }
 
-// deadThrough returns the version up to which a pruning has declared the updates of r dead. r must be in st.pruned.
+// deadThrough returns the version up to which this node has accepted a pruning of r. The retirement cannot tell,
+// because it also records the later prunings to which this node has objected.
 func (st *state) deadThrough(r *replica) clock.Version {
 	if r.pruned {
 		return r.version
 	}
-	revival, _ := st.retired.Pruning(r.id)
-	return revival.Version
+	return st.revivedAt[r]
+}
+
+// retainsDead reports whether r retains an update that a pruning has declared dead.
+func (st *state) retainsDead(r *replica) bool {
+	return r.log.Len() > r.log.CountAfter(st.deadThrough(r))
+}
+
+func (st *state) removeFromPruned(r *replica) {
+	st.pruned.remove(r)
+	delete(st.revivedAt, r)
 }
 
 // releasePruned removes the replicas without dead updates from st.pruned, and releases those that were not revived.
 func (st *state) releasePruned() {
 	for _, r := range slices.Clone(st.pruned) {
-		hasDeadUpdates := r.log.Len() > r.log.CountAfter(st.deadThrough(r))
 		switch {
-		case hasDeadUpdates:
+		case st.retainsDead(r):
 		case r.pruned:
 			st.release(r)
 		default:
-			st.pruned.remove(r)
+			st.removeFromPruned(r)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // lateWorld is a cluster whose majority has pruned an incarnation at version 1. The holder was cut off
@@ -158,6 +159,11 @@ func TestRevivalBeforeResync(t *testing.T) {
 	t.Parallel()
 	for name, connect := range map[string]func(t *testing.T, w *lateWorld, n *node){
 		"no peer": func(_ *testing.T, w *lateWorld, n *node) { w.isolate(n) },
+		"no peer, and a compacted record": func(t *testing.T, w *lateWorld, n *node) {
+			epoch := w.former.Epoch
+			w.tell(t, n, []engine.Retirement{{Node: w.former.Node, Before: epoch + 1, Kept: []uint64{epoch}}})
+			w.isolate(n)
+		},
 		"empty peer": func(t *testing.T, w *lateWorld, n *node) {
 			peer := w.add("empty")
 			w.revive(t, peer)
@@ -179,6 +185,24 @@ func TestRevivalBeforeResync(t *testing.T) {
 			connect(t, w, n)
 			w.wantDeletedWhenClean(t, n)
 		})
+	}
+}
+
+// A relay objects to a second pruning, because an update that it relays may supersede another. It must keep that
+// update when it drops those of the first pruning.
+func TestRelayKeepsUpdatesOfRejectedPruning(t *testing.T) {
+	w := newLateWorld(t, collecting)
+	n := w.addStaleNode(t)
+	w.revive(t, n)
+	relayed := updateOf(w.former, 2, "k")
+	relayed.Space = "relayed"
+	inject(t, w.world, n, message(engine.Push, 1, engine.Batch{Replica: w.former, From: 1, Through: 2, Updates: []*model.Update{relayed}}))
+	second := wiremsg.Pruning{Epoch: w.former.Epoch, Version: 2, Turn: 2}
+	w.tell(t, n, []engine.Retirement{{Node: w.former.Node, Vanished: []uint64{second.Epoch}, Prunings: []wiremsg.Pruning{second}}})
+	w.isolate(n)
+	w.wantDeletedWhenClean(t, n)
+	if got := n.e.Retained(w.former); len(got) != 1 || got[0].Version != 2 {
+		t.Errorf("the node retains %v, want only version 2", got)
 	}
 }
 

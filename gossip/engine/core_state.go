@@ -44,7 +44,8 @@ type state struct {
 	self        clock.Replica
 	replicas    map[clock.Replica]*replica
 	order       replicaList                // all replicas
-	pruned      replicaList                // the replicas that retain updates from before a pruning, even if they were revived since
+	pruned      replicaList                // the pruned or revived replicas that still retain updates that a pruning declared dead
+	revivedAt   map[*replica]clock.Version // the version of the pruning, for the revived replicas among those
 	lagging     replicaList                // the replicas that are behind their horizon, and some that were
 	future      replicaList                // the replicas whose next update may be held because its timestamp is too far ahead
 	futureSince time.Time                  // since when such an update has been held, or zero
@@ -110,7 +111,7 @@ func newState(
 	return state{
 		cfg: cfg, time: tk, hasher: hasher, stats: stats, census: census, onRelease: onRelease, onRewind: onRewind,
 		self: cfg.Self, replicas: map[clock.Replica]*replica{}, heads: map[clock.Replica]clock.Version{},
-		digest: new(vector.Vector), spaces: map[string]*space{},
+		digest: new(vector.Vector), spaces: map[string]*space{}, revivedAt: map[*replica]clock.Version{},
 		journal: journal{on: cfg.Persist}, accounting: accounting{generation: 1},
 	}
 }
