@@ -41,9 +41,9 @@ const (
 // this node. The error wraps [ErrNotHandedOver] if data may be lost, and the context's error if the context
 // cut the handoff short.
 //
-// While data may be lost, Leave retries a stalled handoff until the context's deadline. Otherwise, or
-// without a deadline, it normally gives up after five seconds without progress. It gives up at once if no
-// other member is live. See [Leaving].
+// While data may be lost, Leave retries a stalled handoff until the context's deadline. If no data is at risk,
+// or the context has no deadline, it normally gives up after five seconds without progress. It gives up at
+// once if no other member is live. See [Leaving].
 //
 // [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Leave(ctx context.Context) error {
