@@ -155,7 +155,7 @@ func (st *state) relaysAnyOf(r *replica) bool {
 // updates up to that version are dead. They count as collected, so a peer that lacks one of them
 // resyncs, and a peer that retains one cannot bring it back.
 //
-// If this node still retains some of them, the replica stays in st.pruned until [state.dropPruned]. A
+// If this node still retains some of them, the replica stays in st.pendingDrops until [state.dropPruned]. A
 // comparison might not find those updates, because the peer's vector can lack the replica.
 func (st *state) revive(id clock.Replica, version clock.Version) {
 	r := st.getOrAddReplica(id)
@@ -165,9 +165,9 @@ func (st *state) revive(id clock.Replica, version clock.Version) {
 	st.stats.Revived++
 	st.touch(r)
 	r.pruned = false
-	st.revivedAt[r] = version
+	st.prunedVersion[r] = version
 	if !st.retainsDead(r) {
-		st.removeFromPruned(r)
+		st.clearPendingDrop(r)
 	}
 	r.changedAt = st.time.hlc.Last()
 	st.advance(r, max(r.version, version))
@@ -290,7 +290,7 @@ func (st *state) prune(t Retirement, out *Output) {
 		// The members retained no update of this replica, so a resync must find what replaced the ones that
 		// are left.
 		if r.log.Len() > 0 {
-			st.pruned.add(r)
+			st.pendingDrops.add(r)
 			st.requireResync()
 		} else {
 			st.release(r)
@@ -319,7 +319,7 @@ func (st *state) deadThrough(r *replica) clock.Version {
 	if r.pruned {
 		return r.version
 	}
-	return st.revivedAt[r]
+	return st.prunedVersion[r]
 }
 
 // retainsDead reports whether r retains an update that a pruning has declared dead.
@@ -327,20 +327,20 @@ func (st *state) retainsDead(r *replica) bool {
 	return r.log.Len() > r.log.CountAfter(st.deadThrough(r))
 }
 
-func (st *state) removeFromPruned(r *replica) {
-	st.pruned.remove(r)
-	delete(st.revivedAt, r)
+func (st *state) clearPendingDrop(r *replica) {
+	st.pendingDrops.remove(r)
+	delete(st.prunedVersion, r)
 }
 
-// releasePruned removes the replicas without dead updates from st.pruned, and releases those that were not revived.
+// releasePruned removes the replicas without dead updates from st.pendingDrops, and releases those that were not revived.
 func (st *state) releasePruned() {
-	for _, r := range slices.Clone(st.pruned) {
+	for _, r := range slices.Clone(st.pendingDrops) {
 		switch {
 		case st.retainsDead(r):
 		case r.pruned:
 			st.release(r)
 		default:
-			st.removeFromPruned(r)
+			st.clearPendingDrop(r)
 		}
 	}
 }
@@ -349,7 +349,7 @@ func (st *state) releasePruned() {
 // readers don't miss a key whose newer value has yet to arrive.
 func (st *state) dropPruned(out *Output) {
 	dropped := false
-	for _, r := range st.pruned {
+	for _, r := range st.pendingDrops {
 		through := st.deadThrough(r)
 		for _, en := range slices.Collect(r.log.After(0)) {
 			if en.Update.Version > through {

@@ -173,7 +173,7 @@ func (st *state) addReplica(id clock.Replica, head clock.Version) *replica {
 func (st *state) release(r *replica) {
 	st.setBounds(r, r.version, r.version) // stop waiting for its horizon, and refresh its digest entry
 	st.order.remove(r)
-	st.removeFromPruned(r)
+	st.clearPendingDrop(r)
 	st.future.remove(r)
 	st.horizonBase = st.horizonBase.Without(r.id)
 	st.onRelease(r)

@@ -41,24 +41,24 @@ type state struct {
 	onRelease func(*replica)
 	onRewind  func()
 
-	self        clock.Replica
-	replicas    map[clock.Replica]*replica
-	order       replicaList                // all replicas
-	pruned      replicaList                // the pruned or revived replicas that still retain updates that a pruning declared dead
-	revivedAt   map[*replica]clock.Version // the version of the pruning, for the revived replicas among those
-	lagging     replicaList                // the replicas that are behind their horizon, and some that were
-	future      replicaList                // the replicas whose next update may be held because its timestamp is too far ahead
-	futureSince time.Time                  // since when such an update has been held, or zero
-	namesSeen   uint64                     // grows with each new replica and retirement
-	lastLookup  *replica                   // caches the result of lookup
-	behind      int                        // the number of replicas whose V is below H (R4)
-	raised      map[*replica]clock.Version // how far open holes have raised H since trackRaises; nil if that is off
-	horizonBase *vector.Vector             // a lower bound on H, or nil; see horizonOf
-	era         uint64                     // grows when V falls or a fork replaces an update; see forgetSuccessors
-	changes     uint64                     // grows with every change of the digest
-	digest      *vector.Vector             // the last result of snapshot
-	held        []DigestEntry              // the held entries of digest
-	changed     []*replica                 // the replicas whose entries in digest may be outdated
+	self          clock.Replica
+	replicas      map[clock.Replica]*replica
+	order         replicaList                // all replicas
+	pendingDrops  replicaList                // the pruned or revived replicas that still retain updates that a pruning declared dead
+	prunedVersion map[*replica]clock.Version // the version of the pruning, for the revived replicas among those
+	lagging       replicaList                // the replicas that are behind their horizon, and some that were
+	future        replicaList                // the replicas whose next update may be held because its timestamp is too far ahead
+	futureSince   time.Time                  // since when such an update has been held, or zero
+	namesSeen     uint64                     // grows with each new replica and retirement
+	lastLookup    *replica                   // caches the result of lookup
+	behind        int                        // the number of replicas whose V is below H (R4)
+	raised        map[*replica]clock.Version // how far open holes have raised H since trackRaises; nil if that is off
+	horizonBase   *vector.Vector             // a lower bound on H, or nil; see horizonOf
+	era           uint64                     // grows when V falls or a fork replaces an update; see forgetSuccessors
+	changes       uint64                     // grows with every change of the digest
+	digest        *vector.Vector             // the last result of snapshot
+	held          []DigestEntry              // the held entries of digest
+	changed       []*replica                 // the replicas whose entries in digest may be outdated
 
 	heads         map[clock.Replica]clock.Version // the highest known versions of replicas that are not in replicas
 	tooManyHeads  bool                            // heads has reached MaxReplicas
@@ -111,7 +111,7 @@ func newState(
 	return state{
 		cfg: cfg, time: tk, hasher: hasher, stats: stats, census: census, onRelease: onRelease, onRewind: onRewind,
 		self: cfg.Self, replicas: map[clock.Replica]*replica{}, heads: map[clock.Replica]clock.Version{},
-		digest: new(vector.Vector), spaces: map[string]*space{}, revivedAt: map[*replica]clock.Version{},
+		digest: new(vector.Vector), spaces: map[string]*space{}, prunedVersion: map[*replica]clock.Version{},
 		journal: journal{on: cfg.Persist}, accounting: accounting{generation: 1},
 	}
 }

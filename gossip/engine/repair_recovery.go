@@ -342,7 +342,7 @@ func (rc *recovery) isCopy() bool {
 	for _, d := range rs.start {
 		total += d.Version
 	}
-	return rs.grade == settles && rs.fetched == total && rs.reasons == rc.state.need.reasons && len(rc.state.pruned) == 0
+	return rs.grade == settles && rs.fetched == total && rs.reasons == rc.state.need.reasons && len(rc.state.pendingDrops) == 0
 }
 
 // startAtEqualVectors starts a resync in the comparing stage, after an ACK has said that p has this
@@ -355,7 +355,7 @@ func (rc *recovery) startAtEqualVectors(now time.Time, p *peer, ours *vector.Vec
 	if !started {
 		return false
 	}
-	if rc.state.isClean() && len(rc.state.pruned) == 0 {
+	if rc.state.isClean() && len(rc.state.pendingDrops) == 0 {
 		rc.resync.spaces = differ
 	}
 	rc.startComparison(now, out)
@@ -655,7 +655,7 @@ func (rc *recovery) suspectHolesFor(p *peer) *vector.Vector {
 	// The updates of a pruned replica go on superseding others until they are dropped. An earlier
 	// release needs the mark on every hole, because it cannot tell by itself that it needs a
 	// resync.
-	if rc.state.needsResync() && (len(rc.state.pruned) > 0 || !givesVerdicts(p.format)) {
+	if rc.state.needsResync() && (len(rc.state.pendingDrops) > 0 || !givesVerdicts(p.format)) {
 		return rc.state.snapshot(rc.time.lastRead)
 	}
 	return rc.state.need.suspectHoles

@@ -176,7 +176,7 @@ func (st *state) finishRestore(now time.Time) {
 		st.collecting = st.collecting || r.floor > 0
 		st.floorRaises += min(uint64(r.floor), 1)
 		if r.pruned {
-			st.pruned.add(r)
+			st.pendingDrops.add(r)
 		}
 	}
 	st.collected = life.Collected
@@ -192,7 +192,7 @@ func (st *state) finishRestore(now time.Time) {
 	st.restoreAccounted(life)
 	st.dropUnauthorized()
 	st.releasePruned() // after the journal is on, so that the store learns of it
-	if len(st.pruned) > 0 {
+	if len(st.pendingDrops) > 0 {
 		st.requireResync()
 	}
 	st.restored, st.restoredAt = true, st.changes
