@@ -103,7 +103,7 @@ func TestKeptTagsEndAfterUnnoticedRestart(t *testing.T) {
 		}
 
 		network.Crash("owner")
-		must(t, owner.Close())
+		<-owner.Done() // a node stops when its transport is closed
 		network.SetBandwidth("owner", 0)
 		start(gossip.Config{Name: "owner"})
 		time.Sleep(5 * time.Minute)
