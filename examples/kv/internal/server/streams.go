@@ -463,6 +463,7 @@ func encodeEvent(c change) event {
 // The delay of memoryReleaser.schedule.
 const (
 	minReleaseDelay    = 200 * time.Millisecond
+	maxReleaseDelay    = 30 * time.Second
 	releaseDelayFactor = 20
 )
 
@@ -476,13 +477,15 @@ type memoryReleaser struct {
 }
 
 // schedule arranges for a run, unless one is pending. The delay is a multiple of the previous run's
-// duration, which bounds the share of processor time that runs take.
+// duration, which limits the share of processor time that runs take. It has a maximum, because that
+// duration includes any time for which the process was waiting for a processor.
 func (r *memoryReleaser) schedule() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.pending {
 		r.pending = true
-		time.AfterFunc(max(minReleaseDelay, releaseDelayFactor*r.lastDuration), r.run)
+		delay := max(minReleaseDelay, releaseDelayFactor*r.lastDuration)
+		time.AfterFunc(min(delay, maxReleaseDelay), r.run)
 	}
 }
 
