@@ -1,6 +1,7 @@
 package disk_test
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -106,6 +107,31 @@ func TestSnapshotReplacesBacklog(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A snapshot pauses for a multiple of the time that each part took. After a stall, it must still continue soon,
+// because commits may have to wait for the next snapshot.
+func TestSnapshotContinuesAfterStall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var files stallingFiles
+		n := mustOpen(t, t.TempDir(), disk.Config{Through: files.wrap, Files: small})
+		n.pad = make([]byte, 1<<20)
+		settle()
+		result := make(chan error)
+		files.snapshot.Store(&result)
+		must(t, n.put(t))
+		time.Sleep(time.Minute)
+		if files.snapshot.Load() != nil {
+			t.Fatal("no snapshot has started")
+		}
+		close(result)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := n.Compact(ctx); err != nil { // it waits for the snapshot in progress
+			t.Errorf("the snapshot has not finished 10 seconds after the stall: %v", err)
+		}
+	})
 }
 
 func TestLargeStateKeepsBacklog(t *testing.T) {

@@ -11,6 +11,9 @@ import (
 const (
 	// maxBackoff limits the time between attempts at a snapshot while commits still succeed.
 	maxBackoff = time.Minute
+	// maxPause limits the pause after each part of a snapshot. Without it, a disk that has stalled once
+	// would hold up the commits that wait for a snapshot long after it has recovered.
+	maxPause = 5 * time.Second
 	// shrinkInterval is the minimum time between a snapshot and a later one that only saves space.
 	shrinkInterval = time.Minute
 	// lowSpace is the free space below which a snapshot runs at full speed, so that it ends before
@@ -110,13 +113,13 @@ func (s *Store) recordSnapshot(err error) {
 }
 
 // snapshot writes a snapshot in the background. It uses at most a quarter of the disk's time,
-// unless commits are failing or waiting for it, or the disk is nearly full.
+// unless commits are failing or waiting for it, or the disk is very slow or nearly full.
 func (s *Store) snapshot() error {
 	return s.writeSnapshot(func(took time.Duration) bool {
 		if s.Err() != nil || s.isHolding() || s.dir.Free() < lowSpace {
 			took = 0
 		}
-		return s.sleep(3 * took)
+		return s.sleep(min(3*took, maxPause))
 	})
 }
 
