@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A run takes long if the machine is overloaded or the process is suspended. That must not keep the daemon from
-// returning memory afterward.
+// A release can take a long time if the machine is overloaded or the process is suspended. That must not keep the
+// daemon from returning memory afterward.
 func TestSlowReleaseDelaysNextOnlyBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := memoryReleaser{lastDuration: time.Hour}

@@ -477,8 +477,8 @@ type memoryReleaser struct {
 }
 
 // schedule arranges for a run, unless one is pending. The delay is a multiple of the previous run's
-// duration, which limits the share of processor time that runs take. It has a maximum, because that
-// duration includes any time for which the process was waiting for a processor.
+// duration, which limits the share of processor time that runs take. The delay is capped, because
+// that duration includes time spent waiting for a processor.
 func (r *memoryReleaser) schedule() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

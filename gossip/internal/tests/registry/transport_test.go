@@ -80,7 +80,7 @@ func TestKeptTagsEndAfterUnnoticedRestart(t *testing.T) {
 			cfg.RemoveAfter = 30 * time.Second
 			n, err := gossip.Start(ctx, cfg)
 			must(t, err)
-			t.Cleanup(func() { _ = n.Close() }) // the test may have closed it
+			t.Cleanup(func() { _ = n.Close() }) // a crashed node returns an error
 			must(t, n.Synced(ctx))
 			return n
 		}
