@@ -6,7 +6,10 @@
 // measures the cluster when it is new and when it is old, and compares counts of bytes and objects. It never
 // compares times.
 //
-//	go test -tags long ./gossip/internal/tests/aging -cpu 1 -timeout 60m -v -starts 3650
+//	go test -tags long ./gossip/internal/tests/aging -cpu 1 -timeout 2h -v -starts 2400
+//
+// Any logged warning fails the test. With stable names, use at most 800 starts per node, because a node warns
+// once its name has used 80% of its limit of 1,024 past incarnations.
 //
 // To cover another data type, add it to process and allWorkloads. To cover another cost, add it to
 // cluster.measure.
