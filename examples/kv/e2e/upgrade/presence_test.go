@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -67,20 +68,18 @@ func testPresenceMapIsRelayed(t *testing.T, earlier release) {
 	}
 	ctx := t.Context()
 	old := startPresence(t, earlier, "old", freeAddr(), "")
-	start := func(name string) *gossip.Node {
-		node, err := gossip.Start(ctx, gossip.Config{Name: name, Bind: freeAddr(), Join: []string{old.addr}})
+	// Without this rule, the reader would free the entries of the departed writer before the test has seen them.
+	mayWrite := func(node, space string, _ time.Time) bool { return node != "reader" || space != "services" }
+	start := func(name string) (*gossip.Node, *model.PresenceMap[string]) {
+		node, err := gossip.Start(ctx, gossip.Config{Name: name, Bind: freeAddr(), Join: []string{old.addr}, MayWrite: mayWrite})
 		must(err)
 		t.Cleanup(func() { node.Close() })
-		return node
-	}
-	attach := func(node *gossip.Node) *model.PresenceMap[string] {
 		services := new(model.PresenceMap[string])
 		must(node.Attach("services", services))
-		return services
+		return node, services
 	}
 	// Tombstones may be collected at any time, so the writer sets the deleted key again.
-	writer := start("writer")
-	written := attach(writer)
+	writer, written := start("writer")
 	want := map[string]string{"web": "new", "db": "new", "\x00\xff": "new"}
 	must(written.Set(ctx, "web", "old"))
 	must(written.Set(ctx, "db", "old"))
@@ -88,23 +87,20 @@ func testPresenceMapIsRelayed(t *testing.T, earlier release) {
 	for key, value := range want {
 		must(written.Set(ctx, key, value))
 	}
-	witness := start("witness")
-	seen := attach(witness)
+	witness, seen := start("witness")
 	gossiptest.Eventually(t, "the entries are shown", func() bool { return maps.Equal(maps.Collect(seen.Node("writer")), want) })
 	wantState := stateOfSpace(writer, "services")
 	must(witness.Leave(ctx))
 	must(writer.Leave(ctx))
 
-	// Only the earlier release has the updates now. Their writer has left, so the reader frees them soon
-	// after it attaches the space. The comparison must therefore come first.
-	reader := start("reader")
+	// Only the earlier release has the updates now. They are hidden, because their writer has left.
+	reader, read := start("reader")
 	gossiptest.Eventually(t, "the reader has the writer's updates", func() error {
 		if got := stateOfSpace(reader, "services"); got != wantState {
 			return fmt.Errorf("got %s, want %s", got, wantState)
 		}
 		return nil
 	})
-	read := attach(reader)
 	gossiptest.Eventually(t, "the entries are hidden", func() bool { return read.Len() == 0 })
 }
 
