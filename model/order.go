@@ -6,32 +6,45 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
-// An index is sorted by the readers that need its order, so that writes do not pay for it. They hold only the read
-// lock, and take turns only while the index has unsorted keys.
+// An index is sorted by the readers that need its order, so that writes do not pay for it. They
+// hold only the read lock. They take turns sorting a small backlog of keys. For a large one, one
+// reader takes the lead and sorts it, while the others wait.
 
 // These limits bound how long sorting blocks writers.
 const (
-	sortBatch     = 128  // keys that are added to the order at a time
-	maxLockedSort = 4096 // a larger backlog is sorted without the lock
+	sortBatch       = 128  // keys that are added to the order at a time
+	maxSmallBacklog = 4096 // one reader sorts a larger backlog, without the lock if that is faster
 )
 
 // A readSection calls f while the model cannot change. It returns false instead if ctx is done or, for some
 // sections, if the space is detached.
 type readSection func(ctx context.Context, h Host, f func()) bool
 
-// withSortedIndex brings the order of x up to date, and then calls f in the given kind of section. It returns false
-// if section returns false.
+// withSortedIndex brings the order of x up to date, and then calls f in the given kind of section.
+// It returns false if section returns false. Other readers may wait for f, so it must not call the
+// user's code.
 func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], section readSection, f func()) bool {
-	// Each pass blocks writers only briefly. They may add keys between passes, so f must run in the same
-	// pass that finishes the sorting.
 	var (
 		done    bool
-		backlog *index.Sorter[T, K]
+		leads   bool                // this reader holds the lead
+		backlog *index.Sorter[T, K] // the sort that it must do after the current pass
 	)
-	isFirst := true
+	canWait := true
+	lead := x.Lead()
+	defer func() {
+		if leads {
+			lead.Release() // if the order is incomplete, one of the waiting readers takes over
+		}
+	}()
+
+	// Each pass blocks writers only briefly. They may add keys between passes, so f must run in the
+	// same pass that finishes the sorting.
 	pass := func() {
-		if isFirst && hasLargeBacklog(x) {
-			backlog = x.NewSorter()
+		if !leads && canWait && x.UnsortedLen() > maxSmallBacklog {
+			leads = lead.TryTake()
+			if leads && isBestSortedAnew(x) {
+				backlog = x.NewSorter()
+			}
 			return
 		}
 		done = x.Sort(sortBatch)
@@ -39,19 +52,48 @@ func withSortedIndex[T any, K index.Keyer[T]](ctx context.Context, h Host, x *in
 			f()
 		}
 	}
-	for ; !done; isFirst = false {
+
+	for !done {
+		// Wait before the pass, so that the leading reader need not compete for the order.
+		if !leads && canWait && lead.IsTaken() {
+			canWait = awaitLead(ctx, h, lead)
+		}
+
 		if !withOrder(ctx, h, x, section, pass) {
 			return false
 		}
+
 		if backlog != nil {
 			backlog.Sort()
-			// The index tracks changes until the commit, and the next reader can use the result.
+			// Commit even if ctx is done. The index tracks changes until then, and other readers
+			// need the result.
 			retry(context.Background(), h, whileLocked, backlog.Commit)
 			backlog = nil
 		}
 	}
 	return true
 }
+
+// awaitLead waits until lead is released or ctx is done. It returns false if h cannot wait, for
+// example because its node is closed. The caller must then help to sort.
+//
+// A model never blocks by itself, so awaitLead waits in a watch that reports nothing.
+func awaitLead(ctx context.Context, h Host, lead *index.Lead) bool {
+	ctx, wake := context.WithCancel(ctx)
+	defer wake()
+	lead.WhenFree(wake)
+
+	h.Watch(ctx, idleWatcher{})(func() bool { return false })
+	return ctx.Err() != nil
+}
+
+// idleWatcher is a Watcher that ignores all changes.
+type idleWatcher struct{}
+
+func (idleWatcher) Start()      {}
+func (idleWatcher) Note(Change) {}
+func (idleWatcher) Take() bool  { return false }
+func (idleWatcher) Len() int    { return 0 }
 
 // withOrder calls f in the given kind of section, at a moment when f may use the order of x.
 func withOrder[T any, K index.Keyer[T]](ctx context.Context, h Host, x *index.Index[T, K], section readSection, f func()) bool {
@@ -76,13 +118,10 @@ func retry(ctx context.Context, h Host, section readSection, try func() bool) bo
 	return true
 }
 
-// hasLargeBacklog reports whether x is best sorted from scratch. It must run in withOrder.
-func hasLargeBacklog[T any, K index.Keyer[T]](x *index.Index[T, K]) bool {
-	if x.IsSorted() || x.ShownLen() <= maxLockedSort {
-		return false
-	}
-	sorted := x.SortedLen()
-	return x.ShownLen()-sorted > maxLockedSort+sorted
+// isBestSortedAnew reports whether sorting all of x is faster than adding its unsorted keys to the
+// order. It must run in withOrder.
+func isBestSortedAnew[T any, K index.Keyer[T]](x *index.Index[T, K]) bool {
+	return x.UnsortedLen() > maxSmallBacklog+x.SortedLen()
 }
 
 // whileLocked calls f with the read lock held. It returns false if ctx is done.

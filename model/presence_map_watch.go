@@ -93,7 +93,7 @@ func (w *presenceMapWatcher) refreshNodes(ctx context.Context) {
 			next, more := w.prefix, true
 			step := func() { next, more = w.refreshPage(p, next) }
 			for more {
-				if !withOrder(ctx, host, &p.values, whileFrozen, step) {
+				if !withSortedIndex(ctx, host, &p.values, whileFrozen, step) {
 					return
 				}
 			}
@@ -102,14 +102,8 @@ func (w *presenceMapWatcher) refreshNodes(ctx context.Context) {
 }
 
 // refreshPage queues a page of the watched entries of p, beginning at the key from. It returns the key to
-// continue at, if there is one. It must run in withOrder and whileFrozen, which excludes Note.
+// continue at, if there is one. It must run in withSortedIndex and whileFrozen, which excludes Note.
 func (w *presenceMapWatcher) refreshPage(p *processEntries, from string) (next string, more bool) {
-	// A membership change wakes all watches at once. Sorting in batches lets them share the work, whereas with
-	// withSortedIndex each would sort the whole index.
-	sorted := p.values.Sort(sortBatch)
-	if !sorted {
-		return from, true
-	}
 	keys := 0
 	for u := range p.values.From(from) {
 		key := entryKeyOf(u)

@@ -33,6 +33,7 @@ type Index[T any, K Keyer[T]] struct {
 	items    array[T]
 	order    *order       // allocated on demand; see sorted
 	hidden   *positionSet // allocated on demand; see SetHidden
+	lead     Lead
 
 	moves     atomic.Uint32 // counts the items that Delete has moved; see findHash
 	isSorted  atomic.Bool   // see IsSorted

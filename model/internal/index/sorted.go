@@ -91,6 +91,9 @@ func (x *Index[T, K]) tryAlone(f func()) bool {
 // SortedLen returns the number of shown items that have been sorted.
 func (x *Index[T, K]) SortedLen() int { return x.sorted().len }
 
+// UnsortedLen returns the number of shown items that have not been sorted.
+func (x *Index[T, K]) UnsortedLen() int { return x.ShownLen() - x.SortedLen() }
+
 // Sort sorts at most n more of the shown items, and reports whether all are sorted.
 func (x *Index[T, K]) Sort(n int) bool {
 	if x.IsSorted() {

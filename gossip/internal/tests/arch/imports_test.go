@@ -88,6 +88,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/testhook":                {"gossip/engine", "gossip/store"},
 	"gossip/internal/tests/aging":             {},
 	"gossip/internal/tests/arch":              {},
+	"gossip/internal/tests/crowds":            {},
 	"gossip/internal/tests/fixture":           {"gossip", "gossip/engine", "gossip/internal/dirs", "gossip/internal/oserr", "gossip/internal/testhook", "gossip/internal/testutil", "gossip/signing", "gossip/store", "gossip/transport", "gossip/transport/memnet", "model"},
 	"gossip/internal/tests/network":           {},
 	"gossip/internal/tests/fleet":             {},
