@@ -6,7 +6,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Release is the release number of this library, such as "0.8". [Member.Release] reports each member's release.
+// Release is the release number of this library, such as "0.9". [Member.Release] reports each member's release.
 // See [Upgrading].
 //
 // [Upgrading]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/upgrading.md

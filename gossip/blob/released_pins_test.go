@@ -61,6 +61,15 @@ var pinRecordings = []pinRecording{{
 		oldRef:     `946688340002 7 "a"`,
 		pendingRef: `946688340002 10 "a"`,
 	},
+}, {
+	name:   "pins-f4a2bcfa",
+	staged: "\x00put/BG3POC343OHWOA6O5W7X42N3BS",
+	writes: map[string]string{
+		lostRef:    `946688340001 3 "a"`,
+		firstRef:   `946688340002 4 "a"`,
+		oldRef:     `946688340002 7 "a"`,
+		pendingRef: `946688340002 10 "a"`,
+	},
 }}
 
 // The current code reads the hidden pins and the journals that earlier releases wrote.

@@ -27,6 +27,7 @@ var formats = map[string][]*record.Changes{
 	"format-1-d4e7f7d0": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1},
 	"format-1-31e2fee4": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1, doubts1, noDoubts1},
 	"format-1-9502752a": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1, doubts1, noDoubts1},
+	"format-1-f4a2bcfa": {snapshot1, write1, retire1, signed1, recovery1, membership1, prunings1, doubts1, noDoubts1},
 }
 
 var (
