@@ -125,11 +125,16 @@ func (w *stateWatcher[S]) same(a S, aExists bool, b S, bExists bool) bool {
 	return aExists == bExists && (!aExists || w.equal(a, b))
 }
 
-// Take implements [Watcher]. The first call always returns true, so that the loop reads the snapshot.
+// Take implements [Watcher]. The first call takes no changes, so that the loop can yield the initial
+// state from w.reported, without another copy.
 func (w *stateWatcher[S]) Take() bool {
+	if w.start != nil {
+		return true
+	}
+
 	w.pending.moveTo(&w.taken)
 	w.takenLen = w.taken.len
-	if w.takenLen == 0 && w.start == nil {
+	if w.takenLen == 0 {
 		return false
 	}
 	w.settled.Store(false)
@@ -140,25 +145,19 @@ func (w *stateWatcher[S]) Take() bool {
 func (w *stateWatcher[S]) Len() int { return w.pending.len + w.takenLen }
 
 // settle records the results of the last Take in w.reported. It completes each taken change with
-// the state reported before. If this is the first call and w.initial is set, it returns the
-// snapshot, which is not nil even if it is empty. It returns early if ctx ends.
-func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
+// the state reported before. The first call records the snapshot. It returns early if ctx ends.
+func (w *stateWatcher[S]) settle(ctx context.Context) {
 	if start := w.start; start != nil {
 		w.start = nil
-		if w.initial {
-			initial = []keyState[S]{}
-		}
 		for key, s := range start {
 			if ctx.Err() != nil {
-				return nil
+				return
 			}
 			key = strings.Clone(key) // it may alias an update
 			w.reported.swap(w.hash(key), key, s)
-			if w.initial {
-				initial = append(initial, keyState[S]{s, key})
-			}
 		}
 	}
+
 	for hash, c := range w.taken.all {
 		if c.exists {
 			c.old, c.existed = w.reported.swap(hash, c.key, c.current)
@@ -167,7 +166,6 @@ func (w *stateWatcher[S]) settle(ctx context.Context) (initial []keyState[S]) {
 		}
 	}
 	w.settled.Store(true)
-	return initial
 }
 
 // A stateSink passes the changes of a watch to its caller. Both functions return false if the watch must end.
@@ -211,12 +209,14 @@ func watchStates[S any](ctx context.Context, h Host, watcher Watcher, w *stateWa
 	for range h.Watch(ctx, watcher) {
 		// Settle the whole batch before yielding any of it. The loop body may block, and only a settled
 		// watcher can drop the changes that return a key to its reported state.
-		initial := w.settle(ctx)
+		isFirst := w.start != nil
+		w.settle(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if initial != nil {
-			for _, s := range initial {
+		if isFirst && w.initial {
+			for pos := range w.reported.len {
+				s := w.reported.at(pos)
 				if !sink.report(stateChange[S]{key: s.key, current: s.state, exists: true}) {
 					return
 				}

@@ -6,7 +6,7 @@ package model
 // and resizes without reading a key. Resizing takes linear time, so only the watch's loop may modify it.
 type stateTable[S any] struct {
 	slots  []stateSlot     // probed linearly; the length is 0 or a power of two
-	chunks [][]keyState[S] // the states, without gaps
+	chunks [][]keyState[S] // the states, without gaps; in insertion order until one is removed
 	len    uint32
 }
 
