@@ -66,16 +66,22 @@ func TestCommandsOnTerminal(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/v1/members":
-			fmt.Fprintf(w, `[{"name":%s}]`, quoted)
+			fmt.Fprintf(w, `[{"name":%s,"state":"alive"}]`, quoted)
 		case "/v1/status", "/explain":
-			fmt.Fprintf(w, `{"name":%s,"text":%[1]s}`, quoted)
+			fmt.Fprintf(w, `{"name":%s,"spaces":{},"cause":"","text":%[1]s}`, quoted)
 		case "/v1/kv":
 			fmt.Fprintf(w, `{%s:"Gw=="}`, quoted)
 		case "/v1/watch":
+			w.Header().Set("Content-Type", "text/event-stream")
 			fmt.Fprintf(w, "event: set\ndata: {\"key\":%s,\"value\":\"Gw==\"}\n\n", quoted)
 		case "/v1/kv/refused":
 			api.WriteError(w, http.StatusBadRequest, bad)
+		case "/v1/kv/page":
+			fmt.Fprint(w, bad)
 		default:
+			w.Header().Set("Content-Type", "application/octet-stream")
+			w.Header().Set("X-Content-Type-Options", "nosniff")
+			w.Header().Set(api.TokenHeader, "token")
 			fmt.Fprint(w, bad)
 		}
 	}))
@@ -83,7 +89,7 @@ func TestCommandsOnTerminal(t *testing.T) {
 	screen, program := openTerminal(t)
 	shown := bufio.NewReader(screen)
 	for args, want := range map[string]string{
-		"get k": `\u202e`, "get refused": `\u202e`, "get -json " + bad: `\u202e`, "put -json " + bad + " v": `\u202e`,
+		"get k": `\u202e`, "get page": `\u202e`, "get refused": `\u202e`, "get -json " + bad: `\u202e`, "put -json " + bad + " v": `\u202e`,
 		"members": `\u202e`, "members -json": `\u202e`, "status": `\u202e`, "status -json": `\u202e`,
 		"explain k": `\u202e`, "explain k -json": `\u202e`, "watch": `\u202e`, "watch -json": `\u202e`,
 		"list": `\u202e`, "list -values": `\u202e`, "list -json": `\u202e`, "retire -json " + bad: `\u202e`,

@@ -65,8 +65,14 @@ func (c *caller) printBackup(ctx context.Context) error {
 func (c *caller) copyBackup(w io.Writer, r *response) (size int64, err error) {
 	progress := startProgress(c.stderr, func(n int64) string { return "backup: received " + megabytes(n) })
 	defer progress.stop()
+
+	body := bufio.NewReader(r)
+	if err := c.verifyBackupStart(body); err != nil {
+		return 0, err
+	}
+
 	out := &countingWriter{w: w}
-	in := bufio.NewReaderSize(io.TeeReader(r, io.MultiWriter(out, progress)), 64<<10)
+	in := bufio.NewReaderSize(io.TeeReader(body, io.MultiWriter(out, progress)), 64<<10)
 	err = store.ReadBackup(in, func([]byte) error { return nil })
 	if err == nil {
 		if _, err = in.ReadByte(); err == nil {

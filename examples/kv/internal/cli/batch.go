@@ -114,7 +114,7 @@ func (b *batchWriter) post(ctx context.Context, body []byte) (header http.Header
 		start = time.Now()
 		return b.caller.requestWith(ctx, http.MethodPost, path, partial, body, func(r *response) error {
 			header = r.header
-			return nil
+			return b.caller.verifyWrite(ctx, r)
 		})
 	})
 	if refusal, ok := errors.AsType[*statusError](err); ok {
@@ -179,7 +179,7 @@ func (b *batchWriter) put(ctx context.Context, e keyio.Entry, ttl time.Duration)
 	if ttl > 0 {
 		query.Set("ttl", min(max(ttl, api.MinTTL), api.MaxTTL).String())
 	}
-	return b.caller.request(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(e.Key)+"?"+query.Encode(), e.Value, nil)
+	return b.caller.send(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(e.Key)+"?"+query.Encode(), e.Value)
 }
 
 func (b *batchWriter) query() url.Values {
@@ -197,7 +197,7 @@ func (b *batchWriter) record(sent []keyio.Entry, expired int, err error) error {
 		b.written += int64(len(sent) - expired)
 		b.expired += int64(expired)
 		b.progress.done.Add(int64(len(sent) - expired))
-	case errors.Is(err, errMaybeWritten), refusal != nil && refusal.foreign && refusal.status >= 500:
+	case errors.Is(err, errMaybeWritten):
 		b.unknown += int64(len(sent))
 	}
 	switch first, last := sent[0], sent[len(sent)-1]; {

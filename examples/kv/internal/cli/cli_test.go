@@ -187,7 +187,11 @@ func TestRedirectedToken(t *testing.T) {
 	mux.HandleFunc("/end", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") == "" {
 			api.WriteError(w, http.StatusUnauthorized, "no token")
+			return
 		}
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set(api.TokenHeader, "token")
 	})
 	for key, target := range map[string]string{"same": first.URL + "/end", "other": second.URL + "/end", "back": second.URL + "/v1/kv/same", "twice": second.URL + "/v1/kv/other"} {
 		mux.Handle("/v1/kv/"+key, http.RedirectHandler(target, http.StatusTemporaryRedirect))
@@ -323,7 +327,8 @@ func TestCommandHelp(t *testing.T) {
 // A command sends a TTL in a form that daemons without support for days accept.
 func TestTTLForOlderDaemons(t *testing.T) {
 	t.Parallel()
-	old := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.TokenHeader, "token")
 		if ttl, err := time.ParseDuration(r.URL.Query().Get("ttl")); err != nil || ttl != 48*time.Hour {
 			t.Errorf("ttl = %v, %v; want 48h", ttl, err)
 		}

@@ -111,12 +111,12 @@ func (c *caller) exportLegacyPage(ctx context.Context, query url.Values) ([]byte
 		return nil, nil, err
 	}
 	var listed []entryJSON
-	err = decodeListing(body, func(e entryJSON) error {
+	err = c.readListing(ctx, header, body, func(e entryJSON) error {
 		listed = append(listed, e)
 		return nil
 	})
 	if err != nil {
-		return nil, nil, c.decodeError(err)
+		return nil, nil, err
 	}
 	lines, errs := make([][]byte, len(listed)), make([]error, len(listed))
 	var readers sync.WaitGroup
@@ -132,7 +132,7 @@ func (c *caller) exportLegacyKey(ctx context.Context, key string) ([]byte, error
 	if strings.ContainsRune(key, utf8.RuneError) {
 		return nil, fmt.Errorf("%s runs an earlier release, which cannot list the key %q exactly; upgrade one daemon of the cluster, and export from it", c.addr, key)
 	}
-	value, header, err := c.fetch(ctx, "/v1/kv/"+url.PathEscape(key))
+	value, header, err := c.fetchValue(ctx, "/v1/kv/"+url.PathEscape(key))
 	if errors.Is(err, api.ErrNoSuchKey) {
 		return nil, nil
 	} else if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -133,9 +132,14 @@ func (c *caller) importFile(ctx context.Context) error {
 func (c *caller) importAll(ctx context.Context, source *importSource, out *batchWriter) error {
 	// Only a node that has caught up lists keys. Any other node could give the imported values
 	// timestamps older than the writes that they should override, or be outside the cluster.
-	if err := c.request(ctx, http.MethodGet, "/v1/kv?limit=1", nil, nil); err != nil {
+	body, header, err := c.fetch(ctx, "/v1/kv?limit=1&keys-only")
+	if err != nil {
 		return err
 	}
+	if err := c.readListing(ctx, header, body, func(entryJSON) error { return nil }); err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	batches := make(chan []keyio.Entry)

@@ -60,8 +60,14 @@ func TestImportFlagWarnsOfIgnoredVariables(t *testing.T) {
 
 // The summary for a backup has only the number of keys, even if one expires during the import.
 func TestImportSummaryOfBackup(t *testing.T) {
-	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	proxy := newProxy(t)
+	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			proxy.ServeHTTP(w, r)
+			return
+		}
 		w.Header().Set(api.ExpiredHeader, "1")
+		w.WriteHeader(http.StatusNoContent)
 	}))
 	defer daemon.Close()
 	_, file := kvtest.NewBackup(t)

@@ -47,7 +47,7 @@ func (c *caller) get(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	value, header, err := c.fetch(ctx, path)
+	value, header, err := c.fetchValue(ctx, path)
 	switch {
 	case errors.Is(err, api.ErrNoSuchKey):
 		return fmt.Errorf("%w at %s: %q", err, c.addr, c.args[0])
@@ -101,7 +101,7 @@ func (c *caller) write(ctx context.Context, method, path string, value []byte) e
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	err := c.request(ctx, method, path, value, nil)
+	err := c.send(ctx, method, path, value)
 	if err == nil && c.json {
 		err = c.printJSON(entryJSON{Key: c.args[0]})
 	}

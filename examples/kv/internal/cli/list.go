@@ -33,7 +33,7 @@ func (c *caller) list(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := c.printPage(body); err != nil {
+		if err := c.printPage(ctx, header, body); err != nil {
 			return err
 		}
 		after, err := c.nextAfter(header, query.Get("after"))
@@ -55,12 +55,12 @@ func (c *caller) nextAfter(header http.Header, previous string) (string, error) 
 }
 
 // printPage prints the entries of a listing in the daemon's order.
-func (c *caller) printPage(body []byte) error {
+func (c *caller) printPage(ctx context.Context, header http.Header, body []byte) error {
 	var text strings.Builder
 	text.Grow(len(body))
-	err := decodeListing(body, func(e entryJSON) error { return c.formatEntry(&text, e) })
+	err := c.readListing(ctx, header, body, func(e entryJSON) error { return c.formatEntry(&text, e) })
 	if err != nil {
-		return c.decodeError(err)
+		return err
 	}
 	if c.json {
 		return c.writeJSON(text.String())
@@ -83,6 +83,14 @@ func (c *caller) formatEntry(text *strings.Builder, e entryJSON) error {
 		fmt.Fprintln(text, quoteIfNeeded(e.Key))
 	}
 	return nil
+}
+
+// readListing calls visit for each entry of a listing, and then verifies that a daemon sent it.
+func (c *caller) readListing(ctx context.Context, header http.Header, body []byte, visit func(entryJSON) error) error {
+	if err := decodeListing(body, visit); err != nil {
+		return c.decodeError(err)
+	}
+	return c.verifyListing(ctx, header)
 }
 
 // decodeListing calls visit for each entry of the object that GET /v1/kv returns. A map would lose

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -30,12 +29,7 @@ func (c *caller) join(ctx context.Context) error {
 		}
 	}
 	var joined api.Joined
-	err := c.request(ctx, http.MethodPost, "/v1/join?"+url.Values{"addr": addrs}.Encode(), nil, func(r *response) error {
-		if err := json.NewDecoder(r).Decode(&joined); err != nil {
-			return c.decodeError(err)
-		}
-		return nil
-	})
+	err := c.post(ctx, "/v1/join?"+url.Values{"addr": addrs}.Encode(), hasFields("joined"), &joined)
 	switch {
 	case err != nil:
 		return err
@@ -76,7 +70,7 @@ func (c *caller) retire(ctx context.Context) error {
 }
 
 func (c *caller) retireNode(ctx context.Context, name string) error {
-	err := c.request(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(name)+"/retire", nil, nil)
+	err := c.send(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(name)+"/retire", nil)
 	if err == nil && c.json {
 		err = c.printJSON(retireJSON{name})
 	}
@@ -86,12 +80,7 @@ func (c *caller) retireNode(ctx context.Context, name string) error {
 // retireUnreachable retires all daemons that are not live, and prints their names.
 func (c *caller) retireUnreachable(ctx context.Context) error {
 	var retired api.Retired
-	err := c.request(ctx, http.MethodPost, "/v1/retire-unreachable", nil, func(r *response) error {
-		if err := json.NewDecoder(r).Decode(&retired); err != nil {
-			return c.decodeError(err)
-		}
-		return nil
-	})
+	err := c.post(ctx, "/v1/retire-unreachable", hasFields("retired"), &retired)
 	if err != nil {
 		return err
 	}

@@ -17,15 +17,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 )
 
-// show fetches path and decodes the response into v. It then prints the response unchanged with
-// -json, and otherwise the result of rows as a table.
-func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]string) error {
+// show fetches path and decodes the response into v, if isExpected accepts it. It then prints the
+// response unchanged with -json, and otherwise the result of rows as a table.
+func (c *caller) show(ctx context.Context, path string, isExpected func([]byte) bool, v any, rows func() [][]string) error {
 	body, _, err := c.fetch(ctx, path)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(body, v); err != nil {
-		return c.decodeError(err)
+	if err := c.decode(body, isExpected, v); err != nil {
+		return err
 	}
 	if c.json {
 		return c.writeJSON(string(body))

@@ -58,10 +58,13 @@ func TestCommandsShowProgress(t *testing.T) {
 		t.Run(tt.command, func(t *testing.T) {
 			t.Parallel()
 			stalled, resume := context.WithCancel(t.Context())
+			daemon := newProxy(t)
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/v1/backup" {
 					http.NewResponseController(w).Flush()
 					defer w.Write(backup)
+				} else {
+					defer daemon.ServeHTTP(w, r)
 				}
 				if r.URL.Path != "/v1/kv" {
 					<-stalled.Done()

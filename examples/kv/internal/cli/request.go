@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
@@ -53,6 +54,7 @@ type caller struct {
 	token  string       // from KV_TOKEN; set by execute
 
 	warnBusy sync.Once
+	verified atomic.Bool // verifyDaemon has succeeded
 }
 
 // execute runs a command whose flags and arguments have been checked.
@@ -137,9 +139,10 @@ type statusError struct {
 	error
 	status  int
 	header  http.Header
-	foreign bool // the body is not in the daemon's error format, so a proxy may have sent it
 	written bool // the write was applied, but is not confirmed or not durable
 }
+
+func (e *statusError) Unwrap() error { return e.error }
 
 // statusOf returns the status of the response that caused err, or 0.
 func statusOf(err error) int {
@@ -161,6 +164,7 @@ const maxRead = 4 << 10
 // response is an HTTP response whose reads time out.
 type response struct {
 	addr    string
+	status  int
 	header  http.Header
 	body    io.Reader
 	timeout time.Duration // for each read
@@ -192,8 +196,8 @@ func (u *upload) Read(p []byte) (int, error) {
 	return u.body.Read(p)
 }
 
-// request sends a request and passes a successful response to handle, which may be nil. The path
-// must be percent-encoded.
+// request sends a request and passes a successful response to handle, which must verify that a
+// daemon sent it. The path must be percent-encoded.
 func (c *caller) request(ctx context.Context, method, path string, body []byte, handle func(*response) error) error {
 	return c.requestWith(ctx, method, path, nil, body, handle)
 }
@@ -225,12 +229,11 @@ func (c *caller) requestWith(ctx context.Context, method, path string, extra htt
 	}
 	defer resp.Body.Close()
 	timer.stop()
-	got := &response{c.addr, resp.Header, resp.Body, c.timeout, timer}
-	switch {
-	case resp.StatusCode/100 != 2:
-		err = c.responseError(resp, got)
-	case handle != nil:
+	got := &response{c.addr, resp.StatusCode, resp.Header, resp.Body, c.timeout, timer}
+	if resp.StatusCode/100 == 2 {
 		err = handle(got)
+	} else {
+		err = c.responseError(resp, got)
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return c.transportError(method, cause)
@@ -276,22 +279,79 @@ func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 		return fmt.Errorf("%s serves HTTPS: pass its CA certificate with -tls-ca or %s", c.addr, envCA)
 	}
 	if err != nil || json.Unmarshal(text, &apiErr) != nil || apiErr.Message == "" {
-		err = fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.addr, resp.Status)
-		return &statusError{error: err, status: resp.StatusCode, foreign: true}
+		return &statusError{error: c.foreignError(resp), status: resp.StatusCode}
 	}
 	if resp.StatusCode == http.StatusNotFound && apiErr.Message == api.ErrNoSuchKey.Error() {
 		return api.ErrNoSuchKey
 	}
 	err = fmt.Errorf("%s returned an error: %s", c.addr, quoteIfNeeded(apiErr.Message))
+	written := strings.HasPrefix(apiErr.Message, api.Written)
+	if !written && isGatewayFailure(resp) && resp.Request.Method != http.MethodGet {
+		err = fmt.Errorf("%w (%w)", err, errMaybeWritten) // some proxies use the daemon's error format
+	}
 	if seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")); seconds > 0 {
 		return &busyError{err, seconds}
 	}
-	return &statusError{error: err, status: resp.StatusCode, header: resp.Header, written: strings.HasPrefix(apiErr.Message, api.Written)}
+	return &statusError{error: err, status: resp.StatusCode, header: resp.Header, written: written}
+}
+
+// isGatewayFailure reports whether a status can mean that a proxy got no response from the daemon.
+func isGatewayFailure(resp *http.Response) bool {
+	if resp.StatusCode == http.StatusBadGateway { // the daemon itself fails a join with this status
+		return !strings.HasSuffix(resp.Request.URL.EscapedPath(), "/v1/join")
+	}
+	return resp.StatusCode == http.StatusGatewayTimeout
+}
+
+// foreignError explains a failure that is not in the daemon's format, so a proxy may have sent it.
+func (c *caller) foreignError(resp *http.Response) error {
+	if target, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 {
+		// The other parts of the URL may hold secrets.
+		shown := url.URL{Scheme: target.Scheme, Host: target.Host, Path: target.Path}
+		return fmt.Errorf("%s returned %q, a redirect to %.200q that kv cannot follow; is that the -http address of a kv daemon?", c.addr, resp.Status, shown.String())
+	}
+
+	err := fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.addr, resp.Status)
+	if isGatewayFailure(resp) {
+		err = fmt.Errorf("%s returned %q: a proxy got no usable response from the daemon", c.addr, resp.Status)
+	}
+	if resp.StatusCode >= 500 && resp.Request.Method != http.MethodGet {
+		err = fmt.Errorf("%w (%w)", err, errMaybeWritten)
+	}
+	return err
+}
+
+// send sends a write whose response has no body.
+func (c *caller) send(ctx context.Context, method, path string, body []byte) error {
+	return c.request(ctx, method, path, body, func(r *response) error { return c.verifyWrite(ctx, r) })
+}
+
+// post sends a POST request, and decodes the response into v if isExpected accepts it.
+func (c *caller) post(ctx context.Context, path string, isExpected func([]byte) bool, v any) error {
+	return c.request(ctx, http.MethodPost, path, nil, func(r *response) error {
+		body, err := io.ReadAll(io.LimitReader(r, maxResponseBytes))
+		if err == nil {
+			err = c.decode(body, isExpected, v)
+		}
+		if err != nil {
+			return fmt.Errorf("%w (%w)", err, errMaybeWritten)
+		}
+		return nil
+	})
 }
 
 // fetch sends a GET request and returns the whole response.
 func (c *caller) fetch(ctx context.Context, path string) (body []byte, header http.Header, err error) {
 	return c.fetchWith(ctx, path, nil)
+}
+
+// fetchValue is fetch for the value of a key.
+func (c *caller) fetchValue(ctx context.Context, path string) (value []byte, header http.Header, err error) {
+	value, header, err = c.fetch(ctx, path)
+	if err == nil {
+		err = c.verifyValue(ctx, header, value)
+	}
+	return value, header, err
 }
 
 // fetchPage is fetch for a page of a listing or an export. It asks for the largest page, because

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/url"
@@ -17,7 +16,7 @@ import (
 
 func (c *caller) members(ctx context.Context) error {
 	var list []debug.MemberDetails
-	return c.show(ctx, "/v1/members", &list, func() (rows [][]string) {
+	return c.show(ctx, "/v1/members", isMemberList, &list, func() (rows [][]string) {
 		for _, m := range list {
 			row := []string{m.Name, m.Addr, m.State}
 			if m.Zone != "" {
@@ -34,7 +33,7 @@ func (c *caller) members(ctx context.Context) error {
 
 func (c *caller) status(ctx context.Context) error {
 	var s debug.Status
-	return c.show(ctx, "/v1/status", &s, func() [][]string {
+	return c.show(ctx, "/v1/status", hasFields("spaces"), &s, func() [][]string {
 		rows := statusRows(s)
 		failed, err := c.failedMembers(ctx)
 		if err != nil { // the other rows are still useful
@@ -54,8 +53,8 @@ func (c *caller) failedMembers(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	var members []debug.Member
-	if err := json.Unmarshal(body, &members); err != nil {
-		return nil, c.decodeError(err)
+	if err := c.decode(body, isMemberList, &members); err != nil {
+		return nil, err
 	}
 	var names []string
 	for _, m := range members {
@@ -139,5 +138,5 @@ func (c *caller) explain(ctx context.Context) error {
 		query.Set("node", c.args[1])
 	}
 	var e debug.Explanation
-	return c.show(ctx, "/explain?"+query.Encode(), &e, func() [][]string { return [][]string{{e.Text}} })
+	return c.show(ctx, "/explain?"+query.Encode(), hasFields("cause", "text"), &e, func() [][]string { return [][]string{{e.Text}} })
 }

@@ -32,6 +32,10 @@ func (c *caller) watch(ctx context.Context) error {
 		path += "&skip-unchanged"
 	}
 	err = c.request(ctx, http.MethodGet, path, nil, func(r *response) error {
+		if err := c.verifyStream(r); err != nil {
+			return err
+		}
+
 		heartbeat := r.header.Get(api.HeartbeatHeader)
 		if c.skipUnchanged && heartbeat == "" {
 			report(c.stderr, "kv watch: warning: %s seems to run an earlier release, which ignores -skip-unchanged", c.addr)

@@ -100,6 +100,7 @@ func TestWatchOfSilentDaemon(t *testing.T) {
 			line := kvtest.NewLine(fastLine)
 			defer line.Close()
 			go http.Serve(line, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("Content-Type", "text/event-stream")
 				w.Header().Set(api.HeartbeatHeader, tt.heartbeat)
 				http.NewResponseController(w).Flush()
 				<-r.Context().Done()

@@ -1,0 +1,164 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+)
+
+// A proxy can answer any request with a page of its own and a status of 2xx. The functions in this
+// file tell such a page from the response of a daemon of any release.
+
+// maxExcerpt is the number of bytes of a page that an error shows.
+const maxExcerpt = 64
+
+// pageError returns the error for a successful response that no daemon sends.
+func (c *caller) pageError(body []byte) error {
+	what := "an unexpected empty response"
+	if len(body) > 0 {
+		what = fmt.Sprintf("an unexpected response that begins with %q", body[:min(len(body), maxExcerpt)])
+	}
+	return fmt.Errorf("%s sent %s, perhaps a proxy's page; is that the -http address of a kv daemon?", c.addr, what)
+}
+
+// readExcerpt reads the start of a page for pageError.
+func readExcerpt(r *response) []byte {
+	excerpt, _ := io.ReadAll(io.LimitReader(r, maxExcerpt)) // the command fails in any case
+	return excerpt
+}
+
+// mediaType returns the Content-Type without its parameters.
+func mediaType(header http.Header) string {
+	name, _, _ := mime.ParseMediaType(header.Get("Content-Type"))
+	return name
+}
+
+func forbidsSniffing(header http.Header) bool {
+	return strings.Contains(header.Get("X-Content-Type-Options"), "nosniff")
+}
+
+// verifyValue checks the response to the GET of a key. A value can look like any page, so only the
+// header can tell.
+func (c *caller) verifyValue(ctx context.Context, header http.Header, value []byte) error {
+	sum := sha256.Sum256(value)
+	if strings.Contains(header.Get("ETag"), hex.EncodeToString(sum[:16])) { // a proxy may add W/
+		return nil
+	}
+
+	// Release 0.1 sends no ETag, and a proxy may remove or replace it.
+	if mediaType(header) != "application/octet-stream" || !forbidsSniffing(header) {
+		return c.pageError(value)
+	}
+	return c.verifyDaemon(ctx)
+}
+
+// verifyWrite checks the response to a put, a delete, an import, or the retirement of a node.
+func (c *caller) verifyWrite(ctx context.Context, r *response) error {
+	var err error
+	switch {
+	case r.header.Get(api.TokenHeader) != "":
+	case r.status == http.StatusNoContent: // retirements and releases before 0.3 have no token
+		err = c.verifyDaemon(ctx)
+	default:
+		err = c.pageError(readExcerpt(r))
+	}
+	if err != nil {
+		return fmt.Errorf("%w (%w)", err, errMaybeWritten)
+	}
+	return nil
+}
+
+// verifyListing checks the source of a listing that has been decoded. Decoding is not enough,
+// because pages such as {} and {"status":"down"} are valid listings.
+func (c *caller) verifyListing(ctx context.Context, header http.Header) error {
+	hasNextPage := header.Get("X-Next-After") != ""
+	hasUsualHeader := mediaType(header) == "application/json" && header.Get("Cache-Control") == "no-store" && forbidsSniffing(header)
+	if hasNextPage || hasUsualHeader {
+		return nil
+	}
+	return c.verifyDaemon(ctx)
+}
+
+// verifyStream checks the response to a watch.
+func (c *caller) verifyStream(r *response) error {
+	if mediaType(r.header) == "text/event-stream" || r.header.Get(api.HeartbeatHeader) != "" {
+		return nil
+	}
+	return c.pageError(readExcerpt(r))
+}
+
+// verifyBackupStart checks the first bytes of a backup, so that no page is printed in its place.
+func (c *caller) verifyBackupStart(body *bufio.Reader) error {
+	start, err := body.Peek(maxExcerpt)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if !strings.HasPrefix(string(start), backupMagic) {
+		return c.pageError(start)
+	}
+	return nil
+}
+
+// verifyDaemon decides about a response that either a daemon or a proxy could have sent. It asks
+// for the members, and fails if it gets a page instead.
+func (c *caller) verifyDaemon(ctx context.Context) error {
+	if c.verified.Load() {
+		return nil
+	}
+
+	body, _, err := c.fetch(ctx, "/v1/members")
+	refused := statusOf(err) != 0 || errors.As(err, new(*busyError))
+	switch {
+	case refused: // a proxy may offer only some routes
+	case err != nil:
+		return err
+	case !isMemberList(body):
+		return c.pageError(body)
+	}
+	c.verified.Store(true)
+	return nil
+}
+
+// isMemberList reports whether body is a list of members. A daemon lists at least itself.
+func isMemberList(body []byte) bool {
+	var members []debug.Member
+	if err := json.Unmarshal(body, &members); err != nil {
+		return false
+	}
+	isIncomplete := func(m debug.Member) bool { return m.Name == "" || m.State == "" }
+	return len(members) > 0 && !slices.ContainsFunc(members, isIncomplete)
+}
+
+// hasFields returns a function that reports whether a body is a JSON object with the named fields.
+func hasFields(names ...string) func(body []byte) bool {
+	return func(body []byte) bool {
+		var fields map[string]json.RawMessage
+		if err := json.Unmarshal(body, &fields); err != nil {
+			return false
+		}
+		return !slices.ContainsFunc(names, func(name string) bool { return fields[name] == nil })
+	}
+}
+
+// decode decodes a response into v, if isExpected accepts it.
+func (c *caller) decode(body []byte, isExpected func([]byte) bool, v any) error {
+	if err := json.Unmarshal(body, v); err != nil {
+		return c.decodeError(err)
+	}
+	if !isExpected(body) {
+		return c.pageError(body)
+	}
+	return nil
+}
