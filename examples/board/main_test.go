@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -170,5 +171,21 @@ func TestFlagWarnings(t *testing.T) {
 	}
 	if want := "board: warning: -page is given more than once; only the last value is used\n"; stderr.String() != want {
 		t.Errorf("warnings = %q, want %q", &stderr, want)
+	}
+}
+
+// Another site can point its own name at this machine, so that its pages have the node's origin.
+func TestDNSRebinding(t *testing.T) {
+	handler := localPages(func(http.ResponseWriter, *http.Request) {})
+	for host, want := range map[string]int{"rebound.example:8080": 403, "alias.test:8080": 200, "board.localhost:8080": 200, "192.0.2.1:8080": 200} {
+		for _, origin := range []string{"", "http://" + host} {
+			r := httptest.NewRequest(http.MethodGet, "http://"+host+"/sync", nil)
+			r.Header.Set("Origin", origin)
+			w := httptest.NewRecorder()
+			handler(w, r)
+			if w.Code != want {
+				t.Errorf("host %q, origin %q: status %d, want %d", host, origin, w.Code, want)
+			}
+		}
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/coder/websocket"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/web"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -29,7 +29,7 @@ type node struct {
 	list     original.Doc           // the shared list, with one row per item
 	sites    model.Presence[string] // the URL of each node
 	listener net.Listener
-	server   http.Server
+	server   *http.Server
 }
 
 // serve starts a node for each address, prints their URLs, and runs them until ctx is done.
@@ -82,7 +82,7 @@ func start(ctx context.Context, name, addr, page string, join []string) (n *node
 	routes.Handle("GET /", http.FileServer(http.Dir(page)))
 	routes.HandleFunc("GET /nodes", localPages(n.showNodes))
 	routes.HandleFunc("GET /sync", localPages(n.sync))
-	n.server = http.Server{Handler: noCache(routes), ReadHeaderTimeout: 10 * time.Second}
+	n.server = web.NewServer(noCache(routes))
 	return n, nil
 }
 
@@ -98,9 +98,14 @@ func noCache(next http.Handler) http.Handler {
 func localPages(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Vary", "Origin")
+		own := url.URL{Host: r.Host}
+		if !isFixedHost(r.Context(), own.Hostname()) {
+			http.Error(w, fmt.Sprintf("host %q is not an IP address, localhost, a name under .test, or a name in the hosts file", own.Hostname()), http.StatusForbidden)
+			return
+		}
+
 		if origin := r.Header.Get("Origin"); origin != "" {
 			page, err := url.Parse(origin)
-			own := url.URL{Host: r.Host}
 			isLocal := err == nil && (isLoopback(page.Hostname()) || strings.EqualFold(page.Hostname(), own.Hostname()))
 			if !isLocal {
 				http.Error(w, fmt.Sprintf("origin %q is not on this machine", origin), http.StatusForbidden)
@@ -110,6 +115,20 @@ func localPages(next http.HandlerFunc) http.HandlerFunc {
 		}
 		next(w, r)
 	}
+}
+
+// isFixedHost reports whether the address of host is independent of public DNS. If not, another
+// site could point its own name at this machine, and its pages would have the node's origin.
+func isFixedHost(ctx context.Context, host string) bool {
+	if isLoopback(host) || strings.HasSuffix(host, ".test") { // nobody can register these names
+		return true
+	}
+	withoutDNS := net.Resolver{
+		PreferGo: true,
+		Dial:     func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported },
+	}
+	_, err := withoutDNS.LookupHost(ctx, host)
+	return err == nil
 }
 
 // isLoopback reports whether host is a loopback address, or a name that is reserved for one.

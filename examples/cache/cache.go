@@ -30,6 +30,7 @@ type page struct {
 	status      int
 	contentType string
 	body        []byte
+	noStore     bool // the origin forbids caches to keep it
 }
 
 // A cache is one node's part of the sharded cache.
@@ -77,24 +78,33 @@ func (c *cache) forward(w http.ResponseWriter, r *http.Request) {
 func (c *cache) serve(w http.ResponseWriter, r *http.Request) {
 	key := r.URL.RequestURI()
 	load := sync.OnceValues(func() (page, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), loadTimeout) // other requests may share this load
-		defer cancel()
-		p, err := get(ctx, http.DefaultClient, c.origin+key)
-		if err != nil || p.status != http.StatusOK {
+		p, err := c.load(context.Background(), key) // other requests may share this load
+		if err != nil || p.status != http.StatusOK || p.noStore {
 			c.pages.Remove(key) // the next request tries again
 		}
 		return p, err
 	})
-	if earlier, ok, _ := c.pages.PeekOrAdd(key, load); ok {
+	earlier, shared, _ := c.pages.PeekOrAdd(key, load)
+	if shared {
 		c.pages.Get(key) // marks it as recently used
 		load = earlier.(func() (page, error))
 	}
 	p, err := load()
+	if shared && p.noStore { // the page was meant for another request
+		p, err = c.load(r.Context(), key)
+	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
 	}
 	p.write(w)
+}
+
+// load fetches a page from the origin.
+func (c *cache) load(ctx context.Context, key string) (page, error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	return get(ctx, http.DefaultClient, c.origin+key)
 }
 
 // get fetches a page from a member or the origin.
@@ -112,11 +122,24 @@ func get(ctx context.Context, client *http.Client, url string) (page, error) {
 	if len(body) > maxBytes {
 		err = fmt.Errorf("%s is larger than %d bytes", url, maxBytes)
 	}
-	return page{resp.StatusCode, resp.Header.Get("Content-Type"), body}, err
+	return page{resp.StatusCode, resp.Header.Get("Content-Type"), body, hasNoStore(resp.Header)}, err
+}
+
+func hasNoStore(header http.Header) bool {
+	directives := strings.Join(header.Values("Cache-Control"), ",")
+	for directive := range strings.SplitSeq(directives, ",") {
+		if strings.EqualFold(strings.TrimSpace(directive), "no-store") {
+			return true
+		}
+	}
+	return false
 }
 
 func (p page) write(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", p.contentType)
+	if p.noStore {
+		w.Header().Set("Cache-Control", "no-store")
+	}
 	w.WriteHeader(p.status)
 	w.Write(p.body)
 }

@@ -35,6 +35,7 @@ func startOrigin(t *testing.T) *origin {
 		o.mu.Lock()
 		o.loads[r.RequestURI]++
 		o.mu.Unlock()
+		w.Header()["Cache-Control"] = r.URL.Query()["cc"]
 		switch r.URL.Path {
 		case "/missing":
 			http.NotFound(w, r)
@@ -238,5 +239,27 @@ func TestRollingRestart(t *testing.T) {
 	}
 	for _, p := range all {
 		p.WaitOK()
+	}
+}
+
+func TestNoStore(t *testing.T) {
+	t.Parallel()
+	o := startOrigin(t)
+	p := start(t, o, "a")
+	for directives, wantLoads := range map[string]int{"no-store": 2, "max-age=0,+No-Store": 2, "public&cc=no-store": 2, "public": 1} {
+		key := "/page?cc=" + directives
+		for range 2 {
+			resp, err := client.Get("http://" + p.http + key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			resp.Body.Close()
+			if got := resp.Header.Get("Cache-Control"); (got == "no-store") != (wantLoads == 2) {
+				t.Errorf("GET %s has Cache-Control %q, want no-store exactly if the origin sent it", key, got)
+			}
+		}
+		if got := o.loadsOf(key); got != wantLoads {
+			t.Errorf("two requests loaded %s %d times, want %d", key, got, wantLoads)
+		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/web"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -95,5 +96,5 @@ func step(f func(context.Context) error) error {
 func newServer(get http.HandlerFunc) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("GET /", get)
-	return &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	return web.NewServer(mux)
 }

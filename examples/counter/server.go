@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/web"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -28,7 +29,7 @@ type server struct {
 	node     *gossip.Node
 	hits     model.Counter
 	listener net.Listener
-	http     http.Server
+	http     *http.Server
 }
 
 func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error) {
@@ -56,7 +57,15 @@ func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error)
 	mux.HandleFunc("GET /{page...}", s.visit)
 	mux.HandleFunc("DELETE /{page...}", s.reset)
 	mux.HandleFunc("GET /favicon.ico", http.NotFound) // browsers request it automatically
-	s.http = http.Server{Handler: noStore(http.NewCrossOriginProtection().Handler(mux)), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10}
+
+	// Requests are small and never forwarded, so the limits can be tighter than usual.
+	s.http = web.NewServer(mux)
+	s.http.Handler = noStore(s.http.Handler)
+	s.http.ReadHeaderTimeout = 5 * time.Second
+	s.http.ReadTimeout = 10 * time.Second
+	s.http.WriteTimeout = 10 * time.Second
+	s.http.IdleTimeout = 10 * time.Second
+	s.http.MaxHeaderBytes = 16 << 10
 	return s, nil
 }
 

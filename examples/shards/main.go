@@ -22,7 +22,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -30,6 +29,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/web"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 )
@@ -83,7 +83,7 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	}
 	c := newCluster(cfg.Name, node, host)
 	a := newAPI(c)
-	front, back := newServer(a.forClients()), newServer(a.forMembers())
+	front, back := web.NewServer(a.forClients()), web.NewServer(a.forMembers())
 	failed := make(chan error, 2)
 	go func() { failed <- back.Serve(fromMembers) }()
 
@@ -121,10 +121,6 @@ func step(f func(context.Context) error) error {
 
 // warnings is the log handler for the partitions. There are too many of them to log every event.
 var warnings = slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})
-
-func newServer(h http.Handler) *http.Server {
-	return &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second}
-}
 
 // poll is the time between checks of the members and their copies.
 const poll = 100 * time.Millisecond

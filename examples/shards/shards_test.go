@@ -305,3 +305,21 @@ func TestSeedDoesNotAnswer(t *testing.T) {
 		t.Errorf("the node ends with status %d, want an error about -join", code)
 	}
 }
+
+func TestOtherSiteCannotDecommission(t *testing.T) {
+	t.Parallel()
+	a := start(t, "a")
+	req, err := http.NewRequest(http.MethodPost, "http://"+a.http+"/decommission", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Sec-Fetch-Site", "cross-site")
+	resp, err := client.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusForbidden {
+		t.Errorf("a decommission from another site = %s, want 403", resp.Status)
+	}
+}
