@@ -18,17 +18,22 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/share"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 const (
 	// retryInterval is the time after which a request is sent again. Any message may be lost, and a
-	// node that is busy with other requests ignores it.
+	// node with too many other requests ignores it.
 	retryInterval = time.Second
 	// reminderInterval is the time between two calls of a Sender's KeepWaiting.
 	reminderInterval = 100 * time.Millisecond
 	// maxHandlers is the number of requests that a node answers concurrently.
 	maxHandlers = 4
+	// maxAdmitted is the number of requests that are being answered or wait for their turn.
+	maxAdmitted = 256
+	// maxQueuedSize is the size in bytes of the largest request that may wait for its turn.
+	maxQueuedSize = 16 << 10
 	// maxShort is the largest combined size of a body and a sender's name that fits in any datagram.
 	maxShort = engine.MinMessage - 112
 	// maxRecent is the number of requests that a node remembers, to recognize a repeated one.
@@ -52,13 +57,17 @@ type Service struct {
 	answer func(request []byte) []byte
 
 	handlers sync.WaitGroup
+	turns    chan struct{} // has an element for each request that is being answered
+	shared   share.Reads[question, []byte]
 
 	mu      sync.Mutex
 	lastID  uint64
 	pending map[uint64]chan<- []byte // by request ID; each has capacity 1
-	running map[requestID]bool       // the requests that are being answered
+	running map[requestID]bool       // the admitted requests
 	recent  []requestID              // the latest requests of peers, oldest first
 }
+
+type question struct{ peer, request string }
 
 type requestID struct {
 	from clock.Replica
@@ -68,7 +77,10 @@ type requestID struct {
 // New returns a Service that sends messages with sender. It calls answer for each incoming request,
 // on a new goroutine and with no locks held.
 func New(c *core.Core, sender Sender, answer func(request []byte) []byte) *Service {
-	return &Service{core: c, sender: sender, answer: answer, running: map[requestID]bool{}, pending: map[uint64]chan<- []byte{}}
+	return &Service{
+		core: c, sender: sender, answer: answer, turns: make(chan struct{}, maxHandlers),
+		running: map[requestID]bool{}, pending: map[uint64]chan<- []byte{},
+	}
 }
 
 // Ask sends a request to a peer until it responds. If ctx ends first, the error wraps ErrNoAnswer
@@ -91,11 +103,26 @@ func (s *Service) Ask(ctx context.Context, peer string, request []byte) ([]byte,
 			return b, nil
 		case <-retry.C:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w from %q: %w", ErrNoAnswer, peer, context.Cause(ctx))
+			return nil, noAnswer(ctx, peer)
 		case <-s.core.Done():
 			return nil, s.core.Err()
 		}
 	}
+}
+
+// AskShared is like Ask, for a request without side effects. Concurrent callers share a response,
+// which they must not modify. It always answers a request that was first sent after their calls.
+func (s *Service) AskShared(ctx context.Context, peer string, request []byte) ([]byte, error) {
+	ask := func() ([]byte, error) { return s.Ask(ctx, peer, request) }
+	response, err := s.shared.Do(ctx, question{peer, string(request)}, ask)
+	if err != nil && ctx.Err() != nil {
+		return nil, noAnswer(ctx, peer)
+	}
+	return response, err
+}
+
+func noAnswer(ctx context.Context, peer string) error {
+	return fmt.Errorf("%w from %q: %w", ErrNoAnswer, peer, context.Cause(ctx))
 }
 
 // register returns the ID for a new request, and the channel on which its response arrives.
@@ -137,12 +164,17 @@ func (s *Service) sendTo(to clock.Replica, kind message.Kind, id uint64, body []
 	}
 }
 
-// admit reports whether to answer a request now, and whether it has arrived before. If ok is true, the caller
-// must call release.
-func (s *Service) admit(r requestID) (ok, isRepeated bool) {
+// admit reports whether to answer a request of the given size, and whether it has arrived before.
+// If ok is true, the caller must call release.
+func (s *Service) admit(r requestID, size int) (ok, isRepeated bool) {
+	limit := maxAdmitted
+	if size > maxQueuedSize {
+		limit = maxHandlers
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running[r] || len(s.running) == maxHandlers {
+	if s.running[r] || len(s.running) >= limit {
 		return false, false
 	}
 	s.running[r] = true
@@ -178,12 +210,18 @@ func (s *Service) Handle(m *engine.Message) {
 		return
 	}
 	request := requestID{from, id}
-	ok, isRepeated := s.admit(request)
+	ok, isRepeated := s.admit(request, len(body))
 	if !ok {
 		return // the peer retries
 	}
 	s.handlers.Go(func() {
 		defer s.release(request)
+		select {
+		case s.turns <- struct{}{}:
+			defer func() { <-s.turns }()
+		case <-s.core.Done():
+			return
+		}
 		s.sendTo(from, message.Answer, id, s.answer(body), isRepeated)
 	})
 }

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -65,6 +67,41 @@ func TestUnansweredRequest(t *testing.T) {
 		time.AfterFunc(time.Second, func() { a.Core.Close(core.ErrClosed) })
 		if _, err := s.Ask(t.Context(), "unknown", nil); !errors.Is(err, core.ErrClosed) {
 			t.Errorf("Ask = %v when the core closes, want ErrClosed", err)
+		}
+	})
+}
+
+// A busy node queues a bounded number of requests, and leaves the others to be retried.
+func TestBurstIsQueued(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a, s := newService(t, "a")
+		b, busy := newService(t, "b")
+		busy.answer = func(request []byte) []byte {
+			time.Sleep(time.Millisecond)
+			return request
+		}
+		coretest.Connect(t, memnet.New(memnet.Config{}), a, b)
+		time.Sleep(10 * time.Second)
+
+		var (
+			wg     sync.WaitGroup
+			prompt atomic.Int64
+		)
+		start := time.Now()
+		for range maxAdmitted + 10 {
+			wg.Go(func() {
+				if _, err := s.Ask(t.Context(), "b", nil); err != nil {
+					t.Error(err)
+				}
+				if time.Since(start) < retryInterval {
+					prompt.Add(1)
+				}
+			})
+			synctest.Wait()
+		}
+		wg.Wait()
+		if got := prompt.Load(); got != maxAdmitted {
+			t.Errorf("%d requests needed no retry, want %d", got, maxAdmitted)
 		}
 	})
 }
