@@ -49,6 +49,7 @@ type presenceMapState interface {
 	readKey(key string) []*Update
 	readNode(node string) []*Update
 	readPrefix(prefix string) []*Update
+	candidates(q search) iter.Seq[[]*Update]
 	watch(ctx context.Context, cfg WatchConfig, yieldEnd func() bool, sink stateSink[*Update])
 	tend(ctx context.Context) error
 	apply(u *Update) Effect

@@ -60,6 +60,11 @@ func (t *presenceTable) readKey(key string) []*Update {
 	if k == nil {
 		return nil
 	}
+	return t.visibleValues(k)
+}
+
+// visibleValues returns the visible values of k, sorted by node. The caller must hold the lock.
+func (t *presenceTable) visibleValues(k *keyEntries) []*Update {
 	found := make([]*Update, 0, len(k.entries))
 	for _, e := range k.entries {
 		if t.isPresent(e.owner) {

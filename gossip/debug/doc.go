@@ -29,5 +29,8 @@
 //	cut=N          replace a value longer than N bytes with its beginning, as a string
 //	writers=true   add "writer", "time", and any "expires" to each entry of a Map, Register, Log, Presence, or PresenceMap
 //
+// For the library's data types, a request decodes only the entries that it shows. Any other model,
+// including one that embeds such a type, is read through its List method, so a prefix saves no work.
+//
 // [Monitoring]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md
 package debug

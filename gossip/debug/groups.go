@@ -2,10 +2,10 @@ package debug
 
 import (
 	"net/http"
-	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 // Group describes one group in the response to GET /groups.
@@ -39,11 +39,7 @@ func serveGroups(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	}
 	groups := []Group{}
 	more := false
-	prefix := r.FormValue("prefix")
-	for _, name := range host.Groups() {
-		if !strings.HasPrefix(name, prefix) {
-			continue
-		}
+	for name := range parts.GroupNames(host, r.FormValue("prefix")) {
 		more = len(groups) == limit
 		if more {
 			break

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
 	"net/http"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/contents"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -40,17 +42,21 @@ func serveSpace(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	kind, _ := h.(model.Typed)
-	writeOf := func(string) string { return "" }
+	writeOf := func(contents.Entry) string { return "" }
 	if r.FormValue("writers") == "true" {
 		writeOf = writerFields(n, r.PathValue("name"), kind, r.FormValue("prefix"))
 	}
+
+	// One entry beyond the limit shows whether there are more. Each element takes at least a byte,
+	// so no more than cut of them can be shown.
+	query := contents.Query{Prefix: r.FormValue("prefix"), Expected: min(limit, math.MaxInt-1) + 1, MaxElems: cut}
 	setHeaders(w)
-	writeEntries(w, kind, list, r.FormValue("prefix"), limit, func(name string, value any) string {
-		shown := fmt.Sprintf(`"name":%s,%s`, encode(name), valueFields(value, cut))
-		if !utf8.ValidString(name) { // JSON has replaced some of its bytes
-			shown += fmt.Sprintf(`,"name_base64":"%s"`, base64.StdEncoding.EncodeToString([]byte(name)))
+	writeEntries(w, kind, contents.Search(list, query), limit, func(e contents.Entry) string {
+		shown := fmt.Sprintf(`"name":%s,%s`, encode(e.Name), valueFields(e.Value, cut))
+		if !utf8.ValidString(e.Name) { // JSON has replaced some of its bytes
+			shown += fmt.Sprintf(`,"name_base64":"%s"`, base64.StdEncoding.EncodeToString([]byte(e.Name)))
 		}
-		return shown + writeOf(name)
+		return shown + writeOf(e)
 	})
 }
 
@@ -97,17 +103,14 @@ func truncate(value []byte, limit int) []byte {
 
 // writeEntries streams the entries, so that a long response is never held in memory. fields returns
 // the JSON members of one entry.
-func writeEntries(w http.ResponseWriter, kind model.Typed, list model.Lister, prefix string, limit int, fields func(name string, value any) string) {
+func writeEntries(w http.ResponseWriter, kind model.Typed, entries iter.Seq[contents.Entry], limit int, fields func(contents.Entry) string) {
 	name := ""
 	if kind != nil {
 		name = kind.Type()
 	}
 	fmt.Fprintf(w, `{"type":%s,"entries":[`, encode(name))
 	written, more := 0, false
-	for name, value := range list.List() {
-		if !strings.HasPrefix(name, prefix) {
-			continue
-		}
+	for e := range entries {
 		more = written == limit
 		if more {
 			break
@@ -116,7 +119,7 @@ func writeEntries(w http.ResponseWriter, kind model.Typed, list model.Lister, pr
 			fmt.Fprint(w, ",")
 		}
 		written++
-		if _, err := fmt.Fprintf(w, "{%s}", fields(name, value)); err != nil {
+		if _, err := fmt.Fprintf(w, "{%s}", fields(e)); err != nil {
 			return // the client has disconnected
 		}
 	}

@@ -3,29 +3,36 @@ package debug
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/contents"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // writerFields returns a function that gives the JSON members that describe the latest write of a listed entry.
-func writerFields(n *gossip.Node, space string, kind model.Typed, prefix string) func(name string) string {
+func writerFields(n *gossip.Node, space string, kind model.Typed, prefix string) func(contents.Entry) string {
 	nameOf := entryNamer(n, kind)
 	if nameOf == nil {
-		return func(name string) string {
-			writer, at, ok := n.LastWrite(space, name)
+		return func(e contents.Entry) string {
+			writer, at, ok := n.LastWrite(space, e.Name)
 			if !ok {
 				return ""
 			}
-			expires, _ := n.Expiry(space, name)
+			expires, _ := n.Expiry(space, e.Name)
 			return formatWrite(writer.Node, at, expires)
 		}
 	}
-	latest := latestWrites(n, space, prefix, nameOf)
-	return func(name string) string {
-		u := latest[name]
+
+	// Only a custom model needs the scan.
+	scanned := sync.OnceValue(func() map[string]*model.Update { return latestWrites(n, space, prefix, nameOf) })
+	return func(e contents.Entry) string {
+		u := e.Latest
+		if u == nil {
+			u = scanned()[e.Name]
+		}
 		if u == nil {
 			return ""
 		}
@@ -71,7 +78,7 @@ func entryNamer(n *gossip.Node, kind model.Typed) namer {
 	return nil
 }
 
-// latestWrites returns the latest value of each entry whose name has the prefix. It scans the node's updates.
+// latestWrites returns the latest value of each entry whose name has the prefix. It scans the space's updates.
 func latestWrites(n *gossip.Node, space, prefix string, nameOf namer) map[string]*model.Update {
 	latest := map[string]*model.Update{}
 	now := time.Now()
@@ -85,7 +92,7 @@ func latestWrites(n *gossip.Node, space, prefix string, nameOf namer) map[string
 			continue
 		}
 		if other := latest[name]; other == nil || other.Time < u.Time {
-			latest[name] = u
+			latest[name] = new(*u)
 		}
 	}
 	return latest

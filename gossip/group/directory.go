@@ -58,6 +58,31 @@ func (d *directory) entries(group string) iter.Seq2[string, entry] {
 	}
 }
 
+// groups returns the sorted names of the groups that start with prefix, a page at a time.
+func (d *directory) groups(prefix string) iter.Seq[string] {
+	if strings.Contains(prefix, "\x00") { // it could match a key, but no name
+		return func(func(string) bool) {}
+	}
+	return groupsIn(d.From(prefix, ""))
+}
+
+// groupsIn returns the names of the groups that have a copy among entries, which are sorted by key.
+func groupsIn(entries iter.Seq2[string, entry]) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		previous := ""
+		for key, e := range entries {
+			group, _ := splitKey(key)
+			if e.Lost || group == previous {
+				continue
+			}
+			if !yield(group) {
+				return
+			}
+			previous = group
+		}
+	}
+}
+
 // holders returns the nodes other than self that are listed as holders of a group.
 func (d *directory) holders(group, self string, onlyStored bool) (nodes []string) {
 	for node, e := range d.entries(group) {

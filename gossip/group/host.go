@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"path/filepath"
 	"slices"
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/share"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -28,6 +30,8 @@ type Host struct {
 	carrier        *carrier
 	receipts       *receiptServer
 	fetches        chan struct{} // has an element for each group that is fetching its data; see Group.awaitFetch
+
+	names share.Reads[struct{}, []string] // for Groups
 
 	ctx      context.Context // ends when h shuts down
 	stop     context.CancelFunc
@@ -260,13 +264,15 @@ func (h *Host) Members(group string) (members []Member) {
 
 // Groups returns the sorted names of all groups in the cluster.
 func (h *Host) Groups() []string {
-	var names []string
-	for key, e := range h.directory.All() {
-		if group, _ := splitKey(key); !e.Lost {
-			names = append(names, group)
-		}
+	read := func() ([]string, error) { return slices.Collect(groupsIn(h.directory.All())), nil }
+	names, _ := h.names.Do(context.Background(), struct{}{}, read) // it cannot fail
+	return slices.Clone(names)
+}
+
+func init() {
+	parts.GroupNames = func(host any, prefix string) iter.Seq[string] {
+		return host.(*Host).directory.groups(prefix)
 	}
-	return slices.Compact(names)
 }
 
 // Forget declares that a node's copy of a group is permanently lost. New members stop waiting for that

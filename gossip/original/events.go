@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"iter"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -79,10 +80,20 @@ func (m *Events) All() iter.Seq[Event] {
 
 // List returns an iterator over the name and arguments of each event, in timestamp order. It
 // implements [model.Lister].
-func (m *Events) List() iter.Seq2[string, any] {
+func (m *Events) List() iter.Seq2[string, any] { return m.list("") }
+
+func (m *Events) list(prefix string) iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
-		for e := range m.All() {
-			if !yield(e.Name, e.Args) {
+		var found []*entry
+		for _, group := range m.all() { // order: sorted below
+			for _, e := range group {
+				if prefix == "" || strings.HasPrefix(eventName(e), prefix) {
+					found = append(found, e)
+				}
+			}
+		}
+		for _, en := range inOrder(found) {
+			if e := eventOf(en); !yield(e.Name, e.Args) {
 				return
 			}
 		}
@@ -108,6 +119,13 @@ func eventOf(e *entry) Event {
 		args = append(args, arg)
 	}
 	return Event{Name: name, Args: args, Source: e.source, Time: timeOf(e.time)}
+}
+
+// eventName returns the name of an event without decoding its arguments.
+func eventName(e *entry) string {
+	u, _ := parse(e.update.Value) // neither call can fail for an entry
+	name, _, _ := splitChange(u.change)
+	return name
 }
 
 // Type returns "original-events". It implements [model.Typed].

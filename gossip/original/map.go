@@ -118,9 +118,11 @@ func (m *Map[V]) All() iter.Seq2[string, V] {
 
 // List is like [Map.All], but yields the error in place of a value that cannot be decoded. It
 // implements [model.Lister].
-func (m *Map[V]) List() iter.Seq2[string, any] {
+func (m *Map[V]) List() iter.Seq2[string, any] { return m.list("") }
+
+func (m *Map[V]) list(prefix string) iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
-		all := m.all()
+		all := m.withPrefix(prefix)
 		for _, key := range slices.Sorted(maps.Keys(all)) {
 			var shown any
 			v, ok, err := decodeKey[V](key, all[key])

@@ -104,10 +104,13 @@ func (m *Doc) All() iter.Seq2[string, Row] {
 }
 
 // List is like [Doc.All], but yields each [Row] as an any. It implements [model.Lister].
-func (m *Doc) List() iter.Seq2[string, any] {
+func (m *Doc) List() iter.Seq2[string, any] { return m.list("") }
+
+func (m *Doc) list(prefix string) iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
-		for name, row := range m.All() {
-			if !yield(name, row) {
+		all := m.withPrefix(prefix)
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			if row, ok := rowOf(all[name]); ok && !yield(name, row) {
 				return
 			}
 		}

@@ -38,6 +38,10 @@ type Part interface {
 // Of returns the internal interface of a *gossip.Node. Package gossip sets it when it is initialized.
 var Of func(node any) Node
 
+// GroupNames returns the sorted names with a prefix of the groups that a *group.Host knows. It reads
+// them a page at a time. Package group sets it when it is initialized.
+var GroupNames func(host any, prefix string) iter.Seq[string]
+
 // A Node is a node as its parts see it.
 type Node interface {
 	// Add registers a part, in place of a closed one of the same kind. It fails if the node is stopping.
@@ -78,7 +82,8 @@ type Node interface {
 	// LastWrite returns the latest write to a key of an attached map.
 	LastWrite(space, key string) (d clock.Dot, ok bool)
 
-	// Updates returns the retained updates of a space. It scans those of all spaces.
+	// Updates returns the retained updates of a space. Each is valid only until the loop body
+	// returns, but a shallow copy stays valid.
 	Updates(space string) iter.Seq[*model.Update]
 
 	// ReplacedProcesses returns a function that reports whether a process's node ran another process at the time of the call.

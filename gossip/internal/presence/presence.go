@@ -55,7 +55,7 @@ type Config struct {
 	SendNotice func(ctx context.Context, peer string, n Notice) (noted bool, err error)
 	// Model returns the model that the program has attached to a space, or nil.
 	Model func(space string) model.Model
-	// Updates returns the retained updates of a space.
+	// Updates returns the retained updates of a space. Each is valid only until the loop body returns.
 	Updates func(space string) iter.Seq[*model.Update]
 }
 

@@ -2,9 +2,12 @@ package presence
 
 import (
 	"cmp"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/contents"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -92,13 +95,30 @@ func (s *Service) read(space, key, modelType string) *KeyState {
 		owners[name] = s.cfg.Name
 	}
 	if m, ok := s.cfg.Model(space).(model.Lister); ok {
-		for name := range m.List() {
-			if owner, ok := owners[name]; ok {
-				state.Shown = append(state.Shown, owner)
-			}
-		}
+		state.Shown = shownOwners(m, owners)
 	}
 	return state
+}
+
+// shownOwners returns the owners of the entries that m lists, given the owner of each name.
+func shownOwners(m model.Lister, owners map[string]string) (shown []string) {
+	names := slices.Sorted(maps.Keys(owners))
+	if len(names) == 0 {
+		return nil
+	}
+
+	// A prefix of the first name and of the last one is a prefix of all.
+	prefix := names[0]
+	for !strings.HasPrefix(names[len(names)-1], prefix) {
+		prefix = prefix[:len(prefix)-1]
+	}
+
+	for e := range contents.Search(m, contents.Query{Prefix: prefix, Expected: math.MaxInt}) {
+		if owner, ok := owners[e.Name]; ok {
+			shown = append(shown, owner)
+		}
+	}
+	return shown
 }
 
 // matchUpdate reports whether u concerns the key of Explain. If so, it returns the owner and the listed name

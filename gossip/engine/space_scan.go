@@ -1,0 +1,40 @@
+package engine
+
+import (
+	"iter"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/scan"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func init() {
+	scan.Space = func(e any, name string) iter.Seq[*model.Update] { return e.(*Engine).scanSpace(name) }
+}
+
+// scanSpace implements [scan.Space]. It skips the chunks of other spaces, and reuses the memory of
+// unpacked updates.
+func (e *Engine) scanSpace(name string) iter.Seq[*model.Update] {
+	var logs []updates.Snapshot
+	if s := e.state.lookupSpace(name); s != nil {
+		logs = e.state.logsOf(s)
+	}
+
+	return func(yield func(*model.Update) bool) {
+		var (
+			pool  updates.Pool
+			chunk []*model.Update
+		)
+		for _, log := range logs {
+			for !log.IsEmpty() {
+				chunk = log.TakeChunk(chunk[:0], name, &pool)
+				for _, u := range chunk {
+					if !yield(u) {
+						return
+					}
+				}
+				pool.Return(chunk...)
+			}
+		}
+	}
+}

@@ -1,0 +1,57 @@
+// Package contents lists part of a model for diagnostics. For the library's own data types, it
+// decodes only that part. For all others, it filters the result of List.
+package contents
+
+import (
+	"iter"
+	"strings"
+	_ "unsafe" // for go:linkname
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A Query selects entries of a model.
+type Query struct {
+	Prefix   string // of their names
+	Expected int    // the number of entries that the caller expects to read; it may read more
+	MaxElems int    // the number of elements after which a set or list may be cut off
+}
+
+// An Entry is a name and a value, as [model.Lister] yields them.
+type Entry struct {
+	Name   string
+	Value  any
+	Latest *model.Update // the entry's latest write, or nil if the model does not tell
+}
+
+// ListOriginal returns the entries with a prefix if m is a type of package original, and otherwise
+// nil. That package sets it when it is initialized.
+var ListOriginal = func(model.Lister, string) iter.Seq2[string, any] { return nil }
+
+// searchModel is defined and documented in package model. It is linked by name, because it is not
+// part of the API, and model can import no internal package that this one can.
+//
+//go:linkname searchModel github.com/insecure-scuttlebutt/scuttlebutt/model.searchModel
+func searchModel(m model.Lister, prefix string, expected, maxElems int, yield func(string, any, *model.Update) bool) bool
+
+// Search returns the entries of m that q selects, in the order of List.
+func Search(m model.Lister, q Query) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		found := func(name string, value any, latest *model.Update) bool {
+			return yield(Entry{Name: name, Value: value, Latest: latest})
+		}
+		if searchModel(m, q.Prefix, q.Expected, q.MaxElems, found) {
+			return
+		}
+
+		entries := ListOriginal(m, q.Prefix)
+		if entries == nil {
+			entries = m.List()
+		}
+		for name, value := range entries {
+			if strings.HasPrefix(name, q.Prefix) && !found(name, value, nil) {
+				return
+			}
+		}
+	}
+}
