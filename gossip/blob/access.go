@@ -74,6 +74,9 @@ func (d *directory) setAccess(ref Ref, err error) {
 		return
 	}
 	wasUnreadable := e.condition.unreadable.Swap(err != nil)
+	if wasUnreadable != (err != nil) {
+		d.isCounted.Store(false)
+	}
 	if err != nil && !wasUnreadable {
 		d.log.Warn("blob: a copy cannot be read, and no longer counts as complete", "blob", ref.String(), "error", err)
 	}

@@ -21,9 +21,13 @@ func (c copier) withRoom(ctx context.Context, write func() error) error {
 		if !errors.Is(err, ErrFull) {
 			return err
 		}
-		if evicted := c.evict(ctx); !evicted {
-			return err
+		if evicted := c.evict(ctx); evicted {
+			continue
 		}
+		if ctx.Err() != nil { // there may be unneeded copies left
+			return fmt.Errorf("%w; making room: %w", err, context.Cause(ctx))
+		}
+		return err
 	}
 }
 
@@ -86,12 +90,24 @@ func (c copier) loadChunk(ctx context.Context, f *file, from source, i int, buf 
 }
 
 // fill verifies each chunk of a copy, and fetches the missing ones. If it returns nil, the copy is complete.
+// Fills take turns, so the source must not retry forever.
 func (c copier) fill(ctx context.Context, f *file, from source) error {
 	if err := f.awaitTurn(ctx); err != nil { // all holders may ask for the same copy at once
 		return err
 	}
 	defer func() { <-f.filling }()
 	ctx = progress.Observe(ctx, func() { f.advances.Add(1) })
+
+	defer f.setStep(nil)
+	return c.complete(ctx, f, func(i int, buf []byte) error {
+		f.setStep(&fillStep{chunk: i, done: make(chan struct{})})
+		return c.loadChunk(ctx, f, from, i, buf)
+	})
+}
+
+// complete calls ensure for each chunk, with a buffer of its length, to verify or store it. If
+// complete returns nil, the copy is complete.
+func (c copier) complete(ctx context.Context, f *file, ensure func(i int, buf []byte) error) error {
 	if err := c.dir.checkExists(f.ref); err != nil {
 		return err
 	}
@@ -101,7 +117,7 @@ func (c copier) fill(ctx context.Context, f *file, from source) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := c.loadChunk(ctx, f, from, i, buf[:f.ref.chunkLen(i)]); err != nil {
+		if err := ensure(i, buf[:f.ref.chunkLen(i)]); err != nil {
 			return err
 		}
 		progress.Note(ctx)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
@@ -64,6 +65,9 @@ type directory struct {
 	copies map[Ref]*entry
 	uses   uint64 // the total number of calls of release
 	closed bool   // another store may be using the files
+
+	complete  int         // the last result of countComplete; guarded by mu
+	isCounted atomic.Bool // cleared after each change that can affect condition.counts
 }
 
 // An entry is one copy, complete or not.
@@ -208,6 +212,7 @@ func (d *directory) erase(ref Ref) bool {
 			return false
 		}
 		d.copies[ref].condition.complete.Store(false)
+		d.isCounted.Store(false)
 	}
 	delete(d.copies, ref)
 	d.used -= ref.fileLen()
@@ -223,6 +228,24 @@ func (d *directory) list() []listing {
 		all = append(all, e.describe(ref))
 	}
 	return all
+}
+
+// countComplete returns the number of complete, readable copies.
+func (d *directory) countComplete() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	wasCounted := d.isCounted.Swap(true) // first, so that a change during the count clears it again
+	if wasCounted {
+		return d.complete
+	}
+
+	d.complete = 0
+	for _, e := range d.copies {
+		if e.condition.counts() {
+			d.complete++
+		}
+	}
+	return d.complete
 }
 
 // lookup returns the listing of one copy, if it exists.

@@ -28,24 +28,37 @@ func (noSource) hashList(context.Context) ([]byte, error) { return nil, errMissi
 
 func (noSource) readChunk(context.Context, []byte, int, []byte) error { return errMissing }
 
+// A listSource is a source that supplies only a verified hash list.
+type listSource []byte
+
+func (s listSource) hashList(context.Context) ([]byte, error) { return s, nil }
+
+func (listSource) readChunk(context.Context, []byte, int, []byte) error { return errMissing }
+
 const (
 	// minRetry and maxRetry bound the backoff before a download asks all stores again.
 	minRetry = 10 * time.Millisecond
 	maxRetry = 2 * time.Second
+	// hurriedRetry bounds it while new callers keep arriving.
+	hurriedRetry = 100 * time.Millisecond
 
 	// maxSkipped is the number of chunks that a download reads and discards rather than call again.
 	maxSkipped = 4
 )
 
 // A download is a source that fetches from other stores. It reads from one holder for as long as that works,
-// and then continues at the same chunk with the next. It is not safe for concurrent use.
+// and then continues at the same chunk with the next. Only hurry and diagnosis are safe for
+// concurrent use.
 type download struct {
 	peers   *peers
 	dir     *directory
 	ref     Ref
-	copies  int           // the number of holders to expect
+	pins    *pinSet
 	patient bool          // whether to retry until the context ends
 	fetched *atomic.Int64 // counts the bytes of all chunks that arrive
+
+	hurried   chan struct{} // has an element if the next backoff should be short
+	diagnosis diagnosis
 
 	holder   string         // the node to ask first
 	located  members        // the result of peers.locate
@@ -62,6 +75,14 @@ func (d *download) close() {
 	}
 }
 
+// hurry shortens the current or next backoff.
+func (d *download) hurry() {
+	select {
+	case d.hurried <- struct{}{}:
+	default:
+	}
+}
+
 func (d *download) hashList(ctx context.Context) (list []byte, err error) {
 	err = d.fromAnyHolder(ctx, func(node member) error {
 		body, err := d.peers.start(ctx, node, request{header: header{Op: opList, Ref: d.ref}})
@@ -69,6 +90,7 @@ func (d *download) hashList(ctx context.Context) (list []byte, err error) {
 			return err
 		}
 		defer body.close()
+		d.diagnosis.note(node.name, errSending)
 		list = make([]byte, d.ref.listLen())
 		_, err = io.ReadFull(body, list)
 		if err == nil && refOf(list, d.ref.Size) != d.ref {
@@ -84,9 +106,15 @@ func (d *download) readChunk(ctx context.Context, list []byte, i int, buf []byte
 		d.close()
 	}
 	if d.stream != nil {
+		d.diagnosis.note(d.holder, errSending)
+		d.diagnosis.setUnavailable()
 		err := d.receive(ctx, d.holder, list, i, buf)
 		if err == nil {
+			d.diagnosis.reset()
 			return nil
+		}
+		if ctx.Err() != nil { // the holder has not failed
+			return d.diagnosis.explain(context.Cause(ctx))
 		}
 		d.noteFailure(d.holder, err)
 	}
@@ -95,6 +123,7 @@ func (d *download) readChunk(ctx context.Context, list []byte, i int, buf []byte
 			return err
 		}
 		d.next = i
+		d.diagnosis.note(node.name, errSending)
 		return d.receive(ctx, node.name, list, i, buf)
 	})
 }
@@ -123,12 +152,18 @@ func (d *download) receive(ctx context.Context, node string, list []byte, i int,
 
 // fromAnyHolder calls try with one store after another, until it succeeds.
 func (d *download) fromAnyHolder(ctx context.Context, try func(node member) error) error {
-	var reported failures // of the last round, or of the first one so far
 	if d.holder == "" && d.failures == 0 {
-		d.located = d.peers.locate(ctx, d.ref, d.copies)
+		pin, _ := d.pins.find(d.ref)
+		d.located = d.peers.locate(ctx, d.ref, cmp.Or(pin.Copies, usualCopies))
 	}
+
 	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
-		found, failed := d.candidates().place(ctx, 1, func(node member) error {
+		stores := d.candidates()
+		found, failed := stores.place(ctx, 1, func(node member) error {
+			d.diagnosis.note(node.name, errAsking)
+			if d.failures > 0 {
+				d.diagnosis.setUnavailable()
+			}
 			err := try(node)
 			refused := errors.As(err, new(remoteError))
 			if refused && !d.patient { // there is only one round, and it has advanced
@@ -141,23 +176,31 @@ func (d *download) fromAnyHolder(ctx context.Context, try func(node member) erro
 		})
 		if len(found) > 0 {
 			d.holder = found[0].name
+			d.diagnosis.reset()
 			return nil
 		}
-		if ctx.Err() == nil || reported == nil {
-			reported = failed
-		}
-		if !d.patient {
+		if ctx.Err() != nil {
 			break
 		}
-		pause(ctx, delay)
+		if !d.patient {
+			return fmt.Errorf("%w (%s)", ErrUnavailable, failed.Error())
+		}
+
+		d.diagnosis.endRound(stores)
+		d.backOff(ctx, delay)
 	}
-	switch {
-	case ctx.Err() == nil:
-		return fmt.Errorf("%w (%s)", ErrUnavailable, reported.Error())
-	case d.failures == 0 && len(d.candidates()) > 0: // no store has failed yet
-		return context.Cause(ctx)
-	default:
-		return fmt.Errorf("%w (%s): %w", ErrUnavailable, reported.Error(), context.Cause(ctx))
+	return d.diagnosis.explain(context.Cause(ctx))
+}
+
+// backOff waits for delay, or until ctx ends. After hurry, it waits at most hurriedRetry in all.
+func (d *download) backOff(ctx context.Context, delay time.Duration) {
+	if !pause(ctx, min(delay, hurriedRetry)) || delay <= hurriedRetry {
+		return
+	}
+	select {
+	case <-time.After(delay - hurriedRetry):
+	case <-d.hurried:
+	case <-ctx.Done():
 	}
 }
 
@@ -179,6 +222,7 @@ func (d *download) noteFailure(node string, err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		d.peers.dialer.setStuck(node, true)
 	}
+	d.diagnosis.note(node, err)
 	d.failures++
 	d.holder, d.failedAt[node] = "", d.failures
 }

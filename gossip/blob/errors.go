@@ -3,6 +3,9 @@ package blob
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
@@ -45,6 +48,78 @@ func (f failures) Error() string {
 }
 
 func (f failures) Unwrap() []error { return f }
+
+// A diagnosis records why a download has not delivered a part yet. Each waiting caller reads it
+// when its own context ends. It is safe for concurrent use.
+type diagnosis struct {
+	mu            sync.Mutex
+	causes        map[string]error // the latest for each store
+	isUnavailable bool             // whether the error wraps ErrUnavailable
+}
+
+var (
+	errAsking  = errors.New("the store has not answered yet")
+	errSending = errors.New("the store has not finished sending")
+)
+
+// reset forgets a part that has arrived.
+func (d *diagnosis) reset() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.causes)
+	d.isUnavailable = false
+}
+
+// setUnavailable makes the error wrap ErrUnavailable, even if no store fails.
+func (d *diagnosis) setUnavailable() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isUnavailable = true
+}
+
+// note records the state of the request to a store. Its last failure stays while it is asked again.
+func (d *diagnosis) note(node string, cause error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.causes == nil {
+		d.causes = map[string]error{}
+	}
+	isAsking := errors.Is(cause, errAsking)
+	if !isAsking || d.causes[node] == nil {
+		d.causes[node] = cause
+	}
+	if !isAsking && !errors.Is(cause, errSending) {
+		d.isUnavailable = true
+	}
+}
+
+// endRound records that none of the stores has supplied the part, and forgets all other stores.
+func (d *diagnosis) endRound(stores members) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.causes, func(node string, _ error) bool { return !stores.has(member{name: node}) })
+	d.isUnavailable = true
+}
+
+// explain returns the error for a caller whose context has ended with the given cause.
+func (d *diagnosis) explain(cause error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.isUnavailable {
+		return cause
+	}
+
+	var sending, failed failures
+	for _, node := range slices.Sorted(maps.Keys(d.causes)) {
+		if err := d.causes[node]; errors.Is(err, errSending) {
+			sending.add(node, err)
+		} else {
+			failed.add(node, err)
+		}
+	}
+	all := slices.Concat(sending, failed) // only the first few are printed
+	return fmt.Errorf("%w (%s): %w", ErrUnavailable, all.Error(), cause)
+}
 
 // An accessError means that this node cannot open or write a copy, for a reason other than a lack of room.
 type accessError struct{ error }

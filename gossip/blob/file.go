@@ -45,8 +45,9 @@ type file struct {
 	condition   *condition
 	isNew       bool // the copy did not exist before it was opened
 	writeFailed atomic.Bool
-	filling     chan struct{} // has an element while a goroutine fetches all missing chunks
-	advances    atomic.Uint64 // counts the progress of that goroutine
+	filling     chan struct{}            // has an element while a goroutine fetches all missing chunks
+	advances    atomic.Uint64            // counts the progress of that goroutine
+	step        atomic.Pointer[fillStep] // its position, or nil
 
 	mu     sync.Mutex
 	list   []byte // the verified hash list; nil until it is known, and immutable afterward
@@ -81,6 +82,48 @@ func (f *file) awaitTurn(ctx context.Context) error {
 		}
 		if f.advances.Load() != before {
 			progress.Note(ctx)
+		}
+	}
+}
+
+// fillTimeout is how long a reader waits for a fill that makes no progress.
+const fillTimeout = time.Second
+
+// A fillStep is the work of a fill on one chunk.
+type fillStep struct {
+	chunk int
+	done  chan struct{}
+}
+
+// setStep ends the current step of a fill. The next one is nil if the fill has ended.
+func (f *file) setStep(next *fillStep) {
+	if previous := f.step.Swap(next); previous != nil {
+		close(previous.done)
+	}
+}
+
+// fillNear returns the step of a fill that is at chunk i or just before it, or nil. Without the
+// second case, a reader could stay slightly ahead of the fill, and both would fetch every chunk.
+func (f *file) fillNear(i int) *fillStep {
+	step := f.step.Load()
+	if step == nil || i < step.chunk || i > step.chunk+1 {
+		return nil
+	}
+	return step
+}
+
+// awaitFill waits while a fill is about to store chunk i, unless that fill stalls or ctx ends.
+func (f *file) awaitFill(ctx context.Context, i int) {
+	for step := f.fillNear(i); step != nil; step = f.fillNear(i) {
+		before := f.advances.Load()
+		select {
+		case <-step.done:
+		case <-ctx.Done():
+			return
+		case <-time.After(fillTimeout):
+			if f.advances.Load() == before {
+				return
+			}
 		}
 	}
 }
@@ -206,6 +249,7 @@ func (f *file) finish() error {
 		err = failedAccess(f.dir.createEmpty(f.dir.name(f.ref, completeSuffix)))
 	}
 	f.condition.complete.Store(err == nil)
+	f.dir.isCounted.Store(false)
 	f.condition.damaged.CompareAndSwap(true, err != nil)
 	f.writeFailed.Store(err != nil)
 	return err
@@ -216,6 +260,7 @@ func (f *file) demote() {
 	if !f.condition.complete.Swap(false) {
 		return
 	}
+	f.dir.isCounted.Store(false)
 	f.condition.damaged.Store(true)
 	f.dir.log.Warn("blob: a copy is damaged, and no longer counts as complete", "blob", f.ref.String())
 	if err := os.Remove(f.dir.name(f.ref, completeSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {

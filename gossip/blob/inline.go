@@ -51,32 +51,33 @@ type inlineSource struct {
 }
 
 // fetch reads a part into buf, and reports whether it did.
-func (s inlineSource) fetch(i int, buf []byte) bool {
+func (s inlineSource) fetch(ctx context.Context, i int, buf []byte) bool {
 	if !s.isNeeded() {
 		return false
 	}
+	answers := progressReader{ctx: ctx, from: s.answers}
 	var has [1]byte
 	_, err := s.requests.Write(binary.BigEndian.AppendUint32([]byte{statusSendInline}, uint32(i)))
 	if err == nil {
-		_, err = io.ReadFull(s.answers, has[:])
+		_, err = io.ReadFull(answers, has[:])
 	}
 	if err != nil || has[0] == 0 {
 		return false
 	}
-	_, err = io.ReadFull(s.answers, buf)
+	_, err = io.ReadFull(answers, buf)
 	return err == nil
 }
 
 func (s inlineSource) hashList(ctx context.Context) ([]byte, error) {
 	ref := s.download.ref
-	if list := make([]byte, ref.listLen()); s.fetch(-1, list) && refOf(list, ref.Size) == ref {
+	if list := make([]byte, ref.listLen()); s.fetch(ctx, -1, list) && refOf(list, ref.Size) == ref {
 		return list, nil
 	}
 	return s.download.hashList(ctx)
 }
 
 func (s inlineSource) readChunk(ctx context.Context, list []byte, i int, buf []byte) error {
-	if s.fetch(i, buf) && matches(list, i, buf) {
+	if s.fetch(ctx, i, buf) && matches(list, i, buf) {
 		s.download.fetched.Add(int64(len(buf)))
 		return nil
 	}

@@ -58,10 +58,15 @@ func (s *Store) Pin(ctx context.Context, name string, ref Ref, copies int) error
 	err := errors.Join(checkPin(name, copies), ref.check())
 	if err == nil {
 		err = s.life.do(ctx, func(ctx context.Context) error {
-			from := s.newDownload(ref)
-			from.patient = true
-			defer from.close()
-			return s.copier.withComplete(ctx, ref, from, func() error { return s.pinCopy(ctx, namedPin{Pin{ref, copies}, name}) })
+			share := s.transfers.join(ctx, ref)
+			defer share.close() // until then, the copy cannot be deleted
+			if err := share.open(); err != nil {
+				return err
+			}
+			if err := share.complete(); err != nil {
+				return err
+			}
+			return s.pinCopy(ctx, namedPin{Pin{ref, copies}, name})
 		})
 	}
 	if err != nil {

@@ -12,18 +12,17 @@ import (
 // A Reader reads one blob. Like an [os.File], it is safe for concurrent use, and Close interrupts a Read.
 type Reader struct {
 	store  *Store
+	ref    Ref
 	ctx    context.Context
 	cancel func()
 	closed atomic.Bool
 
-	turn chan struct{} // has an element while a call uses the fields below, which may wait for the network
-	from *download
-	file *file  // nil after Close, or if the disk cannot hold a copy
-	list []byte // the hash list, if there is no file
+	turn  chan struct{} // has an element while a call uses the fields below, which may wait for the network
+	share *share        // nil after Close
 
 	offset int64
-	buf    []byte
-	loaded int // the chunk that is in buf, or -1
+	buf    []byte // other readers may be using it too
+	loaded int    // the chunk that is in buf, or -1
 }
 
 var _ io.ReadSeekCloser = (*Reader)(nil)
@@ -34,6 +33,9 @@ var _ io.ReadSeekCloser = (*Reader)(nil)
 // Fetched chunks are stored, so a later Get continues where this one ended, even after a crash. Once all chunks
 // have been read, this node has a complete copy. If its disk is missing or read-only, reads work but store nothing.
 //
+// Concurrent readers of a blob share its transfer. One that stops reading, or whose context ends,
+// does not delay the others.
+//
 // The context limits both Get and the reads. While no reachable node has the data, they wait until it ends,
 // and then return an error that wraps [ErrUnavailable]. They return [ErrFull] if the blob does not fit in
 // this store, and gossip.ErrClosed if the store is closed.
@@ -42,23 +44,30 @@ func (s *Store) Get(ctx context.Context, ref Ref) (*Reader, error) {
 		return nil, fmt.Errorf("blob: get: %w", err)
 	}
 	ctx, cancel := s.life.bind(ctx)
-	r := &Reader{store: s, ctx: ctx, cancel: cancel, turn: make(chan struct{}, 1), from: s.newDownload(ref), loaded: -1}
-	r.from.patient = true
-	if err := s.life.do(ctx, func(ctx context.Context) (err error) {
-		r.file, err = s.copier.open(ctx, ref, r.from)
-		if isFailedAccess(err) {
-			r.list, err = r.from.hashList(ctx)
-		}
-		return err
-	}); err != nil {
-		cancel()
+	r := &Reader{store: s, ref: ref, ctx: ctx, cancel: cancel, turn: make(chan struct{}, 1), loaded: -1}
+	r.share = s.transfers.join(ctx, ref)
+	if err := r.open(); err != nil {
+		_ = r.Close() // it cannot fail
 		return nil, fmt.Errorf("blob: get %v: %w", ref, err)
 	}
 	return r, nil
 }
 
+func (r *Reader) open() error {
+	if err := r.store.life.enter(r.ctx); err != nil {
+		return err
+	}
+	defer r.store.life.exit()
+
+	err := r.share.open()
+	if isFailedAccess(err) {
+		return r.share.fetchList()
+	}
+	return err
+}
+
 // Size returns the length of the blob in bytes.
-func (r *Reader) Size() int64 { return r.from.ref.Size }
+func (r *Reader) Size() int64 { return r.ref.Size }
 
 func (r *Reader) lock()   { r.turn <- struct{}{} }
 func (r *Reader) unlock() { <-r.turn }
@@ -80,7 +89,7 @@ func (r *Reader) Read(b []byte) (int, error) {
 			if r.closed.Load() {
 				err = fs.ErrClosed
 			}
-			return 0, fmt.Errorf("blob: read %v at byte %d: %w", r.from.ref, r.offset, err)
+			return 0, fmt.Errorf("blob: read %v at byte %d: %w", r.ref, r.offset, err)
 		}
 	}
 	n := copy(b, r.buf[r.offset%chunkSize:])
@@ -93,36 +102,26 @@ func (r *Reader) load(i int) error {
 		return err
 	}
 	defer r.store.life.exit()
-	ref := r.from.ref
-	if r.buf == nil {
-		r.buf = make([]byte, ref.chunkLen(0))
-	}
-	r.buf, r.loaded = r.buf[:ref.chunkLen(i)], -1
-	if err := r.fetch(i); err != nil {
+
+	r.loaded = -1
+	wasComplete := r.hasCompleteCopy()
+	buf, err := r.share.chunk(i)
+	if err != nil && !isFailedAccess(err) {
 		return err
 	}
+	r.buf = buf
 	r.loaded = i
-	if i == ref.chunks()-1 {
-		r.from.close()
+
+	if !wasComplete && r.hasCompleteCopy() {
+		if pin, ok := r.store.pins.find(r.ref); ok {
+			_ = r.store.recovery.note(pin) // the next review tries again
+		}
 	}
 	return nil
 }
 
-// fetch reads chunk i into r.buf.
-func (r *Reader) fetch(i int) error {
-	if r.file == nil {
-		return r.from.readChunk(r.ctx, r.list, i, r.buf)
-	}
-	s, counted := r.store, r.file.condition.counts()
-	if err := s.copier.loadChunk(r.ctx, r.file, r.from, i, r.buf); err != nil && !isFailedAccess(err) {
-		return err
-	}
-	if !counted && r.file.condition.counts() {
-		if pin, ok := s.pins.find(r.from.ref); ok {
-			_ = s.recovery.note(pin) // the next review tries again
-		}
-	}
-	return nil
+func (r *Reader) hasCompleteCopy() bool {
+	return r.share.file != nil && r.share.file.condition.counts()
 }
 
 // Seek implements [io.Seeker]. The chunks that it skips are not fetched, except for a few that are already
@@ -149,17 +148,18 @@ func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	return offset, nil
 }
 
-// Close ends the transfer, if any, and allows the store to delete the copy. A Read that is waiting, and all
-// later calls of Read and Seek, return an error that wraps [fs.ErrClosed]. Close always returns nil.
+// Close ends the transfer, unless other readers share it, and allows the store to delete the copy.
+// A Read that is waiting, and all later calls of Read and Seek, return an error that wraps
+// [fs.ErrClosed]. Close always returns nil.
 func (r *Reader) Close() error {
 	r.closed.Store(true)
 	r.cancel()
 	r.lock()
 	defer r.unlock()
-	r.from.close()
-	if r.file != nil {
-		r.store.dir.release(r.file)
+	if r.share != nil {
+		r.share.close()
 	}
-	r.file, r.buf = nil, nil
+	r.share = nil
+	r.buf = nil
 	return nil
 }

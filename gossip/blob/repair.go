@@ -71,6 +71,7 @@ func (s *Store) repair(ctx context.Context, before map[Ref]int) (lacking map[Ref
 			s.setUnderreplicated(short)
 			delete(lacking, ref)
 			s.cfg.Logger.Info("blob: restored the number of copies", "pin", name, "blob", ref.String(), "copies", d.pin.Copies)
+		case !s.pins.holds(d.pin.name, ref): // no store is to blame
 		case before[ref] == 1 && (failed != nil || s.Has(ref)):
 			s.cfg.Logger.Warn("blob: too few copies", "pin", name, "blob", ref.String(), "missing", d.pin.Copies-len(placed), "error", failed)
 		}

@@ -98,8 +98,7 @@ func (s *Store) confirm(c *call, caller string, r request) error {
 			d := s.newDownload(r.Ref)
 			defer d.close()
 			d.holder = caller
-			answers := progressReader{ctx: ctx, from: input}
-			from = inlineSource{requests: c, answers: answers, download: d, isNeeded: sync.OnceValue(func() bool {
+			from = inlineSource{requests: c, answers: input, download: d, isNeeded: sync.OnceValue(func() bool {
 				return r.Chunk&flagInline != 0 && s.peers.dialer.check(ctx, caller) != nil
 			})}
 		}

@@ -1,7 +1,6 @@
 package blob
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +38,7 @@ type Store struct {
 	recovery  *recovery
 	collector *collector
 	copier    copier
+	transfers *transfers
 
 	handoffs   atomic.Int64 // while it is positive, the store takes no copies
 	commits    atomic.Int64 // the calls that are writing a pin, which a handoff must see
@@ -103,6 +103,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 	s.peers.dir = s.dir
 	s.collector = &collector{dir: s.dir, journal: journal, pins: s.pins, peers: s.peers, keep: s.cfg.KeepUnpinned}
 	s.copier = copier{dir: s.dir, evict: s.collector.evict}
+	s.transfers = &transfers{life: s.life, copier: s.copier, newDownload: s.newDownload, byRef: map[Ref]*transfer{}}
 	if err := s.node.Attach(PinsSpace, &s.pins.m); err != nil {
 		return err
 	}
@@ -158,8 +159,10 @@ func (s *Store) shutdown() {
 }
 
 func (s *Store) newDownload(ref Ref) *download {
-	pin, _ := s.pins.find(ref)
-	return &download{peers: s.peers, dir: s.dir, ref: ref, copies: cmp.Or(pin.Copies, usualCopies), fetched: &s.fetched, failedAt: map[string]int{}}
+	return &download{
+		peers: s.peers, dir: s.dir, pins: s.pins, ref: ref, fetched: &s.fetched,
+		hurried: make(chan struct{}, 1), failedAt: map[string]int{},
+	}
 }
 
 // Has reports whether this node has a complete copy of a blob. It does not verify the copy.
@@ -188,11 +191,10 @@ type Status struct {
 
 // Status returns the current state of the store.
 func (s *Store) Status() Status {
-	status := Status{Bytes: s.dir.bytes(), Fetched: s.fetched.Load(), Underreplicated: int(parts.Of(s.node).Underreplicated().Load())}
-	for _, l := range s.dir.list() {
-		if l.complete {
-			status.Blobs++
-		}
+	return Status{
+		Blobs:           s.dir.countComplete(),
+		Bytes:           s.dir.bytes(),
+		Fetched:         s.fetched.Load(),
+		Underreplicated: int(parts.Of(s.node).Underreplicated().Load()),
 	}
-	return status
 }
