@@ -174,18 +174,16 @@ func TestFlagWarnings(t *testing.T) {
 	}
 }
 
-// Another site can point its own name at this machine, so that its pages have the node's origin.
-func TestDNSRebinding(t *testing.T) {
+// A page works under any name that leads to the node, such as that of a reverse proxy.
+func TestHostName(t *testing.T) {
 	handler := localPages(func(http.ResponseWriter, *http.Request) {})
-	for host, want := range map[string]int{"rebound.example:8080": 403, "alias.test:8080": 200, "board.localhost:8080": 200, "192.0.2.1:8080": 200} {
-		for _, origin := range []string{"", "http://" + host} {
-			r := httptest.NewRequest(http.MethodGet, "http://"+host+"/sync", nil)
-			r.Header.Set("Origin", origin)
-			w := httptest.NewRecorder()
-			handler(w, r)
-			if w.Code != want {
-				t.Errorf("host %q, origin %q: status %d, want %d", host, origin, w.Code, want)
-			}
+	for origin, want := range map[string]int{"": 200, "https://board.example.com": 200, "https://other.example.com": 403} {
+		r := httptest.NewRequest(http.MethodGet, "http://board.example.com/sync", nil)
+		r.Header.Set("Origin", origin)
+		w := httptest.NewRecorder()
+		handler(w, r)
+		if w.Code != want {
+			t.Errorf("origin %q: status %d, want %d", origin, w.Code, want)
 		}
 	}
 }

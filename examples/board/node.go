@@ -98,14 +98,9 @@ func noCache(next http.Handler) http.Handler {
 func localPages(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Vary", "Origin")
-		own := url.URL{Host: r.Host}
-		if !isFixedHost(r.Context(), own.Hostname()) {
-			http.Error(w, fmt.Sprintf("host %q is not an IP address, localhost, a name under .test, or a name in the hosts file", own.Hostname()), http.StatusForbidden)
-			return
-		}
-
 		if origin := r.Header.Get("Origin"); origin != "" {
 			page, err := url.Parse(origin)
+			own := url.URL{Host: r.Host}
 			isLocal := err == nil && (isLoopback(page.Hostname()) || strings.EqualFold(page.Hostname(), own.Hostname()))
 			if !isLocal {
 				http.Error(w, fmt.Sprintf("origin %q is not on this machine", origin), http.StatusForbidden)
@@ -115,20 +110,6 @@ func localPages(next http.HandlerFunc) http.HandlerFunc {
 		}
 		next(w, r)
 	}
-}
-
-// isFixedHost reports whether the address of host is independent of public DNS. If not, another
-// site could point its own name at this machine, and its pages would have the node's origin.
-func isFixedHost(ctx context.Context, host string) bool {
-	if isLoopback(host) || strings.HasSuffix(host, ".test") { // nobody can register these names
-		return true
-	}
-	withoutDNS := net.Resolver{
-		PreferGo: true,
-		Dial:     func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported },
-	}
-	_, err := withoutDNS.LookupHost(ctx, host)
-	return err == nil
 }
 
 // isLoopback reports whether host is a loopback address, or a name that is reserved for one.
