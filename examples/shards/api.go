@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/web"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 )
@@ -52,8 +53,8 @@ func (a *api) forClients() http.Handler {
 	mux.HandleFunc("PUT /keys/{key...}", a.forward)
 	mux.HandleFunc("DELETE /keys/{key...}", a.forward)
 	mux.HandleFunc("GET /status", a.status)
-	mux.HandleFunc("POST /decommission", a.decommission)
-	mux.HandleFunc("POST /forget/{node...}", a.forget)
+	mux.HandleFunc("POST /decommission", web.Untimed(a.decommission))
+	mux.HandleFunc("POST /forget/{node...}", web.Untimed(a.forget))
 	return mux
 }
 
@@ -81,7 +82,7 @@ func (a *api) forMembers() http.Handler {
 // forward passes a client's request to a holder. It tries another holder only if the retry cannot repeat a write.
 func (a *api) forward(w http.ResponseWriter, r *http.Request) {
 	key := r.PathValue("key")
-	value, err := io.ReadAll(io.LimitReader(r.Body, maxValue+1))
+	value, err := io.ReadAll(io.LimitReader(web.Body(w, r), maxValue+1))
 	switch {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusBadRequest)

@@ -2,8 +2,14 @@
 package web
 
 import (
+	"io"
 	"net/http"
 	"time"
+)
+
+const (
+	readTimeout  = 30 * time.Second
+	writeTimeout = 90 * time.Second // includes reading the body, and trying several members in turn
 )
 
 // NewServer returns a server that disconnects stalled and idle clients. It answers with 403 if a
@@ -14,12 +20,44 @@ func NewServer(h http.Handler) *http.Server {
 	return &http.Server{
 		Handler:           http.NewCrossOriginProtection().Handler(h),
 		ReadHeaderTimeout: 10 * time.Second,
-		ReadTimeout:       30 * time.Second,
-
-		// This includes the time to read the body, and to try several members in turn.
-		WriteTimeout: 90 * time.Second,
+		ReadTimeout:       readTimeout,
+		WriteTimeout:      writeTimeout,
 
 		// Members close their idle connections sooner, so none sends a write on one that is closing.
 		IdleTimeout: 2 * time.Minute,
+	}
+}
+
+// Body returns the body of r. It restarts the server's timeouts whenever data arrives, so that a
+// slow upload fails only if it stalls.
+func Body(w http.ResponseWriter, r *http.Request) io.Reader {
+	return renewingBody{body: r.Body, conn: http.NewResponseController(w)}
+}
+
+type renewingBody struct {
+	body io.Reader
+	conn *http.ResponseController
+}
+
+func (b renewingBody) Read(p []byte) (int, error) {
+	n, err := b.body.Read(p[:min(len(p), 4<<10)]) // a chunked read may block until p is full
+	if err != nil {
+		return n, err // after the end of the body, a read deadline would cancel the request
+	}
+
+	// These fail only if the connection is closed, which the next read reports.
+	_ = b.conn.SetReadDeadline(time.Now().Add(readTimeout))
+	_ = b.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+	return n, nil
+}
+
+// Untimed suspends the write timeout while h runs. It is for a long wait with a short response.
+func Untimed(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		// The calls fail only if the connection is closed.
+		conn := http.NewResponseController(w)
+		_ = conn.SetWriteDeadline(time.Time{})
+		h(w, r)
+		_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
 }

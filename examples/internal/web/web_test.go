@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,7 +64,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client, conn := net.Pipe()
 				defer client.Close()
-				server := NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) }))
+				server := NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, Body(w, r)) }))
 				go server.Serve(&oneConn{conn})
 				io.WriteString(client, tt.request)
 				if tt.reads {
@@ -73,6 +74,42 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 				time.Sleep(3 * time.Minute)
 				if _, err := io.WriteString(client, "x"); !errors.Is(err, io.ErrClosedPipe) {
 					t.Errorf("a write after 3 minutes = %v, want a closed connection", err)
+				}
+			})
+		})
+	}
+}
+
+func TestLongRequestSucceeds(t *testing.T) {
+	echo := func(w http.ResponseWriter, r *http.Request) { io.Copy(w, Body(w, r)) }
+	wait := func(w http.ResponseWriter, r *http.Request) {
+		echo(w, r)
+		time.Sleep(time.Hour)
+		if err := r.Context().Err(); err != nil {
+			io.WriteString(w, err.Error())
+		}
+	}
+	for _, tt := range []struct {
+		name    string
+		handler http.HandlerFunc
+		pause   time.Duration
+	}{
+		{"slow upload", echo, 20 * time.Second},
+		{"long wait", Untimed(wait), 0},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client, conn := net.Pipe()
+				defer client.Close()
+				go NewServer(tt.handler).Serve(&oneConn{conn})
+
+				io.WriteString(client, "PUT / HTTP/1.0\r\nContent-Length: 9\r\n\r\n")
+				for range 9 {
+					time.Sleep(tt.pause)
+					io.WriteString(client, "x")
+				}
+				if got, err := io.ReadAll(client); !strings.HasSuffix(string(got), "xxxxxxxxx") {
+					t.Errorf("response = %q, %v; want the whole body", got, err)
 				}
 			})
 		})
