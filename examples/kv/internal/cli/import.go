@@ -132,7 +132,7 @@ func (c *caller) importFile(ctx context.Context) error {
 func (c *caller) importAll(ctx context.Context, source *importSource, out *batchWriter) error {
 	// Only a node that has caught up lists keys. Any other node could give the imported values
 	// timestamps older than the writes that they should override, or be outside the cluster.
-	body, header, err := c.fetch(ctx, "/v1/kv?limit=1&keys-only")
+	body, header, err := c.fetch(ctx, shortListing)
 	if err != nil {
 		return err
 	}

@@ -349,7 +349,7 @@ func (c *caller) fetch(ctx context.Context, path string) (body []byte, header ht
 func (c *caller) fetchValue(ctx context.Context, path string) (value []byte, header http.Header, err error) {
 	value, header, err = c.fetch(ctx, path)
 	if err == nil {
-		err = c.verifyValue(ctx, header, value)
+		err = c.verifyValue(ctx, path, header, value)
 	}
 	return value, header, err
 }

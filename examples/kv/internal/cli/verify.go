@@ -24,6 +24,9 @@ import (
 // maxExcerpt is the number of bytes of a page that an error shows.
 const maxExcerpt = 64
 
+// shortListing is the path of the cheapest listing.
+const shortListing = "/v1/kv?limit=1&keys-only"
+
 // pageError returns the error for a successful response that no daemon sends.
 func (c *caller) pageError(body []byte) error {
 	what := "an unexpected empty response"
@@ -51,17 +54,23 @@ func forbidsSniffing(header http.Header) bool {
 
 // verifyValue checks the response to the GET of a key. A value can look like any page, so only the
 // header can tell.
-func (c *caller) verifyValue(ctx context.Context, header http.Header, value []byte) error {
+func (c *caller) verifyValue(ctx context.Context, path string, header http.Header, value []byte) error {
 	sum := sha256.Sum256(value)
 	if strings.Contains(header.Get("ETag"), hex.EncodeToString(sum[:16])) { // a proxy may add W/
 		return nil
 	}
 
 	// Release 0.1 sends no ETag, and a proxy may remove or replace it.
-	if mediaType(header) != "application/octet-stream" || !forbidsSniffing(header) {
+	switch {
+	case mediaType(header) != "application/octet-stream":
+		return c.pageError(value)
+	case forbidsSniffing(header):
+		return c.verifyDaemon(ctx, path)
+	case c.reachesDaemon(ctx, path):
+		return nil
+	default:
 		return c.pageError(value)
 	}
-	return c.verifyDaemon(ctx)
 }
 
 // verifyWrite checks the response to a put, a delete, an import, or the retirement of a node.
@@ -70,7 +79,7 @@ func (c *caller) verifyWrite(ctx context.Context, r *response) error {
 	switch {
 	case r.header.Get(api.TokenHeader) != "":
 	case r.status == http.StatusNoContent: // retirements and releases before 0.3 have no token
-		err = c.verifyDaemon(ctx)
+		err = c.verifyDaemon(ctx, shortListing)
 	default:
 		err = c.pageError(readExcerpt(r))
 	}
@@ -88,7 +97,7 @@ func (c *caller) verifyListing(ctx context.Context, header http.Header) error {
 	if hasNextPage || hasUsualHeader {
 		return nil
 	}
-	return c.verifyDaemon(ctx)
+	return c.verifyDaemon(ctx, shortListing)
 }
 
 // verifyStream checks the response to a watch.
@@ -111,9 +120,9 @@ func (c *caller) verifyBackupStart(body *bufio.Reader) error {
 	return nil
 }
 
-// verifyDaemon decides about a response that either a daemon or a proxy could have sent. It asks
-// for the members, and fails if it gets a page instead.
-func (c *caller) verifyDaemon(ctx context.Context) error {
+// verifyDaemon checks the source of a response that either a daemon or a proxy could have sent. It
+// asks for the members. If it gets a page or no response, it fails unless path reaches a daemon.
+func (c *caller) verifyDaemon(ctx context.Context, path string) error {
 	if c.verified.Load() {
 		return nil
 	}
@@ -121,14 +130,22 @@ func (c *caller) verifyDaemon(ctx context.Context) error {
 	body, _, err := c.fetch(ctx, "/v1/members")
 	refused := statusOf(err) != 0 || errors.As(err, new(*busyError))
 	switch {
-	case refused: // a proxy may offer only some routes
+	case err == nil && isMemberList(body):
+	case refused, c.reachesDaemon(ctx, path): // a proxy may offer only some routes
 	case err != nil:
 		return err
-	case !isMemberList(body):
+	default:
 		return c.pageError(body)
 	}
 	c.verified.Store(true)
 	return nil
+}
+
+// reachesDaemon reports whether a daemon of release 0.3 or later answers a GET of path. It sends an
+// invalid write token, which only a daemon rejects by name.
+func (c *caller) reachesDaemon(ctx context.Context, path string) bool {
+	_, _, err := c.fetchWith(ctx, path, http.Header{api.TokenHeader: {"?"}})
+	return statusOf(err) == http.StatusBadRequest && strings.Contains(err.Error(), api.TokenHeader)
 }
 
 // isMemberList reports whether body is a list of members. A daemon lists at least itself.

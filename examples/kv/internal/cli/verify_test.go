@@ -144,3 +144,30 @@ func TestWorkingProxies(t *testing.T) {
 		}
 	}
 }
+
+// A proxy may forward only the routes for keys, and remove every header that identifies a daemon.
+func TestProxyOfKeysOnly(t *testing.T) {
+	t.Parallel()
+	disconnect := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for name, otherRoutes := range map[string]http.Handler{"page": proxyPages[0], "disconnect": disconnect} {
+		t.Run(name, func(t *testing.T) {
+			daemon := newProxy(t)
+			daemon.ModifyResponse = func(resp *http.Response) error {
+				resp.Header = http.Header{"Content-Type": resp.Header["Content-Type"]}
+				return nil
+			}
+			mux := http.NewServeMux()
+			mux.Handle("/v1/kv", daemon)
+			mux.Handle("/v1/kv/", daemon)
+			mux.Handle("/", otherRoutes)
+			proxy := httptest.NewServer(mux)
+			defer proxy.Close()
+
+			for _, step := range []struct{ line, want string }{{"put k v", ""}, {"get k", "v"}, {"list", "k\n"}, {"delete k", ""}} {
+				if stdout, stderr, code := runAt(t, proxy.URL, step.line); code != 0 || stdout != step.want {
+					t.Errorf("kv %s = %d, %q, %q; want 0 and %q", step.line, code, stdout, stderr, step.want)
+				}
+			}
+		})
+	}
+}
