@@ -35,6 +35,7 @@ type Policy struct {
 
 	mu       sync.Mutex
 	file     textfile.File // the source of rules; zero if there is none
+	stamp    stamp         // of file; zero unless it is reliable
 	rules    rules
 	invalid  error     // describes the invalid lines of file
 	err      error     // result of the last reload
@@ -78,10 +79,34 @@ func (p *Policy) current(maxAge time.Duration) (rules, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.fixed && time.Since(p.checked) >= maxAge {
+		// The stamp must be reliable before the read begins, and still apply when it ends.
+		begin := time.Now()
+		before := stampOf(p.name)
+		p.stamp = stamp{}
 		p.err = p.update()
+		wasRead := !p.readable.Before(begin)
+		if wasRead && before.isReliable(begin) && stampOf(p.name) == before {
+			p.stamp = before
+		}
 		p.checked = time.Now()
 	}
 	return p.rules, p.err
+}
+
+// isUnchanged reports whether the file's stamp shows that the rules are up to date.
+func (p *Policy) isUnchanged() bool {
+	if p.fixed {
+		return true
+	}
+	latest := stampOf(p.name)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if latest == (stamp{}) || latest != p.stamp {
+		return false
+	}
+	p.readable = time.Now()
+	return true
 }
 
 // update reads the file and applies it. The caller holds p.mu.
@@ -132,6 +157,9 @@ func (p *Policy) warnIfEmpty() {
 // roleOf returns the highest role that the credentials have under rules no older than maxAge. If
 // they include a certificate that is no longer valid, certErr says why, and only the token counts.
 func (p *Policy) roleOf(c credentials, maxAge time.Duration) (have role, certErr error) {
+	if maxAge == 0 && p.isUnchanged() {
+		maxAge = recheckInterval // still read it at times, in case the file system's times are wrong
+	}
 	rules, _ := p.current(maxAge) // the node reports the error when it calls Reload
 	have = rules[c.token]
 	if len(c.chain) == 0 || p.cas == nil {
