@@ -104,6 +104,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	}
 	srv := server.New(server.Config{
 		Metrics: registry, Log: log, Heartbeat: o.heartbeat, Hosts: o.hosts, Access: policy, TLS: httpTLS, Pprof: o.pprof,
+		MaxWatches: o.maxWatches,
 	})
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(listener) }()

@@ -73,6 +73,7 @@ type options struct {
 	deadMargin     int64
 	reportInterval time.Duration
 	maxKeys        int
+	maxWatches     int // 0 means the default
 	maxBytes       int64
 	data           string
 	restore        string
@@ -130,6 +131,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	flagutil.DurationVar(fs, &o.reportInterval, "report-interval", defaultReportInterval, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
 	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
 	fs.Var((*flagutil.Size)(&o.maxBytes), "max-bytes", "reject local writes once keys and values total this many `bytes`, such as 100MB or 2GiB (0 means no limit)")
+	fs.IntVar(&o.maxWatches, "max-watches", 0, "serve at most this many `watches` at a time; API.md gives the memory of each (default: 5000, or fewer under a low limit on open files)")
 	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
 	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
 	fs.StringVar(&o.importFile, "import", "", "like the import command without its flags: write every key in this export or backup `file` to the running daemon at -http or "+cli.EnvHTTP+", then exit")
@@ -214,6 +216,9 @@ func (o *options) check(fs *flag.FlagSet, raw rawFlags) error {
 	}
 	if o.maxKeys < 0 {
 		return fmt.Errorf("-max-keys: want 0 or more, got %d", o.maxKeys)
+	}
+	if o.maxWatches < 1 && flagutil.IsSet(fs, "max-watches") {
+		return fmt.Errorf("-max-watches: want 1 or more, got %d", o.maxWatches)
 	}
 	if o.maxBytes < 0 {
 		return fmt.Errorf("-max-bytes: want 0 or more, got %d", o.maxBytes)

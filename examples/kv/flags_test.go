@@ -88,6 +88,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-exclude-after", "29s", "-remove-after", "1s"}, "-exclude-after: want 0, or at least three times -report-interval (10s), got 29s"},
 		{[]string{"-report-interval", "99ms"}, "-report-interval: want 100ms or more, got 99ms"},
 		{[]string{"-max-keys", "-1"}, "-max-keys: want 0 or more, got -1"},
+		{[]string{"-max-watches", "0"}, "-max-watches: want 1 or more, got 0"},
 		{[]string{"-max-keys", "many"}, "-max-keys"},
 		{[]string{"-max-bytes", "-1"}, "-max-bytes: want 0 or more, got -1"},
 		{[]string{"-max-bytes", "1GX"}, "-max-bytes"},

@@ -187,7 +187,7 @@ paths:
       summary: Stream the current keys, and then each change
       description: |
         The response is an endless stream of server-sent events. A client that falls behind gets only the latest value
-        of each key.
+        of each key. Bytes of a key that are not valid UTF-8 become U+FFFD. A daemon serves up to `-max-watches` watches.
 
         | Event | Data | Meaning |
         |---|---|---|
@@ -438,7 +438,7 @@ paths:
       operationId: checkHealth
       tags: [monitoring]
       summary: Check that the daemon is running
-      description: It also succeeds while the daemon loads its store, and it ignores `X-Write-Token`.
+      description: It also succeeds while the daemon loads its store or is at its limit on connections, and it ignores `X-Write-Token`.
       security: []
       responses:
         "200": {$ref: "#/components/responses/OK"}

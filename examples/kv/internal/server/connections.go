@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/access"
@@ -14,7 +15,7 @@ import (
 
 const (
 	maxConns = 10_000 // connections that are served, if the process may open enough files
-	maxSpare = 256    // additional connections that are accepted only to be refused
+	maxSpare = 256    // additional connections that are accepted only for /healthz, or to be refused
 
 	// reservedFiles is the number of file descriptors that client connections may not use.
 	// Gossip uses up to 512 links and 512 membership connections, and the store a few files.
@@ -34,6 +35,12 @@ func connLimitsFor(files int) connLimits {
 	open := min(files-min(files/2, reservedFiles), maxConns+maxSpare)
 	served := open - min(open/8, maxSpare)
 	return connLimits{open: open, served: served, keepAlive: served - served/4}
+}
+
+// defaultWatches returns the default limit on watches. Unless connections are very scarce, it
+// leaves a quarter of them for other requests.
+func (l connLimits) defaultWatches() int {
+	return min(max(l.served-l.served/4, fewStreams), maxStreams)
 }
 
 // limitListener is a listener that enforces connLimits so that idle connections cannot lock out
@@ -65,7 +72,8 @@ const (
 // clientConn is a connection that counts toward the limits until it is closed.
 type clientConn struct {
 	net.Conn
-	owner *limitListener
+	socket net.Conn // Conn without its wrapper
+	owner  *limitListener
 
 	// Guarded by owner.mu.
 	state   connState
@@ -78,7 +86,10 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &clientConn{Conn: conn, owner: l}
+	c := &clientConn{Conn: conn, socket: conn, owner: l}
+	if runtime.GOOS != "windows" { // there, a write that times out may not report all that it sent
+		c.Conn = &retryingConn{Conn: conn}
+	}
 	if evicted := l.add(c); evicted != nil {
 		_ = evicted.Close() // none of its requests was served
 	}
@@ -139,6 +150,15 @@ func (c *clientConn) Close() error {
 	return c.Conn.Close()
 }
 
+// CloseWrite lets net/http end a response, such as status 431, before it closes a connection with
+// unread data. The client would otherwise see a reset.
+func (c *clientConn) CloseWrite() error {
+	if tcp, ok := c.socket.(*net.TCPConn); ok {
+		return tcp.CloseWrite()
+	}
+	return nil
+}
+
 // connKey is the context key of a request's *clientConn.
 type connKey struct{}
 
@@ -150,6 +170,7 @@ func connContext(ctx context.Context, c net.Conn) context.Context {
 }
 
 // limitConns refuses the requests of connections that exceed the limit, and passes on all others.
+// It never refuses the liveness probe, because a supervisor would restart a daemon that is only busy.
 func limitConns(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(*clientConn)
@@ -157,7 +178,8 @@ func limitConns(next http.Handler) http.Handler {
 		if state != connKeepAlive {
 			w.Header().Set("Connection", "close")
 		}
-		if state == connWaiting || state == connClosed {
+		isOverLimit := state == connWaiting || state == connClosed
+		if isOverLimit && r.URL.EscapedPath() != healthPath {
 			writeRefusal(w, r, busyRetry, fmt.Sprintf("too many connections: at most %d at a time", c.owner.limits.served))
 			return
 		}

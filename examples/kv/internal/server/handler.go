@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -39,6 +40,7 @@ type handler struct {
 	tokenTimeout  time.Duration // limits the wait for the writes that a request's tokens identify
 	syncTimeout   time.Duration // limits the wait for the daemon to start, and to catch up
 	valueBytes    semaphore     // bytes of values in requests and responses
+	maxWatches    int
 	lists         semaphore
 	sizedPages    semaphore
 	backups       semaphore
@@ -55,6 +57,7 @@ func newHandler(cfg Config) *handler {
 		writeTimeout: api.WriteTimeout, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout, attached: make(chan struct{}),
 	}
 	h.valueBytes.limit = maxBytesInFlight
+	h.maxWatches = cmp.Or(cfg.MaxWatches, maxStreams)
 	h.lists.limit = maxLists
 	h.backups.limit = maxBackups
 	h.joins.limit = maxJoins
@@ -72,6 +75,8 @@ func (h *handler) attach(node *gossip.Node, keys *model.Map[[]byte]) {
 	h.keys = keys
 	h.page = debug.Handler(node)
 	h.streams = newStreamTable(h.shutdown, keys, node.Synced)
+	h.streams.limit = h.maxWatches
+	h.streams.pressure.log = h.log
 	close(h.attached)
 }
 
@@ -192,12 +197,19 @@ type semaphore struct {
 
 // tryAcquire reports whether n more units fit within the limit. If so, the caller must release
 // them.
-func (s *semaphore) tryAcquire(n int64) bool {
-	if s.used.Add(n) <= s.limit {
-		return true
+func (s *semaphore) tryAcquire(n int64) bool { return s.tryAcquireLeaving(n, 0) }
+
+// tryAcquireLeaving is like tryAcquire, but fails unless spare units remain free.
+func (s *semaphore) tryAcquireLeaving(n, spare int64) bool {
+	for {
+		used := s.used.Load()
+		if used+n+spare > s.limit {
+			return false
+		}
+		if s.used.CompareAndSwap(used, used+n) {
+			return true
+		}
 	}
-	s.used.Add(-n)
-	return false
 }
 
 func (s *semaphore) release(n int64) { s.used.Add(-n) }

@@ -51,11 +51,12 @@ func (h *handler) get(w http.ResponseWriter, r *http.Request, key string, conds 
 		api.WriteError(w, http.StatusNotFound, api.ErrNoSuchKey.Error())
 		return
 	}
-	if !h.valueBytes.tryAcquire(int64(len(value))) {
+	held := claim{budget: &h.valueBytes}
+	if !held.grow(len(value)) {
 		writeUnavailable(w, busyRetry, tooManyBytes)
 		return
 	}
-	defer h.valueBytes.release(int64(len(value)))
+	defer held.release()
 	header := w.Header()
 	header.Set("ETag", etagOf(value))
 	header.Set("Cache-Control", "no-cache") // a cache must revalidate it
@@ -90,17 +91,12 @@ func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 	if conds.present() && !h.awaitCatchUp(w, r) {
 		return
 	}
-	size := r.ContentLength
-	if size < 0 { // the length is unknown, so reserve the maximum
-		size = api.MaxValue
-	}
-	if !h.valueBytes.tryAcquire(size) {
-		writeUnavailable(w, busyRetry, tooManyBytes)
-		return
-	}
-	defer h.valueBytes.release(size)
-	value, err := io.ReadAll(limitBody(w, r, api.MaxValue))
+	held := claim{budget: &h.valueBytes}
+	defer held.release()
+	value, err := io.ReadAll(&claimingReader{body: limitBody(w, r, api.MaxValue), claim: &held, weight: 1})
 	switch {
+	case errors.Is(err, errTooManyBytes):
+		writeUnavailable(w, busyRetry, tooManyBytes)
 	case errors.As(err, new(*http.MaxBytesError)):
 		writeTooLarge(w)
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -176,6 +172,8 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, tag string, f fu
 	case errors.Is(err, gossip.ErrClock): //nolint:staticcheck // no node returns the error, but its mapping is harmless
 		h.clockLog.Do(func() { h.log.Warn("rejecting writes because the clock is too far ahead", "error", err) })
 		writeUnavailable(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
+	case errors.Is(err, errBatchTooLarge):
+		api.WriteError(w, http.StatusRequestEntityTooLarge, err.Error())
 	case errors.Is(err, gossip.ErrTooLarge):
 		api.WriteError(w, http.StatusRequestEntityTooLarge, "the key and value together exceed the maximum update size")
 	case errors.Is(err, gossip.ErrQuota):
@@ -230,13 +228,11 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	withValues := !query.Has("keys-only")
 	w.Header().Set("Content-Type", "application/json")
 	if limit == 0 {
-		writeList(w, withValues, func(yield func(string, []byte) bool) {
-			for key, value := range h.keys.Prefix(prefix) {
-				if key > after && !yield(key, value) { // keys are never empty, so all of them pass without after
-					return
-				}
-			}
-		})
+		if after == "" || after < prefix {
+			writeList(w, withValues, h.snapshot(prefix, withValues))
+		} else {
+			writeList(w, withValues, h.entriesAfter(prefix, after, withValues))
+		}
 		return
 	}
 	if pageBytes > 0 && h.sizedPages.tryAcquire(1) {
@@ -245,10 +241,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var page []string // only keys, because values may be large
-	for key := range h.keys.From(prefix, after) {
-		if key <= after {
-			continue
-		}
+	for key := range h.entriesAfter(prefix, after, false) {
 		if len(page) == limit {
 			setNextListing(w.Header(), r, query, page[limit-1])
 			break
@@ -257,22 +250,56 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	}
 	writeList(w, withValues, func(yield func(string, []byte) bool) {
 		for _, key := range page {
-			if value, ok := h.keys.Get(key); ok && !yield(key, value) { // it may have been deleted since
+			var value []byte
+			exists := true
+			if withValues {
+				value, exists = h.keys.Get(key) // it may have been deleted since
+			}
+			if exists && !yield(key, value) {
 				return
 			}
 		}
 	})
 }
 
+// snapshot iterates over the keys with a prefix as they were at one moment. Without withValues, the
+// values are nil.
+func (h *handler) snapshot(prefix string, withValues bool) iter.Seq2[string, []byte] {
+	if withValues {
+		return h.keys.Prefix(prefix)
+	}
+	return func(yield func(string, []byte) bool) {
+		for key := range h.keys.Prefix(prefix) {
+			if !yield(key, nil) {
+				return
+			}
+		}
+	}
+}
+
+// entriesAfter is like snapshot, but seeks to the first key that sorts after the given one, and
+// reads current values.
+func (h *handler) entriesAfter(prefix, after string, withValues bool) iter.Seq2[string, []byte] {
+	first := after + "\x00"
+	if withValues {
+		return h.keys.From(prefix, first)
+	}
+	return func(yield func(string, []byte) bool) {
+		for key := range h.keys.From(prefix, first) {
+			if !yield(key, nil) {
+				return
+			}
+		}
+	}
+}
+
 // listSizedPage responds with a page of a listing that ends once it has size bytes.
 func (h *handler) listSizedPage(w http.ResponseWriter, r *http.Request, query url.Values, size int) {
 	var page bytes.Buffer
-	writeList(&page, !query.Has("keys-only"), func(yield func(string, []byte) bool) {
+	withValues := !query.Has("keys-only")
+	writeList(&page, withValues, func(yield func(string, []byte) bool) {
 		last := query.Get("after")
-		for key, value := range h.keys.From(query.Get("prefix"), last) {
-			if key <= last {
-				continue
-			}
+		for key, value := range h.entriesAfter(query.Get("prefix"), last, withValues) {
 			if page.Len() >= size {
 				setNextListing(w.Header(), r, query, last)
 				return
@@ -295,6 +322,9 @@ func writeList(w io.Writer, withValues bool, entries iter.Seq2[string, []byte]) 
 	keys.SetEscapeHTML(false)
 	text.WriteByte('{')
 	for key, value := range entries {
+		if key == "" { // only a Go program can write this key, and the API cannot address it
+			continue
+		}
 		if err := keys.Encode(key); err != nil {
 			panic(err) // encoding a string cannot fail
 		}

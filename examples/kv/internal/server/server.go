@@ -6,12 +6,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"io"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -53,6 +56,9 @@ type Config struct {
 	Access *access.Policy // nil allows everyone
 	TLS    *tls.Config    // nil serves plain HTTP
 	Pprof  bool           // serve profiles at /debug/pprof/
+
+	// MaxWatches limits concurrent watches. The default depends on the limit on open files.
+	MaxWatches int
 }
 
 // Server serves the HTTP API of one node.
@@ -65,9 +71,11 @@ type Server struct {
 // New returns a server that is ready to Serve.
 func New(cfg Config) *Server {
 	files := maxOpenFiles()
-	s := &Server{handler: newHandler(cfg), limits: connLimitsFor(files)}
+	limits := connLimitsFor(files)
+	cfg.MaxWatches = cmp.Or(cfg.MaxWatches, limits.defaultWatches())
+	s := &Server{handler: newHandler(cfg), limits: limits}
 	if s.limits.served < maxConns {
-		cfg.Log.Info("the limit on open files restricts client connections", "files", files, "connections", s.limits.served)
+		cfg.Log.Info("the limit on open files restricts client connections", "files", files, "connections", s.limits.served, "watches", cfg.MaxWatches)
 	}
 	s.http = &http.Server{
 		Handler:           drainBodies(renewDeadlines(guardBrowsers(cfg.Hosts, limitConns(cfg.Access.Guard(s.handler))))),
@@ -78,10 +86,25 @@ func New(cfg Config) *Server {
 		WriteTimeout:      responseTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
+		ErrorLog:          log.New(errorLog{cfg.Log}, "", 0),
 	}
 	s.http.RegisterOnShutdown(s.handler.beginShutdown) // open watches would block Shutdown
 	return s
+}
+
+// errorLog logs the messages of net/http as warnings, except those that a TCP health check causes
+// by disconnecting before the TLS handshake.
+type errorLog struct{ log *slog.Logger }
+
+func (l errorLog) Write(p []byte) (int, error) {
+	message := strings.TrimSuffix(string(p), "\n")
+	disconnected := strings.HasSuffix(message, ": EOF") || strings.HasSuffix(message, "connection reset by peer")
+	if disconnected && strings.HasPrefix(message, "http: TLS handshake error") {
+		l.log.Debug(message)
+	} else {
+		l.log.Warn(message)
+	}
+	return len(p), nil
 }
 
 // Attach supplies the node and keys that Config lacked. Until then, the server answers only the

@@ -9,16 +9,18 @@ type sharedEvents struct {
 	refs map[event]int
 }
 
-// hold adds a reference to each event, and returns the size of those that had none.
+// hold interns each event in place, adds a reference to it, and returns the size of those that had none.
 func (s *sharedEvents) hold(events []event) (bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refs == nil {
 		s.refs = make(map[event]int)
 	}
-	for _, e := range events {
+	for i := range events {
+		events[i].intern()
+		e := events[i]
 		if s.refs[e] == 0 {
-			bytes += len(e.Value())
+			bytes += len(e.text)
 		}
 		s.refs[e]++
 	}
@@ -33,7 +35,7 @@ func (s *sharedEvents) release(events []event) (bytes int) {
 		s.refs[e]--
 		if s.refs[e] == 0 {
 			delete(s.refs, e)
-			bytes += len(e.Value())
+			bytes += len(e.text)
 		}
 	}
 	if len(s.refs) == 0 {

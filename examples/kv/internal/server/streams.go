@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -14,16 +14,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unique"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"golang.org/x/time/rate"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // Limits on event streams.
 const (
-	maxStreams       = 256             // attached and detached
+	maxStreams       = 5000            // attached and detached, unless Config.MaxWatches is set
 	maxDetached      = 128             // streams that wait for their client to reconnect
 	resumeWindow     = 2 * time.Minute // how long a detached stream is kept
 	maxUnsent        = 16              // events that are encoded ahead of the client
@@ -32,24 +32,36 @@ const (
 	maxDetachedBytes = 16 << 20        // for the events and backlogs of all detached streams together
 )
 
+// Up to fewStreams streams may each buffer maxBufferedBytes. More streams divide crowdBufferedBytes
+// among them instead.
+const (
+	fewStreams         = 256
+	crowdBufferedBytes = 16 << 20
+)
+
 // detachedPause is how long a detached stream lets the map's watch coalesce changes between two batches.
 const detachedPause = 100 * time.Millisecond
 
-var errTooManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStreams)
+var errTooManyStreams = errors.New("too many watches")
 
 // streamTable holds the daemon's event streams. A stream outlives its connection for a while, so
 // that the client can resume it. An event's ID is the stream's token and the event's number.
 type streamTable struct {
-	keys   *model.Map[[]byte]
-	ctx    context.Context // ends all streams
-	memory memoryReleaser
-	synced func(context.Context) error // waits until the daemon has caught up
+	keys     *model.Map[[]byte]
+	ctx      context.Context // ends all streams
+	memory   memoryReleaser
+	synced   func(context.Context) error // waits until the daemon has caught up
+	limit    int                         // of len(open)
+	pressure pressure
+	cache    eventCache
+	size     atomic.Int64 // len(open), for use without mu
 
 	detachedBytes atomic.Int64 // the size of sent, plus the sum of stream.charged
 	sent          sharedEvents
 
-	mu   sync.Mutex
-	open map[string]*stream // by token
+	mu       sync.Mutex
+	open     map[string]*stream // by token
+	detached map[*stream]bool   // the open streams that have no connection
 }
 
 // streamConfig holds the parameters of a watch. A client can resume only with the same ones.
@@ -66,6 +78,7 @@ type stream struct {
 	table     *streamTable
 	token     string
 	config    streamConfig
+	isExtra   bool // fewStreams others were connected when it began
 	cancel    context.CancelFunc
 	hasEvents chan struct{} // capacity 1; signaled when an event is added or the stream ends
 	hasRoom   chan struct{} // capacity 1; signaled when events are sent or the stream is detached
@@ -81,19 +94,28 @@ type stream struct {
 	unsent      int        // number of events at the end of events that were not sent
 	unsentBytes int
 	sentBytes   int
-	last        uint64  // number of the latest event, counting from 1
-	ended       bool    // no more changes will be added
-	backlog     backlog // the changes that follow the events
-	isDetached  bool    // it is waiting for its client to resume it
-	charged     int     // the unsent bytes that it counts toward maxDetachedBytes
+	sentAt      time.Time // when the connection last took events
+	last        uint64    // number of the latest event, counting from 1
+	ended       bool      // no more changes will be added
+	backlog     backlog   // the changes that follow the events
+	isDetached  bool      // it is waiting for its client to resume it
+	charged     int       // the unsent bytes that it counts toward maxDetachedBytes
 }
 
-// event is the text of an event without its ID. It is interned because most streams have the same
-// events, especially those whose clients read the current keys and disconnect.
-type event = unique.Handle[string]
-
 func newStreamTable(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) *streamTable {
-	return &streamTable{keys: keys, synced: synced, ctx: ctx, open: make(map[string]*stream)}
+	return &streamTable{
+		keys: keys, synced: synced, ctx: ctx, limit: maxStreams,
+		pressure: pressure{isLow: isMemoryLow, log: slog.Default(), warnings: rate.Sometimes{Interval: warningPeriod}},
+		open:     make(map[string]*stream), detached: make(map[*stream]bool),
+	}
+}
+
+// bufferLimit returns the bytes that a stream may hold in unsent events, and again in sent ones.
+func (s *streamTable) bufferLimit() int {
+	if n := int(s.size.Load()); n > fewStreams {
+		return crowdBufferedBytes / n
+	}
+	return maxBufferedBytes
 }
 
 // cursor is a connection's position in a stream. It is valid until another connection takes over.
@@ -128,6 +150,7 @@ func (s *streamTable) resume(id string, config streamConfig, detach func()) *cur
 		st.expiry.Stop()
 	}
 	st.detach = detach
+	delete(s.detached, st)
 	st.setDetached(false)
 	return &cursor{st, generation, n}
 }
@@ -136,19 +159,24 @@ func (s *streamTable) resume(id string, config streamConfig, detach func()) *cur
 func (s *streamTable) create(config streamConfig, detach func()) (*cursor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.open) >= maxStreams {
-		oldest, _ := s.oldestDetached()
+	if err := s.admit(); err != nil {
+		return nil, err
+	}
+	if len(s.open) >= s.limit {
+		oldest := s.oldestDetached()
 		if oldest == nil {
-			return nil, errTooManyStreams
+			return nil, fmt.Errorf("%w: at most %d at a time; see the daemon's -max-watches", errTooManyStreams, s.limit)
 		}
 		s.remove(oldest)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	st := &stream{
-		table: s, token: rand.Text(), config: config, cancel: cancel, detach: detach,
+		table: s, token: rand.Text(), config: config, cancel: cancel, detach: detach, sentAt: time.Now(),
+		isExtra:   s.connected() >= fewStreams,
 		hasEvents: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1),
 	}
 	s.open[st.token] = st
+	s.size.Store(int64(len(s.open)))
 	go st.produce(ctx, s.keys, s.synced)
 	return &cursor{stream: st}, nil
 }
@@ -171,6 +199,7 @@ func (s *streamTable) release(cur *cursor) {
 		return
 	}
 	st.detach, st.detachedAt = nil, time.Now()
+	s.detached[st] = true
 	st.setDetached(true)
 	st.expiry = time.AfterFunc(resumeWindow, func() {
 		s.mu.Lock()
@@ -179,8 +208,8 @@ func (s *streamTable) release(cur *cursor) {
 			s.remove(st)
 		}
 	})
-	if oldest, n := s.oldestDetached(); n > maxDetached {
-		s.remove(oldest)
+	if len(s.detached) > maxDetached {
+		s.remove(s.oldestDetached())
 	}
 	s.evict()
 }
@@ -194,12 +223,9 @@ func (s *streamTable) evict() {
 	for s.isOverBudget() {
 		var costliest *stream
 		var maxCost float64
-		for _, st := range s.open {
+		for st := range s.detached {
 			st.mu.Lock()
-			size := st.charged
-			if st.isDetached {
-				size += st.sentBytes
-			}
+			size := st.charged + st.sentBytes
 			cost := float64(size) * (reconnectDelay + time.Since(st.detachedAt)).Seconds()
 			st.mu.Unlock()
 			if cost > maxCost {
@@ -213,19 +239,14 @@ func (s *streamTable) evict() {
 	}
 }
 
-// oldestDetached returns the stream that has been detached longest, or nil, and the number of
-// detached streams. The caller holds s.mu.
-func (s *streamTable) oldestDetached() (oldest *stream, n int) {
-	for _, st := range s.open {
-		if st.detach != nil {
-			continue
-		}
-		n++
+// oldestDetached returns the stream that has been detached longest, or nil. The caller holds s.mu.
+func (s *streamTable) oldestDetached() (oldest *stream) {
+	for st := range s.detached {
 		if oldest == nil || st.detachedAt.Before(oldest.detachedAt) {
 			oldest = st
 		}
 	}
-	return oldest, n
+	return oldest
 }
 
 // remove ends a stream and drops it from the table. The caller holds s.mu.
@@ -236,6 +257,8 @@ func (s *streamTable) remove(st *stream) {
 		st.expiry.Stop()
 	}
 	delete(s.open, st.token)
+	delete(s.detached, st)
+	s.size.Store(int64(len(s.open)))
 }
 
 // produce converts changes to events until ctx is done or the node is closed. A stream with a
@@ -258,6 +281,10 @@ func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced f
 			continue
 		}
 		isEncoded := st.add(c)
+		if !isEncoded && st.lacksMemoryFor(c) {
+			st.abandon()
+			return
+		}
 		if s := st.table; s.isOverBudget() {
 			s.mu.Lock()
 			s.evict()
@@ -316,14 +343,16 @@ func (st *stream) add(c change) (isEncoded bool) {
 }
 
 // isFull reports whether there are too many unsent events for another. The caller holds st.mu.
-func (st *stream) isFull() bool { return st.unsent >= maxUnsent || st.unsentBytes >= maxBufferedBytes }
+func (st *stream) isFull() bool {
+	return st.unsent >= maxUnsent || st.unsentBytes >= st.table.bufferLimit()
+}
 
 // addEvent appends the event for a change. The caller holds st.mu.
 func (st *stream) addEvent(c change) {
-	e := encodeEvent(c)
+	e := st.table.cache.encode(c)
 	st.last++
 	st.events = append(st.events, e)
-	st.unsentBytes += len(e.Value())
+	st.unsentBytes += len(e.text)
 	st.unsent++
 	notify(st.hasEvents)
 }
@@ -374,6 +403,7 @@ func (st *stream) discard() {
 	st.ended = true
 	st.markDetached(false) // first, because it reads st.events
 	st.events = nil
+	st.unsent = 0
 	st.backlog = backlog{}
 }
 
@@ -402,18 +432,19 @@ func (cur *cursor) next(text []string) (all []string, more bool) {
 	dropped := st.last - uint64(len(st.events))
 	for _, e := range st.events[cur.pos-dropped:] {
 		cur.pos++
-		text = append(text, "id: ", st.token, "-", strconv.FormatUint(cur.pos, 10), "\n", e.Value())
+		text = append(text, "id: ", st.token, "-", strconv.FormatUint(cur.pos, 10), "\n", e.text)
 	}
+	st.sentAt = time.Now()
 	st.sentBytes += st.unsentBytes
 	st.unsentBytes, st.unsent = 0, 0
 	drop := 0
 	for {
 		kept := len(st.events) - drop
-		tooManyBytes := kept > 1 && st.sentBytes > maxBufferedBytes
+		tooManyBytes := kept > 1 && st.sentBytes > st.table.bufferLimit()
 		if kept <= maxSent && !tooManyBytes {
 			break
 		}
-		st.sentBytes -= len(st.events[drop].Value())
+		st.sentBytes -= len(st.events[drop].text)
 		drop++
 	}
 	st.events = slices.Delete(st.events, 0, drop)
@@ -437,27 +468,6 @@ func notify(c chan struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// encodeEvent returns the event for a change.
-func encodeEvent(c change) event {
-	if c.StateEnd {
-		return unique.Make("event: state-end\ndata: {}\n\n")
-	}
-	kind, j := "delete", api.Change{Key: c.Key, Node: c.Replica.Node}
-	if !c.Deleted {
-		kind, j.Value = "set", c.Value // never nil, because the codec copies
-	}
-	if c.Time != 0 {
-		j.Time = c.Time.Time().UTC().Format("2006-01-02T15:04:05.000Z07:00")
-	}
-	var text strings.Builder
-	text.WriteString("event: " + kind + "\ndata: ")
-	if err := json.NewEncoder(&text).Encode(&j); err != nil { // it adds a newline
-		panic(err) // encoding strings and bytes cannot fail
-	}
-	text.WriteByte('\n')
-	return unique.Make(text.String())
 }
 
 // The delay of memoryReleaser.schedule.

@@ -18,6 +18,8 @@ import (
 // exportPageBytes is the default size of a page of an export. The last entry may exceed it.
 const exportPageBytes = 128 << 10
 
+var errBatchTooLarge = errors.New("the keys and values of the batch together exceed the maximum update size; kv import splits larger input")
+
 // export responds with one page of the keys that begin with the prefix parameter and sort after the
 // after parameter. The daemon keeps no state between pages, so a client may be arbitrarily slow.
 func (h *handler) export(w http.ResponseWriter, r *http.Request) {
@@ -44,10 +46,7 @@ func (h *handler) export(w http.ResponseWriter, r *http.Request) {
 	}
 	var page []byte
 	last, count := query.Get("after"), 0
-	for key := range h.keys.From(query.Get("prefix"), last) {
-		if key <= last {
-			continue
-		}
+	for key := range h.entriesAfter(query.Get("prefix"), last, false) {
 		if len(page) >= pageBytes {
 			setNextAfter(w.Header(), last)
 			break
@@ -74,23 +73,20 @@ func (h *handler) importBatch(w http.ResponseWriter, r *http.Request) {
 	if !h.awaitCatchUp(w, r) { // otherwise the writes could be older than those that they should override
 		return
 	}
-	size := r.ContentLength
-	if size < 0 || size > api.MaxBatchBytes {
-		size = api.MaxBatchBytes
-	}
+	held := claim{budget: &h.valueBytes}
+	defer held.release()
+	body := &claimingReader{body: limitBody(w, r, api.MaxBatchBytes), claim: &held, weight: 1}
 	maxKeys := api.MaxBatch
 	if partialAfter > 0 {
 		maxKeys = api.MaxPartial
-		size *= 2 // many small entries take more memory than their text
+		body.weight = 2 // many small entries take more memory than their text
 	}
-	if !h.valueBytes.tryAcquire(size) {
-		writeUnavailable(w, busyRetry, tooManyBytes)
-		return
-	}
-	defer h.valueBytes.release(size)
 	var entries []keyio.Entry
-	for e, err := range keyio.NewReader(limitBody(w, r, api.MaxBatchBytes)).All() {
+	for e, err := range keyio.NewReader(body).All() {
 		switch {
+		case body.refused:
+			writeUnavailable(w, busyRetry, tooManyBytes)
+			return
 		case errors.As(err, new(*http.MaxBytesError)), err == nil && len(entries) == maxKeys:
 			api.WriteError(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a batch may have at most %d keys and %d bytes; kv import splits larger input", maxKeys, api.MaxBatchBytes))
 			return
@@ -179,5 +175,8 @@ func (h *handler) writeBatch(ctx context.Context, batch []keyio.Entry) (expired 
 		}
 		return nil
 	})
+	if errors.Is(err, gossip.ErrTooLarge) && len(batch) > 1 {
+		err = errBatchTooLarge
+	}
 	return expired, err
 }

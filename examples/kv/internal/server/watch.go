@@ -16,6 +16,9 @@ import (
 // the connection is closed.
 const streamWriteTimeout = 30 * time.Second
 
+// maxCopyBytes is how much of an event a connection copies at a time.
+const maxCopyBytes = 16 << 10
+
 // reconnectDelay is how long a browser waits before it reconnects a watch.
 const reconnectDelay = 2 * time.Second
 
@@ -127,7 +130,7 @@ type streamWriter struct {
 	deadline    *deadline
 	stop        func() bool
 	interrupted chan struct{} // closed once the deadline was shortened because ctx is done
-	buffer      [16 << 10]byte
+	buffer      []byte        // grows up to maxCopyBytes, so that a watch of small values stays small
 }
 
 func newStreamWriter(ctx context.Context, w http.ResponseWriter) *streamWriter {
@@ -150,8 +153,9 @@ func (s *streamWriter) write(text ...string) error {
 	out := progressWriter{w: s.w, deadline: s.deadline}
 	for _, piece := range text {
 		for piece != "" { // watches share the text of an event, so each copies only a little at a time
-			n := copy(s.buffer[:], piece)
-			if _, err := out.Write(s.buffer[:n]); err != nil {
+			n := min(len(piece), maxCopyBytes)
+			s.buffer = append(s.buffer[:0], piece[:n]...)
+			if _, err := out.Write(s.buffer); err != nil {
 				return err
 			}
 			piece = piece[n:]

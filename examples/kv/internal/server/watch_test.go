@@ -197,7 +197,7 @@ func TestTooManyStreams(t *testing.T) {
 	t.Parallel()
 	base, h := serve(t)
 	detach := func() {}
-	for range maxStreams {
+	for range h.streams.limit {
 		if _, err := h.streams.create(streamConfig{}, detach); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestTooManyStreams(t *testing.T) {
 	}
 	c := kvtest.OpenWatch(t, base, "", "") // evicts the detached stream
 	c.WantIdle(base, "k")
-	if err := h.streams.count(maxStreams, 0); err != nil {
+	if err := h.streams.count(h.streams.limit, 0); err != nil {
 		t.Error(err)
 	}
 	h.streams.mu.Lock()
@@ -275,7 +275,7 @@ func TestRefusedWatch(t *testing.T) {
 	base, h := serve(t)
 	kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("v"))
 	var cursors []*cursor
-	for range maxStreams {
+	for range h.streams.limit {
 		cur, err := h.streams.create(streamConfig{}, func() {})
 		if err != nil {
 			t.Fatal(err)
