@@ -1013,3 +1013,35 @@ func TestFrom(t *testing.T) {
 
 // Map must stay comparable, because programs may use it within a map key.
 var _ map[model.Map[int]]bool
+
+// The compiler omits an iterator's copy of a []byte only if the loop cannot modify it.
+func TestLoopsOwnTheirBytes(t *testing.T) {
+	var m model.Map[[]byte]
+	testhost.Attach(&m)
+	want := strings.Repeat("x", 100)
+	if err := m.Set(t.Context(), "k", []byte(want)); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, v := range m.All() {
+		v[0] = 'a'
+	}
+	for _, v := range m.Prefix("k") {
+		copy(v[1:], "b")
+	}
+	for _, v := range m.From("", "") {
+		clear(v[2:3])
+	}
+	for _, v := range m.All() {
+		_ = append(v[:3], 'c')
+	}
+	var kept []byte
+	for _, v := range m.All() {
+		kept = v
+	}
+	kept[4] = 'd'
+
+	if got, _ := m.Get("k"); string(got) != want {
+		t.Errorf("the loops changed the stored value to %q", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"reflect"
 	"time"
+	"unsafe"
 )
 
 // This file converts between the values of a Map and the updates of its mapCore. These are functions
@@ -83,18 +84,34 @@ func mapEntry[V any](m *Map[V], it mapItem) (e Entry[V], ok bool, err error) {
 }
 
 // mapItems returns an iterator over the decodable values that a cursor finds. It is inlined, so that a loop
-// that does not keep the keys does not allocate them.
+// that does not keep the keys, or values of type []byte, does not allocate them.
 func mapItems[V any](m *Map[V], start mapCursor) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for c := start; m.core.advance(&c); {
 			for _, u := range c.page {
+				var v V
+				ok := m.core.holdsBytes(u)
+				if ok {
+					// Unlike the codec's copy, the compiler omits this one if the loop neither
+					// keeps nor modifies the value.
+					b := []byte(unsafeString(u.value()))
+					v = *(*V)(unsafe.Pointer(&b))
+				} else {
+					v, ok, _ = mapDecode(m, u)
+				}
+
 				// Copy the key, because an alias would keep the update's value in memory.
-				if v, ok, _ := mapDecode(m, u); ok && !yield(string(u.key()), v) {
+				if ok && !yield(string(u.key()), v) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// holdsBytes reports whether u decodes to a []byte that is a copy of its value.
+func (m *mapCore) holdsBytes(u *Stored) bool {
+	return m.ofBytes && m.kind == kindPlain && u.isLive() && u.kind() == kindPlain
 }
 
 func mapSet[V any](ctx context.Context, m *Map[V], wait bool, key string, value V, ttl time.Duration) error {

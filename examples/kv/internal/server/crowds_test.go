@@ -242,3 +242,37 @@ func TestOversizedImportNamesBatch(t *testing.T) {
 		}
 	})
 }
+
+// The map skips its copy of a value only if the compiler sees that the loop does not use it.
+func TestKeysOnlyCopiesNoValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys, size = 100, 100_000
+		h := filledHandler(t, keys, size)
+		for _, query := range []string{"", "&after=0", "&limit=1000"} {
+			request := "GET /v1/kv?keys-only" + query
+			if got := allocatedBy(func() { call(h, request, nil) }); got > keys*size/10 {
+				t.Errorf("%s allocated %d bytes, want at most %d", request, got, keys*size/10)
+			}
+		}
+	})
+}
+
+// A listing without a limit must not show a write that was made after it began.
+func TestListingAfterKeyIsSnapshot(t *testing.T) {
+	const keys = 5000
+	for _, skipped := range []int{10, keys - 500} {
+		synctest.Test(t, func(t *testing.T) {
+			h := filledHandler(t, keys, 100)
+			listed := 0
+			for range h.snapshot("", fmt.Sprintf("%05d", skipped-1), true) {
+				if listed == 0 {
+					call(h, "DELETE /v1/kv/04999", nil)
+				}
+				listed++
+			}
+			if listed != keys-skipped || h.keys.Len() != keys-1 {
+				t.Errorf("listed %d keys and left %d, want %d and %d", listed, h.keys.Len(), keys-skipped, keys-1)
+			}
+		})
+	}
+}

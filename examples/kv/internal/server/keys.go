@@ -228,11 +228,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	withValues := !query.Has("keys-only")
 	w.Header().Set("Content-Type", "application/json")
 	if limit == 0 {
-		if after == "" || after < prefix {
-			writeList(w, withValues, h.snapshot(prefix, withValues))
-		} else {
-			writeList(w, withValues, h.entriesAfter(prefix, after, withValues))
-		}
+		writeList(w, withValues, h.snapshot(prefix, after, withValues))
 		return
 	}
 	if pageBytes > 0 && h.sizedPages.tryAcquire(1) {
@@ -260,37 +256,6 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	})
-}
-
-// snapshot iterates over the keys with a prefix as they were at one moment. Without withValues, the
-// values are nil.
-func (h *handler) snapshot(prefix string, withValues bool) iter.Seq2[string, []byte] {
-	if withValues {
-		return h.keys.Prefix(prefix)
-	}
-	return func(yield func(string, []byte) bool) {
-		for key := range h.keys.Prefix(prefix) {
-			if !yield(key, nil) {
-				return
-			}
-		}
-	}
-}
-
-// entriesAfter is like snapshot, but seeks to the first key that sorts after the given one, and
-// reads current values.
-func (h *handler) entriesAfter(prefix, after string, withValues bool) iter.Seq2[string, []byte] {
-	first := after + "\x00"
-	if withValues {
-		return h.keys.From(prefix, first)
-	}
-	return func(yield func(string, []byte) bool) {
-		for key := range h.keys.From(prefix, first) {
-			if !yield(key, nil) {
-				return
-			}
-		}
-	}
 }
 
 // listSizedPage responds with a page of a listing that ends once it has size bytes.
@@ -322,9 +287,6 @@ func writeList(w io.Writer, withValues bool, entries iter.Seq2[string, []byte]) 
 	keys.SetEscapeHTML(false)
 	text.WriteByte('{')
 	for key, value := range entries {
-		if key == "" { // only a Go program can write this key, and the API cannot address it
-			continue
-		}
 		if err := keys.Encode(key); err != nil {
 			panic(err) // encoding a string cannot fail
 		}
