@@ -5,7 +5,10 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // The calls of Get and Pin for one blob share a transfer. The first caller that needs a chunk
@@ -85,7 +88,11 @@ type lane struct {
 	isBusy   bool      // a load is using the download
 	holder   string    // the store that has supplied the latest load
 	usedAt   time.Time // when that load ended
+
+	activeAt atomic.Pointer[time.Time] // when a load last began or received bytes
 }
+
+func (n *lane) noteActivity() { n.activeAt.Store(new(time.Now())) }
 
 func (n *lane) isIdle() bool { return !n.isBusy && n.ctx.Err() == nil }
 
@@ -248,7 +255,7 @@ func (s *share) joinLoad(key loadKey) (_ *load, isNew bool) {
 	defer s.all.mu.Unlock()
 	t := s.transfer
 	l := t.loads[key]
-	isNew = l == nil || l.isOutdated(isStored)
+	isNew = l == nil || l.isOutdated(isStored) || s.isStalled(l)
 	if isNew {
 		l = t.newLoad(key)
 	} else if l.lane != nil && !l.isDone() {
@@ -267,6 +274,7 @@ func (s *share) startFetch(fetch func(context.Context, *download) error) {
 	l.lane = s.chooseLane(l.key.chunk)
 	l.lane.isBusy = true
 	l.lane.users++
+	l.lane.noteActivity()
 	s.setLane(l.lane)
 	s.all.life.running.Go(func() { s.finish(l, fetch(l.lane.ctx, l.lane.download)) })
 }
@@ -368,7 +376,7 @@ func (s *share) chooseLane(i int) *lane {
 	n := &lane{download: s.all.newDownload(t.ref)}
 	n.download.patient = true
 	n.download.holder = holder
-	n.ctx, n.cancel = context.WithCancel(s.all.life.ctx)
+	n.ctx, n.cancel = context.WithCancel(progress.Observe(s.all.life.ctx, n.noteActivity))
 	t.lanes = append(t.lanes, n)
 	return n
 }
@@ -376,6 +384,13 @@ func (s *share) chooseLane(i int) *lane {
 // isStale reports whether a lane has been unused since well before s joined. Its holder may be
 // gone, which would take stallTimeout to notice. The caller holds the lock.
 func (s *share) isStale(n *lane) bool { return s.joinedAt.Sub(n.usedAt) > stuckTimeout }
+
+// isStalled reports whether l is fetching a chunk, but has received nothing since well before s
+// joined. Another holder may answer sooner. The caller holds the lock.
+func (s *share) isStalled(l *load) bool {
+	isFetching := l.key.chunk != listChunk && l.lane != nil && !l.isDone()
+	return isFetching && s.joinedAt.Sub(*l.lane.activeAt.Load()) > stuckTimeout
+}
 
 // setLane replaces s.lane with n, which may be nil. The caller holds the lock.
 func (s *share) setLane(n *lane) {

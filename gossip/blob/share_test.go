@@ -431,3 +431,22 @@ func TestCrowdAvoidsStaleStream(t *testing.T) {
 		fixture.Must(t, e.check(0, 6*time.Second))
 	})
 }
+
+// A new reader does not wait with an earlier one whose holder has gone silent.
+func TestCrowdAvoidsStalledFetch(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		e := c.startEdge(4 * mib)
+		first := e.open(e.ref)
+		fixture.Must(t, e.checkRange(first, 0, mib))
+		c.start("spare").mustRead(e.ref, e.data)
+		c.net.SetLink("origin", "edge", memnet.Faults{MinDelay: time.Hour, Calls: true})
+
+		crowd(t, 2, func(i int) error {
+			if i == 0 {
+				return e.checkRange(first, mib, 4*mib)
+			}
+			time.Sleep(4 * time.Second)
+			return e.check(0, 6*time.Second)
+		})
+	})
+}
