@@ -109,7 +109,7 @@ func (e Explanation) String() string { return e.Text }
 // It returns [ErrClosed] if n is closed, and the context's error if the context is already done.
 //
 // Explain waits up to two seconds for the other members and then five for the named one, or until the
-// context ends. Once n is synced, it waits only half a second for a name that it does not know.
+// context ends. Once n is synced, it gives up on a name that is still unknown after half a second.
 func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanation, error) {
 	if err := cmp.Or(ctx.Err(), n.core.Available()); err != nil {
 		return Explanation{}, err
@@ -204,13 +204,16 @@ func (n *Node) askOthers(ctx context.Context, d *diagnosis, members []Member, re
 // askTarget asks the target about the key, and about the writes that the other members have reported. It records
 // the result in d.
 func (n *Node) askTarget(ctx context.Context, d *diagnosis, req keyRequest) {
-	timeout := targetTimeout
-	isUnknown := d.member == nil && n.contact(d.node).Life.Node == ""
-	if isUnknown && n.startup.IsSynced() {
-		timeout = unknownTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
+	if d.member == nil && n.startup.IsSynced() {
+		giveUp := time.AfterFunc(unknownTimeout, func() {
+			if n.contact(d.node).Life.Node == "" {
+				cancel()
+			}
+		})
+		defer giveUp.Stop()
+	}
 
 	req.Type = d.modelType()
 	d.writes = d.presenceWrites()

@@ -12,19 +12,14 @@ func init() { contents.ListOriginal = listPrefix }
 
 // searchable is implemented by the models of this package.
 type searchable interface {
-	self() model.Lister
 	// list is like List, but decodes and yields only the entries whose names start with prefix.
 	list(prefix string) iter.Seq2[string, any]
 }
 
-func (m *Map[V]) self() model.Lister { return m }
-func (m *Doc) self() model.Lister    { return m }
-func (m *Events) self() model.Lister { return m }
-
 // listPrefix returns nil unless m is a model of this package. A type that embeds one does not
 // count, because it may override List to hide values.
 func listPrefix(m model.Lister, prefix string) iter.Seq2[string, any] {
-	if s, ok := m.(searchable); ok && s.self() == m {
+	if s, ok := m.(searchable); ok && contents.SharesPackage[Doc](m) {
 		return s.list(prefix)
 	}
 	return nil

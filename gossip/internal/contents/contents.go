@@ -4,6 +4,7 @@ package contents
 
 import (
 	"iter"
+	"reflect"
 	"strings"
 	_ "unsafe" // for go:linkname
 
@@ -21,7 +22,7 @@ type Query struct {
 type Entry struct {
 	Name   string
 	Value  any
-	Latest *model.Update // the entry's latest write, or nil if the model does not tell
+	Latest *model.Update // the entry's latest write, or nil if the model does not report it
 }
 
 // ListOriginal returns the entries with a prefix if m is a type of package original, and otherwise
@@ -34,13 +35,20 @@ var ListOriginal = func(model.Lister, string) iter.Seq2[string, any] { return ni
 //go:linkname searchModel github.com/insecure-scuttlebutt/scuttlebutt/model.searchModel
 func searchModel(m model.Lister, prefix string, expected, maxElems int, yield func(string, any, *model.Update) bool) bool
 
+// SharesPackage reports whether m points to a type from the same package as T. A type that only
+// embeds one may override List to hide values, and its promoted methods may follow a nil pointer.
+func SharesPackage[T any](m model.Lister) bool {
+	t := reflect.TypeOf(m)
+	return t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[T]().PkgPath()
+}
+
 // Search returns the entries of m that q selects, in the order of List.
 func Search(m model.Lister, q Query) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		found := func(name string, value any, latest *model.Update) bool {
 			return yield(Entry{Name: name, Value: value, Latest: latest})
 		}
-		if searchModel(m, q.Prefix, q.Expected, q.MaxElems, found) {
+		if SharesPackage[model.Counter](m) && searchModel(m, q.Prefix, q.Expected, q.MaxElems, found) {
 			return
 		}
 

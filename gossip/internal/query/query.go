@@ -18,7 +18,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/share"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -30,7 +29,7 @@ const (
 	reminderInterval = 100 * time.Millisecond
 	// maxHandlers is the number of requests that a node answers concurrently.
 	maxHandlers = 4
-	// maxAdmitted is the number of requests that are being answered or wait for their turn.
+	// maxAdmitted limits the number of requests that are being answered or wait for their turn.
 	maxAdmitted = 256
 	// maxQueuedSize is the size in bytes of the largest request that may wait for its turn.
 	maxQueuedSize = 16 << 10
@@ -58,7 +57,7 @@ type Service struct {
 
 	handlers sync.WaitGroup
 	turns    chan struct{} // has an element for each request that is being answered
-	shared   share.Reads[question, []byte]
+	flights  flights
 
 	mu      sync.Mutex
 	lastID  uint64
@@ -66,8 +65,6 @@ type Service struct {
 	running map[requestID]bool       // the admitted requests
 	recent  []requestID              // the latest requests of peers, oldest first
 }
-
-type question struct{ peer, request string }
 
 type requestID struct {
 	from clock.Replica
@@ -77,10 +74,12 @@ type requestID struct {
 // New returns a Service that sends messages with sender. It calls answer for each incoming request,
 // on a new goroutine and with no locks held.
 func New(c *core.Core, sender Sender, answer func(request []byte) []byte) *Service {
-	return &Service{
+	s := &Service{
 		core: c, sender: sender, answer: answer, turns: make(chan struct{}, maxHandlers),
 		running: map[requestID]bool{}, pending: map[uint64]chan<- []byte{},
 	}
+	s.flights = flights{ask: s.Ask, latest: map[question]*flight{}}
+	return s
 }
 
 // Ask sends a request to a peer until it responds. If ctx ends first, the error wraps ErrNoAnswer
@@ -108,17 +107,6 @@ func (s *Service) Ask(ctx context.Context, peer string, request []byte) ([]byte,
 			return nil, s.core.Err()
 		}
 	}
-}
-
-// AskShared is like Ask, for a request without side effects. Concurrent callers share a response,
-// which they must not modify. It always answers a request that was first sent after their calls.
-func (s *Service) AskShared(ctx context.Context, peer string, request []byte) ([]byte, error) {
-	ask := func() ([]byte, error) { return s.Ask(ctx, peer, request) }
-	response, err := s.shared.Do(ctx, question{peer, string(request)}, ask)
-	if err != nil && ctx.Err() != nil {
-		return nil, noAnswer(ctx, peer)
-	}
-	return response, err
 }
 
 func noAnswer(ctx context.Context, peer string) error {

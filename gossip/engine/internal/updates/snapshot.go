@@ -40,6 +40,16 @@ func (l *Log) SnapshotOf(space string) (s Snapshot) {
 		}
 		return s
 	}
+
+	// Growing the slice would allocate several times its final size.
+	count := 0
+	for i := range l.chunks.list {
+		if _, ok := l.chunks.list[i].sums.search(space); ok {
+			count++
+		}
+	}
+	s.parts = make([][]slot, 0, count)
+
 	s.origins = l.chunks.origins
 	for i := range l.chunks.list {
 		c := &l.chunks.list[i]

@@ -77,7 +77,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/pipeline":                {"gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "gossip/message", "gossip/transport", "gossip/wire"},
 	"gossip/internal/presence":                {"clock", "gossip/engine", "gossip/internal/contents", "gossip/internal/core", "gossip/internal/jobs", "gossip/internal/metadata", "gossip/internal/query", "gossip/internal/roster", "gossip/internal/waiters", "gossip/transport", "model"},
 	"gossip/internal/progress":                {},
-	"gossip/internal/query":                   {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/jobs", "gossip/internal/share", "gossip/message"},
+	"gossip/internal/query":                   {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/jobs", "gossip/message"},
 	"gossip/internal/release":                 {},
 	"gossip/internal/reload":                  {"gossip/internal/core"},
 	"gossip/internal/roster":                  {"clock", "gossip/engine", "gossip/transport", "gossip/transport/swim", "model"},

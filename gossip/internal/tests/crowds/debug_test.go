@@ -12,6 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -97,10 +98,14 @@ func debugKeys(count int) (keys []string) {
 // The cost of a request depends on what it shows.
 func TestDebugCrowds(t *testing.T) {
 	testutil.SkipIfShort(t)
+	bubble.Test(t, checkDebugCrowds)
+}
+
+func checkDebugCrowds(t *testing.T) {
 	c := gossiptest.Start(t, "a")
 	page := debug.Handler(c.Node("a"))
 	paths := []string{"/status", "/members", "/nodes", "/explain?space=map&key=k", "/spaces/list?prefix=long&cut=50"}
-	for space := range debugFill(t, c.Node("a"), debugKeys(*nodeItems), "value") {
+	for space := range debugFill(t, c.Node("a"), debugKeys(nodeItems()), "value") {
 		if space == "original-events" {
 			continue // it must parse the name of every event
 		}
@@ -110,6 +115,7 @@ func TestDebugCrowds(t *testing.T) {
 		}
 	}
 
+	settle()
 	for _, path := range paths {
 		get := func(int) error { return debugWant(page, path, "{") }
 		nodeCrowd(t, c, path, 1, get) // sorts the keys

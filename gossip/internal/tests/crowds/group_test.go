@@ -21,13 +21,14 @@ func TestGroupCrowds(t *testing.T) {
 		c := nodeCluster(t, "a")
 		var directory model.Map[map[string]bool]
 		nodeMust(t, c.Node("a").Attach(group.Space, &directory))
-		for i := range *nodeItems {
+		for i := range nodeItems() {
 			nodeMust(t, directory.Set(t.Context(), nodeKey(i)+"\x00a", map[string]bool{"s": true}))
 		}
 		b := c.Join("b")
 		host, err := group.Open(t.Context(), b, "")
 		nodeMust(t, err)
 		page := debug.Handler(b)
+		settle()
 
 		for name, call := range map[string]func(int) error{
 			"Members": func(i int) error {
@@ -56,7 +57,7 @@ func TestGroupCrowds(t *testing.T) {
 		// How many of these calls overlap depends on the scheduler, so their cost is only logged.
 		for _, callers := range []int{1, nodeCallers} {
 			nodeCrowd(t, c, "Groups", callers, func(int) error {
-				if got, want := len(host.Groups()), *nodeItems+1; got != want {
+				if got, want := len(host.Groups()), nodeItems()+1; got != want {
 					return fmt.Errorf("got %d groups, want %d", got, want)
 				}
 				return nil

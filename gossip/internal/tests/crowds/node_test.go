@@ -3,11 +3,11 @@ package crowds_test
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,12 +15,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var nodeItems = flag.Int("node-items", 5000, "the number of items in each space of the node tests")
+// nodeItems returns the number of items in each space.
+func nodeItems() int { return fixture.Size(5_000, 100_000) }
 
 // nodeCallers is the size of a crowd.
 const nodeCallers = 200
@@ -39,6 +41,12 @@ func nodeCluster(t *testing.T, names ...string) *gossiptest.Cluster {
 	c := gossiptest.Start(t, names...)
 	c.Network.SetFaults(memnet.Faults{MinDelay: 5 * time.Millisecond, MaxDelay: 5 * time.Millisecond})
 	return c
+}
+
+// settle lets the nodes of a bubble finish the work that loading has caused.
+func settle() {
+	time.Sleep(time.Second)
+	synctest.Wait()
 }
 
 // A nodeCost holds the bytes that all nodes have allocated and sent.
@@ -84,7 +92,7 @@ func TestNodeCrowds(t *testing.T) {
 		)
 		nodeMust(t, a.Attach("map", &values), a.Attach("relayed", &relayed))
 		nodeMust(t, a.Attach("counter", &counters), a.Attach("services", &services))
-		for i := range *nodeItems {
+		for i := range nodeItems() {
 			key := nodeKey(i)
 			nodeMust(t, values.Set(ctx, key, "v"), relayed.Set(ctx, key, "v"))
 			nodeMust(t, counters.Add(ctx, key, 1), services.Set(ctx, key, "v"))
@@ -93,6 +101,7 @@ func TestNodeCrowds(t *testing.T) {
 		b := c.JoinWith(gossip.Config{Name: "b", Metrics: registry})
 		nodeMust(t, b.Attach("map", &fetched), b.Attach("counter", new(model.Counter)))
 		nodeMust(t, b.Attach("services", new(model.PresenceMap[string])))
+		settle()
 
 		explain := func(space string, keys int) func(int) error {
 			return func(i int) error {
@@ -217,7 +226,7 @@ func TestStalledBackupHoldsUpNoCaller(t *testing.T) {
 		_, err := r.Read(make([]byte, 1))
 		nodeMust(t, err)
 
-		for i := range *nodeItems {
+		for i := range nodeItems() {
 			nodeMust(t, values.Set(t.Context(), nodeKey(i), i))
 		}
 		nodeCrowd(t, c, "Backup", 10, func(int) error { return a.Backup(t.Context(), io.Discard) })
