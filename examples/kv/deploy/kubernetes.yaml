@@ -153,7 +153,7 @@ spec:
                 seconds: 5
           resources:
             # Every daemon holds all keys in memory. Raise the request and GOMEMLIMIT to fit your data.
-            # The default limit of 5,000 watches (KV_MAX_WATCHES) allows them about half of this request.
+            # At the default limit of 5,000 (KV_MAX_WATCHES), watches take about half of this request.
             requests:
               cpu: 100m
               memory: 512Mi

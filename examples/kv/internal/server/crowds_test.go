@@ -140,6 +140,27 @@ func TestMaxWatches(t *testing.T) {
 	}
 }
 
+// With few connected watches, disconnected ones don't reduce the events that are kept for resuming.
+func TestDetachedWatchesAreNoCrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := filledHandler(t, 10, 10_000)
+		gone, _ := openStreams(t, h, 100, "none")
+		for _, cur := range gone {
+			h.streams.release(cur)
+		}
+		openStreams(t, h, 200, "none")
+
+		cursors, _ := openStreams(t, h, 1, "")
+		for range 10 {
+			cursors[0].next(nil)
+			synctest.Wait()
+		}
+		if h.streams.resume(cursors[0].stream.token+"-1", streamConfig{}, func() {}) == nil {
+			t.Error("a watch cannot resume after the first of its ten events")
+		}
+	})
+}
+
 // Only low memory ends watches. Those that have stalled longest go first, and idle ones stay.
 func TestLowMemoryDropsStalledWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -119,7 +119,8 @@ func (s *streamTable) dropSlowest() int {
 // One write of a large value can fill memory before monitorMemory gets to run.
 func (st *stream) lacksMemoryFor(c change) bool {
 	isLarge := sizeOfChange(c) >= largeEventBytes
-	return st.isExtra && isLarge && st.table.pressure.isLow()
+	isCrowded := st.table.size.Load() > fewStreams
+	return st.isExtra && isCrowded && isLarge && st.table.pressure.isLow()
 }
 
 // abandon drops the stream. It does not wait for the table's lock, because its caller holds values.

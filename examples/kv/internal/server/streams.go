@@ -32,8 +32,8 @@ const (
 	maxDetachedBytes = 16 << 20        // for the events and backlogs of all detached streams together
 )
 
-// Up to fewStreams streams may each buffer maxBufferedBytes. More streams divide crowdBufferedBytes
-// among them instead.
+// Up to fewStreams connected streams may each buffer maxBufferedBytes. More streams divide
+// crowdBufferedBytes among them instead.
 const (
 	fewStreams         = 256
 	crowdBufferedBytes = 16 << 20
@@ -54,7 +54,7 @@ type streamTable struct {
 	limit    int                         // of len(open)
 	pressure pressure
 	cache    eventCache
-	size     atomic.Int64 // len(open), for use without mu
+	size     atomic.Int64 // the result of connected, for use without mu
 
 	detachedBytes atomic.Int64 // the size of sent, plus the sum of stream.charged
 	sent          sharedEvents
@@ -151,6 +151,7 @@ func (s *streamTable) resume(id string, config streamConfig, detach func()) *cur
 	}
 	st.detach = detach
 	delete(s.detached, st)
+	s.size.Store(int64(s.connected()))
 	st.setDetached(false)
 	return &cursor{st, generation, n}
 }
@@ -176,7 +177,7 @@ func (s *streamTable) create(config streamConfig, detach func()) (*cursor, error
 		hasEvents: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1),
 	}
 	s.open[st.token] = st
-	s.size.Store(int64(len(s.open)))
+	s.size.Store(int64(s.connected()))
 	go st.produce(ctx, s.keys, s.synced)
 	return &cursor{stream: st}, nil
 }
@@ -200,6 +201,7 @@ func (s *streamTable) release(cur *cursor) {
 	}
 	st.detach, st.detachedAt = nil, time.Now()
 	s.detached[st] = true
+	s.size.Store(int64(s.connected()))
 	st.setDetached(true)
 	st.expiry = time.AfterFunc(resumeWindow, func() {
 		s.mu.Lock()
@@ -258,7 +260,7 @@ func (s *streamTable) remove(st *stream) {
 	}
 	delete(s.open, st.token)
 	delete(s.detached, st)
-	s.size.Store(int64(len(s.open)))
+	s.size.Store(int64(s.connected()))
 }
 
 // produce converts changes to events until ctx is done or the node is closed. A stream with a
