@@ -41,6 +41,8 @@ type mapTables struct {
 	hiddenThrough atomic.Uint64
 	// withdrawals counts the visible values that Discard has removed. A reader that holds the lock copies it to settled.
 	withdrawals, settled atomic.Uint32
+	// pending is the edit that is being applied, or nil.
+	pending atomic.Pointer[pendingEdit]
 
 	index   index.Index[Stored, storedKey] // the retained update of every key; hidden unless it is visible
 	undo    undoLog[*Stored]               // the earlier contents of index
@@ -82,6 +84,10 @@ func (m *mapCore) bind(h Host, reencode func(b, stored []byte) ([]byte, error)) 
 func (m *mapCore) apply(u *Update, s *Stored) Effect {
 	t := tablesOf(m)
 	s = t.origins.retain(u, s) // first, because readers without a lock may find s at once
+	inEdit := t.pending.Load() != nil
+	if inEdit {
+		t.hideUntilEditEnds(s)
+	}
 	old := m.findOrAdd(s, u.lent == onLoanAlone)
 	u.linkTo(s)
 	m.willChange(s, old.stored)
@@ -97,9 +103,14 @@ func (m *mapCore) apply(u *Update, s *Stored) Effect {
 		t.hideThrough(m.expiredThrough) // undoes prepare
 		return Effect{Redundant: c < 0}
 	}
+	if inEdit {
+		t.pending.Load().setReplaced(old.stored)
+	}
 	t.index.Replace(old.pos, s)
 	t.index.SetHidden(old.pos, !m.isVisible(s))
-	t.origins.release(old.stored)
+	if !inEdit {
+		t.origins.release(old.stored)
+	}
 	m.adjustLen(old.stored, -1)
 	m.adjustLen(s, +1)
 	m.superseded[0] = old.update
@@ -151,6 +162,10 @@ func (t *mapTables) hideThrough(at clock.Timestamp) {
 //go:noinline
 func (m *mapCore) prepare(u *Update) {
 	t := tablesOf(m)
+	if isEditNotice(u) {
+		t.noteEdit(u.Time)
+		return
+	}
 	if u.Version == 0 && u.Expires > m.expiredThrough {
 		t.hideThrough(u.Expires)
 		return
@@ -214,14 +229,14 @@ func (m *mapCore) lookup(key string) *Stored {
 	}
 	t := tablesOf(m)
 	settled := t.settled.Load()
-	u := t.index.Get(key)
+	u := t.committed(t.index.Get(key))
 	for u.isLive() {
 		expires := u.expires()
 		if expires == 0 || uint64(expires) > t.hiddenThrough.Load() {
 			return u
 		}
 		// u may have been overwritten before it expired.
-		current := t.index.Get(key)
+		current := t.committed(t.index.Get(key))
 		if current == u {
 			return nil
 		}

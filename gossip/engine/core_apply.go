@@ -116,6 +116,7 @@ func (st *state) hasRoomFor(theirs *vector.Vector, exceptions []clock.Entry, bat
 // before the first update that must be held. fromRelay says that the sender may retain superseded updates.
 func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock.Version, fromRelay bool, out *Output) {
 	limit := st.time.maxAccepted(now)
+	defer st.edits.end()
 	var s *space
 	for i, u := range b.Updates {
 		if i%prefetchSize == 0 {
@@ -153,6 +154,7 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 		if hold := r.hold.ptr; hold != nil {
 			hold.until, hold.dependency = time.Time{}, clock.Dot{} // the hold was for this update only
 		}
+		st.edits.mark(s, b.Updates[i:])
 		st.integrate(r, s, kept, out)
 		if fromRelay && !r.log.Has(u.Version) && st.lacksSome(u.Context, clock.Vector{}) {
 			st.requireResync() // the values that u superseded are yet to arrive; see [state.applyContextOf]

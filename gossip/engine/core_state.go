@@ -77,6 +77,7 @@ type state struct {
 
 	discardingDead *model.Update // set during discardDead
 	expiredNotice  model.Update  // reused by prepareForExpired
+	edits          editMarker
 
 	collectable deadQueues
 	expiries    collect.Queue[source] // updates with a TTL, by expiry time
@@ -127,11 +128,14 @@ func (st *state) switchTo(next clock.Replica) {
 // applyOwn integrates new updates of self, this node's replica, whose versions follow its last one.
 func (st *state) applyOwn(self *replica, s *space, all []*model.Update, out *Output) {
 	unchanged := st.changes == st.restoredAt
-	for _, u := range all {
+	for i, u := range all {
 		st.advance(self, u.Version)
+		st.edits.mark(s, all[i:])
 		st.integrate(self, s, st.hasher.Hash(u), out)
 		st.recordWrite(u)
 	}
+	st.edits.end()
+
 	if unchanged { // local writes don't count as changes for hasModelState
 		st.restoredAt = st.changes
 	}

@@ -77,6 +77,7 @@ func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
 // dependency.
 func (e *Engine) publishInherited(now time.Time, out *Output) {
 	inh := &e.inherited
+	defer e.state.edits.end()
 	for ; len(inh.pending) > 0; inh.pending = inh.pending[1:] {
 		u := inh.pending[0]
 		if !e.state.depsKnown(u) {
@@ -95,6 +96,7 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 		}
 		e.broadcast.markFresh(r, out)
 		e.state.advance(r, u.Version)
+		e.state.edits.mark(s, inh.pending)
 		e.state.integrate(r, s, e.hasher.Hash(u), out)
 		inh.last = u.Dot
 		e.announce(now)

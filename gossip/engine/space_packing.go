@@ -19,6 +19,7 @@ type Packing interface {
 type retainer struct {
 	model       model.Model
 	applyPacked func(*model.Update, *model.Stored) model.Effect // may be nil
+	isPlainMap  bool                                            // the model is a packed model.Map, not a wrapper
 	packer      model.Packer
 	single      writeMemory // reused for each write of one draft
 }
@@ -27,7 +28,7 @@ func newRetainer(m model.Model, packing Packing) retainer {
 	if packing == nil {
 		return retainer{model: m}
 	}
-	return retainer{model: m, applyPacked: packing.ApplierOf(m)}
+	return retainer{model: m, applyPacked: packing.ApplierOf(m), isPlainMap: model.PackedApplier(m) != nil}
 }
 
 // writeMemory holds the updates of a local write until they are packed. It is nil if they will not be.
