@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/versus/probe"
@@ -81,27 +82,38 @@ func (c comparison) measured() bool { return !math.IsNaN(float64(c.New)) }
 
 // print prints the comparisons with each release.
 func (o options) print(w io.Writer, tree *side, releases []*side) error {
-	var benchmarks []string
+	var operations, workloads []string
 	for _, c := range o.cases {
-		benchmarks = append(benchmarks, c.Benchmarks...)
+		if c.IsWorkload() {
+			workloads = append(workloads, c.Benchmarks...)
+		} else {
+			operations = append(operations, c.Benchmarks...)
+		}
 	}
 	for _, release := range releases {
 		if o.json {
-			if err := printJSON(w, tree, release, benchmarks); err != nil {
+			if err := printJSON(w, tree, release, slices.Concat(operations, workloads)); err != nil {
 				return err
 			}
 			continue
 		}
-		t := table(tree, release, benchmarks)
-		t.Title = fmt.Sprintf("Median cost per operation in %s (old) and in the working tree (new), with %s keys; a ratio below 1 is a gain", release.name, report.Fixed(o.keys, 0))
-		t.Print(w)
+		if len(operations) > 0 {
+			t := table(tree, release, operations)
+			t.Title = fmt.Sprintf("Median cost per operation in %s (old) and in the working tree (new), with %s keys; a ratio below 1 is a gain", release.name, report.Fixed(o.keys, 0))
+			t.Print(w)
+		}
+		if len(workloads) > 0 {
+			t := workloadTable(tree, release, workloads)
+			t.Title = fmt.Sprintf("Median cost of all nodes over %.0f virtual minutes in %s (old) and in the working tree (new), with -n %d", probe.Period.Minutes(), release.name, o.keys)
+			t.Print(w)
+		}
 	}
 	return nil
 }
 
 func printJSON(w io.Writer, tree, release *side, benchmarks []string) error {
 	for _, name := range benchmarks {
-		for _, metric := range []string{probe.Elapsed, probe.CPU, probe.Allocs, probe.Bytes, probe.Heap} {
+		for _, metric := range []string{probe.Elapsed, probe.CPU, probe.Allocs, probe.Bytes, probe.Heap, probe.Sent} {
 			if c := compare(tree, release, name, metric); c.measured() {
 				if err := json.NewEncoder(w).Encode(c); err != nil {
 					return err
@@ -137,6 +149,32 @@ func table(tree, release *side, benchmarks []string) *report.Table {
 			add("heap bytes", heap)
 		case cpu.measured() || !elapsed.measured():
 			add("CPU ns", cpu)
+		}
+	}
+	return t
+}
+
+// workloadTable returns a table with the traffic, CPU time, and heap of each benchmark. It shows
+// the range of the ratios, because a median would hide a cost that only some clusters have.
+func workloadTable(tree, release *side, benchmarks []string) *report.Table {
+	metrics := []struct {
+		name, label string
+		unit        report.Number
+	}{
+		{probe.Sent, "sent kB", 1e3},
+		{probe.CPU, "CPU ms", 1e6},
+		{probe.Heap, "heap kB", 1e3},
+	}
+
+	t := &report.Table{Header: []string{"workload", "metric", "old", "new", "new ÷ old", "range", "rounds"}, TextColumns: 1}
+	for _, name := range benchmarks {
+		for _, m := range metrics {
+			c := compare(tree, release, name, m.name)
+			spread := report.Fixed(c.Min, 2) + " to " + report.Fixed(c.Max, 2)
+			if !c.Supported {
+				spread = "not in release"
+			}
+			t.Add(name, m.label, report.Fixed(c.Old/m.unit, 0), report.Fixed(c.New/m.unit, 0), report.Fixed(c.Ratio, 2), spread, report.Fixed(c.Rounds, 0))
 		}
 	}
 	return t

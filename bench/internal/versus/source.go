@@ -139,13 +139,37 @@ func untar(archive []byte, dir string) error {
 // build compiles the probe in a source tree, and returns the path of the program. All files that it
 // creates are in tmp. With -trimpath, the build cache does not depend on where the tree is.
 func build(ctx context.Context, tree, tmp, name string) (string, error) {
+	tags, err := buildTags(tree)
+	if err != nil {
+		return "", err
+	}
+
 	program := filepath.Join(tmp, name+".exe") // Windows needs the suffix
-	cmd := command(ctx, tree, "go", "build", "-trimpath", "-buildvcs=false", "-o", program, "./"+probeDir+"/run")
+	cmd := command(ctx, tree, "go", "build", "-trimpath", "-buildvcs=false", "-tags="+tags, "-o", program, "./"+probeDir+"/run")
 	cmd.Env = append(cmd.Environ(), "GOWORK=off", "GOTMPDIR="+tmp)
 	// An interrupt lets go wait for its compilers, which would otherwise keep writing to tmp.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	_, err := output(cmd)
+	_, err = output(cmd)
 	return program, err
+}
+
+// buildTags returns the tags that leave out the parts of the probe that a tree cannot compile.
+func buildTags(tree string) (string, error) {
+	source := os.DirFS(tree)
+	names, err := fs.Glob(source, "model/*.go")
+	if err != nil {
+		return "", err
+	}
+	for _, name := range names {
+		code, err := fs.ReadFile(source, name)
+		if err != nil {
+			return "", err
+		}
+		if bytes.Contains(code, []byte("type PresenceMap[")) {
+			return "", nil
+		}
+	}
+	return "nopresencemap", nil
 }
 
 func command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {

@@ -31,12 +31,18 @@ Run it in a git clone of the repository. The benchmarks are catchup, live, hot, 
 start, attach, and TYPE/insert, TYPE/overwrite, TYPE/read, and TYPE/memory for the types Map,
 Set, Register, and Counter.
 
+The workloads flags, cache, queue, and registry each run a cluster for 20 virtual minutes with
+load (NAME/busy), and then for 20 without (NAME/idle). Their sizes and rates grow with -n.
+
 `
 
 const (
 	minKeys   = 100
 	maxKeys   = 10_000_000
 	maxRounds = 1000
+
+	// workloadRounds is the default number of rounds for a workload, each of which takes seconds.
+	workloadRounds = 3
 )
 
 // options holds the validated flags.
@@ -44,7 +50,7 @@ type options struct {
 	releases []string     // empty means all
 	cases    []probe.Case // each with only the selected benchmarks
 	keys     int
-	rounds   int // 0 means until [report.Enough]
+	rounds   int // 0 means until [report.Enough], or workloadRounds
 	json     bool
 }
 
@@ -60,7 +66,7 @@ func parse(args []string, stdout io.Writer) (options, error) {
 	})
 	run := fs.String("run", "", "run only the benchmarks whose names match this `regexp`")
 	fs.IntVar(&o.keys, "n", 200_000, "number of `keys`")
-	fs.IntVar(&o.rounds, "rounds", 0, "number of `times` to run each benchmark (default: "+report.EnoughHelp+")")
+	fs.IntVar(&o.rounds, "rounds", 0, "number of `times` to run each benchmark (default: "+report.EnoughHelp+"; "+strconv.Itoa(workloadRounds)+" for a workload)")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per release, benchmark, and metric instead of tables")
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
@@ -195,10 +201,13 @@ func (o options) alternate(sides []*side, progress io.Writer) error {
 		}
 		slices.Reverse(order)
 		cases = slices.DeleteFunc(cases, func(c probe.Case) bool {
-			if round == o.rounds {
-				return true
+			if o.rounds > 0 {
+				return round == o.rounds
 			}
-			return o.rounds == 0 && report.Enough(round, len(sides), spent[c.Name], timeRatios(sides[0], sides[1:], c))
+			if c.IsWorkload() {
+				return round == workloadRounds
+			}
+			return report.Enough(round, len(sides), spent[c.Name], timeRatios(sides[0], sides[1:], c))
 		})
 	}
 	return nil

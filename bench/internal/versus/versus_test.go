@@ -48,6 +48,11 @@ func TestProbe(t *testing.T) {
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s measures %q, %v; want %q", c.Name, got, err, want)
 		}
+		for name, r := range results {
+			if c.IsWorkload() && (r[probe.Sent] <= 0 || r[probe.Heap] <= 0) {
+				t.Errorf("%s = %v, want traffic and a heap", name, r)
+			}
+		}
 	}
 	if _, err := runProbe(t.Context(), self, tmp, "nonsense", minKeys); err == nil || !strings.Contains(err.Error(), "unknown case") {
 		t.Errorf("error of a failing probe = %v, want its message", err)
@@ -118,6 +123,42 @@ func TestDefaultRounds(t *testing.T) {
 	const want = "hot CPU ns 100 100 1.00 1.00 to 1.00 12 edit CPU ns 100 100 1.00 1.00 to 1.00 10"
 	if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 		t.Errorf("the table lacks %q:\n%s", want, &out)
+	}
+}
+
+// A workload runs three times by default, and its table shows a cost that only one round has.
+func TestWorkloadTable(t *testing.T) {
+	sides := []*side{{name: "new"}, {name: "old"}}
+	for _, s := range sides {
+		s.measure = func(string, int) (probe.Results, error) {
+			r := probe.Result{probe.Sent: 2e3, probe.CPU: 3e6, probe.Heap: 4e3}
+			if s.name == "new" && len(s.rounds) == 2 {
+				r[probe.Sent] *= 9
+			}
+			return probe.Results{"cache/idle": r}, nil
+		}
+	}
+	o, err := parse([]string{"-run", "cache/idle"}, io.Discard)
+	must(t, err)
+	must(t, o.alternate(sides, io.Discard))
+
+	var out strings.Builder
+	must(t, o.print(&out, sides[0], sides[1:]))
+	o.json = true
+	must(t, o.print(&out, sides[0], sides[1:]))
+	for _, want := range []string{"sent kB 2 2 1.00 1.00 to 9.00 3", "CPU ms 3 3", "heap kB 4 4", `"sent_bytes","supported":true,"old":2000`} {
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("the output lacks %q:\n%s", want, &out)
+		}
+	}
+}
+
+// Only a tree without a PresenceMap is built without the registry.
+func TestBuildTags(t *testing.T) {
+	for tree, want := range map[string]string{"../../..": "", t.TempDir(): "nopresencemap"} {
+		if got, err := buildTags(tree); got != want || err != nil {
+			t.Errorf("buildTags(%q) = %q, %v; want %q", tree, got, err, want)
+		}
 	}
 }
 

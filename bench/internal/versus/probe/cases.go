@@ -17,8 +17,10 @@ import (
 // space is the name under which every table is attached.
 const space = "bench"
 
+func nodeName(i int) string { return fmt.Sprintf("n%02d", i) }
+
 func config(i int, join ...string) gossip.Config {
-	return gossip.Config{Name: fmt.Sprintf("n%02d", i), Bind: "127.0.0.1:0", Join: join}
+	return gossip.Config{Name: nodeName(i), Bind: "127.0.0.1:0", Join: join}
 }
 
 // start starts a node and attaches t.

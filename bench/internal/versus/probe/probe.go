@@ -1,8 +1,9 @@
 // Package probe measures the main benchmarks through the public API.
 //
 // The versus command copies this directory into the source of each release, so the package must
-// compile in all of them. It may import only the standard library and the packages gossip and model,
-// and must use reflection for anything that the first release lacks.
+// compile in all of them. It may import only the standard library and the packages gossip, memnet,
+// and model. It must use reflection for a method or field that the first release lacks, and a build
+// tag for a type.
 package probe
 
 import (
@@ -24,7 +25,10 @@ type Case struct {
 }
 
 // Cases lists all cases.
-var Cases = []Case{
+var Cases = slices.Concat(operations, workloads)
+
+// operations lists the cases that measure the cost of one operation.
+var operations = []Case{
 	{"catchup", []string{"catchup"}, catchup},
 	{"live", []string{"live"}, live},
 	{"hot", []string{"hot"}, hot},
@@ -38,13 +42,28 @@ var Cases = []Case{
 	keyedCase("Counter", newCounter),
 }
 
-// The metrics of a [Result]. Each is a cost per operation.
+// workloads lists the cases that imitate an application in virtual time.
+var workloads = []Case{
+	workloadCase("flags", flags),
+	workloadCase("cache", cache),
+	workloadCase("queue", queue),
+	workloadCase("registry", registry),
+}
+
+// IsWorkload reports whether the case imitates an application in virtual time.
+func (c Case) IsWorkload() bool {
+	return slices.ContainsFunc(workloads, func(w Case) bool { return w.Name == c.Name })
+}
+
+// The metrics of a [Result]. Each is a cost per operation, or for a workload, the total of all
+// nodes in one [Period].
 const (
 	Elapsed = "elapsed_ns"
 	CPU     = "cpu_ns"
 	Allocs  = "allocs"
 	Bytes   = "bytes"      // allocated, including garbage
-	Heap    = "heap_bytes" // retained, apart from the key and the value
+	Heap    = "heap_bytes" // retained; only workloads include the keys and values
+	Sent    = "sent_bytes" // passed to the network
 )
 
 // Results maps the name of each benchmark to its result. It is empty if the release lacks a feature
