@@ -279,8 +279,8 @@ type Config struct {
 	// [ErrDamaged] instead.
 	Refill bool
 
-	// Logger receives the log output of the node and its built-in transport. By default nothing is
-	// logged.
+	// Logger receives the log output of the node and its built-in transport, and the warnings
+	// and errors of groups and blob stores that have no logger. By default nothing is logged.
 	//
 	// The handler is called from one goroutine at a time with no locks held, so it may be slow and
 	// may call the node, even to write. Up to 256 records are queued for it; further records are

@@ -68,6 +68,9 @@ func (n *Node) transferPermanently(ctx context.Context) error {
 		return nil
 	}
 	keys := n.countKeys()
+	if keys == 0 && n.listsStoredGroup() {
+		return fmt.Errorf("the node's own spaces, with the list of stored groups: %w", err)
+	}
 	aloneAndEmpty := errors.Is(err, handoff.ErrAlone) && keys == 0
 	if aloneAndEmpty && n.outcome() == lastNode {
 		return nil

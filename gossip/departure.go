@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // An outcome is the state in which a stopping node leaves its cluster. It decides whether data that has not
@@ -70,7 +72,8 @@ func (n *Node) assessLoss(o outcome) (keys int, atRisk bool) {
 	if n.store.OnDisk() && n.store.Err() == nil {
 		return 0, false
 	}
-	if n.holdsOnlyPresence() {
+	listMatters := n.listsStoredGroup()
+	if n.holdsOnlyPresence() && !listMatters {
 		return 0, false
 	}
 	e := n.core.Lock()
@@ -87,7 +90,8 @@ func (n *Node) assessLoss(o outcome) (keys int, atRisk bool) {
 			keys += left[s.Space]
 		}
 	}
-	return keys, keys > 0 || !done
+	listIsLeft := listMatters && left[bookkeeping.Groups] > 0
+	return keys, keys > 0 || listIsLeft || !done
 }
 
 func (n *Node) isAtRisk() bool {
@@ -101,6 +105,11 @@ func (n *Node) reportLoss(o outcome) error {
 	keys, atRisk := n.assessLoss(o)
 	if !atRisk {
 		return nil
+	}
+	if keys == 0 && n.listsStoredGroup() {
+		const risk = "the cluster may forget which nodes store its groups, and deleted keys may return"
+		n.log.Error("left the cluster without a handoff: " + risk)
+		return fmt.Errorf("%w: %s", ErrNotHandedOver, risk)
 	}
 	if keys == 0 {
 		n.log.Error("left the cluster without a handoff: keys that this node knew to be deleted may return")
@@ -130,7 +139,32 @@ func (n *Node) countKeys() (keys int) {
 // dataSpaces returns the program's spaces, except those whose values end with their processes.
 func (n *Node) dataSpaces() []engine.SpaceStatus {
 	presence := n.presenceSpaces()
-	return slices.DeleteFunc(n.Status().Spaces, func(s engine.SpaceStatus) bool { return slices.Contains(presence, s.Space) })
+	return slices.DeleteFunc(n.Status().Spaces, func(s engine.SpaceStatus) bool {
+		return slices.Contains(presence, s.Space) || bookkeeping.IsSpace(s.Space)
+	})
+}
+
+// listsStoredGroup reports whether the list of groups may name a stored copy. Only such an entry
+// can be lost: a running copy lists itself again, and each group reports the loss of its own data.
+// It decodes the updates itself, because a node without a host has the list too.
+func (n *Node) listsStoredGroup() bool {
+	type entry struct {
+		Stored bool `msgpack:"s"`
+	}
+	codec, err := model.DefaultCodec[entry]()
+	if err != nil {
+		return true
+	}
+
+	for u := range n.updatesOf(bookkeeping.Groups) {
+		if u.IsTombstone() {
+			continue
+		}
+		if e, err := codec.Decode(u.Value); err != nil || e.Stored {
+			return true
+		}
+	}
+	return false
 }
 
 func (n *Node) presenceSpaces() []string {
@@ -140,7 +174,7 @@ func (n *Node) presenceSpaces() []string {
 	return names
 }
 
-// holdsOnlyPresence reports whether the program uses presence types, and no others. A node without spaces
+// holdsOnlyPresence reports whether the program uses no types but presence types. A node without spaces
 // does not qualify, because it may be the only node that knows of collected deletes.
 func (n *Node) holdsOnlyPresence() bool {
 	_, all := n.core.Lock().PresenceSpaces()

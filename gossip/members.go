@@ -256,6 +256,7 @@ func (n *Node) initMetadata() error {
 //
 // A nil error means that this node has recorded the retirement, which then spreads through gossip. The
 // retired node's writes remain. If it is still running, it continues as a new incarnation.
+// Groups give up its in-memory copies within ten minutes. A stored copy needs group.Host.Forget.
 //
 // Retire returns [ErrAlive] if the named node is alive, [ErrUnknownNode] if the name is unknown,
 // [ErrClosed], or the context's error. It also fails at the limit on node names. See [Retiring a node].

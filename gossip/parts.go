@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"log/slog"
 	"math"
 	"net"
 	"sync/atomic"
@@ -97,6 +98,12 @@ func (f forParts) ExcludedFor(node string) time.Duration {
 	return c.Engine.ExcludedFor(time.Now(), node)
 }
 
+func (f forParts) Warnings() *slog.Logger { return f.node.logs.Warnings() }
+
+func (f forParts) Retirement(node string) (failed time.Time, isRetired bool) {
+	return f.node.contact(node).Failed, f.node.isRetired(node)
+}
+
 func (f forParts) Underreplicated() *atomic.Int64 { return &f.node.underreplicated }
 
 func (f forParts) Adopt(cfg any, isHolder func() bool) {
@@ -111,6 +118,9 @@ func (f forParts) Adopt(cfg any, isHolder func() bool) {
 }
 
 func (f forParts) RemoveAfter() time.Duration { return f.node.cfg.RemoveAfter }
+
+// isGroup reports whether c configures the node of a group.
+func (c *Config) isGroup() bool { return c.isHolder != nil }
 
 // inheritRemoveAfter gives a group its parent's RemoveAfter, as far as the group's own ExcludeAfter allows. It never
 // shortens the default, on which a group may rely to keep its deletes.

@@ -118,6 +118,14 @@ groups:
             A tombstone uses memory until all members are known to have it. The peer label of
             scuttlebutt_collection_waiting_for names the nodes that collection waits for, and Status.Waiting gives the reasons.
             If the majority is lost for good, call RetireUnreachable, or set Config.ExcludeAfter.
+      - alert: GroupDeletesWait
+        # The metric exists only if the program sets group.HostConfig.Metrics.
+        expr: scuttlebutt_group_stable_lag_seconds > 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A group on {{ $labels.node }} has been unable to collect deleted keys for {{ $value | humanizeDuration }}"
+          description: The node's log names the group and its missing members. Restart them, or call Host.Forget for each copy that is gone for good.
       - alert: DeadDataHeld
         expr: count by (job, peer) (scuttlebutt_dead_data_held_for == 1)
         for: 2m

@@ -287,3 +287,18 @@ tests:
               summary: a cannot reload access
               description: A change, such as a revocation, may not be in force. The node's log and status give the cause.
       - {eval_time: 10m, alertname: ReloadFails, exp_alerts: []}
+  # A group that cannot collect raises the alert, but one that holds tombstones for ten minutes does not.
+  - interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_group_stable_lag_seconds{job="app",node="a"}', values: "0+60x80 0x10"}
+      - {series: 'scuttlebutt_group_stable_lag_seconds{job="app",node="b"}', values: "600x90"}
+    alert_rule_test:
+      - {eval_time: 65m, alertname: GroupDeletesWait, exp_alerts: []}
+      - eval_time: 75m
+        alertname: GroupDeletesWait
+        exp_alerts:
+          - exp_labels: {severity: warning, job: app, node: a}
+            exp_annotations:
+              summary: A group on a has been unable to collect deleted keys for 1h 15m 0s
+              description: The node's log names the group and its missing members. Restart them, or call Host.Forget for each copy that is gone for good.
+      - {eval_time: 82m, alertname: GroupDeletesWait, exp_alerts: []}

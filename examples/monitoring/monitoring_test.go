@@ -11,10 +11,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Every metric in the dashboard and the alerts is one that a node exports.
+// Every metric in the dashboard and the alerts is one that a node or its group host exports.
 func TestMetricsExist(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewPedanticRegistry()
@@ -24,6 +25,9 @@ func TestMetricsExist(t *testing.T) {
 	}
 	t.Cleanup(func() { n.Close() })
 	if err := n.Attach("s", new(model.Map[string])); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := group.OpenWith(t.Context(), n, group.HostConfig{Metrics: registry}); err != nil {
 		t.Fatal(err)
 	}
 	families, err := registry.Gather()

@@ -32,11 +32,12 @@ type Config struct {
 	// 60 times RepairInterval. The default is 4 MiB, which covers 1 TiB in three days.
 	ScanRate int64
 
-	// Logger receives messages about damage and repairs. By default nothing is logged.
+	// Logger receives messages about damage and repairs. By default, warnings and errors go to the
+	// node's gossip.Config.Logger, which gets only a few lines of each kind per minute.
 	Logger *slog.Logger
 }
 
-func (c Config) withDefaults() (_ Config, err error) {
+func (c Config) withDefaults(nodeLog *slog.Logger) (_ Config, err error) {
 	switch {
 	case c.Dir == "":
 		return c, errors.New("Config.Dir is required")
@@ -53,7 +54,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 	c.KeepUnpinned = cmp.Or(c.KeepUnpinned, time.Hour)
 	c.RepairInterval = cmp.Or(c.RepairInterval, time.Minute)
 	c.ScanRate = cmp.Or(c.ScanRate, 4<<20)
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Logger = cmp.Or(c.Logger, nodeLog)
 	c.Dir, err = filepath.Abs(c.Dir)
 	return c, err
 }

@@ -60,7 +60,7 @@ func Open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
 }
 
 func open(ctx context.Context, node *gossip.Node, cfg Config) (*Store, error) {
-	cfg, err := cfg.withDefaults()
+	cfg, err := cfg.withDefaults(parts.Of(node).Warnings())
 	if err != nil {
 		return nil, err
 	}

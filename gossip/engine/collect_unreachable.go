@@ -36,8 +36,12 @@ func (e *Engine) explainQuota(now time.Time, err error) error {
 	if !e.cfg.Collect || !e.NeedsMajority(now) {
 		return err
 	}
+	remedy := "RetireUnreachable"
+	if e.cfg.SharedLinks { // the engine runs a group
+		remedy = "Host.Forget"
+	}
 	return fmt.Errorf("%w; the majority is lost, so dead entries are not freed: "+
-		"if the missing nodes are gone for good, use RetireUnreachable; Config.ExcludeAfter, if set, excludes them automatically", err)
+		"if the missing nodes are gone for good, use %s; Config.ExcludeAfter, if set, excludes them automatically", err, remedy)
 }
 
 // MissingVoters returns the sorted names of the voters that are not members (R16). It takes time proportional to

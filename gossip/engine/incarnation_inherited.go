@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -37,7 +38,8 @@ func (inh *inherited) observe(theirs *vector.Vector) {
 
 // Bequest prepares a handoff for a process that another process has replaced under the same node
 // name. It returns copies of the retained updates that this incarnation wrote after the given
-// version, for [Engine.Inherit], and the number of them that are not tombstones or expired.
+// version, for [Engine.Inherit], and the number of them that are not tombstones, expired, or the
+// library's own bookkeeping.
 //
 // The copies belong to a new incarnation. They keep their timestamps, unless those came from a
 // clock that was far ahead, so later writes and deletes by other nodes still win. Bequest does not
@@ -45,7 +47,8 @@ func (inh *inherited) observe(theirs *vector.Vector) {
 func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
 	own := slices.Collect(e.state.replicas[e.state.self].log.After(after))
 	for _, en := range own {
-		if !e.state.spaces[en.Update.Space].isDead(en.Update) {
+		u := en.Update
+		if !e.state.spaces[u.Space].isDead(u) && !bookkeeping.IsSpace(u.Space) {
 			keys++
 		}
 	}

@@ -1,17 +1,25 @@
 package engine
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
+)
 
 // PresenceSpaces returns the spaces that are known to hold a [model.Presence] or [model.PresenceMap], on this
 // node or a peer. Their values end with their processes, so no handoff can save them. The result all reports
-// whether this node knows of no other space. Even an empty one may have collected deletes to hand off.
+// whether this node knows of no other space of the program's. Even an empty one
+// may have collected deletes to hand off.
 func (e *Engine) PresenceSpaces() (names []string, all bool) {
+	all = !e.state.peersHaveData
 	for _, s := range e.state.spaceOrder {
 		if isPresenceType(cmp.Or(s.modelType, s.peerType)) {
 			names = append(names, s.name)
+		} else if !bookkeeping.IsSpace(s.name) {
+			all = false
 		}
 	}
-	return names, len(names) == len(e.state.spaceOrder) && !e.state.peersHaveData
+	return names, all
 }
 
 func isPresenceType(modelType string) bool {
@@ -23,7 +31,7 @@ func (st *state) notePeerType(s *space, h *SpaceHash) {
 	if h.Relayed {
 		return
 	}
-	if !isPresenceType(h.Type) {
+	if !isPresenceType(h.Type) && !bookkeeping.IsSpace(h.Space) {
 		st.peersHaveData = true
 	}
 	if s != nil && s.model == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 )
 
 // HostConfig configures a [Host]. The zero value of each field selects its default.
@@ -29,10 +30,13 @@ type HostConfig struct {
 	// default is the parent's gossip.Config.RemoveAfter, but at least 10 minutes. If a group's node has a longer
 	// RemoveAfter, set this one to match. Otherwise, a copy that returns after this time can bring back keys that
 	// a new member has deleted.
+	//
+	// If the parent has retired the node, its in-memory copies stay listed for at most 10 minutes.
 	RemoveAfter time.Duration
 
 	// Logger receives the log output of the host, and of the groups that have no logger of their own.
-	// It is called concurrently. By default nothing is logged.
+	// It is called concurrently. By default, warnings and errors go to the parent's
+	// gossip.Config.Logger, which gets only a few lines of each kind per minute.
 	Logger *slog.Logger
 
 	// Metrics is the registerer for the host's metrics, which are totals over its groups. By default no
@@ -40,7 +44,7 @@ type HostConfig struct {
 	Metrics prometheus.Registerer
 }
 
-func (c HostConfig) withDefaults(parentRemoveAfter time.Duration) (HostConfig, error) {
+func (c HostConfig) withDefaults(parent parts.Node) (HostConfig, error) {
 	switch {
 	case c.MaxGroups < 0:
 		return c, fmt.Errorf("HostConfig.MaxGroups: %d is negative", c.MaxGroups)
@@ -48,8 +52,8 @@ func (c HostConfig) withDefaults(parentRemoveAfter time.Duration) (HostConfig, e
 		return c, fmt.Errorf("HostConfig.RemoveAfter: %v is negative", c.RemoveAfter)
 	}
 	c.MaxGroups = cmp.Or(c.MaxGroups, 1000)
-	c.RemoveAfter = cmp.Or(c.RemoveAfter, max(parentRemoveAfter, 10*time.Minute))
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.RemoveAfter = cmp.Or(c.RemoveAfter, max(parent.RemoveAfter(), 10*time.Minute))
+	c.Logger = cmp.Or(c.Logger, parent.Warnings())
 	return c, nil
 }
 

@@ -22,7 +22,7 @@ type entry struct {
 	Process []byte `msgpack:"p,omitempty"`
 
 	Holder bool `msgpack:"h,omitempty"` // the copy has been synced
-	Stored bool `msgpack:"s,omitempty"` // the copy is on disk
+	Stored bool `msgpack:"s,omitempty"` // the copy is on disk; gossip.Node.Leave reads this field too
 	Lost   bool `msgpack:"l,omitempty"` // Host.Forget has declared the copy lost, and the members should retire it
 	Left   bool `msgpack:"x,omitempty"` // the stored copy was stopped after a handoff
 }
@@ -132,11 +132,13 @@ type sweeper struct {
 	after       time.Duration
 	isLive      func(node string, e entry) bool
 	excludedFor func(node string) time.Duration
+	giveUpTime  func(node string, noticed time.Time) (time.Time, bool)
 	since       map[string]time.Time // when each such entry was first seen
 }
 
 // sweep checks all entries. An entry that it fails to delete is due again in the next call.
-func (s *sweeper) sweep(ctx context.Context) {
+// It returns when the next copy of a retired node is to be given up, or zero if there is none.
+func (s *sweeper) sweep(ctx context.Context) (next time.Time) {
 	now := time.Now()
 	since := map[string]time.Time{}
 	for key, e := range s.directory.All() {
@@ -154,7 +156,18 @@ func (s *sweeper) sweep(ctx context.Context) {
 			// the entry, because a restart resets s.since.
 			staleFor = max(staleFor, s.excludedFor(node))
 		}
-		if staleFor < s.after {
+		isDue := staleFor >= s.after
+		if at, ok := s.giveUpTime(node, first); ok && !e.Lost {
+			if failed := at.Add(-retiredGrace); failed.Before(first) {
+				first = failed // the parent forgets this time when it removes the member
+			}
+			if !now.Before(at) {
+				isDue = true
+			} else if next.IsZero() || at.Before(next) {
+				next = at
+			}
+		}
+		if !isDue {
 			since[key] = first
 			continue
 		}
@@ -163,6 +176,7 @@ func (s *sweeper) sweep(ctx context.Context) {
 		}
 	}
 	s.since = since
+	return next
 }
 
 func (s *sweeper) isStale(group, node string, e entry) bool {

@@ -117,7 +117,7 @@ func (g *Group) refresh() {
 		g.outages = nil
 		g.sources = sources{}
 	} else {
-		lost = append(lost, g.sources.update(h, listed)...)
+		lost = append(lost, g.sources.update(h, listed, mayMissHolder)...)
 	}
 
 	g.mu.Lock()

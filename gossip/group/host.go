@@ -102,7 +102,7 @@ func OpenWith(ctx context.Context, node *gossip.Node, cfg HostConfig) (*Host, er
 }
 
 func newHost(node *gossip.Node, cfg HostConfig) (h *Host, err error) {
-	if cfg, err = cfg.withDefaults(parts.Of(node).RemoveAfter()); err != nil {
+	if cfg, err = cfg.withDefaults(parts.Of(node)); err != nil {
 		return nil, err
 	}
 	if cfg.Dir != "" {
@@ -279,6 +279,9 @@ func init() {
 // copy, and the group's members retire the node as [gossip.Node.Retire] does. Call Forget on any one
 // host. If the node still has the stored copy, its host lists it as a member again, even if the group is
 // not running there. If the group has another holder, a copy that was stopped must then sync like a new one.
+//
+// The parent's Retire has the same effect on in-memory copies once their node has been down for
+// 10 minutes, but a stored copy always needs Forget.
 //
 // Forget returns [gossip.ErrAlive] if the node is running the group.
 func (h *Host) Forget(ctx context.Context, group, node string) error {

@@ -2,14 +2,15 @@ package group
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 // collector exports the totals over the groups of a host.
 type collector struct {
-	host                                        *Host
-	groups, updates, bytes, dropped, lag, alone *prometheus.Desc
+	host                                                   *Host
+	groups, updates, bytes, dropped, lag, stableLag, alone *prometheus.Desc
 }
 
 func newCollector(h *Host) collector {
@@ -17,13 +18,14 @@ func newCollector(h *Host) collector {
 		return prometheus.NewDesc("scuttlebutt_"+name, help, labels, prometheus.Labels{"node": h.self.Name})
 	}
 	return collector{
-		host:    h,
-		groups:  desc("groups", "Groups with a copy on this node, by state: synced, syncing, failing (its disk cannot be written), or stopped (stored, but not joined).", "state"),
-		updates: desc("group_retained_updates", "Updates held in all running groups, including tombstones."),
-		bytes:   desc("group_bytes_total", "Bytes of the messages of all groups, by direction.", "direction"),
-		dropped: desc("group_dropped_total", "Messages of groups that could not be sent, or that no group on this node accepted."),
-		lag:     desc("group_lag_seconds", "The largest lag_seconds of any running group."),
-		alone:   desc("groups_without_peers", "Running groups in which no other member is live."),
+		host:      h,
+		groups:    desc("groups", "Groups with a copy on this node, by state: synced, syncing, failing (its disk cannot be written), or stopped (stored, but not joined).", "state"),
+		updates:   desc("group_retained_updates", "Updates held in all running groups, including tombstones."),
+		bytes:     desc("group_bytes_total", "Bytes of the messages of all groups, by direction.", "direction"),
+		dropped:   desc("group_dropped_total", "Messages of groups that could not be sent, or that no group on this node accepted."),
+		lag:       desc("group_lag_seconds", "The largest lag_seconds of any running group."),
+		stableLag: desc("group_stable_lag_seconds", "The largest stable_lag_seconds of any running group."),
+		alone:     desc("groups_without_peers", "Running groups in which no other member is live."),
 	}
 }
 
@@ -45,7 +47,7 @@ func (h *Host) unregisterMetrics() {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(descs chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.groups, c.updates, c.bytes, c.dropped, c.lag, c.alone} {
+	for _, d := range []*prometheus.Desc{c.groups, c.updates, c.bytes, c.dropped, c.lag, c.stableLag, c.alone} {
 		descs <- d
 	}
 }
@@ -53,7 +55,7 @@ func (c collector) Describe(descs chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c collector) Collect(metrics chan<- prometheus.Metric) {
 	states := map[string]float64{"synced": 0, "syncing": 0, "failing": 0, "stopped": 0}
-	var updates, lag, alone float64
+	var updates, lag, stableLag, alone float64
 	for _, g := range c.host.running() {
 		s := g.Status()
 		switch {
@@ -68,6 +70,10 @@ func (c collector) Collect(metrics chan<- prometheus.Metric) {
 			updates += float64(space.Updates)
 		}
 		lag = max(lag, s.Lag.Time.Seconds())
+		if !s.Oldest.IsZero() {
+			age := time.Since(s.Oldest) - s.ClockAhead
+			stableLag = max(stableLag, age.Seconds())
+		}
 		if s.Peers == 0 {
 			alone++
 		}
@@ -82,6 +88,7 @@ func (c collector) Collect(metrics chan<- prometheus.Metric) {
 	}
 	metrics <- prometheus.MustNewConstMetric(c.updates, prometheus.GaugeValue, updates)
 	metrics <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, lag)
+	metrics <- prometheus.MustNewConstMetric(c.stableLag, prometheus.GaugeValue, stableLag)
 	metrics <- prometheus.MustNewConstMetric(c.alone, prometheus.GaugeValue, alone)
 	carrier := c.host.carrier
 	metrics <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.sent.Load()), "sent")

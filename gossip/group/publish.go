@@ -123,29 +123,37 @@ func (h *Host) watchDirectory() {
 
 // maintain periodically retries failed writes to the directory, and deletes stale entries.
 func (h *Host) maintain() {
-	s := sweeper{directory: &h.directory, after: h.cfg.RemoveAfter, isLive: h.isLive, excludedFor: h.parent.ExcludedFor}
+	s := sweeper{
+		directory: &h.directory, after: h.cfg.RemoveAfter,
+		isLive: h.isLive, excludedFor: h.parent.ExcludedFor, giveUpTime: h.giveUpTime,
+	}
 	tick := time.Tick(max(min(h.cfg.RemoveAfter/4, 30*time.Second), time.Millisecond))
+	var due <-chan time.Time
 	for {
 		select {
 		case <-h.ctx.Done():
 			return
 		case <-tick:
+		case <-due:
 		}
 		if err := h.publishAll(h.ctx); err != nil && h.ctx.Err() == nil && !errors.Is(err, gossip.ErrClosed) {
 			h.cfg.Logger.Warn("group: cannot update this node's entries in the list of groups", "error", err)
 		}
-		s.sweep(h.ctx)
+		if next := s.sweep(h.ctx); !next.IsZero() {
+			due = time.After(time.Until(next))
+		}
 		h.retireDeparted()
 	}
 }
 
 // retireDeparted retires, in every synced group, the members that have gone without telling the group, which
 // would wait for them to collect deleted keys, to free presence values, or to become clean. Their parents have
-// left, or are running without a copy.
+// left, were retired, or are running without a copy.
 func (h *Host) retireDeparted() {
 	members := h.node.Members()
 	for _, g := range h.running() {
 		if !h.copyOf(g.name).holder {
+			g.refresh() // no event signals that a source has been given up
 			continue
 		}
 		s := g.Status()
@@ -155,6 +163,7 @@ func (h *Host) retireDeparted() {
 		var unlisted []string
 		if s.Synced { // retiring a node would end the wait for its data
 			unlisted = g.checkUnlistedVoters()
+			g.followRetirements(members, s.WaitingFor)
 		}
 		for _, m := range members {
 			isGone := m.State == transport.Left
@@ -192,11 +201,14 @@ func (h *Host) runsWithoutCopy(group, node string) bool {
 	h.mu.Lock()
 	_, isLive := h.live[node]
 	h.mu.Unlock()
-	_, isListed := h.directory.Get(keyOf(group, node))
-	if !isLive || isListed {
-		return false
+	return isLive && !h.mayHaveCopy(group, node)
+}
+
+// mayHaveCopy reports whether a node's copy of a group is listed or remembered.
+func (h *Host) mayHaveCopy(group, node string) bool {
+	if _, isListed := h.directory.Get(keyOf(group, node)); isListed {
+		return true
 	}
 	// If the directory was lost in a restart, a stored copy has no entry until its node opens a host.
-	isRemembered := h.copyOf(group).stored && slices.Contains(h.storage.peers(group), node)
-	return !isRemembered
+	return h.copyOf(group).stored && slices.Contains(h.storage.peers(group), node)
 }

@@ -13,18 +13,25 @@ import (
 type sources struct {
 	listed   map[string]entry // the other members at the last update
 	departed map[string]bool  // the former members whose copies cannot return
+	expired  map[string]bool  // the in-memory holders that were unlisted while their nodes were down
 	accepted bool             // Host.Forget has been called since a holder was last live
 }
 
 // update takes ownership of the entries of the other members. It returns the departed members if their data is
-// lost and the loss has been accepted.
-func (s *sources) update(h *Host, listed map[string]entry) (lost []string) {
+// lost and the loss has been accepted, by Host.Forget or by the parent's retirement of a holder.
+func (s *sources) update(h *Host, listed map[string]entry, mayMissHolder bool) (lost []string) {
 	if s.departed == nil {
 		s.departed = map[string]bool{}
+		s.expired = map[string]bool{}
 	}
 	for node, old := range s.listed {
-		if _, ok := listed[node]; !ok && !h.mayHaveExpired(node, old) {
+		if _, ok := listed[node]; ok {
+			continue
+		}
+		if !h.mayHaveExpired(node, old) {
 			s.departed[node] = true
+		} else if old.Holder {
+			s.expired[node] = true
 		}
 	}
 	s.listed = listed
@@ -32,12 +39,24 @@ func (s *sources) update(h *Host, listed map[string]entry) (lost []string) {
 	hasHolder := false
 	for node, e := range listed {
 		delete(s.departed, node)
+		delete(s.expired, node)
 		hasHolder = hasHolder || e.Holder
 		if e.Holder && h.isLive(node, e) {
 			s.accepted = false
 		}
 	}
-	if hasHolder || !s.accepted {
+	if hasHolder {
+		return nil
+	}
+
+	for node := range s.expired {
+		if !mayMissHolder && h.isGivenUp(node) {
+			lost = append(lost, node)
+		}
+	}
+	// Without Forget, the wait continues while any unlisted holder may still return.
+	allGivenUp := len(lost) > 0 && len(lost) == len(s.expired)
+	if !s.accepted && !allGivenUp {
 		return nil
 	}
 	for node := range s.departed {

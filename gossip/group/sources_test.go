@@ -113,3 +113,26 @@ func TestSourceRestartsWithoutCopy(t *testing.T) {
 		x.awaitMembers("g", "x+*")
 	})
 }
+
+// A partial copy gives up its sources only if they were in memory, and the parent has retired all.
+func TestSourcesAreRetired(t *testing.T) {
+	inEachKind(t, func(t *testing.T, c *cluster, cfg group.Config) {
+		a, b, x := c.start("a"), c.start("b"), c.start("x")
+		r, resume := interruptFetch(c, cfg, a, b, x)
+		a.crash()
+		b.crash()
+		x.retire("a")
+		resume()
+		wantError(t, "Synced", r.Synced(within(t, 15*time.Minute)), gossip.ErrStalled)
+		time.Sleep(5 * time.Minute)
+		if r.Status().Synced {
+			t.Fatal("the copy is synced, although b may return")
+		}
+
+		x.retire("b")
+		time.Sleep(time.Minute)
+		if synced := r.Status().Synced; synced == cfg.Stored {
+			t.Errorf("Synced = %t, want %t", synced, !cfg.Stored)
+		}
+	})
+}

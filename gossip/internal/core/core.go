@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -27,7 +28,11 @@ var (
 )
 
 // ReservedPrefix begins the names of the spaces and temporary nodes that the library itself uses.
-const ReservedPrefix = "gossip:"
+const ReservedPrefix = bookkeeping.ReservedPrefix
+
+// ForgetAdvice is the remedy for the lost members of a group. The parent's Retire does not give up
+// a stored copy.
+const ForgetAdvice = "call Host.Forget for each copy of the group that is gone for good"
 
 // A Func makes calls to the engine with both locks held, and returns their output.
 type Func func(now time.Time, e *engine.Engine) (engine.Output, error)

@@ -8,6 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core/coretest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 func newEngine(t *testing.T, name string) *coretest.Engine {
@@ -51,4 +52,26 @@ func TestForward(t *testing.T) {
 			t.Errorf("Forward = %d, %v and the peer has %q, want 1, true and %q", keys, ok, got, "v")
 		}
 	})
+}
+
+// A replaced node forwards the library's bookkeeping, but counts only the program's keys.
+func TestUnpublishedCountsOnlyData(t *testing.T) {
+	for space, want := range map[string]int{
+		"scuttlebutt.groups": 0, "scuttlebutt.blobs.stores": 0, "gossip:tags": 0,
+		"scuttlebutt.blobs.pins": 1, "jobs": 1,
+	} {
+		replaced := newEngine(t, "a")
+		err := replaced.Core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+			if err := e.Attach(space, new(model.Map[string])); err != nil {
+				return engine.Output{}, err
+			}
+			return e.Write(now, space, []model.Draft{{Key: []byte("k"), Value: []byte("v")}})
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if updates, keys := Unpublished(replaced.Core); len(updates) != 1 || keys != want {
+			t.Errorf("%s: Unpublished = %d updates and %d keys, want 1 and %d", space, len(updates), keys, want)
+		}
+	}
 }

@@ -28,7 +28,8 @@ type Queue struct {
 	lines    []line       // oldest first
 	dropped  int          // number of lines dropped since the last warning
 	limiters map[string]*limiter
-	idle     chan struct{} // closed when the queue has drained; nil while no goroutine is running
+	bursts   map[string]*burst // by message; see Warnings
+	idle     chan struct{}     // closed when the queue has drained; nil while no goroutine is running
 	closed   bool
 }
 
@@ -124,6 +125,10 @@ func (q *Queue) put(l line) {
 	if q.closed {
 		return
 	}
+	if shared, ok := l.to.(warnings); ok {
+		shared.put(l.record)
+		return
+	}
 	if outer, ok := l.to.(handler); ok {
 		outer.queue.mu.Lock()
 		defer outer.queue.mu.Unlock()
@@ -180,6 +185,9 @@ func (q *Queue) pop() (l line, dropped int, ok bool) {
 // deadlock. A closed queue keeps no reference to the handler.
 func (q *Queue) Close() {
 	q.mu.Lock()
+	for msg := range q.bursts {
+		q.endBurst(msg)
+	}
 	q.closed = true
 	idle := q.idle
 	q.mu.Unlock()

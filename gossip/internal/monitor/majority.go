@@ -5,20 +5,20 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 )
+
+// groupGrace is how long a group lacks its majority before that is logged. Its host needs up to a
+// minute to retire the members that have closed their copies.
+const groupGrace = 2 * time.Minute
 
 // majorityLog holds the state for logging the loss of the majority.
 type majorityLog struct {
-	enabled    bool
 	loss       stall     // zero while there is a majority
 	excludedAt time.Time // the time of the last forced exclusion that was logged
 }
 
 func (l *majorityLog) isLost() bool { return !l.loss.since.IsZero() }
-
-// LogMajority makes the monitor log when the majority has been lost for some time, and when it returns. Call it before
-// the first tick.
-func (m *Monitor) LogMajority() { m.majority.enabled = true }
 
 // IsMajorityLost reports whether collection lacked a majority at the latest tick. core.Mu must be held.
 func (m *Monitor) IsMajorityLost() bool { return m.majority.isLost() }
@@ -38,13 +38,18 @@ func (m *Monitor) checkMajority(now time.Time, e *engine.Engine) {
 	if loss.since.IsZero() {
 		loss.since = now
 	}
-	if !m.majority.enabled || !m.stalls.needsWarning(now, *loss) {
+	hostMayRepair := m.InGroup && now.Sub(loss.since) < groupGrace
+	if hostMayRepair || !m.stalls.needsWarning(now, *loss) {
 		return
 	}
 	loss.warned = now
-	const text = "the majority is lost, so deleted keys cannot be collected: " +
-		"bring the missing nodes back or, if they are gone for good, use RetireUnreachable on this node; " +
-		"Config.ExcludeAfter, if set, excludes them automatically"
+
+	remedy := "bring the missing nodes back or, if they are gone for good, use RetireUnreachable on this node"
+	if m.InGroup {
+		remedy = "bring the missing nodes back, or " + core.ForgetAdvice
+	}
+	text := "the majority is lost, so deleted keys cannot be collected: " + remedy +
+		"; Config.ExcludeAfter, if set, excludes them automatically"
 	m.logNames(slog.LevelWarn, text, e.MissingVoters(now))
 }
 

@@ -32,6 +32,9 @@ const (
 
 // A Monitor watches one engine.
 type Monitor struct {
+	// InGroup selects the warnings for the node of a group. Set it before the first tick.
+	InGroup bool
+
 	core    *core.Core
 	log     *logqueue.Queue
 	self    string
@@ -76,6 +79,14 @@ func New(c *core.Core, set *jobs.Set, log *logqueue.Queue, self string, reportIn
 	}
 	m.collection = set.Add(m.checkCollection)
 	return m
+}
+
+// withGroupAdvice adds a group's remedy to a warning about members that may be lost.
+func (m *Monitor) withGroupAdvice(text string) string {
+	if m.InGroup {
+		return text + "; " + core.ForgetAdvice
+	}
+	return text
 }
 
 // Observe examines the engine after a call that made the given changes. The caller must hold the

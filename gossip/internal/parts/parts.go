@@ -5,6 +5,7 @@ package parts
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"net"
 	"sync/atomic"
 	"time"
@@ -94,6 +95,13 @@ type Node interface {
 
 	// RemoveAfter returns the node's Config.RemoveAfter, or its default.
 	RemoveAfter() time.Duration
+
+	// Warnings returns the default logger of a part. See logqueue.Queue.Warnings.
+	Warnings() *slog.Logger
+
+	// Retirement reports whether another node has left or was retired. It also returns when that
+	// node failed, or zero if that is unknown.
+	Retirement(node string) (failed time.Time, isRetired bool)
 
 	// ExcludedFor is engine.Engine.ExcludedFor at the current time.
 	ExcludedFor(node string) time.Duration

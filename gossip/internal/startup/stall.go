@@ -77,12 +77,20 @@ func (t *Tracker) diagnose(now time.Time, e *engine.Engine) error {
 			": bring one back; to continue without a group's data, call Host.Forget for each holder")
 	}
 	if names, overdue := e.OverdueSources(now); overdue {
+		remedy := "Retire them or call RetireUnreachable on this node"
+		if t.cfg.InGroup {
+			remedy = core.ForgetAdvice
+		}
 		return sourceError("no live member is synced, and the nodes that may have the missing data are gone" + listNames(names) +
-			": bring one back; to continue without the data, Retire them or call RetireUnreachable on this node, or set Config.ExcludeAfter on all nodes")
+			": bring one back; to continue without the data, " + remedy + ", or set Config.ExcludeAfter on all nodes")
 	}
 	if names := e.OverduePeers(now); len(names) > 0 {
+		remedy := "call RetireUnreachable on those members, or stop them"
+		if t.cfg.InGroup {
+			remedy = core.ForgetAdvice
+		}
 		return sourceError("this node waits for members that don't answer, or lack data themselves" + listNames(names) +
-			": bring back a node that has the data; to continue without it, see Status.Problems and call RetireUnreachable on those members, or stop them")
+			": bring back a node that has the data; to continue without it, see Status.Problems and " + remedy)
 	}
 	return nil
 }

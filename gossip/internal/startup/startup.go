@@ -47,6 +47,7 @@ type Config struct {
 	HasSeeds  bool // Begin also sets it if the transport is a transport.SeedWaiter that has seeds
 	Refilling bool // the node's files were damaged, so only other nodes have its state
 	Stored    bool // the node has loaded the state of an earlier run
+	InGroup   bool // errors name the remedies for the node of a group
 
 	JoinTimeout, Interval, MinInterval, ExcludeAfter time.Duration
 }

@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 )
 
-// BlockedRepair explains why live nodes cannot acknowledge each other's writes, or returns "" if it finds no such reason.
+// blockedRepair explains why live nodes cannot acknowledge each other's writes, or returns "" if it finds no such reason.
 // The engine must be locked for writing.
 //
 // A node that has missed collected deletes cannot tell whether its reads reflect a write until a repair has made it clean.
 // If no clean member is left, as after a total outage, that repair needs the missing voters.
-func BlockedRepair(now time.Time, e *engine.Engine) string {
+func (s *Set) blockedRepair(now time.Time, e *engine.Engine) string {
 	if e.Clean() || e.IsTransferring(now) || e.LivePeers() == 0 || !e.NeedsMajority(now) {
 		return ""
 	}
@@ -21,8 +22,12 @@ func BlockedRepair(now time.Time, e *engine.Engine) string {
 	if len(missing) == 0 {
 		return ""
 	}
+	remedy := "use Retire for those that are gone for good"
+	if s.InGroup {
+		remedy = core.ForgetAdvice
+	}
 	return fmt.Sprintf("the live nodes may have missed deletes, and cannot verify writes while these nodes are unreachable: %s; "+
-		"bring them back, or use Retire for those that are gone for good", AbbreviateNames(missing))
+		"bring them back, or %s", AbbreviateNames(missing), remedy)
 }
 
 // AbbreviateNames lists up to five names, and counts the rest.

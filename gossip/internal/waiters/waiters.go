@@ -27,6 +27,9 @@ func (tooOldError) Is(target error) bool { return target == ErrLost }
 
 // A Set holds the blocked calls of one node.
 type Set struct {
+	// InGroup selects the remedies for the node of a group. Set it before the first call.
+	InGroup bool
+
 	// OnStall, if not nil, is called with core.Mu held while a call of Confirm has waited for stallAfter,
 	// at most once in that time. Set it before the first use.
 	OnStall func(copies engine.Copies, short Shortfall)
@@ -88,7 +91,7 @@ func (s *Set) reportStall(now time.Time, e *engine.Engine) {
 	}
 	if c := s.confirms[0]; !c.quorum.onlyLive && now.Sub(c.started) >= stallAfter && now.Sub(s.stalled) >= stallAfter {
 		s.stalled = now
-		s.OnStall(c.quorum.copies, c.shortfall(now, e))
+		s.OnStall(c.quorum.copies, s.shortfall(now, e, c))
 	}
 }
 
@@ -130,12 +133,12 @@ func (c *confirmCall) isMet(now time.Time, e *engine.Engine) bool {
 type Shortfall struct {
 	Have    int      // nodes that have the writes, including this one
 	Lacking []string // members that have not confirmed them
-	Blocked string   // the result of [BlockedRepair]
+	Blocked string   // the result of Set.blockedRepair
 }
 
-func (c *confirmCall) shortfall(now time.Time, e *engine.Engine) Shortfall {
+func (s *Set) shortfall(now time.Time, e *engine.Engine, c *confirmCall) Shortfall {
 	lacking, have := e.Lacking(now, c.request)
-	return Shortfall{Have: have, Lacking: lacking, Blocked: BlockedRepair(now, e)}
+	return Shortfall{Have: have, Lacking: lacking, Blocked: s.blockedRepair(now, e)}
 }
 
 // Confirm waits until the given number of nodes have all local writes so far. If the wait is
@@ -182,7 +185,7 @@ func (s *Set) confirm(ctx context.Context, q quorum) (*Shortfall, error) {
 	}
 	s.confirms = slices.DeleteFunc(s.confirms, func(o *confirmCall) bool { return o == c })
 	s.stopAskingIfIdle(e)
-	short := c.shortfall(time.Now(), e)
+	short := s.shortfall(time.Now(), e, c)
 	return &short, err
 }
 
@@ -233,7 +236,7 @@ func (s *Set) Await(ctx context.Context, tokens ...string) error {
 		e := s.core.Lock()
 		defer s.core.Unlock()
 		s.awaits = slices.DeleteFunc(s.awaits, func(o *awaitCall) bool { return o == a })
-		if cause := BlockedRepair(time.Now(), e); cause != "" {
+		if cause := s.blockedRepair(time.Now(), e); cause != "" {
 			return fmt.Errorf("gossip: await: %w; %s", ctx.Err(), cause)
 		}
 		return fmt.Errorf("gossip: await: the write has not reached this node yet: %w", ctx.Err())

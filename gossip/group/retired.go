@@ -1,0 +1,57 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+)
+
+// Groups follow the parent's retirement of a node only for in-memory copies, and not at once. A
+// node that was retired by mistake could otherwise return, and bring back deleted keys. A stored
+// copy can return at any time, so only Host.Forget gives it up.
+
+// retiredGrace is how long after its failure the in-memory copies of a retired node are given up.
+const retiredGrace = 10 * time.Minute
+
+// giveUpTime returns when a node's in-memory copies are given up, or false unless the node is down
+// and retired. If the parent does not know when the node failed, it counts from noticed.
+func (h *Host) giveUpTime(node string, noticed time.Time) (_ time.Time, ok bool) {
+	h.mu.Lock()
+	_, isLive := h.live[node]
+	h.mu.Unlock()
+	if isLive {
+		return time.Time{}, false
+	}
+
+	failed, isRetired := h.parent.Retirement(node)
+	if failed.IsZero() {
+		failed = noticed
+	}
+	return failed.Add(retiredGrace), isRetired
+}
+
+// isGivenUp reports whether the groups that no longer list a node may stop waiting for it.
+func (h *Host) isGivenUp(node string) bool {
+	at, ok := h.giveUpTime(node, time.Time{})
+	return ok && !time.Now().Before(at)
+}
+
+// followRetirements retires, in a synced group, the nodes whose copies have been given up. The
+// parent may no longer list them among its members, so it also checks those that the group awaits.
+func (g *Group) followRetirements(parents []gossip.Member, waitingFor []string) {
+	nodes := slices.Concat(waitingFor, parts.Of(g.Node).MissingVoters())
+	for _, m := range parents {
+		if !m.Live() {
+			nodes = append(nodes, m.Name)
+		}
+	}
+
+	h := g.host
+	for _, node := range nodes {
+		if h.isGivenUp(node) && !h.mayHaveCopy(g.name, node) {
+			_ = g.Retire(h.ctx, node) // it fails if the node was not a member, or has returned
+		}
+	}
+}
