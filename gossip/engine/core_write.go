@@ -77,7 +77,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if len(updates) == 0 {
 		return out, nil
 	}
-	e.waiveNewTombstones(now, s)
+	e.extendWaiver(now, s)
 	if err := s.checkQuota(updates, e.Awaited); err != nil {
 		return out, e.explainQuota(now, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -15,8 +16,9 @@ type Limits struct {
 	// MaxKeys limits the number of retained updates that are neither tombstones nor expired. For a
 	// map, that is the number of keys.
 	MaxKeys int
-	// MaxBytes limits the total size of the keys and values of all retained updates, including
-	// tombstones, unless they outweigh the space's share of Config.DeadMargin.
+	// MaxBytes limits the total size of the keys and values of all retained updates. While there
+	// is a majority, tombstones and expired updates stop counting if their collection is held up.
+	// So do tombstones that outweigh the space's share of Config.DeadMargin.
 	MaxBytes int64
 }
 
@@ -43,34 +45,88 @@ func (s *space) used() usage {
 // charged returns the usage that counts toward the limits.
 func (s *space) charged() usage {
 	used := s.used()
-	used.bytes -= min(s.waivedBytes, s.tombstoneBytes)
+	used.bytes -= min(s.waived.tombstones, s.tombstoneBytes)
+	used.bytes -= min(s.waived.expired, s.expiredBytes())
 	return used
 }
 
-// waiveTombstones exempts tombstones from Limits.MaxBytes once there are many. Held tombstones can far exceed a quota
-// that suits a healthy cluster, and one failed member must not stop all writes. An exemption lasts until the tombstones are
-// collected. Without a majority, nothing limits how long tombstones stay, so only setLimits adds an exemption.
-func (e *Engine) waiveTombstones(now time.Time) {
+func (s *space) expiredBytes() int64 { return s.deadBytes - s.tombstoneBytes }
+
+// A waiver says how many bytes of a space's dead updates are exempt from Limits.MaxBytes. Held
+// updates can far exceed a quota that suits a healthy cluster, and one member must not stop all
+// writes. An exemption lasts until the updates are collected. Without a majority, nothing limits
+// how long they stay, so only setLimits adds an exemption.
+type waiver struct {
+	tombstones, expired int64
+}
+
+// healthyCollectionReports is the time within which a healthy cluster collects a dead update, in
+// report intervals.
+const healthyCollectionReports = 3
+
+// renewWaivers brings the waivers of all spaces up to date.
+func (e *Engine) renewWaivers(now time.Time) {
 	isMostlyDead := e.IsMostlyDead()
 	for _, s := range e.state.spaceOrder {
-		e.state.setWaived(s, s.waivedBytes) // some tombstones may have been collected
-		hasMany := isMostlyDead || e.state.hasManyTombstones(s)
-		if hasMany && e.HasMajority(now) {
-			e.state.setWaived(s, s.tombstoneBytes)
+		e.state.trimWaiver(s)
+		if isMostlyDead && e.HasMajority(now) {
+			e.state.waiveTombstones(s)
 		}
+		e.extendWaiver(now, s)
 	}
 }
 
-// waiveNewTombstones exempts a space's new tombstones before a write, if the space has many and there is a majority.
-func (e *Engine) waiveNewTombstones(now time.Time, s *space) {
-	hasNew := s.limits.MaxBytes > 0 && s.waivedBytes < s.tombstoneBytes
-	if hasNew && e.state.hasManyTombstones(s) && e.HasMajority(now) {
-		e.state.setWaived(s, s.tombstoneBytes)
+// extendWaiver exempts a space's dead updates if they are held, or its tombstones if there are many.
+func (e *Engine) extendWaiver(now time.Time, s *space) {
+	if s.limits.MaxBytes <= 0 || s.countChargedDead() == 0 || !e.HasMajority(now) {
+		return
+	}
+
+	switch {
+	case e.isCollectionHeld(now):
+		e.state.waiveTombstones(s)
+		e.state.waiveExpired(s)
+	case e.state.hasManyTombstones(s):
+		e.state.waiveTombstones(s)
 	}
 }
 
-// setWaived exempts up to the given number of bytes of a space's current tombstones.
-func (st *state) setWaived(s *space, bytes int64) { s.waivedBytes = min(bytes, s.tombstoneBytes) }
+// isCollectionHeld reports whether dead updates stay longer than in a healthy cluster. An absent
+// node shows that at once. The age of the oldest dead update shows every other cause, such as a
+// member that is slow, keeps restarting, or is behind a stream that has ended.
+func (e *Engine) isCollectionHeld(now time.Time) bool {
+	if !e.cfg.Collect {
+		return false
+	}
+	if e.voters.view(now).Has(members.Absent) {
+		return true
+	}
+
+	oldest := e.OldestDead()
+	return oldest != 0 && oldest < e.voters.timeAgo(now, healthyCollectionReports*e.ReportInterval())
+}
+
+func (st *state) waiveTombstones(s *space) { s.waived.tombstones = s.tombstoneBytes }
+
+func (st *state) waiveExpired(s *space) { s.waived.expired = s.expiredBytes() }
+
+// trimWaiver ends the exemption of the updates that have been collected.
+func (st *state) trimWaiver(s *space) {
+	s.waived.tombstones = min(s.waived.tombstones, s.tombstoneBytes)
+	s.waived.expired = min(s.waived.expired, s.expiredBytes())
+}
+
+// countChargedDead counts the tombstones and expired updates, except for a kind that is all exempt.
+func (s *space) countChargedDead() int {
+	n := 0
+	if s.waived.tombstones < s.tombstoneBytes {
+		n += s.tombstones
+	}
+	if s.waived.expired < s.expiredBytes() {
+		n += s.expired
+	}
+	return n
+}
 
 func (st *state) hasManyTombstones(s *space) bool { return s.tombstoneWeight() > st.marginPerSpace() }
 
@@ -109,8 +165,9 @@ func (e *Engine) SetLimits(name string, l Limits) { e.state.setLimits(name, l) }
 func (st *state) setLimits(name string, l Limits) {
 	if s := st.spaces[name]; s != nil && s.model != nil {
 		s.limits = l
-		if st.hasManyTombstones(s) { // an earlier process may have exempted them
-			st.setWaived(s, s.tombstoneBytes)
+		isOverLimit := l.MaxBytes > 0 && s.used().bytes > l.MaxBytes
+		if isOverLimit || st.hasManyTombstones(s) { // an earlier process may have exempted them
+			st.waiveTombstones(s)
 		}
 	}
 }
@@ -140,11 +197,7 @@ func (s *space) checkQuota(updates []*model.Update, awaited func() []string) err
 		return fmt.Errorf("%w: %q has %d of at most %d keys; delete keys or raise MaxKeys", ErrQuota, s.name, used.keys, l.MaxKeys)
 	}
 	remedy := "delete data or raise MaxBytes"
-	dead := s.expired
-	if s.waivedBytes < s.tombstoneBytes { // otherwise, no tombstone counts
-		dead += s.tombstones
-	}
-	if dead > 0 {
+	if dead := s.countChargedDead(); dead > 0 {
 		if nodes := awaited(); len(nodes) > 0 {
 			remedy = fmt.Sprintf("that includes %d deleted or expired entries whose collection is waiting for %s; "+
 				"restart or retire any of those nodes that have failed, or else %s", dead, strings.Join(nodes[:min(len(nodes), 5)], ", "), remedy)

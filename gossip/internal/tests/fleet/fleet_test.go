@@ -136,6 +136,13 @@ func (f *fleet) checkQuota() {
 	time.Sleep(2 * time.Second)
 	f.settle(true)
 	f.check(p, "Set under a quota", p.limited.Set(f.t.Context(), "second", value))
+
+	// A held value makes room too, so check that the first one is gone.
+	for _, s := range p.Status().Spaces {
+		if s.Space == "limited" && s.Bytes > quotaBytes {
+			f.check(p, "collection", fmt.Errorf("the space retains %d bytes, want at most %d", s.Bytes, quotaBytes))
+		}
+	}
 }
 
 // checkCalls checks the calls that wait for other members.
