@@ -111,6 +111,7 @@ func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Times
 }
 
 func (st *state) countCollected(u *model.Update) {
+	st.newestCollected = max(st.newestCollected, u.Time)
 	st.stats.Collected++
 	st.stats.CollectedBytes += uint64(bytesOf(u))
 }

@@ -86,6 +86,9 @@ type state struct {
 	floorRaises uint64          // counts the times that a floor has risen
 	collecting  bool            // some node may have collected a tombstone
 
+	newestCollected clock.Timestamp // the latest time at which a collected update was written
+	lateArrivals    uint64          // counts the updates that a collected one might have hidden
+
 	accounting accounting
 	need       resyncNeed
 	intact     intactWriters
@@ -150,6 +153,9 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		st.stats.Unauthorized++
 		r.noteHole(u.Version)
 		return
+	}
+	if u.Time <= st.newestCollected {
+		st.lateArrivals++
 	}
 	isOverdue := u.Expires != 0 && st.arrivesExpired(r, s, u)
 	if s.model != nil {

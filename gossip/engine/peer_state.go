@@ -129,6 +129,7 @@ func (e *Engine) changePeer(now time.Time, p *peer, to peerAttrs) {
 	if to.epoch != from.epoch && from.epoch != 0 {
 		e.forgetIncarnation(p)
 		e.broadcast.resetLink(p.name)
+		e.recovery.endCalm()
 	}
 	if to.state != from.state {
 		e.recovery.onDeparture(p)
@@ -168,6 +169,7 @@ func (e *Engine) onPeerState(now time.Time, p *peer) {
 		return
 	}
 	e.voters.arrivedAt = now
+	e.recovery.endCalm()
 	e.initialSync.awaitLate(p)
 	if len(e.peers.alive) >= e.cfg.Mesh && e.Links() > 0 {
 		e.rounds.Wake() // its neighbors start exchanges with it

@@ -15,9 +15,31 @@ import (
 // A clean node therefore audits its live updates with one peer after another. An audit is a resync that fetches nothing and
 // drops nothing, and during which the node stays clean. If it finds a live update that is dead at the peer, an ordinary
 // resync with that peer follows.
+//
+// An audit can be costly. The hashes that it compares include dead updates, so if values keep
+// expiring all over a log, the peer lists most of that log. A node therefore rests after a costly
+// audit, but only while it is calm: it has finished enough audits since the last event that could
+// have left it with a late write. Those events are its own start, a peer's arrival, return, or
+// restart, a resync, and the arrival of an update that a collected one might have hidden.
 
-// auditReports is the time between two audits, in report intervals.
-const auditReports = 3
+const (
+	// auditReports is the minimum time between two audits, in report intervals.
+	auditReports = 3
+
+	// A calm node rests for restPerAnswer for each answer that its last audit needed, up to
+	// maxAuditRest.
+	restPerAnswer = 2 * time.Second
+	maxAuditRest  = 10 * time.Minute
+
+	// calmAuditsPerMember is how many audits for each other member make a node calm. One is not
+	// enough, because the peer may not have received the late write yet.
+	calmAuditsPerMember = 2
+
+	// lateWriteAudits is how many more audits a node needs after an update has arrived late. A
+	// follower cannot audit the node that rejected the update, so it must outlast the audits of
+	// its upstream.
+	lateWriteAudits = 10
+)
 
 // auditSchedule decides when, and with which peer, this node audits.
 type auditSchedule struct {
@@ -26,6 +48,38 @@ type auditSchedule struct {
 	peer    string    // the peer whose turn it was
 	pending bool      // the audit starts with that peer's next suitable ACK
 	failed  bool      // the audit has found a dead update, and the resync has yet to start
+
+	rest         time.Duration // the time from the last audit to the next, if this node is calm
+	credit       int           // the finished audits that count toward calm; negative if more are owed
+	lateArrivals uint64        // the value of state.lateArrivals that credit reflects
+}
+
+// endCalm makes audits run at their full rate, until this node is calm again.
+func (rc *recovery) endCalm() { rc.audit.credit = min(rc.audit.credit, 0) }
+
+// isCalm reports whether audits may rest. Members behind a stream count too, because the stream
+// peer needs time to audit them.
+func (rc *recovery) isCalm(now time.Time) bool {
+	others := max(len(rc.peers.alive), rc.voters.view(now).Others)
+	return rc.audit.credit >= calmAuditsPerMember*others
+}
+
+// observeLateArrivals ends the calm if state.lateArrivals, which is now count, has grown.
+func (a *auditSchedule) observeLateArrivals(count uint64) {
+	if count != a.lateArrivals {
+		a.lateArrivals = count
+		a.credit = -lateWriteAudits
+	}
+}
+
+// onEnded records the cost of an audit. An abandoned audit does not count toward calm.
+func (a *auditSchedule) onEnded(rs *resync) {
+	a.rest = min(time.Duration(rs.steps)*restPerAnswer, maxAuditRest)
+
+	comparedAll := len(rs.spaces) == 0 && len(rs.open) == 0
+	if comparedAll {
+		a.credit++
+	}
 }
 
 // planAudit starts an exchange if an audit is due, or if the last audit found that a resync is needed.
@@ -56,11 +110,19 @@ func (rc *recovery) nextAuditPeer(now time.Time) *peer {
 	if a.since.IsZero() {
 		*a = auditSchedule{since: now, peer: rc.state.self.Node} // so that not all nodes begin with the same peer
 	}
-	if now.Sub(a.since).Abs() < auditReports*rc.voters.reportInterval || len(alive) == 0 {
+	a.observeLateArrivals(rc.state.lateArrivals)
+
+	elapsed := now.Sub(a.since).Abs()
+	if elapsed < auditReports*rc.voters.reportInterval || len(alive) == 0 {
 		return nil
 	}
+	if elapsed < a.rest && rc.isCalm(now) {
+		return nil
+	}
+
 	a.pending = rc.state.changes != a.changes || rc.state.countExpiring() > 0
 	a.since = now
+	a.rest = 0
 	a.changes = rc.state.changes
 	if !a.pending {
 		return nil

@@ -229,6 +229,7 @@ func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vec
 		return false
 	}
 	rc.attempts.started++
+	rc.endCalm()
 	rc.resync = resync{
 		stage: first, peer: p, exchange: ack.Exchange, deadline: now.Add(p.stallTimeout()), grade: g, recovering: !rc.state.isClean(),
 		reasons: rc.state.need.reasons, cleanPeer: ack.Clean, partialPeer: ack.LacksState(), replaced: rc.resync.unapplied(),
@@ -505,6 +506,9 @@ func (rc *recovery) keepAlive(now time.Time, p *peer) {
 // endResync returns to idle. The live updates that the resync has delivered stay.
 func (rc *recovery) endResync() {
 	rc.attempts.mostSteps = max(rc.attempts.mostSteps, rc.resync.steps)
+	if rc.resync.audits {
+		rc.audit.onEnded(&rc.resync)
+	}
 	rc.resync = resync{}
 	rc.state.forgetRaises()
 }
