@@ -16,7 +16,6 @@ const uploadSpace = "uploads"
 
 // outpace makes one node upload at twice the rate of its line for minutes, and checks that its peers keep receiving.
 func (c *cluster) outpace() {
-	const period, periods, minPercent = 2 * time.Minute, 2, 33
 	if len(c.running) < 2 || !c.isConnected() {
 		return
 	}
@@ -24,15 +23,33 @@ func (c *cluster) outpace() {
 	if !isSettled {
 		return // a repair would take its share of the lines
 	}
+	writer := c.anyNode()
+	c.checkUploads(writer, oneOf(c.dice, 10_000, 30_000))
+
+	// Delete the uploads, because later transfers would otherwise outlast slowTimeout.
+	c.must(c.driver.block(slowTimeout, writer.deleteUploads))
+	c.settle(notConverged, c.remainingUploads)
+}
+
+// samplePeriod returns the time over which a reader's uploads are counted. They arrive in batches,
+// and readers take turns on the writer's line. So a reader's share of a period must exceed the
+// largest batch, or the count would mostly show whose turn it was.
+func (c *cluster) samplePeriod(readers int) time.Duration {
+	const minShare = 1_500_000 // bytes; an exchange carries up to 1 MiB
+	return max(2*time.Minute, c.path.transferTime(minShare*readers))
+}
+
+// checkUploads makes writer upload values of size bytes, and checks that each reader gets its share.
+func (c *cluster) checkUploads(writer *node, size int) {
+	const periods, minPercent = 2, 33
 	for _, n := range c.running {
 		if n.Model(uploadSpace) == nil {
 			c.must(n.Attach(uploadSpace, &n.uploads))
 		}
 	}
-	writer := c.anyNode()
-	size := oneOf(c.dice, 10_000, 30_000)
-	transferTime := time.Duration(8*size) * time.Second / time.Duration(c.path.bitsPerSecond)
+	transferTime := c.path.transferTime(size)
 	readers := filter(c.running, func(n *node) bool { return n != writer })
+	period := c.samplePeriod(len(readers))
 	possible := int(period/transferTime) / len(readers)
 	c.report.tracef("%v outpaces its line with values of %d bytes", writer, size)
 
@@ -63,10 +80,6 @@ func (c *cluster) outpace() {
 			c.report.fail(starved, "the readers got %d uploads of %v in %v, want %d%% of %d", total, writer, period, minPercent, possible*len(readers))
 		}
 	}
-
-	// Delete the uploads, because later transfers would otherwise outlast slowTimeout.
-	c.must(c.driver.block(slowTimeout, writer.deleteUploads))
-	c.settle(notConverged, c.remainingUploads)
 }
 
 // upload writes new keys until ctx ends. It also overwrites one key, which leaves a hole after each of them.

@@ -5,9 +5,12 @@ package random
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -61,6 +64,29 @@ func (mute) Send(string, transport.Channel, []byte) error { return nil }
 // tamper returns hooks that call f with the handle and the effect of each write.
 func tamper[H model.Handle](f func(context.Context, H, effect)) hooks {
 	return hooks{afterWrite: func(ctx context.Context, w *write) { f(ctx, w.through.workload.handle().(H), w.effect) }}
+}
+
+// The check of an overloaded line reports a single reader that gets a quarter of its share.
+func TestPlantedStarvation(t *testing.T) {
+	const readers, bitsPerSecond = 3, 256_000
+	found, dir := newReport(*traceFlag), t.TempDir()
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, profile{dirs: noDirs, space: spaceNamed(t, "map")}, *firstFlag, dir, hooks{}, found)
+		defer c.close()
+		c.pace = time.Hour // only the uploads use the lines
+		c.path.bitsPerSecond = bitsPerSecond
+		for range 1 + readers {
+			c.start(c.newMachine("", 0))
+		}
+		c.settle(notConverged, c.difference)
+
+		writer, victim := c.running[0], c.running[1]
+		c.net.SetBandwidth(victim.machine.name, bitsPerSecond/readers/4)
+		c.checkUploads(writer, 30_000)
+		if got := found.failures[starved]; !strings.Contains(got, victim.String()+" got") {
+			t.Errorf("the finding is %q, want one about %v", got, victim)
+		}
+	})
 }
 
 func TestPlantedBugs(t *testing.T) {

@@ -32,6 +32,11 @@ type slowPath struct {
 	bitsPerSecond int64 // of each node's line
 }
 
+// transferTime returns how long a line takes to carry size bytes.
+func (p slowPath) transferTime(size int) time.Duration {
+	return time.Duration(8*size) * time.Second / time.Duration(p.bitsPerSecond)
+}
+
 func chooseSlowPath(d dice) slowPath {
 	delay := oneOf(d, 30*time.Millisecond, 40*time.Millisecond, 150*time.Millisecond)
 	return slowPath{
