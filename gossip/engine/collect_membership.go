@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 )
 
@@ -18,6 +19,29 @@ type exchangeRetirements struct {
 func (e *Engine) addMembershipToSyn(p *peer, syn *Message) {
 	syn.ReportSum, syn.RetiredSum = e.voters.reports.Sum(), e.recovery.retiredSum(p)
 	syn.SetFromNewcomer(e.claim.deferred)
+	e.addOwnRetirement(p, syn)
+}
+
+// addOwnRetirement makes the SYN or ACK of a departing node say that the node is retired. Otherwise
+// a starting member would make the vector its goal, learn of the retirement from a later message,
+// and then refuse the updates that it waits for.
+//
+// The record omits the pruned incarnations, so that it is small. They spread in the usual way.
+func (e *Engine) addOwnRetirement(p *peer, m *Message) {
+	if !e.IsDeparting() || p.isStreamPeer() {
+		return
+	}
+	own := e.state.retired.Of(e.state.self.Node) // nil at the limit on names
+	isOwn := func(t Retirement) bool { return t.Node == e.state.self.Node }
+	if own == nil || slices.ContainsFunc(m.Retired, isOwn) {
+		return
+	}
+
+	short := Retirement{Node: own.Node, Gone: own.Gone, Final: own.Final, Retracted: own.Retracted}
+	m.Retired = slices.Insert(m.Retired, 0, short)
+	for len(m.Retired) > 0 && !e.packer.hasRoom(m) {
+		m.Retired = m.Retired[:len(m.Retired)-1]
+	}
 }
 
 // addMembershipToAck makes an ACK say whether this node admits p, and whether it is starting or leaving.
@@ -40,6 +64,7 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 	ack.RetiredSum = e.state.retired.Sum()
 	ack.SeatSum = e.voters.seats.Sum()
 	e.addRetirements(p, ack, syn.RetiredSum)
+	e.addOwnRetirement(p, ack)
 	e.addReports(p, ack, syn.ReportSum)
 	if e.state.isRetired(syn.From) {
 		ack.Credit = 0 // accept no updates from a retired incarnation
