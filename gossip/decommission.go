@@ -61,7 +61,8 @@ func (n *Node) Decommission(ctx context.Context) error {
 	return errors.Join(err, closeErr)
 }
 
-// transferPermanently hands off the node's own spaces. The last node of a cluster succeeds if it has no keys.
+// transferPermanently hands off the node's own spaces. The last node of a cluster succeeds if it has no keys,
+// and lists no stored group.
 func (n *Node) transferPermanently(ctx context.Context) error {
 	err := n.transfer(ctx, handoff.Terms{Permanent: true, OnDisk: n.store.OnDisk(), AskOld: n.checkOldStore})
 	if err == nil {

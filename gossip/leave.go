@@ -16,7 +16,7 @@ import (
 //	outcome      other members                       Leave reports  Decommission fails
 //	peersRemain  a live one is staying               what is left   yes
 //	allLeaving   all are leaving, none is missing    no loss        yes, because they may stay after all
-//	lastNode     none is live, none is missing       no loss        if the node has keys
+//	lastNode     none is live, none is missing       no loss        if it has keys or lists a stored group
 //	cutOff       none is staying, some are missing   all keys       yes
 //	interrupted  unknown, because the node stopped   what is left   yes
 //

@@ -270,7 +270,11 @@ func (n *Node) Retire(ctx context.Context, name string) error {
 		if name == n.cfg.Name {
 			return engine.Output{}, fmt.Errorf("%w: %q is this node; call Leave to remove it from the cluster", ErrAlive, name)
 		}
-		return engine.Output{}, e.Retire(now, name)
+		if err := e.Retire(now, name); err != nil {
+			return engine.Output{}, err
+		}
+		n.noteRetired(e, name)
+		return engine.Output{}, nil
 	})
 }
 
@@ -291,10 +295,36 @@ func (n *Node) RetireUnreachable(ctx context.Context) (retired []string, err err
 	var full error
 	err = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		retired, full = e.RetireUnreachable(now)
+		n.noteRetired(e, retired...)
 		return engine.Output{}, nil
 	})
 	if len(retired) > 0 {
 		n.log.Info("retired unreachable nodes", "count", len(retired))
 	}
 	return retired, cmp.Or(err, full)
+}
+
+// noteRetired records, for this node's groups, that the program has retired the nodes with the
+// given sorted names. The engine's records look the same for a node that has left. core.Mu is held.
+func (n *Node) noteRetired(e *engine.Engine, names ...string) {
+	if n.cfg.isGroup() {
+		return
+	}
+	if n.retiredHere == nil {
+		n.retiredHere = map[string]uint64{}
+	}
+	for _, t := range e.Retired() {
+		if _, found := slices.BinarySearch(names, t.Node); found {
+			n.retiredHere[t.Node] = t.Gone
+		}
+	}
+}
+
+// hasRetired reports whether the latest retirement of a node was requested on this one.
+func (n *Node) hasRetired(name string) bool {
+	e := n.core.Lock()
+	defer n.core.Unlock()
+	epoch, ok := n.retiredHere[name]
+	isSame := func(t engine.Retirement) bool { return t.Node == name && t.Gone == epoch }
+	return ok && slices.ContainsFunc(e.Retired(), isSame)
 }

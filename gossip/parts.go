@@ -104,6 +104,8 @@ func (f forParts) Retirement(node string) (failed time.Time, isRetired bool) {
 	return f.node.contact(node).Failed, f.node.isRetired(node)
 }
 
+func (f forParts) HasRetired(node string) bool { return f.node.hasRetired(node) }
+
 func (f forParts) Underreplicated() *atomic.Int64 { return &f.node.underreplicated }
 
 func (f forParts) Adopt(cfg any, isHolder func() bool) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -175,6 +176,15 @@ func wantError(t *testing.T, what string, err error, want ...error) {
 	for _, w := range want {
 		if !errors.Is(err, w) {
 			t.Fatalf("%s returns %v, want %v", what, err, w)
+		}
+	}
+}
+
+func wantText(t *testing.T, what string, err error, want ...string) {
+	t.Helper()
+	for _, w := range want {
+		if !strings.Contains(fmt.Sprint(err), w) {
+			t.Errorf("%s returns %v, want %q", what, err, w)
 		}
 	}
 }

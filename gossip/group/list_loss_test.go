@@ -59,3 +59,25 @@ func TestLeaveDoesNotCountList(t *testing.T) {
 		})
 	}
 }
+
+// The last node may discard the list of groups, unless it names a stored copy.
+func TestDecommissionOfLastNodeWithList(t *testing.T) {
+	for name, tc := range map[string]struct {
+		cfg  group.Config
+		keys int
+		want string
+	}{
+		"empty group":  {want: "<nil>"},
+		"key in group": {keys: 1, want: `group "g"`},
+		"stored":       {cfg: stored, want: "the list of stored groups"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				a := c.start("a")
+				a.sync("g", tc.cfg).fill("k", tc.keys)
+				a.awaitMembers("g", "a+*")
+				wantText(t, "Decommission", a.node.Decommission(within(t, time.Minute)), tc.want)
+			})
+		})
+	}
+}

@@ -49,8 +49,10 @@ func (s *sources) update(h *Host, listed map[string]entry, mayMissHolder bool) (
 		return nil
 	}
 
+	// As on any starting node, only a local call gives up a source. A retirement that arrives by
+	// gossip may be the source's own, after a handoff to a member that this node has never seen.
 	for node := range s.expired {
-		if !mayMissHolder && h.isGivenUp(node) {
+		if !mayMissHolder && h.isGivenUp(node) && h.parent.HasRetired(node) {
 			lost = append(lost, node)
 		}
 	}

@@ -136,3 +136,61 @@ func TestSourcesAreRetired(t *testing.T) {
 		}
 	})
 }
+
+// A node that leaves retires itself, but that accepts no loss: its successor may still return.
+func TestSourceLeavesForUnseenSuccessor(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, x := c.start("a"), c.start("b"), c.start("x")
+		c.start("y")
+		c.start("z")
+		fillLarge(t, &a.sync("g", inMemory).m, fetchedKeys)
+		c.slowDown("x", 1_000_000)
+		r := x.join("g", inMemory)
+		fixture.Eventually(t, time.Minute, "the fetch begins", func() bool { return r.m.Len() > 0 })
+
+		c.net.Partition([]string{"x"})
+		time.Sleep(time.Minute)
+		b.sync("g", inMemory)
+		fixture.Must(t, a.node.Leave(within(t, time.Minute)))
+
+		// The entry of b expires before x can see it.
+		c.net.Partition([]string{"x"}, []string{"b"})
+		time.Sleep(12 * time.Minute)
+		c.net.Partition([]string{"b"})
+		time.Sleep(5 * time.Minute)
+		if r.Status().Synced {
+			t.Fatalf("the copy is synced with %d of %d keys", r.m.Len(), fetchedKeys)
+		}
+
+		c.net.Partition()
+		fixture.Eventually(t, 5*time.Minute, "the copy is synced", func() bool { return r.Status().Synced })
+		if got := r.m.Len(); got != fetchedKeys {
+			t.Errorf("the copy is synced with %d keys, want %d", got, fetchedKeys)
+		}
+	})
+}
+
+// Two new copies lose all holders, so they can neither become synced nor repair each other.
+func TestStrandedCopyNamesForget(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		a, b, x, y := c.start("a"), c.start("b"), c.start("x"), c.start("y")
+		fillLarge(t, &a.sync("g", inMemory).m, fetchedKeys)
+		holder := b.sync("g", inMemory)
+		fillLarge(t, &holder.m, fetchedKeys/2) // the overwritten values make a partial copy dirty
+		token := holder.Token()
+		c.slowDown("x", 1_000_000)
+		r := x.join("g", inMemory)
+		fixture.Eventually(t, time.Minute, "the copy is dirty", func() bool { return !r.Status().Clean })
+		a.crash()
+		b.crash()
+		y.join("g", inMemory)
+		time.Sleep(15 * time.Minute)
+
+		wantText(t, "Synced", r.Synced(within(t, 15*time.Minute)), "no live member is synced", "Host.Forget")
+		wantText(t, "Await", r.Await(within(t, time.Minute), token), "cannot verify writes", "Host.Forget")
+
+		fixture.Must(t, x.Forget(t.Context(), "g", "a"))
+		fixture.Must(t, x.Forget(t.Context(), "g", "b"))
+		fixture.Eventually(t, time.Minute, "the copy is synced", func() bool { return r.Status().Synced })
+	})
+}

@@ -74,7 +74,7 @@ type Node interface {
 	// PresenceSpaces returns the spaces whose values end with their processes.
 	PresenceSpaces() []string
 
-	// HoldsOnlyPresence reports whether the program uses presence types, and no others.
+	// HoldsOnlyPresence reports whether the program uses no types but presence types.
 	HoldsOnlyPresence() bool
 
 	// AwaitCurrent waits while the node is starting, catching up, or repairing its state. It fails if that stalls.
@@ -102,6 +102,9 @@ type Node interface {
 	// Retirement reports whether another node has left or was retired. It also returns when that
 	// node failed, or zero if that is unknown.
 	Retirement(node string) (failed time.Time, isRetired bool)
+
+	// HasRetired reports whether a call on this node caused another node's latest retirement.
+	HasRetired(node string) bool
 
 	// ExcludedFor is engine.Engine.ExcludedFor at the current time.
 	ExcludedFor(node string) time.Duration
