@@ -28,7 +28,7 @@ const (
 
 	// A calm node rests for restPerAnswer for each answer that its last audit needed, up to
 	// maxAuditRest.
-	restPerAnswer = 2 * time.Second
+	restPerAnswer = 8 * time.Second
 	maxAuditRest  = 10 * time.Minute
 
 	// calmAuditsPerMember is how many audits for each other member make a node calm. One is not
