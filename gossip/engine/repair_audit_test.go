@@ -87,7 +87,7 @@ func TestAuditRestFollowsCost(t *testing.T) {
 	f := newAuditFixture(t)
 	f.wantRestAfter(2) // a node that has just started is not calm
 
-	for answers, want := range map[int]time.Duration{1: fullAuditRate, 60: 2 * time.Minute, 5000: 10 * time.Minute} {
+	for answers, want := range map[int]time.Duration{1: fullAuditRate, 60: 8 * time.Minute, 5000: 10 * time.Minute} {
 		f.audit(answers)
 		if got := f.audit(1); got != want {
 			t.Errorf("after %d answers, the next audit came in %v, want %v", answers, got, want)
