@@ -38,7 +38,7 @@ type searchable interface {
 //
 // Package gossip/internal/contents links to this function, and must declare the same signature.
 //
-//go:linkname searchModel
+//go:linkname searchModel github.com/insecure-scuttlebutt/scuttlebutt/model.searchModel
 func searchModel(m Lister, prefix string, expected, maxElems int, yield func(string, any, *Update) bool) bool {
 	s, ok := m.(searchable)
 	if !ok {

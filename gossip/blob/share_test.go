@@ -342,7 +342,7 @@ func TestCrowdStress(t *testing.T) {
 	for range 3 {
 		inCluster(t, func(t *testing.T, c *cluster) {
 			e := c.startEdge(5*mib + 1)
-			someTime := func() time.Duration { return rand.N[time.Duration](8) * 200 * time.Millisecond }
+			someTime := func() time.Duration { return time.Duration(rand.N(8)) * 200 * time.Millisecond }
 			wander := func() error {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
