@@ -75,9 +75,8 @@ type MemberEvent struct {
 // failed stay in the list for some time. Members returns nil if the node is closed. See [Membership].
 //
 // [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
-func (n *Node) Members() []Member { return n.describeAll(n.members()) }
-
-func (n *Node) describeAll(members []transport.Member) []Member {
+func (n *Node) Members() []Member {
+	members := n.members()
 	if members == nil {
 		return nil
 	}

@@ -1,14 +1,18 @@
 package gossip
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // membersIn returns a live member for each zone, in order of their names.
@@ -18,6 +22,18 @@ func membersIn(zones ...string) []transport.Member {
 		members[i] = transport.Member{Name: fmt.Sprintf("node-%02d", i), Zone: zone}
 	}
 	return members
+}
+
+// chooseOwners returns the owners of key among the members. A nil accept accepts them all.
+func chooseOwners(members []transport.Member, key string, count int, acrossZones bool, accept func(transport.Member) bool) (owners []transport.Member) {
+	newEligibleList(members, nil).choose(key, count, acrossZones, func(m *transport.Member) bool {
+		ok := accept == nil || accept(*m)
+		if ok {
+			owners = append(owners, *m)
+		}
+		return ok
+	})
+	return owners
 }
 
 func ownerNames(members []transport.Member, key string, count int, acrossZones bool) (names []string) {
@@ -149,12 +165,101 @@ func TestOwnersSpreadOverZones(t *testing.T) {
 	}
 }
 
+// offersByDefinition returns the members that are considered as owners, in order. The next one has
+// the fewest owners in its zone, then the highest score, and then the first position.
+func offersByDefinition(members []transport.Member, key string, count int, acrossZones bool, accepts map[transport.Member]bool) (offers []transport.Member) {
+	score := roster.Scorer(key)
+	inZone := map[string]int{}
+	left := slices.DeleteFunc(slices.Clone(members), func(m transport.Member) bool { return !m.Live() })
+	for count > 0 && len(left) > 0 {
+		next := slices.MinFunc(left, func(a, b transport.Member) int {
+			return cmp.Or(cmp.Compare(inZone[a.Zone], inZone[b.Zone]), cmp.Compare(score(b.Name), score(a.Name)))
+		})
+		left = slices.DeleteFunc(left, func(m transport.Member) bool { return m == next })
+		offers = append(offers, next)
+		if !accepts[next] {
+			continue
+		}
+
+		count--
+		if acrossZones {
+			inZone[next.Zone]++
+		}
+	}
+	return offers
+}
+
+func TestOwnersMatchDefinition(t *testing.T) {
+	for i := range 5000 {
+		members := make([]transport.Member, rand.N(70))
+		accepts := map[transport.Member]bool{}
+		zones, share := 1+rand.N(12), rand.N(5)
+		perName := 1 + rand.N(3) // members with the same name have the same score
+		for j := range members {
+			members[j] = transport.Member{Name: fmt.Sprintf("%02d", j/perName), Addr: fmt.Sprint(j), Zone: strings.Repeat("z", rand.N(zones))}
+			if rand.N(10) == 0 {
+				members[j].State = transport.Failed
+			}
+			accepts[members[j]] = rand.N(4) < share
+		}
+		key, count, acrossZones := fmt.Sprint(i), rand.N(len(members)+2), i%2 == 0
+
+		var got []transport.Member
+		chooseOwners(members, key, count, acrossZones, func(m transport.Member) bool {
+			got = append(got, m)
+			return accepts[m]
+		})
+		if want := offersByDefinition(members, key, count, acrossZones, accepts); !slices.Equal(got, want) {
+			t.Fatalf("members %v, key %q, count %d, across zones %v: considered %v, want %v", accepts, key, count, acrossZones, got, want)
+		}
+	}
+}
+
+// Calls share one list, and the first call after a change sees that change.
+func TestOwnersShareListUntilItChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.New(memnet.Config{})
+		a, err := network.Join("a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer a.Close(t.Context())
+
+		var cache eligibleCache
+		check := func(step string, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("%s: %v", step, err)
+			}
+			want, _ := a.Members()
+			want = slices.DeleteFunc(want, func(m transport.Member) bool { return !m.Live() })
+			got := cache.get(a)
+			if !slices.Equal(got.members, want) {
+				t.Errorf("%s: members = %v, want %v", step, got.members, want)
+			}
+			if cache.get(a) != got {
+				t.Errorf("%s: the second call made a new list", step)
+			}
+		}
+
+		check("start", nil)
+		b, err := network.Join("b")
+		check("join", err)
+		check("own zone", a.SetZone("east"))
+		check("peer's zone", b.SetZone("west"))
+		network.Crash("b")
+		b, err = network.Join("b")
+		check("restart", err)
+		check("leave", b.Close(t.Context()))
+	})
+}
+
 func BenchmarkOwners(b *testing.B) {
 	for _, size := range []int{10, 1000} {
-		members := membersIn(make([]string, size)...)
+		list := newEligibleList(membersIn(make([]string, size)...), nil)
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			for b.Loop() {
-				chooseOwners(members, "key", 3, true, nil)
+				list.choose("key", 3, true, func(*transport.Member) bool { return true })
 			}
 		})
 	}
