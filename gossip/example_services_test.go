@@ -62,6 +62,8 @@ func Example_featureFlags() {
 // minute, which expires shortly afterward. One server never lets more requests through than the
 // limit. Several servers together can, because each counts the requests of the others only once it
 // has heard of them.
+//
+// With Config.Dir, each accepted request waits for the disk by default; see Config.Sync.
 func Example_rateLimit() {
 	const limit = 3
 	ctx := context.Background()

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -129,8 +128,14 @@ func (n *node) close() {
 }
 
 func (n *node) showNodes(w http.ResponseWriter, _ *http.Request) {
+	var sites []string
+	for _, site := range n.sites.All() {
+		sites = append(sites, site)
+	}
+	slices.Sort(sites)
+
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(slices.Sorted(maps.Values(maps.Collect(n.sites.All())))) // fails only if the client disconnected
+	_ = json.NewEncoder(w).Encode(sites) // fails only if the client disconnected
 }
 
 // sync replicates the list with a page over a WebSocket, until the page disconnects or the node
