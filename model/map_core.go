@@ -43,6 +43,8 @@ type mapTables struct {
 	withdrawals, settled atomic.Uint32
 	// pending is the edit that is being applied, or nil.
 	pending atomic.Pointer[pendingEdit]
+	// shared holds the values that GetShared has decoded.
+	shared atomic.Pointer[sharedTrie]
 
 	index   index.Index[Stored, storedKey] // the retained update of every key; hidden unless it is visible
 	undo    undoLog[*Stored]               // the earlier contents of index
@@ -108,8 +110,9 @@ func (m *mapCore) apply(u *Update, s *Stored) Effect {
 	}
 	t.index.Replace(old.pos, s)
 	t.index.SetHidden(old.pos, !m.isVisible(s))
-	if !inEdit {
+	if !inEdit { // otherwise, readers see the old update until the edit ends
 		t.origins.release(old.stored)
+		t.unshare(old.stored)
 	}
 	m.adjustLen(old.stored, -1)
 	m.adjustLen(s, +1)
@@ -135,6 +138,7 @@ func (m *mapCore) discard(u *Update) {
 		}
 		t.index.Delete(keyOf(u))
 		t.origins.release(old)
+		t.unshare(old)
 		m.adjustLen(old, -1)
 	}
 }
@@ -147,6 +151,7 @@ func (m *mapCore) expire(u *Update) {
 	if pos, held := t.index.Find(keyOf(u)); t.origins.isSame(held, u) {
 		m.willChange(held, held)
 		t.index.SetHidden(pos, true)
+		t.unshare(held)
 	}
 }
 

@@ -40,6 +40,7 @@ func (t *mapTables) noteEdit(at clock.Timestamp) {
 	if finished != nil {
 		for _, c := range finished.recorded() {
 			t.origins.release(c.before)
+			t.unshare(c.before)
 		}
 	}
 }
