@@ -20,6 +20,8 @@ usage: bench reads [flags]
 
 It measures hits, misses, values with a TTL, and prefixes of ten keys. Each is measured with one
 reader, with several, and with one reader beside a local or a remote writer that never pauses.
+Those values are strings. A second table has Get and GetShared for a small and a large struct,
+and Owners, each beside its counterpart in plain Go.
 
 `
 
@@ -85,7 +87,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	table := &report.Table{
-		Title: "Time per read in ns: mean / p99.9. The p99.9 includes reading the clock. Each is the median of the runs.\n" +
+		Title: "Time per read of string values in ns: mean / p99.9. The p99.9 includes reading the clock. Each is the median of the runs.\n" +
 			"With several readers, the mean is the elapsed time divided by the reads of all.\n" +
 			"The last column has the writer's rate while each of the three maps is read.",
 		Header: []string{"load", "read", "Map", "sync.Map", "RWMutex", "Map ÷ sync.Map", "thousands of writes/s"},
@@ -111,6 +113,14 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		}
 	}
 	table.Print(stdout)
+
+	fmt.Fprintln(stderr, "measuring: structs and owners")
+	calls, err := o.compareCalls(ctx)
+	if err != nil {
+		return fmt.Errorf("reads: structs and owners: %w", err)
+	}
+	calls.Print(stdout)
+
 	if o.targets {
 		report.PrintTargets(stdout, targets)
 	}
