@@ -13,12 +13,15 @@ import (
 )
 
 // directDecoder decodes a regular type in one pass, without the msgpack package. It accepts only
-// the forms that a writer with the same type produces. Anything else, including all invalid input,
-// is left to decodeValue, which therefore defines the results and reports every error.
+// the forms that a writer with the same type produces, give or take some fields. Anything else,
+// including all invalid input, is left to mixedDecoder and then to decodeValue, which therefore
+// defines the results and reports every error.
 type directDecoder struct {
 	plan   *plan
 	shape  *shape
-	agrees func() bool // agreesOnSample, computed once
+	agrees func() bool // checkRegistrations, computed once
+
+	skipsUnknown bool // set by the first call to agrees
 }
 
 // newDirectDecoder returns a decoder for t, whose shape is s, or nil if it cannot read that type.
@@ -31,41 +34,66 @@ func newDirectDecoder(t reflect.Type, s *shape, once OnceFunc) *directDecoder {
 		return nil
 	}
 	d := &directDecoder{plan: p, shape: s}
-	d.agrees = once(d.agreesOnSample)
+	d.agrees = once(d.checkRegistrations)
 	return d
 }
 
 // decode decodes b into the zero value that v points to. If it returns false, it may have set part
 // of that value. Strings in the result may alias b, but nothing that can be modified does.
 func (d *directDecoder) decode(b []byte, v unsafe.Pointer) bool {
-	return d.agrees() && readAll(b, d.plan, v)
+	if !d.agrees() {
+		return false
+	}
+	r := directReader{b: b, skipsUnknown: d.skipsUnknown}
+	return r.all(d.plan, v)
 }
 
-// agreesOnSample reports whether decodeValue gives the same result for a sample value. It may not
-// if the program has called msgpack.Register for one of the types, which cannot be queried. The
-// check waits for the first read, because the msgpack package ignores later registrations.
-func (d *directDecoder) agreesOnSample() bool {
-	b := d.plan.appendSample(nil)
-	direct, general := reflect.New(d.plan.typ), reflect.New(d.plan.typ)
-	return readAll(b, d.plan, direct.UnsafePointer()) && decodeValue(b, general.Interface(), d.shape) == nil &&
-		reflect.DeepEqual(direct.Interface(), general.Interface())
+// checkRegistrations reports whether d agrees with the decoders that the program has registered. It
+// waits for the first read, because the msgpack package ignores later registrations.
+func (d *directDecoder) checkRegistrations() bool {
+	if !d.plan.agreesOnSample() {
+		return false
+	}
+
+	// A registered decoder may agree on the sample, but convert the values of another version of
+	// the type. If there may be one, such values are left to mixedDecoder.
+	d.skipsUnknown = !make(mixedPlanner).plan(d.plan.typ, d.shape).mixed
+	return true
 }
 
 func readAll(b []byte, p *plan, v unsafe.Pointer) bool {
 	r := directReader{b: b}
-	return r.value(p, v) && r.pos == len(b)
+	return r.all(p, v)
 }
 
-// directReader is the state of one call to directDecoder.decode. Its methods report whether they
-// found what they expected.
+// directReader reads one value by its plan. Its methods report whether they found what they
+// expected.
 type directReader struct {
-	b   []byte
-	pos int
+	b            []byte
+	pos          int
+	skipsUnknown bool // unknown fields are accepted
+
+	// Strings are cut from window, which has the same contents as b from offset windowPos.
+	window    string
+	windowPos int
+
+	// Used only by mixedDecoder.
+	root  *shape       // shape of the whole value
+	parts *partDecoder // nil until it is needed
 }
 
-// maxAliased is the size of the largest encoding whose strings are not copied. Aliasing saves
-// allocations, but any of the strings keeps the whole encoding in memory.
+// maxAliased is the largest number of bytes that strings share: either a whole encoding, or a copy
+// of a part of a larger one. Sharing saves allocations, but any of the strings keeps all of those
+// bytes in memory.
 const maxAliased = 256
+
+// all reads the whole input into the zero value that v points to.
+func (r *directReader) all(p *plan, v unsafe.Pointer) bool {
+	if len(r.b) <= maxAliased {
+		r.window = unsafeString(r.b)
+	}
+	return r.value(p, v) && r.pos == len(r.b)
+}
 
 // value reads the next value into the zero value that v points to.
 func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
@@ -73,7 +101,7 @@ func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
 		return false
 	}
 	c := r.b[r.pos]
-	if c == msgpcode.Nil {
+	if c == msgpcode.Nil && p.op < opBinary {
 		r.pos++
 		return p.op >= opBytes
 	}
@@ -100,7 +128,7 @@ func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
 	case opTime:
 		*(*time.Time)(v), ok = r.time()
 	case opStruct:
-		return r.fields(p.fields, v)
+		return r.fields(p, v)
 	case opBytes:
 		b, ok := r.bytes()
 		*(*[]byte)(v) = bytes.Clone(b)
@@ -118,6 +146,12 @@ func (r *directReader) value(p *plan, v unsafe.Pointer) (ok bool) {
 		to := reflect.New(p.elem.typ).UnsafePointer()
 		*(*unsafe.Pointer)(v) = to
 		return r.value(p.elem, to)
+	case opBinary, opText:
+		return r.unmarshaler(p, v)
+	case opAny:
+		return r.dynamic(p, v)
+	case opGeneral:
+		return r.general(p, v)
 	}
 	return ok
 }
@@ -175,14 +209,33 @@ func (r *directReader) bytes() ([]byte, bool) {
 }
 
 func (r *directReader) string() (string, bool) {
+	// Fast path: a short string, not empty, that lies in the window.
+	if at := r.pos - r.windowPos; at < len(r.window) {
+		rest := r.window[at+1:]
+		n := int(r.window[at] - msgpcode.FixedStrLow)
+		if n > 0 && n <= int(msgpcode.FixedStrMask) && n <= len(rest) {
+			r.pos += 1 + n
+			return rest[:n], true
+		}
+	}
+
 	if r.pos < len(r.b) && msgpcode.IsBin(r.b[r.pos]) {
 		return "", false
 	}
 	b, ok := r.bytes()
-	if len(b) == 0 || len(r.b) > maxAliased {
-		return string(b), ok
+	if len(b) == 0 {
+		return "", ok
 	}
-	return unsafeString(b), true
+
+	start := r.pos - len(b)
+	if r.pos > r.windowPos+len(r.window) {
+		if len(b) > maxAliased/4 { // too few such strings fit in a window
+			return string(b), true
+		}
+		r.window = string(r.b[start:min(start+maxAliased, len(r.b))])
+		r.windowPos = start
+	}
+	return r.window[start-r.windowPos:][:len(b)], true
 }
 
 func (r *directReader) time() (time.Time, bool) {
@@ -222,17 +275,38 @@ func (r *directReader) length(isMap bool) (int, bool) {
 	return 0, false
 }
 
-// fields reads a struct. Fields may be missing, but not unknown, repeated, or out of order.
-func (r *directReader) fields(fields []planField, v unsafe.Pointer) bool {
+// fields reads a struct. Fields may be missing, but not repeated or out of order.
+func (r *directReader) fields(p *plan, v unsafe.Pointer) bool {
 	n, ok := r.length(true)
-	for i := 0; ok && n > 0 && i < len(fields); i++ {
-		if f := &fields[i]; strings.HasPrefix(unsafeString(r.b[r.pos:]), f.name) {
-			r.pos += len(f.name)
-			ok = r.value(f.plan, offsetOf(v, f.offset, f.plan))
-			n--
+	for next := 0; ok && n > 0; n-- {
+		rest := unsafeString(r.b[r.pos:])
+		i := next
+		for i < len(p.fields) && !strings.HasPrefix(rest, p.fields[i].name) {
+			i++
 		}
+		if i == len(p.fields) {
+			ok = r.skipsUnknown && r.unknownField(p.shape)
+			continue
+		}
+
+		f := &p.fields[i]
+		r.pos += len(f.name)
+		ok = r.value(f.plan, offsetOf(v, f.offset, f.plan))
+		next = i + 1
 	}
-	return ok && n == 0
+	return ok
+}
+
+// unknownField validates and skips the name and value of a field that the struct s lacks.
+func (r *directReader) unknownField(s *shape) bool {
+	name, ok := r.bytes()
+	if !ok || s.names[string(name)] != nil {
+		return false
+	}
+
+	check := scanner{b: r.b}
+	r.pos, ok = check.value(r.pos, len(r.b), maxPlanDepth, nil)
+	return ok
 }
 
 // offsetOf returns the address of a part of the value at v. A part of size zero gets v itself,
@@ -298,13 +372,19 @@ func (r *directReader) entries(p *plan, v unsafe.Pointer) bool {
 	}
 	all := reflect.MakeMapWithSize(p.typ, n)
 	key := reflect.New(p.key.typ)
-	elem := reflect.New(p.elem.typ)
-	for range n {
+	var elem reflect.Value
+	for i := range n {
+		// An unmarshal method may keep its receiver, which therefore cannot be reused.
+		if i == 0 || p.elem.mixed {
+			elem = reflect.New(p.elem.typ)
+		} else {
+			elem.Elem().SetZero()
+		}
+
 		if !r.value(p.key, key.UnsafePointer()) || !r.value(p.elem, elem.UnsafePointer()) {
 			return false
 		}
 		all.SetMapIndex(key.Elem(), elem.Elem())
-		elem.Elem().SetZero()
 	}
 	*(*unsafe.Pointer)(v) = all.UnsafePointer()
 	return true

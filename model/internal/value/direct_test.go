@@ -81,6 +81,11 @@ func identical(a, b reflect.Value) bool {
 	switch k := a.Kind(); {
 	case k == reflect.Float32 || k == reflect.Float64:
 		return math.Float64bits(a.Float()) == math.Float64bits(b.Float())
+	case k == reflect.Interface:
+		if a.IsNil() || b.IsNil() {
+			return a.IsNil() == b.IsNil()
+		}
+		return a.Elem().Type() == b.Elem().Type() && identical(a.Elem(), b.Elem())
 	case k == reflect.Pointer:
 		return a.IsNil() == b.IsNil() && (a.IsNil() || identical(a.Elem(), b.Elem()))
 	case k == reflect.Struct:
@@ -135,7 +140,7 @@ func scribble(v reflect.Value) {
 		if v.CanSet() {
 			v.SetUint(v.Uint() ^ 0xff)
 		}
-	case reflect.Pointer:
+	case reflect.Pointer, reflect.Interface:
 		scribble(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -240,9 +245,7 @@ func checkDecode[V any](t *testing.T, c *Codec[V], b []byte) {
 	if fmt.Sprint(gotErr) != fmt.Sprint(wantErr) || !identical(reflect.ValueOf(got), reflect.ValueOf(want)) {
 		t.Errorf("%x:\ngot  %+v, %v\nwant %+v, %v", b, got, gotErr, want, wantErr)
 	}
-	if _, err := compareDecoders(c.Type.direct, b); err != nil {
-		t.Error(err)
-	}
+	compareMixed(t, &c.Type, b)
 }
 
 // A decoder that the program has registered is not bypassed.

@@ -11,10 +11,11 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// plan tells directDecoder and directEncoder how a type is laid out in memory.
+// plan tells directReader and directEncoder how a type is laid out in memory.
 type plan struct {
 	op     op
 	typ    reflect.Type
+	shape  *shape
 	size   uintptr
 	key    *plan // key of a map
 	elem   *plan // element of a map, slice, array, or pointer
@@ -22,6 +23,11 @@ type plan struct {
 
 	asArray bool // a struct is written without the names of its fields
 	compact bool // an integer is written in its shortest form instead of at its full width
+
+	// Set only by mixedPlanner.
+	mixed  bool // this plan or one inside it has an op that only mixedDecoder supports
+	walked bool // the general decoder walks the parent, and does not leave it to msgpack
+	height int  // number of levels of plans inside this one
 }
 
 type planField struct {
@@ -52,6 +58,11 @@ const (
 	opStringMap
 	opMap
 	opPointer
+	// The rest are only for mixedDecoder.
+	opBinary // UnmarshalBinary
+	opText   // UnmarshalText
+	opAny
+	opGeneral
 )
 
 // maxPlanDepth keeps the values that a plan reads well within maxDepth.
@@ -64,7 +75,7 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 		return nil
 	}
 	path = append(path, t)
-	p, ok := &plan{typ: t, size: t.Size()}, true
+	p, ok := &plan{typ: t, shape: s, size: t.Size()}, true
 	inner := func(t reflect.Type, s *shape) *plan {
 		if !ok {
 			return nil
@@ -93,32 +104,19 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 	case k == reflect.Struct:
 		p.op, p.asArray = opStruct, s.asArray
 		for _, f := range s.fields {
-			in, offset := t, uintptr(0)
-			for _, i := range f.index { // a regular struct embeds no pointers
-				in, offset = in.Field(i).Type, offset+in.Field(i).Offset
-			}
-			p.fields = append(p.fields, planField{encodeName(f.stored), offset, inner(in, f.shape), f.omitEmpty})
+			p.addField(f, inner(f.typ, f.shape))
 		}
 	case k == reflect.Array && s.isBytes():
 		p.op = opByteArray
-	case k == reflect.Array:
-		p.op = opArray
-		p.elem = inner(t.Elem(), s.elem)
 	case k == reflect.Slice && s.isBytes():
 		p.op = opBytes
-	case k == reflect.Slice:
-		p.op = opSlice
+	case k == reflect.Array, k == reflect.Slice:
+		p.op = containerOp(t)
 		p.elem = inner(t.Elem(), s.elem)
-		if t.Elem() == reflect.TypeFor[string]() {
-			p.op = opStrings
-		}
 	case k == reflect.Map:
-		p.op = opMap
+		p.op = containerOp(t)
 		p.key = inner(t.Key(), s.key)
 		p.elem = inner(t.Elem(), s.elem)
-		if t == reflect.TypeFor[map[string]string]() {
-			p.op = opStringMap
-		}
 	default:
 		return nil
 	}
@@ -128,13 +126,53 @@ func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
 	return p
 }
 
+// containerOp returns the op for a pointer, a map, or an array or slice that does not hold bytes.
+func containerOp(t reflect.Type) op {
+	switch k := t.Kind(); {
+	case k == reflect.Pointer:
+		return opPointer
+	case k == reflect.Array:
+		return opArray
+	case k == reflect.Slice && t.Elem() == reflect.TypeFor[string]():
+		return opStrings
+	case k == reflect.Slice:
+		return opSlice
+	case t == reflect.TypeFor[map[string]string]():
+		return opStringMap
+	}
+	return opMap
+}
+
+// addField adds f, whose plan is part, to the plan of a struct that embeds no pointers.
+func (p *plan) addField(f *shapeField, part *plan) {
+	in, offset := p.typ, uintptr(0)
+	for _, i := range f.index {
+		offset += in.Field(i).Offset
+		in = in.Field(i).Type
+	}
+	p.fields = append(p.fields, planField{encodeName(f.stored), offset, part, f.omitEmpty})
+}
+
 // encodeName returns a field's name as the msgpack package writes it.
 func encodeName(name string) string {
 	b, _ := msgpack.Marshal(name) // cannot fail for a string
 	return string(b)
 }
 
-// appendSample appends the encoding of a value in which every part is set.
+// agreesOnSample reports whether decodeValue gives the same result as p for a sample value. It may
+// not if the program has called msgpack.Register for one of the types, which cannot be queried.
+func (p *plan) agreesOnSample() bool {
+	b := p.appendSample(nil)
+	direct, general := reflect.New(p.typ), reflect.New(p.typ)
+	return readAll(b, p, direct.UnsafePointer()) &&
+		decodeValue(b, general.Interface(), p.shape) == nil &&
+		reflect.DeepEqual(direct.Interface(), general.Interface())
+}
+
+// hasSample reports whether a valid encoding of the type is known.
+func (p *plan) hasSample() bool { return p.op < opBinary }
+
+// appendSample appends the encoding of a value in which every part that has a sample is set.
 func (p *plan) appendSample(b []byte) []byte {
 	n := byte(1 + len(b)%100) // varies among the fields
 	switch p.op {
@@ -161,8 +199,10 @@ func (p *plan) appendSample(b []byte) []byte {
 		}
 		return b
 	case opStruct:
-		b = append(b, msgpcode.Map16, byte(len(p.fields)>>8), byte(len(p.fields)))
-		for _, f := range p.fields {
+		lacksSample := func(f planField) bool { return !f.plan.hasSample() }
+		fields := slices.DeleteFunc(slices.Clone(p.fields), lacksSample)
+		b = append(b, msgpcode.Map16, byte(len(fields)>>8), byte(len(fields)))
+		for _, f := range fields {
 			b = f.plan.appendSample(append(b, f.name...))
 		}
 		return b

@@ -15,6 +15,7 @@
 // Encoded values come from the network, so they are validated before they are decoded. They may also
 // have been written with another version of the type. The msgpack package decodes a value only after
 // a scanner has found nothing in it that the package would misread. Otherwise, decoder walks it.
+// Together they are the general decoder. directDecoder and mixedDecoder are fast paths before it.
 package value
 
 import (
@@ -44,6 +45,7 @@ type Type struct {
 	typ     reflect.Type
 	shape   *shape
 	direct  *directDecoder // may be nil
+	mixed   *mixedDecoder  // may be nil
 	encoder *directEncoder // may be nil
 }
 
@@ -63,10 +65,11 @@ func (c *Type) init(pointer any) error {
 // sync.OnceValue does. The caller supplies it, because this package has no shared state of its own.
 type OnceFunc func(f func() bool) func() bool
 
-// UseDirect makes a new codec encode and decode the common forms of a regular type in one pass. The
-// results are the same.
+// UseDirect makes a new codec encode and decode the common forms of a regular type in one pass, and
+// decode the regular parts of other types in the same way. The results are the same.
 func (c *Type) UseDirect(once OnceFunc) {
 	c.direct = newDirectDecoder(c.typ, c.shape, once)
+	c.mixed = newMixedDecoder(c.typ, c.shape, c.direct != nil, once)
 	if c.direct != nil {
 		c.encoder = newDirectEncoder(c.direct.plan, c.shape, once)
 	}
@@ -105,6 +108,14 @@ func (c *Codec[V]) Decode(b []byte) (V, error) {
 		return v, nil
 	}
 	onHeap := new(V) // so that v does not escape
+	if d := c.Type.mixed; d != nil && d.usable() {
+		// onHeap is on the heap because it escapes through decodeValue.
+		if d.decode(b, unsafe.Pointer(onHeap)) {
+			return *onHeap, nil
+		}
+		var zero V
+		*onHeap = zero
+	}
 	if err := decodeValue(b, onHeap, c.Type.shape); err != nil {
 		var zero V
 		return zero, err
