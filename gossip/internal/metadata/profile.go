@@ -69,6 +69,8 @@ func DecodeProfile(b []byte) Profile {
 	if n <= 0 {
 		return Profile{}
 	}
+
+	text := string(b) // the names and values share one copy
 	for b = b[1+n:]; count > 0; count-- {
 		var pair [2]string
 		for i := range pair {
@@ -76,7 +78,9 @@ func DecodeProfile(b []byte) Profile {
 			if n <= 0 || size > uint64(len(b)-n) {
 				return Profile{}
 			}
-			pair[i], b = string(b[n:n+int(size)]), b[n+int(size):]
+			start := len(text) - len(b) + n
+			pair[i] = text[start : start+int(size)]
+			b = b[n+int(size):]
 		}
 		if p.Tags == nil {
 			p.Tags = map[string]string{}
