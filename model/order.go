@@ -13,7 +13,7 @@ import (
 // These limits bound how long sorting blocks writers.
 const (
 	sortBatch       = 128  // keys that are added to the order at a time
-	maxSmallBacklog = 4096 // one reader sorts a larger backlog, without the lock if that is faster
+	maxSmallBacklog = 1024 // one reader sorts a larger backlog, without the lock if that is faster
 )
 
 // A readSection calls f while the model cannot change. It returns false instead if ctx is done or, for some

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -21,9 +20,10 @@ const maxSmallSet = 256
 
 // setEntry describes one set.
 type setEntry struct {
-	name   string   // never changes
-	size   int      // number of elements
-	hashes []uint32 // hashes of its visible keys in siblingTables.newest; nil once it has exceeded maxSmallSet
+	name    string       // never changes
+	size    int          // number of elements
+	keys    index.Subset // its visible keys in siblingTables.newest; empty if isLarge is set
+	isLarge bool         // it has had more than maxSmallSet keys
 }
 
 // setKey implements index.Keyer.
@@ -39,13 +39,13 @@ func (d *setDirectory) size(name string) int {
 	return 0
 }
 
-// hashes returns the hashes of the keys of the named set, or false if the set is not small. The result is
-// valid until the next change.
-func (d *setDirectory) hashes(name string) (_ []uint32, isSmall bool) {
+// keys returns the keys of the named set, or false if the set is not small. The result is valid
+// until the next change.
+func (d *setDirectory) keys(name string) (_ *index.Subset, isSmall bool) {
 	if e := d.index.Get(name); e != nil {
-		return e.hashes, e.hashes != nil
+		return &e.keys, !e.isLarge
 	}
-	return nil, true
+	return new(index.Subset), true
 }
 
 // addKey records that a key of the named set has become visible. The argument isNew reports whether its
@@ -54,13 +54,15 @@ func (d *setDirectory) addKey(name string, hash uint32, isNew bool) {
 	e := d.index.Get(name)
 	switch {
 	case e == nil:
-		e = &setEntry{name: strings.Clone(name), hashes: []uint32{hash}}
+		e = &setEntry{name: strings.Clone(name)}
+		e.keys.Add(hash)
 		d.willChange(e.name, false)
 		d.index.Add(e)
-	case len(e.hashes) == maxSmallSet:
-		e.hashes = nil
-	case e.hashes != nil:
-		e.hashes = append(e.hashes, hash)
+	case e.keys.Len() == maxSmallSet:
+		e.keys.Clear()
+		e.isLarge = true
+	case !e.isLarge:
+		e.keys.Add(hash)
 	}
 	if isNew {
 		e.size++
@@ -74,9 +76,7 @@ func (d *setDirectory) removeKey(name string, hash uint32, wasLast bool) {
 	if e == nil {
 		return // only after corruption
 	}
-	if i := slices.Index(e.hashes, hash); i >= 0 {
-		e.hashes = slices.Delete(e.hashes, i, i+1)
-	}
+	e.keys.Remove(hash)
 	if wasLast {
 		e.size--
 	}

@@ -13,6 +13,7 @@ import (
 // setSnapshot lists the elements that a Set had when the snapshot was opened.
 type setSnapshot struct {
 	groups   *siblingsSnapshot
+	state    *siblings
 	sets     *setDirectory
 	aliases  *aliases
 	kind     Kind                    // setCore.kind
@@ -26,7 +27,10 @@ type setSnapshot struct {
 // newSetSnapshot returns a snapshot that is not open yet.
 func newSetSnapshot(m *setCore) *setSnapshot {
 	t := setTablesOf(m)
-	return &setSnapshot{groups: newSiblingsSnapshot(&m.state, m.host), sets: &t.sets, aliases: &t.aliases, kind: m.kind, identity: m.identity}
+	return &setSnapshot{
+		groups: newSiblingsSnapshot(&m.state, m.host), state: &m.state,
+		sets: &t.sets, aliases: &t.aliases, kind: m.kind, identity: m.identity,
+	}
 }
 
 // open is like snapshot.open.
@@ -40,21 +44,30 @@ func (s *setSnapshot) open() {
 func (s *setSnapshot) openSet(name string) {
 	s.open()
 	s.small = nil
-	if hashes, isSmall := s.sets.hashes(name); isSmall {
-		updates := make([]*Update, 0, len(hashes))
-		for _, h := range hashes {
-			updates = s.groups.index.AppendHashed(updates, h)
-		}
-		s.small = s.groups.pick(updates, setPrefix(name))
+	if keys, isSmall := s.sets.keys(name); isSmall {
+		s.small = s.visibleGroups(s.groups.index.ReadSubset(keys, setPrefix(name)))
 		s.groups.close()
 	}
+}
+
+// visibleGroups returns the visible groups that end with the given updates. The result is not nil,
+// and shares memory with newest. The caller must have held the lock since it opened s.
+func (s *setSnapshot) visibleGroups(newest []*Update) [][]*Update {
+	groups := make([][]*Update, 0, len(newest))
+	for i, u := range newest {
+		group := s.state.groupOf(u, (*[1]*Update)(newest[i:]))
+		if s.groups.exists(group, s.groups.expiredThrough) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
 }
 
 // readSet returns the groups of the set that was passed to openSet, sorted by key, and closes s. It may
 // return nil if ctx is done. No lock may be held.
 func (s *setSnapshot) readSet(ctx context.Context, name string) [][]*Update {
 	if s.small != nil {
-		return s.groups.sortUnique(s.small)
+		return s.small
 	}
 	return s.groups.readAndClose(ctx, setPrefix(name))
 }

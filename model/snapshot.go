@@ -113,18 +113,38 @@ func (s *snapshot[T, K, S]) take(prefix string) []S {
 	return s.readAndClose(context.Background(), prefix)
 }
 
-// readPageOrOpen returns the states for a prefix if they fit in one page of a large, sorted index. Readers then share
-// no counter, and writers record nothing. Otherwise it opens s.
+// readPageOrOpen returns the states for a prefix if they fit in one page, and few keys need
+// sorting. Readers then share no counter, and writers record nothing. Otherwise it opens s.
 func (s *snapshot[T, K, S]) readPageOrOpen(prefix string) (found []S, done bool) {
 	defer s.host.RUnlock(s.host.RLock())
-	if prefix != "" && s.index.Len() > snapshotStep && s.index.IsSorted() {
-		s.recordExpiry()
-		if page, _, more := s.appendPage(nil, prefix, prefix, maxPageKeys); !more {
-			return page, true
-		}
+	s.recordExpiry()
+
+	if s.index.ShownLen() <= snapshotStep {
+		found, done = s.tryPage(prefix, snapshotStep)
+	} else if prefix != "" && s.index.IsSorted() {
+		found, done = s.tryPage(prefix, maxPageKeys)
 	}
-	s.open()
-	return nil, false
+
+	if !done {
+		s.open()
+	}
+	return found, done
+}
+
+// tryPage sorts one batch of keys, and returns the current states for a prefix. It fails if another
+// reader is sorting, if unsorted keys remain, or if more than limit keys match. The caller must
+// hold the lock.
+func (s *snapshot[T, K, S]) tryPage(prefix string, limit int) (page []S, ok bool) {
+	s.index.TryWithOrder(func() { s.index.Sort(sortBatch) })
+	if !s.index.IsSorted() {
+		return nil, false
+	}
+
+	if prefix == "" {
+		page = make([]S, 0, min(s.index.ShownLen(), limit))
+	}
+	page, _, more := s.appendPage(page, prefix, prefix, limit)
+	return page, !more
 }
 
 // readAndClose calls read, and then close.
@@ -136,12 +156,13 @@ func (s *snapshot[T, K, S]) readAndClose(ctx context.Context, prefix string) []S
 // read returns the states of the keys that start with prefix, sorted by key. It may return nil if
 // ctx is done. No lock may be held.
 func (s *snapshot[T, K, S]) read(ctx context.Context, prefix string) []S {
+	if s.size <= snapshotStep {
+		return s.restore(s.readSmall(prefix), prefix)
+	}
+
 	var found []S
 	if prefix == "" {
 		found = make([]S, 0, s.shown)
-	}
-	if s.size <= snapshotStep {
-		return s.restore(s.scan(found, prefix), prefix)
 	}
 	found, ok := s.appendSorted(ctx, found, prefix)
 	if !ok {
@@ -193,10 +214,30 @@ func (s *snapshot[T, K, S]) appendState(states []S, item *T) []S {
 	return states
 }
 
-// scan is like appendSorted, for a small index. It examines every key, and sorts the result itself.
+// readSmall returns the current states for a prefix, for an index that fit in one page when s was
+// opened. Unlike appendSorted, it waits for nothing but the read lock.
+func (s *snapshot[T, K, S]) readSmall(prefix string) []S {
+	for range quickAttempts {
+		reader := s.host.RLock()
+		page, ok := s.tryPage(prefix, snapshotStep)
+		hasGrown := s.index.ShownLen() > snapshotStep
+		s.host.RUnlock(reader)
+
+		if ok {
+			return page
+		}
+		if hasGrown {
+			break
+		}
+	}
+	return s.scan(prefix)
+}
+
+// scan is the last resort of readSmall, mainly for when another reader stalls while it sorts. It
+// examines every key, and sorts the result itself.
 //
 // A delete moves the last item into the gap, so every item that was there when s was opened is below s.size.
-func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
+func (s *snapshot[T, K, S]) scan(prefix string) (found []S) {
 	var keyer K
 	reader := s.host.RLock()
 	for pos := range uint32(min(s.size, s.index.Len())) {
@@ -208,27 +249,9 @@ func (s *snapshot[T, K, S]) scan(found []S, prefix string) []S {
 		}
 	}
 	s.host.RUnlock(reader)
-	return s.sortUnique(found)
-}
 
-// pick returns the states of the items whose keys start with prefix, in no particular order. The
-// result is not nil. A caller that can find the items itself may call pick instead of read, if it has
-// held the lock since it opened s.
-func (s *snapshot[T, K, S]) pick(items []*T, prefix string) []S {
-	var keyer K
-	found := make([]S, 0, len(items))
-	for _, item := range items {
-		if strings.HasPrefix(keyer.Key(item), prefix) {
-			found = s.appendState(found, item)
-		}
-	}
+	slices.SortFunc(found, func(a, b S) int { return strings.Compare(s.keyOf(a), s.keyOf(b)) })
 	return found
-}
-
-// sortUnique sorts states by key, and removes duplicates.
-func (s *snapshot[T, K, S]) sortUnique(states []S) []S {
-	slices.SortFunc(states, func(a, b S) int { return strings.Compare(s.keyOf(a), s.keyOf(b)) })
-	return slices.CompactFunc(states, func(a, b S) bool { return s.keyOf(a) == s.keyOf(b) })
 }
 
 // changed returns the keys with prefix that have changed since s was opened, and their states at that
