@@ -65,13 +65,13 @@ func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
 	return c, nil
 }
 
-// cacheResult is a value.OnceFunc that never blocks. Concurrent first calls may each call f.
+// cacheResult implements value.OnceFunc without blocking. While f runs, other callers get false,
+// and so use the general encoder or decoder.
 func cacheResult(f func() bool) func() bool {
-	var known, result atomic.Bool
+	var started, result atomic.Bool
 	return func() bool {
-		if !known.Load() {
+		if !started.Load() && started.CompareAndSwap(false, true) {
 			result.Store(f())
-			known.Store(true)
 		}
 		return result.Load()
 	}

@@ -61,8 +61,9 @@ func (c *Type) init(pointer any) error {
 	return c.shape.check()
 }
 
-// OnceFunc returns a function that caches the result of f and is safe for concurrent use, as
-// sync.OnceValue does. The caller supplies it, because this package has no shared state of its own.
+// OnceFunc returns a function that calls f at most once, caches its result, and is safe for
+// concurrent use. It may return false while f runs. The caller supplies it, because this package
+// has no shared state of its own.
 type OnceFunc func(f func() bool) func() bool
 
 // UseDirect makes a new codec encode and decode the common forms of a regular type in one pass, and
