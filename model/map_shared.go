@@ -1,8 +1,8 @@
 package model
 
 // GetShared is like [Map.Get], but keeps the decoded value, and returns it to every caller until the
-// key changes. Such calls allocate nothing, and their time does not depend on how much the value
-// refers to. Use it for structs, slices, and maps that are read far more often than they change.
+// key changes. Such calls allocate nothing, and their time does not depend on the length of the
+// value's slices or maps. Use it for values that are read far more often than they change.
 //
 // Callers must not modify anything that the result refers to, such as the elements of its slices or
 // maps. No other method returns the shared value.

@@ -13,9 +13,9 @@ import (
 )
 
 // directDecoder decodes a regular type in one pass, without the msgpack package. It accepts only
-// the forms that a writer with the same type produces, give or take some fields. Anything else,
-// including all invalid input, is left to mixedDecoder and then to decodeValue, which therefore
-// defines the results and reports every error.
+// the forms that a writer with the same type produces, apart from missing or unknown fields.
+// Anything else, including all invalid input, is left to mixedDecoder and then to decodeValue,
+// which therefore defines the results and reports every error.
 type directDecoder struct {
 	plan   *plan
 	shape  *shape

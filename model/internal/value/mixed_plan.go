@@ -28,7 +28,10 @@ func (m mixedPlanner) plan(t reflect.Type, s *shape) *plan {
 	m[t] = &plan{op: opGeneral, typ: t, shape: s, size: t.Size(), mixed: true}
 
 	p := m.directPlan(t, s)
-	if p != nil && p.height < maxPlanDepth && (!p.hasSample() || p.agreesOnSample()) {
+	if p == nil || p.height >= maxPlanDepth {
+		return m[t]
+	}
+	if !p.hasSample() || (p.agreesOnSample() && !seemsRegistered(p)) {
 		m[t] = p
 	}
 	return m[t]

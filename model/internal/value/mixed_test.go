@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
 	"pgregory.net/rapid"
 )
 
@@ -239,6 +240,44 @@ func TestMixedKeepsRegisteredDecoders(t *testing.T) {
 	checkBesideOthers(t, map[string]int{"Old": 7}, renamed{7})
 	checkBesideOthers(t, addr, unmapped{addr.Unmap()})
 	checkBesideOthers(t, []netip.Addr{addr}, []listed{{}})
+}
+
+// A decoder can also be registered for a type that has no name.
+func TestMixedKeepsDecodersOfUnnamedTypes(t *testing.T) {
+	type limit struct{ Max int }
+	registerOverride(func(s struct{ Old, Max int }) *limit { return &limit{s.Old + s.Max} })
+	registerOverride(func(all [1]limit) []limit { return all[:] })
+
+	checkBesideOthers(t, map[string]int{"Old": 7}, &limit{7})
+	checkBesideOthers(t, nil, &limit{})
+	checkBesideOthers(t, nil, []limit{{}})
+
+	// This decoder handles nil and allocates as the built-in one does.
+	type quota struct{ Max int }
+	msgpack.Register(new(quota), nil, func(d *msgpack.Decoder, v reflect.Value) error {
+		if c, _ := d.PeekCode(); c == msgpcode.Nil {
+			return d.DecodeNil()
+		}
+		q := new(quota)
+		v.Set(reflect.ValueOf(q))
+		err := d.Decode(q)
+		q.Max = min(q.Max, 1000)
+		return err
+	})
+	checkBesideOthers(t, map[string]int{"Max": 5000}, &quota{1000})
+}
+
+func TestBuiltinDecodersDoNotSeemRegistered(t *testing.T) {
+	t.Parallel()
+	for _, v := range []any{
+		time.Time{}, new(time.Time), new(int), new(string), new(IDBase), []string{}, []int{},
+		[]*IDBase{}, map[string]string{}, map[string]int{}, map[int][]IDBase{},
+	} {
+		typ := reflect.TypeOf(v)
+		if seemsRegistered(newPlan(typ, shapeOf(typ), nil)) {
+			t.Errorf("%v seems to have a registered decoder", typ)
+		}
+	}
 }
 
 // strictFromHere sets an option of the decoder, which then applies to the rest of the value.
