@@ -65,15 +65,14 @@ func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
 	return c, nil
 }
 
-// cacheResult implements value.OnceFunc without blocking. While f runs, other callers get false,
-// and so use the general encoder or decoder.
-func cacheResult(f func() bool) func() bool {
-	var started, result atomic.Bool
-	return func() bool {
-		if !started.Load() && started.CompareAndSwap(false, true) {
-			result.Store(f())
+// cacheResult is a value.OnceFunc that never blocks. Concurrent first calls may each call f.
+func cacheResult(f func() any) func() any {
+	var result atomic.Pointer[any]
+	return func() any {
+		if result.Load() == nil {
+			result.CompareAndSwap(nil, new(f()))
 		}
-		return result.Load()
+		return *result.Load()
 	}
 }
 

@@ -17,11 +17,15 @@ import (
 // Anything else, including all invalid input, is left to mixedDecoder and then to decodeValue,
 // which therefore defines the results and reports every error.
 type directDecoder struct {
-	plan   *plan
-	shape  *shape
-	agrees func() bool // checkRegistrations, computed once
+	plan  *plan
+	shape *shape
+	scope func() directScope // checkRegistrations, computed once
+}
 
-	skipsUnknown bool // set by the first call to agrees
+// A directScope says which values a directDecoder may read.
+type directScope struct {
+	agrees       bool // those that were written with its own type
+	skipsUnknown bool // also those with unknown fields
 }
 
 // newDirectDecoder returns a decoder for t, whose shape is s, or nil if it cannot read that type.
@@ -34,31 +38,32 @@ func newDirectDecoder(t reflect.Type, s *shape, once OnceFunc) *directDecoder {
 		return nil
 	}
 	d := &directDecoder{plan: p, shape: s}
-	d.agrees = once(d.checkRegistrations)
+	d.scope = cached(once, d.checkRegistrations)
 	return d
 }
 
 // decode decodes b into the zero value that v points to. If it returns false, it may have set part
 // of that value. Strings in the result may alias b, but nothing that can be modified does.
 func (d *directDecoder) decode(b []byte, v unsafe.Pointer) bool {
-	if !d.agrees() {
+	scope := d.scope()
+	if !scope.agrees {
 		return false
 	}
-	r := directReader{b: b, skipsUnknown: d.skipsUnknown}
+	r := directReader{b: b, skipsUnknown: scope.skipsUnknown}
 	return r.all(d.plan, v)
 }
 
-// checkRegistrations reports whether d agrees with the decoders that the program has registered. It
+// checkRegistrations reports how far d agrees with the decoders that the program has registered. It
 // waits for the first read, because the msgpack package ignores later registrations.
-func (d *directDecoder) checkRegistrations() bool {
+func (d *directDecoder) checkRegistrations() directScope {
 	if !d.plan.agreesOnSample() {
-		return false
+		return directScope{}
 	}
 
 	// A registered decoder may agree on the sample, but convert the values of another version of
 	// the type. If there may be one, such values are left to mixedDecoder.
-	d.skipsUnknown = !make(mixedPlanner).plan(d.plan.typ, d.shape).mixed
-	return true
+	isMixed := make(mixedPlanner).plan(d.plan.typ, d.shape).mixed
+	return directScope{agrees: true, skipsUnknown: !isMixed}
 }
 
 func readAll(b []byte, p *plan, v unsafe.Pointer) bool {

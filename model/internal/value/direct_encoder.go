@@ -28,7 +28,7 @@ func newDirectEncoder(p *plan, s *shape, once OnceFunc) *directEncoder {
 		return nil
 	}
 	e := &directEncoder{plan: p}
-	e.agrees = once(e.agreesWithPackage)
+	e.agrees = cached(once, e.agreesWithPackage)
 	return e
 }
 

@@ -34,7 +34,7 @@ func (c *Type) IsIdentity(b []byte) bool {
 	if c.shape.has.walked {
 		return false
 	}
-	if c.direct != nil && !c.direct.agrees() {
+	if c.direct != nil && !c.direct.scope().agrees {
 		return false
 	}
 	if _, ok := integerBits(b); ok {

@@ -14,30 +14,36 @@ import (
 // unmarshal method or to the general decoder, so that the other parts stay fast. If a part fails,
 // the whole value is left to decodeValue, which reports the error.
 type mixedDecoder struct {
-	plan   *plan       // set by the first call to usable
-	usable func() bool // computed once
+	plan func() *plan // computed once; nil if the decoder would not help
 }
 
 // newMixedDecoder returns a decoder for t, whose shape is s. If hasDirect is set, a directDecoder
 // tries each value first.
 func newMixedDecoder(t reflect.Type, s *shape, hasDirect bool, once OnceFunc) *mixedDecoder {
 	d := new(mixedDecoder)
-	d.usable = once(func() bool {
+	d.plan = cached(once, func() *plan {
 		if s.has.recursive {
-			return false
+			return nil
 		}
-		d.plan = make(mixedPlanner).plan(t, s)
-		return d.plan.op != opGeneral && (d.plan.mixed || !hasDirect)
+		p := make(mixedPlanner).plan(t, s)
+		repeatsDirect := hasDirect && !p.mixed
+		if p.op == opGeneral || repeatsDirect {
+			return nil
+		}
+		return p
 	})
 	return d
 }
+
+func (d *mixedDecoder) usable() bool { return d.plan() != nil }
 
 // decode is like directDecoder.decode, but v must point to the heap, and d must be usable.
 func (d *mixedDecoder) decode(b []byte, v unsafe.Pointer) bool {
 	defer recoverAsError(new(error))
 
-	r := directReader{b: b, skipsUnknown: true, root: d.plan.shape}
-	ok := r.all(d.plan, v)
+	p := d.plan()
+	r := directReader{b: b, skipsUnknown: true, root: p.shape}
+	ok := r.all(p, v)
 	if r.parts != nil {
 		msgpack.PutDecoder(r.parts.decoder.dec)
 	}

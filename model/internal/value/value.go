@@ -61,10 +61,16 @@ func (c *Type) init(pointer any) error {
 	return c.shape.check()
 }
 
-// OnceFunc returns a function that calls f at most once, caches its result, and is safe for
-// concurrent use. It may return false while f runs. The caller supplies it, because this package
-// has no shared state of its own.
-type OnceFunc func(f func() bool) func() bool
+// OnceFunc returns a function that caches the result of f and is safe for concurrent use. Concurrent
+// first calls may each call f, so f must not modify shared state. The caller supplies it, because
+// this package has no shared state of its own.
+type OnceFunc func(f func() any) func() any
+
+// cached applies once to a function with a typed result.
+func cached[T any](once OnceFunc, f func() T) func() T {
+	get := once(func() any { return f() })
+	return func() T { return get().(T) }
+}
 
 // UseDirect makes a new codec encode and decode the common forms of a regular type in one pass, and
 // decode the regular parts of other types in the same way. The results are the same.
