@@ -117,6 +117,7 @@ func mapSuites() []*suite {
 		watch: watchOf(M.Watch, func(c model.MapChange[string]) bool { return c.More }),
 		cases: []testCase{
 			read("Get", func(f *fixture, m M) { m.Get(f.anyKey()) }),
+			read("GetShared", func(f *fixture, m M) { m.GetShared(f.anyKey()) }),
 			read("GetWithExpiry", func(f *fixture, m M) { m.GetWithExpiry(f.anyKey()) }),
 			read("GetAll", func(f *fixture, m M) { m.GetAll(f.anyKey(), f.anyKey()) }),
 			once("GetAll of every key", func(f *fixture, m M) error {
