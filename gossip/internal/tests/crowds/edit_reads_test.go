@@ -21,7 +21,7 @@ import (
 func TestGetSeesNoPartOfEdit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		describe := func(m *model.Map[string]) (s string) {
-			for _, key := range []string{"overwritten", "deleted", "recreated", "new/0", "new/29"} {
+			for _, key := range []string{"overwritten", "deleted", "recreated", "new/0", "new/69"} {
 				e, _, _ := m.Lookup(key)
 				s += e.Value + "@" + e.Replica.Node + " "
 			}
@@ -56,7 +56,7 @@ func TestGetSeesNoPartOfEdit(t *testing.T) {
 		fixture.Must(t, a.Map.Edit(t.Context(), func(e *model.MapEdit[string]) error {
 			e.Delete("deleted")
 			err := errors.Join(e.Set("overwritten", "2"), e.Set("recreated", "2"))
-			for i := range 30 {
+			for i := range 70 {
 				err = errors.Join(err, e.Set(fmt.Sprint("new/", i), "2"))
 			}
 			return err
@@ -65,7 +65,7 @@ func TestGetSeesNoPartOfEdit(t *testing.T) {
 			t.Errorf("after Edit, a shows %q, want %q", got, after)
 		}
 		fixture.Eventually(t, time.Minute, "b shows the edit", func() bool { return describe(&b.Map) == after })
-		if checks.Load() < 2*33 {
+		if checks.Load() < 2*73 {
 			t.Errorf("the rule ran %d times, want at least once for each key on each node", checks.Load())
 		}
 	})
