@@ -1,7 +1,6 @@
 package clock
 
 import (
-	"encoding/json"
 	"iter"
 	"slices"
 	"strings"
@@ -18,7 +17,8 @@ type Entry struct {
 // stored.
 //
 // The zero value is an empty vector that is ready to use and is the size of a pointer. Copies of a
-// Vector share their entries, so call [Vector.Clone] before modifying a copy.
+// Vector share their entries, so call [Vector.Clone] before modifying a copy. To save a Vector,
+// encode it as JSON.
 type Vector struct {
 	list *[]Entry // sorted by replica, with nonzero versions; nil if empty
 }
@@ -206,12 +206,3 @@ func (v Vector) search(r Replica) (int, bool) {
 }
 
 func compareEntries(a, b Entry) int { return a.Replica.Compare(b.Replica) }
-
-// MarshalJSON encodes v as a JSON object that maps "node/epoch" to a version.
-func (v Vector) MarshalJSON() ([]byte, error) {
-	versions := make(map[string]Version, v.Len())
-	for r, version := range v.All() {
-		versions[r.String()] = version
-	}
-	return json.Marshal(versions)
-}

@@ -62,3 +62,22 @@ func (r Rates) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(struct{ Desired, Maximum, Capacity *float64 }{finite(r.Desired), finite(r.Maximum), finite(r.Capacity)})
 }
+
+// UnmarshalJSON decodes the result of [Rates.MarshalJSON]. A null rate becomes positive infinity,
+// which means unlimited. A rate that data omits is unchanged.
+func (r *Rates) UnmarshalJSON(data []byte) error {
+	loaded := *r
+	fields := struct{ Desired, Maximum, Capacity *float64 }{&loaded.Desired, &loaded.Maximum, &loaded.Capacity}
+	if err := json.Unmarshal(data, &fields); err != nil {
+		return err
+	}
+
+	orInfinity := func(f *float64) float64 {
+		if f == nil {
+			return math.Inf(1)
+		}
+		return *f
+	}
+	*r = Rates{orInfinity(fields.Desired), orInfinity(fields.Maximum), orInfinity(fields.Capacity)}
+	return nil
+}

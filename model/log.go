@@ -244,7 +244,10 @@ func (m *Log[T]) All() iter.Seq[Event[T]] { return m.Since(clock.Vector{}) }
 // Status.Vector from an earlier time, or a vector that holds the highest Version that you have
 // processed from each Replica. The cost depends on the number of events yielded and of replicas that
 // have events, not on the length of the log.
+//
+// Since copies v, so the caller may modify it afterward, including in the loop.
 func (m *Log[T]) Since(v clock.Vector) iter.Seq[Event[T]] {
+	v = v.Clone()
 	return func(yield func(Event[T]) bool) {
 		for u := range mergeEvents(m.snapshot(func() []logChunk { return m.chunksSince(v) }), v) {
 			if e, ok := m.event(u); ok && !yield(e) {

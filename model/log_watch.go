@@ -23,7 +23,10 @@ import (
 // body may block and may write to m. For a slow loop, the watch keeps a few words of memory per
 // pending event that is still in the log. It also keeps a few words per event that a repair removed,
 // until the event returns or a truncation passes it.
+//
+// Watch copies since, so the caller may modify it afterward, including in the loop.
 func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T]] {
+	since = since.Clone()
 	return func(yield func(Event[T]) bool) {
 		if m.host == nil {
 			return

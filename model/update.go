@@ -22,7 +22,8 @@ const Tombstone Kind = 1 << 7
 // Scuttlebutt paper, extended with a timestamp and flags.
 //
 // An Update is immutable once issued. It may be retained indefinitely and read from any goroutine.
-// Neither the Update nor the bytes it refers to may be modified.
+// Neither the Update nor the bytes it refers to may be modified. Its JSON encoding has only the
+// exported fields, and so omits any signature.
 type Update struct {
 	// Dot identifies the update by its writer's replica and version.
 	clock.Dot
