@@ -60,6 +60,8 @@ type Router struct {
 	sessions   map[string]*session         // by peer
 	members    map[string]engine.PeerState // peers in the membership that have not been removed
 	generation uint64                      // the latest session.generation
+
+	refusesClients bool // DismissClients was called; guarded by mu
 }
 
 var _ pipeline.Streams = (*Router)(nil)
@@ -169,7 +171,14 @@ func (r *Router) add(now time.Time, e *engine.Engine, s *session) (engine.Output
 	if state, ok := r.members[s.peer]; ok && state == engine.PeerAlive && s.dir != twoWay && !s.oneWayPhase {
 		return engine.Output{}, errMember
 	}
+	if r.refusesClients && s.servesClient() {
+		r.excludeIfClient(now, e, s) // its header has made it a voter
+		return engine.Output{}, core.ErrClosed
+	}
 	if before := r.sessions[s.peer]; before != nil {
+		if !s.servesClient() { // otherwise the end of s excludes the client
+			r.excludeIfClient(now, e, before)
+		}
 		before.fail(ErrReplaced)
 		if before.dir != s.dir && r.routeLocked(s.peer) != nil {
 			before.dir.close(now, e, s.peer)
@@ -222,6 +231,7 @@ func (r *Router) remove(now time.Time, e *engine.Engine, s *session) {
 	if state, ok := r.members[s.peer]; ok {
 		e.SetPeer(now, s.peer, state)
 	}
+	r.excludeIfClient(now, e, s)
 }
 
 // renew makes a session look like a new link, so that the engine resends what it may have lost.

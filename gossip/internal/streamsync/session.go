@@ -29,6 +29,7 @@ var errFile = errors.New("the stream is a file, which can only hold a dump: set 
 // Options configures one session. See gossip.SyncConfig for the fields.
 type Options struct {
 	Live, ReadOnly, WriteOnly bool
+	Client                    bool
 	Metadata                  []byte
 	Header                    func(Peer) error
 	InSync                    func()

@@ -62,6 +62,14 @@ func (s *Seats) exclusion(node string, now clock.Timestamp) message.Seat {
 	return seat
 }
 
+// ClientExclusion returns the seat that excludes a client whose stream has ended. It skips a whole
+// cycle, so that it also outranks a readmission that another node has begun meanwhile.
+func (s *Seats) ClientExclusion(node string, now clock.Timestamp) message.Seat {
+	seat := s.exclusion(node, now)
+	seat.Turn += uint64(phases)
+	return seat
+}
+
 func (s *Seats) phaseOf(node string) phase { return phase(s.Of(node).Turn % uint64(phases)) }
 
 // IsExcluded reports whether a node does not count toward the majority.
