@@ -28,6 +28,8 @@ func (n *Node) Close() error {
 // shutdown stops the node, and reports whether it was still running. In either case, it waits for all of the
 // node's goroutines, and returns the errors of closing its files.
 func (n *Node) shutdown(ctx context.Context) (first bool, err error) {
+	n.streams.DismissClients()
+
 	// The announcement comes before any wait for a disk, which may hang.
 	first, err = n.stop(ctx, ErrClosed)
 	<-n.stopped // another call may still be closing the transport

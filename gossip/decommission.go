@@ -86,7 +86,9 @@ func (n *Node) announceRemoval() error {
 	err := n.parts.Remove(n.graceful)
 	hasWritten := n.Token() != before
 	n.monitor.CheckDeparture()
-	retired := n.beginHandoff().Depart(n.graceful)
+	h := n.beginHandoff()
+	n.dismissClients(n.graceful, h)
+	retired := h.Depart(n.graceful)
 	// The node retires only once a peer has all of its writes, including those of Remove.
 	nothingToAnnounce := retired || !hasWritten
 	if err == nil && (nothingToAnnounce || n.outcome() == lastNode) {

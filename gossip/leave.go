@@ -114,6 +114,7 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 	}
 	n.monitor.CheckDeparture()
 	began := time.Now()
+	n.dismissClients(retiring, h)
 	retired := h.Depart(retiring)
 	if retiring.Err() != nil {
 		<-ctx.Done() // Close ends both contexts, but ctx a moment later
@@ -137,6 +138,16 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 		loss = fmt.Errorf("%w: %w", loss, h.Obstacle())
 	}
 	return overtime, cutShort, parts.Join(loss, n.reportLossOfParts(o, leftOfParts))
+}
+
+// dismissClients ends the streams of clients if members that are staying have the node's data, so
+// that those members learn of the exclusions before it departs. Otherwise the streams stay open
+// until the shutdown, because they may have to carry the data.
+func (n *Node) dismissClients(ctx context.Context, h *handoff.Handoff) {
+	if n.streams.HasClients() && n.hasPeers() && h.Complete(ctx) {
+		n.streams.DismissClients()
+		h.ShareExclusions(ctx)
+	}
 }
 
 // withGrace returns a context that ends grace after ctx does, or when Close is called. It has a

@@ -242,6 +242,9 @@ func (n *Node) status(more func(*Status, core.Reader)) (s Status) {
 	}
 	stable, waiting := e.Stable()
 	s.Waiting = waiting
+	if n.monitor.AwaitsStreamPeers() {
+		s.Waiting = append(s.Waiting, monitor.ClientAdvice)
+	}
 	if stable > 0 {
 		s.Stable = stable.Time()
 	}

@@ -16,6 +16,7 @@ import (
 func init() {
 	clients.Exclude = func(e any, now time.Time, name string) { e.(*Engine).excludeClient(now, name) }
 	clients.AreAwaited = func(e any) bool { return e.(*Engine).awaitsStreamPeers() }
+	clients.AreExclusionsShared = func(e any) bool { return e.(*Engine).hasHandedOffSeats() }
 }
 
 // excludeClient implements [clients.Exclude]. Tombstones are held for the client as for a failed
@@ -50,3 +51,6 @@ func (e *Engine) awaitsStreamPeers() bool {
 		return !isConnected && !e.voters.isFromMembership(o.Node) && !e.IsGone(o.Node)
 	})
 }
+
+// hasHandedOffSeats implements [clients.AreExclusionsShared].
+func (e *Engine) hasHandedOffSeats() bool { return e.handoff.seatSum == e.voters.seats.Sum() }

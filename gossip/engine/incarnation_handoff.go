@@ -29,6 +29,7 @@ type handoff struct {
 	progress      uint64
 	resyncs       map[uint64]bool        // the exchanges of the receivers' resyncs that count as progress
 	paged         [message.Tables]string // the name up to which a receiver has fetched each table
+	seatSum       uint64                 // the hash of the seats in the latest ACK of a receiver
 	othersLeaving bool                   // some member has reported that it is also leaving
 
 	// See allowForQueues.
@@ -231,6 +232,7 @@ func (h *handoff) observeAck(p *peer, m *Message, theirs *vector.Vector) {
 	if !h.started || m.Exchange <= h.after || !canReceiveHandoff(p) || h.state.isRetired(m.From) {
 		return
 	}
+	h.seatSum = m.SeatSum
 	if m.Credit == 0 && !h.isDone() && !h.state.isRetired(h.state.self) {
 		h.progress++ // the receiver is busy with a catch-up or resync, and turns to this node afterward
 	}

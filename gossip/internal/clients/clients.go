@@ -13,4 +13,8 @@ var (
 	// AreAwaited reports whether collection waits for absent nodes that seem to have been stream
 	// peers. It takes O(nodes). The engine must be locked, at least for reading.
 	AreAwaited func(engine any) bool
+
+	// AreExclusionsShared reports whether a member that is staying has acknowledged this node's
+	// seats during the current handoff. The engine must be locked, at least for reading.
+	AreExclusionsShared func(engine any) bool
 )

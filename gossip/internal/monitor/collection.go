@@ -59,7 +59,8 @@ func (m *Monitor) checkCollection() {
 		m.logAwaited(slog.LevelInfo, "keeping deleted keys for Config.RemoveAfter, in case failed members return", held)
 	}
 	if m.stalls.observe(now, oldest, blocking) {
-		m.logAwaited(slog.LevelWarn, m.withGroupAdvice("collection of deleted keys is blocked"), awaited)
+		text := m.withGroupAdvice("collection of deleted keys is blocked")
+		m.logAwaited(slog.LevelWarn, m.withClientAdvice(text), awaited)
 	}
 }
 

@@ -140,5 +140,5 @@ func (m *Monitor) logDeadData(now time.Time) {
 	slices.Sort(d.warned)
 	const text = "dead data outweighs live data, because failed or slow nodes delay its collection: " +
 		"restart or retire them, or give them more bandwidth"
-	m.logNames(slog.LevelWarn, m.withGroupAdvice(text), d.causes)
+	m.logNames(slog.LevelWarn, m.withClientAdvice(m.withGroupAdvice(text)), d.causes)
 }

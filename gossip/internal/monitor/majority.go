@@ -50,7 +50,7 @@ func (m *Monitor) checkMajority(now time.Time, e *engine.Engine) {
 	}
 	text := "the majority is lost, so deleted keys cannot be collected: " + remedy +
 		"; Config.ExcludeAfter, if set, excludes them automatically"
-	m.logNames(slog.LevelWarn, text, e.MissingVoters(now))
+	m.logNames(slog.LevelWarn, m.withClientAdvice(text), e.MissingVoters(now))
 }
 
 // logForcedExclusion logs the voters that the engine has just excluded because of Config.ExcludeAfter.

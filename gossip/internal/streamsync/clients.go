@@ -55,3 +55,32 @@ func (r *Router) refuseClients() (sessions []*session) {
 	}
 	return sessions
 }
+
+// HasClients reports whether a session has Options.Client.
+func (r *Router) HasClients() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.sessions {
+		if s.opts.Client {
+			return true
+		}
+	}
+	return false
+}
+
+// repeatExclusion is called after the last message of a session was applied. If the session had
+// ended before, a report in that message may have made the client a member again.
+func (r *Router) repeatExclusion(s *session) {
+	if !s.opts.Client {
+		return
+	}
+
+	s.changeLinks(func(now time.Time, e *engine.Engine) engine.Output {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.sessions[s.peer] == nil && !e.IsGone(s.peer) {
+			r.excludeIfClient(now, e, s)
+		}
+		return engine.Output{}
+	})
+}

@@ -339,6 +339,7 @@ func (s *session) read() {
 	case <-s.done:
 		return
 	}
+	defer s.router.repeatExclusion(s)
 	s.cfg.Receiver.Receive(pipeline.Source{
 		Packets: s.packets,
 		Check: func(m *engine.Message) error {
