@@ -38,6 +38,9 @@ type cluster struct {
 	clockWasSet bool
 	wrongClock  *sim.Node // the node whose clock is set, or nil
 
+	servers, clients []*sim.Node // empty unless the profile has clients
+	streams          []stream
+
 	collectedWhileAway bool
 }
 
@@ -58,8 +61,11 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 		delay:  sim.Uniform(0, between(rng, time.Millisecond, 150*time.Millisecond)),
 		oracle: &oracle{rng: rng, wrongClocks: p.setsClock},
 	}
-	for _, i := range rng.Perm(len(dataTypes))[:3] {
-		c.oracle.types = append(c.oracle.types, dataTypes[i])
+	for _, i := range rng.Perm(len(dataTypes)) {
+		isHidden := p.hasClients && dataTypes[i].perProcess // a node shows only its members' presence
+		if !isHidden && len(c.oracle.types) < 3 {
+			c.oracle.types = append(c.oracle.types, dataTypes[i])
+		}
 	}
 	cfg := sim.Config{
 		Seed: seed, Check: sim.Off, Trace: trace, Models: c.newModels, Spaces: c.chooseSpaces,
@@ -69,6 +75,9 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 	}
 	if chance(rng, 3) {
 		cfg.Live = sim.Uniform(0, 50*time.Millisecond)
+	}
+	if p.hasClients {
+		cfg.Knows = areServers
 	}
 	base := randomEngine(rng)
 	base.Unsafe = defects
@@ -86,6 +95,9 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 	}
 	for range 3 + rng.Intn(3) {
 		c.join()
+	}
+	if p.hasClients {
+		c.addClients()
 	}
 	if p.setsClock {
 		c.wrongClock = c.randomNode()
@@ -156,7 +168,8 @@ func (c *cluster) step() error {
 			return err
 		}
 	}
-	isAway := c.isCut || slices.ContainsFunc(c.Nodes(), func(n *sim.Node) bool { return !n.Up() })
+	c.moveClients()
+	isAway := c.isCut || len(c.streams) < len(c.clients) || slices.ContainsFunc(c.Nodes(), func(n *sim.Node) bool { return !n.Up() })
 	before := c.collected()
 	if err := c.advance(between(c.rng, 0, 3*time.Second)); err != nil {
 		return err
@@ -209,6 +222,9 @@ func (c *cluster) endFaults() error {
 		if !n.Up() {
 			c.restart(n)
 		}
+	}
+	for _, client := range c.clients {
+		c.connect(client)
 	}
 	c.recallAll()
 	c.attachAll()

@@ -10,10 +10,11 @@ import (
 
 // A profile is a mix of faults.
 type profile struct {
-	name      string
-	faults    []func(*cluster)
-	setsClock bool                   // the faults include setClock
-	isOld     func(node string) bool // selects the nodes that lack the newest message format; may be nil
+	name       string
+	faults     []func(*cluster)
+	setsClock  bool                   // the faults include setClock
+	hasClients bool                   // stream clients come and go
+	isOld      func(node string) bool // selects the nodes that lack the newest message format; may be nil
 }
 
 var (
@@ -31,6 +32,7 @@ var profiles = []profile{
 	{name: "clocks", setsClock: true, faults: []func(*cluster){
 		(*cluster).cut, (*cluster).heal, (*cluster).pause, (*cluster).restartAny, (*cluster).setClock,
 	}},
+	clientProfile,
 }
 
 func (c *cluster) randomNode() *sim.Node { return pick(c.rng, c.Nodes()...) }
@@ -119,6 +121,7 @@ func (c *cluster) restartAny() { c.restart(c.randomNode()) }
 // restart starts a new process from the node's disk, after crashing the current one.
 func (c *cluster) restart(n *sim.Node) {
 	c.oracle.endProcess(n.Name(), c.elapsed())
+	c.breakStreams(n)
 	c.Restart(n, true)
 }
 

@@ -107,3 +107,21 @@ func TestStrictSwarmFindsDefects(t *testing.T) {
 		})
 	}
 }
+
+// The rule catches a client that keeps a key whose tombstone was collected while it was away.
+func TestStrictSwarmFindsDefectWithClients(t *testing.T) {
+	t.Parallel()
+	const maxSeeds = 100
+	p := clientProfile
+	p.faults = []func(*cluster){(*cluster).attachAll} // only clients are ever away
+	for seed := range int64(maxSeeds) {
+		c, err := newCluster(p, seed, engine.Unsafe{Unaccounted: true}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if errors.Is(c.run(), errWrong) {
+			return
+		}
+	}
+	t.Errorf("%d runs did not find the defect", maxSeeds)
+}
