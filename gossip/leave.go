@@ -45,6 +45,12 @@ const (
 // or the context has no deadline, it normally gives up after five seconds without progress. It gives up at
 // once if no other member is live. See [Leaving].
 //
+// If no other member is staying, Leave first delivers the node's updates over each open stream of
+// [Node.Sync] that can carry them, so call it before you end those streams. It waits while the
+// updates keep arriving, within the context, but not for incoming data. It gives up on a stream
+// after five seconds without progress, or half of the context's remaining time if that is less.
+// Streams do not affect the result: Leave logs a warning if one has not acknowledged all updates.
+//
 // [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
 func (n *Node) Leave(ctx context.Context) error {
 	if n.Err() != nil {
@@ -112,6 +118,7 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 	if hasParts && retiring.Err() == nil {
 		h = n.beginHandoff()
 	}
+	h.HasStreams = n.streams.IsSending
 	n.monitor.CheckDeparture()
 	began := time.Now()
 	n.dismissClients(retiring, h)
@@ -137,7 +144,28 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 	if loss != nil && h.Obstacle() != nil {
 		loss = fmt.Errorf("%w: %w", loss, h.Obstacle())
 	}
-	return overtime, cutShort, parts.Join(loss, n.reportLossOfParts(o, leftOfParts))
+	loss = parts.Join(loss, n.reportLossOfParts(o, leftOfParts))
+
+	// Streams come last, so that the time that they take cannot change the result.
+	if o != peersRemain {
+		n.flushStreams(ctx)
+	}
+	return overtime, cutShort, loss
+}
+
+// flushStreams delivers the node's updates over its open streams, and logs a warning if some remain.
+func (n *Node) flushStreams(ctx context.Context) {
+	isRetired := n.core.Lock().IsDeparting()
+	n.core.Unlock()
+	if isRetired { // a member has taken the updates, and other nodes now refuse them from this one
+		return
+	}
+
+	ctx, cancel, stallTimeout := handoff.ForStreams(ctx)
+	defer cancel()
+	if undelivered := n.streams.Flush(ctx, stallTimeout); undelivered > 0 {
+		n.log.Warn("left before the other end of a stream had acknowledged all updates", "streams", undelivered)
+	}
 }
 
 // dismissClients ends the streams of clients if members that are staying have the node's data, so

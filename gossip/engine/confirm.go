@@ -189,6 +189,9 @@ func (e *Engine) retryAckRequests(now time.Time, out *Output) {
 // onWriteAck handles a member's answer to an ack request, and sends it the next request if it has
 // more writes to acknowledge.
 func (e *Engine) onWriteAck(now time.Time, p *peer, m *Message, out *Output) {
+	if e.deliveries.hasAsked(p) {
+		return
+	}
 	e.recordAck(p, m.Digest.Entries)
 	if e.acks.Answered(p.name, ignoresAckRequests(m)) && e.acks.Active() && p.state != PeerRemoved {
 		e.requestAck(now, p, false, out)

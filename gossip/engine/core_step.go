@@ -65,6 +65,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.state.inheritDoubts(m)
 	e.broadcast.recordKnown(m)
 	e.handoff.observeRequest(p, m)
+	e.deliveries.observe(p, m)
 
 	// Start a new incarnation if the message has revealed a replica ID conflict or this node's retirement.
 	// A conflict puts updates into quarantine, so the quarantine is checked afterward.
@@ -98,9 +99,10 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 		e.announce(now) // peers may lack the new updates
 	}
 
-	// Route the outgoing messages. Both calls iterate over out.Send, so they must follow every step that
+	// Route the outgoing messages. These calls iterate over out.Send, so they must follow every step that
 	// sends.
 	e.broadcast.recordSent(&out)
+	e.deliveries.recordSent(&out)
 	e.broadcast.preferLinks(&out)
 	if cap(out.Changed) <= maxReusedStepChanges {
 		e.stepChanges = out.Changed
@@ -169,6 +171,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		m = e.assemble(now, p, m)
 		if m != nil {
 			e.setReceivedVector(now, m)
+			e.deliveries.observeVector(p, m, e.received.vector)
 		}
 		return m
 	case p.isUpstream():
@@ -212,6 +215,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		e.adoptCheckpoint(p, m, e.received.vector)
 		e.observeBallot(now, p, m, e.received.vector)
 		e.handoff.observeAck(p, m, e.received.vector)
+		e.deliveries.observeVector(p, m, e.received.vector)
 		e.upstreams.observeVector(now, p, m, e.received.vector)
 	}
 	return m

@@ -42,6 +42,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.state.expireDue(now, &out)
 	e.serveNext(now, &out)
 	e.broadcast.recordSent(&out)
+	e.deliveries.recordSent(&out)
 	e.resumeLinks(now, &out)
 	e.retryAckRequests(now, &out)
 	e.sendVoteClaim(now, &out)

@@ -57,6 +57,7 @@ func (e *Engine) Feed(now time.Time, ready []string) Output {
 	for _, g := range groups {
 		e.sendLive(now, g, &out)
 	}
+	e.deliveries.recordSent(&out)
 	e.broadcast.links.DropSettled()
 	e.broadcast.updateRoom(now)
 	return out

@@ -27,6 +27,10 @@ type Handoff struct {
 	// a call of Depart or Complete that has a deadline.
 	IsAtRisk func() bool
 
+	// HasStreams, if not nil, reports whether an open stream may carry the node's updates. It is called
+	// with the core locked.
+	HasStreams func() bool
+
 	core     *core.Core
 	hasPeers func() bool
 	interval time.Duration
@@ -47,8 +51,16 @@ func Begin(c *core.Core, hasPeers func() bool, minInterval time.Duration) *Hando
 
 // Depart hands off the node's state, and reports whether a peer has learned that the node is
 // retired. See [engine.Engine.TryDepart].
+//
+// If all members are leaving, a node with streams does not retire, and succeeds once a peer has its
+// writes. The other end of a stream would learn of the retirement, and then refuse its updates.
 func (h *Handoff) Depart(ctx context.Context) bool {
-	return h.gossipWhileAdvancing(ctx, func(now time.Time, e *engine.Engine) bool { return e.TryDepart(now) })
+	return h.gossipWhileAdvancing(ctx, func(now time.Time, e *engine.Engine) bool {
+		if !e.IsDeparting() && e.Handoff().AllLeaving && h.HasStreams != nil && h.HasStreams() {
+			return e.Published() >= e.LastVersion()
+		}
+		return e.TryDepart(now)
+	})
 }
 
 // Complete waits until members that are not leaving have the node's state, and reports whether they

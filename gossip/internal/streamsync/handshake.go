@@ -68,6 +68,9 @@ func (s *session) handshake(ctx context.Context) (fullState bool, err error) {
 			}
 		}
 		out, err := s.router.add(now, e, s)
+		if err == nil {
+			s.outlet.delivery.Open(now, s.peer)
+		}
 		out.Fresh = true // the feeder has a new link
 		return out, err
 	})
@@ -177,6 +180,9 @@ func (s *session) awaitSynced(ctx context.Context) error {
 	go func() { synced <- s.cfg.Startup.WaitSynced(ctx) }()
 	select {
 	case err := <-synced:
+		if s.cfg.Startup.IsSynced() {
+			return nil // even if the node has begun to leave, because Flush waits for this session
+		}
 		return err
 	case err := <-s.failed:
 		return err

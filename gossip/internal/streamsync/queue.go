@@ -33,6 +33,8 @@ type frameQueue struct {
 	reportedBusy bool
 	writing      bool // the writer has taken frames and has not come back for more
 	closed       bool
+	pushed       uint64 // the number of frames ever added
+	finished     uint64 // how many of them have been written
 
 	ready      chan struct{} // capacity 1: there are frames, or the queue is closed
 	heartbeats chan struct{} // unbuffered, so it is received only while the writer is idle
@@ -51,6 +53,7 @@ func (q *frameQueue) push(f frame) error {
 		return fmt.Errorf("stream: %w", transport.ErrQueueFull)
 	}
 	q.frames = append(q.frames, f)
+	q.pushed++
 	q.bytes += f.bytes()
 	core.Signal(q.ready)
 	return nil
@@ -68,7 +71,7 @@ func (q *frameQueue) heartbeat() {
 // once the queue is closed.
 func (q *frameQueue) take() []frame {
 	for {
-		q.setWriting(false)
+		q.finishWrite()
 		select {
 		case <-q.ready:
 		case <-q.heartbeats:
@@ -106,10 +109,19 @@ func (q *frameQueue) take() []frame {
 	}
 }
 
-func (q *frameQueue) setWriting(writing bool) {
+// finishWrite records that all frames that the writer has taken are written.
+func (q *frameQueue) finishWrite() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.writing = writing
+	q.writing = false
+	q.finished = q.pushed - uint64(len(q.frames))
+}
+
+// position returns how many frames have been added, and how many of those have been written.
+func (q *frameQueue) position() (pushed, written uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.pushed, q.finished
 }
 
 // isWriting reports whether frames are queued or being written.

@@ -56,6 +56,8 @@ type Router struct {
 	cfg  Config
 	used atomic.Bool // there has been a session; until then, lookups skip mu
 
+	outlets map[*outlet]bool // guarded by core.Mu
+
 	mu         sync.Mutex                  // taken after core.Mu
 	sessions   map[string]*session         // by peer
 	members    map[string]engine.PeerState // peers in the membership that have not been removed
@@ -68,7 +70,7 @@ var _ pipeline.Streams = (*Router)(nil)
 
 // NewRouter returns a Router with no sessions.
 func NewRouter(cfg Config) *Router {
-	return &Router{cfg: cfg, sessions: map[string]*session{}, members: map[string]engine.PeerState{}}
+	return &Router{cfg: cfg, outlets: map[*outlet]bool{}, sessions: map[string]*session{}, members: map[string]engine.PeerState{}}
 }
 
 // Send implements pipeline.Streams.

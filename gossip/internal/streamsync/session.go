@@ -53,6 +53,7 @@ type session struct {
 	watched watchedStream // all reads and writes of stream go through it
 	reader  frameReader
 	queue   *frameQueue
+	outlet  *outlet // set by run
 
 	peer        string    // the other end's name, once its header was accepted
 	generation  uint64    // distinguishes successive links to one peer; guarded by Router.mu
@@ -104,12 +105,14 @@ func (s *session) run(ctx context.Context) error {
 		streamio.Close(s.stream)
 		return errFile
 	}
+	s.outlet = s.router.openOutlet(&s.watched, s)
 	s.goroutines.Go(s.read)
 	s.goroutines.Go(s.write)
 	fullState, err := s.handshake(ctx)
 	if err == nil {
 		err = s.exchange(ctx, fullState)
 	}
+	s.router.closeOutlet(s.outlet, err)
 	if s.peer != "" {
 		s.changeLinks(func(now time.Time, e *engine.Engine) engine.Output {
 			s.router.remove(now, e, s)
@@ -230,6 +233,8 @@ func (s *session) hasPeerState() (bool, error) {
 	switch {
 	case s.cfg.Core.IsClosed():
 		return false, nil
+	case s.outlet.holdsOpen && !s.opts.Live && !s.oneWayPhase:
+		return false, nil // the synced frame would let the other end stop
 	case e.HasMet(now, s.peer):
 		return true, nil
 	case e.IsStreamStalled(now, s.peer):

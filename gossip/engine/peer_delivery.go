@@ -1,0 +1,231 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
+
+// A Delivery tracks which updates the other end of a stream has, so that a leaving node can wait
+// for the rest to arrive. Its methods must not run concurrently with those of its engine.
+type Delivery struct {
+	engine *Engine
+	peer   string         // empty unless the stream is open
+	opened *vector.Vector // this node's vector when the stream opened
+
+	// What the peer has. This is tracked from the start, because a stream that stalls later cannot
+	// tell whether it has delivered everything.
+	theirs *vector.Vector                  // its latest vector, or nil
+	later  map[clock.Replica]clock.Version // higher versions that it has sent or acknowledged
+
+	// The remaining fields are used from the first call of Advance on.
+	target   *vector.Vector     // this node's vector at that call
+	sent     map[clock.Dot]bool // the starts of the batches sent within target
+	receipts int                // the receipts and grants that have counted as progress
+	askedAt  time.Time          // the time of the latest ack request
+	answered bool               // that request has been answered
+}
+
+// DeliveryStatus is the result of [Delivery.Advance].
+type DeliveryStatus struct {
+	// Done reports whether the peer is known to have all updates of the delivery.
+	Done bool
+	// Late reports whether the peer may lack updates that this node got after the stream opened.
+	Late bool
+	// Sent grows when updates of the delivery are sent, but not when they are sent again.
+	Sent int
+	// Arrived grows when the peer shows that more of them have arrived.
+	Arrived uint64
+}
+
+// maxEarlyReceipts is how many receipts and grants count as progress for messages that were in
+// flight before a delivery began. Each further one needs a new batch, so that other traffic cannot
+// prolong a delivery forever.
+const maxEarlyReceipts = 16
+
+// NewDelivery returns a Delivery for a stream whose other end is not known yet.
+func (e *Engine) NewDelivery() *Delivery {
+	return &Delivery{engine: e, later: map[clock.Replica]clock.Version{}}
+}
+
+// Open starts to track the named stream peer or follower, in place of any other Delivery.
+func (d *Delivery) Open(now time.Time, name string) {
+	e := d.engine
+	if before := e.deliveries[name]; before != nil {
+		before.Close()
+	}
+
+	d.peer = name
+	d.opened = e.state.snapshot(now)
+	e.deliveries[name] = d
+}
+
+// Close stops the tracking. Advance then reports what was known at this point.
+func (d *Delivery) Close() {
+	delete(d.engine.deliveries, d.peer)
+	d.peer = ""
+}
+
+// Advance returns the state of the delivery, and adds the messages that move it forward to out.
+// Call it repeatedly. The delivery consists of this node's own writes, and of the other updates
+// that it had at the first call, which members may have handed off to it.
+func (d *Delivery) Advance(now time.Time, out *Output) DeliveryStatus {
+	e := d.engine
+	if d.target == nil {
+		d.target = e.state.snapshot(now)
+		d.sent = map[clock.Dot]bool{}
+	}
+
+	status := DeliveryStatus{Sent: len(d.sent), Arrived: uint64(d.receipts)}
+	var missing []DigestEntry
+	for _, r := range e.state.order {
+		want := d.targetOf(r)
+		have := min(want, d.versionOf(r.id))
+		status.Arrived += uint64(have)
+		if have < want {
+			missing = append(missing, DigestEntry{Entry: clock.Entry{Replica: r.id, Version: want}})
+			status.Late = status.Late || (d.opened != nil && d.opened.Version(r.id) < want)
+		}
+	}
+	status.Done = len(missing) == 0 && len(e.incarnation.quarantine.updates) == 0
+
+	// Until the peer has sent its vector, the stream's initial exchange does the work.
+	p := e.peers.byName[d.peer]
+	if len(missing) > 0 && p != nil && !p.isUpstream() && d.theirs != nil {
+		d.ask(now, p, missing, out)
+	}
+	return status
+}
+
+// ask sends p an ack request for the missing versions, and starts an exchange if it can. The request
+// works for a follower, and while incoming data keeps an exchange busy. The exchange carries the
+// updates that live messages do not.
+func (d *Delivery) ask(now time.Time, p *peer, missing []DigestEntry, out *Output) {
+	e := d.engine
+	if d.answered || now.Sub(d.askedAt) >= e.cfg.Interval {
+		d.askedAt = now
+		d.answered = false
+
+		const maxEntrySize = MaxName + dotSize
+		limit := min(e.ackRequestLimit(p), max(1, e.packer.halfMessage()/maxEntrySize))
+		m := e.newMessage(now, p, Live, 0)
+		m.SetWantsReceipt(true)
+		m.Digest.Entries = missing[:min(len(missing), limit)]
+		out.send(p.name, true, m)
+	}
+
+	if p.isStreamPeer() && !e.isBusy(now, p) {
+		e.startExchange(now, p, out)
+	}
+}
+
+// targetOf returns the version of r that the peer should reach.
+func (d *Delivery) targetOf(r *replica) clock.Version {
+	switch {
+	case !r.needsHandoff():
+		return 0
+	case r.id == d.engine.state.self: // a new incarnation may have reissued the writes meanwhile
+		return r.version
+	}
+	return min(r.version, d.target.Version(r.id))
+}
+
+// versionOf returns the version of a replica that the peer is known to have.
+func (d *Delivery) versionOf(id clock.Replica) clock.Version {
+	if d.theirs == nil {
+		return d.later[id]
+	}
+	return max(d.later[id], d.theirs.Version(id))
+}
+
+func (d *Delivery) raise(id clock.Replica, v clock.Version) {
+	if r := d.engine.state.lookup(id); r != nil {
+		d.later[r.id] = max(d.later[r.id], v)
+	}
+}
+
+// deliveries holds the open deliveries, by peer.
+type deliveries map[string]*Delivery
+
+// observeVector records the vector in a SYN or ACK.
+func (ds deliveries) observeVector(p *peer, m *Message, theirs *vector.Vector) {
+	d := ds[p.name]
+	if d == nil || (m.Kind != Syn && m.Kind != Ack) {
+		return
+	}
+
+	switch x := p.outgoing; {
+	case m.SaysEqual() && x != nil && x.id == m.Exchange:
+		d.theirs = x.ours
+	case !m.SaysEqual() && m.Digest.Full:
+		d.theirs = theirs
+	default:
+		return
+	}
+	for id, v := range d.later { // order: the entries are independent
+		if v <= d.theirs.Version(id) || d.engine.state.lookup(id) == nil {
+			delete(d.later, id)
+		}
+	}
+}
+
+// observe records the versions that a peer has sent or acknowledged in a message.
+func (ds deliveries) observe(p *peer, m *Message) {
+	d := ds[p.name]
+	if d == nil {
+		return
+	}
+
+	for i := range m.Batches {
+		d.raise(m.Batches[i].Replica, m.Batches[i].Through)
+	}
+	if m.Kind == Receipt || m.IsInquiry() {
+		for _, entry := range m.Digest.Entries {
+			d.raise(entry.Replica, entry.Version)
+		}
+	}
+
+	asksForMore := m.Kind == Receipt || m.IsPacedPull()
+	switch {
+	case m.IsConfirmation():
+		d.answered = true
+	case asksForMore && d.target != nil && d.receipts < len(d.sent)+maxEarlyReceipts:
+		d.receipts++
+	}
+}
+
+// hasAsked reports whether a delivery has sent p an ack request. The answer must not confirm a
+// write, because p is not a member.
+func (ds deliveries) hasAsked(p *peer) bool {
+	d := ds[p.name]
+	return d != nil && !d.askedAt.IsZero()
+}
+
+// recordSent records the batches in the outgoing messages.
+func (ds deliveries) recordSent(out *Output) {
+	if len(ds) == 0 {
+		return
+	}
+	for _, env := range out.Send {
+		ds.recordBatches(env.To, env.Message)
+	}
+	for _, env := range out.Live {
+		for _, to := range env.To {
+			ds.recordBatches(to, env.Message)
+		}
+	}
+}
+
+func (ds deliveries) recordBatches(to string, m *Message) {
+	d := ds[to]
+	if d == nil || d.target == nil {
+		return
+	}
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		if r := d.engine.state.lookup(b.Replica); r != nil && len(b.Updates) > 0 && b.From < d.targetOf(r) {
+			d.sent[clock.Dot{Replica: r.id, Version: b.From}] = true
+		}
+	}
+}
