@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // maxConcurrentQueries is the maximum number of members that a starting or leaving node queries at a
@@ -91,7 +90,7 @@ func (e *Engine) SetRefilling(refilling bool) { e.initialSync.refilling = refill
 // reported while it knew of no missing state. It must not run concurrently with readers.
 func (e *Engine) HasStateOf(now time.Time, r clock.Replica) bool {
 	p := e.peers.byName[r.Node]
-	return p != nil && p.goal != nil && p.goal.epoch == r.Epoch && p.goal.completeness != partial && e.initialSync.reaches(now, p.goal)
+	return p != nil && p.goal != nil && p.goal.epoch == r.Epoch && p.goal.completeness != partial && e.initialSync.reachesMember(now, p)
 }
 
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
@@ -260,16 +259,19 @@ func (is *initialSync) hasAskedEnough(now time.Time) bool {
 
 // dropReached forgets the goals that this node has reached.
 func (is *initialSync) dropReached(now time.Time) {
-	reached := func(name string, g *goal) bool {
-		ok := is.reaches(now, g)
+	record := func(name string, g *goal, ok bool) bool {
 		if ok && g.completeness == complete && is.syncedFrom == "" {
 			is.hasSyncedState = true
 			is.syncedFrom = name
 		}
 		return ok
 	}
-	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.name, p.goal) })
-	maps.DeleteFunc(is.lost, func(_ string, g *goal) bool { return reached("", g) }) // a lost peer can answer no more requests
+	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool {
+		return record(p.name, p.goal, is.reachesMember(now, p))
+	})
+	maps.DeleteFunc(is.lost, func(_ string, g *goal) bool {
+		return record("", g, is.reaches(now, g, false)) // a lost peer can answer no more requests
+	})
 }
 
 // isIncomplete reports whether this node lacks state that a peer has reported, or may lack the state
@@ -332,15 +334,13 @@ func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool,
 }
 
 // observeVector records the vector in a SYN or ACK as the peer's goal, if it is the first one from
-// the peer's current incarnation, or is more complete than the previous one.
-func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
+// the peer's current incarnation, or is more complete than the previous one. An ACK also replaces a
+// disputed goal.
+func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs *receivedVector) {
 	if is.state.isRetired(m.From) {
 		return
 	}
-	if g := p.stream.get().goal; g != nil && g.epoch != m.From.Epoch {
-		g.epoch = m.From.Epoch
-		g.missing = is.entriesAhead(m, theirs)
-	}
+	is.observeStreamVector(p, m, theirs)
 	g := p.goal
 	level := completenessOf(p, m)
 	if g == nil {
@@ -353,9 +353,12 @@ func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs 
 		level = max(level, plausible) // this node no longer waits for the state that the peer lacks
 	}
 	if g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
+		if answersAfter(m, is.after) && is.hasDispute(g) {
+			g.missing = is.entriesAhead(p, m, theirs)
+		}
 		return
 	}
-	mayPredate := reportsStarting(p.format) && (m.Kind != Ack || m.Exchange <= is.after)
+	mayPredate := reportsStarting(p.format) && !answersAfter(m, is.after)
 	if mayPredate && !is.starting {
 		return // this node was already gossiping, so the vector may have been in flight during Await
 	}
@@ -363,42 +366,11 @@ func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs 
 		is.answers++
 	}
 	g.epoch = m.From.Epoch
-	g.missing = is.entriesAhead(m, theirs)
+	g.missing = is.entriesAhead(p, m, theirs)
 	g.completeness = level
 	delete(is.lost, p.name)
 	is.silent.set(p, level == partial)
 	is.ahead.add(p)
-}
-
-// entriesAhead returns the entries of the vector in a SYN or ACK that exceed this node's.
-func (is *initialSync) entriesAhead(m *Message, theirs *vector.Vector) (all []DigestEntry) {
-	if m.SaysEqual() {
-		return nil
-	}
-	for d := range vector.Differences(theirs, is.state.digest) {
-		if d.Version > is.state.versionOf(d.Replica) {
-			all = append(all, d)
-		}
-	}
-	return all
-}
-
-// reaches reports whether this node has every update in g, except for those that it cannot accept.
-func (is *initialSync) reaches(now time.Time, g *goal) bool {
-	for ; len(g.missing) > 0; g.missing = g.missing[1:] {
-		d := g.missing[0]
-		r := is.state.lookup(d.Replica)
-		switch {
-		case is.state.isKnown(clock.Dot(d.Entry)):
-		case r == nil && len(is.state.order) >= is.cfg.MaxReplicas:
-		case r != nil && is.state.isBarred(now, r):
-		case is.state.hasRefused(d.Replica) && !now.Before(is.since.Add(is.cfg.JoinTimeout)):
-		default:
-			return false
-		}
-	}
-	g.missing = nil
-	return true
 }
 
 // Refused tells the engine that the caller removed the update d from a message, for example because

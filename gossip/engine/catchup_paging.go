@@ -53,9 +53,13 @@ type pageSource struct {
 // addSource records that a peer may have records that this node lacks.
 func (pg *pager) addSource(p *peer, sum uint64) {
 	pg.dropSource(p)
-	if len(pg.sources) < maxConcurrentQueries {
+	if len(pg.sources) < maxConcurrentQueries || p.stream.get().goal != nil { // HasMet relies on it
 		pg.sources = append(pg.sources, pageSource{p, sum})
 	}
+}
+
+func (pg *pager) hasSource(p *peer) bool {
+	return slices.ContainsFunc(pg.sources, func(s pageSource) bool { return s.peer == p })
 }
 
 func (pg *pager) dropSource(p *peer) {
@@ -116,11 +120,18 @@ func (pg *pager) advance(now time.Time, p *peer, last string) {
 // pagers holds a pager for each table.
 type pagers [message.Tables]pager
 
-// isUnfinished reports whether a live peer may have records that have not been fetched yet. A fetch
-// that is overdue still counts.
-func (all *pagers) isUnfinished() bool {
-	isLive := func(s pageSource) bool { return s.peer.state == PeerAlive }
+// isUnfinished reports whether one of these peers is live, and may have records that have not been
+// fetched yet. A fetch that is overdue still counts.
+func (all *pagers) isUnfinished(peers []*peer) bool {
+	isLive := func(s pageSource) bool {
+		return s.peer.state == PeerAlive && slices.Contains(peers, s.peer)
+	}
 	return slices.ContainsFunc(all[:], func(pg pager) bool { return slices.ContainsFunc(pg.sources, isLive) })
+}
+
+// needsRestart reports whether p may have records for a fetch that has stopped. An ACK restarts it.
+func (all *pagers) needsRestart(now time.Time, p *peer) bool {
+	return slices.ContainsFunc(all[:], func(pg pager) bool { return pg.hasSource(p) && !pg.isWaiting(now) })
 }
 
 // isAdvancing reports whether a fetch that has brought new records is continuing.
@@ -137,6 +148,13 @@ func (all *pagers) isAdvancing(now time.Time) bool {
 func (all *pagers) forgetPeer(p *peer) {
 	for i := range all {
 		all[i].dropSource(p)
+	}
+	all.abandonRequests(p)
+}
+
+// abandonRequests makes the requests to p overdue.
+func (all *pagers) abandonRequests(p *peer) {
+	for i := range all {
 		if all[i].peer == p {
 			all[i].askedAt = time.Time{}
 		}

@@ -109,7 +109,7 @@ func (w *cleanWait) isStalled(now time.Time) bool {
 // awaitClean reports whether w is over, and otherwise when time alone may end it. It is over once this node is
 // clean, or has made no progress for Config.JoinTimeout and expects no repair from these peers.
 func (e *Engine) awaitClean(now time.Time, w *cleanWait, peers []*peer) (over bool, due time.Time) {
-	if e.Clean() && !e.pagers.isUnfinished() { // a missing record may call for a resync
+	if e.Clean() && !e.pagers.isUnfinished(peers) { // a missing record may call for a resync
 		*w = cleanWait{}
 		return true, time.Time{}
 	}

@@ -78,7 +78,7 @@ func (w *strandedWait) isWaiting() bool { return !w.since.IsZero() && !w.abandon
 // noteLoss restarts the wait if a peer that has just failed or left was a source: it knew of no missing
 // state, and had some that this node lacks.
 func (is *initialSync) noteLoss(now time.Time, p *peer) {
-	if g := p.goal; g != nil && g.completeness != partial && !is.reaches(now, g) {
+	if g := p.goal; g != nil && g.completeness != partial && !is.reaches(now, g, false) {
 		is.stranded = strandedWait{since: now, notBefore: now, excusedAt: now}
 	}
 }

@@ -178,6 +178,39 @@ func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 	}
 }
 
+// objectForUpstream raises the final versions, and revives the pruned replicas, that an upstream's
+// vector exceeds. Any other peer does that itself in [state.mergeRetirement], but an upstream, such as
+// a dump, never learns of this node's retirements. Its later updates would be dropped silently.
+func (e *Engine) objectForUpstream(ack *Message, out *Output) {
+	if e.state.isRetired(ack.From) {
+		return
+	}
+
+	for _, d := range ack.Digest.Entries {
+		if !e.state.isDisputed(d) {
+			continue
+		}
+
+		known := e.state.retired.Of(d.Replica.Node)
+		pruning, wasPruned := members.PruningOf(known, d.Replica.Epoch)
+		isLast := known.Gone == d.Replica.Epoch
+		if pruning.Turn == message.Sealed || (isLast && known.Retracted) {
+			continue // only their writer can reissue these updates
+		}
+
+		objection := Retirement{Node: known.Node, Proof: known.Proof}
+		if isLast {
+			objection.Gone = known.Gone
+			objection.Final = d.Version
+		}
+		if wasPruned && !pruning.IsRevived() {
+			pruning.Turn++
+			objection.Prunings = []message.Pruning{pruning}
+		}
+		e.mergeRetirement(objection, out)
+	}
+}
+
 // observeWriters records the writers in a message from an upstream.
 func (up *upstreams) observeWriters(m *Message) {
 	if up.writers == nil {

@@ -75,6 +75,7 @@ type assembly struct {
 	entries    int
 	exceptions int
 	lastActive time.Time
+	disputed   []DigestEntry // see receivedVector
 }
 
 // assemble returns m if its digest is in one piece, the complete message if m was its last missing
@@ -104,6 +105,9 @@ func (e *Engine) assemble(now time.Time, p *peer, m *Message) *Message {
 	a.lastActive = now
 	a.parts[d.Part] = m
 	a.entries += len(d.Entries)
+	if len(a.disputed) < e.cfg.MaxReplicas {
+		a.disputed = append(a.disputed, e.received.disputed...)
+	}
 	a.exceptions += len(m.Exceptions)
 	if max(a.entries, a.exceptions) > e.cfg.MaxReplicas {
 		*place = nil
@@ -113,6 +117,7 @@ func (e *Engine) assemble(now time.Time, p *peer, m *Message) *Message {
 		return nil
 	}
 	*place = nil
+	e.received.disputed = a.disputed
 	whole := *a.parts[a.total-1]
 	whole.Digest = Digest{Full: d.Full, Base: a.base}
 	whole.Exceptions = nil

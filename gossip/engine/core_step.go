@@ -211,7 +211,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		}
 		p.observeVector(m, e.received.vector)
 		e.broadcast.observeVector(now, p, m, e.received.vector)
-		e.initialSync.observeVector(now, p, m, e.received.vector)
+		e.initialSync.observeVector(now, p, m, &e.received)
 		e.adoptCheckpoint(p, m, e.received.vector)
 		e.observeBallot(now, p, m, e.received.vector)
 		e.handoff.observeAck(p, m, e.received.vector)
@@ -374,6 +374,9 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 // the same hole without naming X, which is why [Engine.trackPruned] remembers the exchange.
 func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) *Message {
 	e.mergeRetirements(now, m.Retired, out)
+	if p.isUpstream() && m.Kind == Ack {
+		e.objectForUpstream(m, out)
+	}
 	if (m.Kind == Syn || m.Kind == Ack) && m.RetiredSum == e.state.retired.Sum() {
 		e.incarnation.confirmDeparture()
 	}
@@ -381,6 +384,9 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	concernsAcks := m.IsInquiry() || m.IsConfirmation()
 	if !concernsAcks || !acksPruned(e.cfg.newestFormat()) {
 		entries = e.state.withoutPruned(entries)
+	}
+	if len(entries) != len(m.Digest.Entries) {
+		e.received.disputed = e.state.disputedPrunings(m.Digest.Entries)
 	}
 	isRetired := e.state.isRetired(m.From)
 	unaware := len(entries) != len(m.Digest.Entries) ||

@@ -83,6 +83,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.planAudit(now, &out)
 	e.syncStreamPeers(now, &out)
 	e.queryMembers(now, true, &out)
+	e.queryDisputed(now, &out)
 	e.queryVoters(now, &out)
 
 	// Advance the handoff of a leaving node. allowForQueues reads the progress that allowForRecovery counts.

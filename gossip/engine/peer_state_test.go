@@ -31,7 +31,7 @@ func TestRemovedStreamPeerIsForgotten(t *testing.T) {
 	c := newPeerTable("b", "", func(_, _ string) uint64 { return 0 })
 	c.add(p)
 	c.setAttrs(p, peerAttrs{state: PeerAlive, role: streamPeer})
-	c.setGoal(p)
+	c.setGoal(p, 0)
 	if c.remove(p); p.isStreamPeer() || p.stream.ptr != nil || len(c.streamPeers)+len(c.withGoal) > 0 {
 		t.Errorf("after removal, the peer is %+v and the table is %+v; want no stream state", p, c)
 	}

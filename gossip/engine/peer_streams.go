@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A role says how this node relates to a peer. These are the transitions:
@@ -27,11 +28,13 @@ const (
 
 // streamState is the state of a peer at the other end of a stream. The peer can have any role.
 type streamState struct {
-	goal      *goal               // what the peer had when the stream began, or nil if no caller waits for that
-	cleanWait cleanWait           // begins when this node has reached the goal without being clean
-	collected upstreamCollection  // what an upstream's cluster has collected
-	retired   members.Retirements // the retirements that an upstream has sent
-	isAssumed bool                // retired comes from an earlier stream, and has not matched this upstream's yet
+	goal       *goal               // what the peer had when the stream began, or nil if no caller waits for that
+	after      uint64              // the ID of this node's last exchange before the stream began
+	isAnswered bool                // goal comes from the ACK of a later exchange
+	cleanWait  cleanWait           // begins when this node has reached the goal without being clean
+	collected  upstreamCollection  // what an upstream's cluster has collected
+	retired    members.Retirements // the retirements that an upstream has sent
+	isAssumed  bool                // retired comes from an earlier stream, and has not matched this upstream's yet
 }
 
 func (p *peer) isStreamPeer() bool { return p.role != ordinary }
@@ -64,7 +67,7 @@ func (e *Engine) SetGuest(now time.Time, name string, here bool) {
 	e.state.journal.member(name) // a stream peer is not stored as a member
 	if p := e.listPeer(now, name, PeerAlive, streamPeer); p != nil {
 		p.stream.reset()
-		e.peers.setGoal(p)
+		e.peers.setGoal(p, e.lastExchange)
 	}
 }
 
@@ -72,20 +75,95 @@ func (e *Engine) SetGuest(now time.Time, name string, here bool) {
 // caught up with it.
 func (e *Engine) Meet(now time.Time, name string) Output {
 	var out Output
-	if p := e.peers.byName[name]; p != nil && p.state == PeerAlive {
-		e.peers.setGoal(p)
-		if !e.isBusy(now, p) {
-			e.startExchange(now, p, &out)
-		}
+	p := e.peers.byName[name]
+	if p == nil || p.state != PeerAlive {
+		return out
+	}
+
+	e.peers.setGoal(p, e.lastExchange)
+	if problems := p.problems.ptr; problems != nil {
+		clear(problems.pagedInVainAt[:]) // the peer may have new records
+	}
+
+	if p.isStreamPeer() {
+		e.abandonRequests(p) // they went over an earlier stream
+	}
+	if !e.isBusy(now, p) {
+		e.startExchange(now, p, &out)
 	}
 	return out
+}
+
+// observeStreamVector takes the goal of a stream from the first answer of the peer's incarnation,
+// and from later ones while the goal is disputed.
+//
+// A SYN does not qualify. It may be older than the stream, if it came over the transport or over a
+// replaced stream. It also starts no fetch of the peer's retirements, which may imply deletes.
+func (is *initialSync) observeStreamVector(p *peer, m *Message, theirs *receivedVector) {
+	s := p.stream.ptr
+	if s == nil || s.goal == nil {
+		return
+	}
+
+	if s.goal.epoch != m.From.Epoch {
+		s.goal.epoch = m.From.Epoch
+		s.isAnswered = false
+	}
+	if answersAfter(m, s.after) && (!s.isAnswered || is.hasDispute(s.goal)) {
+		s.goal.missing = is.entriesAhead(p, m, theirs)
+		s.isAnswered = true
+	}
+}
+
+// reachesStreamGoal reports whether this node has the updates that p had when its stream began.
+func (e *Engine) reachesStreamGoal(now time.Time, p *peer) bool {
+	s := p.stream.get()
+	return s.isAnswered && e.initialSync.reaches(now, s.goal, true)
+}
+
+// abandonRequests stops waiting for a stream peer's answers, because they may never arrive. On a busy
+// stream, [Engine.Wait] would keep the requests from timing out.
+func (e *Engine) abandonRequests(p *peer) {
+	e.recovery.abandonFetch(p, e.recovery.resync.exchange)
+	e.endExchange(p)
+	e.catchup.forgetPeer(p)
+	e.pagers.abandonRequests(p)
+}
+
+// restartStreams is called when this node starts a new incarnation. Its stream peers then forget the
+// exchanges of the old one, and this node ignores the answers that are in flight.
+func (e *Engine) restartStreams(now time.Time) {
+	for _, p := range e.peers.streamPeers {
+		e.abandonRequests(p)
+		e.Hurry(now)
+	}
+}
+
+// detectLostExchange is called for each SYN. It ends an unanswered exchange with a stream peer at
+// the second one. A stream keeps its order, so the ACK would have come first unless a message was
+// dropped. [Engine.Wait] would keep the exchange from timing out on a busy stream.
+func (e *Engine) detectLostExchange(p *peer) {
+	x := p.outgoing
+	if !p.isStreamPeer() || x == nil || x.theirs != nil {
+		return
+	}
+
+	s := p.stream.get()
+	needsAnswer := !s.isAnswered || e.initialSync.hasDispute(s.goal)
+	if x.crossed && needsAnswer {
+		e.endExchange(p)
+	}
+	x.crossed = true
 }
 
 // syncStreamPeers starts exchanges with the peers whose goals this node has not reached, because a
 // caller is waiting for that. Ordinary rounds would seldom pick them.
 func (e *Engine) syncStreamPeers(now time.Time, out *Output) {
 	for _, p := range e.peers.withGoal {
-		if g := p.stream.get().goal; p.state == PeerAlive && !e.isBusy(now, p) && (g.epoch == 0 || !e.initialSync.reaches(now, g)) {
+		if p.state != PeerAlive || e.isBusy(now, p) {
+			continue
+		}
+		if !e.reachesStreamGoal(now, p) || e.pagers.needsRestart(now, p) {
 			e.startExchange(now, p, out)
 		}
 	}
@@ -116,8 +194,8 @@ func (e *Engine) Wait(now time.Time, name string) {
 	}
 }
 
-// HasMet reports whether this node is clean and has everything that the peer had when it first sent
-// its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
+// HasMet reports whether this node is clean and has everything that the peer had when it first
+// answered after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
 // cannot accept, or to become clean if the peer cannot repair this node. See also [Engine.IsStreamStalled].
 // It always returns true for a follower.
 func (e *Engine) HasMet(now time.Time, name string) bool {
@@ -128,12 +206,11 @@ func (e *Engine) HasMet(now time.Time, name string) bool {
 	if p == nil {
 		return false
 	}
-	s := p.stream.get()
-	if s.goal == nil || s.goal.epoch == 0 || !e.initialSync.reaches(now, s.goal) {
+	if !e.reachesStreamGoal(now, p) {
 		return false
 	}
 	over, _ := e.awaitClean(now, &p.stream.edit().cleanWait, []*peer{p})
-	return over
+	return over && !e.pagers[message.RetirementTable].hasSource(p)
 }
 
 // Lives returns the latest known incarnation of each node. The first result holds this node and its

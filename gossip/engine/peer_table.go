@@ -189,9 +189,11 @@ func (pt *peerTable) isRemote(p *peer) bool {
 }
 
 // setGoal makes this node wait for the state that the peer reports next.
-func (pt *peerTable) setGoal(p *peer) {
+func (pt *peerTable) setGoal(p *peer, lastExchange uint64) {
 	s := p.stream.edit()
 	s.goal = &goal{}
+	s.after = lastExchange
+	s.isAnswered = false
 	s.cleanWait = cleanWait{}
 	pt.withGoal.add(p)
 }

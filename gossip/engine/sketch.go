@@ -68,6 +68,9 @@ type exchangeSketch struct {
 type receivedVector struct {
 	vector  *vector.Vector
 	decoded *decodedSketch // nil unless it is a SYN with a sketch
+
+	// disputed holds the entries that vector omits as pruned, although they exceed their prunings.
+	disputed []DigestEntry
 }
 
 // decodedSketch is the content of the sketch in a SYN.

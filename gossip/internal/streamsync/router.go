@@ -196,6 +196,13 @@ func (r *Router) add(now time.Time, e *engine.Engine, s *session) (engine.Output
 	return e.Meet(now, s.peer), nil
 }
 
+// isCurrent reports whether s is registered, and has not been replaced.
+func (r *Router) isCurrent(s *session) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.sessions[s.peer] == s
+}
+
 // endOneWayPhase makes a session two-way if it began with a one-way phase. core.Mu is held.
 func (r *Router) endOneWayPhase(now time.Time, e *engine.Engine, s *session) engine.Output {
 	r.mu.Lock()

@@ -235,6 +235,8 @@ func (s *session) hasPeerState() (bool, error) {
 		return false, nil
 	case s.outlet.holdsOpen && !s.opts.Live && !s.oneWayPhase:
 		return false, nil // the synced frame would let the other end stop
+	case !s.router.isCurrent(s):
+		return false, ErrReplaced // the engine now answers for the other session
 	case e.HasMet(now, s.peer):
 		return true, nil
 	case e.IsStreamStalled(now, s.peer):

@@ -101,3 +101,27 @@ func TestReadDetectsDump(t *testing.T) {
 		}
 	})
 }
+
+// A send-only session needs nothing from the peer. The two-way session that it replaces must not take
+// that for its own success.
+func TestReplacedSessionIsNotInSync(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, r := newRouter(t, "a")
+		register := func(dir direction) *session {
+			s := r.newSession(new(bytes.Buffer), Options{})
+			s.peer = "b"
+			s.dir = dir
+			err := r.cfg.Core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) { return r.add(now, e, s) })
+			if err != nil {
+				t.Fatal(err)
+			}
+			return s
+		}
+
+		replaced := register(twoWay)
+		register(sendOnly)
+		if ok, err := replaced.hasPeerState(); ok || !errors.Is(err, ErrReplaced) {
+			t.Errorf("hasPeerState = %t, %v; want false, ErrReplaced", ok, err)
+		}
+	})
+}

@@ -1,0 +1,106 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
+
+// This file decides which entries of a peer's vector belong to a goal, and when this node has
+// reached them. The initial sync and streams share it.
+
+// answersAfter reports whether m answers an exchange that this node started after the given one.
+// Any other message may have been in flight since before that exchange.
+func answersAfter(m *Message, exchange uint64) bool {
+	return m.Kind == Ack && m.Exchange > exchange
+}
+
+// isDisputed reports whether an entry of a peer's vector exceeds the version at which this node
+// believes that the replica ended. This node cannot accept those updates yet, but they may be live.
+// Once the two nodes have merged each other's retirements, either the end has moved, or the peer has
+// dropped the updates and reissued those that it wrote. Only a later vector shows the reissued ones.
+func (st *state) isDisputed(d DigestEntry) bool {
+	if st.isPruned(d.Replica) {
+		pruning, _ := st.retired.Pruning(d.Replica)
+		return d.Version > pruning.Version
+	}
+	final, ok := st.final(d.Replica)
+	return ok && d.Version > final
+}
+
+// disputedPrunings returns the disputed entries among those that [state.withoutPruned] removes.
+func (st *state) disputedPrunings(digest []DigestEntry) (all []DigestEntry) {
+	for _, d := range digest {
+		if st.isPruned(d.Replica) && st.isDisputed(d) {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+func (is *initialSync) hasDispute(g *goal) bool {
+	return slices.ContainsFunc(g.missing, is.state.isDisputed)
+}
+
+// queryDisputed asks the members whose goals are disputed for their vectors again.
+func (e *Engine) queryDisputed(now time.Time, out *Output) {
+	is := &e.initialSync
+	isDisputed := func(p *peer) bool { return is.hasDispute(p.goal) }
+	if slices.ContainsFunc(is.ahead, isDisputed) {
+		e.querySome(now, is.ahead, isDisputed, out)
+	}
+}
+
+// entriesAhead returns the entries of the vector in a SYN or ACK that exceed this node's. It
+// includes the disputed ones, unless no exchange of retirements with p could change anything.
+func (is *initialSync) entriesAhead(p *peer, m *Message, theirs *receivedVector) (all []DigestEntry) {
+	if m.SaysEqual() {
+		return nil
+	}
+
+	for d := range vector.Differences(theirs.vector, is.state.digest) {
+		if d.Version > is.state.versionOf(d.Replica) {
+			all = append(all, d)
+		}
+	}
+	all = append(all, theirs.disputed...)
+
+	isSettled := m.RetiredSum == is.state.retired.Sum()
+	if p.isUpstream() { // it never learns of this node's retirements
+		isSettled = isSettled || p.stream.edit().retired.Includes(m.RetiredSum)
+	}
+	if isSettled {
+		return slices.DeleteFunc(all, is.state.isDisputed)
+	}
+	return all
+}
+
+// reachesMember is [initialSync.reaches] for the goal of a member. Only a running member can settle
+// a dispute.
+func (is *initialSync) reachesMember(now time.Time, p *peer) bool {
+	isRetired := is.state.isRetired(clock.Replica{Node: p.name, Epoch: p.goal.epoch})
+	return is.reaches(now, p.goal, p.state == PeerAlive && !isRetired)
+}
+
+// reaches reports whether this node has every update in g, except for those that it cannot accept.
+// Disputed updates are required only if awaitDisputed is set.
+func (is *initialSync) reaches(now time.Time, g *goal, awaitDisputed bool) bool {
+	for ; len(g.missing) > 0; g.missing = g.missing[1:] {
+		d := g.missing[0]
+		r := is.state.lookup(d.Replica)
+		switch {
+		case r == nil && len(is.state.order) >= is.cfg.MaxReplicas:
+		case awaitDisputed && is.state.isDisputed(d):
+			return false
+		case is.state.isKnown(clock.Dot(d.Entry)):
+		case r != nil && is.state.isBarred(now, r):
+		case is.state.hasRefused(d.Replica) && !now.Before(is.since.Add(is.cfg.JoinTimeout)):
+		default:
+			return false
+		}
+	}
+	g.missing = nil
+	return true
+}

@@ -1,0 +1,152 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// ackOf returns an ACK from "peer" with the given entries, and no updates.
+func ackOf(exchange uint64, entries ...engine.DigestEntry) *engine.Message {
+	m := syn(exchange, entries...)
+	m.Kind = engine.Ack
+	return m
+}
+
+// synIn returns the exchange ID of the SYN in out.
+func synIn(t *testing.T, out engine.Output) uint64 {
+	t.Helper()
+	for _, sent := range out.Send {
+		if sent.Message.Kind == engine.Syn {
+			return sent.Message.Exchange
+		}
+	}
+	t.Fatal("the node sent no SYN")
+	return 0
+}
+
+// A goalFixture is an engine whose only peer is played by the test.
+type goalFixture struct {
+	*engine.Engine
+	t *testing.T
+}
+
+func newGoalFixture(t *testing.T) goalFixture {
+	return goalFixture{newWorld(t, 1, 1, collecting).nodes[0].e, t}
+}
+
+func (f goalFixture) openStream() engine.Output {
+	f.SetGuest(startTime, "peer", true)
+	return f.Meet(startTime, "peer")
+}
+
+func (f goalFixture) receive(m *engine.Message) {
+	f.t.Helper()
+	m.To = f.Self().Epoch
+	if _, err := f.Step(startTime, m); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f goalFixture) learn(r engine.Retirement) {
+	m := fin(0)
+	m.Retired = []engine.Retirement{r}
+	f.receive(m)
+}
+
+func TestStreamGoalIgnoresReplacedStream(t *testing.T) {
+	f := newGoalFixture(t)
+	old := synIn(t, f.openStream())
+	out := f.openStream()
+	for _, stale := range []*engine.Message{syn(1), ackOf(old)} {
+		f.receive(stale)
+		if f.HasMet(startTime, "peer") {
+			t.Errorf("HasMet = true after a %v from the replaced stream", stale.Kind)
+		}
+	}
+
+	f.receive(ackOf(synIn(t, out)))
+	if !f.HasMet(startTime, "peer") {
+		t.Error("HasMet = false after the answer on the new stream")
+	}
+}
+
+func TestBusyStreamRepeatsLostSyn(t *testing.T) {
+	f := newGoalFixture(t)
+	f.openStream()
+	f.receive(syn(1))
+	f.receive(syn(2))
+
+	later := startTime.Add(time.Minute)
+	f.Wait(later, "peer")
+	synIn(t, f.Tick(later))
+}
+
+// A peer has an update beyond the end of a retired incarnation. Neither Synced nor HasMet succeeds until
+// its writer has reissued that update, and it has arrived.
+func TestGoalAwaitsDisputedUpdates(t *testing.T) {
+	retired := engine.Retirement{Node: writer.Node, Gone: writer.Epoch}
+	pruned := retired
+	pruned.Vanished = []uint64{writer.Epoch}
+	pruned.Prunings = []wiremsg.Pruning{{Epoch: writer.Epoch}}
+	reissuer := writer
+	reissuer.Epoch++
+
+	for _, tt := range []struct {
+		name       string
+		retirement engine.Retirement
+		isMember   bool
+		isLate     bool // the retirement arrives after the vector
+	}{
+		{"stream, retired", retired, false, false},
+		{"stream, retired later", retired, false, true},
+		{"stream, pruned", pruned, false, false},
+		{"member, retired", retired, true, false},
+		{"member, pruned", pruned, true, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f := newGoalFixture(t)
+			var exchange uint64
+			poll := func(now time.Time) bool { return f.HasMet(now, "peer") }
+			if tt.isMember {
+				f.SetPeer(startTime, "peer", engine.PeerAlive)
+				f.Await(startTime)
+				exchange = synIn(t, f.Meet(startTime, "peer"))
+				poll = func(now time.Time) bool {
+					ok, _ := f.Synced(now)
+					return ok
+				}
+			} else {
+				exchange = synIn(t, f.openStream())
+			}
+			want := func(want bool, when string) {
+				t.Helper()
+				poll(startTime) // begins the wait for a repair, which this peer cannot give
+				if got := poll(startTime.Add(time.Minute)); got != want {
+					t.Fatalf("done = %t %s, want %t", got, when, want)
+				}
+			}
+
+			// The vector comes in two parts, and the first has the disputed entry.
+			if !tt.isLate {
+				f.learn(tt.retirement)
+			}
+			for i, part := range []*engine.Message{ackOf(exchange, entry(writer, 1)), ackOf(exchange)} {
+				part.Digest.Part = uint16(i)
+				part.Digest.Parts = 2
+				f.receive(part)
+			}
+			f.learn(tt.retirement)
+			want(false, "during the dispute")
+
+			f.receive(ackOf(exchange+1, entry(reissuer, 1)))
+			want(false, "before the reissued update has arrived")
+
+			f.receive(ackOf(exchange+2, entry(reissuer, 2))) // a later write does not move the goal
+			f.receive(fin(0, batch(reissuer, updateOf(reissuer, 1, "k"))))
+			want(true, "with the reissued update")
+		})
+	}
+}
