@@ -13,7 +13,7 @@ type array[T any] struct {
 	count int
 }
 
-// page holds pageLen items. The last page may be shorter.
+// page holds pageLen items. The last page may be shorter, and may be unused.
 type page[T any] []atomic.Pointer[T]
 
 const pageLen = 1 << 12 // 32 KiB
@@ -40,7 +40,7 @@ func (a *array[T]) push(item *T) (pos uint32) {
 	switch i, j := a.count/pageLen, a.count%pageLen; {
 	case a.count == 0:
 		a.pages.Store(&[]page[T]{make(page[T], 1)})
-	case j == 0:
+	case i == len(*a.pages.Load()):
 		// An array that has filled one page is likely to fill another.
 		more := append(*a.pages.Load(), make(page[T], pageLen))
 		a.pages.Store(&more)
@@ -64,12 +64,17 @@ func (a *array[T]) pop() {
 	pages := *a.pages.Load()
 	i, j := a.count/pageLen, a.count%pageLen
 	pages[i][j].Store(nil)
+
+	// An unused page stays for a while, or each pop and push at its start would allocate it again.
+	hasUnusedPage := len(pages) > i+1
 	switch {
-	case j == 0:
+	case a.count == 0:
+		a.pages.Store(new([]page[T]))
+	case hasUnusedPage && j < pageLen/2:
 		// Clip the capacity, so that a later push cannot overwrite a page that a reader still uses.
-		fewer := pages[:i:i]
+		fewer := slices.Clip(pages[:i+1])
 		a.pages.Store(&fewer)
-	case j < len(pages[i])/4:
+	case j > 0 && j < len(pages[i])/4:
 		a.resizeLastPage(2 * j)
 	}
 }

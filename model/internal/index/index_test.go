@@ -346,8 +346,12 @@ func TestArrayKeepsOldPageLists(t *testing.T) {
 	}
 	list := *r.pages.Load()
 	last := &list[1][0]
-	r.pop()
-	r.push(&item{})
+	for len(*r.pages.Load()) > 1 {
+		r.pop()
+	}
+	for r.count <= pageLen {
+		r.push(&item{})
+	}
 	if &list[1][0] != last {
 		t.Error("push overwrote a page list that is still in use")
 	}
@@ -409,4 +413,24 @@ func TestIndexReadsDuringMoves(t *testing.T) {
 	}
 	stop.Store(true)
 	reader.Wait()
+}
+
+func TestArrayChurnAtPageBoundary(t *testing.T) {
+	for _, size := range []int{pageLen, pageLen + 1, pageLen + 2, 2*pageLen + 1} {
+		var r array[item]
+		it := new(item)
+		for range size {
+			r.push(it)
+		}
+
+		allocs := testing.AllocsPerRun(10, func() {
+			r.pop()
+			r.pop()
+			r.push(it)
+			r.push(it)
+		})
+		if allocs > 0 {
+			t.Errorf("%d items: %v allocations, want 0", size, allocs)
+		}
+	}
 }
