@@ -267,11 +267,40 @@ func TestMixedKeepsDecodersOfUnnamedTypes(t *testing.T) {
 	checkBesideOthers(t, map[string]int{"Max": 5000}, &quota{1000})
 }
 
+// checkBasicOverride registers, until it returns, a decoder for T that changes only one value.
+func checkBasicOverride[T any](t *testing.T, from, to T) {
+	t.Helper()
+	builtin := decoderOf(reflect.TypeFor[T]())
+	defer msgpack.Register(from, nil, builtin)
+	msgpack.Register(from, nil, func(d *msgpack.Decoder, v reflect.Value) error {
+		err := builtin(d, v)
+		if reflect.DeepEqual(v.Interface(), from) {
+			v.Set(reflect.ValueOf(to))
+		}
+		return err
+	})
+
+	type holder struct{ V T } // the msgpack package remembers the decoders of its fields
+	checkBesideOthers(t, holder{from}, holder{to})
+}
+
+// It is not parallel, because registrations are global.
+func TestMixedKeepsDecodersOfBasicTypes(t *testing.T) {
+	checkBasicOverride(t, " padded ", "padded")
+	checkBasicOverride(t, -1000, 0)
+	checkBasicOverride(t, 1e9, 1)
+	checkBasicOverride(t, time.Hour, time.Minute)
+	checkBasicOverride(t, []byte("old"), []byte("new"))
+	checkBasicOverride(t, [2]int{9, 1}, [2]int{1, 9})
+	checkBasicOverride(t, []string{"b", "a"}, []string{"a", "b"})
+}
+
 func TestBuiltinDecodersDoNotSeemRegistered(t *testing.T) {
 	t.Parallel()
 	for _, v := range []any{
 		time.Time{}, new(time.Time), new(int), new(string), new(IDBase), []string{}, []int{},
 		[]*IDBase{}, map[string]string{}, map[string]int{}, map[int][]IDBase{},
+		false, int8(0), uint16(0), float32(0), 0.0, "", time.Second, []byte{}, [4]byte{}, [2]int{},
 	} {
 		typ := reflect.TypeOf(v)
 		if seemsRegistered(newPlan(typ, shapeOf(typ), nil)) {
