@@ -297,3 +297,11 @@ func TestListingAfterKeyIsSnapshot(t *testing.T) {
 		})
 	}
 }
+
+// The reserve for small requests takes no room from large ones.
+func TestLargeValuesGetFullBudget(t *testing.T) {
+	held := claim{budget: &semaphore{limit: maxBytesInFlight}}
+	if !held.grow(256 << 20) {
+		t.Error("256 MiB of large values do not fit")
+	}
+}

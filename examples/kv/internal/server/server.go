@@ -31,8 +31,8 @@ const shutdownTimeout = 2 * time.Second
 
 // Limits on the resources that clients can hold.
 const (
-	maxBytesInFlight = 256 << 20 // of values that are being received, written, or sent
-	maxLists         = 256       // concurrent key listings
+	maxBytesInFlight = 256<<20 + reservedBytes // of values that are being received, written, or sent
+	maxLists         = 256                     // concurrent key listings
 
 	maxHeaderBytes  = 64 << 10 // of a request without its body
 	headerTimeout   = 5 * time.Second
