@@ -55,6 +55,7 @@ type diagnosis struct {
 	mu            sync.Mutex
 	causes        map[string]error // the latest for each store
 	isUnavailable bool             // whether the error wraps ErrUnavailable
+	isMakingRoom  bool             // the part has arrived, but does not fit yet
 }
 
 var (
@@ -75,6 +76,13 @@ func (d *diagnosis) setUnavailable() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.isUnavailable = true
+}
+
+// setMakingRoom sets whether the error wraps ErrFull.
+func (d *diagnosis) setMakingRoom(is bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isMakingRoom = is
 }
 
 // note records the state of the request to a store. Its last failure stays while it is asked again.
@@ -105,6 +113,9 @@ func (d *diagnosis) endRound(stores members) {
 func (d *diagnosis) explain(cause error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.isMakingRoom {
+		return fmt.Errorf("%w; making room: %w", ErrFull, cause)
+	}
 	if !d.isUnavailable {
 		return cause
 	}

@@ -18,6 +18,9 @@ import (
 // A load may retry forever, so a fill, on which a handoff may depend, never waits for one. Instead,
 // a load waits for a fill that is about to store its chunk; see file.awaitFill.
 
+// silenceTimeout is how long a caller waits for a silent lane that an earlier caller has opened.
+const silenceTimeout = time.Second
+
 // transfers holds the transfer of each blob that has callers.
 type transfers struct {
 	life        *lifetime
@@ -84,6 +87,7 @@ type lane struct {
 	download *download
 	ctx      context.Context
 	cancel   func()
+	openedAt time.Time
 	users    int       // loads and shares
 	isBusy   bool      // a load is using the download
 	holder   string    // the store that has supplied the latest load
@@ -93,6 +97,8 @@ type lane struct {
 }
 
 func (n *lane) noteActivity() { n.activeAt.Store(new(time.Now())) }
+
+func (n *lane) isSilent() bool { return time.Since(*n.activeAt.Load()) >= silenceTimeout }
 
 func (n *lane) isIdle() bool { return !n.isBusy && n.ctx.Err() == nil }
 
@@ -128,6 +134,15 @@ func (all *transfers) join(ctx context.Context, ref Ref) *share {
 	s.transfer = all.byRef[ref]
 	s.transfer.shares++
 	return s
+}
+
+// copierFor returns a copier that tells the users of a load when it has to make room.
+func (all *transfers) copierFor(from *download) copier {
+	evict := func(ctx context.Context) bool {
+		from.diagnosis.setMakingRoom(true)
+		return all.copier.evict(ctx)
+	}
+	return copier{dir: all.copier.dir, evict: evict}
 }
 
 func (s *share) close() {
@@ -178,7 +193,7 @@ func (s *share) fetchList() (err error) {
 			if l.data, err = from.hashList(ctx); err != nil {
 				return err
 			}
-			l.created, err = s.all.copier.open(ctx, from.ref, listSource(l.data))
+			l.created, err = s.all.copierFor(from).open(ctx, from.ref, listSource(l.data))
 			if isFailedAccess(err) {
 				return nil
 			}
@@ -192,10 +207,43 @@ func (s *share) fetchList() (err error) {
 // chunk returns chunk i, which is valid until the next call and must not be modified. If the copy
 // lacks the chunk, it is fetched and stored. After an accessError, the result is valid anyway.
 func (s *share) chunk(i int) ([]byte, error) {
-	if l, isNew := s.joinLoad(loadKey{s.file, i}); isNew {
-		s.startChunk(l)
+	var stalled *lane
+	for {
+		l, isNew := s.joinLoad(loadKey{s.file, i})
+		if isNew {
+			s.startChunk(l)
+		}
+		if !s.awaitStall() {
+			break
+		}
+		stalled = l.lane
 	}
-	return s.await()
+
+	data, err := s.await()
+	hasReason := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrFull)
+	if stalled != nil && err != nil && !hasReason && s.ctx.Err() != nil {
+		err = stalled.download.diagnosis.explain(err) // the new lane has not learned why yet
+	}
+	return data, err
+}
+
+// awaitStall waits for s.load. It reports whether the load stalled before it or s.ctx ended.
+func (s *share) awaitStall() bool {
+	for !s.load.isDone() && s.ctx.Err() == nil {
+		s.all.mu.Lock()
+		isStalled := s.isStalled(s.load)
+		s.all.mu.Unlock()
+		if isStalled {
+			return true
+		}
+
+		select {
+		case <-s.load.done:
+		case <-s.ctx.Done():
+		case <-time.After(silenceTimeout / 4):
+		}
+	}
+	return false
 }
 
 // complete verifies the open copy on the disk, and fetches the chunks that it lacks.
@@ -243,7 +291,7 @@ func (s *share) fetchChunk(ctx context.Context, from *download, i int, buf []byt
 		from.close() // its holder would keep sending the chunks that the fill fetches
 		s.file.awaitFill(ctx, i)
 	}
-	return s.all.copier.loadChunk(ctx, s.file, from, i, buf)
+	return s.all.copierFor(from).loadChunk(ctx, s.file, from, i, buf)
 }
 
 // joinLoad replaces s.load. If the load is new, the caller must call finish or startFetch.
@@ -285,6 +333,7 @@ func (s *share) finish(l *load, err error) {
 	defer s.all.mu.Unlock()
 	if l.lane != nil {
 		l.lane.isBusy = false
+		l.lane.download.diagnosis.setMakingRoom(false)
 		l.lane.holder = l.lane.download.holder
 		l.lane.usedAt = time.Now()
 	}
@@ -362,7 +411,9 @@ func (s *share) chooseLane(i int) *lane {
 		if s.isStale(n) {
 			continue
 		}
-		holder = n.holder
+		if !n.isSilent() {
+			holder = n.holder
+		}
 		if n.isIdle() && n.download.stream != nil && n.download.next == i {
 			return n
 		}
@@ -373,7 +424,7 @@ func (s *share) chooseLane(i int) *lane {
 		}
 	}
 
-	n := &lane{download: s.all.newDownload(t.ref)}
+	n := &lane{download: s.all.newDownload(t.ref), openedAt: time.Now()}
 	n.download.patient = true
 	n.download.holder = holder
 	n.ctx, n.cancel = context.WithCancel(progress.Observe(s.all.life.ctx, n.noteActivity))
@@ -385,11 +436,12 @@ func (s *share) chooseLane(i int) *lane {
 // gone, which would take stallTimeout to notice. The caller holds the lock.
 func (s *share) isStale(n *lane) bool { return s.joinedAt.Sub(n.usedAt) > stuckTimeout }
 
-// isStalled reports whether l is fetching a chunk, but has received nothing since well before s
-// joined. Another holder may answer sooner. The caller holds the lock.
+// isStalled reports whether l is fetching a chunk on a silent lane that is older than s. A new lane
+// may find a holder that answers, and s does not leave that one. The caller holds the lock.
 func (s *share) isStalled(l *load) bool {
 	isFetching := l.key.chunk != listChunk && l.lane != nil && !l.isDone()
-	return isFetching && s.joinedAt.Sub(*l.lane.activeAt.Load()) > stuckTimeout
+	isInherited := isFetching && l.lane.openedAt.Before(s.joinedAt)
+	return isInherited && l.lane.isSilent()
 }
 
 // setLane replaces s.lane with n, which may be nil. The caller holds the lock.
