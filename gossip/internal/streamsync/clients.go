@@ -11,7 +11,7 @@ import (
 // servesClient reports whether the other end must be excluded when the session ends. A follower
 // need not be, because it never counts toward the majority. core.Mu is held.
 func (s *session) servesClient() bool {
-	return s.opts.Client && (s.dir != sendOnly || s.oneWayPhase)
+	return s.opts.Client && s.dir != sendOnly
 }
 
 // excludeIfClient is called when a session no longer carries messages. core.Mu and r.mu are held.

@@ -97,6 +97,12 @@ func (s *session) ownHeader() (h header, live []clock.Replica) {
 	if !h.ReadOnly { // an end that gets no updates need not know which nodes have them
 		h.Living = live
 		h.Others = others
+	}
+
+	// A server sends no history to a client, which rules out a one-way phase. A client that has
+	// missed a pruning would seem to have diverged. The receiving end would then act as a follower,
+	// which pins all incarnations, and ends the hold for the other clients.
+	if !h.ReadOnly && !s.opts.Client {
 		h.history = historyOf(c.Engine)
 	}
 	return h, live

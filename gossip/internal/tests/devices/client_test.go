@@ -178,6 +178,28 @@ func TestDeleteBeatsOfflineWrite(t *testing.T) {
 	})
 }
 
+// A device and its servers have each collected deletes before they first meet.
+func TestClientThatCollectedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers, devices := startServers(t, base), startDevices(t, 1)
+		fixture.Must(t, servers[1].data.Set(t.Context(), "server", 1))
+		checkCollects(t, servers[1], true)
+		checkCollects(t, devices[0], true)
+
+		began := time.Now()
+		once := gossip.SyncConfig{InSync: func() { t.Log("in sync after", time.Since(began)) }}
+		cut := connectAll(t, servers[0], devices, gossip.SyncConfig{Client: true}, once)
+		cut()
+
+		checkCollects(t, servers[0], true)
+		for _, n := range slices.Concat(servers, devices) {
+			if keys, clean := n.data.Len(), n.Status().Clean; keys != 2 || !clean {
+				t.Errorf("%s has %d keys, and is clean: %t, want 2 and true", n.name, keys, clean)
+			}
+		}
+	})
+}
+
 func TestWarningNamesOption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := startServers(t, base)

@@ -169,6 +169,12 @@ func TestDeviceFleet(t *testing.T) {
 			if held := server.tombstones(); held > 0 {
 				t.Errorf("%s ends with %d tombstones, want 0: %q", server.name, held, server.Status().Waiting)
 			}
+
+			// An earlier incarnation remains only while it has a live key.
+			limit := len(servers) + len(devices) + len(o.want)
+			if replicas := server.Status().Vector.Len(); replicas > limit {
+				t.Errorf("%s ends with %d replicas, want at most %d", server.name, replicas, limit)
+			}
 		}
 		t.Logf("%d writes, %d deletes", o.writes, len(o.deletes))
 	})
