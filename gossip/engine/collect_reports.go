@@ -14,13 +14,17 @@ import (
 const reportIntervalPerNode = 50 * time.Millisecond
 
 // mergeReports keeps the reports of a message that are newer than the known ones.
-func (e *Engine) mergeReports(now time.Time, all []Report, out *Output) {
+func (e *Engine) mergeReports(now time.Time, from *peer, all []Report, out *Output) {
+	feed := e.peers.reportFeed(from)
 	for i := range all {
 		if r := &all[i]; r.Member.Node == e.state.self.Node && r.Member.Epoch > e.state.self.Epoch && r.Member.Epoch < math.MaxUint64 {
 			e.renewIncarnation(now, r.Member, out) // a later incarnation of this node has reported (R1)
 		}
 		if r := &all[i]; r.Member.Node != "" && len(r.Member.Node) <= MaxName && r.Member != e.state.self {
 			e.voters.mergeReport(now, r)
+		}
+		if feed != nil {
+			feed.Received(&e.voters.reports, &all[i])
 		}
 	}
 }
@@ -32,18 +36,63 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 		m.Reports = e.upstreams.followerReports()
 		return
 	}
-	if theirs == e.voters.reports.Sum() {
-		return
+
+	fit := func(all []Report) []Report { return e.packer.fitReports(m, all) }
+	if feed := e.peers.reportFeed(p); feed != nil {
+		m.Reports = feed.Next(&e.voters.reports, theirs, e.cfg.Rand, fit)
+	} else if theirs != e.voters.reports.Sum() {
+		m.Reports = fit(e.voters.reports.Choose(e.cfg.Rand))
 	}
-	all := e.voters.reports.Choose(e.cfg.Rand)
+}
+
+// fitReports gives a message as many of the reports as fit, and returns those.
+func (pk *packer) fitReports(m *Message, all []Report) []Report {
 	m.Reports = all
-	if e.packer.hasRoom(m) {
-		return
+	if pk.hasRoom(m) {
+		return all
 	}
 	m.Reports = all[:sort.Search(len(all), func(i int) bool {
 		m.Reports = all[:i+1]
-		return !e.packer.hasRoom(m)
+		return !pk.hasRoom(m)
 	})]
+	return m.Reports
+}
+
+// reportFeed returns the feed of reports to p, or nil if gossip is enough. Gossip sends the latest
+// few reports, and relies on other partners for the rest. But a stream may be the only path to a
+// node, and a hub is the only source of its stream peers' reports.
+func (pt *peerTable) reportFeed(p *peer) *members.Feed {
+	if p.role == streamPeer || (p.role == ordinary && pt.isHub()) {
+		return p.stream.edit().reports.edit()
+	}
+	return nil
+}
+
+// isHub reports whether most of this node's live peers are stream peers.
+func (pt *peerTable) isHub() bool { return 2*len(pt.streamPeers) > len(pt.alive) }
+
+// relayReports makes a hub start an exchange with a random member of its own cluster, if it has
+// reports for that member. Its rounds seldom choose one, and every stream peer keeps reporting
+// until the reports have crossed the cluster.
+func (e *Engine) relayReports(now time.Time, out *Output) {
+	if !e.peers.isHub() || e.spareQueries(now) <= 0 {
+		return
+	}
+
+	var idle peerList
+	for _, p := range e.peers.alive {
+		if !p.isStreamPeer() && !e.isBusy(now, p) {
+			idle = append(idle, p)
+		}
+	}
+	if len(idle) == 0 {
+		return
+	}
+
+	p := idle[e.cfg.Rand.Intn(len(idle))]
+	if e.peers.reportFeed(p).HasUnsent(&e.voters.reports) {
+		e.startExchange(now, p, out)
+	}
 }
 
 // reportDue reports whether this node should write a report. It does so, at most once per report

@@ -179,7 +179,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		e.upstreams.observeWriters(m)
 		e.voters.pinUpstream(m)
 	default:
-		e.mergeReports(now, m.Reports, out)
+		e.mergeReports(now, p, m.Reports, out)
 		e.acceptSeats(now, m.Seats)
 	}
 

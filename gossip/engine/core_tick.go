@@ -85,6 +85,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.queryMembers(now, true, &out)
 	e.queryDisputed(now, &out)
 	e.queryVoters(now, &out)
+	e.relayReports(now, &out)
 
 	// Advance the handoff of a leaving node. allowForQueues reads the progress that allowForRecovery counts.
 	e.findHandoffPeers(now, &out)

@@ -22,6 +22,7 @@ type Reports struct {
 	slots  []*reportSlot // sorted by node
 	sum    uint64
 	recent recencyList
+	serial uint64 // the number of reports that were ever stored
 }
 
 type reportSlot struct {
@@ -29,6 +30,8 @@ type reportSlot struct {
 	element *list.Element   // in Reports.recent
 	arrived time.Time       // when this node received it, by the local clock
 	goneAt  clock.Timestamp // when membership last said that the node is gone
+	serial  uint64          // Reports.serial when it was stored
+	source  *Feed           // the feed of the peer that last sent it, or nil
 }
 
 // Len returns the number of reports.
@@ -72,6 +75,9 @@ func (rs *Reports) Merge(h *updates.Hasher, now time.Time, r *message.Report) bo
 	s := rs.slots[i]
 	s.Report = *r
 	s.arrived = now
+	rs.serial++
+	s.serial = rs.serial
+	s.source = nil
 	s.element = rs.recent.touch(s, s.element)
 	rs.sum += h.Report(r)
 	return true

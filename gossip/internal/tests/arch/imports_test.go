@@ -103,6 +103,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/tests/registry":          {},
 	"gossip/internal/tests/sizing":            {"gossip"},
 	"gossip/internal/tests/split":             {},
+	"gossip/internal/tests/streamcost":        {},
 	"gossip/internal/tests/strict":            {},
 	"gossip/internal/tests/virtual":           {},
 	"gossip/internal/testutil":                {},
