@@ -109,7 +109,7 @@ func (e Explanation) String() string { return e.Text }
 // It returns [ErrClosed] if n is closed, and the context's error if the context is already done.
 //
 // Explain waits up to two seconds for the other members and then five for the named one, or until the
-// context ends. Once n is synced, it gives up on a name that is still unknown after half a second.
+// context ends.
 func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanation, error) {
 	if err := cmp.Or(ctx.Err(), n.core.Available()); err != nil {
 		return Explanation{}, err
@@ -206,15 +206,6 @@ func (n *Node) askOthers(ctx context.Context, d *diagnosis, members []Member, re
 func (n *Node) askTarget(ctx context.Context, d *diagnosis, req keyRequest) {
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
-	if d.member == nil && n.startup.IsSynced() {
-		giveUp := time.AfterFunc(unknownTimeout, func() {
-			if n.contact(d.node).Life.Node == "" {
-				cancel()
-			}
-		})
-		defer giveUp.Stop()
-	}
-
 	req.Type = d.modelType()
 	d.writes = d.presenceWrites()
 	for _, w := range d.writes {

@@ -261,13 +261,20 @@ func TestStalledCallsHoldUpNoCaller(t *testing.T) {
 	})
 }
 
-func TestExplainMisspelledNode(t *testing.T) {
+func TestExplainWaitsForStartingNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := nodeCluster(t, "a", "b")
-		start := time.Now()
-		e, err := c.Node("a").Explain(t.Context(), "map", "key", "bb")
-		if took := time.Since(start); err != nil || e.Cause != gossip.CauseUnknown || took >= time.Second {
-			t.Errorf("got %q and %v after %v, want an unknown member within a second", e, err, took)
-		}
+		a := c.Node("a")
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			e, err := a.Explain(t.Context(), "map", "key", "c")
+			if err != nil || e.Cause == gossip.CauseUnknown {
+				t.Errorf("got %q and %v, want an answer from the node that joined", e, err)
+			}
+		})
+
+		time.Sleep(2 * time.Second)
+		c.Join("c")
+		wg.Wait()
 	})
 }
