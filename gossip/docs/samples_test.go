@@ -24,6 +24,7 @@ var implicitImports = []string{
 	"encoding/base64", "encoding/binary", "encoding/hex", "encoding/json", "errors", "flag", "fmt", "io",
 	"iter", "log", "log/slog", "maps", "net", "net/http", "net/http/httptest", "net/http/httputil", "os", "os/exec", "os/signal", "slices", "strconv",
 	"strings", "sync", "sync/atomic", "syscall", "testing", "testing/synctest", "time",
+	"github.com/coder/websocket",
 	"github.com/hashicorp/memberlist",
 	"github.com/prometheus/client_golang/prometheus",
 	"github.com/prometheus/client_golang/prometheus/promhttp",
@@ -171,6 +172,10 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 	for _, tc := range []struct{ page, sampleFunc, file, testedFunc string }{
 		{"README.md", "main", "gossip/example_test.go", "ExampleStart"},
 		{guideDir + "/testing.md", "TestFlagsReachAllNodes", "gossip/gossiptest/readme_test.go", "TestFlagsReachAllNodes"},
+		{guideDir + "/streams.md", "syncHandler", "examples/device/server.go", "syncHandler"},
+		{guideDir + "/streams.md", "runDevice", "examples/device/device.go", "runDevice"},
+		{guideDir + "/streams.md", "syncWithRetry", "examples/device/device.go", "syncWithRetry"},
+		{guideDir + "/streams.md", "syncOnce", "examples/device/device.go", "syncOnce"},
 	} {
 		want := funcBody(sources[tc.file], tc.testedFunc)
 		matches := func(s sample) bool { return funcBody(s.code, tc.sampleFunc) == want }

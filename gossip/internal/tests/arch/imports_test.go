@@ -159,7 +159,7 @@ var thirdParty = map[string][]string{
 	"github.com/klauspost/compress":       {"gossip/transport/stream"},
 	"github.com/vmihailenco/tagparser/v2": {"model/internal/value"},
 	"github.com/zeebo/xxh3":               {"gossip/engine/internal/updates", "gossip/internal/roster", "gossip/internal/waiters"},
-	"github.com/coder/websocket":          {"examples/board"},
+	"github.com/coder/websocket":          {"examples/board", "examples/device"},
 	"github.com/hashicorp/golang-lru":     {"examples/cache"},
 	"filippo.io/age":                      {"examples/secretfile"},
 	"golang.org/x/net":                    {},
