@@ -28,6 +28,9 @@ var (
 
 	// ErrNameTaken means that another live node has the same name. [Start] and [Node.Sync] return
 	// it, and [Node.Err] wraps it if the conflict is discovered while the node runs.
+	//
+	// Sync also returns it to a node that has just rebooted, until the other end has closed that
+	// node's old stream. Retry for longer than [SyncConfig.IdleTimeout].
 	ErrNameTaken = core.ErrNameTaken
 
 	// ErrTooLarge is returned by a write that exceeds [Config.MaxUpdate].

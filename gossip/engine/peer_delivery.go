@@ -5,11 +5,15 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/delivery"
 )
 
-// A Delivery tracks which updates the other end of a stream has, so that a leaving node can wait
-// for the rest to arrive. Its methods must not run concurrently with those of its engine.
-type Delivery struct {
+func init() {
+	delivery.New = func(e any) any { return e.(*Engine).newDelivery() }
+}
+
+// A streamDelivery implements [delivery.Tracker].
+type streamDelivery struct {
 	engine *Engine
 	peer   string         // empty unless the stream is open
 	opened *vector.Vector // this node's vector when the stream opened
@@ -27,30 +31,16 @@ type Delivery struct {
 	answered bool               // that request has been answered
 }
 
-// DeliveryStatus is the result of [Delivery.Advance].
-type DeliveryStatus struct {
-	// Done reports whether the peer is known to have all updates of the delivery.
-	Done bool
-	// Late reports whether the peer may lack updates that this node got after the stream opened.
-	Late bool
-	// Sent grows when updates of the delivery are sent, but not when they are sent again.
-	Sent int
-	// Arrived grows when the peer shows that more of them have arrived.
-	Arrived uint64
-}
-
 // maxEarlyReceipts is how many receipts and grants count as progress for messages that were in
 // flight before a delivery began. Each further one needs a new batch, so that other traffic cannot
 // prolong a delivery forever.
 const maxEarlyReceipts = 16
 
-// NewDelivery returns a Delivery for a stream whose other end is not known yet.
-func (e *Engine) NewDelivery() *Delivery {
-	return &Delivery{engine: e, later: map[clock.Replica]clock.Version{}}
+func (e *Engine) newDelivery() delivery.Tracker[Output] {
+	return &streamDelivery{engine: e, later: map[clock.Replica]clock.Version{}}
 }
 
-// Open starts to track the named stream peer or follower, in place of any other Delivery.
-func (d *Delivery) Open(now time.Time, name string) {
+func (d *streamDelivery) Open(now time.Time, name string) {
 	e := d.engine
 	if before := e.deliveries[name]; before != nil {
 		before.Close()
@@ -61,23 +51,19 @@ func (d *Delivery) Open(now time.Time, name string) {
 	e.deliveries[name] = d
 }
 
-// Close stops the tracking. Advance then reports what was known at this point.
-func (d *Delivery) Close() {
+func (d *streamDelivery) Close() {
 	delete(d.engine.deliveries, d.peer)
 	d.peer = ""
 }
 
-// Advance returns the state of the delivery, and adds the messages that move it forward to out.
-// Call it repeatedly. The delivery consists of this node's own writes, and of the other updates
-// that it had at the first call, which members may have handed off to it.
-func (d *Delivery) Advance(now time.Time, out *Output) DeliveryStatus {
+func (d *streamDelivery) Advance(now time.Time, out *Output) delivery.Status {
 	e := d.engine
 	if d.target == nil {
 		d.target = e.state.snapshot(now)
 		d.sent = map[clock.Dot]bool{}
 	}
 
-	status := DeliveryStatus{Sent: len(d.sent), Arrived: uint64(d.receipts)}
+	status := delivery.Status{Sent: len(d.sent), Arrived: uint64(d.receipts)}
 	var missing []DigestEntry
 	for _, r := range e.state.order {
 		want := d.targetOf(r)
@@ -101,7 +87,7 @@ func (d *Delivery) Advance(now time.Time, out *Output) DeliveryStatus {
 // ask sends p an ack request for the missing versions, and starts an exchange if it can. The request
 // works for a follower, and while incoming data keeps an exchange busy. The exchange carries the
 // updates that live messages do not.
-func (d *Delivery) ask(now time.Time, p *peer, missing []DigestEntry, out *Output) {
+func (d *streamDelivery) ask(now time.Time, p *peer, missing []DigestEntry, out *Output) {
 	e := d.engine
 	if d.answered || now.Sub(d.askedAt) >= e.cfg.Interval {
 		d.askedAt = now
@@ -121,7 +107,7 @@ func (d *Delivery) ask(now time.Time, p *peer, missing []DigestEntry, out *Outpu
 }
 
 // targetOf returns the version of r that the peer should reach.
-func (d *Delivery) targetOf(r *replica) clock.Version {
+func (d *streamDelivery) targetOf(r *replica) clock.Version {
 	switch {
 	case !r.needsHandoff():
 		return 0
@@ -132,21 +118,21 @@ func (d *Delivery) targetOf(r *replica) clock.Version {
 }
 
 // versionOf returns the version of a replica that the peer is known to have.
-func (d *Delivery) versionOf(id clock.Replica) clock.Version {
+func (d *streamDelivery) versionOf(id clock.Replica) clock.Version {
 	if d.theirs == nil {
 		return d.later[id]
 	}
 	return max(d.later[id], d.theirs.Version(id))
 }
 
-func (d *Delivery) raise(id clock.Replica, v clock.Version) {
+func (d *streamDelivery) raise(id clock.Replica, v clock.Version) {
 	if r := d.engine.state.lookup(id); r != nil {
 		d.later[r.id] = max(d.later[r.id], v)
 	}
 }
 
 // deliveries holds the open deliveries, by peer.
-type deliveries map[string]*Delivery
+type deliveries map[string]*streamDelivery
 
 // observeVector records the vector in a SYN or ACK.
 func (ds deliveries) observeVector(p *peer, m *Message, theirs *vector.Vector) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/delivery"
 )
 
 // An outlet is a call of Sync that may carry this node's updates: a session from the start of its
@@ -13,7 +14,7 @@ import (
 type outlet struct {
 	stream   *watchedStream
 	session  *session // nil for a dump
-	delivery *engine.Delivery
+	delivery delivery.Tracker[engine.Output]
 
 	ended     bool
 	succeeded bool // it has delivered the updates that the node had when it opened
@@ -24,7 +25,8 @@ type outlet struct {
 func (r *Router) openOutlet(stream *watchedStream, s *session) *outlet {
 	e := r.cfg.Core.Lock()
 	defer r.cfg.Core.Unlock()
-	o := &outlet{stream: stream, session: s, delivery: e.NewDelivery()}
+	tracker := delivery.New(e).(delivery.Tracker[engine.Output])
+	o := &outlet{stream: stream, session: s, delivery: tracker}
 	r.outlets[o] = true
 	return o
 }
@@ -167,7 +169,7 @@ func (f *flush) undelivered() (n int) {
 type flushState struct {
 	done       bool
 	advancedAt time.Time
-	status     engine.DeliveryStatus
+	status     delivery.Status
 
 	writes    uint64 // watchedStream.writes
 	mark      uint64 // the number of frames up to the last that may hold new updates
