@@ -98,7 +98,12 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 	h := n.beginHandoff()
 	hadTime := ctx.Err() == nil
 	spacesDone := false
-	hasParts, leftOfParts := n.parts.Leave(ctx, delivered, func(ctx context.Context) { spacesDone = h.Complete(ctx) })
+	hasParts, leftOfParts := n.parts.Leave(ctx, delivered, func(ctx context.Context) {
+		spacesDone = h.Complete(ctx)
+		if !n.hasPeers() { // one outage stalls the streams of groups too, and the waits must not add up
+			n.streams.Flush(ctx, handoff.Timeout)
+		}
+	})
 	if hasParts && !spacesDone { // a receiver may have appeared after Complete gave up
 		spacesDone = h.IsDone()
 	}

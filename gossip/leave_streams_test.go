@@ -283,6 +283,14 @@ func TestLeaveWithStreams(t *testing.T) {
 		client.leave(t.Context(), 5*time.Second, false)
 		server.mustHave("k", 5)
 	})
+	runWithEnds(t, "from InSync without Live", func(t *testing.T, client, server *streamEnd) {
+		client.set("k", 500, 1000)
+		k := streamKind{rate: liveStream.rate}
+		k.here.InSync = func() { client.leave(t.Context(), quick, false) }
+		k.open(client, server)
+		<-client.node.Done()
+		server.mustHave("k", 500)
+	})
 	runWithEnds(t, "dump", func(t *testing.T, client, server *streamEnd) {
 		client.set("k", 1000, 1000)
 		streamKind{here: gossip.SyncConfig{WriteOnly: true}, there: gossip.SyncConfig{ReadOnly: true}, rate: slow.rate}.open(client, server)
@@ -329,6 +337,21 @@ func TestLeaveWithStreamsOfGroups(t *testing.T) {
 		return e
 	}
 	for _, stalls := range []bool{false, true} {
+		runWithEnds(t, fmt.Sprint("parent stalls too=", stalls), func(t *testing.T, client, server *streamEnd) {
+			here, there := join(t, client), join(t, server)
+			groupLine := liveStream.open(here, there)
+			parentLine := liveStream.open(client, server)
+			time.Sleep(10 * time.Second)
+			groupLine.dead.Store(true)
+			parentLine.dead.Store(stalls)
+			here.set("k", 5, 10)
+			client.set("k", 5, 10)
+
+			client.leave(t.Context(), 5200*time.Millisecond, true)
+			if !stalls {
+				server.mustHave("k", 5)
+			}
+		})
 		runWithEnds(t, fmt.Sprint("stalls=", stalls), func(t *testing.T, client, server *streamEnd) {
 			here, there := join(t, client), join(t, server)
 			line := liveStream.open(here, there)

@@ -19,6 +19,8 @@ type outlet struct {
 	ended     bool
 	succeeded bool // it has delivered the updates that the node had when it opened
 	holdsOpen bool // Flush waits for later updates, so a session without Live must not end yet
+
+	progress *flushState // from the latest Flush, or nil
 }
 
 // openOutlet registers a session, or a dump if s is nil.
@@ -39,6 +41,14 @@ func (r *Router) closeOutlet(o *outlet, err error) {
 	o.succeeded = err == nil
 	o.delivery.Close()
 	delete(r.outlets, o)
+}
+
+// noteSuccess records that a session without Live is in sync. Options.InSync can keep it open, but
+// the other end acknowledges nothing more.
+func (r *Router) noteSuccess(o *outlet) {
+	r.cfg.Core.Lock()
+	defer r.cfg.Core.Unlock()
+	o.succeeded = true
 }
 
 // WriteDump is like Guard, for a function that writes a dump. Flush waits for it.
@@ -86,7 +96,8 @@ func (r *Router) IsSending() bool {
 
 // Flush waits until each open stream that can carry this node's updates has delivered them, has
 // ended, or has made no progress for stallTimeout. It also returns when ctx ends or the node closes.
-// It returns the number of streams that are not known to have delivered everything.
+// It returns the number of streams that are not known to have delivered everything. A stall that
+// began during an earlier call counts from then.
 func (r *Router) Flush(ctx context.Context, stallTimeout time.Duration) (undelivered int) {
 	f := flush{router: r, began: time.Now(), stallTimeout: stallTimeout, streams: map[*outlet]*flushState{}}
 	interval := min(max(r.cfg.MinInterval/2, time.Millisecond), maxFlushInterval)
@@ -126,9 +137,13 @@ type flush struct {
 func (f *flush) advance(now time.Time, out *engine.Output) (wait time.Duration) {
 	// A leaving node refuses new streams, but a standby starts to send when its member is gone.
 	for o := range f.router.outlets {
-		if f.streams[o] == nil && o.sends() {
-			f.streams[o] = &flushState{advancedAt: f.began}
+		if f.streams[o] != nil || !o.sends() {
+			continue
 		}
+		if o.progress == nil || o.progress.done {
+			o.progress = &flushState{advancedAt: f.began}
+		}
+		f.streams[o] = o.progress
 	}
 
 	for o, st := range f.streams {

@@ -188,6 +188,9 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 		}
 		if received && delivered && !inSync {
 			inSync = true
+			if !s.opts.Live {
+				s.router.noteSuccess(s.outlet)
+			}
 			if s.opts.InSync != nil {
 				s.opts.InSync()
 			}
