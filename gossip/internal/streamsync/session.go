@@ -236,10 +236,10 @@ func (s *session) hasPeerState() (bool, error) {
 	switch {
 	case s.cfg.Core.IsClosed():
 		return false, nil
-	case s.outlet.holdsOpen && !s.opts.Live && !s.oneWayPhase:
-		return false, nil // the synced frame would let the other end stop
 	case !s.router.isCurrent(s):
 		return false, ErrReplaced // the engine now answers for the other session
+	case s.outlet.holdsOpen && !s.opts.Live && !s.oneWayPhase:
+		return false, nil // the synced frame would let the other end stop
 	case e.HasMet(now, s.peer):
 		return true, nil
 	case e.IsStreamStalled(now, s.peer):
