@@ -340,28 +340,37 @@ func (is *initialSync) observeVector(now time.Time, p *peer, m *Message, theirs 
 	if is.state.isRetired(m.From) {
 		return
 	}
+
 	is.observeStreamVector(p, m, theirs)
 	g := p.goal
 	level := completenessOf(p, m)
 	if g == nil {
 		return
 	}
+
+	// Settle how complete the vector is before comparing it with the current goal.
 	if m.Kind == Ack {
 		is.observeStranded(now, g, m)
 	}
 	if m.Starting && m.Stranded > 0 && is.stranded.abandoned {
 		level = max(level, plausible) // this node no longer waits for the state that the peer lacks
 	}
+
+	// Keep a goal that is good enough. If every vector replaced it, a busy peer could stay ahead
+	// forever.
 	if g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
 		if answersAfter(m, is.after) && is.hasDispute(g) {
 			g.missing = is.entriesAhead(p, m, theirs)
 		}
 		return
 	}
+
 	mayPredate := reportsStarting(p.format) && !answersAfter(m, is.after)
 	if mayPredate && !is.starting {
 		return // this node was already gossiping, so the vector may have been in flight during Await
 	}
+
+	// Record the goal. Count the answer first, while a zero epoch still marks it as the first one.
 	if g.epoch == 0 {
 		is.answers++
 	}

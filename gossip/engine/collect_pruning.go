@@ -266,17 +266,21 @@ func (st *state) prune(t Retirement, out *Output) {
 	if !agreed {
 		st.requireResync()
 	}
+
 	// Iterate over a copy, because release removes replicas from the order.
 	for _, r := range slices.Clone(st.order.ofNode(t.Node)) {
 		if r.id == st.self || r.pruned || !st.isPruned(r.id) {
 			continue
 		}
+
+		// Find out whether this node has more of the replica than the members agreed on.
 		st.stats.Vanished++
 		p, _ := st.retired.Pruning(r.id)
 		late := r.version > p.Version
 		if p.Version == 0 { // an earlier release did not record the pruned version
 			late = r.advancedAt > at && (agreed || r.log.Len() > 0)
 		}
+
 		// Check isBehind before setBounds lowers the horizon, which erases the evidence of missing updates.
 		if r.isBehind() || late {
 			st.exemptKeysOf(r)
@@ -285,8 +289,10 @@ func (st *state) prune(t Retirement, out *Output) {
 		} else if agreed {
 			st.collectThrough(r, r.version, st.time.hlc.Last(), out) // the other nodes have collected its tombstones
 		}
+
 		st.setBounds(r, r.version, r.version) // stop waiting for its horizon, and refresh its digest entry
 		r.pruned = true
+
 		// The members retained no update of this replica, so a resync must find what replaced the ones that
 		// are left.
 		if r.log.Len() > 0 {

@@ -50,6 +50,9 @@ func (e *Engine) Retire(now time.Time, node string) error {
 	if node == e.state.self.Node || isLivePeer {
 		return fmt.Errorf("%w: %q", ErrAlive, node)
 	}
+
+	// Find the node's latest epoch in any record, so that the retirement covers all of its known
+	// incarnations.
 	epoch := max(e.state.lastEpoch(node), e.voters.remote[node], e.voters.former[node], e.voters.absent.epochs[node])
 	if r := e.voters.reports.Of(node); r != nil {
 		epoch = max(epoch, r.Member.Epoch)
@@ -76,6 +79,8 @@ func (e *Engine) Retire(now time.Time, node string) error {
 	if epoch == 0 {
 		return fmt.Errorf("%w: %q", ErrUnknownNode, node)
 	}
+
+	// Stop waiting even if the node is already retired. Only a new retirement needs room.
 	e.stopAwaitingRetired(now, node)
 	if t := e.state.retired.Of(node); t != nil && t.Gone >= epoch {
 		return nil
@@ -83,6 +88,8 @@ func (e *Engine) Retire(now time.Time, node string) error {
 	if err := e.CheckRoomToRetire(node); err != nil {
 		return err
 	}
+
+	// Check for a majority before merging the retirement, which may create one.
 	if !e.voters.view(now).HasMajority() {
 		e.voters.pin(now, node)
 	}
@@ -203,10 +210,12 @@ func (e *Engine) proposePruning(now time.Time, stable clock.Timestamp) {
 	if !v.AgreesOnSeats() {
 		return // some member may know that a replica is pinned
 	}
+
 	// Agree to the view before merging a retirement with its proof. Otherwise prune would treat this node
 	// as one that missed the agreement, and require a resync.
 	proof := v.Proof()
 	e.state.agreeTo(proof)
+
 	for _, node := range v.With(members.Prunable) {
 		t := Retirement{Node: node, Proof: proof}
 		idle := v.PrunableEpochs(node)
@@ -219,6 +228,7 @@ func (e *Engine) proposePruning(now time.Time, stable clock.Timestamp) {
 				others = append(others, r.id.Epoch)
 			}
 		}
+
 		if len(t.Vanished) > 0 {
 			if !canRevive(e.cfg.newestFormat()) {
 				t.Prunings = nil

@@ -118,10 +118,14 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 	limit := st.time.maxAccepted(now)
 	defer st.edits.end()
 	var s *space
+
 	for i, u := range b.Updates {
 		if i%prefetchSize == 0 {
 			st.prefetch(b.Updates[i:min(i+prefetchSize, len(b.Updates))])
 		}
+
+		// Skip a known update, and hold one that is too far ahead before its timestamp can move
+		// this node's clock.
 		if u.Version <= r.version {
 			st.stats.UpdatesRedundant++
 			continue
@@ -133,6 +137,9 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 			return
 		}
 		st.time.observe(u.Time)
+
+		// If u must wait for room for its space, or for a dependency, so must the rest of the
+		// batch: V can cover the holes before u, but cannot skip u.
 		if s == nil || s.name != u.Space {
 			s = st.getOrAddSpace(u.Space)
 		}
@@ -148,6 +155,8 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 			st.hold(r, now.Add(st.cfg.Timeout), d)
 			return
 		}
+
+		// Advance V before integrating u, so that the log stays within V.
 		kept := st.hasher.FromBatch(b, i)
 		kept.Update.Replica, kept.Update.Space = r.id, s.name // share the strings
 		st.advance(r, u.Version)
@@ -156,6 +165,8 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 		}
 		st.edits.mark(s, b.Updates[i:])
 		st.integrate(r, s, kept, out)
+
+		// Only now does the log show whether u was retained.
 		if fromRelay && !r.log.Has(u.Version) && st.lacksSome(u.Context, clock.Vector{}) {
 			st.requireResync() // the values that u superseded are yet to arrive; see [state.applyContextOf]
 			st.liftFloor(r, u.Version)
@@ -163,6 +174,8 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 		}
 		st.stats.UpdatesApplied++
 	}
+
+	// No update was held, so V also covers any holes at the end of the batch.
 	st.advance(r, max(r.version, through))
 	if hold := r.hold.ptr; hold != nil {
 		if r.isWaiting() {
@@ -322,9 +335,13 @@ func (st *state) canApplyWhole(now time.Time, m *Message) bool {
 	if !holes {
 		return true
 	}
+
+	// A limit or a timestamp could hold back the update that closes a hole.
 	if !st.hasRoomFor(nil, nil, m.Batches) || m.HLC > st.time.maxAccepted(now) {
 		return false
 	}
+
+	// Once the batches are applied, V must cover every version that the digest names.
 	through := func(id clock.Replica) clock.Version {
 		v := st.versionOf(id)
 		for i := range m.Batches {
@@ -339,6 +356,7 @@ func (st *state) canApplyWhole(now time.Time, m *Message) bool {
 			return false
 		}
 	}
+
 	return !slices.ContainsFunc(m.Batches, func(b Batch) bool { return !st.canApplyBatch(now, &b) })
 }
 

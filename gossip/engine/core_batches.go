@@ -32,18 +32,23 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	if m.IsOffer() {
 		return applyResult{}
 	}
+
+	// Note the state before any batch changes it, to detect progress and the loss of cleanness.
 	before := e.state.changes
 	refused := e.stats.BatchesRefused
 	clean := e.Clean()
 	if clean {
 		e.state.markAllIntact()
 	}
+
 	a := applyContext{Message: m, from: p, theirs: theirs, hasRoom: e.state.hasRoomFor(nil, nil, m.Batches)}
 	growChanges(out, m.Batches)
 	e.broadcast.decideRelaying(m)
 	for _, x := range m.Exceptions {
 		e.state.recordHead(x.Replica, x.Version)
 	}
+
+	// Apply the batches. Even one that is refused shows which versions exist.
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		e.state.recordHead(b.Replica, b.Through)
@@ -65,6 +70,9 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 			e.applyBatch(now, &a, r, b, out)
 		}
 	}
+
+	// Raise the horizon after the loop, which finds out what kinds of holes were accepted. Only
+	// then is it known whether the node is still clean.
 	if a.openHole && !e.cfg.Unsafe.Classic {
 		e.state.raiseHorizonTo(theirs, m.Exceptions)
 	}
@@ -74,6 +82,8 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	if clean && !e.Clean() {
 		e.state.markDirty(now)
 	}
+
+	// Ask for the gaps that this message revealed.
 	inCatchUp := e.catchup.isPaced(p, m.Exchange) || m.HasMore() // even one that was abandoned
 	if m.Kind != Live && !inCatchUp {
 		e.pullGaps(now, p, m.Exchange, a.gaps, out)
@@ -83,12 +93,16 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 
 // applyBatch applies an applicable batch of r, unless it has holes that must be refused.
 func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch, out *Output) {
+	// Look for forks first, because a batch with no new versions can still reveal one.
 	e.findForks(now, r, b, out)
 	if b.Through <= r.version || e.state.isHeld(now, r) {
 		delete(a.from.pulls, r.id)
 		e.stats.UpdatesRedundant += uint64(len(b.Updates))
 		return
 	}
+
+	// Decide on the holes before applying anything. Once V covers a hole, ordinary exchanges no
+	// longer bring that version.
 	through := e.state.acceptableThrough(now, r, b, a.HLC)
 	if pack.HasHole(b, r.version, through) {
 		if a.Kind != Live || len(a.Digest.Entries) > 0 {
@@ -116,6 +130,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 		}
 		e.state.reviewIntact(a.Message, b)
 	}
+
 	delete(a.from.pulls, r.id) // not for a refused batch, which another pull would only fetch again
 	version, changes := r.version, e.state.changes
 	if e.broadcast.relaying {
@@ -123,6 +138,8 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 	}
 	e.state.applyUpdates(now, r, b, through, a.Relays, out)
 	e.broadcast.recordApplied(r, changes)
+
+	// Tell recovery and the links what an exchange has delivered.
 	if a.Kind == Live {
 		return
 	}

@@ -87,6 +87,8 @@ func (e *Engine) assemble(now time.Time, p *peer, m *Message) *Message {
 	if d.Parts <= 1 {
 		return m
 	}
+
+	// Find the assembly. Drop outdated parts first, so that they don't replace a newer message.
 	place := &p.assemblies.edit()[m.Kind-Syn]
 	a := *place
 	if a != nil && m.Exchange < a.exchange {
@@ -99,6 +101,8 @@ func (e *Engine) assemble(now time.Time, p *peer, m *Message) *Message {
 		a = &assembly{exchange: m.Exchange, base: d.Base, hlc: m.HLC, total: d.Parts, parts: map[uint16]*Message{}}
 		*place = a
 	}
+
+	// Add the part. Check the limit for each one, so that an incomplete message is bounded too.
 	if a.parts[d.Part] != nil {
 		return nil // duplicate
 	}
@@ -116,6 +120,8 @@ func (e *Engine) assemble(now time.Time, p *peer, m *Message) *Message {
 	if len(a.parts) < int(a.total) {
 		return nil
 	}
+
+	// Join the parts by number, because they may have arrived in any order.
 	*place = nil
 	e.received.disputed = a.disputed
 	whole := *a.parts[a.total-1]
@@ -125,6 +131,7 @@ func (e *Engine) assemble(now time.Time, p *peer, m *Message) *Message {
 		whole.Digest.Entries = append(whole.Digest.Entries, a.parts[i].Digest.Entries...)
 		whole.Exceptions = append(whole.Exceptions, a.parts[i].Exceptions...)
 	}
+
 	for i, d := range whole.Digest.Entries {
 		if i > 0 && whole.Digest.Entries[i-1].Replica.Compare(d.Replica) >= 0 {
 			return nil // the parts don't belong together
@@ -172,6 +179,8 @@ func (pk *packer) sendDigest(to string, m *Message, out *Output, fill func(*Mess
 		out.send(to, fill(m) > pk.cfg.MaxDatagram, m)
 		return
 	}
+
+	// Take the lists out of m first, because each part starts as a copy of m.
 	entries, exceptions := m.Digest.Entries, m.Exceptions
 	m.Digest.Entries, m.Exceptions = nil, nil
 	var parts []*Message
@@ -187,6 +196,7 @@ func (pk *packer) sendDigest(to string, m *Message, out *Output, fill func(*Mess
 		parts = append(parts, &p)
 		return n
 	}
+
 	for len(entries) > 0 {
 		n := part(len(entries), func(p *Message, n int) { p.Digest.Entries = entries[:n] })
 		entries = entries[n:]
@@ -195,6 +205,9 @@ func (pk *packer) sendDigest(to string, m *Message, out *Output, fill func(*Mess
 		n := part(len(exceptions), func(p *Message, n int) { p.Exceptions = exceptions[:n] })
 		exceptions = exceptions[n:]
 	}
+
+	// Number the parts, now that their total is known. The numbers count toward a message's size,
+	// so they are set before it is measured or filled.
 	parts = append(parts, m)
 	for i, p := range parts {
 		p.Digest.Part, p.Digest.Parts = uint16(i), uint16(len(parts))

@@ -121,6 +121,8 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 	if room <= 0 || len(missing) == 0 {
 		return e.cfg.Codec.Size(m)
 	}
+
+	// Add the exceptions and doubts first, because the updates get the room that they leave.
 	gapless, ok := e.packer.prepareForUpdates(m, x)
 	if !ok {
 		return e.cfg.Codec.Size(m)
@@ -130,6 +132,8 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 	if room <= 0 {
 		return e.cfg.Codec.Size(m)
 	}
+
+	// Pack the updates. Only then are the holes known, and those that must not be sent can be cut.
 	done := e.packer.pack(m, x.peer, e.packer.sendableTo(x.peer, missing), x.theirs, room)
 	cut := false
 	if gapless {
@@ -148,6 +152,8 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 		m.Batches = nil
 		return e.cfg.Codec.Size(m)
 	}
+
+	// Charge the budget last, so that a message whose batches were all removed costs nothing.
 	x.sent += done.Used
 	e.traffic.add(e.time.lastRead, done.Used)
 	x.addToBacklog(m, done.Used)

@@ -12,15 +12,47 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// A replica is the engine's state for one incarnation of a node. There may be thousands, so the
-// fields are ordered to avoid padding.
+// A replica is the engine's state for one incarnation of a node.
+//
+// The incarnation numbers its updates 1, 2, 3, and so on. Five fields say what this node knows of
+// that sequence:
+//
+//   - version (V) is how far this node has come. Each update up to V was applied or skipped as a
+//     hole, and the log has none above V. V falls only when this node takes updates back, in
+//     [state.retract] and [state.refetchAfter].
+//   - horizon (H) is how far V must come before this node can trust the holes that it has skipped,
+//     in this replica or any other. H may be on either side of V. While V < H, the node is dirty.
+//   - accounted (A) is how far absence is proof: an update up to A that is not in the log is dead,
+//     with the exceptions in [state.isDead]. A <= V always holds. A catches up with V when the node
+//     is clean. A resync with a clean peer, or the revival of a pruned replica, can also raise it.
+//   - floor is how far a hole may stand for a collected tombstone. A peer whose V is lower may have
+//     missed a delete, and accepts such a hole only in a resync. The floor can exceed V, because a
+//     resync adopts the sender's floor before it applies the batch.
+//   - head is the highest version that is known to exist, so V <= head. Raising H raises the head
+//     too, but the head can fall again, as when the incarnation is retired.
+//
+// For example, this node is clean, and has versions 1 to 3 of replica x. Then x writes a key as
+// version 4, another key as 5, and deletes the first key as 6, which supersedes 4:
+//
+//	                                             V  H  A  floor  head  log
+//	at first                                     3  0  3  0      3     1-3
+//	a peer's digest lists version 6              3  0  3  0      6     1-3
+//	its batch skips 4, and has room only for 5   5  6  3  0      6     1-3, 5
+//	the next batch brings 6                      6  6  6  0      6     1-3, 5, 6
+//	the tombstone is collected                   6  6  6  6      6     1-3, 5
+//
+// In the third row, the node has neither 4 nor its replacement. It is dirty, and A stays at 3, so
+// that a repair can still bring 4 if 6 is lost. In the last row, nothing of the key is left, but A
+// proves that 4 is dead if a stale peer offers it.
+//
+// There may be thousands of replicas, so the fields are ordered to avoid padding.
 type replica struct {
 	id                  clock.Replica
 	version             clock.Version    // V: everything up to here is known
-	horizon             clock.Version    // H: V must reach this to explain the open holes (R4); see horizonOf
-	floor               clock.Version    // a hole up to here may stand for a collected tombstone (R8, R9)
-	accounted           clock.Version    // A: an update up to here that is not retained is dead (R9)
-	head                clock.Version    // the highest version that is known to exist (R7)
+	horizon             clock.Version    // H: V must reach this to explain the open holes; see horizonOf
+	floor               clock.Version    // a hole up to here may stand for a collected tombstone
+	accounted           clock.Version    // A: an update up to here that is not retained is dead
+	head                clock.Version    // the highest version that is known to exist
 	supersededElsewhere clock.Version    // the highest version dropped for any reason but a later update of this replica
 	log                 updates.Log      // the retained updates, all at or below V
 	replaced            *eraReplacements // nil if none of its updates was superseded
@@ -282,6 +314,8 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 	if len(st.changed) == 0 {
 		return st.digest
 	}
+
+	// Sort first, which puts the entries in the vector's order, and duplicates next to each other.
 	slices.SortFunc(st.changed, func(a, b *replica) int { return a.id.Compare(b.id) })
 	var diff, held []DigestEntry
 	at := st.time.clusterTime(now)
@@ -292,6 +326,8 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 		if i > 0 && st.changed[i-1].id == r.id {
 			continue // it was released and added again
 		}
+
+		// Use the current replica with this ID. One that is released or pruned gets version 0.
 		r = st.replicas[r.id]
 		if r != nil && !r.pruned {
 			r.arrivals.Record(r.version, at)
@@ -307,6 +343,8 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 			rest = append(rest, r)
 		}
 	}
+
+	// Only the waiting replicas stay listed for the next call.
 	clear(st.changed[len(rest):])
 	st.changed = rest
 	st.held = held

@@ -18,6 +18,19 @@ import (
 // models. It knows nothing about peers. An update is in the log, in its model, in the counts, and in
 // the state hash, or in none of them.
 //
+// The comment on [replica] explains the versions V, H, and A, with an example. Across replicas,
+// these invariants hold between calls to the engine, and [Engine.Check] verifies them:
+//
+//   - behind is the number of replicas with V < H, and lagging includes all of them.
+//   - digest has the V of each replica, unless that replica is pruned or is listed in changed.
+//   - horizonBase is at most the larger of a replica's version and horizon fields, so those two
+//     fields are enough to tell whether the replica is behind.
+//   - In a space with a model, no retained update supersedes another with the same key.
+//
+// The node is clean if behind is 0 and it needs no resync. That is a property of the whole state,
+// because an update of one replica can supersede that of another. So a single replica that is
+// behind keeps A from following V in all of them.
+//
 // Other components read these fields, but only the methods of state assign to them, or to the
 // fields of a replica or a space. Each mechanism has its methods in one file:
 //
@@ -51,7 +64,7 @@ type state struct {
 	futureSince   time.Time                  // since when such an update has been held, or zero
 	namesSeen     uint64                     // grows with each new replica and retirement
 	lastLookup    *replica                   // caches the result of lookup
-	behind        int                        // the number of replicas whose V is below H (R4)
+	behind        int                        // the number of replicas whose V is below H
 	raised        map[*replica]clock.Version // how far open holes have raised H since trackRaises; nil if that is off
 	horizonBase   *vector.Vector             // a lower bound on H, or nil; see horizonOf
 	era           uint64                     // grows when V falls or a fork replaces an update; see forgetSuccessors
@@ -149,21 +162,32 @@ func (st *state) applyOwn(self *replica, s *space, all []*model.Update, out *Out
 func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) {
 	s.retainer.prepare(&o)
 	u := o.Update
+
+	// Check the writer's rights before the model sees u. V covers u in any case, so an
+	// update that is not retained leaves a hole.
 	if st.cfg.Rights != nil && st.cfg.Rights.Refuses(u) {
 		st.stats.Unauthorized++
 		r.noteHole(u.Version)
 		return
 	}
+
 	if u.Time <= st.newestCollected {
 		st.lateArrivals++
 	}
 	isOverdue := u.Expires != 0 && st.arrivesExpired(r, s, u)
+
+	// The model goes before the log, because it decides whether u is retained. A space without a
+	// model is only relayed, and cannot tell which updates supersede which.
 	if s.model != nil {
+		// A pending expiry must finish before the model changes.
 		st.finishExpiry(s, out)
 		if st.isShadowed(s, u) {
 			r.noteHole(u.Version)
 			return
 		}
+
+		// Warn the model of an expired update before applying it, or readers that take no lock
+		// could see its value.
 		if isOverdue {
 			st.prepareForExpired(s, u, out)
 		}
@@ -173,6 +197,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 			r.noteHole(u.Version)
 			return
 		}
+
+		// The model has dropped what u supersedes. Make the logs agree, and tell the watches.
 		for _, d := range effect.Superseded {
 			st.dropSuperseded(s, d, r, u)
 		}
@@ -185,6 +211,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		r.noteHole(u.Version)
 		return
 	}
+
+	// Retain u. The log, the journal, and the counts change together.
 	r.log.Insert(o, st.hasher)
 	st.journal.add(&o)
 	r.notifyCensus(st.census)
@@ -198,6 +226,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		}
 		return
 	}
+
+	// Queue u for collection or expiry. Expiry works from the queue, so it comes last.
 	st.enqueue(r, u)
 	if isOverdue {
 		st.expireThrough(u.Expires, math.MaxInt, nil) // only u is left to expire, and no watch has seen it

@@ -324,6 +324,8 @@ func (e *Engine) observePeer(now time.Time, p *peer, m *Message) {
 // position, and may learn of that only from this message.
 func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Output) {
 	e.mergeRetirements(now, m.Retired, out) // retirements are valid whoever sends them
+
+	// Decode the digest first, because it may reveal a later incarnation of this node.
 	var r *decodedSketch
 	if m.Kind == Syn {
 		m, r = e.decodeSyn(now, p, m, true, out)
@@ -340,6 +342,7 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 	} else {
 		e.checkOwnEpochs(now, vector.Of(digest), out)
 	}
+
 	if m.Kind != Syn {
 		// A message for an earlier incarnation of this node may rely on updates that only that
 		// incarnation had.
@@ -348,6 +351,8 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 		}
 		return
 	}
+
+	// Answer the SYN with a digest that names the peer's later incarnation.
 	ack := e.newMessage(now, p, Ack, m.Exchange)
 	ack.To = m.From.Epoch
 	ack.Format = min(formatShownBy(m), e.cfg.newestFormat()) // the two incarnations may run different releases
@@ -373,6 +378,7 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 // so this node would cover Y:3 and be clean, with neither value. A later PUSH of the exchange can have
 // the same hole without naming X, which is why [Engine.trackPruned] remembers the exchange.
 func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) *Message {
+	// Merge first, so that the message is also filtered by the retirements that it carries.
 	e.mergeRetirements(now, m.Retired, out)
 	if p.isUpstream() && m.Kind == Ack {
 		e.objectForUpstream(m, out)
@@ -380,6 +386,8 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	if (m.Kind == Syn || m.Kind == Ack) && m.RetiredSum == e.state.retired.Sum() {
 		e.incarnation.confirmDeparture()
 	}
+
+	// Remove the pruned replicas from the digest.
 	entries := m.Digest.Entries
 	concernsAcks := m.IsInquiry() || m.IsConfirmation()
 	if !concernsAcks || !acksPruned(e.cfg.newestFormat()) {
@@ -388,6 +396,8 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	if len(entries) != len(m.Digest.Entries) {
 		e.received.disputed = e.state.disputedPrunings(m.Digest.Entries)
 	}
+
+	// Most messages come from a sender that is neither retired nor unaware of a pruning.
 	isRetired := e.state.isRetired(m.From)
 	unaware := len(entries) != len(m.Digest.Entries) ||
 		slices.ContainsFunc(m.Batches, func(b Batch) bool { return e.IsVanished(b.Replica) }) ||
@@ -398,12 +408,16 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	if !unaware && !isRetired {
 		return m
 	}
+
+	// Filter a copy, so that the caller's message is unchanged.
 	rest := *m
 	rest.Digest.Entries = entries
 	if !isRetired {
 		rest.Batches = slices.DeleteFunc(slices.Clone(m.Batches), func(b Batch) bool { return pack.HasHole(&b, b.From, b.Through) })
 		return &rest
 	}
+
+	// Of a retired sender's messages, keep only enough for an exchange that informs it.
 	if m.Kind != Syn && m.Kind != Ack {
 		return nil
 	}

@@ -17,6 +17,8 @@ import (
 func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Output, error) {
 	var out Output
 	e.time.read(now)
+
+	// Check that this node may write to the space now.
 	s := e.state.lookupSpace(space)
 	if s == nil || s.model == nil {
 		return out, fmt.Errorf("%w: %q", ErrNotAttached, space)
@@ -35,6 +37,9 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		return out, fmt.Errorf("engine: cannot write: the limit of %d replicas has been reached; retire nodes that are permanently gone",
 			e.cfg.MaxReplicas)
 	}
+
+	// Build and check all updates before applying any. Their timestamps come from a copy of the
+	// clock, so that a failed write uses up neither versions nor timestamps.
 	var one [1]*model.Update // avoids an allocation for most writes
 	updates := one[:]
 	if len(drafts) != 1 {
@@ -52,6 +57,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		if n := len(d.Key) + len(d.Value); n > e.cfg.MaxUpdate { // reject it before copying
 			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, n, e.cfg.MaxUpdate)
 		}
+
 		dot := clock.Dot{Replica: e.state.self, Version: self.version + clock.Version(i) + 1}
 		if i == 0 || !d.Joined {
 			hlc.Next(at)
@@ -60,6 +66,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		if u.Expires != 0 {
 			e.correctExpiry(at, u)
 		}
+
 		n := e.cfg.Codec.UpdateSize(u)
 		counted := n - int(s.exemptBytes(u))
 		if counted > e.cfg.MaxUpdate {
@@ -77,10 +84,14 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if len(updates) == 0 {
 		return out, nil
 	}
+
+	// The quota applies to the write as a whole, so it is checked last.
 	e.extendWaiver(now, s)
 	if err := s.checkQuota(updates, e.Awaited); err != nil {
 		return out, e.explainQuota(now, err)
 	}
+
+	// Nothing can fail from here on. Commit the clock, and apply the updates.
 	e.time.hlc = hlc
 	out.Changed = e.writeChanges[:0]
 	e.issue(self, s, updates, &out)
@@ -88,13 +99,18 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if cap(e.writeChanges) > maxReusedWriteChanges {
 		e.writeChanges = nil
 	}
+
+	// A may follow V only now that the whole write is applied.
 	e.state.advanceAccounted()
 	e.announce(now)
 	return out, nil
 }
 
-// MaxJoined is the largest number of updates that can be joined into a group, which every node
-// applies atomically.
+// MaxJoined is the largest number of updates that can be joined into a group. Nodes apply a group
+// atomically, with [exceptions] such as a repair, or a group that is partly overwritten or too
+// large for one message.
+//
+// [exceptions]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/exceptions.md#exceptions-for-edits
 const MaxJoined = maxUpdatesPerMessage
 
 // joinedGroup counts the updates of an atomic write (R15).

@@ -299,8 +299,16 @@ func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
 
 // isStreamed reports whether the link to the writer of r is delivering its new updates.
 func (e *Engine) isStreamed(now time.Time, r *replica) bool {
-	return r.streamed && now.Sub(e.broadcast.origin)-r.streamedAt < e.broadcast.linkTrust() && e.broadcast.links.To(r.id.Node) != nil &&
-		!e.IsUnsure() && !e.recovery.wantsResync(now, e.catchup.exchange != nil) && !e.recovery.isFetching(now)
+	// A link that has gone silent or has closed may not bring the next update.
+	deliveredRecently := r.streamed && now.Sub(e.broadcast.origin)-r.streamedAt < e.broadcast.linkTrust()
+	linkDelivers := deliveredRecently && e.broadcast.links.To(r.id.Node) != nil
+	if !linkDelivers {
+		return false
+	}
+
+	// A resync must reach its peer's whole vector, so that peer must not leave the replica out.
+	resyncIsDue := e.IsUnsure() || e.recovery.wantsResync(now, e.catchup.exchange != nil)
+	return !resyncIsDue && !e.recovery.isFetching(now)
 }
 
 // clearStreamed stops trusting the link to a peer until it delivers another update.

@@ -207,14 +207,17 @@ func (e *Engine) serveRepair(now time.Time, p *peer, m *Message, out *Output) {
 		differing := e.recovery.servingComparer(step.Space).Differing(step.Hashes)
 		answer := &RepairStep{Phase: RepairDiffer, Space: step.Space, Range: step.Range, Hashes: differing}
 		e.sendRepair(now, p, m.Exchange, answer, out)
+
 	case RepairAsk:
 		answer, damaged := e.recovery.servingComparer(step.Space).Dots(step.Range, e.packer.maxRepairDots(), maxScrubBytes)
 		e.state.discardDamaged(damaged, out) // the peer will send them back
 		if answer != nil {
 			e.sendRepair(now, p, m.Exchange, answer, out)
 		}
+
 	case RepairJudge:
 		e.sendRepair(now, p, m.Exchange, e.verdict(p, m), out)
+
 	case RepairUpdates:
 		if s := e.state.spaces[step.Space]; s != nil {
 			merged := e.mergeRepaired(now, p, s, m, served.floorRaises, out)
@@ -287,14 +290,20 @@ func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 	if r == nil || r.version < rng.Through || rng.Through <= rng.From || !c.progress.Awaits(rng) {
 		return
 	}
+
 	rs.window.Answered(now, rs.peer.rtt)
 	e.recovery.recordFloors(step.Hashes)
+
+	// Discard damaged updates before comparing, so that they count as missing.
 	comparer, own := e.recovery.comparer(step.Space), r.toCompare()
 	e.state.discardDamaged(comparer.Damaged(&own, rng), out)
 	send, only, want := comparer.Difference(&own, step)
 	if !e.state.hasExemptions() && !e.recovery.trusts(rs.peer, m) { // without exemptions, isDead needs no key
 		want = slices.DeleteFunc(want, func(d RepairDot) bool { return e.state.isDead(r, d.Version, 0) })
 	}
+
+	// An update that only this node has is either dead or missing on the peer. Decide how to treat
+	// those before sending anything, because sending a dead one could undo a delete.
 	switch {
 	case rs.trims: // the peer was clean when it covered these updates
 		for _, u := range only {
@@ -314,6 +323,7 @@ func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 		send = append(send, only...)
 		slices.SortFunc(send, func(a, b *model.Update) int { return cmp.Compare(a.Version, b.Version) }) // messages need them in order
 	}
+
 	e.sendUpdates(now, rs.peer, rs.exchange, step.Space, rng, want, send, out)
 	if c.progress.Compared(rng, want) {
 		e.recovery.onAdvance(now)

@@ -97,6 +97,7 @@ func (st *state) inheritDoubts(m *Message) {
 	if m.Doubts == nil {
 		return
 	}
+
 	theirs := *m.Doubts
 	if len(theirs.Ranges) == 0 { // the ranges did not fit in the message, so every hole is in doubt
 		theirs.Awaited = []clock.Entry{{Replica: m.From, Version: neverReached}}
@@ -104,6 +105,8 @@ func (st *state) inheritDoubts(m *Message) {
 			theirs.Ranges = append(theirs.Ranges, Range{Replica: r.id, Through: r.head})
 		}
 	}
+
+	// Keep the ranges that concern this node.
 	var ranges []Range
 	for _, rng := range theirs.Ranges {
 		switch r := st.lookup(rng.Replica); {
@@ -118,6 +121,7 @@ func (st *state) inheritDoubts(m *Message) {
 			}
 		}
 	}
+
 	if len(ranges) > 0 {
 		st.addDoubts(ranges, theirs.Awaited)
 	}

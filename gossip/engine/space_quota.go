@@ -11,7 +11,7 @@ import (
 )
 
 // Limits restricts how far local writes may grow a space. A zero field means no limit. Updates from
-// other nodes are always accepted, because a node that dropped them could never converge.
+// other nodes are exempt, because a node that dropped them could never converge.
 type Limits struct {
 	// MaxKeys limits the number of retained updates that are neither tombstones nor expired. For a
 	// map, that is the number of keys.
