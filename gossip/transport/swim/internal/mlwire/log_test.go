@@ -8,6 +8,7 @@ import (
 	"go/parser"
 	"go/token"
 	"log/slog"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -108,14 +109,7 @@ var ownLines = []string{
 // TestPhrases reads the source of the memberlist version in use, and checks that every line it can
 // log is classified.
 func TestPhrases(t *testing.T) {
-	dir, err := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/memberlist").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*.go"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no sources of memberlist in %s: %v", dir, err)
-	}
+	files := memberlistFiles(t)
 	used := map[string]bool{}
 	for _, name := range files {
 		if base := filepath.Base(name); strings.HasSuffix(base, "_test.go") || base == "net_transport.go" { // swim has its own transport
@@ -138,6 +132,48 @@ func TestPhrases(t *testing.T) {
 			t.Errorf("memberlist logs no line %q", p.prefix)
 		}
 	}
+}
+
+// TestParsedTexts checks that memberlist's source has the formats that this package takes apart.
+func TestParsedTexts(t *testing.T) {
+	var source []byte
+	for _, name := range memberlistFiles(t) {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		b, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		source = append(source, b...)
+	}
+
+	for _, text := range []string{
+		`"[INFO] memberlist: Suspect %s has failed, no acks received"`,
+		`"failed to join %s: %`,
+		`"remote error: %`,
+		`"[DEBUG] memberlist: `,
+		`"[WARN] memberlist: `,
+		`"[ERR] memberlist: `,
+	} {
+		if !bytes.Contains(source, []byte(text)) {
+			t.Errorf("memberlist's source lacks %s", text)
+		}
+	}
+}
+
+// memberlistFiles returns the paths of the Go files of the memberlist version in use.
+func memberlistFiles(t *testing.T) []string {
+	t.Helper()
+	dir, err := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/memberlist").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*.go"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no sources of memberlist in %s: %v", dir, err)
+	}
+	return files
 }
 
 // logFormats returns the formats of the lines that a source file logs, without their prefixes.

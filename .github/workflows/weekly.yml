@@ -1,4 +1,4 @@
-name: Vulnerabilities
+name: Weekly
 
 on:
   schedule:
@@ -20,3 +20,15 @@ jobs:
         with:
           go-version: stable # go.mod names the oldest supported version, which lacks later security fixes
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
+
+  memberlist: # see gossip/design/dependencies.md
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable # the newest memberlist may need it
+      - run: .ci/soak 1s release-memberlist
