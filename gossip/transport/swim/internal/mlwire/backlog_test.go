@@ -36,3 +36,17 @@ func TestBacklogLosesNoNews(t *testing.T) {
 		t.Errorf("the queue sends %.8q, want %q", got, want)
 	}
 }
+
+// Withdraw does nothing if memberlist lacks one of the queue's fields, so only a test notices that.
+func TestBacklogWithdraws(t *testing.T) {
+	t.Parallel()
+	queue := new(memberlist.TransmitLimitedQueue)
+	m := new(memberlist.Memberlist)
+	*field[*memberlist.TransmitLimitedQueue](reflect.ValueOf(m).Elem(), "broadcasts") = queue
+	queue.QueueBroadcast(newsAbout("a"))
+
+	BacklogOf(m).Withdraw("a")
+	if n := queue.NumQueued(); n != 0 {
+		t.Errorf("the queue's length is %d, want 0; check its fields mu, tm, and tq", n)
+	}
+}
