@@ -883,7 +883,7 @@ components:
         tombstones: {type: integer, description: The deletes that await collection.}
         expired: {type: integer, description: The expired values that await collection.}
         conflict: {type: string, description: A node that uses another data type for this space.}
-        hash: {type: string, description: Equal on daemons that hold the same data.}
+        hash: {type: string, description: Equal on daemons that hold the same data. It ignores keys with a TTL.}
     Lag:
       description: How far a daemon is behind.
       type: object
