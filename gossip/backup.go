@@ -17,12 +17,14 @@ import (
 // [OpenBackup]. Reads, writes, and gossip continue while it runs, and the snapshot holds the state
 // as of just before Backup returns. The node does not need a [Config.Dir].
 //
-// Backup first waits for [Node.Synced], so that a node that has not caught up cannot produce a
-// backup that only looks complete. If that wait stalls, the error wraps [ErrStalled].
+// Backup first waits for [Node.Synced], so the backup has the cluster's data unless the node gave
+// up waiting for its peers; see [Catching up]. If the wait stalls, the error wraps [ErrStalled].
 //
 // Backup fails if the context ends, if the node closes ([ErrClosed]), if w returns an error, or if
 // w is so slow that more than 64 MiB of concurrent changes accumulate. The output is then
 // incomplete, and Restore rejects it.
+//
+// [Catching up]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#catching-up
 func (n *Node) Backup(ctx context.Context, w io.Writer) error {
 	if err := n.core.Available(); err != nil {
 		return err

@@ -2,9 +2,10 @@
 // data types (CRDTs). This package is for applications, and most of them need only it and package
 // [model].
 //
-// Each node holds the whole state in memory, and reads and writes it locally. There is no leader
-// and no quorum. Nodes keep working during a network partition, and converge when it heals. This
-// suits small state that is needed everywhere, such as feature flags, routes, and presence.
+// Each node holds the whole state in memory, and reads and writes it locally. There is no leader.
+// Nodes keep working during a network partition, and converge when it heals. This suits small state
+// that is needed everywhere, such as feature flags, routes, and presence. Reads and writes need no
+// quorum, but freeing deleted and expired keys needs a majority of the nodes; see [Consistency].
 //
 // [Start] starts a node. [Node.Attach] binds a replicated data type from package [model] to a
 // named part of the state, called a space:

@@ -36,9 +36,10 @@ var (
 	// ErrTooLarge is returned by a write that exceeds [Config.MaxUpdate].
 	ErrTooLarge = engine.ErrTooLarge
 
-	// ErrThrottled means that flow control is limiting writes; see [Config.Flow]. A non-blocking
-	// write, such as TrySet, returns it immediately. A blocking write returns it together with the
-	// context's error if the context ends while the write is waiting.
+	// ErrThrottled means that flow control is limiting writes; see [Config.Flow]. A Try method,
+	// such as TrySet, returns it immediately. Any other write returns it together with the
+	// context's error if the context ends while the write is waiting. With [Config.Dir], both kinds
+	// can still wait for the disk; see [ErrNotDurable].
 	ErrThrottled = throttle.ErrThrottled
 
 	// ErrAttached is returned by [Node.Attach] if the space already has a model.
@@ -65,8 +66,8 @@ var (
 	// [Status.ClockAhead].
 	ErrClock = engine.ErrClock
 
-	// ErrJoining is returned by a non-blocking write, such as TrySet, on a node that has just found
-	// other nodes and is waiting for one of them to admit it as a member.
+	// ErrJoining is returned by a Try method, such as TrySet, on a node that has just found other
+	// nodes and is waiting for one of them to admit it as a member.
 	ErrJoining = engine.ErrJoining
 
 	// ErrNotJoined is returned by [Node.Join] if no node accepted this one. The error gives the cause

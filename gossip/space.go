@@ -20,8 +20,9 @@ import (
 // SpaceConfig sets the quota of a space for [Node.AttachWith]. The zero value means no limits.
 //
 // The limits apply only to this node's own writes, which return [ErrQuota] if they would exceed a
-// limit. Updates from other nodes are always accepted, so that the nodes converge, and can take a
-// space over its limits. Such a space still accepts deletes and writes that do not make it larger.
+// limit. So that the nodes converge, a quota does not reject updates from other nodes, which can
+// take a space over its limits. Such a space still accepts deletes and writes that do not make it
+// larger.
 type SpaceConfig struct {
 	// MaxKeys is the maximum number of values in the space: keys for a map, and retained updates
 	// for other models. Tombstones and expired values do not count. The default is 0, for no limit.

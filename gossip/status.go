@@ -72,7 +72,10 @@ type Status struct {
 
 	// Problems lists what currently keeps this node from working with the rest of its cluster, such as
 	// a seed that does not answer or a member that cannot be dialed. It is empty on a healthy node. The
-	// node also logs each problem. With a custom transport, it needs a [transport.Diagnoser].
+	// node also logs most [kinds of problems]. To report problems, a custom transport must be a
+	// [transport.Diagnoser].
+	//
+	// [kinds of problems]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md#problems
 	Problems []transport.Problem
 
 	// Links is the number of open connections that carry live updates.

@@ -366,11 +366,12 @@ func (m *Counter) Reset(ctx context.Context, name string) error {
 // Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]
 // until it is added to again. A concurrent addition on another node keeps the counter in existence.
 //
-// If the counter consists only of totals that this node can continue, and was never reset, its
-// memory is usually released once the delete is garbage-collected; [Counter totals] has the
-// conditions. Otherwise Delete leaves one permanent update that records each node's total, as Reset
-// does. Without that update, a node's next addition would restore its entire total. If several nodes
-// add to an unbounded number of counters, use [Counter.AddTTL] instead.
+// If only this process has added to the counter, and it was never reset, its memory is usually
+// released once the delete is garbage-collected. The same can hold across an orderly restart with
+// gossip.Config.Dir; [Counter totals] has the conditions. Otherwise Delete leaves one permanent
+// update that records each node's total, as Reset does. Without that update, a node's next addition
+// would restore its entire total. If several nodes add to an unbounded number of counters, use
+// [Counter.AddTTL] instead.
 //
 // [Counter totals]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/design/data-types.md#counter-totals
 func (m *Counter) Delete(ctx context.Context, name string) error {

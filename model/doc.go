@@ -35,7 +35,7 @@
 // The remaining names are only for the engine, which here means the packages of this module that
 // replicate, store, and encrypt updates. They are [Stored], [Packer], [PackedApplier], [Proofs],
 // [MaxProof], [SealedCodec], [InventProcessID], and [ParseProcess], and some methods of the types
-// above. Each of their comments begins by saying that the name "is only for the engine."
+// above.
 //
 // # Choosing a type
 //

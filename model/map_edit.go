@@ -14,8 +14,9 @@ import (
 // An edit that only calls [MapEdit.Set] with unchanged values writes nothing. Any other edit writes all keys
 // that f sets or deletes. To force a write, use [MapEdit.SetTTL].
 //
-// The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches. Of two
-// concurrent edits, the later one wins for every key that both write.
+// [Map.All], [Map.GetAll], and watches see the writes together on every node, unless that node is
+// recovering from an outage, or another of the [exceptions] applies. Of two concurrent edits, the
+// later one wins for every key that both write.
 //
 // Edit blocks and fails as [Map.Set] does. It is limited to 2,048 keys and the size of one update. An edit
 // that exceeds a limit leaves out keys that don't change; see the [exceptions].

@@ -155,7 +155,8 @@ type Space struct {
 	// Conflict names a node that has attached a different type of model to the space, as in
 	// "counter at bob". It is empty if no conflict is known.
 	Conflict string `json:"conflict,omitempty"`
-	// Hash is the state hash in hexadecimal. It is equal on nodes that hold the same data.
+	// Hash is the state hash in hexadecimal. It is equal on nodes that hold the same data. It
+	// ignores keys with a TTL, so nodes with equal hashes can still differ in those.
 	Hash string `json:"hash"`
 }
 

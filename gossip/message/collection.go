@@ -30,7 +30,7 @@ type Report struct {
 	Seats uint64
 }
 
-// Retirement records which incarnations of a node are retired (they will never write again) and
+// Retirement records which incarnations of a node are retired (no longer expected to write) and
 // which are pruned (removed from version vectors). Two copies of the record can be merged.
 type Retirement struct {
 	// Node is the name of the node.

@@ -19,8 +19,8 @@ var (
 )
 
 // Events is a replicated log of named events with arguments, compatible with scuttlebutt/events in
-// JavaScript. Every node and peer receives every event, even if it joins later. Events are never
-// deleted.
+// JavaScript. Every node and peer receives every event, even if it joins later, unless the event is
+// [lost] with all nodes that have it. Events are never deleted.
 //
 //	var chat original.Events
 //	err := node.Attach("chat", &chat)
@@ -34,6 +34,8 @@ var (
 // The zero value is ready to attach, and reads as empty until then. After it is attached, all
 // methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
 // Verify, and Bind.
+//
+// [lost]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/guarantees.md#exceptions-for-writes
 type Events struct {
 	document
 }
