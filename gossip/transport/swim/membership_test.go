@@ -72,8 +72,7 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// TestLeftIsSeen guards mlwire.HasLeft, which reads an unexported field of memberlist. A node that
-// hears of a departure only through gossip must also see the member as left.
+// A node that hears of a departure only through gossip must also see the member as left.
 func TestLeftIsSeen(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, nw network) {
