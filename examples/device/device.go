@@ -14,7 +14,7 @@ import (
 )
 
 // runDevice calls work, and meanwhile syncs node with the server at url whenever it is reachable.
-// It then delivers the remaining writes. If it returns nil, the server has all of them.
+// It then delivers the remaining writes. After nil, the server has every write that it can accept.
 func runDevice(ctx context.Context, node *gossip.Node, url string, work func() error) error {
 	liveCtx, endLive := context.WithCancel(ctx)
 	ended := make(chan struct{})

@@ -69,7 +69,7 @@ type receivedVector struct {
 	vector  *vector.Vector
 	decoded *decodedSketch // nil unless it is a SYN with a sketch
 
-	// disputed holds the entries that vector omits as pruned, although they exceed their prunings.
+	// disputed holds the peer's entries that exceed the versions at which this node pruned them.
 	disputed []DigestEntry
 }
 
