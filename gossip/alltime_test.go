@@ -226,8 +226,8 @@ func TestAllTimeRefusesWhatItWouldLose(t *testing.T) {
 			c.t.Error("add accepted a negative amount or a long name")
 		}
 
-		setBack := func(days time.Duration) {
-			p.counts.now = func() time.Time { return time.Now().Add(-days * countDay) }
+		setBack := func(days int) {
+			p.counts.now = func() time.Time { return time.Now().Add(-time.Duration(days) * countDay) }
 		}
 		setBack(listedDays + 2)
 		c.wantErr(c.add(p, "x", 1), errDayClosed)
