@@ -185,7 +185,7 @@ func writeUnavailable(w http.ResponseWriter, retry time.Duration, message string
 
 // The error messages for an exhausted semaphore.
 var (
-	tooManyBytes = fmt.Sprintf("too much data in flight: values may total at most %d bytes at a time", maxBytesInFlight)
+	tooManyBytes = fmt.Sprintf("too much data in flight: values may total at most %d bytes at a time", maxBytesInFlight-reservedBytes)
 	tooManyLists = fmt.Sprintf("too many key listings: at most %d at a time", maxLists)
 )
 

@@ -272,8 +272,8 @@ func TestTooManyValues(t *testing.T) {
 		if code, _, _ := kvtest.Do(t, "PUT", base+"/v1/kv/small", make([]byte, 10)); code != 204 {
 			t.Errorf("PUT within the limit = %d, want 204", code)
 		}
-		wantRefusal(t, "PUT", base+"/v1/kv/large", make([]byte, 11), "309395456 bytes")
-		wantRefusal(t, "GET", base+"/v1/kv/eleven", nil, "309395456 bytes")
+		wantRefusal(t, "PUT", base+"/v1/kv/large", make([]byte, 11), "268435456 bytes")
+		wantRefusal(t, "GET", base+"/v1/kv/eleven", nil, "268435456 bytes")
 	}
 	h.valueBytes.release(maxBytesInFlight - 10)
 	if code, _, _ := kvtest.Do(t, "PUT", base+"/v1/kv/large", make([]byte, api.MaxValue)); code != 204 || h.valueBytes.used.Load() != 0 {
