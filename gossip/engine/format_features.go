@@ -46,6 +46,9 @@ func canRevive(f Format) bool { return f >= message.FormatPrunings }
 // reportsClean reports whether a node says in its ACKs that it is clean, or may have missed deletes.
 func reportsClean(f Format) bool { return f >= message.FormatPrunings }
 
+// hasTags reports whether a node has a model for the space of tags and readiness.
+func hasTags(f Format) bool { return f >= message.FormatPrunings }
+
 // Since release 0.6.
 
 // usesPages reports whether a node requests and serves pages of retirements and seats.

@@ -69,7 +69,7 @@ func (e *Engine) grantResync(now time.Time, ack, syn *Message, x *exchange) bool
 		ack.Exceptions = []clock.Entry{{Replica: e.state.self}} // a placeholder that marks this node as dirty
 	}
 	ack.SetNeedsResync(e.IsUnsure() && !givesVerdicts(x.peer.format)) // an earlier release has no other way to learn that this node needs a resync
-	e.addHashes(ack)
+	e.addHashes(ack, syn)
 	return true
 }
 
@@ -97,14 +97,14 @@ func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
 
 // markEqual makes an ACK say that the vectors are equal, and adds as many state hashes as fit. If
 // this node is dirty, one exception says so.
-func (e *Engine) markEqual(ack *Message) {
+func (e *Engine) markEqual(ack, syn *Message) {
 	ack.SetSaysEqual(true)
 	ack.Exceptions = e.state.exceptions()
 	ack.Exceptions = ack.Exceptions[:min(1, len(ack.Exceptions))]
 	if len(ack.Exceptions) == 0 && !e.Clean() {
 		ack.Exceptions = []clock.Entry{{Replica: e.state.self}}
 	}
-	hashes := e.state.hashes()
+	hashes := e.state.hashesFor(syn)
 	fit := sort.Search(len(hashes), func(i int) bool {
 		ack.Hashes = hashes[:i+1]
 		return e.cfg.Codec.Size(ack) > e.packer.maxListSize()
@@ -114,9 +114,9 @@ func (e *Engine) markEqual(ack *Message) {
 
 // addHashes adds the state hashes to an ACK that starts a resync, if they leave room for updates.
 // They tell the peer for which spaces this node has a model.
-func (e *Engine) addHashes(ack *Message) {
+func (e *Engine) addHashes(ack, syn *Message) {
 	size := -e.cfg.Codec.Size(&Message{})
-	ack.Hashes = e.state.hashes()
+	ack.Hashes = e.state.hashesFor(syn)
 	size += e.cfg.Codec.Size(&Message{Hashes: ack.Hashes})
 	if size > e.packer.halfMessage() {
 		ack.Hashes = nil

@@ -7,6 +7,8 @@ import "strings"
 const (
 	// ReservedPrefix begins the names of the spaces that programs cannot attach.
 	ReservedPrefix = "gossip:"
+	// Tags is the space that holds the tags and readiness of the members.
+	Tags = ReservedPrefix + "tags"
 	// Groups is the space that lists the copies of all groups.
 	Groups = "scuttlebutt.groups"
 	// BlobStores is the space that lists the open blob stores.

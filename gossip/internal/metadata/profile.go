@@ -7,11 +7,11 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
 )
 
 // ProfileSpace is the name of the space that holds each member's encoded [Profile].
-const ProfileSpace = core.ReservedPrefix + "tags"
+const ProfileSpace = bookkeeping.Tags
 
 // A Profile holds a member's tags and readiness. They are one value, so that peers never see the
 // readiness of a member without the tags that it had set before.

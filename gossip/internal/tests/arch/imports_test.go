@@ -69,7 +69,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/listing":                 {"gossip/transport"},
 	"gossip/internal/logqueue":                {},
 	"gossip/internal/maintenance":             {"gossip/internal/core", "gossip/internal/jobs", "model"},
-	"gossip/internal/metadata":                {"clock", "gossip/internal/core", "gossip/transport", "model"},
+	"gossip/internal/metadata":                {"clock", "gossip/internal/bookkeeping", "gossip/internal/core", "gossip/transport", "model"},
 	"gossip/internal/metrics":                 {"gossip/engine", "gossip/internal/calls", "gossip/internal/expiry", "gossip/internal/persist", "gossip/internal/pipeline", "gossip/internal/release", "gossip/internal/throttle", "gossip/internal/verify", "gossip/transport", "model"},
 	"gossip/internal/monitor":                 {"clock", "gossip/engine", "gossip/internal/clients", "gossip/internal/core", "gossip/internal/jobs", "gossip/internal/logqueue", "model"},
 	"gossip/internal/oserr":                   {},
