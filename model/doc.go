@@ -22,6 +22,7 @@
 //     [Sibling], [PresenceKey], and [Cursor].
 //   - [WatchConfig], and the change that each type's watch yields, such as [MapChange].
 //   - [Codec], [DefaultCodec], and the errors.
+//   - [Search], for a tool that shows models of any type.
 //
 // A custom model, including one that wraps a built-in type, also uses these:
 //

@@ -3,10 +3,10 @@ package model
 import (
 	"context"
 	"iter"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	_ "unsafe" // for go:linkname
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
@@ -28,27 +28,34 @@ type search struct {
 
 // searchable is implemented by the models of this package.
 type searchable interface {
-	// receiver returns the model itself, and its host if it is attached.
-	receiver() (Lister, Host)
+	isAttached() bool
 	search(q search)
 }
 
-// searchModel runs a search. It returns false instead unless m is an attached model of this
-// package. A type that embeds one does not count, because it may override List to hide values.
+// Search calls yield for the entries of m.List whose names start with prefix, in the same order,
+// until yield returns false. For the types of this package, it decodes only those entries, so it
+// suits a tool that shows part of a large model.
 //
-// Package gossip/internal/contents links to this function, and must declare the same signature.
-//
-//go:linkname searchModel github.com/insecure-scuttlebutt/scuttlebutt/model.searchModel
-func searchModel(m Lister, prefix string, expected, maxElems int, yield func(string, any, *Update) bool) bool {
-	s, ok := m.(searchable)
-	if !ok {
-		return false
+// The caller expects to read pageSize entries, but may read more. A set or list may be cut off after
+// maxElems elements. The update is the entry's latest write for a [Register], [Log], [Presence], or
+// [PresenceMap], and otherwise nil. It must not be modified.
+func Search(m Lister, prefix string, pageSize, maxElems int, yield func(name string, value any, latest *Update) bool) {
+	if s, ok := m.(searchable); ok && isBuiltin(m) && s.isAttached() {
+		s.search(search{prefix: prefix, expected: pageSize, maxElems: maxElems, yield: yield})
+		return
 	}
-	if self, host := s.receiver(); self != m || host == nil {
-		return false
+	for name, value := range m.List() {
+		if strings.HasPrefix(name, prefix) && !yield(name, value, nil) {
+			return
+		}
 	}
-	s.search(search{prefix: prefix, expected: expected, maxElems: maxElems, yield: yield})
-	return true
+}
+
+// isBuiltin reports whether m points to a type of this package. A type that only embeds one may
+// override List to hide values, and its promoted methods may follow a nil pointer.
+func isBuiltin(m Lister) bool {
+	t := reflect.TypeOf(m)
+	return t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[Counter]().PkgPath()
 }
 
 // fitsInPage reports whether the expected entries can be read while writers wait.
@@ -84,7 +91,7 @@ func hasEnough[T any](q search, elems []T) bool {
 	return !isBytes && len(elems) >= q.maxElems
 }
 
-func (m *Map[V]) receiver() (Lister, Host) { return m, m.core.host }
+func (m *Map[V]) isAttached() bool { return m.core.host != nil }
 
 func (m *Map[V]) search(q search) { m.core.search(q, mapDecoder(m)) }
 
@@ -101,7 +108,7 @@ func (m *mapCore) search(q search, decode decoder) {
 	}
 }
 
-func (m *Register[V]) receiver() (Lister, Host) { return m, m.host }
+func (m *Register[V]) isAttached() bool { return m.host != nil }
 
 func (m *Register[V]) search(q search) {
 	for shown := range m.state.matches(m.host, q) {
@@ -126,7 +133,7 @@ func (s *siblings) matches(h Host, q search) iter.Seq[[]*Update] {
 	}
 }
 
-func (m *Counter) receiver() (Lister, Host) { return m, m.host }
+func (m *Counter) isAttached() bool { return m.host != nil }
 
 func (m *Counter) search(q search) {
 	for c := range m.newSnapshot().matches(q) {
@@ -136,7 +143,7 @@ func (m *Counter) search(q search) {
 	}
 }
 
-func (m *Set[T]) receiver() (Lister, Host) { return m, m.core.host }
+func (m *Set[T]) isAttached() bool { return m.core.host != nil }
 
 func (m *Set[T]) search(q search) {
 	for set := range m.core.matches(q) {
@@ -161,7 +168,7 @@ func (m *setCore) matches(q search) iter.Seq[listedSet] {
 //go:noinline
 func (r *runStore) matches(q search) iter.Seq[namedList] { return r.newSnapshot().matches(q) }
 
-func (m *List[T]) receiver() (Lister, Host) { return m, m.runs.author.host }
+func (m *List[T]) isAttached() bool { return m.runs.author.host != nil }
 
 func (m *List[T]) search(q search) {
 	for list := range m.runs.matches(q) {
@@ -178,7 +185,7 @@ func (m *List[T]) search(q search) {
 	}
 }
 
-func (m *Text) receiver() (Lister, Host) { return m, m.runs.author.host }
+func (m *Text) isAttached() bool { return m.runs.author.host != nil }
 
 func (m *Text) search(q search) {
 	for list := range m.runs.matches(q) {
@@ -188,7 +195,7 @@ func (m *Text) search(q search) {
 	}
 }
 
-func (m *Log[T]) receiver() (Lister, Host) { return m, m.host }
+func (m *Log[T]) isAttached() bool { return m.host != nil }
 
 func (m *Log[T]) search(q search) {
 	chunks := m.snapshot(func() []logChunk { return m.chunksSince(clock.Vector{}) })
@@ -220,7 +227,7 @@ func eventsNamed(chunks []logChunk, prefix string) iter.Seq2[string, *Update] {
 	}
 }
 
-func (m *Presence[V]) receiver() (Lister, Host) { return m, m.core.host }
+func (m *Presence[V]) isAttached() bool { return m.core.host != nil }
 
 func (m *Presence[V]) search(q search) {
 	for name, u := range m.core.all() {
@@ -233,7 +240,7 @@ func (m *Presence[V]) search(q search) {
 	}
 }
 
-func (m *PresenceMap[V]) receiver() (Lister, Host) { return m, m.values.host }
+func (m *PresenceMap[V]) isAttached() bool { return m.values.host != nil }
 
 func (m *PresenceMap[V]) search(q search) {
 	for values := range m.state.candidates(q) {

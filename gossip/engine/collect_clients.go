@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/clients"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -13,15 +12,10 @@ import (
 // RemoveAfter. No later view agrees with that report, which blocks both collection and a vote to
 // exclude the peer. A client is a stream peer that its server excludes without a vote (R16).
 
-func init() {
-	clients.Exclude = func(e any, now time.Time, name string) { e.(*Engine).excludeClient(now, name) }
-	clients.AreAwaited = func(e any) bool { return e.(*Engine).awaitsStreamPeers() }
-	clients.AreExclusionsShared = func(e any) bool { return e.(*Engine).hasHandedOffSeats() }
-}
-
-// excludeClient implements [clients.Exclude]. Tombstones are held for the client as for a failed
+// ExcludeClient implements [engineapi.Engine]. Tombstones are held for the client as for a failed
 // node (R10), and it is readmitted like one.
-func (e *Engine) excludeClient(now time.Time, name string) {
+func (api internalAPI) ExcludeClient(now time.Time, name string) {
+	e := api.engine
 	if !e.cfg.Collect || e.peers.counts.legacy > 0 || e.voters.isFromMembership(name) {
 		return
 	}
@@ -35,8 +29,9 @@ func (vs *voters) isFromMembership(name string) bool {
 	return vs.memberRecord(name).Epoch > 0 || vs.former[name] > 0
 }
 
-// awaitsStreamPeers implements [clients.AreAwaited].
-func (e *Engine) awaitsStreamPeers() bool {
+// AwaitsStreamPeers reports whether collection waits for absent nodes that seem to have been stream
+// peers. It takes O(nodes), and changes nothing.
+func (e *Engine) AwaitsStreamPeers() bool {
 	knowsOfStreams := len(e.voters.remote) > 0
 	if !knowsOfStreams || e.upstreams.follows {
 		return false
@@ -52,5 +47,8 @@ func (e *Engine) awaitsStreamPeers() bool {
 	})
 }
 
-// hasHandedOffSeats implements [clients.AreExclusionsShared].
-func (e *Engine) hasHandedOffSeats() bool { return e.handoff.seatSum == e.voters.seats.Sum() }
+// HasHandedOffSeats implements [engineapi.Engine].
+func (api internalAPI) HasHandedOffSeats() bool {
+	e := api.engine
+	return e.handoff.seatSum == e.voters.seats.Sum()
+}

@@ -5,14 +5,10 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/delivery"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 )
 
-func init() {
-	delivery.New = func(e any) any { return e.(*Engine).newDelivery() }
-}
-
-// A streamDelivery implements [delivery.Tracker].
+// A streamDelivery implements [engineapi.Tracker].
 type streamDelivery struct {
 	engine *Engine
 	peer   string         // empty unless the stream is open
@@ -36,8 +32,9 @@ type streamDelivery struct {
 // prolong a delivery forever.
 const maxEarlyReceipts = 16
 
-func (e *Engine) newDelivery() delivery.Tracker[Output] {
-	return &streamDelivery{engine: e, later: map[clock.Replica]clock.Version{}}
+// NewDelivery implements [engineapi.Engine].
+func (api internalAPI) NewDelivery() engineapi.Tracker[Output] {
+	return &streamDelivery{engine: api.engine, later: map[clock.Replica]clock.Version{}}
 }
 
 func (d *streamDelivery) Open(now time.Time, name string) {
@@ -56,14 +53,14 @@ func (d *streamDelivery) Close() {
 	d.peer = ""
 }
 
-func (d *streamDelivery) Advance(now time.Time, out *Output) delivery.Status {
+func (d *streamDelivery) Advance(now time.Time, out *Output) engineapi.Status {
 	e := d.engine
 	if d.target == nil {
 		d.target = e.state.snapshot(now)
 		d.sent = map[clock.Dot]bool{}
 	}
 
-	status := delivery.Status{Sent: len(d.sent), Arrived: uint64(d.receipts)}
+	status := engineapi.Status{Sent: len(d.sent), Arrived: uint64(d.receipts)}
 	var missing []DigestEntry
 	for _, r := range e.state.order {
 		want := d.targetOf(r)

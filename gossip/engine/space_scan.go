@@ -4,17 +4,13 @@ import (
 	"iter"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/scan"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-func init() {
-	scan.Space = func(e any, name string) iter.Seq[*model.Update] { return e.(*Engine).scanSpace(name) }
-}
-
-// scanSpace implements [scan.Space]. It skips the chunks of other spaces, and reuses the memory of
-// unpacked updates.
-func (e *Engine) scanSpace(name string) iter.Seq[*model.Update] {
+// ScanSpace implements [engineapi.Engine]. It skips the chunks of other spaces, and reuses the memory
+// of unpacked updates.
+func (api internalAPI) ScanSpace(name string) iter.Seq[*model.Update] {
+	e := api.engine
 	var logs []updates.Snapshot
 	if s := e.state.lookupSpace(name); s != nil {
 		logs = e.state.logsOf(s)

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"reflect"
 	"strings"
-	_ "unsafe" // for go:linkname
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -29,12 +28,6 @@ type Entry struct {
 // nil. That package sets it when it is initialized.
 var ListOriginal = func(model.Lister, string) iter.Seq2[string, any] { return nil }
 
-// searchModel is defined and documented in package model. It is linked by name, because it is not
-// part of the API, and model can import no internal package that this one can.
-//
-//go:linkname searchModel github.com/insecure-scuttlebutt/scuttlebutt/model.searchModel
-func searchModel(m model.Lister, prefix string, expected, maxElems int, yield func(string, any, *model.Update) bool) bool
-
 // SharesPackage reports whether m points to a type from the same package as T. A type that only
 // embeds one may override List to hide values, and its promoted methods may follow a nil pointer.
 func SharesPackage[T any](m model.Lister) bool {
@@ -48,13 +41,10 @@ func Search(m model.Lister, q Query) iter.Seq[Entry] {
 		found := func(name string, value any, latest *model.Update) bool {
 			return yield(Entry{Name: name, Value: value, Latest: latest})
 		}
-		if SharesPackage[model.Counter](m) && searchModel(m, q.Prefix, q.Expected, q.MaxElems, found) {
-			return
-		}
-
 		entries := ListOriginal(m, q.Prefix)
 		if entries == nil {
-			entries = m.List()
+			model.Search(m, q.Prefix, q.Expected, q.MaxElems, found)
+			return
 		}
 		for name, value := range entries {
 			if strings.HasPrefix(name, q.Prefix) && !found(name, value, nil) {

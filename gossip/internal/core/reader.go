@@ -60,6 +60,7 @@ type Reader interface {
 	Stable() (through clock.Timestamp, why []string)
 	StableTime() clock.Timestamp
 	Awaited() (nodes []string)
+	AwaitsStreamPeers() bool
 	OldestDead() clock.Timestamp
 
 	// Catching up

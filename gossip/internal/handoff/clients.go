@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/clients"
 )
 
 // ShareExclusions waits until a member that is staying knows which clients this node has excluded.
@@ -19,6 +18,6 @@ func (h *Handoff) ShareExclusions(ctx context.Context) {
 	defer cancel()
 
 	h.gossipUntil(ctx, func(_ time.Time, e *engine.Engine) bool {
-		return clients.AreExclusionsShared(e) || e.Handoff().AllLeaving
+		return e.Internal().HasHandedOffSeats() || e.Handoff().AllLeaving
 	})
 }

@@ -1,7 +1,5 @@
 package monitor
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/clients"
-
 const (
 	clientOption = "SyncConfig.Client"
 
@@ -12,7 +10,7 @@ const (
 )
 
 // AwaitsStreamPeers reports whether ClientAdvice applies. core.Mu must be held.
-func (m *Monitor) AwaitsStreamPeers() bool { return clients.AreAwaited(m.core.Engine) }
+func (m *Monitor) AwaitsStreamPeers() bool { return m.core.Engine.AwaitsStreamPeers() }
 
 // withClientAdvice adds ClientAdvice to a warning if it applies. core.Mu must be held.
 func (m *Monitor) withClientAdvice(text string) string {

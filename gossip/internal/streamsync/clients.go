@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/clients"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 )
 
@@ -17,7 +16,7 @@ func (s *session) servesClient() bool {
 // excludeIfClient is called when a session no longer carries messages. core.Mu and r.mu are held.
 func (r *Router) excludeIfClient(now time.Time, e *engine.Engine, s *session) {
 	if _, isMember := r.members[s.peer]; !isMember && s.servesClient() {
-		clients.Exclude(e, now, s.peer)
+		e.Internal().ExcludeClient(now, s.peer)
 	}
 }
 

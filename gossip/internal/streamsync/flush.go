@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/delivery"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 )
 
 // An outlet is a call of Sync that may carry this node's updates: a session from the start of its
@@ -14,7 +14,7 @@ import (
 type outlet struct {
 	stream   *watchedStream
 	session  *session // nil for a dump
-	delivery delivery.Tracker[engine.Output]
+	delivery engineapi.Tracker[engine.Output]
 
 	ended     bool
 	succeeded bool // it has delivered the updates that the node had when it opened
@@ -27,7 +27,7 @@ type outlet struct {
 func (r *Router) openOutlet(stream *watchedStream, s *session) *outlet {
 	e := r.cfg.Core.Lock()
 	defer r.cfg.Core.Unlock()
-	tracker := delivery.New(e).(delivery.Tracker[engine.Output])
+	tracker := e.Internal().NewDelivery()
 	o := &outlet{stream: stream, session: s, delivery: tracker}
 	r.outlets[o] = true
 	return o
@@ -184,7 +184,7 @@ func (f *flush) undelivered() (n int) {
 type flushState struct {
 	done       bool
 	advancedAt time.Time
-	status     delivery.Status
+	status     engineapi.Status
 
 	writes    uint64 // watchedStream.writes
 	mark      uint64 // the number of frames up to the last that may hold new updates

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/clients"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
@@ -60,7 +59,7 @@ func (c *cluster) connect(client *sim.Node) {
 // endStream closes a stream, and makes its server exclude the client.
 func (c *cluster) endStream(s stream) {
 	c.dropStream(s)
-	clients.Exclude(s.server.Engine(), s.server.Clock(), s.client.Name())
+	s.server.Engine().Internal().ExcludeClient(s.server.Clock(), s.client.Name())
 }
 
 func (c *cluster) dropStream(s stream) {

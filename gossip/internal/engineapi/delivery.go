@@ -1,12 +1,6 @@
-// Package delivery lets a leaving node wait until the other end of a stream has its updates.
-// Package engine implements it, which keeps these operations out of the engine's API.
-package delivery
+package engineapi
 
 import "time"
-
-// New takes an *engine.Engine, and returns a Tracker[engine.Output] for a stream whose other end is
-// not known yet. Package engine sets it when it is initialized.
-var New func(engine any) any
 
 // A Tracker tracks which updates the other end of a stream has. Its methods must not run
 // concurrently with those of its engine.

@@ -1,0 +1,27 @@
+// Package engineapi declares the engine's operations that are not part of its API, and may change.
+package engineapi
+
+import (
+	"iter"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Engine is the result of engine.Engine.Internal. The engine must be locked for writing.
+type Engine[Output any] interface {
+	// ExcludeClient makes a node whose stream has ended stop counting toward the majority.
+	ExcludeClient(now time.Time, name string)
+
+	// HasHandedOffSeats reports whether a member that is staying has acknowledged this node's
+	// seats during the current handoff.
+	HasHandedOffSeats() bool
+
+	// NewDelivery returns a Tracker for a stream whose other end is not known yet.
+	NewDelivery() Tracker[Output]
+
+	// ScanSpace returns the updates that a space retains now, in dot order. The iterator needs no
+	// lock, and can be used once. Each update is valid only until the loop body returns, but a
+	// shallow copy stays valid.
+	ScanSpace(name string) iter.Seq[*model.Update]
+}
