@@ -1,4 +1,4 @@
-package registry
+package scenarios
 
 import (
 	"context"
@@ -18,8 +18,8 @@ type joiner struct{ *memnet.Endpoint }
 
 func (joiner) Join(context.Context, ...string) (int, error) { return 1, nil }
 
-// start starts a node, and does not wait until it is synced.
-func start(t *testing.T, network *memnet.Network, name string) *gossip.Node {
+// startUnsynced starts a node, and does not wait until it is synced.
+func startUnsynced(t *testing.T, network *memnet.Network, name string) *gossip.Node {
 	endpoint, err := network.Join(name)
 	must(t, err)
 	n, err := gossip.Start(t.Context(), gossip.Config{Name: name, Transport: joiner{endpoint}, JoinTimeout: time.Minute})
@@ -58,7 +58,7 @@ func TestCallsShowReturningMember(t *testing.T) {
 				for _, writes := range []bool{false, true} {
 					bubble.Test(t, func(t *testing.T) {
 						c := gossiptest.Start(t, "a", "c")
-						b := start(t, c.Network, "b")
+						b := startUnsynced(t, c.Network, "b")
 						must(t, b.Synced(t.Context()))
 						own, seen := register(t, c.Node("a"), b)
 						c.Network.Partition([]string{"a"})
@@ -86,7 +86,7 @@ func TestSyncedShowsReturningMember(t *testing.T) {
 		c := gossiptest.Start(t, "a")
 		must(t, attach(t, c.Node("a")).role.Set(t.Context(), "v"))
 		c.Network.SetFaults(memnet.Faults{Loss: 1, Streams: true})
-		b := start(t, c.Network, "b")
+		b := startUnsynced(t, c.Network, "b")
 		seen := attach(t, b)
 		awaitListed(b, 1)
 		c.Network.Partition([]string{"a"})

@@ -1,4 +1,4 @@
-package crowds_test
+package scenarios
 
 import (
 	"errors"

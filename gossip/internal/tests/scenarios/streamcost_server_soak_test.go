@@ -1,6 +1,6 @@
 //go:build soak && unix
 
-package streamcost
+package scenarios
 
 import (
 	"fmt"
@@ -26,7 +26,7 @@ const (
 func rerun(t *testing.T, variable string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", strings.ReplaceAll(t.Name(), "/", "$/")+"$")
-	cmd.Env = append(os.Environ(), variable)
+	cmd.Env = append(os.Environ(), variable, "GOGC=100") // the default, which TestMain would raise
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
 	return cmd
@@ -41,7 +41,7 @@ func TestMeasureServers(t *testing.T) {
 			return
 		}
 		if os.Getenv(serveEnv) == "" {
-			check(t, rerun(t, serveEnv+"=1").Run())
+			must(t, rerun(t, serveEnv+"=1").Run())
 			return
 		}
 
@@ -65,20 +65,20 @@ func TestMeasureServers(t *testing.T) {
 func serveClients(t *testing.T, servers []replica, n int) <-chan error {
 	t.Helper()
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	check(t, err)
+	must(t, err)
 	defer listener.Close()
-	check(t, listener.SetDeadline(time.Now().Add(2*time.Minute)))
+	must(t, listener.SetDeadline(time.Now().Add(2*time.Minute)))
 
 	cmd := rerun(t, serverEnv+"="+listener.Addr().String())
 	_, err = cmd.StdinPipe()
-	check(t, err)
-	check(t, cmd.Start())
+	must(t, err)
+	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // the context kills it
 
 	ended := make(chan error, n)
 	for i := range n {
 		conn, err := listener.Accept()
-		check(t, err)
+		must(t, err)
 		go func() {
 			ended <- servers[i%len(servers)].node.Sync(t.Context(), conn, gossip.SyncConfig{Live: true, Client: true})
 		}()
@@ -92,15 +92,15 @@ func runClients(t *testing.T, addr string, n int, cfg gossip.SyncConfig) {
 	for i := range n {
 		client := startClient(t, i)
 		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
-		check(t, err)
+		must(t, err)
 
 		result := make(chan error, 2)
 		live := gossip.SyncConfig{Live: true, ReadOnly: cfg.ReadOnly, InSync: func() { result <- nil }}
 		go func() { result <- client.node.Sync(t.Context(), conn, live) }()
-		check(t, <-result)
+		must(t, <-result)
 	}
 	_, err := io.Copy(io.Discard, os.Stdin)
-	check(t, err)
+	must(t, err)
 }
 
 // memoryInUse returns the bytes of live heap and of stacks.
@@ -115,13 +115,6 @@ func memoryInUse() float64 {
 func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
-	check(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	must(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

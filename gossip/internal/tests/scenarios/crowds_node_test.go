@@ -1,4 +1,4 @@
-package crowds_test
+package scenarios
 
 import (
 	"context"
@@ -28,13 +28,6 @@ func nodeItems() int { return fixture.Size(5_000, 100_000) }
 const nodeCallers = 200
 
 func nodeKey(i int) string { return fmt.Sprintf("key/%08x", uint32(i)*2654435761) }
-
-func nodeMust(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // nodeCluster starts nodes whose messages take 5 ms, so that concurrent calls overlap.
 func nodeCluster(t *testing.T, names ...string) *gossiptest.Cluster {
@@ -90,17 +83,17 @@ func TestNodeCrowds(t *testing.T) {
 			counters                 model.Counter
 			services                 model.PresenceMap[string]
 		)
-		nodeMust(t, a.Attach("map", &values), a.Attach("relayed", &relayed))
-		nodeMust(t, a.Attach("counter", &counters), a.Attach("services", &services))
+		must(t, a.Attach("map", &values), a.Attach("relayed", &relayed))
+		must(t, a.Attach("counter", &counters), a.Attach("services", &services))
 		for i := range nodeItems() {
 			key := nodeKey(i)
-			nodeMust(t, values.Set(ctx, key, "v"), relayed.Set(ctx, key, "v"))
-			nodeMust(t, counters.Add(ctx, key, 1), services.Set(ctx, key, "v"))
+			must(t, values.Set(ctx, key, "v"), relayed.Set(ctx, key, "v"))
+			must(t, counters.Add(ctx, key, 1), services.Set(ctx, key, "v"))
 		}
 		registry := prometheus.NewRegistry()
 		b := c.JoinWith(gossip.Config{Name: "b", Metrics: registry})
-		nodeMust(t, b.Attach("map", &fetched), b.Attach("counter", new(model.Counter)))
-		nodeMust(t, b.Attach("services", new(model.PresenceMap[string])))
+		must(t, b.Attach("map", &fetched), b.Attach("counter", new(model.Counter)))
+		must(t, b.Attach("services", new(model.PresenceMap[string])))
 		settle()
 
 		explain := func(space string, keys int) func(int) error {
@@ -151,9 +144,9 @@ func TestNodeCrowds(t *testing.T) {
 			{name: "Explain counters", call: explain("counter", nodeCallers), distinct: true, extra: 128 << 10},
 			{name: "Explain services", call: explain("services", nodeCallers), distinct: true, extra: 256 << 10},
 		} {
-			nodeMust(t, fetched.Set(ctx, "new", "1"))
+			must(t, fetched.Set(ctx, "new", "1"))
 			one := nodeCrowd(t, c, tt.name, 1, tt.call)
-			nodeMust(t, fetched.Set(ctx, "new", "2"))
+			must(t, fetched.Set(ctx, "new", "2"))
 			all := nodeCrowd(t, c, tt.name, nodeCallers, tt.call)
 
 			if limit := nodeCallers * (64<<10 + tt.extra); all.allocated > limit {
@@ -172,7 +165,7 @@ func TestSharedViewsAreCurrent(t *testing.T) {
 		c := nodeCluster(t, "a", "b")
 		a, b := c.Node("a"), c.Node("b")
 		var values model.Map[int]
-		nodeMust(t, a.Attach("map", &values))
+		must(t, a.Attach("map", &values))
 
 		nodeCrowd(t, c, "Views", nodeCallers, func(i int) error {
 			time.Sleep(time.Duration(i) * time.Millisecond)
@@ -198,7 +191,7 @@ func TestExplainDuringWrites(t *testing.T) {
 	c := gossiptest.Start(t, "a")
 	a := c.Node("a")
 	var registers model.Register[int]
-	nodeMust(t, a.Attach("register", &registers))
+	must(t, a.Attach("register", &registers))
 
 	nodeCrowd(t, c, "Explain", 20, func(int) error {
 		for i := range 100 {
@@ -219,19 +212,19 @@ func TestStalledBackupHoldsUpNoCaller(t *testing.T) {
 		c := nodeCluster(t, "a")
 		a := c.Node("a")
 		var values model.Map[int]
-		nodeMust(t, a.Attach("map", &values))
+		must(t, a.Attach("map", &values))
 		r, w := io.Pipe()
 		stalled := make(chan error)
 		go func() { stalled <- a.Backup(t.Context(), w) }()
 		_, err := r.Read(make([]byte, 1))
-		nodeMust(t, err)
+		must(t, err)
 
 		for i := range nodeItems() {
-			nodeMust(t, values.Set(t.Context(), nodeKey(i), i))
+			must(t, values.Set(t.Context(), nodeKey(i), i))
 		}
 		nodeCrowd(t, c, "Backup", 10, func(int) error { return a.Backup(t.Context(), io.Discard) })
 
-		nodeMust(t, r.Close())
+		must(t, r.Close())
 		if err := <-stalled; !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("the stalled backup returned %v, want %v", err, io.ErrClosedPipe)
 		}
@@ -242,7 +235,7 @@ func TestStalledCallsHoldUpNoCaller(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := nodeCluster(t, "a", "b")
 		l, err := c.Node("a").Listen("idle")
-		nodeMust(t, err)
+		must(t, err)
 		go func() {
 			for {
 				if _, err := l.Accept(); err != nil {

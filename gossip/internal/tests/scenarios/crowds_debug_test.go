@@ -1,4 +1,4 @@
-package crowds_test
+package scenarios
 
 import (
 	"fmt"
@@ -51,13 +51,13 @@ func debugFill(t *testing.T, n *gossip.Node, keys []string, value string) map[st
 	for _, m := range []model.Handle{
 		&values, &register, &counter, &set, &list, &text, &log, &presence, &services, &jsMap, &doc, &events,
 	} {
-		nodeMust(t, n.Attach(m.(model.Typed).Type(), m))
+		must(t, n.Attach(m.(model.Typed).Type(), m))
 	}
 
 	ctx := t.Context()
-	nodeMust(t, presence.Set(ctx, value))
+	must(t, presence.Set(ctx, value))
 	for _, key := range keys {
-		nodeMust(t,
+		must(t,
 			values.Set(ctx, key, value), register.Set(ctx, key, value), counter.Add(ctx, key, 1),
 			set.Add(ctx, key, value), set.Add(ctx, "long", key),
 			list.Append(ctx, key, value), list.Append(ctx, "long", key),
@@ -66,8 +66,8 @@ func debugFill(t *testing.T, n *gossip.Node, keys []string, value string) map[st
 		)
 	}
 	gone := keys[0]
-	nodeMust(t, values.Delete(ctx, gone), register.Delete(ctx, gone), services.Delete(ctx, gone))
-	nodeMust(t, set.Delete(ctx, gone), list.Delete(ctx, gone), jsMap.Delete(ctx, gone), doc.Delete(ctx, gone))
+	must(t, values.Delete(ctx, gone), register.Delete(ctx, gone), services.Delete(ctx, gone))
+	must(t, set.Delete(ctx, gone), list.Delete(ctx, gone), jsMap.Delete(ctx, gone), doc.Delete(ctx, gone))
 
 	return map[string]model.Handle{
 		values.Type():   new(struct{ model.Map[string] }),
@@ -134,15 +134,15 @@ func TestDebugPageAgreesWithList(t *testing.T) {
 	keys := append(debugKeys(1100), "w", "w!", "w@", "w@a", "w@a@a", "w@b", "@a")
 	spaces := debugFill(t, a, keys, "value")
 	for space, m := range spaces {
-		nodeMust(t, b.Attach(space, m))
+		must(t, b.Attach(space, m))
 	}
 
 	// The page shows an error for a value that a map cannot decode.
 	texts := new(struct{ model.Map[string] })
-	nodeMust(t, a.Attach("mixed", new(model.Map[int])), b.Attach("mixed", texts), texts.Set(t.Context(), "k", "v"))
+	must(t, a.Attach("mixed", new(model.Map[int])), b.Attach("mixed", texts), texts.Set(t.Context(), "k", "v"))
 	c.Agree()
 	searched, filtered := debug.Handler(a), debug.Handler(b)
-	nodeMust(t, debugWant(searched, "/spaces/mixed?prefix=k", `"value":"error: `))
+	must(t, debugWant(searched, "/spaces/mixed?prefix=k", `"value":"error: `))
 
 	event := fmt.Sprintf("%v:1", a.Status().Self)
 	for space := range spaces {
@@ -173,10 +173,10 @@ func TestDebugPageUsesOverriddenList(t *testing.T) {
 	n := gossiptest.Start(t, "a").Node("a")
 	secrets := new(debugSecrets)
 	doc := debugDoc{new(original.Doc)}
-	nodeMust(t, n.Attach("map", secrets), secrets.Set(t.Context(), "key", "secret"))
-	nodeMust(t, n.Attach("doc", doc), doc.Set(t.Context(), "key", original.Row{"v": "secret"}))
+	must(t, n.Attach("map", secrets), secrets.Set(t.Context(), "key", "secret"))
+	must(t, n.Attach("doc", doc), doc.Set(t.Context(), "key", original.Row{"v": "secret"}))
 
 	for _, path := range []string{"map", "map?prefix=k", "doc", "doc?prefix=k"} {
-		nodeMust(t, debugWant(debug.Handler(n), "/spaces/"+path, `[{"name":"key","value":"hidden"}]`))
+		must(t, debugWant(debug.Handler(n), "/spaces/"+path, `[{"name":"key","value":"hidden"}]`))
 	}
 }

@@ -1,4 +1,4 @@
-package crowds_test
+package scenarios
 
 import (
 	"errors"
@@ -20,13 +20,13 @@ func TestGroupCrowds(t *testing.T) {
 		// Running this many groups would be slow, so the test only lists them as stored.
 		c := nodeCluster(t, "a")
 		var directory model.Map[map[string]bool]
-		nodeMust(t, c.Node("a").Attach(group.Space, &directory))
+		must(t, c.Node("a").Attach(group.Space, &directory))
 		for i := range nodeItems() {
-			nodeMust(t, directory.Set(t.Context(), nodeKey(i)+"\x00a", map[string]bool{"s": true}))
+			must(t, directory.Set(t.Context(), nodeKey(i)+"\x00a", map[string]bool{"s": true}))
 		}
 		b := c.Join("b")
 		host, err := group.Open(t.Context(), b, "")
-		nodeMust(t, err)
+		must(t, err)
 		page := debug.Handler(b)
 		settle()
 
@@ -70,7 +70,7 @@ func TestGroupCrowds(t *testing.T) {
 func TestSharedGroupNamesAreCurrent(t *testing.T) {
 	c := gossiptest.Start(t, "a")
 	host, err := group.Open(t.Context(), c.Node("a"), "")
-	nodeMust(t, err)
+	must(t, err)
 
 	nodeCrowd(t, c, "Groups", 20, func(i int) error {
 		if _, err := host.Join(t.Context(), nodeKey(i), group.Config{}); err != nil {

@@ -1,4 +1,4 @@
-package registry
+package scenarios
 
 import (
 	"context"

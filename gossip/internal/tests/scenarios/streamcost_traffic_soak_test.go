@@ -1,18 +1,16 @@
 //go:build soak
 
-package streamcost
+package scenarios
 
 import (
-	"flag"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
-
-var full = flag.Bool("full", false, "also measure the traffic of 1,000 clients, which is slow")
 
 // eachFleet runs a subtest for each kind of client, with 10, 100, and so on up to limit clients.
 func eachFleet(t *testing.T, limit int, run func(t *testing.T, n int, client gossip.SyncConfig)) {
@@ -27,11 +25,7 @@ func eachFleet(t *testing.T, limit int, run func(t *testing.T, n int, client gos
 }
 
 func TestMeasureTraffic(t *testing.T) {
-	limit := 100
-	if *full {
-		limit = 1000
-	}
-	eachFleet(t, limit, func(t *testing.T, n int, client gossip.SyncConfig) {
+	eachFleet(t, fixture.Size(100, 1000), func(t *testing.T, n int, client gossip.SyncConfig) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, n)
 			f.connect(gossip.SyncConfig{Client: true}, client)

@@ -1,4 +1,4 @@
-package registry
+package scenarios
 
 import (
 	"errors"
@@ -14,13 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
 
 type registry struct {
 	role     model.Presence[string]

@@ -1,4 +1,4 @@
-package streamcost
+package scenarios
 
 import (
 	"testing"

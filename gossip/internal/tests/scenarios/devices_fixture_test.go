@@ -1,4 +1,4 @@
-package devices
+package scenarios
 
 import (
 	"context"
@@ -13,8 +13,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-func TestMain(m *testing.M) { fixture.Main(m) }
 
 // The usual options of a server and of a device.
 var (
