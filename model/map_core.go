@@ -385,10 +385,10 @@ type encoding struct {
 type decoder func(*Stored) (any, error)
 
 // compareAndSet implements Map.CompareAndSet. The arguments from and to are the encodings of its values.
-func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder, isUnchanged func(*Stored) bool) error {
+func (m *mapCore) compareAndSet(ctx context.Context, key string, old any, from, to encoding, decode decoder, isOld, isUnchanged func(*Stored) bool) error {
 	return m.write(ctx, true, func(tx *Tx) error {
 		u := m.lookupLocked(key)
-		same := from.err == nil && m.holds(u, from.bytes)
+		same := from.err == nil && isOld(u)
 		if !same && u != nil {
 			v, err := decode(u)
 			same = err == nil && reflect.DeepEqual(v, old)

@@ -130,7 +130,7 @@ func (e *MapEdit[V]) Set(key string, value V) error {
 	}
 	old := e.m.core.lookupLocked(key)
 	sameEncoding := e.m.core.holds(old, b)
-	unchanged := sameEncoding || mapDecodesTo(e.m, old, value)
+	unchanged := sameEncoding || mapDecodesTo(e.m, old, value, b)
 	e.edit.set(&e.m.core, key, b, old, unchanged)
 	// The codec may encrypt, and have a new key. But an encoding of another length may have fields that V lacks.
 	if unchanged && !sameEncoding && len(b) == len(old.value()) {

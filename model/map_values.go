@@ -57,18 +57,46 @@ func mapDecoder[V any](m *Map[V]) decoder {
 
 // mapHolds reports whether u, which may be nil, decodes to value, whose encoding is given.
 func mapHolds[V any](m *Map[V], u *Stored, value V, encoded []byte) bool {
-	return m.core.holds(u, encoded) || mapDecodesTo(m, u, value)
+	return m.core.holds(u, encoded) || mapDecodesTo(m, u, value, encoded)
 }
 
 // mapDecodesTo reports whether m has a custom codec, and u, which may be nil, decodes to value. Such a codec may encode
 // equal values differently, as package gob does with maps.
-func mapDecodesTo[V any](m *Map[V], u *Stored, value V) bool {
+func mapDecodesTo[V any](m *Map[V], u *Stored, value V, encoded []byte) bool {
 	isCustom := m.core.kind == 0
 	if !isCustom || u == nil || m.core.checkKind(u.kind()) != nil {
 		return false
 	}
+
 	stored, err := m.codec.Decode(u.value())
-	return err == nil && reflect.DeepEqual(stored, value)
+	if err != nil {
+		return false
+	}
+	if reflect.DeepEqual(stored, value) {
+		return true
+	}
+
+	// Using a value may fill caches in it, as in a protobuf message, so compare a fresh copy. Do so
+	// only if the bytes are merely reordered, because Decode may drop data that other readers use.
+	if !isPermutation(u.value(), encoded) {
+		return false
+	}
+	fresh, err := m.codec.Decode(encoded)
+	return err == nil && reflect.DeepEqual(stored, fresh)
+}
+
+// isPermutation reports whether a and b have the same bytes, in any order.
+func isPermutation(a, b []byte) bool {
+	if len(a) != len(b) {
+		return false
+	}
+
+	var surplus [256]int32
+	for i := range a {
+		surplus[a[i]]++
+		surplus[b[i]]--
+	}
+	return surplus == [256]int32{}
 }
 
 // mapEntry returns the Entry for a visible update. The result ok is false if there is none.

@@ -164,8 +164,35 @@ func (m *Map[V]) isUnchanged(key string, stored plaintext, value V, encoded plai
 	if m.encoding != encodingCustom {
 		return false
 	}
+
 	v, err := m.codec.Decode(stored.data)
-	return err == nil && reflect.DeepEqual(v, value)
+	if err != nil {
+		return false
+	}
+	if reflect.DeepEqual(v, value) {
+		return true
+	}
+
+	// As in a model.Map, compare a fresh copy, because value may have filled its caches.
+	if !isPermutation(stored.data, encoded.data) {
+		return false
+	}
+	fresh, err := m.codec.Decode(encoded.data)
+	return err == nil && reflect.DeepEqual(v, fresh)
+}
+
+// isPermutation reports whether a and b have the same bytes, in any order.
+func isPermutation(a, b []byte) bool {
+	if len(a) != len(b) {
+		return false
+	}
+
+	var surplus [256]int32
+	for i := range a {
+		surplus[a[i]]++
+		surplus[b[i]]--
+	}
+	return surplus == [256]int32{}
 }
 
 // holds reports whether the value of key can be opened and equals want. Its own bytes may differ, for

@@ -101,12 +101,13 @@ func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) er
 	want, unencodable := m.encode(key, old)
 	return m.Edit(ctx, func(e *Edit[V]) error {
 		current, ok, err := e.Lookup(key)
-		// Compare only the encodings where that is enough: holds takes constant time, and DeepEqual does not.
+		stored, opened := e.open(key)
+		// Compare only the encodings where that is enough: readsAs takes constant time, and DeepEqual does not.
 		encodingDecides := unencodable == nil && m.encoding != encodingCustom
 		switch {
 		case err != nil:
 			return err
-		case unencodable == nil && e.holds(key, want):
+		case unencodable == nil && opened && m.isUnchanged(key, stored, old, want):
 		case !ok || encodingDecides || !reflect.DeepEqual(current.Value, old):
 			return cmp.Or(unencodable, model.ErrChanged)
 		}
