@@ -19,6 +19,9 @@ const (
 	// dotSize and hashSize are upper bounds on the encoded size of a dot and of a replica's hash.
 	dotSize  = 24
 	hashSize = MaxName + 64
+	// maxSearched is the number of short ranges that are searched for the candidates of one request.
+	// It bounds the work of one step.
+	maxSearched = 32
 )
 
 // maxRepairDots returns how many dots one step may list, so that an update still fits beside them.
@@ -82,7 +85,7 @@ func (e *Engine) continueRepair(now time.Time, out *Output) {
 	}
 	e.recovery.finishSpaces()
 	for _, c := range rs.open {
-		e.requestDots(now, c, out)
+		e.compareShortRanges(now, c, out)
 	}
 	for len(rs.spaces) > 0 && rs.hasRoom() {
 		c, hashes := e.recovery.startSpace()
@@ -259,24 +262,73 @@ func (e *Engine) onDiffer(now time.Time, c *comparison, step *RepairStep, out *O
 		return // duplicate
 	}
 	rs := &e.recovery.resync
-	rs.window.Answered(now, rs.peer.rtt)
+	rs.window.Answered(now, rs.peer.rtt, 0)
 	e.recovery.onAdvance(now)
 	e.recovery.recordFloors(step.Hashes)
 	// A peer of an earlier release can compare only whole replicas.
 	parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, !comparesRanges(rs.peer.format))
 	e.sendHashes(now, c, parts, out)
-	c.progress.Add(short)
+	c.progress.AddShort(short)
 }
 
-// requestDots asks for the dots of as many differing ranges as the window allows.
-func (e *Engine) requestDots(now time.Time, c *comparison, out *Output) {
-	for e.recovery.resync.hasRoom() {
-		rng, ok := c.progress.Next()
-		if !ok {
+// compareShortRanges sends as many requests about the short ranges that differ as the window allows.
+// Lists go first, because a search that finds nothing takes no room in the window, and one step
+// would otherwise search all ranges.
+func (e *Engine) compareShortRanges(now time.Time, c *comparison, out *Output) {
+	rs := &e.recovery.resync
+	for rs.hasRoom() {
+		if rng, ok := c.progress.Next(rs.window.Ranges()); ok {
+			e.sendStep(now, c, &RepairStep{Phase: RepairAsk, Range: rng}, out)
+			continue
+		}
+
+		theirs := c.progress.TakeShort(min(maxSearched, e.packer.maxRepairDots()/repair.MaxSurplus))
+		if len(theirs) == 0 {
 			return
 		}
-		e.sendStep(now, c, &RepairStep{Phase: RepairAsk, Range: rng}, out)
+		e.proposeCandidates(now, c, theirs, out)
 	}
+}
+
+// proposeCandidates asks for a verdict on the updates that the peer lacks according to its hashes,
+// which are those of ascending short ranges of one replica. It queues the ranges without such
+// candidates to be listed.
+//
+// A hash only selects the updates to ask about. As after a list, an update is dropped only if the
+// peer declares it dead, and only once this node covers Q. Trims and audits always use lists: a trim
+// asks for no verdicts, and an audit asks for none on tombstones.
+func (e *Engine) proposeCandidates(now time.Time, c *comparison, theirs []ReplicaHash, out *Output) {
+	rs := &e.recovery.resync
+	comparer := e.recovery.comparer(c.space.name)
+	judgesAll := givesVerdicts(rs.peer.format) && !rs.staysClean()
+
+	var dots []RepairDot
+	for _, h := range theirs {
+		var candidates []*model.Update
+		if judgesAll {
+			candidates = comparer.Surplus(h, maxScrubBytes)
+		}
+		if len(candidates) == 0 {
+			c.progress.Add(repair.RangeOf(h))
+		}
+		for _, u := range candidates {
+			c.progress.SubmitCandidate(u.Dot, repair.RangeOf(h))
+			dots = append(dots, e.dotToJudge(u))
+		}
+	}
+	if len(dots) == 0 {
+		return
+	}
+
+	span := repair.RangeOf(theirs[0])
+	span.Through = theirs[len(theirs)-1].Through
+	c.progress.Propose(span)
+	e.sendStep(now, c, &RepairStep{Phase: RepairJudge, Range: span, Dots: dots}, out)
+}
+
+// dotToJudge returns the entry for u in a request for verdicts.
+func (e *Engine) dotToJudge(u *model.Update) RepairDot {
+	return RepairDot{Version: u.Version, Content: e.hasher.Key(u.Space, u.Key)}
 }
 
 // onDots compares a range of the peer's dots with this node's. It asks for the updates that this
@@ -291,7 +343,7 @@ func (e *Engine) onDots(now time.Time, c *comparison, m *Message, out *Output) {
 		return
 	}
 
-	rs.window.Answered(now, rs.peer.rtt)
+	rs.window.Answered(now, rs.peer.rtt, len(step.Dots))
 	e.recovery.recordFloors(step.Hashes)
 
 	// Discard damaged updates before comparing, so that they count as missing.
@@ -336,34 +388,45 @@ func (e *Engine) requestVerdict(now time.Time, c *comparison, rng Range, all []*
 		step := &RepairStep{Phase: RepairJudge, Range: rng}
 		for _, u := range part {
 			c.progress.Submit(u.Dot, rng)
-			step.Dots = append(step.Dots, RepairDot{Version: u.Version, Content: e.hasher.Key(u.Space, u.Key)})
+			step.Dots = append(step.Dots, e.dotToJudge(u))
 		}
 		e.sendStep(now, c, step, out)
 	}
 }
 
-// onVerdict records the updates that the peer has declared dead, and sends it the others.
+// onVerdict records the updates that the peer has declared dead, and sends it the others. If a
+// candidate is not dead, the peer may have lost it, so its range is listed after all. That makes the
+// peer check the rest of the range for damage.
 func (e *Engine) onVerdict(now time.Time, c *comparison, m *Message, out *Output) {
 	step := m.Repair
 	rs, live := &e.recovery.resync, RepairStep{Range: step.Range}
+	if c.progress.ProposalAnswered(step.Range) {
+		rs.window.Answered(now, rs.peer.rtt, len(step.Dots))
+	}
+
 	// A peer without Config.Rights declares an update dead even if this node has refused its successor.
 	keepsAll := e.cfg.Rights != nil && e.recovery.trusts(rs.peer, m)
 	advanced := false
 	for _, d := range step.Dots {
 		dot := clock.Dot{Replica: step.Range.Replica, Version: d.Version}
+		unlisted, isCandidate := c.progress.Candidate(dot)
 		if !c.progress.Judged(dot) {
 			continue
 		}
 		advanced = true
-		if d.Content != 0 && !keepsAll {
+		switch {
+		case d.Content != 0 && !keepsAll:
 			e.recovery.onDead(dot)
-		} else {
+		case isCandidate:
+			c.progress.Add(unlisted)
+		default:
 			live.Dots = append(live.Dots, d)
 		}
 	}
 	if advanced {
 		e.recovery.onAdvance(now)
 	}
+
 	if rs.audits && len(live.Dots) > 0 && !e.recovery.maySendInAudit() {
 		return
 	}

@@ -73,9 +73,9 @@ func follows(a, b message.ReplicaHash) bool {
 }
 
 // Narrow handles the ranges whose hashes differ at the peer. It returns the hashes of the parts of
-// the long ranges, and the ranges that are short enough to list. With whole set, it splits no
-// range, because the peer can compare only whole replicas.
-func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []message.ReplicaHash, short []message.Range) {
+// the long ranges, and the peer's hashes of those that are short enough to list. With whole set, it
+// splits no range, because the peer can compare only whole replicas.
+func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts, short []message.ReplicaHash) {
 	for _, h := range theirs {
 		own, ok := c.Lookup(h.Replica)
 		if !ok {
@@ -86,7 +86,7 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []mes
 		case n > maxListed && !whole:
 			parts = c.split(parts, &own, h.From, h.Through, n)
 		default:
-			short = append(short, message.Range{Replica: h.Replica, From: h.From, Through: h.Through})
+			short = append(short, h)
 		}
 	}
 	return parts, short

@@ -12,6 +12,10 @@
 //	peer    the wanted updates, and whether each of the others is dead
 //	driver  the updates that are not dead
 //
+// A list costs about ten bytes for each update in the range, which is a lot for one missed delete.
+// So the driver first looks for one or two of its own updates that account for the difference
+// between the hashes, and asks whether those candidates are dead. If they are, it needs no list.
+//
 // This package removes nothing. The engine decides which updates are dead, using each node's
 // accounted vector. If one version has two contents, the one with the larger hash wins.
 //

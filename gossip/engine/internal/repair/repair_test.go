@@ -5,6 +5,7 @@ import (
 	"math/rand"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
@@ -81,9 +82,11 @@ func runRepair(a, b *side, whole bool) (c cost) {
 			u.Answered(step.Range.Through)
 			parts, short := a.Narrow(differ, whole)
 			ask(parts)
-			u.Add(short)
+			for _, h := range short {
+				u.Add(RangeOf(h))
+			}
 		}
-		rng, ok := u.Next()
+		rng, ok := u.Next(maxJoined)
 		if !ok {
 			continue
 		}
@@ -190,7 +193,7 @@ func TestProgressTracksOverlappingRequests(t *testing.T) {
 	wantRequests := func(want ...message.Range) {
 		t.Helper()
 		var got []message.Range
-		for next, ok := p.Next(); ok; next, ok = p.Next() {
+		for next, ok := p.Next(1); ok; next, ok = p.Next(1) {
 			got = append(got, next)
 		}
 		if !slices.Equal(got, want) {
@@ -198,7 +201,9 @@ func TestProgressTracksOverlappingRequests(t *testing.T) {
 		}
 	}
 	p.Answered(p.Request(nil))
-	p.Add([]message.Range{span(0, 10), span(10, 20), span(20, 30)})
+	p.Add(span(0, 10))
+	p.Add(span(10, 20))
+	p.Add(span(20, 30))
 	wantRequests(span(0, 10), span(10, 20), span(20, 30))
 
 	p.Compared(span(20, 25), nil)
@@ -219,5 +224,105 @@ func TestProgressTracksOverlappingRequests(t *testing.T) {
 	}
 	if !p.IsDone() {
 		t.Error("IsDone() = false after all answers")
+	}
+}
+
+func TestSurplus(t *testing.T) {
+	type versions = []clock.Version
+	const last = 20
+	id := clock.Replica{Node: "n", Epoch: 1}
+	for name, tt := range map[string]struct {
+		onlyOurs, onlyTheirs, want versions
+		forked, damaged, large     clock.Version
+	}{
+		"equal":                {},
+		"one":                  {onlyOurs: versions{7}, want: versions{7}},
+		"both ends":            {onlyOurs: versions{2, 3, 18, 19}, want: versions{3, 18}},
+		"three":                {onlyOurs: versions{5, 6, 7}},
+		"one at the peer":      {onlyTheirs: versions{7}},
+		"one on each side":     {onlyOurs: versions{7}, onlyTheirs: versions{8}},
+		"beside a fork":        {onlyOurs: versions{7}, forked: 8},
+		"beside damage":        {onlyOurs: versions{7}, damaged: 8},
+		"damaged":              {onlyOurs: versions{7}, damaged: 7},
+		"too large to check":   {onlyOurs: versions{7}, large: 8},
+		"one in another space": {onlyOurs: versions{7, 10}, want: versions{7}},
+	} {
+		a, b := newSide("s"), newSide("s")
+		for v := clock.Version(1); v <= last; v++ {
+			ours := write(id, v, "s", "v")
+			switch v {
+			case 10:
+				ours.Space = "other"
+			case tt.large:
+				ours.Value = make([]byte, 1000)
+			}
+			theirs := ours.Clone()
+			if v == tt.forked {
+				theirs.Value = []byte("fork")
+			}
+
+			if !slices.Contains(tt.onlyTheirs, v) {
+				a.add(ours)
+			}
+			if !slices.Contains(tt.onlyOurs, v) {
+				b.add(theirs)
+			}
+			if v == tt.damaged {
+				ours.Value[0] ^= 1
+			}
+		}
+
+		hash := b.Differing([]message.ReplicaHash{{Replica: id, From: 2, Through: 18}})[0]
+		var got versions
+		for _, u := range a.Surplus(hash, 1000) {
+			got = append(got, u.Version)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: Surplus = %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// One request covers only ascending ranges of one replica, and one list only adjacent ones.
+func TestProgressGroupsRanges(t *testing.T) {
+	hash := func(node string, from, through clock.Version) message.ReplicaHash {
+		return message.ReplicaHash{Replica: clock.Replica{Node: node}, From: from, Through: through}
+	}
+	var p Progress
+	p.AddShort([]message.ReplicaHash{
+		hash("a", 1, 2), hash("a", 2, 3), hash("a", 3, 4), hash("a", 5, 6), hash("a", 0, 1), hash("b", 1, 2),
+	})
+	for i, want := range []int{3, 1, 1, 1, 0} {
+		taken := p.TakeShort(3)
+		if len(taken) != want {
+			t.Fatalf("call %d of TakeShort = %v, want %d ranges", i+1, taken, want)
+		}
+		for _, h := range taken {
+			p.Add(RangeOf(h))
+		}
+	}
+
+	for _, want := range []message.ReplicaHash{
+		hash("a", 1, 3), hash("a", 3, 4), hash("a", 5, 6), hash("a", 0, 1), hash("b", 1, 2),
+	} {
+		if got, _ := p.Next(2); got != RangeOf(want) {
+			t.Fatalf("Next = %v, want %v", got, RangeOf(want))
+		}
+	}
+}
+
+// The ranges in flight grow beyond maxWindow, but not beyond what the path delivers in a period.
+func TestWindowFollowsPath(t *testing.T) {
+	for _, perPeriod := range []int{1, 10, 64, 100, 200, 500} {
+		var w Window
+		now := time.Unix(0, 0)
+		for range 5 * perPeriod {
+			ranges := w.Ranges()
+			now = now.Add(minPeriod * time.Duration(ranges) / time.Duration(perPeriod))
+			w.Answered(now, time.Millisecond, ranges*updates.ChunkLen)
+		}
+		if got := w.Size() * w.Ranges(); got < perPeriod/2 || got > perPeriod+minWindow {
+			t.Errorf("with %d ranges per period, %d are in flight", perPeriod, got)
+		}
 	}
 }

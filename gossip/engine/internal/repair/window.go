@@ -7,6 +7,8 @@ const (
 	// and the default transport queues 256 for a peer.
 	minWindow = 4
 	maxWindow = 64
+	// maxJoined is the largest number of short ranges that one request asks the peer to list.
+	maxJoined = 8
 	// minPeriod is the shortest time over which answers are counted.
 	minPeriod = 500 * time.Millisecond
 )
@@ -22,10 +24,17 @@ type Window struct {
 // Size returns the number of requests that may be unanswered.
 func (w *Window) Size() int { return min(minWindow+max(w.current, w.previous), maxWindow) }
 
-// Answered records an answer from a peer with the given round-trip time.
-func (w *Window) Answered(now time.Time, rtt time.Duration) {
+// Ranges returns the number of short ranges that one request may cover. Once maxWindow limits the
+// requests, they grow instead, so that a period's worth of ranges is still in flight.
+func (w *Window) Ranges() int {
+	return min(max(w.current, w.previous, maxWindow)/maxWindow, maxJoined)
+}
+
+// Answered records an answer with this many dots, from a peer with the given round-trip time. A
+// long list counts as one answer for each short range that it would fill.
+func (w *Window) Answered(now time.Time, rtt time.Duration, dots int) {
 	if now.Sub(w.since) >= max(minPeriod, 2*rtt) {
 		*w = Window{since: now, previous: w.current}
 	}
-	w.current++
+	w.current += max(1, (dots+maxListed/2)/maxListed)
 }

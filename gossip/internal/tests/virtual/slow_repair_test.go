@@ -24,9 +24,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// missDeletes runs a node b until it has the keys of a, and deletes every nth key while it is away. It returns
-// the option with which b restarts.
-func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, nth int) fixture.Option {
+// missDeletes runs a node b until it has the keys of a, and deletes three of every n keys while it is
+// away. Fewer would need no list. It returns the option with which b restarts.
+func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, n int) fixture.Option {
 	t.Helper()
 	for i := range keys {
 		a.Set(t, fmt.Sprint(i), "v")
@@ -35,8 +35,10 @@ func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, nth i
 	b := fixture.Start(t, net, "b", dir)
 	fixture.Must(t, b.Synced(t.Context()))
 	fixture.Must(t, b.Leave(t.Context()))
-	for i := 0; i < keys; i += nth {
-		a.Delete(t, fmt.Sprint(i))
+	for i := 0; i < keys; i += n {
+		for j := range 3 {
+			a.Delete(t, fmt.Sprint(i+j))
+		}
 	}
 	fixture.Eventually(t, time.Hour, "the tombstones are collected", func() bool { return collected(a) })
 	return dir
@@ -93,7 +95,7 @@ func TestSyncedReportsFailingRepair(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, dropper := memnet.New(memnet.Config{}), new(listDropper)
 		a := fixture.Start(t, net, "a", dropper.use)
-		b := fixture.Start(t, net, "b", missDeletes(t, net, a, 10, 2))
+		b := fixture.Start(t, net, "b", missDeletes(t, net, a, 10, 5))
 		if err := b.Synced(within(t, 2*time.Minute)); !errors.Is(err, gossip.ErrStalled) || b.Status().Synced {
 			t.Fatalf("Synced = %v, and Status.Synced = %t; want ErrStalled and false", err, b.Status().Synced)
 		}
@@ -187,10 +189,12 @@ func TestRepairingNodesDoNotVote(t *testing.T) {
 		a := fixture.Start(t, net, "a", collectSoon, new(listDropper).use)
 		b, c := fixture.Start(t, net, "b", collectSoon), fixture.Start(t, net, "c", collectSoon)
 		x, y := fixture.Start(t, net, "x", collectSoon), fixture.Start(t, net, "y", collectSoon)
-		setValues(t, a, 2, 1)
-		fixture.Eventually(t, time.Minute, "all have the keys", fixture.HaveLen(2, b, c, x, y))
+		setValues(t, a, 4, 1)
+		fixture.Eventually(t, time.Minute, "all have the keys", fixture.HaveLen(4, b, c, x, y))
 		net.Partition([]string{"x", "y"})
-		a.Delete(t, "0")
+		for i := range 3 { // enough to need a list
+			a.Delete(t, fmt.Sprint(i))
+		}
 		token := a.Token()
 		fixture.Eventually(t, time.Hour, "the tombstone is collected", func() bool { return collected(a) })
 		fixture.Must(t, errors.Join(b.Leave(t.Context()), c.Leave(t.Context())))

@@ -27,12 +27,14 @@ func setSparseKeys(t *testing.T, p *fixture.Node) {
 	}
 }
 
-// deleteSparsely deletes keys that are far apart, so that a resync must list a range for each. It returns
-// once the tombstones are collected.
+// deleteSparsely deletes groups of three keys that are far apart, so that a resync must list a range
+// for each. It returns once the tombstones are collected.
 func deleteSparsely(t *testing.T, p *fixture.Node) {
 	t.Helper()
 	for i := 0; i < sparseKeys; i += 600 {
-		p.Delete(t, fmt.Sprint(i))
+		for j := range 3 {
+			p.Delete(t, fmt.Sprint(i+j))
+		}
 	}
 	fixture.Eventually(t, time.Hour, "the tombstones are collected", func() bool { return tombstones(p) == 0 })
 }

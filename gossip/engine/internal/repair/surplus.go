@@ -1,0 +1,89 @@
+package repair
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// MaxSurplus is the largest number of updates that [Comparer.Surplus] returns.
+const MaxSurplus = 2
+
+// A term is one update's share of the hash of a range.
+type term struct {
+	version clock.Version
+	hash    message.Hash
+}
+
+// Surplus returns the one or two updates of a short range without which this node would have the
+// peer's hash, in order. Hashes are sums, so if the peer lacks only those updates, the two hashes
+// differ by their sum. The rest of the range is then as surely equal as any range with equal hashes.
+//
+// It returns nil if the range must be listed: it differs in another way, has a damaged update, or
+// has more than maxBytes of keys and values to check for damage.
+func (c *Comparer) Surplus(theirs message.ReplicaHash, maxBytes int) []*model.Update {
+	r, ok := c.Lookup(theirs.Replica)
+	if !ok || r.Version < theirs.Through {
+		return nil
+	}
+
+	terms := c.intactTerms(&r, RangeOf(theirs), maxBytes)
+	var own message.Hash
+	for _, t := range terms {
+		own = own.Plus(t.hash)
+	}
+
+	var surplus []*model.Update
+	for _, version := range findSum(terms, own.Minus(theirs.Hash)) {
+		en, _ := r.Log.Get(version)
+		surplus = append(surplus, en.Update)
+	}
+	return surplus
+}
+
+// intactTerms returns the terms of the space's hash of a range. It returns nil if an update in the
+// range is damaged, or if their keys and values exceed the given bytes.
+func (c *Comparer) intactTerms(r *Replica, rng message.Range, bytes int) []term {
+	terms := make([]term, 0, min(r.Log.Len(), maxListed))
+	var pool updates.Pool
+	for en := range r.Log.Lend(rng.From, &pool) {
+		u := en.Update
+		if u.Version > rng.Through {
+			break
+		}
+
+		bytes -= len(u.Key) + len(u.Value)
+		if bytes < 0 || c.Hasher.IsDamaged(en) {
+			return nil
+		}
+		if u.Space == c.Space {
+			terms = append(terms, term{u.Version, c.Hasher.Member(u.Dot, en.Content)})
+		}
+		pool.Return(u)
+	}
+	return terms
+}
+
+// findSum returns the versions of one or two terms that add up to sum, or nil.
+func findSum(terms []term, sum message.Hash) []clock.Version {
+	for _, t := range terms {
+		if t.hash == sum {
+			return []clock.Version{t.version}
+		}
+	}
+
+	earlier := make(map[message.Hash]clock.Version, len(terms))
+	for _, t := range terms {
+		if first, ok := earlier[sum.Minus(t.hash)]; ok {
+			return []clock.Version{first, t.version}
+		}
+		earlier[t.hash] = t.version
+	}
+	return nil
+}
+
+// RangeOf returns the range that a hash covers.
+func RangeOf(h message.ReplicaHash) message.Range {
+	return message.Range{Replica: h.Replica, From: h.From, Through: h.Through}
+}

@@ -1,0 +1,98 @@
+package engine_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A node that has missed a few collected deletes finds them without a list, and falls back to lists
+// if anything else is wrong.
+func TestResyncFindsDeletesFromHashes(t *testing.T) {
+	t.Parallel()
+	const keys = 600 // three ranges
+	for name, tt := range map[string]struct {
+		deleted     []int
+		damaged     clock.Version // at the returning node
+		lostVerdict bool
+		wantLists   int
+	}{
+		"one or two in each range": {deleted: []int{0, 300, 301, 599}},
+		"three in one range":       {deleted: []int{0, 300, 301, 302, 599}, wantLists: 1},
+		"beside damage":            {deleted: []int{0, 300}, damaged: 2, wantLists: 1},
+		"lost verdict":             {deleted: []int{0, 1, 599}, lostVerdict: true, wantLists: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1, 3, collecting)
+			w.skipChecks = true // the damage is deliberate
+			a, b, away := w.nodes[0], w.nodes[1], w.nodes[2]
+			w.mustWriteDrafts(a, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprint(i), "v") })...)
+			w.converge(time.Minute)
+
+			w.isolate(away)
+			w.markFailed(away)
+			for _, i := range tt.deleted {
+				w.mustWrite(b, "s", fmt.Sprint(i), "")
+			}
+			w.until(time.Minute, "the tombstones are collected", func() bool { return w.tombstones() == 0 })
+			if tt.damaged != 0 {
+				away.e.Flip(clock.Dot{Replica: a.e.Self(), Version: tt.damaged})
+			}
+
+			lists := 0
+			losesVerdict := tt.lostVerdict
+			w.intercept = func(m *engine.Message, _ *delivery) bool {
+				switch {
+				case m.Kind != engine.Repair:
+				case m.Repair.Phase == engine.RepairAsk && m.From == away.e.Self():
+					lists++
+				case m.Repair.Phase == engine.RepairVerdict && losesVerdict:
+					losesVerdict = false
+					return false
+				}
+				return true
+			}
+			w.cut = nil
+			w.announce()
+			w.converge(time.Minute)
+
+			if lists != tt.wantLists {
+				t.Errorf("the node asked for %d lists, want %d", lists, tt.wantLists)
+			}
+			for i := range keys {
+				want := "v"
+				if slices.Contains(tt.deleted, i) {
+					want = ""
+				}
+				w.wantEverywhere(fmt.Sprint(i), want)
+			}
+		})
+	}
+}
+
+// The hashes look the same whether the peer has deleted an update or lost it, so only its verdict
+// may decide. After a loss, the peer also checks the rest of the range.
+func TestLiveCandidateIsRestored(t *testing.T) {
+	t.Parallel()
+	c := newEnginePair(t)
+	driver, peer := c.nodes[0], c.nodes[1]
+	driver.fill(t, c.now, 10)
+	c.converge(t)
+
+	peer.SetScrub(0, 0) // only a repair can find the damage
+	peer.Lose(clock.Dot{Replica: driver.Self(), Version: 4})
+	peer.Flip(clock.Dot{Replica: driver.Self(), Version: 2})
+	c.round(t, 0)
+
+	if got := peer.Stats(); got.Damaged != 1 || got.Repaired != 2 {
+		t.Errorf("the peer found %d damaged updates, and got %d back; want 1 and 2", got.Damaged, got.Repaired)
+	}
+	if got := len(driver.Retained(driver.Self())); got != 10 {
+		t.Errorf("the driver retains %d updates, want 10", got)
+	}
+}
