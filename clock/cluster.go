@@ -200,6 +200,9 @@ func (c *Cluster) Hear(member string, r Reading, others int) {
 	c.recompute(r)
 }
 
+// Heard returns the number of members whose readings c holds.
+func (c *Cluster) Heard() int { return len(c.clocks) }
+
 // Forget discards the reading of a member that is no longer in the cluster.
 func (c *Cluster) Forget(member string) {
 	if s, ok := c.clocks[member]; ok {

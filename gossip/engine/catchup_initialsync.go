@@ -163,8 +163,8 @@ func (is *initialSync) end() {
 //
 // This node must also be clean. Synced does not wait:
 //
-//   - for updates that this node cannot accept, because their timestamps are too far ahead or a
-//     limit has been reached;
+//   - for updates that this node cannot accept, because a limit has been reached, or their writer
+//     runs a release without cluster time and its clock is too far ahead;
 //   - for rejected updates (see [Engine.Refused]), once that timeout has passed;
 //   - to become clean, if no peer can repair this node and it has made no progress for JoinTimeout. While a resync
 //     keeps failing, Synced keeps waiting; see [Engine.IsSyncStalled].
@@ -237,7 +237,11 @@ func (is *initialSync) observeProgress(now time.Time, inTransfer bool) {
 		if p.state != PeerAlive || len(p.goal.missing) == 0 {
 			continue
 		}
-		if next := p.goal.missing[0]; !is.state.hasRefused(next.Replica) {
+		next := p.goal.missing[0]
+		if r := is.state.lookup(next.Replica); r != nil && is.state.isHeldBriefly(now, r) {
+			inTransfer = true // the hold outlasts the default JoinTimeout
+		}
+		if !is.state.hasRefused(next.Replica) {
 			distance += next.Version - min(next.Version, is.state.versionOf(next.Replica))
 		}
 	}

@@ -76,7 +76,10 @@ func TestSynced(t *testing.T) {
 			{says(peer, 1), 5 * time.Second}, {says(other, 1), 0},
 		}},
 		{"a clock runs ahead", []step{
-			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 1)), never}, {brings(batch(writer, ahead)), 0},
+			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 1)), never}, {brings(batch(writer, ahead)), never},
+			{passes(11 * time.Second), never}, // the hold ends
+			{func(_ *testing.T, w *world, n *node) { n.e.Tick(w.now) }, never},
+			{says(peer, 1, entry(writer, 1)), never}, {brings(batch(writer, ahead)), 0},
 		}},
 		{"refused for long", []step{
 			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 1)), never},

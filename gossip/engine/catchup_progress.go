@@ -90,9 +90,10 @@ func (st *state) refusesUpdates(now time.Time) bool {
 	return len(st.order) >= st.cfg.MaxReplicas || slices.ContainsFunc(st.order, isBarred)
 }
 
-// isBarred reports whether the updates of r are held for a reason other than a missing dependency.
+// isBarred reports whether the updates of r are held for a reason that a sync does not wait out.
+// A sync waits for a missing dependency, and for the brief hold of an update from the far future.
 func (st *state) isBarred(now time.Time, r *replica) bool {
-	return r.hold.get().dependency.Version == 0 && st.isHeld(now, r)
+	return r.hold.get().dependency.Version == 0 && st.isHeld(now, r) && !st.isHeldBriefly(now, r)
 }
 
 // repairStall is how long a cleanWait that expects a repair goes without progress before it counts as stalled.

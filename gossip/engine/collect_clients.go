@@ -12,6 +12,22 @@ import (
 // RemoveAfter. No later view agrees with that report, which blocks both collection and a vote to
 // exclude the peer. A client is a stream peer that its server excludes without a vote (R16).
 
+// MarkClient implements [engineapi.Engine].
+func (api internalAPI) MarkClient(name string) {
+	e := api.engine
+	p := e.peers.byName[name]
+	if p == nil || !p.isStreamPeer() {
+		return
+	}
+
+	p.stream.edit().isClient = true
+	e.time.cluster.Forget(name)
+}
+
+func (p *peer) isClient() bool {
+	return p.isStreamPeer() && p.stream.ptr != nil && p.stream.ptr.isClient
+}
+
 // ExcludeClient implements [engineapi.Engine]. Tombstones are held for the client as for a failed
 // node (R10), and it is readmitted like one.
 func (api internalAPI) ExcludeClient(now time.Time, name string) {
@@ -22,6 +38,12 @@ func (api internalAPI) ExcludeClient(now time.Time, name string) {
 
 	seat := e.voters.seats.ClientExclusion(name, e.time.now(now))
 	e.changeSeats(now, []message.Seat{seat})
+
+	// A report that is later than the seat means that its author has returned. The last report of
+	// a client with a fast clock would seem to say so, and block collection.
+	if last := e.voters.reports.Of(name); last != nil && last.HLC > seat.Failed {
+		e.voters.mergeReport(now, members.Closing(last))
+	}
 }
 
 // isFromMembership reports whether membership lists a node, or has listed it and it still votes.

@@ -29,15 +29,21 @@ func (e *Engine) mergeReports(now time.Time, from *peer, all []Report, out *Outp
 	}
 }
 
-// addReports adds as many reports to a message as fit, unless the peer's hash of its reports,
-// theirs, shows that it has the same ones.
-func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
+// addReports adds as many reports to a message as fit, unless the message that it answers shows
+// that the peer has the same ones.
+func (e *Engine) addReports(p *peer, m, answered *Message) {
 	if e.peers.followers[p.name] {
 		m.Reports = e.upstreams.followerReports()
 		return
 	}
 
-	fit := func(all []Report) []Report { return e.packer.fitReports(m, all) }
+	fit := func(all []Report) []Report {
+		if p.isStreamPeer() {
+			e.state.limitSafeTimes(all, answered)
+		}
+		return e.packer.fitReports(m, all)
+	}
+	theirs := answered.ReportSum
 	if feed := e.peers.reportFeed(p); feed != nil {
 		m.Reports = feed.Next(&e.voters.reports, theirs, e.cfg.Rand, fit)
 	} else if theirs != e.voters.reports.Sum() {
@@ -115,6 +121,14 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 
 // publishReport spreads a new report, whose safe time is at most maxSafe.
 func (e *Engine) publishReport(now time.Time, v members.View, maxSafe clock.Timestamp) {
+	// Nodes behind a stream take this node for failed until it reports after the failure in its
+	// seat. A fast peer of release 0.9 or earlier may have dated that failure far ahead.
+	failed := e.voters.seats.Of(e.state.self.Node).Failed
+	hasStreams := len(e.peers.streamPeers) > 0 || v.Has(members.Distant)
+	if hasStreams && failed > e.time.now(now) {
+		e.time.observe(failed)
+	}
+
 	e.stats.Reports++
 	written := e.time.hlc.Next(e.Time(now))
 	r := &Report{

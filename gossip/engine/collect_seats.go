@@ -74,7 +74,7 @@ func (e *Engine) isBlank() bool {
 func (e *Engine) beginSeatChanges(now time.Time) {
 	awaitsRetirement := now.Sub(e.voters.departedAt).Abs() < departureRounds*e.cfg.MinInterval
 	if e.peers.counts.legacy == 0 && !e.isBlank() && !awaitsRetirement && !e.mayBeCutOff(now) {
-		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.now(now)))
+		e.changeSeats(now, e.voters.view(now).BeginSeatChanges(e.time.failureTime(now)))
 	}
 }
 

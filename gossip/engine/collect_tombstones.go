@@ -48,7 +48,7 @@ func (s source) Retains(v clock.Version) bool { return !s.ended && s.log.Has(v) 
 func (st *state) collect(through clock.Timestamp) (more bool) {
 	cut := allThrough(through)
 	for n := 0; ; n++ {
-		q := st.collectable.due(cut)
+		q := st.nextToCollect(cut)
 		if q == nil {
 			return false
 		}
@@ -141,7 +141,7 @@ func (st *state) announceCollection(through clock.Timestamp) {
 // [state.requeue] when it is done.
 func (st *state) collectMatching(cut cutoffs, match func(collect.Item[source]) bool, kept *[]collect.Item[source]) (more bool) {
 	for n := 0; ; n++ {
-		q := st.collectable.due(cut)
+		q := st.nextToCollect(cut)
 		if q == nil {
 			return false
 		}

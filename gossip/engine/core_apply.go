@@ -287,6 +287,15 @@ func (st *state) heldUntil(now time.Time, r *replica) clock.Timestamp {
 	return 0
 }
 
+// futureHoldTimeouts is how long an update from the far future is held, in units of Config.Timeout.
+const futureHoldTimeouts = 2
+
+// isHeldBriefly reports whether the next update of r is held because of its timestamp, and
+// [state.reviewFuture] is going to accept it.
+func (st *state) isHeldBriefly(now time.Time, r *replica) bool {
+	return st.heldUntil(now, r) > 0 && st.time.usesClusterTime() && !r.hold.get().mustWait
+}
+
 // reviewFuture decides again which held updates to accept although their timestamps are too far ahead.
 // One is accepted after two Timeouts, unless mustWait is true for its replica.
 func (st *state) reviewFuture(now time.Time, mustWait func(clock.Replica) bool) {
@@ -294,9 +303,15 @@ func (st *state) reviewFuture(now time.Time, mustWait func(clock.Replica) bool) 
 		return
 	}
 	limit := st.time.maxAccepted(now)
+	hasWaited := now.Sub(st.futureSince) > futureHoldTimeouts*st.cfg.Timeout
 	st.future = slices.DeleteFunc(st.future, func(r *replica) bool {
 		t := r.futureTime()
-		r.acceptFuture = t > limit && now.Sub(st.futureSince) > 2*st.cfg.Timeout && !mustWait(r.id)
+		r.acceptFuture = false
+		if t > limit {
+			hold := r.hold.edit()
+			hold.mustWait = mustWait(r.id)
+			r.acceptFuture = hasWaited && !hold.mustWait
+		}
 		return t == 0 // don't compare with limit, which is too high while this node's clock is wrong
 	})
 	if len(st.future) == 0 {

@@ -77,6 +77,7 @@ type holdState struct {
 	dependency clock.Dot       // if not zero, the hold also ends when this update is known
 	futureTime clock.Timestamp // the update's timestamp if that is too far ahead, or 0
 	claim      futureClaim     // about the versions above V
+	mustWait   bool            // the hold lasts until futureTime is near, however long that takes
 }
 
 // replicaOf returns the replica whose field live is r.

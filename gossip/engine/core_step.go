@@ -134,6 +134,7 @@ func (e *Engine) checkIncarnations(now time.Time, p *peer, m *Message, out *Outp
 	p.joining = m.Joining
 	e.peers.counts.add(p, +1)
 	e.observeClock(now, p, m) // first, because it determines which timestamps are acceptable
+	e.observeTime(now, p, m)
 	e.observePeer(now, p, m)
 	e.state.expireDue(now, out) // a repair must see the updates that have expired
 	return true

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -12,6 +13,7 @@ import (
 type streamDelivery struct {
 	engine *Engine
 	peer   string         // empty unless the stream is open
+	since  time.Time      // when the stream opened
 	opened *vector.Vector // this node's vector when the stream opened
 
 	// What the peer has. This is tracked from the start, because a stream that stalls later cannot
@@ -44,6 +46,7 @@ func (d *streamDelivery) Open(now time.Time, name string) {
 	}
 
 	d.peer = name
+	d.since = now
 	d.opened = e.state.snapshot(now)
 	e.deliveries[name] = d
 }
@@ -126,6 +129,24 @@ func (d *streamDelivery) raise(id clock.Replica, v clock.Version) {
 	if r := d.engine.state.lookup(id); r != nil {
 		d.later[r.id] = max(d.later[r.id], v)
 	}
+}
+
+// mayBeHeldBy reports whether p lacks updates that it may be holding because of their timestamps.
+// Releases up to 0.9 end a sync without those, so this end keeps the stream open for twice the time
+// of a hold. It cannot wait longer, because p may refuse the updates for another reason.
+func (e *Engine) mayBeHeldBy(now time.Time, p *peer) bool {
+	d := e.deliveries[p.name]
+	if d == nil || p.isUpstream() || now.Sub(d.since) > 2*futureHoldTimeouts*e.cfg.Timeout {
+		return false
+	}
+
+	plausible := clock.TimestampOf(e.time.sharedTime(now).Add(e.cfg.MaxDrift))
+	if e.time.hlc.Last() <= plausible {
+		return false
+	}
+	return slices.ContainsFunc(e.state.order, func(r *replica) bool {
+		return r.needsHandoff() && d.versionOf(r.id) < d.opened.Version(r.id)
+	})
 }
 
 // deliveries holds the open deliveries, by peer.

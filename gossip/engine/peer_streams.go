@@ -35,6 +35,7 @@ type streamState struct {
 	collected  upstreamCollection  // what an upstream's cluster has collected
 	retired    members.Retirements // the retirements that an upstream has sent
 	isAssumed  bool                // retired comes from an earlier stream, and has not matched this upstream's yet
+	isClient   bool                // see engineapi.Engine.MarkClient
 	reports    lazy[members.Feed]  // a hub also has one for each member; see peerTable.reportFeed
 }
 
@@ -164,7 +165,7 @@ func (e *Engine) syncStreamPeers(now time.Time, out *Output) {
 		if p.state != PeerAlive || e.isBusy(now, p) {
 			continue
 		}
-		if !e.reachesStreamGoal(now, p) || e.pagers.needsRestart(now, p) {
+		if !e.reachesStreamGoal(now, p) || e.mayBeHeldBy(now, p) || e.pagers.needsRestart(now, p) {
 			e.startExchange(now, p, out)
 		}
 	}
@@ -207,7 +208,7 @@ func (e *Engine) HasMet(now time.Time, name string) bool {
 	if p == nil {
 		return false
 	}
-	if !e.reachesStreamGoal(now, p) {
+	if !e.reachesStreamGoal(now, p) || e.mayBeHeldBy(now, p) {
 		return false
 	}
 	over, _ := e.awaitClean(now, &p.stream.edit().cleanWait, []*peer{p})

@@ -192,7 +192,14 @@ func (rc *recovery) finishAudit(rs *resync) {
 			return false
 		}
 		en, ok := r.log.Get(d.Version)
-		return ok && !rc.state.actsAsDelete(en.Update)
+		if !ok || rc.state.actsAsDelete(en.Update) {
+			return false
+		}
+
+		// A peer with a fast clock may have collected the value early, if it was alone or runs
+		// release 0.9 or earlier. A missed delete shows as a floor, and needs no audit.
+		mayHaveExpiredThere := en.Update.Expires != 0 && en.Update.Expires <= rs.peer.hlc
+		return !mayHaveExpiredThere
 	}
 	if !rc.state.isClean() || !slices.ContainsFunc(rs.dead, isLive) {
 		return

@@ -10,6 +10,10 @@ import (
 
 // Engine is the result of engine.Engine.Internal. The engine must be locked for writing.
 type Engine[Output any] interface {
+	// MarkClient keeps a stream peer's clock out of cluster time. Call it after each SetGuest that
+	// adds a client.
+	MarkClient(name string)
+
 	// ExcludeClient makes a node whose stream has ended stop counting toward the majority.
 	ExcludeClient(now time.Time, name string)
 

@@ -157,7 +157,7 @@ func (r *Router) SetMember(now time.Time, e *engine.Engine, name string, state e
 		delete(r.members, name)
 	}
 	if s := r.routeLocked(name); s != nil {
-		s.dir.open(now, e, name)
+		r.open(now, e, s)
 	} else if s := r.sessions[name]; s != nil && s.dir != twoWay {
 		s.dir.close(now, e, name)
 		if !s.oneWayPhase {
@@ -191,9 +191,17 @@ func (r *Router) add(now time.Time, e *engine.Engine, s *session) (engine.Output
 	r.sessions[s.peer] = s
 	r.used.Store(true)
 	if r.routeLocked(s.peer) != nil {
-		s.dir.open(now, e, s.peer)
+		r.open(now, e, s)
 	}
 	return e.Meet(now, s.peer), nil
+}
+
+// open tells the engine that a session carries its peer's messages. core.Mu and r.mu are held.
+func (r *Router) open(now time.Time, e *engine.Engine, s *session) {
+	s.dir.open(now, e, s.peer)
+	if _, isMember := r.members[s.peer]; !isMember && s.servesClient() {
+		e.Internal().MarkClient(s.peer)
+	}
 }
 
 // isCurrent reports whether s is registered, and has not been replaced.
@@ -218,7 +226,7 @@ func (r *Router) endOneWayPhase(now time.Time, e *engine.Engine, s *session) eng
 	if before == sendOnly {
 		before.close(now, e, s.peer)
 	}
-	s.dir.open(now, e, s.peer)
+	r.open(now, e, s)
 	r.generation++
 	s.generation = r.generation
 	return e.Meet(now, s.peer)

@@ -84,7 +84,7 @@ func (c *Census) statusOf(name string) status {
 		s.id.Epoch = max(s.Epoch, s.lastEpoch)
 	case r != nil && r.HLC > r.goneAt && c.Retirements.Stage(r.Member) == Running:
 		s.remote = true
-		s.member = c.isRecent(r) && r.HLC > c.Seats.Of(name).Failed
+		s.member = c.isRecent(r) && r.HLC > c.Seats.Of(name).Failed && !r.isClosing()
 	}
 	s.absent = !s.member && (s.Peer || (s.remote && c.isRecent(s.slot)))
 	if r := s.slot; s.member && r != nil && r.Member.Epoch >= s.id.Epoch {

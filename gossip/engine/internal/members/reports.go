@@ -34,6 +34,16 @@ type reportSlot struct {
 	source  *Feed           // the feed of the peer that last sent it, or nil
 }
 
+// Closing returns a report that replaces last, and says that its author is no longer a member. It
+// has no view. The author's next report replaces it in turn. Releases up to 0.9 take it for a
+// report that disagrees with their view.
+func Closing(last *message.Report) *message.Report {
+	return &message.Report{Member: last.Member, Head: last.Head, HLC: last.HLC + 1, Seats: last.Seats}
+}
+
+// isClosing reports whether [Closing] has made this report.
+func (s *reportSlot) isClosing() bool { return s.Seats != 0 && s.View == message.Hash{} }
+
 // Len returns the number of reports.
 func (rs *Reports) Len() int { return len(rs.slots) }
 

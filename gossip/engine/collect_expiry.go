@@ -1,0 +1,63 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+)
+
+// A node whose time is ahead expires values early. That harms no other node as long as it retains
+// them. Once it collects one, the value's absence means a delete (R9), which spreads.
+//
+// The stable time does not prevent that. It follows the hybrid clock, which one fast clock pushes
+// ahead on every node. So this file adds a condition in terms of cluster time.
+
+// nextToCollect returns the queue whose first item is to be collected next, or nil. An expired
+// value must be within the cutoffs, and must also have expired by [timekeeper.confirmedTime].
+func (st *state) nextToCollect(cut cutoffs) *collect.Queue[source] {
+	if st.expiredEarly() {
+		cut.expired = 0
+	}
+	return st.collectable.due(cut)
+}
+
+// expiredEarly reports whether the first expired value in the queue may be live on other nodes.
+func (st *state) expiredEarly() bool {
+	if st.collectable.expired.Len() == 0 {
+		return false
+	}
+
+	item := st.collectable.expired.First()
+	confirmed := st.time.confirmedTime()
+	if item.Time <= confirmed {
+		return false
+	}
+
+	// While the hybrid clock is ahead, the item has the time of the write, not that of its expiry.
+	en, ok := item.Replica.entry(item.Version)
+	return ok && en.Update.Expires > confirmed
+}
+
+// limitSafeTimes lowers the safe times in a stream peer's copies of reports to cluster time, while
+// any value has a TTL. That keeps releases up to 0.9, which lack [state.nextToCollect], from
+// collecting early. The hash of a report does not cover its safe time. m is the peer's latest
+// message.
+//
+// After a write from the far future, the limit would stop the peer's collection. So a safe time
+// that far ahead is lowered only if the peer's time may be ahead too.
+func (st *state) limitSafeTimes(reports []Report, m *Message) {
+	if !slices.ContainsFunc(st.spaceOrder, func(s *space) bool { return s.expiring > 0 }) {
+		return
+	}
+
+	now := st.time.lastRead
+	limit := clock.TimestampOf(st.time.clusterTime(now).Add(clock.Tolerance))
+	plausible := st.time.maxPlausible(now)
+	mayBeAhead := m.Clock == 0 || max(m.Clock, m.Time) > limit
+	for i, r := range reports {
+		if mayBeAhead || r.Safe <= plausible {
+			reports[i].Safe = min(r.Safe, limit)
+		}
+	}
+}

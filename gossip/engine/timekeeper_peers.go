@@ -1,0 +1,116 @@
+package engine
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// Two nodes can keep different cluster times for as long as they are connected. A fast device sees
+// only two clocks and keeps the later one, while its server ignores the device's clock. This file
+// holds the rules for such a pair.
+
+// observeTime records the time by which the sender of a message expires values.
+func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
+	switch {
+	case p.isClient():
+		e.time.peerTime = 0
+		e.observeClientTime(now, m)
+	case e.peers.followers[p.name]:
+		e.time.peerTime = 0
+	default:
+		e.time.peerTime = cmp.Or(m.Time, m.Clock, m.HLC)
+	}
+}
+
+// observeClientTime handles a message from a client, whose clock has no part in cluster time.
+func (e *Engine) observeClientTime(now time.Time, m *Message) {
+	// Clients adopt only an established time, and a server may never write. It establishes its
+	// time once its members have had the chance to correct it.
+	if !e.time.cluster.HasBegun() {
+		awaitsMembers := e.initialSync.starting || len(e.peers.failed) > 0 || e.MissesMembers(now)
+		if !awaitsMembers {
+			e.time.cluster.Begin()
+		}
+	}
+
+	// A write from the far future is held so that its writer can correct it. A lone server cannot
+	// outvote the writer's clock, so it accepts the write at once.
+	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.maxAccepted(now)
+	if wouldBeHeld && m.Clock != 0 && e.peers.countClocks() == 0 {
+		e.time.observe(m.HLC)
+	}
+}
+
+// countClocks counts the live peers whose clocks count toward cluster time.
+func (pt *peerTable) countClocks() int {
+	n := len(pt.alive)
+	for _, p := range pt.streamPeers {
+		if p.isClient() {
+			n--
+		}
+	}
+	return n
+}
+
+// confirmedTime returns a time that both this node and a peer have reached, within the tolerance
+// of their clocks. If only one of them is wrong, that time has really come.
+func (tk *timekeeper) confirmedTime() clock.Timestamp {
+	t := clock.TimestampOf(tk.clusterTime(tk.lastRead))
+	if tk.peerTime != 0 {
+		t = min(t, tk.peerTime)
+	}
+
+	// In an open tie, the peer may only have adopted this node's time.
+	if ahead := tk.openTie(); ahead > 0 {
+		t = min(t, clock.TimestampOf(tk.wall(tk.lastRead).Add(-ahead)))
+	}
+	return t.Add(clock.Tolerance)
+}
+
+// openTie returns how far this node's clock is ahead of the other side of an even split, if a
+// member that has not answered may yet break the tie. Otherwise it returns 0.
+func (tk *timekeeper) openTie() (ahead time.Duration) {
+	ahead, sure := tk.cluster.Off()
+	if sure || !tk.lacksClocks {
+		return 0
+	}
+	return ahead
+}
+
+// expiryClock returns the time by which values expire, which is normally cluster time. A starting
+// node adopts the time of the first member that answers, and that may be the one with a fast clock.
+// Expiry cannot be undone, so it keeps to this node's own clock until the tie is broken.
+func (tk *timekeeper) expiryClock(now time.Time) time.Time {
+	if tk.openTie() < 0 {
+		return tk.wall(now)
+	}
+	return tk.clusterTime(now)
+}
+
+// sharedTime returns the time against which to measure the age of other nodes' timestamps. That is
+// cluster time, unless this node has the later clock of an even split, and its peer has not adopted
+// it. By its own time, such a node would take every report for stale.
+func (tk *timekeeper) sharedTime(now time.Time) time.Time {
+	own := tk.clusterTime(now)
+	ahead, sure := tk.cluster.Off()
+	if sure || ahead <= 0 || tk.peerTime == 0 {
+		return own
+	}
+
+	// peerTime stands still while the peer is silent, but the reading of its clock advances.
+	theirClock := clock.TimestampOf(tk.wall(now).Add(-ahead))
+	theirs := max(tk.peerTime, theirClock)
+	return min(theirs, clock.TimestampOf(own)).Time()
+}
+
+// failureTime returns the timestamp with which a seat records a failure. The failed node counts as
+// back once it reports a later one, so it must not be a timestamp that the peers would refuse.
+func (tk *timekeeper) failureTime(now time.Time) clock.Timestamp {
+	t := tk.now(now)
+	if tk.peerTime != 0 && t > tk.peerTime.Add(tk.cfg.MaxDrift) {
+		return max(tk.peerTime, tk.latestSeen)
+	}
+	return t
+}
