@@ -5,11 +5,13 @@
 //
 //	go test -tags system ./examples/kv/e2e/upgrade [-released 81a32fe,627c2be]
 //
-// It builds the releases in .ci/releases from the repository's history, so it needs git and tar.
+// It builds the releases in .ci/releases from the repository's history, so it needs bash, git,
+// and tar.
 package upgrade
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -120,48 +122,61 @@ func buildAll(dir string) error {
 	return err
 }
 
-// buildEarlier builds a release together with the current source of the test programs. It keeps the source
-// and the binaries in .ci/bin, so that later runs need not compile or link them.
+// buildEarlier builds a release together with the current source of the test programs. Other checks
+// share the release's source and its compiled packages, so the programs are added as an overlay.
 func buildEarlier(root, dir, commit string) (release, error) {
-	source := filepath.Join(root, ".ci/bin", commit)
-	if _, err := os.Stat(source); err != nil {
-		if err := extract(root, dir, commit, source); err != nil {
-			return release{}, err
-		}
+	cmd := exec.Command(filepath.Join(root, ".ci/cached"), "release", commit)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return release{}, fmt.Errorf("extracting release %s: %w", commit, err)
 	}
-	for _, program := range []string{engineSource, presenceSource, memberSource} {
-		to := filepath.Join(source, program)
-		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(root, program)))); err != nil {
-			return release{}, err
-		}
+	source := strings.TrimSpace(string(out))
+
+	overlay := filepath.Join(dir, commit+".json")
+	if err := writeOverlay(overlay, root, source); err != nil {
+		return release{}, err
 	}
-	return build(source, filepath.Join(source, "bin"), commit)
+	return build(source, filepath.Join(dir, commit), commit, "-overlay", overlay)
 }
 
-// extract writes the source of the earlier release to the directory source.
-func extract(root, dir, commit, source string) error {
-	archive := filepath.Join(dir, "source.tar")
-	if err := proctest.Run(exec.Command("git", "-C", root, "archive", "-o", archive, commit)); err != nil {
-		return fmt.Errorf("%w\nthe earlier release is taken from the history; a shallow clone needs git fetch --unshallow", err)
+// writeOverlay writes a file for go build -overlay that replaces the test programs in the tree
+// source with those in the tree root.
+func writeOverlay(name, root, source string) error {
+	replace := map[string]string{}
+	for _, program := range []string{engineSource, presenceSource, memberSource} {
+		oldFiles, err := os.ReadDir(filepath.Join(source, program))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for _, f := range oldFiles {
+			replace[filepath.Join(source, program, f.Name())] = "" // hides the file
+		}
+
+		newFiles, err := os.ReadDir(filepath.Join(root, program))
+		if err != nil {
+			return err
+		}
+		for _, f := range newFiles {
+			replace[filepath.Join(source, program, f.Name())] = filepath.Join(root, program, f.Name())
+		}
 	}
-	part := source + ".part" // renamed when it is complete
-	if err := os.MkdirAll(part, 0o755); err != nil {
+
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
 		return err
 	}
-	if err := proctest.Run(exec.Command("tar", "-C", part, "-xf", archive)); err != nil {
-		return err
-	}
-	return os.Rename(part, source)
+	return os.WriteFile(name, text, 0o600)
 }
 
 // build builds the binaries of a source tree into the directory to, and detects its features.
-func build(tree, to, name string) (release, error) {
+func build(tree, to, name string, flags ...string) (release, error) {
 	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine"), presence: filepath.Join(to, "presence")}
 	_, err := os.Stat(filepath.Join(tree, "gossip/store"))
 	r.durable = err == nil
 	_, err = os.Stat(filepath.Join(tree, "gossip/transport/swim/calls.go"))
 	r.calls = err == nil
-	args := []string{"-tags=system", "./examples/kv", engineSource, presenceSource}
+	args := slices.Concat(flags, []string{"-tags=system", "./examples/kv", engineSource, presenceSource})
 	if _, err := os.Stat(filepath.Join(tree, "gossip/blob")); err == nil {
 		r.member, args = filepath.Join(to, "member"), append(args, memberSource)
 	}
