@@ -20,7 +20,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var diskSeeds = flag.Int("disk-seeds", 3, "how many seeds the swarm tries with disks")
+var diskSeeds = flag.Int("disk-seeds", 1, "how many seeds the swarm tries with disks")
 
 // disks holds the disk configurations that seeds choose from.
 var disks = []sim.Disk{

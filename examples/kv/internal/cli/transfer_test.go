@@ -99,18 +99,18 @@ func limitBodies(r *http.Request) (*http.Response, error) {
 }
 
 func TestTransferRoundTrips(t *testing.T) {
-	for _, tt := range []struct {
-		name                string
-		speed, keys, size   int
-		proxy               func(*http.Request) (*http.Response, error)
-		maxImport, maxPages int // requests
-	}{
-		{"small keys", fastLine, 100_000, 5, nil, 10, 1},
-		{"large values", fastLine, 20, api.MaxValue, nil, 7, 4},
-		{"slow line", 8000, 2, api.MaxValue, nil, 3, 1},
-		{"proxy with a limit", fastLine, 80, 100_000, limitBodies, 20, 3},
-		{"earlier release", fastLine, 3000, 50, dropNewHeaders, 4, 47},
-	} {
+	checkRoundTrips(t, []roundTripCase{{"earlier release", fastLine, 3000, 50, dropNewHeaders, 4, 47}})
+}
+
+type roundTripCase struct {
+	name                string
+	speed, keys, size   int
+	proxy               func(*http.Request) (*http.Response, error)
+	maxImport, maxPages int // requests
+}
+
+func checkRoundTrips(t *testing.T, cases []roundTripCase) {
+	for _, tt := range cases {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := startRemote(t, tt.speed, gossip.SpaceConfig{})

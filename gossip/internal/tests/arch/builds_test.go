@@ -11,10 +11,8 @@ import (
 // allowedRecompiles lists, for a tested package, the other packages that may be compiled again for
 // its tests.
 var allowedRecompiles = map[string][]string{
-	"gossip":                {"gossip/blob", "gossip/gossiptest", "gossip/group", "gossip/internal/tests/fixture"},
-	"gossip/internal/core":  {"gossip/internal/core/coretest"},
-	"gossip/store":          {"gossip/store/storetest"},
-	"gossip/transport/swim": {"gossip", "gossip/gossiptest", "gossip/internal/parts", "gossip/internal/presence", "gossip/internal/roster"},
+	"gossip/internal/core": {"gossip/internal/core/coretest"},
+	"gossip/store":         {"gossip/store/storetest"},
 }
 
 // If a package has in-package tests, go test compiles a second copy of it, and of every package

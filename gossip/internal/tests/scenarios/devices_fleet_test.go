@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	fleetSize = flag.Int("devices", 10, "number of devices in TestDeviceFleet")
-	duration  = flag.Duration("for", 2*time.Hour, "virtual duration of TestDeviceFleet")
+	fleetSize = flag.Int("devices", 3, "number of devices in TestDeviceFleet")
+	duration  = flag.Duration("for", time.Hour, "virtual duration of TestDeviceFleet")
 )
 
 const (

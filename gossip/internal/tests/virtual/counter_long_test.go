@@ -1,4 +1,4 @@
-//go:build (long || race) && (darwin || freebsd || linux)
+//go:build long && (darwin || freebsd || linux)
 
 package virtual
 

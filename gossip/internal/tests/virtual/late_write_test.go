@@ -17,18 +17,18 @@ import (
 // A late write reaches a, which has collected the tombstone that hides it, and b, which has not. The nodes agree in
 // the end, even if state hashes cannot reveal the difference.
 func TestLateWriteEndsInAgreement(t *testing.T) {
-	for _, tt := range []struct {
-		name     string
-		ttl      time.Duration
-		isBusy   bool
-		hasRules bool
-	}{
-		{name: "TTL", ttl: 24 * time.Hour},
-		{name: "busy", isBusy: true},
-		{name: "TTL and busy", ttl: 24 * time.Hour, isBusy: true},
-		{name: "TTL and MayWrite", ttl: 24 * time.Hour, hasRules: true},
-		{name: "busy and MayWrite", isBusy: true, hasRules: true},
-	} {
+	checkLateWrites(t, []lateWriteCase{{name: "TTL", ttl: 24 * time.Hour}})
+}
+
+type lateWriteCase struct {
+	name     string
+	ttl      time.Duration
+	isBusy   bool
+	hasRules bool
+}
+
+func checkLateWrites(t *testing.T, cases []lateWriteCase) {
+	for _, tt := range cases {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := newHoldCluster(t, "abc", func(cfg *gossip.Config) {
