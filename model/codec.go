@@ -57,11 +57,10 @@ func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
 			return c, nil
 		}
 	}
-	c, err := value.NewCodec[V]()
+	c, err := value.NewCodec[V](cacheResult)
 	if err != nil {
 		return nil, err
 	}
-	c.Type.UseDirect(cacheResult)
 	return c, nil
 }
 

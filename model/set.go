@@ -212,18 +212,16 @@ func (m *Set[T]) key(set string, elem T) ([]byte, error) {
 // identity implements setCore.identity for elements that must be decoded.
 func (m *Set[T]) identity(key []byte) string {
 	_, stored, _ := splitKey(key)
-	builtin, isBuiltin := m.codec.(*value.Codec[T])
-	if isBuiltin && builtin.Type.IsIdentity(stored) {
-		return unsafeString(key)
-	}
-	elem, err := m.codec.Decode(stored)
-	if err != nil {
-		return unsafeString(key)
-	}
 	id := append(make([]byte, 0, len(key)), key[:len(key)-len(stored)]...)
-	if isBuiltin {
-		id, err = value.AppendIdentity(builtin, id, elem)
+
+	var err error
+	if builtin, ok := m.codec.(*value.Codec[T]); ok {
+		id, err = builtin.Type.AppendIdentity(id, stored)
 	} else {
+		elem, undecodable := m.codec.Decode(stored)
+		if undecodable != nil {
+			return unsafeString(key)
+		}
 		id, err = m.codec.Append(id, elem)
 	}
 	if err != nil {

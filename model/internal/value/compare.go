@@ -23,6 +23,10 @@ func errHidden(t reflect.Type) error {
 		`add marshal methods, tag it msgpack:"-", or set a Codec`, t)
 }
 
+func errOpaque(t reflect.Type) error {
+	return fmt.Errorf("%v is an opaque protobuf message, so none of its data would be stored; set a Codec", t)
+}
+
 // comparer checks that a value reads back as it was written, apart from the differences that the
 // manual lists. In its methods, v is the written value and back is the decoded one.
 type comparer struct {
@@ -144,6 +148,12 @@ func (c *comparer) sameInterface(v, back reflect.Value) error {
 
 // sameStruct compares the members of a struct for which skip, which may be nil, returns false.
 func (c *comparer) sameStruct(v, back reflect.Value, s *shape, skip func(*member) bool) error {
+	if s.layout.opaque {
+		if hasOpaqueData(v) && !hasOpaqueData(back) { // a registered codec may have kept the data
+			return errOpaque(s.typ)
+		}
+		return nil
+	}
 	if s.layout.hidden && !v.IsZero() && !reflect.DeepEqual(v.Interface(), back.Interface()) {
 		return errHidden(s.typ)
 	}

@@ -7,31 +7,23 @@ import (
 	"math"
 	"reflect"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/vmihailenco/msgpack/v5"
 	"pgregory.net/rapid"
 )
 
 // compareEncoders reports whether v, which is addressable, is encoded directly. It returns an error if
 // the bytes then differ from those of the general encoder.
-func compareEncoders(v reflect.Value) (direct bool, err error) {
-	s := shapeOf(v.Type())
-	d := newDirectDecoder(v.Type(), s, sync.OnceValue)
-	if d == nil {
+func compareEncoders(c *Type, v reflect.Value) (direct bool, err error) {
+	if c.direct() == nil {
 		return false, nil
 	}
-	e := newDirectEncoder(d.plan, s, sync.OnceValue)
-	if e == nil {
-		return false, nil
-	}
-	got, direct := e.append([]byte("prefix"), v.Addr().UnsafePointer())
+	got, direct := c.direct().append([]byte("prefix"), v, maxSize)
 	if !direct {
 		return false, nil
 	}
-	if want, err := appendValue([]byte("prefix"), v, s); err != nil || !bytes.Equal(got, want) {
+	if want, err := appendValue([]byte("prefix"), v, c.shape); err != nil || !bytes.Equal(got, want) {
 		return true, fmt.Errorf("%.100v of type %v:\ngot  %.200x\nwant %.200x, %w", v, v.Type(), got, want, err)
 	}
 	return true, nil
@@ -40,7 +32,7 @@ func compareEncoders(v reflect.Value) (direct bool, err error) {
 func mustEncodeDirectly(t *testing.T, values ...any) {
 	t.Helper()
 	for _, v := range values {
-		if direct, err := compareEncoders(addressable(reflect.ValueOf(v))); !direct || err != nil {
+		if direct, err := compareEncoders(typeFor(reflect.TypeOf(v)), addressable(reflect.ValueOf(v))); !direct || err != nil {
 			t.Errorf("%T: direct = %t, error %v", v, direct, err)
 		}
 	}
@@ -106,7 +98,7 @@ func TestDirectEncoderMatchesGeneral(t *testing.T) {
 		for _, typ := range []reflect.Type{drawPlainType(t, 3), reflect.TypeFor[embedsAll]()} {
 			v := reflect.New(typ).Elem()
 			fillShape(t, v, 0)
-			if direct, err := compareEncoders(v); !direct || err != nil {
+			if direct, err := compareEncoders(typeFor(v.Type()), v); !direct || err != nil {
 				t.Fatalf("%v: direct = %t, error %v", typ, direct, err)
 			}
 		}
@@ -115,7 +107,7 @@ func TestDirectEncoderMatchesGeneral(t *testing.T) {
 		fillShape(t, awkward, 0)
 		drawValue(t, other)
 		for _, v := range []reflect.Value{awkward, other} {
-			if _, err := compareEncoders(v); err != nil {
+			if _, err := compareEncoders(typeFor(v.Type()), v); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -152,8 +144,9 @@ func TestDirectEncoderBoundaries(t *testing.T) {
 // checkAppend checks that the codecs with and without direct encoding give the same result.
 func checkAppend[V any](t *testing.T, values ...V) {
 	t.Helper()
-	general, _ := NewCodec[V]()
-	direct := directCodec[V]()
+	general := codecFor[V]()
+	general.Type.direct = func() *plan { return nil }
+	direct := codecFor[V]()
 	for i, v := range values {
 		got, gotErr := direct.Append([]byte("prefix"), v)
 		want, wantErr := general.Append([]byte("prefix"), v)
@@ -178,39 +171,9 @@ func TestDirectEncoderFallsBack(t *testing.T) {
 	for i, row := 0, make([]byte, 1<<20); i < len(huge); i++ {
 		huge[i] = row
 	}
-	if _, err := directCodec[[][]byte]().Append(nil, huge); !errors.Is(err, tooLargeError{}) {
+	if _, err := codecFor[[][]byte]().Append(nil, huge); !errors.Is(err, tooLargeError{}) {
 		t.Errorf("Append of a huge value = %v, want %v", err, tooLargeError{})
 	}
-}
-
-// An encoder that the program has registered is not bypassed, even if it changes only one value.
-func TestDirectKeepsRegisteredEncoder(t *testing.T) {
-	type (
-		level   int
-		user    struct{ Name string }
-		pointed struct{ Name string }
-		plain   user
-	)
-	levels, users := directCodec[struct{ L level }](), directCodec[[]user]() // the registrations may follow Bind
-	msgpack.Register(level(0), func(e *msgpack.Encoder, v reflect.Value) error {
-		if v.Int() == 1000 {
-			return e.EncodeString("special")
-		}
-		return e.EncodeInt(v.Int())
-	}, nil)
-	msgpack.Register(user{}, func(e *msgpack.Encoder, v reflect.Value) error {
-		return e.Encode(plain{strings.ReplaceAll(v.Field(0).String(), "root", "special")})
-	}, nil)
-	msgpack.Register(&pointed{}, func(e *msgpack.Encoder, _ reflect.Value) error { return e.EncodeString("special") }, nil)
-	check := func(b []byte, err error) {
-		t.Helper()
-		if err != nil || !bytes.Contains(b, []byte("special")) {
-			t.Errorf("Append = %q, %v; want the registered encoder's output", b, err)
-		}
-	}
-	check(levels.Append(nil, struct{ L level }{1000}))
-	check(users.Append(nil, []user{{"root"}}))
-	check(directCodec[[]*pointed]().Append(nil, []*pointed{{}}))
 }
 
 func TestDirectEncoderAllocations(t *testing.T) {
@@ -218,8 +181,8 @@ func TestDirectEncoderAllocations(t *testing.T) {
 		feature
 		Labels map[string]string
 	}
-	c, v := directCodec[labeled](), labeled{someFeature, map[string]string{"a": "b", "c": "d"}}
-	if n := testing.AllocsPerRun(100, func() { c.Append(nil, v) }); n > 1 {
-		t.Errorf("Append makes %v allocations, want 1, for the result", n)
+	c, v := codecFor[labeled](), labeled{someFeature, map[string]string{"a": "b", "c": "d"}}
+	if n := testing.AllocsPerRun(100, func() { c.Append(nil, v) }); n > 2 {
+		t.Errorf("Append makes %v allocations, want 2, for the argument and the result", n)
 	}
 }

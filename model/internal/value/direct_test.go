@@ -14,9 +14,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-func directCodec[V any]() *Codec[V] {
-	c, _ := NewCodec[V]()
-	c.Type.UseDirect(sync.OnceValue)
+func codecFor[V any]() *Codec[V] {
+	c, _ := NewCodec[V](sync.OnceValue)
+	return c
+}
+
+func typeFor(t reflect.Type) *Type {
+	c := new(Type)
+	c.init(reflect.New(t).Interface(), sync.OnceValue)
 	return c
 }
 
@@ -40,7 +45,7 @@ type (
 	}
 )
 
-// everyOp has a field for each way of reading a value.
+// everyOp has a field for each op of a direct plan.
 type everyOp struct {
 	F feature
 	embedded
@@ -58,21 +63,22 @@ type everyOp struct {
 	Bytes   []byte
 	Octets  []octet
 	ID      [3]byte
-	Pair    [2]*label
+	Pair    [2]*string
 	Times   []time.Time
 	Labels  map[string]string
-	Nested  map[int8][]embedded
+	Flags   map[string]bool
+	Row     tuple
 	Empty   []struct{}
 	Last    struct{}
 }
 
 func someEveryOp() everyOp {
-	l, at := label(strings.Repeat("l", 300)), time.Unix(7, 0).UTC()
+	l, at := strings.Repeat("l", 300), time.Unix(7, 0).UTC()
 	return everyOp{
 		F: someFeature, embedded: embedded{-128, &at}, I16: -300, I32: 1 << 20, I64: math.MinInt64,
 		U8: 255, U16: 256, U32: math.MaxUint32, U64: math.MaxUint64, F32: 1.5, F64: -2.5,
-		Bytes: []byte{}, Octets: []octet{1}, ID: [3]byte{1, 2, 3}, Pair: [2]*label{&l, nil}, Times: []time.Time{{}, at},
-		Labels: map[string]string{"a": "", "": "b"}, Nested: map[int8][]embedded{1: {{I8: 1}}, 2: nil}, Empty: make([]struct{}, 17),
+		Bytes: []byte{}, Octets: []octet{1}, ID: [3]byte{1, 2, 3}, Pair: [2]*string{&l, nil}, Times: []time.Time{{}, at},
+		Labels: map[string]string{"a": "", "": "b"}, Flags: map[string]bool{"a": true}, Empty: make([]struct{}, 17),
 	}
 }
 
@@ -114,25 +120,6 @@ func identical(a, b reflect.Value) bool {
 	return true
 }
 
-// compareDecoders reports whether d accepts b. It returns an error if the general decoder then
-// gives another result, or if modifying the result modifies b.
-func compareDecoders(d *directDecoder, b []byte) (accepted bool, err error) {
-	direct, general, input := reflect.New(d.plan.typ), reflect.New(d.plan.typ), bytes.Clone(b)
-	if !d.decode(input, direct.UnsafePointer()) {
-		return false, nil
-	}
-	if err := decodeValue(b, general.Interface(), d.shape); err != nil {
-		return true, fmt.Errorf("%x as %v: got %+v, want the error %w", b, d.plan.typ, direct.Elem(), err)
-	}
-	if !identical(direct, general) {
-		return true, fmt.Errorf("%x as %v:\ngot  %+v\nwant %+v", b, d.plan.typ, direct.Elem(), general.Elem())
-	}
-	if scribble(direct); !bytes.Equal(input, b) {
-		return true, fmt.Errorf("%x as %v: modifying the result modifies the input", b, d.plan.typ)
-	}
-	return true, nil
-}
-
 // scribble changes every byte of the byte slices in v.
 func scribble(v reflect.Value) {
 	switch v.Kind() {
@@ -153,7 +140,7 @@ func scribble(v reflect.Value) {
 	}
 }
 
-// checkDirect draws a type and a value. The direct decoder must accept the value's encoding, and
+// checkDirect draws a type and a value. A direct plan must accept the value's encoding, and each plan
 // must agree with the general decoder on it, on damaged copies, and on a value of another type.
 func checkDirect(t *rapid.T) {
 	encoded := func(typ reflect.Type) []byte {
@@ -163,28 +150,18 @@ func checkDirect(t *rapid.T) {
 		return b
 	}
 	typ := drawType(t, 3)
-	s := shapeOf(typ)
-	d := newDirectDecoder(typ, s, sync.OnceValue)
-	if d == nil {
-		if !s.has.irregular {
-			t.Fatalf("the regular type %v has no direct decoder", typ)
-		}
-		return
+	c, b := typeFor(typ), encoded(typ)
+	if p := c.direct(); p != nil && !p.readDirect(b, reflect.New(typ).Elem()) {
+		t.Fatalf("%x is not accepted as %v", b, typ)
 	}
-	b := encoded(typ)
-	if accepted, err := compareDecoders(d, b); !accepted || err != nil {
-		t.Fatalf("%x as %v: accepted = %t, error %v", b, typ, accepted, err)
-	}
-	inputs := [][]byte{encoded(drawType(t, 1)), b[:len(b)-1], append(bytes.Clone(b), 0)}
+	inputs := [][]byte{b, encoded(drawType(t, 1)), b[:len(b)-1], append(bytes.Clone(b), 0)}
 	for range 10 {
 		damaged := bytes.Clone(b)
 		damaged[rapid.IntRange(0, len(b)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
 		inputs = append(inputs, damaged)
 	}
 	for _, b := range inputs {
-		if _, err := compareDecoders(d, b); err != nil {
-			t.Fatal(err)
-		}
+		compareReaders(t, c, b)
 	}
 }
 
@@ -197,36 +174,35 @@ func TestDirectMatchesGeneral(t *testing.T) {
 func TestDirectIntegers(t *testing.T) {
 	t.Parallel()
 	for _, typ := range scalars {
-		d := newDirectDecoder(typ, shapeOf(typ), sync.OnceValue)
+		c := typeFor(typ)
 		for shift := range 64 {
 			for _, n := range []any{uint64(1) << shift, uint64(1)<<shift - 1, int64(-1) << shift, int64(-1)<<shift - 1} {
 				b, _ := msgpack.Marshal(n)
 				for _, form := range IntegerForms(b) {
-					if _, err := compareDecoders(d, form); err != nil {
-						t.Fatal(err)
-					}
+					compareReaders(t, c, form)
 				}
 			}
 		}
 	}
 }
 
-// For any bytes, Decode gives the same value and the same error as the general decoder.
+// For any bytes, Decode gives the same value and the same error as the general decoder, and Append
+// writes that value as the general encoder does.
 func FuzzDirectDecoder(f *testing.F) {
-	large := directCodec[everyOp]()
-	small := directCodec[feature]()
+	large := codecFor[everyOp]()
+	small := codecFor[feature]()
 	for _, v := range []any{someEveryOp(), everyOp{}, someFeature, feature{}} {
 		b, _ := encode(nil, v)
 		f.Add(b)
-		d := large.Type.direct
+		c := &large.Type
 		if _, ok := v.(feature); ok {
-			d = small.Type.direct
+			c = &small.Type
 		}
-		if accepted, _ := compareDecoders(d, b); !accepted {
+		if !c.direct().readDirect(b, reflect.New(c.typ).Elem()) {
 			f.Errorf("the direct decoder does not accept %+v", v)
 		}
 	}
-	f.Add(large.Type.direct.plan.appendSample(nil))
+	f.Add(large.Type.direct().appendSample(nil, basicSample))
 	f.Add([]byte("\x82\xa4Tags\x91\xa1a\xa4Tags\xc0"))
 	f.Add([]byte("\x81\xa6Labels\xdf\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -245,29 +221,16 @@ func checkDecode[V any](t *testing.T, c *Codec[V], b []byte) {
 	if fmt.Sprint(gotErr) != fmt.Sprint(wantErr) || !identical(reflect.ValueOf(got), reflect.ValueOf(want)) {
 		t.Errorf("%x:\ngot  %+v, %v\nwant %+v, %v", b, got, gotErr, want, wantErr)
 	}
-	compareMixed(t, &c.Type, b)
-}
-
-// A decoder that the program has registered is not bypassed.
-func TestDirectKeepsRegisteredDecoder(t *testing.T) {
-	type upper string
-	type user struct{ Names []upper }
-	c := directCodec[user]()
-	msgpack.Register(upper(""), nil, func(d *msgpack.Decoder, v reflect.Value) error {
-		s, err := d.DecodeString()
-		v.SetString(strings.ToUpper(s))
-		return err
-	})
-	b, _ := c.Append(nil, user{[]upper{"amy"}})
-	if got, err := c.Decode(b); err != nil || got.Names[0] != "AMY" {
-		t.Errorf("Decode = %v, %v; want AMY", got, err)
+	compareReaders(t, &c.Type, b)
+	if _, err := compareEncoders(&c.Type, reflect.ValueOf(&got).Elem()); err != nil {
+		t.Error(err)
 	}
 }
 
 func TestDirectAllocations(t *testing.T) {
-	c := directCodec[feature]()
+	c := codecFor[feature]()
 	b, _ := c.Append(nil, someFeature)
-	if n := testing.AllocsPerRun(100, func() { c.Decode(b) }); n > 1 {
-		t.Errorf("Decode makes %v allocations, want 1, for the slice", n)
+	if n := testing.AllocsPerRun(100, func() { c.Decode(b) }); n > 2 {
+		t.Errorf("Decode makes %v allocations, want 2, for the struct and its slice", n)
 	}
 }

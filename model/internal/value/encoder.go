@@ -76,7 +76,9 @@ func (e *exactEncoder) value(v reflect.Value, s *shape) error {
 		return fmt.Errorf("values of type %v cannot be stored as msgpack", s.typ)
 	}
 	switch {
-	case s.isPlain() || s.isBytes() || s.typ == reflect.TypeFor[error]():
+	case s.layout.opaque && e.generic && hasOpaqueData(v): // elsewhere, the comparer finds the loss
+		return errOpaque(s.typ)
+	case s.isPlain() || s.isBytes() || s.layout.opaque || s.typ == reflect.TypeFor[error]():
 		return e.delegate(v)
 	case s.kind == reflect.Invalid:
 		return e.withMethods(v, s)
@@ -173,7 +175,7 @@ func (e *exactEncoder) dynamic(v reflect.Value, s *shape) error {
 		if deep := e.w.checkDepth(); deep != nil {
 			return deep
 		}
-		return fmt.Errorf("a value of type %v stored in interface type %v cannot be decoded again: %w", in.Type(), s.typ, err)
+		return fmt.Errorf("a value of type %v stored in interface type %v cannot be decoded again: %w; set a Codec", in.Type(), s.typ, err)
 	}
 	return nil
 }

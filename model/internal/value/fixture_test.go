@@ -15,9 +15,8 @@ import (
 // codecOf returns the codec that package model uses for V.
 func codecOf[V any](t *testing.T) *value.Codec[V] {
 	t.Helper()
-	c, err := value.NewCodec[V]()
+	c, err := value.NewCodec[V](sync.OnceValue)
 	must(t, err)
-	c.Type.UseDirect(sync.OnceValue)
 	return c
 }
 
@@ -77,13 +76,10 @@ func checkUndecodable[V any](t *testing.T, stored string) {
 func identityOf[V any](t *testing.T, stored string) string {
 	t.Helper()
 	c := codecOf[V](t)
-	v, err := c.Decode([]byte(stored))
+	_, err := c.Decode([]byte(stored))
 	must(t, err)
-	id, err := value.AppendIdentity(c, nil, v)
+	id, err := c.Type.AppendIdentity(nil, []byte(stored))
 	must(t, err)
-	if c.Type.IsIdentity([]byte(stored)) && string(id) != stored {
-		t.Errorf("IsIdentity(%x) = true for %T, but the identity is %x", stored, v, id)
-	}
 	return string(id)
 }
 

@@ -9,10 +9,21 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// decodeInteger decodes b into v, and returns an error if the value overflows. The result ok is
-// false unless v points to a common integer type and b is exactly one integer.
-func decodeInteger(b []byte, v any) (ok bool, err error) {
+// decodeScalar decodes b into v, and returns an error if the value overflows. The result ok is false
+// unless v points to a common scalar type and b is exactly one value of that kind. Unlike
+// reflection, it does not move v to the heap.
+func decodeScalar(b []byte, v any) (ok bool, err error) {
 	switch v := v.(type) {
+	case *bool:
+		if len(b) == 1 && (b[0] == msgpcode.True || b[0] == msgpcode.False) {
+			*v = b[0] == msgpcode.True
+			return true, nil
+		}
+	case *float64:
+		if len(b) == 9 && b[0] == msgpcode.Double {
+			*v = math.Float64frombits(binary.BigEndian.Uint64(b[1:]))
+			return true, nil
+		}
 	case *int:
 		return setInteger(v, b)
 	case *int32:

@@ -12,6 +12,7 @@ import (
 type layout struct {
 	members []member
 	hidden  bool // all fields are unexported
+	opaque  bool // a protobuf message in the opaque style, which exports only bookkeeping
 	clashes bool // two fields have the same name, counting those of embedded structs
 }
 
@@ -105,6 +106,17 @@ func isHidden(t reflect.Type) bool {
 	return t.Size() > 0 && t.PkgPath() != "sync"
 }
 
+// hasOpaqueData reports whether the opaque protobuf message v has data in unexported fields.
+func hasOpaqueData(v reflect.Value) bool {
+	for f, value := range v.Fields() {
+		isBookkeeping := f.IsExported() || f.Name == "state" || f.Name == "sizeCache"
+		if !isBookkeeping && !value.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
 // isEmbedded reports whether the fields of f can be stored among those of its parent.
 func isEmbedded(f reflect.StructField, tag fieldTag) bool {
 	t := pointee(f.Type)
@@ -121,9 +133,10 @@ func hasIsZero(t reflect.Type) bool {
 func (s *shape) addLayout(all shapeCache) {
 	l := &s.layout
 	l.hidden = isHidden(s.typ)
+	l.opaque = s.typ.NumField() > 0 && strings.HasPrefix(s.typ.Field(0).Tag.Get("protogen"), "opaque.")
 	names := make(map[string]bool)
 	l.clashes = s.addNames(names, []reflect.Type{s.typ})
-	s.has.irregular = l.hidden || l.clashes
+	s.has.irregular = l.hidden || l.opaque || l.clashes
 	omitAll := false
 	for f := range s.typ.Fields() {
 		tag := tagOf(f)

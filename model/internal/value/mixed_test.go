@@ -9,27 +9,27 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
 	"pgregory.net/rapid"
 )
 
-// compareMixed fails if a fast decoder of c accepts b, but disagrees with the general decoder or
+// compareReaders fails if a fast decoder of c accepts b, but disagrees with the general decoder or
 // shares modifiable memory with b.
-func compareMixed(t rapid.TB, c *Type, b []byte) {
-	if c.direct != nil {
-		if _, err := compareDecoders(c.direct, b); err != nil {
-			t.Fatal(err)
-		}
+func compareReaders(t rapid.TB, c *Type, b []byte) {
+	if p := c.direct(); p != nil {
+		compareReader(t, c, b, p.readDirect)
 	}
+	if p := c.mixed(); p != nil {
+		compareReader(t, c, b, p.readMixed)
+	}
+}
 
+func compareReader(t rapid.TB, c *Type, b []byte, read func([]byte, reflect.Value) bool) {
 	got, want, input := reflect.New(c.typ), reflect.New(c.typ), bytes.Clone(b)
-	if !c.mixed.usable() || !c.mixed.decode(input, got.UnsafePointer()) {
+	if !read(input, got.Elem()) {
 		return
 	}
 	err := decodeValue(b, want.Interface(), c.shape)
@@ -82,16 +82,14 @@ func TestMixedMatchesGeneral(t *testing.T) {
 			return
 		}
 
-		typ := reflect.StructOf(read)
-		c := &Type{typ: typ, shape: shapeOf(typ)}
-		c.UseDirect(sync.OnceValue)
+		c := typeFor(reflect.StructOf(read))
 		for _, b := range [][]byte{b, b[1:], b[:len(b)-1], append(bytes.Clone(b), 0)} {
-			compareMixed(t, c, b)
+			compareReaders(t, c, b)
 		}
 		for range 10 {
 			damaged := bytes.Clone(b)
 			damaged[rapid.IntRange(0, len(b)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
-			compareMixed(t, c, damaged)
+			compareReaders(t, c, damaged)
 		}
 	})
 }
@@ -135,10 +133,10 @@ func FuzzMixedDecoder(f *testing.F) {
 		f.Add(b)
 	}
 
-	parts := directCodec[everyPart]()
-	walked := directCodec[walkedParts]()
-	narrow := directCodec[fieldOf[feature]]()
-	if !parts.Type.mixed.usable() || !walked.Type.mixed.usable() {
+	parts := codecFor[everyPart]()
+	walked := codecFor[walkedParts]()
+	narrow := codecFor[fieldOf[feature]]()
+	if parts.Type.mixed() == nil || walked.Type.mixed() == nil {
 		f.Fatal("a type has no mixed decoder")
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -163,7 +161,7 @@ func checkOnlyFieldPays[R, W any](t *testing.T, f W) {
 	t.Helper()
 	v := withNames[W]{f, slices.Repeat([]string{"name"}, 200)}
 	b := stored(t, map[string][]*withNames[W]{"k": {&v}})
-	c := directCodec[map[string][]*withNames[R]]()
+	c := codecFor[map[string][]*withNames[R]]()
 	checkDecode(t, c, b)
 
 	n := testing.AllocsPerRun(10, func() {
@@ -196,119 +194,6 @@ func TestOnlyUnusualFieldPays(t *testing.T) {
 	checkOnlyFieldPays[everyPart](t, everyPart{Next: new(everyPart)})
 }
 
-// registerOverride registers a decoder for T that reads an S and converts it.
-func registerOverride[T, S any](convert func(S) T) {
-	msgpack.Register(*new(T), nil, func(d *msgpack.Decoder, v reflect.Value) error {
-		var s S
-		err := d.Decode(&s)
-		v.Set(reflect.ValueOf(convert(s)))
-		return err
-	})
-}
-
-// checkBesideOthers checks that f reads as want beside an unknown field, and beside an interface.
-func checkBesideOthers[T any](t *testing.T, f any, want T) {
-	t.Helper()
-	type wide struct {
-		F T
-		G any
-	}
-	b := stored(t, map[string]any{"F": f, "G": 1})
-	if got, err := directCodec[fieldOf[T]]().Decode(b); err != nil || !reflect.DeepEqual(got.F, want) {
-		t.Errorf("beside an unknown field, %v reads as %v, %v; want %v", f, got.F, err, want)
-	}
-	if got, err := directCodec[wide]().Decode(b); err != nil || !reflect.DeepEqual(got.F, want) {
-		t.Errorf("beside an interface, %v reads as %v, %v; want %v", f, got.F, err, want)
-	}
-}
-
-// A registered decoder is used even if it changes only some values.
-func TestMixedKeepsRegisteredDecoders(t *testing.T) {
-	type (
-		color    string
-		renamed  struct{ New int }
-		unmapped struct{ netip.Addr }
-		listed   struct{ netip.Addr }
-	)
-	registerOverride(func(s string) color { return color(strings.ReplaceAll(s, "ruby", "red")) })
-	registerOverride(func(s struct{ Old, New int }) renamed { return renamed{s.Old + s.New} })
-	registerOverride(func(a netip.Addr) unmapped { return unmapped{a.Unmap()} })
-	registerOverride(func(all []netip.Addr) []listed { return make([]listed, len(all)) })
-
-	addr := netip.MustParseAddr("::ffff:127.0.0.1")
-	checkBesideOthers(t, "ruby", color("red"))
-	checkBesideOthers(t, map[string]int{"Old": 7}, renamed{7})
-	checkBesideOthers(t, addr, unmapped{addr.Unmap()})
-	checkBesideOthers(t, []netip.Addr{addr}, []listed{{}})
-}
-
-// A decoder can also be registered for a type that has no name.
-func TestMixedKeepsDecodersOfUnnamedTypes(t *testing.T) {
-	type limit struct{ Max int }
-	registerOverride(func(s struct{ Old, Max int }) *limit { return &limit{s.Old + s.Max} })
-	registerOverride(func(all [1]limit) []limit { return all[:] })
-
-	checkBesideOthers(t, map[string]int{"Old": 7}, &limit{7})
-	checkBesideOthers(t, nil, &limit{})
-	checkBesideOthers(t, nil, []limit{{}})
-
-	// This decoder handles nil and allocates as the built-in one does.
-	type quota struct{ Max int }
-	msgpack.Register(new(quota), nil, func(d *msgpack.Decoder, v reflect.Value) error {
-		if c, _ := d.PeekCode(); c == msgpcode.Nil {
-			return d.DecodeNil()
-		}
-		q := new(quota)
-		v.Set(reflect.ValueOf(q))
-		err := d.Decode(q)
-		q.Max = min(q.Max, 1000)
-		return err
-	})
-	checkBesideOthers(t, map[string]int{"Max": 5000}, &quota{1000})
-}
-
-// checkBasicOverride registers, until it returns, a decoder for T that changes only one value.
-func checkBasicOverride[T any](t *testing.T, from, to T) {
-	t.Helper()
-	builtin := decoderOf(reflect.TypeFor[T]())
-	defer msgpack.Register(from, nil, builtin)
-	msgpack.Register(from, nil, func(d *msgpack.Decoder, v reflect.Value) error {
-		err := builtin(d, v)
-		if reflect.DeepEqual(v.Interface(), from) {
-			v.Set(reflect.ValueOf(to))
-		}
-		return err
-	})
-
-	type holder struct{ V T } // the msgpack package remembers the decoders of its fields
-	checkBesideOthers(t, holder{from}, holder{to})
-}
-
-// It is not parallel, because registrations are global.
-func TestMixedKeepsDecodersOfBasicTypes(t *testing.T) {
-	checkBasicOverride(t, " padded ", "padded")
-	checkBasicOverride(t, -1000, 0)
-	checkBasicOverride(t, 1e9, 1)
-	checkBasicOverride(t, time.Hour, time.Minute)
-	checkBasicOverride(t, []byte("old"), []byte("new"))
-	checkBasicOverride(t, [2]int{9, 1}, [2]int{1, 9})
-	checkBasicOverride(t, []string{"b", "a"}, []string{"a", "b"})
-}
-
-func TestBuiltinDecodersDoNotSeemRegistered(t *testing.T) {
-	t.Parallel()
-	for _, v := range []any{
-		time.Time{}, new(time.Time), new(int), new(string), new(IDBase), []string{}, []int{},
-		[]*IDBase{}, map[string]string{}, map[string]int{}, map[int][]IDBase{},
-		false, int8(0), uint16(0), float32(0), 0.0, "", time.Second, []byte{}, [4]byte{}, [2]int{},
-	} {
-		typ := reflect.TypeOf(v)
-		if seemsRegistered(newPlan(typ, shapeOf(typ), nil)) {
-			t.Errorf("%v seems to have a registered decoder", typ)
-		}
-	}
-}
-
 // strictFromHere sets an option of the decoder, which then applies to the rest of the value.
 type strictFromHere struct{}
 
@@ -323,7 +208,7 @@ func TestMixedKeepsDecoderOptions(t *testing.T) {
 		A strictFromHere
 		B struct{ Name string }
 	}
-	checkDecode(t, directCodec[reader](), stored(t, map[string]any{"A": 1, "B": someFeature}))
+	checkDecode(t, codecFor[reader](), stored(t, map[string]any{"A": 1, "B": someFeature}))
 }
 
 // keeper keeps the argument and the receiver of its unmarshal method.
@@ -342,7 +227,7 @@ func (k *keeper) UnmarshalBinary(b []byte) error {
 func TestUnmarshalerOwnsItsMemory(t *testing.T) {
 	t.Parallel()
 	b := stored(t, map[string]fieldOf[[]byte]{"a": {[]byte("a")}, "b": {[]byte("b")}})
-	c := directCodec[map[string]fieldOf[keeper]]()
+	c := codecFor[map[string]fieldOf[keeper]]()
 	for range 2 {
 		got, err := c.Decode(b)
 		if err != nil {
@@ -366,7 +251,7 @@ func TestLargeValueIsNotAliased(t *testing.T) {
 	}
 
 	b := stored(t, want)
-	got, err := directCodec[[]string]().Decode(b)
+	got, err := codecFor[[]string]().Decode(b)
 	clear(b)
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("Decode = %q, %v; want %q", got, err, want)

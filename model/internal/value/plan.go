@@ -1,47 +1,53 @@
 package value
 
 import (
-	"bytes"
-	"encoding/binary"
+	"math"
 	"reflect"
 	"slices"
 	"time"
-
-	"github.com/vmihailenco/msgpack/v5"
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// plan tells directReader and directEncoder how a type is laid out in memory.
+// A plan says how the fast paths read and write a type. The package comment describes its two
+// kinds, direct and mixed.
 type plan struct {
 	op     op
 	typ    reflect.Type
 	shape  *shape
-	size   uintptr
 	key    *plan // key of a map
 	elem   *plan // element of a map, slice, array, or pointer
 	fields []planField
 
-	asArray bool // a struct is written without the names of its fields
-	compact bool // an integer is written in its shortest form instead of at its full width
+	zeroSize int // length of the zero value's encoding; set at the root of a direct plan
 
-	// Set only by mixedPlanner.
-	mixed  bool // this plan or one inside it has an op that only mixedDecoder supports
-	walked bool // the general decoder walks the parent, and does not leave it to msgpack
-	height int  // number of levels of plans inside this one
+	// Set only in a mixed plan.
+	delegated  bool // the general decoder reads this part, so op only describes its samples
+	configures bool // the program's code gets the msgpack.Decoder, and may set its options
+	walked     bool // the general decoder walks the parent, and does not leave it to msgpack
+	height     int  // number of levels of plans inside this one
 }
 
 type planField struct {
 	name      string // in msgpack, with its header
-	offset    uintptr
+	index     []int
 	plan      *plan
 	omitEmpty bool
 }
 
-// op is the way in which a value is read and written.
+// of returns this field of the struct v.
+func (f *planField) of(v reflect.Value) reflect.Value {
+	for _, i := range f.index {
+		v = v.Field(i)
+	}
+	return v
+}
+
+// op is the way in which a value is stored.
 type op uint8
 
 const (
-	opBool op = iota
+	opUnknown op = iota
+	opAny
+	opBool
 	opInt
 	opUint
 	opFloat32
@@ -58,158 +64,198 @@ const (
 	opStringMap
 	opMap
 	opPointer
-	// The rest are only for mixedDecoder.
-	opBinary // UnmarshalBinary
-	opText   // UnmarshalText
-	opAny
-	opGeneral
 )
 
 // maxPlanDepth keeps the values that a plan reads well within maxDepth.
 const maxPlanDepth = 16
 
-// newPlan returns the plan for the regular type t, whose shape is s. The result is nil if t is
-// recursive or too deep. The types in path contain t.
-func newPlan(t reflect.Type, s *shape, path []reflect.Type) *plan {
-	if len(path) == maxPlanDepth || slices.Contains(path, t) {
-		return nil
+// opOf returns the op for t, whose shape is s. It is opUnknown for a declared type other than a
+// struct or a duration, because programs register codecs for those, and nothing reveals that.
+func opOf(t reflect.Type, s *shape) op {
+	switch t {
+	case timeType:
+		return opTime
+	case reflect.TypeFor[time.Duration]():
+		return opInt
+	case reflect.TypeFor[any]():
+		return opAny
+	case reflect.TypeFor[[]string]():
+		return opStrings
+	case reflect.TypeFor[map[string]string]():
+		return opStringMap
 	}
-	path = append(path, t)
-	p, ok := &plan{typ: t, shape: s, size: t.Size()}, true
-	inner := func(t reflect.Type, s *shape) *plan {
-		if !ok {
-			return nil
-		}
-		in := newPlan(t, s, path)
-		ok = in != nil
-		return in
-	}
+
 	switch k := t.Kind(); {
+	case k == reflect.Struct && s.kind == reflect.Struct:
+		return opStruct
+	case t.PkgPath() != "":
+		return opUnknown
 	case k == reflect.Pointer:
-		p.op, p.elem = opPointer, inner(t.Elem(), s)
-	case t == reflect.TypeFor[time.Time]():
-		p.op = opTime
+		return opPointer
 	case k == reflect.Bool:
-		p.op = opBool
+		return opBool
 	case k >= reflect.Int && k <= reflect.Int64:
-		p.op, p.compact = opInt, k == reflect.Int
+		return opInt
 	case k >= reflect.Uint && k <= reflect.Uint64:
-		p.op, p.compact = opUint, k == reflect.Uint
+		return opUint
 	case k == reflect.Float32:
-		p.op = opFloat32
+		return opFloat32
 	case k == reflect.Float64:
-		p.op = opFloat64
+		return opFloat64
 	case k == reflect.String:
-		p.op = opString
-	case k == reflect.Struct:
-		p.op, p.asArray = opStruct, s.asArray
-		for _, f := range s.fields {
-			p.addField(f, inner(f.typ, f.shape))
-		}
+		return opString
 	case k == reflect.Array && s.isBytes():
-		p.op = opByteArray
-	case k == reflect.Slice && s.isBytes():
-		p.op = opBytes
-	case k == reflect.Array, k == reflect.Slice:
-		p.op = containerOp(t)
-		p.elem = inner(t.Elem(), s.elem)
-	case k == reflect.Map:
-		p.op = containerOp(t)
-		p.key = inner(t.Key(), s.key)
-		p.elem = inner(t.Elem(), s.elem)
-	default:
+		return opByteArray
+	case k == reflect.Array:
+		return opArray
+	case s.isBytes():
+		return opBytes
+	case k == reflect.Slice:
+		return opSlice
+	case k == reflect.Map && s.hasSimpleKeys():
+		return opMap
+	}
+	return opUnknown
+}
+
+// addParts sets the plans of the fields, keys, and elements of p to the results of planOf.
+func (p *plan) addParts(planOf func(reflect.Type, *shape) *plan) {
+	switch p.op {
+	case opStruct:
+		for _, f := range p.shape.fields {
+			name, _ := appendString(nil, f.stored, math.MaxInt)
+			p.fields = append(p.fields, planField{string(name), f.index, planOf(f.typ, f.shape), f.omitEmpty})
+		}
+	case opPointer: // a pointer has the shape of its element
+		p.elem = planOf(p.typ.Elem(), p.shape)
+	case opArray, opStrings, opSlice:
+		p.elem = planOf(p.typ.Elem(), p.shape.elem)
+	case opStringMap, opMap:
+		p.key = planOf(p.typ.Key(), p.shape.key)
+		p.elem = planOf(p.typ.Elem(), p.shape.elem)
+	}
+}
+
+// newDirectPlan returns the direct plan for t, whose shape is s, or nil if it has none.
+//
+// These conditions are part of the stored format. They decide whether values are stored with or
+// without a registered codec that the sample does not reveal, and the bytes don't record that.
+func newDirectPlan(t reflect.Type, s *shape) *plan {
+	if !s.isPlain() {
 		return nil
 	}
-	if !ok {
+	p := directPart(t, s, nil)
+	if p == nil || !p.agreesWithPackage() {
+		return nil
+	}
+
+	zero, _ := p.append(nil, reflect.New(t).Elem(), maxSize)
+	p.zeroSize = len(zero)
+	return p
+}
+
+// directPart returns a part of a direct plan, or nil. The types in path contain t.
+func directPart(t reflect.Type, s *shape, path []reflect.Type) *plan {
+	p := &plan{op: opOf(t, s), typ: t, shape: s}
+	if p.op == opUnknown || len(path) == maxPlanDepth || slices.Contains(path, t) {
+		return nil
+	}
+	if p.op == opStruct && t.PkgPath() != "" && !isUnregistered(t) {
+		return nil
+	}
+
+	complete := true
+	p.addParts(func(in reflect.Type, s *shape) (part *plan) {
+		if complete {
+			part = directPart(in, s, append(path, t))
+			complete = part != nil
+		}
+		return part
+	})
+	if !complete {
 		return nil
 	}
 	return p
 }
 
-// containerOp returns the op for a pointer, a map, or an array or slice that does not hold bytes.
-func containerOp(t reflect.Type) op {
-	switch k := t.Kind(); {
-	case k == reflect.Pointer:
-		return opPointer
-	case k == reflect.Array:
-		return opArray
-	case k == reflect.Slice && t.Elem() == reflect.TypeFor[string]():
-		return opStrings
-	case k == reflect.Slice:
-		return opSlice
-	case t == reflect.TypeFor[map[string]string]():
-		return opStringMap
+// newMixedPlan returns the mixed plan for t, whose shape is s, or nil if it would not help.
+func newMixedPlan(t reflect.Type, s *shape) *plan {
+	if s.has.recursive {
+		return nil
 	}
-	return opMap
-}
-
-// addField adds f, whose plan is part, to the plan of a struct that embeds no pointers.
-func (p *plan) addField(f *shapeField, part *plan) {
-	in, offset := p.typ, uintptr(0)
-	for _, i := range f.index {
-		offset += in.Field(i).Offset
-		in = in.Field(i).Type
+	p := make(mixedPlanner).plan(t, s)
+	if p.delegated {
+		return nil
 	}
-	p.fields = append(p.fields, planField{encodeName(f.stored), offset, part, f.omitEmpty})
+	return p
 }
 
-// encodeName returns a field's name as the msgpack package writes it.
-func encodeName(name string) string {
-	b, _ := msgpack.Marshal(name) // cannot fail for a string
-	return string(b)
-}
+// mixedPlanner makes the parts of a mixed plan, and remembers them by type.
+type mixedPlanner map[reflect.Type]*plan
 
-// agreesOnSample reports whether decodeValue gives the same result as p for a sample value. It may
-// not if the program has called msgpack.Register for one of the types, which cannot be queried.
-func (p *plan) agreesOnSample() bool {
-	b := p.appendSample(nil)
-	direct, general := reflect.New(p.typ), reflect.New(p.typ)
-	return readAll(b, p, direct.UnsafePointer()) &&
-		decodeValue(b, general.Interface(), p.shape) == nil &&
-		reflect.DeepEqual(direct.Interface(), general.Interface())
-}
+func (m mixedPlanner) plan(t reflect.Type, s *shape) *plan {
+	if p := m[t]; p != nil {
+		return p
+	}
 
-// hasSample reports whether a valid encoding of the type is known.
-func (p *plan) hasSample() bool { return p.op < opBinary }
+	// Record the fallback first, because a recursive type finds it where it contains itself.
+	isRegistered := s.kind == reflect.Struct && !s.layout.clashes && !isUnregistered(s.typ)
+	unknown := &plan{typ: t, shape: s, delegated: true, configures: s.has.configures || isRegistered}
+	m[t] = unknown
 
-// appendSample appends the encoding of a value in which every part that has a sample is set.
-func (p *plan) appendSample(b []byte) []byte {
-	n := byte(1 + len(b)%100) // varies among the fields
+	p := &plan{op: opOf(t, s), typ: t, shape: s}
+	if p.op == opUnknown || (p.op == opStruct && !isOrdinaryStruct(s)) {
+		return unknown
+	}
+
+	// The msgpack package writes the strings and booleans in these without any registered encoder.
+	hasBareParts := p.op == opStrings || p.op == opStringMap || t == reflect.TypeFor[map[string]bool]()
+	p.addParts(func(t reflect.Type, s *shape) *plan {
+		part := *m.plan(t, s)
+		part.delegated = part.delegated && !hasBareParts
+		part.walked = p.shape.has.walked
+		unknown.configures = unknown.configures || part.configures
+		p.height = max(p.height, part.height+1)
+		return &part
+	})
+	p.configures = unknown.configures
+	if p.height >= maxPlanDepth || p.key.lacksSample() || p.elem.lacksSample() {
+		return unknown
+	}
+
 	switch p.op {
-	case opBool:
-		return append(b, msgpcode.True)
-	case opInt, opUint:
-		return append(b, n)
-	case opFloat32:
-		return append(b, msgpcode.Float, 0x40, 0, 0, n)
-	case opFloat64:
-		return append(b, msgpcode.Double, 0x40, 0, 0, 0, 0, 0, 0, n)
-	case opString:
-		return append(b, msgpcode.FixedStrLow+4, ' ', 'A', 'a', n)
-	case opTime:
-		return append(b, msgpcode.FixExt4, timeExtension, 0, 0, 0, n)
-	case opBytes:
-		return append(b, msgpcode.Bin8, 1, n)
-	case opByteArray:
-		return append(binary.BigEndian.AppendUint32(append(b, msgpcode.Bin32), uint32(p.size)), bytes.Repeat([]byte{n}, int(p.size))...)
-	case opArray:
-		b = binary.BigEndian.AppendUint32(append(b, msgpcode.Array32), uint32(p.typ.Len()))
-		for range p.typ.Len() {
-			b = p.elem.appendSample(b)
-		}
-		return b
-	case opStruct:
-		lacksSample := func(f planField) bool { return !f.plan.hasSample() }
-		fields := slices.DeleteFunc(slices.Clone(p.fields), lacksSample)
-		b = append(b, msgpcode.Map16, byte(len(fields)>>8), byte(len(fields)))
-		for _, f := range fields {
-			b = f.plan.appendSample(append(b, f.name...))
-		}
-		return b
-	case opStringMap, opMap:
-		return p.elem.appendSample(p.key.appendSample(append(b, msgpcode.FixedMapLow+1)))
-	case opPointer:
-		return p.elem.appendSample(b)
+	case opAny, opStruct:
+	case opPointer, opSlice, opStrings, opMap, opStringMap:
+		p.delegated = p.elem.delegated || !p.seemsUnregistered()
+	default:
+		p.delegated = true
 	}
-	return p.elem.appendSample(append(b, msgpcode.FixedArrayLow+1))
+	m[t] = p
+	return p
+}
+
+// isOrdinaryStruct reports whether the msgpack package reads each field of s by its name, and
+// independently of the others.
+func isOrdinaryStruct(s *shape) bool {
+	shadows := slices.ContainsFunc(s.fields, func(f *shapeField) bool { return f.shadows })
+	return !s.asArray && !s.invalid && !s.layout.clashes && !shadows && hasOrdinaryFields(s.typ)
+}
+
+// hasOrdinaryFields reports whether the struct t, and each that it embeds, has no unusual tag,
+// embedded pointer, or registered codec.
+func hasOrdinaryFields(t reflect.Type) bool {
+	for f := range t.Fields() {
+		switch tag := tagOf(f); {
+		case tag.unusual:
+			return false
+		case !f.Anonymous || tag.name == "-":
+		case isEmbedded(f, tag):
+			if f.Type.Kind() == reflect.Pointer || !hasOrdinaryFields(f.Type) {
+				return false
+			}
+		case !f.IsExported():
+			return false
+		}
+	}
+	return isUnregistered(t)
 }

@@ -2,84 +2,183 @@ package value
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
+	"math"
 	"reflect"
 	"slices"
-	_ "unsafe" // for go:linkname
+	"strings"
+	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// decoderOf returns the function with which the msgpack package decodes t. That package exports no
-// way to find a registration, and no sample reveals a decoder that changes only some values.
-//
-//go:linkname decoderOf github.com/vmihailenco/msgpack/v5.getDecoder
-func decoderOf(t reflect.Type) func(*msgpack.Decoder, reflect.Value) error
+// This file finds out whether the program has replaced a type's codec with msgpack.Register, which
+// cannot be queried. A registered codec gets only well-formed input and settable destinations.
 
-// hasBasicDecoder reports whether t has one of the msgpack package's own decoders for booleans,
-// numbers, strings, arrays, slices, and maps.
-func hasBasicDecoder(t reflect.Type) bool {
-	// No program can register a decoder for these types.
-	type (
-		boolean  bool
-		signed   int
-		unsigned uint
-		single   float32
-		double   float64
-		text     string
-		octet    byte
-		texts    []string
-		textMap  map[string]string
-	)
-	references := []any{
-		boolean(false), signed(0), unsigned(0), single(0), double(0), text(""),
-		[]octet{}, [1]octet{}, texts{}, []text{}, [1]text{}, textMap{}, map[text]text{},
-	}
+// isUnregistered reports whether the struct t is known to have no registered encoder or decoder.
+// The msgpack package inlines only such a struct where it is embedded.
+func isUnregistered(t reflect.Type) bool {
+	defer recoverAsError(new(error)) // StructOf cannot embed every type
 
-	code := func(t reflect.Type) uintptr { return reflect.ValueOf(decoderOf(t)).Pointer() }
-	return slices.ContainsFunc(references, func(v any) bool { return code(reflect.TypeOf(v)) == code(t) })
+	const name = "EmbeddedToFindRegistrations"
+	outer := reflect.StructOf([]reflect.StructField{{Name: name, Type: t, Anonymous: true}})
+	var w keyWriter
+	_ = msgpack.NewEncoder(&w).EncodeValue(reflect.Zero(outer)) // w fails
+	return w.first != name
 }
 
-// seemsRegistered reports whether the program may have registered a decoder for p's type. For
-// structs, see hasBuiltinDecoder.
-//
-// The msgpack package's decoders for times and pointers are closures, so only their behavior
-// identifies them. For a pointer, it allocates a result and then fills it. A program's decoder
-// usually reads into another type first. The difference shows when the destination cannot be set.
-func seemsRegistered(p *plan) bool {
-	switch p.op {
-	case opTime:
-		otherExtension := []byte{msgpcode.FixExt1, 0, 0}
-		return probe(otherExtension, reflect.New(p.typ).Elem()) != "msgpack: got ext type=0, wanted -1"
-	case opPointer:
-		return bytesReadBeforeSet(p) > 0 || !keepsNil(p.typ) || usesPointerFirst(p.typ)
-	case opStruct:
-		return false
-	}
-	return !hasBasicDecoder(p.typ)
+// keyWriter records the first key of a small map. It then fails, so that no value is encoded.
+type keyWriter struct{ first string }
+
+// WriteByte implements io.ByteWriter. It receives the headers.
+func (*keyWriter) WriteByte(byte) error { return nil }
+
+// Write implements io.Writer.
+func (w *keyWriter) Write(p []byte) (int, error) {
+	w.first = string(p)
+	return 0, io.ErrShortWrite
 }
 
-// bytesReadBeforeSet returns how much of p's sample its decoder reads before it sets the result.
-func bytesReadBeforeSet(p *plan) (n int) {
-	sample := p.appendSample(nil)
-	r := bytes.NewReader(sample)
-	defer func() { n = len(sample) - r.Len() }()
+// agreesWithPackage reports whether the direct plan p and the msgpack package agree on the basic
+// sample in both directions, and on the encoding of the zero value.
+func (p *plan) agreesWithPackage() bool {
 	defer recoverAsError(new(error))
 
-	_ = msgpack.NewDecoder(r).DecodeValue(reflect.Zero(p.typ)) // panics when it sets the result
-	return n
+	writesAlike := func(v reflect.Value) bool {
+		want, err := encode(nil, v.Interface())
+		got, ok := p.append(nil, v, maxSize)
+		return err == nil && ok && bytes.Equal(got, want)
+	}
+	b := p.appendSample(nil, basicSample)
+	fast, general := reflect.New(p.typ), reflect.New(p.typ)
+	if !p.readDirect(b, fast.Elem()) || !writesAlike(fast.Elem()) || !writesAlike(general.Elem()) {
+		return false
+	}
+	return decodeValue(b, general.Interface(), p.shape) == nil &&
+		reflect.DeepEqual(fast.Interface(), general.Interface())
 }
 
-// keepsNil reports whether the decoder for t reads nil as nil.
-func keepsNil(t reflect.Type) bool {
-	v := reflect.New(t).Elem()
-	return probe([]byte{msgpcode.Nil}, v) == "<nil>" && v.IsNil()
+// seemsUnregistered reports whether the codec of a pointer, slice, or map, whose mixed plan is p,
+// behaves like the built-in one.
+func (p *plan) seemsUnregistered() bool {
+	defer recoverAsError(new(error))
+
+	// The built-in decoder fills an existing value, but most others replace it. This check comes
+	// first, so that those get only one sample.
+	b := p.appendSample(nil, basicSample)
+	v := reflect.New(p.typ).Elem()
+	if !p.readMixed(b, v) {
+		return false
+	}
+	existing := reflect.ValueOf(v.Interface())
+	err := msgpack.NewDecoder(bytes.NewReader(b)).DecodeValue(v)
+	if err != nil || v.Pointer() != existing.Pointer() {
+		return false
+	}
+
+	for _, b := range [][]byte{b, {msgpcode.Nil}, p.appendSample(nil, lowSample), p.appendSample(nil, highSample)} {
+		v, ok := p.readsAlike(b)
+		if !ok {
+			return false
+		}
+
+		// A decoder may accept the plain form, although its encoder writes another. An error
+		// reveals nothing, because the parts that lack a sample are zero, which may be invalid.
+		if written, err := marshal(v); err == nil {
+			if _, ok := p.readsAlike(written); !ok {
+				return false
+			}
+		}
+	}
+	return true
 }
 
-// usesPointerFirst reports whether the decoder for the pointer type t calls Interface or Set before
-// it reads. Both panic for an unexported field.
-func usesPointerFirst(t reflect.Type) bool {
-	holder := struct{ pointer any }{reflect.New(t.Elem()).Interface()}
-	return probe(nil, reflect.ValueOf(holder).Field(0).Elem()) != io.EOF.Error()
+// readsAlike decodes b, and reports whether the mixed plan p agrees with the general decoder.
+func (p *plan) readsAlike(b []byte) (reflect.Value, bool) {
+	fast, general := reflect.New(p.typ).Elem(), reflect.New(p.typ).Elem()
+	accepted := p.readMixed(b, fast)
+	if walk(b, general, p.shape, readMsgpack) != nil {
+		return general, !accepted
+	}
+	return general, accepted && reflect.DeepEqual(fast.Interface(), general.Interface())
+}
+
+// A sample selects one of the values with which codecs are compared.
+type sample int
+
+const (
+	basicSample sample = iota // small values and single elements; must not change (see newDirectPlan)
+	lowSample                 // the lowest integers, and empty strings
+	highSample                // the highest integers, and long strings
+)
+
+// lacksSample reports whether p is not nil, and no valid encoding of its type is known.
+func (p *plan) lacksSample() bool { return p != nil && p.op < opBool }
+
+// appendSample appends the encoding of a value in which every part that has a sample is set.
+func (p *plan) appendSample(b []byte, which sample) []byte {
+	switch p.op {
+	case opPointer:
+		return p.elem.appendSample(b, which)
+	case opArray:
+		b = binary.BigEndian.AppendUint32(append(b, msgpcode.Array32), uint32(p.typ.Len()))
+		for range p.typ.Len() {
+			b = p.elem.appendSample(b, basicSample)
+		}
+		return b
+	case opStruct:
+		fields := slices.DeleteFunc(slices.Clone(p.fields), func(f planField) bool { return f.plan.lacksSample() })
+		b = appendLongLength(b, msgpcode.Map16, len(fields))
+		for _, f := range fields {
+			b = f.plan.appendSample(append(b, f.name...), which)
+		}
+		return b
+	case opStringMap, opMap:
+		b = p.key.appendSample(append(b, msgpcode.FixedMapLow+1), which)
+		return p.elem.appendSample(b, which)
+	case opStrings, opSlice:
+		if which == basicSample {
+			return p.elem.appendSample(append(b, msgpcode.FixedArrayLow+1), which)
+		}
+		// These elements are neither sorted nor distinct.
+		repeated := p.elem.appendSample(nil, basicSample)
+		return slices.Concat(b, []byte{msgpcode.FixedArrayLow + 3}, repeated, p.elem.appendSample(nil, which), repeated)
+	}
+	return p.appendScalarSample(b, which)
+}
+
+func (p *plan) appendScalarSample(b []byte, which sample) []byte {
+	switch {
+	case p.op == opInt && which == lowSample:
+		return appendInteger(b, msgpcode.Int8, math.MaxUint64<<(p.typ.Bits()-1), 8)
+	case (p.op == opInt || p.op == opUint) && which == highSample:
+		return appendInteger(b, msgpcode.Int8, 1<<(p.typ.Bits()-1)-1, 8)
+	case p.op == opString && which == lowSample:
+		return append(b, msgpcode.FixedStrLow)
+	case p.op == opString && which == highSample:
+		b, _ = appendString(b, strings.Repeat("Zé,/\\:%$ ", 30), math.MaxInt)
+		return b
+	}
+
+	n := byte(1 + len(b)%100) // varies among the fields
+	switch p.op {
+	case opBool:
+		return append(b, msgpcode.True)
+	case opFloat32:
+		return append(b, msgpcode.Float, 0x40, 0, 0, n)
+	case opFloat64:
+		return append(b, msgpcode.Double, 0x40, 0, 0, 0, 0, 0, 0, n)
+	case opString:
+		return append(b, msgpcode.FixedStrLow+4, ' ', 'A', 'a', n)
+	case opTime:
+		return appendTime(b, time.Unix(int64(n), 0))
+	case opBytes:
+		return append(b, msgpcode.Bin8, 1, n)
+	case opByteArray:
+		b = binary.BigEndian.AppendUint32(append(b, msgpcode.Bin32), uint32(p.typ.Len()))
+		return append(b, bytes.Repeat([]byte{n}, p.typ.Len())...)
+	}
+	return append(b, n)
 }

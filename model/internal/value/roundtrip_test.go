@@ -298,7 +298,7 @@ func TestUnstorableValuesNameTypeAndField(t *testing.T) {
 
 func checkUnsupported[V any](t *testing.T) {
 	t.Helper()
-	if c, err := value.NewCodec[V](); err == nil || !strings.Contains(err.Error(), "cannot be stored") {
+	if c, err := value.NewCodec[V](sync.OnceValue); err == nil || !strings.Contains(err.Error(), "cannot be stored") {
 		t.Errorf("NewCodec = %T, %v; want an error that the type cannot be stored", c, err)
 	}
 }

@@ -19,6 +19,8 @@ const (
 	extensionDepth = maxDepth / 4
 	// timeExtension is the extension type of a timestamp, -1.
 	timeExtension = 0xff
+	// internedExtension is the extension type of a reference to an earlier string, -128.
+	internedExtension = 0x80
 )
 
 var errMisread = errors.New("msgpack: the value was written with another type")
@@ -61,6 +63,9 @@ type guardedReader struct {
 }
 
 func (g *guardedReader) ReadByte() (byte, error) {
+	if len(g.opaque) == 0 {
+		return g.Reader.ReadByte()
+	}
 	if _, isOpaque := slices.BinarySearch(g.opaque, int(g.Size())-g.Len()); isOpaque {
 		return 0, ErrMalformed
 	}
@@ -74,6 +79,8 @@ type scanner struct {
 	opaque   []int // ascending offsets of extension payloads that are not valid msgpack
 	misread  bool  // a value was found that its destination misreads
 	hasTimes bool  // a timestamp extension was found
+
+	hasInterned bool // a reference to an interned string was found
 }
 
 // all checks that s.b consists of one or more complete values, and returns their number.
@@ -151,6 +158,7 @@ func (s *scanner) extension(pos, end, n, depth int) (int, bool) {
 		return 0, false
 	}
 	s.hasTimes = s.hasTimes || s.b[pos] == timeExtension
+	s.hasInterned = s.hasInterned || s.b[pos] == internedExtension
 	pos++
 	known := len(s.opaque)
 	for next := pos; ok && next < end; {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
 )
 
 // shape describes how the values of a type are stored as msgpack. A pointer has the shape of the
@@ -32,6 +34,7 @@ type traits struct {
 	interfaces bool
 	times      bool
 	multiValue bool // types that may encode themselves as more than one value
+	configures bool // types whose methods get the msgpack.Decoder, and may set its options
 	irregular  bool // types of which the msgpack package may lose or reject some values
 	recursive  bool // structs that embed themselves, on which the msgpack package overflows the stack
 	walked     bool // types that decoder must walk, whatever the stored value is
@@ -88,6 +91,7 @@ func newShape(t reflect.Type, all shapeCache) *shape {
 		s.kind, s.has.times = reflect.Invalid, t == timeType
 		s.has.irregular = !s.has.times
 		s.has.multiValue = implementsAny(t, msgpackEncoders, msgpackDecoders)
+		s.has.configures = implementsAny(t, msgpackDecoders[:1]) && t != reflect.TypeFor[msgpack.RawMessage]()
 		s.methods = methodsOf(t, all)
 		// A scanner cannot tell where the output of a msgpack method ends, and does not look into a
 		// type that is read without its methods.
@@ -164,6 +168,7 @@ func (s *shape) propagateTraits() bool {
 			s.has.interfaces = s.has.interfaces || in.has.interfaces
 			s.has.times = s.has.times || in.has.times
 			s.has.multiValue = s.has.multiValue || in.has.multiValue
+			s.has.configures = s.has.configures || in.has.configures
 			s.has.irregular = s.has.irregular || in.has.irregular
 			s.has.recursive = s.has.recursive || in.has.recursive
 		}

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"net/url"
 	"reflect"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,12 +99,8 @@ func stored(t *testing.T, v any) []byte {
 func checkRead(t *testing.T, v, want any, ok bool) {
 	t.Helper()
 	b, typ := stored(t, v), reflect.TypeOf(want)
-	got, s := reflect.New(typ), shapeOf(typ)
-	var err error
-	if d := newDirectDecoder(typ, s, sync.OnceValue); d == nil || !d.decode(b, got.UnsafePointer()) {
-		got = reflect.New(typ)
-		err = decodeValue(b, got.Interface(), s)
-	}
+	got := reflect.New(typ)
+	err := typeFor(typ).decode(b, got.Interface())
 	if ok != (err == nil) || ok && !reflect.DeepEqual(got.Elem().Interface(), want) {
 		t.Errorf("%#v reads as %#v, %v; want %#v, decodable %t", v, got.Elem(), err, want, ok)
 	}

@@ -15,15 +15,25 @@
 // Encoded values come from the network, so they are validated before they are decoded. They may also
 // have been written with another version of the type. The msgpack package decodes a value only after
 // a scanner has found nothing in it that the package would misread. Otherwise, decoder walks it.
-// Together they are the general decoder. directDecoder and mixedDecoder are fast paths before it.
+// Together they are the general decoder.
+//
+// # Fast paths
+//
+// The msgpack package would dominate the cost of most calls, so a type may have two plans:
+//
+//   - A direct plan reads and writes a whole value without that package. It is for plain types that
+//     consist of structs and built-in types, and show no sign of a registered codec.
+//   - A mixed plan reads the other types, and values with unknown fields. It walks structs and some
+//     containers, and delegates the rest to the general decoder. The msgpack package writes those
+//     types, so both halves of a registered codec run.
 package value
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"unsafe"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -42,22 +52,25 @@ type Codec[V any] struct{ Type Type }
 
 // Type is the part of a [Codec] that is not generic.
 type Type struct {
-	typ     reflect.Type
-	shape   *shape
-	direct  *directDecoder // may be nil
-	mixed   *mixedDecoder  // may be nil
-	encoder *directEncoder // may be nil
+	typ   reflect.Type
+	shape *shape
+
+	// The plans are made on first use, so that a program can register codecs after it attaches a
+	// handle. Either may be nil.
+	direct, mixed func() *plan
 }
 
 // NewCodec returns the codec for V, and an error if no value of that type can be stored.
-func NewCodec[V any]() (*Codec[V], error) {
+func NewCodec[V any](once OnceFunc) (*Codec[V], error) {
 	c := new(Codec[V])
-	return c, c.Type.init((*V)(nil))
+	return c, c.Type.init((*V)(nil), once)
 }
 
-func (c *Type) init(pointer any) error {
+func (c *Type) init(pointer any, once OnceFunc) error {
 	c.typ = reflect.TypeOf(pointer).Elem()
 	c.shape = shapeOf(c.typ)
+	c.direct = cached(once, func() *plan { return newDirectPlan(c.typ, c.shape) })
+	c.mixed = cached(once, func() *plan { return newMixedPlan(c.typ, c.shape) })
 	return c.shape.check()
 }
 
@@ -72,62 +85,91 @@ func cached[T any](once OnceFunc, f func() T) func() T {
 	return func() T { return get().(T) }
 }
 
-// UseDirect makes a new codec encode and decode the common forms of a regular type in one pass, and
-// decode the regular parts of other types in the same way. The results are the same.
-func (c *Type) UseDirect(once OnceFunc) {
-	c.direct = newDirectDecoder(c.typ, c.shape, once)
-	c.mixed = newMixedDecoder(c.typ, c.shape, c.direct != nil, once)
-	if c.direct != nil {
-		c.encoder = newDirectEncoder(c.direct.plan, c.shape, once)
-	}
-}
+// IsRegular reports whether this is a regular type, whose values read back without conversion.
+func (c *Type) IsRegular() bool { return !c.shape.has.irregular }
 
-// Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
-// v would not read back correctly.
-func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) {
-	t := &c.Type
-	if t.encoder != nil {
-		if all, ok := t.encoder.append(b, unsafe.Pointer(&v)); ok {
+// Append appends the encoding of v to b. It returns an error if v would not read back correctly.
+// Equal values have equal encodings, unless their type has both interfaces and msgpack methods.
+func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) { return c.Type.append(b, &v) }
+
+func (c *Type) append(b []byte, pointer any) ([]byte, error) {
+	v := reflect.ValueOf(pointer).Elem()
+	if p := c.direct(); p != nil {
+		if cap(b)-len(b) < p.zeroSize {
+			b = slices.Grow(b, 2*p.zeroSize) // enough for most values
+		}
+		if all, ok := p.append(b, v, len(b)+maxSize); ok {
 			return all, nil
 		}
 	}
-	if t.shape.isPlain() {
-		return encode(b, v)
+
+	if c.shape.isPlain() {
+		return encode(b, v.Interface())
 	}
-	onHeap := v // so that v does not escape
-	return t.appendChecked(b, &onHeap)
+	return appendValue(b, v, c.shape)
 }
 
-func (c *Type) appendChecked(b []byte, pointer any) ([]byte, error) {
-	return appendValue(b, reflect.ValueOf(pointer).Elem(), c.shape)
-}
-
-// Decode returns the value encoded in b. It has fast paths for integers and for the common forms
-// of regular types, because the msgpack package would otherwise dominate the cost of a read.
-//
-// Strings in the result may alias b, which must therefore never change.
+// Decode returns the value encoded in b. Strings in the result may alias b, which must therefore
+// never change.
 func (c *Codec[V]) Decode(b []byte) (V, error) {
 	var v V
-	if ok, err := decodeInteger(b, &v); ok {
+	if ok, err := decodeScalar(b, &v); ok {
 		return v, err
 	}
-	if d := c.Type.direct; d != nil && d.decode(b, unsafe.Pointer(&v)) {
-		return v, nil
-	}
+
 	onHeap := new(V) // so that v does not escape
-	if d := c.Type.mixed; d != nil && d.usable() {
-		// onHeap is on the heap because it escapes through decodeValue.
-		if d.decode(b, unsafe.Pointer(onHeap)) {
-			return *onHeap, nil
-		}
-		var zero V
-		*onHeap = zero
-	}
-	if err := decodeValue(b, onHeap, c.Type.shape); err != nil {
-		var zero V
-		return zero, err
+	if err := c.Type.decode(b, onHeap); err != nil {
+		return v, err
 	}
 	return *onHeap, nil
+}
+
+func (c *Type) decode(b []byte, pointer any) error {
+	v := reflect.ValueOf(pointer).Elem()
+	if p := c.direct(); p != nil {
+		if p.readDirect(b, v) {
+			return nil
+		}
+		v.SetZero()
+	}
+
+	if p := c.mixed(); p != nil {
+		if p.readMixed(b, v) {
+			return nil
+		}
+		v.SetZero()
+	}
+	return decodeValue(b, pointer, c.shape)
+}
+
+// AppendIdentity appends bytes that are the same for all stored values that read as equal, or stored
+// itself if it cannot be decoded. They are the output of Append, except that maps are sorted even
+// where the stored form must leave them as released nodes do.
+func (c *Type) AppendIdentity(b, stored []byte) ([]byte, error) {
+	v := reflect.New(c.typ)
+	if c.decode(stored, v.Interface()) != nil {
+		return append(b, stored...), nil
+	}
+
+	// Append would decode an irregular value again to check it. If it has the stored bytes, it is
+	// known to read back.
+	if c.shape.has.irregular && !c.shape.has.walked && !c.shape.has.recursive {
+		if all, err := encode(b, v.Elem().Interface()); err == nil {
+			sortMaps(all[len(b):], c.shape)
+			if bytes.Equal(all[len(b):], stored) {
+				return all, nil
+			}
+		}
+	}
+
+	all, err := c.append(b, v.Interface())
+	if err == nil && c.shape.has.multiValue && c.shape.has.interfaces {
+		encoded := bytes.TrimPrefix(all[len(b):], []byte{exactPrefix})
+		if values, _ := (&scanner{b: encoded}).all(nil); values == 1 {
+			mapSorter{encoded}.value(0, c.shape)
+		}
+	}
+	return all, err
 }
 
 // appendValue appends the encoding of v, whose shape is s, or returns why v would not read back.

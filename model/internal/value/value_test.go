@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -526,7 +527,7 @@ func FuzzExactDecoder(f *testing.F) {
 	var v value
 	v.Events, v.Custom.A = map[TimeAndName][]*TimeAndName{{Name: "a"}: {{Name: "b"}}}, [2]any{1, "c"}
 	v.Float.SetPrec(200).SetInt64(3)
-	codec, _ := NewCodec[value]()
+	codec, _ := NewCodec[value](sync.OnceValue)
 	b, err := codec.Append(nil, v)
 	if err != nil {
 		f.Fatal(err)
