@@ -231,6 +231,16 @@ func (n *ScuttlebuttNode) Len() int { return n.table.len() }
 
 func (n *ScuttlebuttNode) Watched() int { return int(n.watched.Load()) }
 
+// Tagged returns the number of members, including itself, whose tags the node shows.
+func (n *ScuttlebuttNode) Tagged() (count int) {
+	for _, m := range n.node.Members() {
+		if len(m.Tags) > 0 {
+			count++
+		}
+	}
+	return count
+}
+
 // Links returns the number of connections that the node has for live updates.
 func (n *ScuttlebuttNode) Links() int { return n.node.Status().Links }
 
@@ -265,13 +275,16 @@ func (n *ScuttlebuttNode) stop() error {
 
 // StartAll starts one node of this library, and then all others concurrently, which join it. It
 // does not wait for them to discover each other. The caller must close the returned nodes even if
-// there is an error.
-func StartAll(ctx context.Context, count int, wholeVectors bool) (Nodes, error) {
+// there is an error. configure adjusts the configuration of each node.
+func StartAll(ctx context.Context, count int, configure func(*gossip.Config)) (Nodes, error) {
 	nodes, errs := make(Nodes, count), make([]error, count)
 	start := func(i int, join ...string) {
 		if nodes[i], errs[i] = (Network{}).open(ctx, fmt.Sprintf("node-%03d", i), join, Variant{}); errs[i] == nil {
 			n := nodes[i].(*ScuttlebuttNode)
-			n.configure = func(c *gossip.Config) { c.Transport, c.WholeVectors = n.tr.Transport, wholeVectors }
+			n.configure = func(c *gossip.Config) {
+				c.Transport = n.tr.Transport
+				configure(c)
+			}
 			errs[i] = n.Start(ctx)
 		}
 	}

@@ -12,20 +12,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // A realResult holds the measurements of a real cluster whose nodes all started at once.
 type realResult struct {
-	Case      string        `json:"case"` // "real"
-	Nodes     int           `json:"nodes"`
-	Digest    digestKind    `json:"digest"`
-	Discovery report.Number `json:"known_s"` // from the first start until all nodes know each other
-	Links     [3]int        `json:"links"`   // per node: minimum, median, and maximum
-	P50       report.Number `json:"p50_ms"`  // from a write until all nodes show it
-	Max       report.Number `json:"max_ms"`
-	Memory    report.Number `json:"memory_bytes_per_node"` // live objects and stacks, when idle
-	CPU       report.Number `json:"cpu_per_node"`          // CPU seconds per second, when idle
-	Bytes     report.Number `json:"bytes_per_s_per_node"`  // written to sockets, when idle
+	Case          string        `json:"case"` // "real"
+	Nodes         int           `json:"nodes"`
+	Digest        digestKind    `json:"digest"`
+	Discovery     report.Number `json:"known_s"` // from the first start until all nodes know each other
+	Tags          bool          `json:"tags"`
+	StartMessages report.Number `json:"start_messages_per_node"` // sent until then, without membership
+	Links         [3]int        `json:"links"`                   // per node: minimum, median, and maximum
+	P50           report.Number `json:"p50_ms"`                  // from a write until all nodes show it
+	Max           report.Number `json:"max_ms"`
+	Memory        report.Number `json:"memory_bytes_per_node"` // live objects and stacks, when idle
+	CPU           report.Number `json:"cpu_per_node"`          // CPU seconds per second, when idle
+	Bytes         report.Number `json:"bytes_per_s_per_node"`  // written to sockets, when idle
 
 	loads []realLoadResult
 }
@@ -34,11 +37,11 @@ var realTable = report.Table{
 	Title: "A cluster of real nodes in one process\n" +
 		"Discovery runs from a simultaneous start until every node knows all others. Latency runs until all nodes show a write,\n" +
 		fmt.Sprintf("for %d writes, one at a time, in an otherwise idle cluster.", timedWrites),
-	Header: []string{"nodes", "digest", "discovery (s)", "links per node: min", "median", "max", "write latency (ms): median", "max"},
+	Header: []string{"nodes", "digest", "discovery (s)", "messages per node until then", "links per node: min", "median", "max", "write latency (ms): median", "max"},
 }
 
 func (r realResult) row() []string {
-	row := []string{report.Fixed(r.Nodes, 0), string(r.Digest), report.Fixed(r.Discovery, 2)}
+	row := []string{report.Fixed(r.Nodes, 0), string(r.Digest), report.Fixed(r.Discovery, 2), report.Fixed(r.StartMessages, 0)}
 	for _, links := range r.Links {
 		row = append(row, report.Fixed(links, 0))
 	}
@@ -76,21 +79,28 @@ const timedWrites = 20
 // measureReal starts real nodes, makes each write once, and measures the cluster under each load.
 func (o options) measureReal(ctx context.Context, digest digestKind) (r realResult, err error) {
 	n, d := o.real, o.duration
-	r = realResult{Case: "real", Nodes: n, Digest: digest}
+	r = realResult{Case: "real", Nodes: n, Digest: digest, Tags: o.tags}
 	before, begin := liveBytes(), time.Now()
-	nodes, err := cluster.StartAll(ctx, n, digest == vectorDigest)
+	nodes, err := cluster.StartAll(ctx, n, func(c *gossip.Config) {
+		c.WholeVectors = digest == vectorDigest
+		if o.tags {
+			c.Tags = map[string]string{"host": c.Name}
+		}
+	})
 	defer func() { err = errors.Join(err, nodes.Close()) }()
 	if err != nil {
 		return r, err
 	}
-	if err := awaitAll(ctx, nodes, "know all others", func(c cluster.Node) bool { return c.Peers() == n-1 }); err != nil {
+	if err := awaitDiscovery(ctx, n, func(i int) int { return o.knownBy(nodes[i]) }); err != nil {
 		return r, err
 	}
 	r.Discovery = report.Number(time.Since(begin).Seconds())
+	r.StartMessages = report.Number(nodes.Traffic().Messages) / report.Number(n)
+
 	if _, err := timeWrites(ctx, nodes, n, 0); err != nil {
 		return r, err
 	}
-	if err := cluster.Sleep(ctx, d); err != nil {
+	if err := cluster.Sleep(ctx, o.settle); err != nil {
 		return r, err
 	}
 	for _, writers := range writerCounts(o.maxWriters(n)) {
@@ -122,6 +132,50 @@ func (o options) measureReal(ctx context.Context, digest digestKind) (r realResu
 	slices.Sort(links)
 	r.Links = [3]int{links[0], links[n/2], links[n-1]}
 	return r, verify(nodes)
+}
+
+// knownBy returns the number of members that a node has discovered, including itself.
+func (o options) knownBy(c cluster.Node) int {
+	if o.tags {
+		return min(c.Peers()+1, c.(*cluster.ScuttlebuttNode).Tagged())
+	}
+	return c.Peers() + 1
+}
+
+// discoveryPoll is the time between two polls of a node's members. Each copies the member list, so
+// faster polling would take CPU time from the start.
+const discoveryPoll = 10 * time.Millisecond
+
+// awaitDiscovery waits until known returns the number of nodes for each of them. A large start on few
+// cores can take any time, so it gives up only after a period in which the total has not grown. That
+// period includes an exchange of member lists.
+func awaitDiscovery(ctx context.Context, nodes int, known func(node int) int) error {
+	period := 2 * pushPullPeriod(nodes)
+	checked := time.Now()
+	best := 0
+	for complete := 0; complete < nodes; {
+		if known(complete) == nodes {
+			complete++
+			continue
+		}
+		if err := cluster.Sleep(ctx, discoveryPoll); err != nil {
+			return err
+		}
+		if time.Since(checked) < period {
+			continue
+		}
+
+		total := 0
+		for i := range nodes {
+			total += known(i)
+		}
+		if total <= best {
+			return fmt.Errorf("discovery has not advanced for %v: node %d knows %d of %d members", period, complete, known(complete), nodes)
+		}
+		best = total
+		checked = time.Now()
+	}
+	return nil
 }
 
 // valueOf returns the 100-byte value of a key.

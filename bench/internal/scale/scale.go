@@ -66,7 +66,9 @@ type options struct {
 	digests      []digestKind
 	json         bool
 	exchangeTime time.Duration // minimum time for measuring each kind of exchange
-	duration     time.Duration // how long the real cluster settles, and how long each of its loads is measured
+	duration     time.Duration // how long each load of the real cluster is measured
+	settle       time.Duration // how long the real cluster rests before its first load
+	tags         bool          // each real node starts with a tag
 	overload     time.Duration // length of a CPU shortage or pause; 0 skips the disturbances
 }
 
@@ -80,12 +82,14 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
 	sizes := fs.String("nodes", "100,1000", "comma-separated `sizes` of the simulated clusters")
 	fs.IntVar(&o.real, "real", 50, "number of real `nodes`; 0 skips them")
-	fs.DurationVar(&o.duration, "rest", 10*time.Second, "how long the real nodes settle, and how long each load is then measured")
+	fs.DurationVar(&o.duration, "rest", 10*time.Second, "how long each load of the real nodes is measured")
+	fs.DurationVar(&o.settle, "settle", 15*time.Second, "how long the real nodes rest before the first load; after a start, they ping their silent peers for a while")
+	fs.BoolVar(&o.tags, "tags", false, "start each real node with a tag; discovery then lasts until all nodes show all tags")
 	fs.DurationVar(&o.overload, "overload", 0, "also disturb the real nodes, with CPU shortages and a pause of this `duration`")
 	digests := fs.String("digests", "sketch,vector", "comma-separated digest `kinds` to measure: sketch, vector, or both")
 	fs.IntVar(&o.writers, "writers", 0, "number of `nodes` that write under the heaviest load, capped at the cluster size; 0 means a tenth, or 20 in a cluster of more than 2,000")
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the idle real nodes to this `file`; needs exactly one kind in -digests")
-	quick := fs.Bool("quick", false, "run a small version: short measurements, and defaults of -nodes 10,100 -real 8 -rest 500ms")
+	quick := fs.Bool("quick", false, "run a small version: short measurements, and defaults of -nodes 10,100 -real 8 -rest 4s")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
 	if err := cli.Parse(fs, args, help, stdout); err != nil {
 		return o, err
@@ -100,7 +104,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 			o.real = 8
 		}
 		if !given["rest"] {
-			o.duration = 500 * time.Millisecond
+			o.duration = 4 * time.Second // a shorter sample depends on the phase of periodic messages
 		}
 		o.exchangeTime = 50 * time.Millisecond
 	}
@@ -129,6 +133,9 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	lacksNodes := o.overload > 0 && o.real == 0
 	if o.overload < 0 || lacksNodes {
 		return o, cli.Usagef("scale: -overload: %v, want 0, or a positive duration and real nodes", o.overload)
+	}
+	if o.settle < 0 {
+		return o, cli.Usagef("scale: -settle: %v, want 0 or more", o.settle)
 	}
 	if o.duration <= 0 {
 		return o, cli.Usagef("scale: -rest: %v, want more than 0", o.duration)

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 // each other and replicate their writes.
 func TestScale(t *testing.T) {
 	var out bytes.Buffer
-	if err := Run(t.Context(), []string{"-quick", "-rest", "20ms", "-json", "-nodes", "10,40"}, &out, io.Discard); err != nil {
+	if err := Run(t.Context(), []string{"-quick", "-rest", "20ms", "-settle", "20ms", "-json", "-nodes", "10,40"}, &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	seen := map[string]int{}
@@ -89,12 +89,13 @@ func TestScaleFlags(t *testing.T) {
 		want []string // in the output or the error
 	}{
 		{nil, true, []string{"simulated cluster\n", "\n3 ", "real nodes in one process\n", "\n2 "}},
+		{[]string{"-json", "-tags", "-digests", "sketch"}, true, []string{`"tags":true`}},
 		{[]string{"-writers", "-1"}, false, []string{"-writers: -1"}},
 		{[]string{"-cpuprofile", file}, false, []string{"exactly one kind in -digests"}},
 		{[]string{"-json", "-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, true, []string{`"nodes":3,"digest":"sketch","writers":3`}},
 	} {
 		var out bytes.Buffer
-		err := Run(t.Context(), append(strings.Fields("-quick -rest 20ms -nodes 3 -real 2"), tt.args...), &out, io.Discard)
+		err := Run(t.Context(), append(strings.Fields("-quick -rest 20ms -settle 20ms -nodes 3 -real 2"), tt.args...), &out, io.Discard)
 		for _, want := range tt.want {
 			if (err == nil) != tt.ok || !strings.Contains(fmt.Sprint(&out, err), want) {
 				t.Errorf("Run(%q) = %v, want success %t and the text %q; output:\n%s", tt.args, err, tt.ok, want, &out)
@@ -103,6 +104,26 @@ func TestScaleFlags(t *testing.T) {
 	}
 	if b, err := os.ReadFile(file); len(b) == 0 {
 		t.Errorf("the CPU profile is empty or missing: %v", err)
+	}
+}
+
+// Discovery may take any time while it advances, even if the first node is the last to learn.
+func TestAwaitDiscovery(t *testing.T) {
+	const nodes = 10
+	for _, reached := range []int{nodes, nodes - 1} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := awaitDiscovery(t.Context(), nodes, func(node int) int {
+				known := min(int(time.Since(began)/(30*time.Second)), reached)
+				if node == 0 && known < nodes {
+					return 1
+				}
+				return known
+			})
+			if took := time.Since(began); (err == nil) != (reached == nodes) || took < 5*time.Minute {
+				t.Errorf("with %d of %d members found, awaitDiscovery = %v after %v", reached, nodes, err, took)
+			}
+		})
 	}
 }
 
