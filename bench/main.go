@@ -1,6 +1,7 @@
 // Command bench measures the library, both in the simulator and on real sockets.
 //
 //	go run ./bench latency -throughput   # your own workload; -h lists the flags that describe it
+//	go run ./bench reconcile             # cost of a difference between nodes that share their data
 //	go run ./bench reads                 # reads of a Map, compared with sync.Map
 //	go run ./bench paper                 # the paper's experiments, in the simulator
 //	go run ./bench paper -quick          # a small version, without figures
@@ -51,6 +52,7 @@ import (
 // commands lists the subcommands in the order in which the help shows them.
 var commands = []cli.Command{
 	{Name: "latency", Summary: "write latency and throughput of your own workload, or compared with memberlist", Run: compare.Latency.Run},
+	{Name: "reconcile", Summary: "cost of a difference between nodes that share their data, compared with memberlist", Run: wan.RunReconcile},
 	{Name: "maxrate", Summary: "highest write throughput, at saturation or under a latency limit", Run: compare.MaxRate.Run},
 	{Name: "reads", Summary: "time to read a Map, alone and beside writers, compared with sync.Map", Run: reads.Run},
 	{Name: "paper", Summary: "the paper's experiments in the simulator, compared with the published results", Run: paper.Run},

@@ -1,5 +1,5 @@
-// Package wan implements the wan subcommand, which compares real nodes with plain TCP on modeled
-// wide-area paths.
+// Package wan implements the subcommands that run real nodes on modeled paths: wan, which compares
+// them with plain TCP, and reconcile, which measures the return of a node that was away.
 //
 // Each measurement runs in a world of its own (world.go): an in-memory network and a virtual clock.
 // The baselines in tcp.go use the same network as the nodes.
@@ -103,18 +103,15 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 			o.duration = 2 * time.Second
 		}
 	}
-	o.cases = strings.Split(*cases, ",")
-	for _, name := range o.cases {
-		if !slices.Contains(allCases, name) {
-			return o, cli.Usagef("wan: -cases: %q, want a comma-separated list of %s", name, strings.Join(allCases, ", "))
-		}
+	var err error
+	if o.cases, err = parseNames(*cases, allCases); err != nil {
+		return o, cli.Usagef("wan: -cases: %w", err)
 	}
 	list := strings.Split(*rtts, ",")
 	if len(list) != len(o.zoneRTTs) {
 		return o, cli.Usagef("wan: -zone-rtts: %q, want three comma-separated times", *rtts)
 	}
 	for i, s := range list {
-		var err error
 		if o.zoneRTTs[i], err = parseRTT(s); err != nil {
 			return o, cli.Usagef("wan: -zone-rtts: %w", err)
 		}
@@ -135,6 +132,19 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 		}
 	}
 	return o, nil
+}
+
+// parseNames parses a comma-separated list of known names, and drops repetitions.
+func parseNames(list string, known []string) (names []string, err error) {
+	for name := range strings.SplitSeq(list, ",") {
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("%q, want a comma-separated list of %s", name, strings.Join(known, ", "))
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 func (o options) runs(name string) bool { return slices.Contains(o.cases, name) }

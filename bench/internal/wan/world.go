@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -133,17 +134,32 @@ func (w *world) join(name string) (*memnet.Endpoint, error) {
 
 // start starts a node with the default configuration. The zone may be empty.
 func (w *world) start(ctx context.Context, name, zone string) (*node, error) {
-	end, err := w.join(name)
+	return w.startWith(ctx, gossip.Config{Name: name, Zone: zone})
+}
+
+// startWith starts a node with cfg, to which it adds the cluster name, the transport, and a seed.
+func (w *world) startWith(ctx context.Context, cfg gossip.Config) (*node, error) {
+	end, err := w.join(cfg.Name)
 	if err != nil {
 		return nil, err
 	}
-	g, err := gossip.Start(ctx, gossip.Config{Name: name, Cluster: clusterName, Zone: zone, Transport: end, Seed: w.seeds.Int64() | 1})
+
+	cfg.Cluster = clusterName
+	cfg.Transport = end
+	cfg.Seed = w.seeds.Int64() | 1
+	g, err := gossip.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	n := &node{Node: g}
 	w.nodes = append(w.nodes, n)
 	return n, g.Attach("data", &n.data)
+}
+
+// stop closes a node before the world ends.
+func (w *world) stop(n *node) error {
+	w.nodes = slices.DeleteFunc(w.nodes, func(other *node) bool { return other == n })
+	return n.Close()
 }
 
 // startLocal starts nodes that are close to each other, and puts p between them and the remote node,
