@@ -22,10 +22,10 @@ func TestResyncFindsDeletesFromHashes(t *testing.T) {
 		lostVerdict bool
 		wantLists   int
 	}{
-		"one or two in each range": {deleted: []int{0, 300, 301, 599}},
-		"three in one range":       {deleted: []int{0, 300, 301, 302, 599}, wantLists: 1},
-		"beside damage":            {deleted: []int{0, 300}, damaged: 2, wantLists: 1},
-		"lost verdict":             {deleted: []int{0, 1, 599}, lostVerdict: true, wantLists: 2},
+		"up to three in each range": {deleted: []int{0, 1, 300, 301, 302, 599}},
+		"four in one range":         {deleted: []int{0, 300, 301, 302, 303, 599}, wantLists: 1},
+		"beside damage":             {deleted: []int{0, 300}, damaged: 2, wantLists: 1},
+		"lost verdict":              {deleted: []int{0, 1, 599}, lostVerdict: true, wantLists: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1, 3, collecting)

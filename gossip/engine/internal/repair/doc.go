@@ -13,7 +13,7 @@
 //	driver  the updates that are not dead
 //
 // A list costs about ten bytes for each update in the range, which is a lot for one missed delete.
-// So the driver first looks for one or two of its own updates that account for the difference
+// So the driver first looks for up to three of its own updates that account for the difference
 // between the hashes, and asks whether those candidates are dead. If they are, it needs no list.
 //
 // This package removes nothing. The engine decides which updates are dead, using each node's

@@ -238,7 +238,8 @@ func TestSurplus(t *testing.T) {
 		"equal":                {},
 		"one":                  {onlyOurs: versions{7}, want: versions{7}},
 		"both ends":            {onlyOurs: versions{2, 3, 18, 19}, want: versions{3, 18}},
-		"three":                {onlyOurs: versions{5, 6, 7}},
+		"three":                {onlyOurs: versions{5, 6, 17}, want: versions{5, 6, 17}},
+		"four":                 {onlyOurs: versions{5, 6, 7, 8}},
 		"one at the peer":      {onlyTheirs: versions{7}},
 		"one on each side":     {onlyOurs: versions{7}, onlyTheirs: versions{8}},
 		"beside a fork":        {onlyOurs: versions{7}, forked: 8},
@@ -311,7 +312,7 @@ func TestProgressGroupsRanges(t *testing.T) {
 	}
 }
 
-// The ranges in flight grow beyond maxWindow, but not beyond what the path delivers in a period.
+// The ranges in flight grow beyond maxWindow, and stay near what the path delivers in a period.
 func TestWindowFollowsPath(t *testing.T) {
 	for _, perPeriod := range []int{1, 10, 64, 100, 200, 500} {
 		var w Window
@@ -321,7 +322,7 @@ func TestWindowFollowsPath(t *testing.T) {
 			now = now.Add(minPeriod * time.Duration(ranges) / time.Duration(perPeriod))
 			w.Answered(now, time.Millisecond, ranges*updates.ChunkLen)
 		}
-		if got := w.Size() * w.Ranges(); got < perPeriod/2 || got > perPeriod+minWindow {
+		if got := w.Size() * w.Ranges(); got < perPeriod*2/3 || got > perPeriod*4/3+minWindow {
 			t.Errorf("with %d ranges per period, %d are in flight", perPeriod, got)
 		}
 	}

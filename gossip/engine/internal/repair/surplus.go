@@ -8,7 +8,7 @@ import (
 )
 
 // MaxSurplus is the largest number of updates that [Comparer.Surplus] returns.
-const MaxSurplus = 2
+const MaxSurplus = 3
 
 // A term is one update's share of the hash of a range.
 type term struct {
@@ -16,7 +16,7 @@ type term struct {
 	hash    message.Hash
 }
 
-// Surplus returns the one or two updates of a short range without which this node would have the
+// Surplus returns up to three updates of a short range without which this node would have the
 // peer's hash, in order. Hashes are sums, so if the peer lacks only those updates, the two hashes
 // differ by their sum. The rest of the range is then as surely equal as any range with equal hashes.
 //
@@ -65,20 +65,36 @@ func (c *Comparer) intactTerms(r *Replica, rng message.Range, bytes int) []term 
 	return terms
 }
 
-// findSum returns the versions of one or two terms that add up to sum, or nil.
-func findSum(terms []term, sum message.Hash) []clock.Version {
-	for _, t := range terms {
-		if t.hash == sum {
-			return []clock.Version{t.version}
-		}
-	}
+// filterSize makes the filter in findSum reject about 99% of the lookups in a full range.
+const filterSize = 1 << 14
 
+// findSum returns the versions of up to three terms that add up to sum, in order, or nil. It tries
+// every pair, which takes less time than listing the range. A fourth term would take much longer.
+func findSum(terms []term, sum message.Hash) []clock.Version {
 	earlier := make(map[message.Hash]clock.Version, len(terms))
-	for _, t := range terms {
-		if first, ok := earlier[sum.Minus(t.hash)]; ok {
-			return []clock.Version{first, t.version}
+	var filter [filterSize]bool // the low bits of the hashes in earlier
+
+	for i, last := range terms {
+		rest := sum.Minus(last.hash)
+		if rest == (message.Hash{}) {
+			return []clock.Version{last.version}
 		}
-		earlier[t.hash] = t.version
+		if first, ok := earlier[rest]; ok {
+			return []clock.Version{first, last.version}
+		}
+
+		for _, middle := range terms[:i] {
+			wanted := rest.Minus(middle.hash)
+			if !filter[wanted.Lo%filterSize] {
+				continue
+			}
+			if first, ok := earlier[wanted]; ok && first < middle.version {
+				return []clock.Version{first, middle.version, last.version}
+			}
+		}
+
+		earlier[last.hash] = last.version
+		filter[last.hash.Lo%filterSize] = true
 	}
 	return nil
 }

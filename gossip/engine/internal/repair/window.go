@@ -25,9 +25,10 @@ type Window struct {
 func (w *Window) Size() int { return min(minWindow+max(w.current, w.previous), maxWindow) }
 
 // Ranges returns the number of short ranges that one request may cover. Once maxWindow limits the
-// requests, they grow instead, so that a period's worth of ranges is still in flight.
+// requests, they grow instead, so that about a period's worth of ranges is still in flight.
 func (w *Window) Ranges() int {
-	return min(max(w.current, w.previous, maxWindow)/maxWindow, maxJoined)
+	perPeriod := max(w.current, w.previous, maxWindow)
+	return min((perPeriod+maxWindow/2)/maxWindow, maxJoined)
 }
 
 // Answered records an answer with this many dots, from a peer with the given round-trip time. A

@@ -24,7 +24,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// missDeletes runs a node b until it has the keys of a, and deletes three of every n keys while it is
+// missDeletes runs a node b until it has the keys of a, and deletes four of every n keys while it is
 // away. Fewer would need no list. It returns the option with which b restarts.
 func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, n int) fixture.Option {
 	t.Helper()
@@ -36,7 +36,7 @@ func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, n int
 	fixture.Must(t, b.Synced(t.Context()))
 	fixture.Must(t, b.Leave(t.Context()))
 	for i := 0; i < keys; i += n {
-		for j := range 3 {
+		for j := range 4 {
 			a.Delete(t, fmt.Sprint(i+j))
 		}
 	}
@@ -189,10 +189,10 @@ func TestRepairingNodesDoNotVote(t *testing.T) {
 		a := fixture.Start(t, net, "a", collectSoon, new(listDropper).use)
 		b, c := fixture.Start(t, net, "b", collectSoon), fixture.Start(t, net, "c", collectSoon)
 		x, y := fixture.Start(t, net, "x", collectSoon), fixture.Start(t, net, "y", collectSoon)
-		setValues(t, a, 4, 1)
-		fixture.Eventually(t, time.Minute, "all have the keys", fixture.HaveLen(4, b, c, x, y))
+		setValues(t, a, 5, 1)
+		fixture.Eventually(t, time.Minute, "all have the keys", fixture.HaveLen(5, b, c, x, y))
 		net.Partition([]string{"x", "y"})
-		for i := range 3 { // enough to need a list
+		for i := range 4 { // enough to need a list
 			a.Delete(t, fmt.Sprint(i))
 		}
 		token := a.Token()

@@ -27,12 +27,12 @@ func setSparseKeys(t *testing.T, p *fixture.Node) {
 	}
 }
 
-// deleteSparsely deletes groups of three keys that are far apart, so that a resync must list a range
+// deleteSparsely deletes groups of four keys that are far apart, so that a resync must list a range
 // for each. It returns once the tombstones are collected.
 func deleteSparsely(t *testing.T, p *fixture.Node) {
 	t.Helper()
 	for i := 0; i < sparseKeys; i += 600 {
-		for j := range 3 {
+		for j := range 4 {
 			p.Delete(t, fmt.Sprint(i+j))
 		}
 	}
