@@ -2,6 +2,9 @@ module github.com/insecure-scuttlebutt/scuttlebutt
 
 go 1.26.0
 
+// Some npm packages contain Go files.
+ignore node_modules
+
 require (
 	filippo.io/age v1.3.2
 	github.com/cockroachdb/datadriven v1.0.3

@@ -6,12 +6,26 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"time"
 
 	"github.com/coder/websocket"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
+
+// answerTimeout limits the wait for a connection, and then for the server's first answer.
+const answerTimeout = 30 * time.Second
+
+// startDevice starts a node that opens no port, because it is alone on an in-memory network.
+func startDevice(ctx context.Context, name, dir string) (*gossip.Node, error) {
+	endpoint, err := memnet.New(memnet.Config{}).Join(name)
+	if err != nil {
+		return nil, err
+	}
+	return gossip.Start(ctx, gossip.Config{Name: name, Dir: dir, Transport: endpoint})
+}
 
 // runDevice calls work, and meanwhile syncs node with the server at url whenever it is reachable.
 // It then delivers the remaining writes. After nil, the server has every write that it can accept.
@@ -20,7 +34,8 @@ func runDevice(ctx context.Context, node *gossip.Node, url string, work func() e
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = syncWithRetry(liveCtx, node, url, true) // the final sync reports any lasting problem
+		// The final sync reports any lasting problem.
+		_ = syncWithRetry(liveCtx, node, url, gossip.SyncConfig{Live: true}, logOffline)
 	}()
 
 	workErr := work()
@@ -29,16 +44,19 @@ func runDevice(ctx context.Context, node *gossip.Node, url string, work func() e
 	endLive()
 	<-ended
 
-	syncErr := syncWithRetry(ctx, node, url, false)
+	syncErr := syncWithRetry(ctx, node, url, gossip.SyncConfig{}, logOffline)
 	return errors.Join(workErr, syncErr)
 }
 
-// syncWithRetry reconnects until ctx ends. Unless live is set, it returns after the first success.
-func syncWithRetry(ctx context.Context, node *gossip.Node, url string, live bool) error {
+func logOffline(err error) { slog.Info("offline", "err", err) }
+
+// syncWithRetry reconnects until ctx ends, and calls offline before each retry. Without cfg.Live,
+// it returns after the first success.
+func syncWithRetry(ctx context.Context, node *gossip.Node, url string, cfg gossip.SyncConfig, offline func(error)) error {
 	for {
-		err := syncOnce(ctx, node, url, live)
+		err := syncOnce(ctx, node, url, cfg)
 		switch {
-		case err == nil && !live:
+		case err == nil && !cfg.Live:
 			return nil
 		case errors.Is(err, gossip.ErrClosed), errors.Is(err, gossip.ErrReplaced):
 			return err
@@ -48,7 +66,7 @@ func syncWithRetry(ctx context.Context, node *gossip.Node, url string, live bool
 
 		// Retry after any other result, including ErrNameTaken. The delay is random, so that
 		// devices don't all return at once.
-		slog.Info("offline", "err", err)
+		offline(err)
 		select {
 		case <-time.After(time.Second + rand.N(time.Second)):
 		case <-ctx.Done():
@@ -58,8 +76,8 @@ func syncWithRetry(ctx context.Context, node *gossip.Node, url string, live bool
 }
 
 // syncOnce syncs node with the server at url over one WebSocket.
-func syncOnce(ctx context.Context, node *gossip.Node, url string, live bool) error {
-	dialCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+func syncOnce(ctx context.Context, node *gossip.Node, url string, cfg gossip.SyncConfig) error {
+	dialCtx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	ws, _, err := websocket.Dial(dialCtx, url, nil) //nolint:bodyclose // Dial closes the body
 	if err != nil {
@@ -69,5 +87,25 @@ func syncOnce(ctx context.Context, node *gossip.Node, url string, live bool) err
 	// The connection outlives ctx, so that a canceled Sync can tell the server that it is stopping.
 	conn := websocket.NetConn(context.WithoutCancel(ctx), ws, websocket.MessageBinary)
 	defer conn.Close()
-	return node.Sync(ctx, conn, gossip.SyncConfig{Live: live})
+	return syncUnlessSilent(ctx, node, conn, cfg)
+}
+
+// syncUnlessSilent calls Sync, but returns ErrSilent if the server never answers. Without Live,
+// Sync would wait forever for that answer, and a deadline would also end a slow transfer.
+// It replaces cfg.Header.
+func syncUnlessSilent(ctx context.Context, node *gossip.Node, conn net.Conn, cfg gossip.SyncConfig) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(answerTimeout, func() { cancel(gossip.ErrSilent) })
+	defer timer.Stop()
+
+	cfg.Header = func(gossip.SyncHeader) error {
+		timer.Stop() // from here on, cfg.IdleTimeout applies
+		return nil
+	}
+	err := node.Sync(ctx, conn, cfg)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
 }

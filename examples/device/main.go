@@ -4,95 +4,92 @@
 //
 // It runs both in one process. The device writes before the server answers, writes again, and stops
 // once the server has both values. The code to copy is in server.go and device.go.
+//
+// With -http, it runs only the server, and serves a page that makes each browser tab a device. The
+// page runs this same program as WebAssembly; see tab.go. The build commands are in
+// examples/README.md.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
-	"net"
+	"net/netip"
 	"os"
+	"os/signal"
 	"path/filepath"
-	"time"
+	"runtime"
+	"syscall"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/web"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+const help = `device syncs a device with a server. With -http, the devices are browser tabs.
+
+usage: device [flags]
+
+`
+
 func main() {
-	if len(os.Args) > 1 {
-		fmt.Fprintln(os.Stderr, "usage: device; it syncs a device with a server, and takes no arguments")
-		os.Exit(2)
+	if runtime.GOOS == "js" {
+		runTab()
+		return
 	}
 
-	dir, err := os.MkdirTemp("", "device")
-	if err == nil {
-		err = run(context.Background(), dir, os.Stdout)
-		err = errors.Join(err, os.RemoveAll(dir))
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "device:", err)
-		os.Exit(1)
-	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // a second signal ends the process immediately
+	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run runs a server and a device that keep their data in dir.
-func run(ctx context.Context, dir string, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-
-	device, readings, err := start(ctx, dir, "sensor-1")
+// run runs the program and returns its exit status.
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	addr, page, err := parseFlags(args, stdout, stderr)
+	if errors.Is(err, flag.ErrHelp) {
+		return 0
+	}
 	if err != nil {
-		return err
+		fmt.Fprintln(stderr, "device:", err)
+		return 2
 	}
-	defer func() { _ = device.Close() }() // in case of an early return
-	if err := readings.Set(ctx, "sensor-1/08:00", 18); err != nil {
-		return err
-	}
-	fmt.Fprintln(out, "the device wrote while offline")
 
-	server, received, err := start(ctx, dir, "server")
+	if addr == "" {
+		err = runDemo(ctx, stdout)
+	} else {
+		err = serveSite(ctx, addr, page, stdout)
+	}
 	if err != nil {
-		return err
+		fmt.Fprintln(stderr, "device:", err)
+		return 1
 	}
-	defer func() { _ = server.Close() }() // its directory is temporary
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	defer listener.Close()
-	go func() { _ = web.NewServer(syncHandler(server)).Serve(listener) }() // until the listener closes
-
-	err = runDevice(ctx, device, "ws://"+listener.Addr().String(), func() error {
-		return readings.Set(ctx, "sensor-1/09:00", 21)
-	})
-	if err != nil {
-		return err
-	}
-	if err := device.Leave(ctx); err != nil {
-		return err
-	}
-	fmt.Fprintln(out, "the device synced and stopped")
-
-	for key, value := range received.Prefix("sensor-1/") {
-		fmt.Fprintf(out, "the server has %s = %d\n", key, value)
-	}
-	return nil
+	return 0
 }
 
-// start starts a node that joins no cluster, and keeps its readings in a subdirectory of dir.
-func start(ctx context.Context, dir, name string) (*gossip.Node, *model.Map[int], error) {
-	config := gossip.Config{Name: name, Bind: "127.0.0.1:0", Dir: filepath.Join(dir, name)}
-	node, err := gossip.Start(ctx, config)
-	if err != nil {
-		return nil, nil, err
+// parseFlags parses the command line. It prints help to stdout and warnings to stderr.
+func parseFlags(args []string, stdout, stderr io.Writer) (addr, page string, err error) {
+	fs := flag.NewFlagSet("device", flag.ContinueOnError)
+	fs.StringVar(&addr, "http", "", "serve the page on this loopback `address`, such as 127.0.0.1:8080")
+	fs.StringVar(&page, "page", filepath.FromSlash("examples/device/page"), "`directory` that contains the built page")
+	if err := cmdline.Parse(fs, args, help, stdout); err != nil {
+		return "", "", err
+	}
+	cmdline.Warn(fs, args, stderr)
+	if addr == "" {
+		return "", "", nil
 	}
 
+	// The server has no authentication.
+	if parsed, err := netip.ParseAddrPort(addr); err != nil || !parsed.Addr().IsLoopback() {
+		return "", "", fmt.Errorf("-http %q: not a loopback IP address with a port, such as 127.0.0.1:8080", addr)
+	}
+	return addr, page, checkPage(page)
+}
+
+// attachReadings attaches the map that the server and its devices share.
+func attachReadings(node *gossip.Node) (*model.Map[int], error) {
 	readings := new(model.Map[int])
-	if err := node.Attach("readings", readings); err != nil {
-		return nil, nil, errors.Join(err, node.Close())
-	}
-	return node, readings, nil
+	return readings, node.Attach("readings", readings)
 }

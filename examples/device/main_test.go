@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -11,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
@@ -31,14 +34,14 @@ type testServer struct {
 	conns   chan net.Conn // receives the connection of each WebSocket
 }
 
-func startServer(t *testing.T) *testServer {
+func startTestServer(t *testing.T) *testServer {
 	t.Helper()
 	s := &testServer{
 		refused: make(chan struct{}, 100),
 		ended:   make(chan struct{}, 100),
 		conns:   make(chan net.Conn, 100),
 	}
-	s.node, s.readings = startNode(t, t.TempDir(), "server")
+	s.node, s.readings = startNode(t, startServer, t.TempDir(), "server")
 
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.down.Load() {
@@ -60,11 +63,16 @@ func startServer(t *testing.T) *testServer {
 	return s
 }
 
-func startNode(t *testing.T, dir, name string) (*gossip.Node, *model.Map[int]) {
+type startFunc func(ctx context.Context, name, dir string) (*gossip.Node, error)
+
+func startNode(t *testing.T, start startFunc, dir, name string) (*gossip.Node, *model.Map[int]) {
 	t.Helper()
-	node, readings, err := start(t.Context(), dir, name)
+	node, err := start(t.Context(), name, dir)
 	must(t, err)
 	t.Cleanup(func() { node.Close() })
+
+	readings, err := attachReadings(node)
+	must(t, err)
 	return node, readings
 }
 
@@ -91,7 +99,9 @@ func checkReadings(t *testing.T, readings *model.Map[int], want map[string]int) 
 func TestRun(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	must(t, run(t.Context(), t.TempDir(), &out))
+	if status := run(t.Context(), nil, &out, &out); status != 0 {
+		t.Errorf("got exit status %d, want 0", status)
+	}
 
 	const want = `the device wrote while offline
 the device synced and stopped
@@ -106,8 +116,8 @@ the server has sensor-1/09:00 = 21
 func TestDeviceReconnects(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
-	server := startServer(t)
-	device, readings := startNode(t, t.TempDir(), "device")
+	server := startTestServer(t)
+	device, readings := startNode(t, startDevice, t.TempDir(), "device")
 	want := map[string]int{}
 	write := func(to *model.Map[int], key string) {
 		want[key] = len(want)
@@ -143,9 +153,9 @@ func TestDeviceReconnects(t *testing.T) {
 func TestDeviceStopsWhileOffline(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
-	server := startServer(t)
+	server := startTestServer(t)
 	dir := t.TempDir()
-	device, readings := startNode(t, dir, "device")
+	device, readings := startNode(t, startDevice, dir, "device")
 
 	server.down.Store(true)
 	offline, giveUp := context.WithCancel(ctx)
@@ -160,7 +170,7 @@ func TestDeviceStopsWhileOffline(t *testing.T) {
 	must(t, device.Leave(ctx))
 
 	server.down.Store(false)
-	device, _ = startNode(t, dir, "device")
+	device, _ = startNode(t, startDevice, dir, "device")
 	must(t, runDevice(ctx, device, server.url, func() error { return nil }))
 	checkReadings(t, server.readings, map[string]int{"key": 1})
 }
@@ -183,8 +193,8 @@ func (*poweredConn) Close() error { return nil }
 func TestRebootedDeviceRetries(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
-	server := startServer(t)
-	device, _ := startNode(t, t.TempDir(), "device")
+	server := startTestServer(t)
+	device, _ := startNode(t, startDevice, t.TempDir(), "device")
 
 	ws, _, err := websocket.Dial(ctx, server.url, nil) //nolint:bodyclose // Dial closes the body
 	must(t, err)
@@ -198,18 +208,85 @@ func TestRebootedDeviceRetries(t *testing.T) {
 	}})
 	must(t, device.Close())
 
-	device, readings := startNode(t, t.TempDir(), "device")
+	device, readings := startNode(t, startDevice, t.TempDir(), "device")
 	must(t, readings.Set(ctx, "key", 1))
-	if err := syncOnce(ctx, device, server.url, false); !errors.Is(err, gossip.ErrNameTaken) {
+	if err := syncOnce(ctx, device, server.url, gossip.SyncConfig{}); !errors.Is(err, gossip.ErrNameTaken) {
 		t.Fatalf("got %v while the old stream is open, want ErrNameTaken", err)
 	}
 	<-server.ended
 
 	// After one more refusal, end the old stream, as the server's IdleTimeout would.
 	result := make(chan error, 1)
-	go func() { result <- syncWithRetry(ctx, device, server.url, false) }()
+	go func() { result <- syncWithRetry(ctx, device, server.url, gossip.SyncConfig{}, logOffline) }()
 	<-server.ended
 	(<-server.conns).Close()
 	must(t, <-result)
 	checkReadings(t, server.readings, map[string]int{"key": 1})
+}
+
+func TestBadFlags(t *testing.T) {
+	for args, want := range map[string]string{
+		"extra":                           "unexpected argument",
+		"-http :0":                        "not a loopback",
+		"-http 0.0.0.0:0":                 "not a loopback",
+		"-http 127.0.0.1:0 -page missing": "not built",
+	} {
+		var stderr strings.Builder
+		status := run(testContext(t), strings.Fields(args), io.Discard, &stderr)
+		if status != 2 || !strings.Contains(stderr.String(), want) {
+			t.Errorf("%s: got status %d and %q, want 2 and %q", args, status, &stderr, want)
+		}
+	}
+}
+
+func TestDeviceLeavesSilentServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		device, _ := startNode(t, startDevice, "", "device")
+		near, far := net.Pipe()
+		go io.Copy(io.Discard, far)
+
+		err := syncUnlessSilent(testContext(t), device, near, gossip.SyncConfig{})
+		if !errors.Is(err, gossip.ErrSilent) {
+			t.Errorf("got %v, want ErrSilent", err)
+		}
+	})
+}
+
+// A slowConn reads 10 KB per second.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p[:min(len(p), 1000)])
+	time.Sleep(time.Duration(n) * time.Second / 10_000)
+	return n, err
+}
+
+// A slow download outlasts answerTimeout, but does not delay the server's shutdown.
+func TestSlowDownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		device, _ := startNode(t, startDevice, "", "device")
+		server, readings := startNode(t, startDevice, "", "server") // virtual time allows no sockets
+		for i := range 2000 {
+			must(t, readings.Set(t.Context(), strings.Repeat(rand.Text(), 30), i))
+		}
+
+		near, far := net.Pipe()
+		result := make(chan error, 1)
+		go server.Sync(t.Context(), far, gossip.SyncConfig{Live: true, Client: true})
+		go func() { result <- syncUnlessSilent(t.Context(), device, slowConn{near}, gossip.SyncConfig{}) }()
+		select {
+		case err := <-result:
+			t.Fatalf("the download ended early, with error %v", err)
+		case <-time.After(2 * answerTimeout):
+		}
+
+		began := time.Now()
+		must(t, stopServer(server))
+		if took := time.Since(began); took > leaveTimeout+2*time.Second {
+			t.Errorf("the server stopped after %v, want about %v", took, leaveTimeout)
+		}
+		if err := <-result; err == nil {
+			t.Error("an incomplete download returned nil")
+		}
+	})
 }

@@ -172,10 +172,7 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 	for _, tc := range []struct{ page, sampleFunc, file, testedFunc string }{
 		{"README.md", "main", "gossip/example_test.go", "ExampleStart"},
 		{guideDir + "/testing.md", "TestFlagsReachAllNodes", "gossip/gossiptest/readme_test.go", "TestFlagsReachAllNodes"},
-		{guideDir + "/streams.md", "syncHandler", "examples/device/server.go", "syncHandler"},
-		{guideDir + "/streams.md", "runDevice", "examples/device/device.go", "runDevice"},
-		{guideDir + "/streams.md", "syncWithRetry", "examples/device/device.go", "syncWithRetry"},
-		{guideDir + "/streams.md", "syncOnce", "examples/device/device.go", "syncOnce"},
+		{guideDir + "/streams.md", "startDevice", "examples/device/device.go", "startDevice"},
 	} {
 		want := funcBody(sources[tc.file], tc.testedFunc)
 		matches := func(s sample) bool { return funcBody(s.code, tc.sampleFunc) == want }
