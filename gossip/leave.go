@@ -53,7 +53,9 @@ const (
 // acknowledged all updates.
 //
 // [Leaving]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md#leaving
-func (n *Node) Leave(ctx context.Context) error {
+func (n *Node) Leave(ctx context.Context) error { return n.leave(ctx, handoff.UntilDeadline) }
+
+func (n *Node) leave(ctx context.Context, effort handoff.Effort) error {
 	if n.Err() != nil {
 		return n.awaitDeparture(ctx)
 	}
@@ -68,7 +70,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	defer stop()
 
 	// The loss must be reported before the shutdown, which waits for that report.
-	overtime, cutShort, loss := n.handOffAll(ctx, delivered)
+	overtime, cutShort, loss := n.handOffAll(ctx, effort, delivered)
 	n.departure.report(loss)
 
 	// The handoff may have used up ctx. Without an announcement, the members would see the node as failed.
@@ -94,12 +96,15 @@ func (n *Node) Leave(ctx context.Context) error {
 // handOffAll hands off the parts and the spaces of a suspended node, and retires its incarnation. It returns
 // how much of announceGrace it has used, the context's error if that ended the handoff, and an error that
 // describes the data that may be lost. The channel is the result of announceDeparture.
-func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overtime time.Duration, cutShort, loss error) {
+func (n *Node) handOffAll(
+	ctx context.Context, effort handoff.Effort, delivered <-chan struct{},
+) (overtime time.Duration, cutShort, loss error) {
 	// The node's own spaces are handed off concurrently with the parts, so that a slow part cannot use up their time.
 	h := n.beginHandoff()
+	h.Effort = effort
 	hadTime := ctx.Err() == nil
 	spacesDone := false
-	hasParts, leftOfParts := n.parts.Leave(ctx, delivered, func(ctx context.Context) {
+	hasParts, leftOfParts := n.parts.Leave(ctx, effort, delivered, func(ctx context.Context) {
 		spacesDone = h.Complete(ctx)
 		if !n.hasPeers() { // one outage stalls the streams of groups too, and the waits must not add up
 			n.streams.Flush(ctx, handoff.Timeout)
@@ -123,6 +128,7 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 	// starts over to include those writes, and because its receivers may have left meanwhile.
 	if hasParts && retiring.Err() == nil {
 		h = n.beginHandoff()
+		h.Effort = effort
 	}
 	h.HasStreams = n.streams.IsSending
 	n.monitor.CheckDeparture()
@@ -154,20 +160,20 @@ func (n *Node) handOffAll(ctx context.Context, delivered <-chan struct{}) (overt
 
 	// Streams come last, so that the time that they take cannot change the result.
 	if o != peersRemain {
-		n.flushStreams(ctx)
+		n.flushStreams(ctx, effort)
 	}
 	return overtime, cutShort, loss
 }
 
 // flushStreams delivers the node's updates over its open streams, and logs a warning if some remain.
-func (n *Node) flushStreams(ctx context.Context) {
+func (n *Node) flushStreams(ctx context.Context, effort handoff.Effort) {
 	isRetired := n.core.Lock().IsDeparting()
 	n.core.Unlock()
 	if isRetired { // a member has taken the updates, and other nodes now refuse them from this one
 		return
 	}
 
-	ctx, cancel, stallTimeout := handoff.ForStreams(ctx)
+	ctx, cancel, stallTimeout := effort.ForStreams(ctx)
 	defer cancel()
 	if undelivered := n.streams.Flush(ctx, stallTimeout); undelivered > 0 {
 		n.log.Warn("left before the other end of a stream had acknowledged all updates", "streams", undelivered)

@@ -154,6 +154,10 @@ func (f forParts) Transfer(ctx context.Context, terms handoff.Terms) error {
 	return f.node.transfer(ctx, terms)
 }
 
+func (f forParts) Leave(ctx context.Context, effort handoff.Effort) error {
+	return f.node.leave(ctx, effort)
+}
+
 // A sharedClock shows a node's cluster time to its groups, without the node's locks. Between two updates it
 // follows the monotonic clock, so a jump of the wall clock reaches the groups only if the node accepts it.
 type sharedClock struct {

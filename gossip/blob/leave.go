@@ -27,7 +27,7 @@ import (
 // Leave deletes no files. Once it has returned nil, the directory can be discarded.
 func (s *Store) Leave(ctx context.Context) error {
 	defer s.suspend()()
-	if err := s.handOff(ctx, someCopies); err != nil {
+	if err := s.handOff(ctx, someCopies, handoff.UntilDeadline); err != nil {
 		return fmt.Errorf("blob: leave: %w", err)
 	}
 	s.handedOff.Store(true)
@@ -37,7 +37,7 @@ func (s *Store) Leave(ctx context.Context) error {
 // part implements parts.Part, which documents its methods.
 type part struct{ store *Store }
 
-func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
+func (p part) HandOff(ctx context.Context, permanent bool, effort handoff.Effort) (resume func(), err error) {
 	s := p.store
 	resume = s.suspend()
 	closedByProgram := s.life.ctx.Err() != nil && s.node.Err() == nil
@@ -46,10 +46,10 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 		err = s.checkDiscardable(ctx)
 	case closedByProgram: // its files are kept
 	case permanent:
-		err = s.handOff(ctx, allCopies)
+		err = s.handOff(ctx, allCopies, effort)
 	case !s.hasUnseenPins(nil) && s.pins.isAttached(): // nothing is at risk, even if ctx has ended
 	default:
-		err = s.handOff(ctx, oneCopy)
+		err = s.handOff(ctx, oneCopy, effort)
 	}
 	return resume, err
 }
@@ -118,13 +118,13 @@ const maxTransfers = 8
 var errDiskHung = errors.New("this node's disk does not respond")
 
 // handOff hands off the pinned blobs of a suspended store, and returns the errors of those that are left.
-func (s *Store) handOff(ctx context.Context, g goal) error {
+func (s *Store) handOff(ctx context.Context, g goal, effort handoff.Effort) error {
 	return s.life.do(ctx, func(ctx context.Context) error {
 		var left []error
 		census := s.peers.newCensus()
 		seen := map[namedPin]bool{}
 		for s.hasUnseenPins(seen) { // the pins can change meanwhile
-			copies, err := s.listUnseen(ctx, seen)
+			copies, err := s.listUnseen(ctx, seen, effort)
 			if err != nil {
 				left = append(left, fmt.Errorf("listing the pinned blobs: %w", err))
 				break
@@ -133,7 +133,7 @@ func (s *Store) handOff(ctx context.Context, g goal) error {
 				copies = slices.DeleteFunc(copies, func(c pinnedCopy) bool { return !c.complete && !c.damaged })
 				copies = census.survey(ctx, copies)
 			}
-			left = append(left, s.handOffCopies(ctx, census, copies, g)...)
+			left = append(left, s.handOffCopies(ctx, census, copies, g, effort)...)
 		}
 		return parts.Join(left...)
 	})
@@ -154,9 +154,9 @@ func (s *Store) hasUnseenPins(seen map[namedPin]bool) bool {
 }
 
 // listUnseen returns the copies whose pins are not in seen, and adds all pins to it. It first waits for the calls
-// that are writing a pin. If the disk hangs, any copy may be the last, so it gives up only without a deadline.
-func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool) (_ []pinnedCopy, err error) {
-	if handoff.HasDeadline(ctx) {
+// that are writing a pin. If the disk hangs, any copy may be the last, so it keeps waiting if effort persists.
+func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool, effort handoff.Effort) (_ []pinnedCopy, err error) {
+	if effort.Persists(ctx) {
 		warning := time.AfterFunc(stuckTimeout, func() { s.warnBlocked(errDiskHung) })
 		defer func() {
 			hasWarned := !warning.Stop()
@@ -200,14 +200,14 @@ func (s *Store) warnBlocked(cause error) {
 }
 
 // handOffCopies hands off copies, and returns the error of each.
-func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinnedCopy, g goal) (errs []error) {
+func (s *Store) handOffCopies(ctx context.Context, census *census, copies []pinnedCopy, g goal, effort handoff.Effort) (errs []error) {
 	var all []*delivery
 	for _, c := range copies {
 		all = append(all, s.newDelivery(census, c, g))
 	}
 	var once sync.Once
 	warn := func(cause error) { once.Do(func() { s.warnBlocked(cause) }) }
-	if !handoff.HasDeadline(ctx) {
+	if !effort.Persists(ctx) {
 		deliverEach(all, func(d *delivery) { d.place(ctx, false) })
 	} else {
 		if len(census.members.filter(isOtherStore)) == 1 { // moving on from that store would only discard its progress

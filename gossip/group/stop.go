@@ -30,7 +30,7 @@ func (h *Host) Close() error {
 	h.closing = true
 	h.mu.Unlock()
 	if first && h.node.Err() == nil {
-		_, loss := part{h}.HandOff(h.ctx, false)
+		_, loss := part{h}.HandOff(h.ctx, false, handoff.UntilStall)
 		if loss != nil {
 			h.cfg.Logger.Error("group: closed the host without a handoff of some groups", "error", loss)
 		}
@@ -45,7 +45,7 @@ func (h *Host) Close() error {
 // part implements parts.Part, which documents its methods.
 type part struct{ host *Host }
 
-func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err error) {
+func (p part) HandOff(ctx context.Context, permanent bool, effort handoff.Effort) (resume func(), err error) {
 	h := p.host
 	groups, resume := h.suspend()
 	var left []error
@@ -57,11 +57,11 @@ func (p part) HandOff(ctx context.Context, permanent bool) (resume func(), err e
 			left = append(left, fmt.Errorf("group %q is stored, but is not running: join it", name))
 		}
 	}
-	return resume, parts.Join(append(left, h.transferAll(ctx, groups, permanent))...)
+	return resume, parts.Join(append(left, h.transferAll(ctx, groups, permanent, effort))...)
 }
 
 // transferAll hands off suspended groups concurrently, and returns the errors of those whose data is at risk.
-func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool) error {
+func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool, effort handoff.Effort) error {
 	// The groups share their connections, so one that waits behind the data of another has not stalled.
 	shared := ctx
 	if !permanent {
@@ -71,7 +71,7 @@ func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool)
 	}
 	return parts.Each(groups, func(g *Group) error {
 		err := g.transferForHost(shared, permanent)
-		if !permanent && g.shouldRetry(ctx, err) {
+		if !permanent && effort.Persists(ctx) && g.shouldRetry(ctx, err) {
 			err = g.retryTransfer(ctx, err)
 		}
 		if err == nil || !g.isAtRisk(permanent) {
@@ -83,10 +83,10 @@ func (h *Host) transferAll(ctx context.Context, groups []*Group, permanent bool)
 
 // transferForHost hands off a suspended copy whose host is stopping.
 func (g *Group) transferForHost(ctx context.Context, permanent bool) error {
-	if !g.isAtRisk(permanent) {
-		ctx = handoff.HideDeadline(ctx)
-	}
 	terms := handoff.Terms{Permanent: permanent, OnDisk: permanent && g.isStored()}
+	if !g.isAtRisk(permanent) {
+		terms.Effort = handoff.UntilStall
+	}
 	err := g.transfer(ctx, terms)
 	if errors.Is(err, ErrLastMember) { // the entry of a member that has just joined may not have arrived
 		g.host.awaitDirectory(ctx, g.isAtRisk(permanent))
@@ -97,8 +97,7 @@ func (g *Group) transferForHost(ctx context.Context, permanent bool) error {
 
 // shouldRetry reports whether a handoff for a restart has stalled with data at risk, and with time left.
 func (g *Group) shouldRetry(ctx context.Context, err error) bool {
-	hasTime := handoff.HasDeadline(ctx) && ctx.Err() == nil
-	return hasTime && errors.Is(err, handoff.ErrStalled) && g.isAtRisk(false)
+	return ctx.Err() == nil && errors.Is(err, handoff.ErrStalled) && g.isAtRisk(false)
 }
 
 // retryTransfer repeats a stalled handoff for a restart. Each attempt has a timeout, after which a copy in a
@@ -229,8 +228,8 @@ func (g *Group) startDeparture(ctx context.Context, permanent bool) {
 
 // closeAfterHandoff calls Leave on the group's node, and records the errors for the host's Close.
 func (g *Group) closeAfterHandoff(ctx context.Context, erases bool) {
-	err := g.Node.Leave(handoff.HideDeadline(ctx)) // the handoff has already waited for any data at risk
-	_ = g.Node.Close()                             // in case another call of Leave is in progress
+	err := parts.Of(g.Node).Leave(ctx, handoff.UntilStall) // the handoff has already waited for any data at risk
+	_ = g.Node.Close()                                     // in case another call of Leave is in progress
 	<-g.stopped
 	if erases {
 		err = g.eraseErr

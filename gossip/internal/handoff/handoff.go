@@ -24,8 +24,11 @@ type Handoff struct {
 	Log *slog.Logger
 
 	// IsAtRisk, if not nil, reports whether giving up now may lose data. While it returns true, a stall does not end
-	// a call of Depart or Complete that has a deadline.
+	// a call of Depart or Complete whose Effort persists.
 	IsAtRisk func() bool
+
+	// Effort applies to Depart and Complete.
+	Effort Effort
 
 	// HasStreams, if not nil, reports whether an open stream may carry the node's updates. It is called
 	// with the core locked.
@@ -133,7 +136,7 @@ func (h *Handoff) noteObstacle(cause error) {
 }
 
 // gossipWhileAdvancing is like gossipUntil, but also gives up after Timeout without progress, unless data is at
-// risk and ctx has a deadline.
+// risk and h.Effort persists.
 func (h *Handoff) gossipWhileAdvancing(ctx context.Context, isDone func(time.Time, *engine.Engine) bool) bool {
 	for {
 		limited, watchdog := WithTimeout(ctx)
@@ -142,7 +145,7 @@ func (h *Handoff) gossipWhileAdvancing(ctx context.Context, isDone func(time.Tim
 		if done || ctx.Err() != nil || !errors.Is(context.Cause(limited), ErrStalled) {
 			return done
 		}
-		if !HasDeadline(ctx) || h.IsAtRisk == nil || !h.IsAtRisk() {
+		if !h.Effort.Persists(ctx) || h.IsAtRisk == nil || !h.IsAtRisk() {
 			return false
 		}
 		h.noteObstacle(ErrStalled)

@@ -30,12 +30,15 @@ const (
 // Terms are the conditions of a [Handoff.Transfer].
 type Terms struct {
 	// Permanent means that the node is about to erase its state. The transfer then needs a receipt, and
-	// continues until its context ends or no member is live. Without a deadline, it also gives up once it has
-	// waited Timeout for members that are leaving.
+	// continues until its context ends or no member is live. Unless Effort persists, it also gives
+	// up once it has waited Timeout for members that are leaving.
 	//
 	// Any other transfer gives up at once if all members are leaving, and the caller should use [WithTimeout]. When
 	// the context ends, such a transfer succeeds if a member has the state in memory.
 	Permanent bool
+
+	// Effort matters only if Permanent is set.
+	Effort Effort
 
 	// OnDisk means that only a member with a directory can issue the receipt.
 	OnDisk bool
@@ -88,7 +91,7 @@ func (h *Handoff) Transfer(ctx context.Context, terms Terms, ask func(context.Co
 		case issued:
 		case !terms.Permanent:
 			allLeaving = e.Handoff().AllLeaving
-		case isDeadlocked && !HasDeadline(ctx):
+		case isDeadlocked && !terms.Effort.Persists(ctx):
 			allLeaving = true
 		case isDeadlocked: // a replacement may still join
 			h.noteObstacle(ErrAllLeaving)

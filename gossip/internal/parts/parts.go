@@ -21,8 +21,8 @@ import (
 type Part interface {
 	// HandOff passes on the data that the cluster would lack without this node. Whether or not it succeeds,
 	// the part accepts no new data until resume is called. It returns when ctx ends, even if a disk hangs. Unless
-	// permanent is set, it also gives up when it makes no progress, except if data is at risk and ctx has a deadline.
-	HandOff(ctx context.Context, permanent bool) (resume func(), err error)
+	// permanent is set, it also gives up when it makes no progress, except if data is at risk and effort persists.
+	HandOff(ctx context.Context, permanent bool, effort handoff.Effort) (resume func(), err error)
 
 	// Depart follows HandOff. It records the part's departure in the node's spaces, even if ctx has ended. The
 	// node announces its own departure next, so Depart must not wait for a disk. Unless permanent is set, it
@@ -124,4 +124,7 @@ type Node interface {
 
 	// Transfer hands off the spaces of a suspended node to one member that promises to keep them.
 	Transfer(ctx context.Context, terms handoff.Terms) error
+
+	// Leave is like gossip.Node.Leave, whose effort is handoff.UntilDeadline.
+	Leave(ctx context.Context, effort handoff.Effort) error
 }

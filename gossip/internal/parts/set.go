@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 )
 
 // A Kind is a kind of [Part]. A node has at most one of each.
@@ -55,7 +56,7 @@ func (s *Set) thaw() {
 func (s *Set) HandOffPermanently(ctx context.Context) (resume func(), err error) {
 	undo := []func(){s.thaw}
 	for _, p := range s.freeze() {
-		resume, failure := p.HandOff(ctx, true)
+		resume, failure := p.HandOff(ctx, true, handoff.UntilDeadline)
 		undo, err = append(undo, resume), Join(err, failure)
 		if err != nil && ctx.Err() != nil {
 			break
@@ -78,7 +79,7 @@ func (s *Set) Remove(ctx context.Context) error {
 // that ends when they are done.
 func (s *Set) HandOff(ctx context.Context, meanwhile func(context.Context)) error {
 	return together(ctx, s.freeze(), meanwhile, func(ctx context.Context, p Part) error {
-		_, err := p.HandOff(ctx, false)
+		_, err := p.HandOff(ctx, false, handoff.UntilDeadline)
 		return err
 	})
 }
@@ -87,12 +88,14 @@ func (s *Set) HandOff(ctx context.Context, meanwhile func(context.Context)) erro
 //
 // While another part is still handing off, a part departs only once delivered is closed. A group that has departed
 // cannot learn that its members have its writes.
-func (s *Set) Leave(ctx context.Context, delivered <-chan struct{}, meanwhile func(context.Context)) (exist bool, err error) {
+func (s *Set) Leave(
+	ctx context.Context, effort handoff.Effort, delivered <-chan struct{}, meanwhile func(context.Context),
+) (exist bool, err error) {
 	all := s.freeze()
 	var finished atomic.Int64
 	allFinished := make(chan struct{})
 	return len(all) > 0, together(ctx, all, meanwhile, func(ctx context.Context, p Part) error {
-		_, err := p.HandOff(ctx, false)
+		_, err := p.HandOff(ctx, false, effort)
 		if finished.Add(1) == int64(len(all)) {
 			close(allFinished)
 		}
