@@ -34,9 +34,9 @@
 //   - [Process], [Standing] and its values, [PresenceOwner], and [PresenceMapEntry].
 //
 // The remaining names are only for the engine, which here means the packages of this module that
-// replicate, store, and encrypt updates. They are [Stored], [Packer], [PackedApplier], [Proofs],
-// [MaxProof], [SealedCodec], [InventProcessID], and [ParseProcess], and some methods of the types
-// above.
+// replicate, store, and encrypt updates. They are [Stored], [Packer], [PackedApplier],
+// [EditBounds], [Proofs], [MaxProof], [SealedCodec], [InventProcessID], and [ParseProcess], and
+// some methods of the types above.
 //
 // # Choosing a type
 //

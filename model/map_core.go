@@ -167,10 +167,6 @@ func (t *mapTables) hideThrough(at clock.Timestamp) {
 //go:noinline
 func (m *mapCore) prepare(u *Update) {
 	t := tablesOf(m)
-	if isEditNotice(u) {
-		t.noteEdit(u.Time)
-		return
-	}
 	if u.Version == 0 && u.Expires > m.expiredThrough {
 		t.hideThrough(u.Expires)
 		return

@@ -11,6 +11,14 @@ import (
 // PackedApplier is only for the engine. If m is a [Map], it returns a function that is like Apply, but retains a
 // packed copy of the update. Otherwise it returns nil, also if m embeds a Map, because m may then override Apply.
 func PackedApplier(m Model) func(u *Update, packed *Stored) Effect {
+	if core := plainMapCore(m); core != nil {
+		return core.apply
+	}
+	return nil
+}
+
+// plainMapCore returns the core of m if m is a [Map], and not a type that embeds one.
+func plainMapCore(m Model) *mapCore {
 	x, ok := m.(interface{ coreOfMap() *mapCore })
 	if !ok {
 		return nil
@@ -20,7 +28,7 @@ func PackedApplier(m Model) func(u *Update, packed *Stored) Effect {
 	if t.Kind() != reflect.Pointer || t.Elem().PkgPath() != reflect.TypeFor[mapCore]().PkgPath() {
 		return nil
 	}
-	return x.coreOfMap().apply
+	return x.coreOfMap()
 }
 
 func (m *Map[V]) coreOfMap() *mapCore { return &m.core }

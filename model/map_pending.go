@@ -23,21 +23,27 @@ type pendingEdit struct {
 	replaced atomic.Pointer[[pendingChunkLen]*Stored] // nil while all keys are new
 }
 
-// isEditNotice reports whether an argument of Prepare marks an edit. The engine passes an update
-// with only a Time before an edit, and an empty update after it.
-func isEditNotice(u *Update) bool {
-	return u.Version == 0 && u.Expires == 0 && u.Space == "" && u.Key == nil
+// EditBounds is only for the engine. If m is a [Map], it returns the functions to call before and
+// after applying the updates of one edit, which all have the time at. Get shows none of them until
+// the edit ends. Edits must not overlap.
+//
+// For any other model, both results are nil. That includes a model that embeds a Map, because its
+// Apply may expect Get to return the new value.
+func EditBounds(m Model) (begin func(at clock.Timestamp), end func()) {
+	core := plainMapCore(m)
+	if core == nil {
+		return nil, nil
+	}
+	t := tablesOf(core)
+	return t.beginEdit, t.endEdit
 }
 
-// noteEdit shows the pending edit, if there is one. Unless at is 0, it then begins another.
-func (t *mapTables) noteEdit(at clock.Timestamp) {
-	var next *pendingEdit
-	if at != 0 {
-		next = &pendingEdit{time: at}
-	}
+func (t *mapTables) beginEdit(at clock.Timestamp) { t.pending.Store(&pendingEdit{time: at}) }
 
+// endEdit shows the pending edit.
+func (t *mapTables) endEdit() {
 	// Readers need the origins of the replaced updates until they can see the new ones.
-	finished := t.pending.Swap(next)
+	finished := t.pending.Swap(nil)
 	for e := finished; e != nil; e = e.earlier {
 		for i := range e.count.Load() {
 			old := e.before(i)

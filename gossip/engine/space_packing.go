@@ -19,16 +19,19 @@ type Packing interface {
 type retainer struct {
 	model       model.Model
 	applyPacked func(*model.Update, *model.Stored) model.Effect // may be nil
-	isPlainMap  bool                                            // the model is a packed model.Map, not a wrapper
+	beginEdit   func(clock.Timestamp)                           // may be nil; see model.EditBounds
+	endEdit     func()
 	packer      model.Packer
 	single      writeMemory // reused for each write of one draft
 }
 
 func newRetainer(m model.Model, packing Packing) retainer {
-	if packing == nil {
-		return retainer{model: m}
+	rt := retainer{model: m}
+	if packing != nil {
+		rt.applyPacked = packing.ApplierOf(m)
+		rt.beginEdit, rt.endEdit = model.EditBounds(m)
 	}
-	return retainer{model: m, applyPacked: packing.ApplierOf(m), isPlainMap: model.PackedApplier(m) != nil}
+	return rt
 }
 
 // writeMemory holds the updates of a local write until they are packed. It is nil if they will not be.
