@@ -14,7 +14,7 @@ import (
 
 // A replica is the engine's state for one incarnation of a node.
 //
-// The incarnation numbers its updates 1, 2, 3, and so on. Five fields say what this node knows of
+// The incarnation numbers its updates 1, 2, 3, and so on. Six fields say what this node knows of
 // that sequence:
 //
 //   - version (V) is how far this node has come. Each update up to V was applied or skipped as a
@@ -30,16 +30,20 @@ import (
 //     resync adopts the sender's floor before it applies the batch.
 //   - head is the highest version that is known to exist, so V <= head. Raising H raises the head
 //     too, but the head can fall again, as when the incarnation is retired.
+//   - supersededElsewhere (E) is how far a hole may have any cause but a later update of this
+//     replica. Above E, the replica's own updates close every hole, so a batch that must leave no
+//     hole open needs nothing from other replicas. Only the sender uses E, and too high a value
+//     is safe.
 //
 // For example, this node is clean, and has versions 1 to 3 of replica x. Then x writes a key as
 // version 4, another key as 5, and deletes the first key as 6, which supersedes 4:
 //
-//	                                             V  H  A  floor  head  log
-//	at first                                     3  0  3  0      3     1-3
-//	a peer's digest lists version 6              3  0  3  0      6     1-3
-//	its batch skips 4, and has room only for 5   5  6  3  0      6     1-3, 5
-//	the next batch brings 6                      6  6  6  0      6     1-3, 5, 6
-//	the tombstone is collected                   6  6  6  6      6     1-3, 5
+//	                                             V  H  A  floor  head  E  log
+//	at first                                     3  0  3  0      3     0  1-3
+//	a peer's digest lists version 6              3  0  3  0      6     0  1-3
+//	its batch skips 4, and has room only for 5   5  6  3  0      6     5  1-3, 5
+//	the next batch brings 6                      6  6  6  0      6     5  1-3, 5, 6
+//	the tombstone is collected                   6  6  6  6      6     6  1-3, 5
 //
 // In the third row, the node has neither 4 nor its replacement. It is dirty, and A stays at 3, so
 // that a repair can still bring 4 if 6 is lost. In the last row, nothing of the key is left, but A

@@ -157,8 +157,13 @@ func (st *state) applyOwn(self *replica, s *space, all []*model.Update, out *Out
 	}
 }
 
-// integrate applies an update of r to its model. Unless the update is redundant or unauthorized, it
-// is retained, and the updates that it supersedes are dropped.
+// integrate applies an update of r to its model, retains it, and drops the updates that it
+// supersedes. There are three reasons not to retain it, and each leaves a hole:
+//
+//   - It is unauthorized.
+//   - A shadow supersedes it. The model does not hold shadows, so it would accept the update, and
+//     bring back a deleted value; see [state.shadow].
+//   - It is redundant, because a retained update supersedes it.
 func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) {
 	s.retainer.prepare(&o)
 	u := o.Update
@@ -171,6 +176,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		return
 	}
 
+	// A collected update may have superseded u. Peers that still have that update then reject u,
+	// while this node accepts it. Audits find such differences, and the count keeps them running.
 	if u.Time <= st.newestCollected {
 		st.lateArrivals++
 	}
@@ -181,6 +188,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 	if s.model != nil {
 		// A pending expiry must finish before the model changes.
 		st.finishExpiry(s, out)
+
+		// Check the shadows before applying u, or readers could see a deleted value.
 		if st.isShadowed(s, u) {
 			r.noteHole(u.Version)
 			return
@@ -208,6 +217,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 		}
 		s.emitChange(shown, effect.Superseded, out)
 	} else if s.filling != nil && st.isShadowed(s, u) {
+		// The model that is being filled would get u later, but can already compare it with the
+		// shadows. A space that is only relayed has no model to ask.
 		r.noteHole(u.Version)
 		return
 	}
@@ -220,7 +231,7 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 	if s.model == nil {
 		st.relayed++
 		s.lastWriter = r.id.Node
-		s.isTrimmed = false
+		s.isTrimmed = false // u may be dead, or supersede others, which only a new trim can tell
 		if s.filling != nil {
 			st.addToFilling(s, r, u)
 		}
@@ -245,6 +256,9 @@ func (st *state) dropSuperseded(s *space, u *model.Update, author *replica, by *
 	if r == nil {
 		panic(fmt.Sprintf("engine: the model of %q superseded %v, which is not retained", u.Space, u.Dot))
 	}
+
+	// removeFromLog raises supersededElsewhere for every hole. That is undone below if a later
+	// update of r fully replaces u, because a peer then needs no other replica to close the hole.
 	elsewhere := r.supersededElsewhere
 	st.removeFromLog(s, r, u)
 	if !supersedesAsMuch(by, u) {

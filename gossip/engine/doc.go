@@ -53,6 +53,19 @@
 // clean if it needs none and V covers H. Its state is then exactly the result of all updates up to V. Otherwise it
 // is dirty.
 //
+// The core also uses these terms:
+//
+//   - The context of an update lists the updates of its key that it supersedes, as a version
+//     vector. Sets and registers use contexts, and maps compare timestamps instead. To stay short,
+//     a context omits what all members have already seen superseded.
+//   - A shadow is an update that is not retained, but still rejects the updates that it supersedes.
+//     A node keeps shadows only while it needs a resync, when A may not cover those updates.
+//   - A node relays a space for which it has no model. It retains and forwards the updates, but
+//     cannot tell which are superseded. A trim drops those by comparing the space with a peer's.
+//   - A filling is a model that is being attached, and receives the retained updates in steps. Its
+//     space counts as relayed until it has them all.
+//   - An audit compares the states of two clean nodes, to find what state hashes cannot.
+//
 // # Reading order
 //
 // Start with engine.go, which lists the components. The prefix of a file's name gives its group, and the scripts in
@@ -64,17 +77,29 @@
 //  2. core_tick.go and core_step.go are the entry points for timers and messages.
 //  3. core_exchange.go implements the paper's exchange. core_digest.go and core_packer.go fill its messages.
 //  4. core_batches.go and core_apply.go apply the received updates, and core_holes.go tracks the skipped ones.
+//  5. timekeeper.go has the clocks for timestamps and expiry. core_intake.go hashes updates before
+//     the caller takes its lock.
 //
 // Catch-up (catchup_*.go) transfers a large backlog from one peer.
 //
 //  1. catchup_fetch.go is the receiver, and catchup_serve.go is the sender.
-//  2. catchup_initialsync.go decides when a new node has caught up.
+//  2. catchup_initialsync.go decides when a new node has caught up, using catchup_goals.go.
+//     catchup_progress.go, catchup_refusals.go, and catchup_stranded.go decide when to give up.
+//  3. catchup_window.go, catchup_backlog.go, and catchup_yield.go pace the transfer.
+//  4. catchup_paging.go fetches older membership records.
 //
 // Collection (collect_*.go) drops the tombstones and vector entries that no member needs.
 //
 //  1. collect_collector.go decides when to collect, using collect_reports.go. collect_tombstones.go collects.
 //  2. collect_voters.go, collect_seats.go, and collect_departures.go decide which nodes must agree.
 //  3. collect_retire.go and collect_pruning.go remove incarnations that have ended.
+//  4. collect_membership.go spreads the membership records, and collect_queues.go orders the dead
+//     updates. collect_contexts.go shortens contexts.
+//  5. collect_hold.go, collect_unreachable.go, and collect_minority.go handle nodes that are away.
+//     collect_early.go and collect_poll.go collect expired values without waiting for all members.
+//  6. collect_newcomers.go, collect_clients.go, collect_upstreams.go, and collect_imported.go have
+//     the rules for new nodes, clients, followers, and imported data.
+//  7. collect_target.go tracks a vector that nodes must reach. collect_status.go explains delays.
 //
 // Repair (repair_*.go) corrects a node that has missed a collection, or has lost an update.
 //
@@ -83,6 +108,9 @@
 //     compares the two states.
 //  3. repair_survey.go resyncs with every member if no clean peer can help. repair_doubts.go records the versions
 //     that the node cannot confirm afterward.
+//  4. repair_snapshot.go holds the updates that a peer's resync still needs.
+//  5. repair_audit.go schedules audits, and repair_trim.go and repair_trimplan.go trim.
+//  6. repair_scrub.go finds damage in memory, which repair_corrupt.go injects for tests.
 //
 // Read the other groups as you need them:
 //
@@ -93,6 +121,14 @@
 //	confirm*.go      acknowledgments of writes
 //	store_*.go       saving and loading the state
 //	format*.go       working with earlier releases
+//	sketch.go        compact digests
+//	flow.go          flow control
+//	hostrules.go     the rules for the hosts of models
+//	writecache.go    recent local writes
+//	check.go         the invariants, as code
+//
+// The settings and shared types are in config.go and aliases.go, and the diagnostics in status.go,
+// stats.go, lag.go, and limits.go.
 //
 // # Further reading
 //
