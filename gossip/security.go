@@ -72,8 +72,13 @@ type TLSFiles struct {
 
 // Config loads the files and returns a TLS configuration that reloads them for each connection. It
 // requires TLS 1.3 and, if CA is set, a certificate from both ends. You can set other fields, such as
-// VerifyConnection, on the result or on a clone of it before you use it. If you replace Certificates,
-// RootCAs, or ClientCAs, that field no longer follows the files.
+// VerifyConnection, on the result before you use it. If you replace Certificates, RootCAs, or
+// ClientCAs, that field no longer follows the files.
+//
+// Call Config once for each client policy, instead of changing a clone. A server gets its settings
+// from GetConfigForClient, which cannot always tell a clone from a configuration that delegates to
+// the original. A client may then have to pass the checks of both. If you also replace
+// GetConfigForClient, the checks of either one may be skipped.
 //
 // The configuration also works for servers of other protocols. A crypto/tls client that uses it
 // presents the current certificate, but keeps trusting the CAs that Config loaded.

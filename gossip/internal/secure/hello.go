@@ -1,10 +1,13 @@
 package secure
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"reflect"
+	"runtime"
 	"time"
 )
 
@@ -13,7 +16,27 @@ import (
 //
 // crypto/tls offers no way to give their arguments a context, or to
 // learn which configuration a ClientHelloInfo belongs to. This file reaches those unexported fields
-// through reflection. TestCallbackArguments fails if a Go release renames them.
+// through reflection.
+
+// CheckLayout returns an error if crypto/tls lacks a private field that this file uses. Without
+// them, callbacks would get no context, and a clone's client checks would be ignored.
+func CheckLayout() error {
+	return cmp.Or(
+		checkField[tls.ClientHelloInfo, *tls.Config]("config"),
+		checkField[tls.ClientHelloInfo, context.Context]("ctx"),
+		checkField[tls.CertificateRequestInfo, context.Context]("ctx"),
+	)
+}
+
+// checkField returns an error unless the struct S has the named field, of type T.
+func checkField[S, T any](name string) error {
+	in, want := reflect.TypeFor[S](), reflect.TypeFor[T]()
+	if f, _ := in.FieldByName(name); f.Type != want {
+		return fmt.Errorf("unsupported version of Go (%s): %v has no field %s of type %v; "+
+			"upgrade scuttlebutt, or build with the Go version in its go.mod", runtime.Version(), in, name, want)
+	}
+	return nil
+}
 
 // schemes are the signature schemes that nodes support.
 var schemes = []tls.SignatureScheme{

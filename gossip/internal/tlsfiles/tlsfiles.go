@@ -31,6 +31,10 @@ type Files struct {
 
 // Config loads the files, and returns a configuration that reloads them for each connection.
 func (f Files) Config() (*tls.Config, error) {
+	if err := secure.CheckLayout(); err != nil {
+		return nil, fmt.Errorf("gossip: TLS: %w", err)
+	}
+
 	r := &reader{files: f, log: cmp.Or(f.Logger, slog.New(slog.DiscardHandler))}
 	if err := errors.Join(r.loadPair(), r.loadCAs()); err != nil {
 		return nil, fmt.Errorf("gossip: TLS: %w", err)
@@ -149,10 +153,16 @@ func (r *reader) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error
 			*found = r
 		}
 	}
+
+	// The result replaces all of the server's settings, including its client checks. A server with
+	// a callback of its own has chosen this configuration on purpose, so its checks don't carry over.
 	base := r.config
 	if asked := secure.ConfigOf(hello); r.isClone(asked) {
 		base = asked
+	} else if asked != nil && isSameMethod(asked.GetConfigForClient, r.configForClient) {
+		base = withChecksOf(base, asked)
 	}
+
 	current, _ := r.reload() // reload logs the error
 	c := base.Clone()
 	c.GetConfigForClient = nil
@@ -168,18 +178,19 @@ func (r *reader) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error
 	return c, nil
 }
 
-// isClone reports whether c was cloned from r.config, as opposed to a separate configuration that
+// isClone reports whether c is known to be cloned from r.config, as opposed to a separate configuration that
 // only calls its GetConfigForClient.
 func (r *reader) isClone(c *tls.Config) bool {
-	if c == nil {
-		return false
-	}
-	sameCallback := reflect.ValueOf(c.GetClientCertificate).Pointer() == reflect.ValueOf(r.clientCertificate).Pointer()
-	if !sameCallback {
+	if c == nil || !isSameMethod(c.GetClientCertificate, r.clientCertificate) {
 		return false
 	}
 	samePool := r.initial.pool != nil && (c.RootCAs == r.initial.pool || c.ClientCAs == r.initial.pool)
 	return r.initial.has(c.Certificates) || samePool
+}
+
+// isSameMethod reports whether f and g are values of one method, whatever their receivers.
+func isSameMethod[F any](f, g F) bool {
+	return reflect.ValueOf(f).Pointer() == reflect.ValueOf(g).Pointer()
 }
 
 func (r *reader) clientCertificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
