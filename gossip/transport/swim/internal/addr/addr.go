@@ -164,7 +164,7 @@ func Advertised(ctx context.Context, advertise string, bound netip.AddrPort) (ne
 	if !ip.IsValid() {
 		ip = bound.Addr().Unmap()
 		if ip.IsUnspecified() {
-			if ip, err = routeAddr(); err != nil {
+			if ip, err = routeAddr(ip.Is6(), sourceFor); err != nil {
 				return a, fmt.Errorf("swim: cannot choose an address to advertise, so Advertise must be set: %w", err)
 			}
 		}
@@ -175,15 +175,45 @@ func Advertised(ctx context.Context, advertise string, bound netip.AddrPort) (ne
 	return netip.AddrPortFrom(ip, port), nil
 }
 
+// These addresses are reserved for documentation, so normally only a default route leads to them.
+var (
+	distantIPv4 = netip.MustParseAddr("192.0.2.1")
+	distantIPv6 = netip.MustParseAddr("2001:db8:ffff::1")
+)
+
+// IPv6-only hosts use these ranges for outgoing IPv4 traffic, and other hosts cannot reach them.
+// Other link-local addresses don't count, because they may be the only path between two devices.
+var (
+	podEgress = netip.MustParsePrefix("169.254.172.0/22") // Amazon EKS
+	xlat      = netip.MustParsePrefix("192.0.0.0/29")     // 464XLAT
+)
+
+// sourceFor returns the address from which this host would send to dst, or the zero value if there
+// is no route. Connecting a UDP socket sends nothing.
+func sourceFor(dst netip.Addr) netip.Addr {
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(dst, 9)))
+	if err != nil {
+		return netip.Addr{}
+	}
+	source := c.LocalAddr().(*net.UDPAddr).AddrPort().Addr()
+	_ = c.Close()
+	return source.Unmap()
+}
+
 // routeAddr returns this host's address on the default route, or else any global unicast address.
-// Connecting a UDP socket sends nothing.
-func routeAddr() (netip.Addr, error) {
-	if c, err := net.Dial("udp4", "192.0.2.1:9"); err == nil {
-		defer c.Close()
-		if a := c.LocalAddr().(*net.UDPAddr).AddrPort().Addr(); !a.IsLoopback() {
-			return a.Unmap(), nil
+// It looks up routes with source.
+func routeAddr(listensOnIPv6 bool, source func(dst netip.Addr) netip.Addr) (netip.Addr, error) {
+	v4 := source(distantIPv4)
+	isEgressOnly := podEgress.Contains(v4) || xlat.Contains(v4)
+	if isEgressOnly && listensOnIPv6 {
+		if v6 := source(distantIPv6); v6.IsGlobalUnicast() {
+			return v6, nil
 		}
 	}
+	if v4.IsValid() && !v4.IsLoopback() {
+		return v4, nil
+	}
+
 	ifs, err := net.InterfaceAddrs()
 	if err != nil {
 		return netip.Addr{}, err

@@ -74,3 +74,31 @@ func TestMissesSocket(t *testing.T) {
 		}
 	}
 }
+
+func TestRouteAddr(t *testing.T) {
+	for _, tt := range []struct {
+		v4, v6        string
+		listensOnIPv6 bool
+		want          string
+	}{
+		{"169.254.172.11", "2001:db8::1", true, "2001:db8::1"},
+		{"192.0.0.4", "fd00::1", true, "fd00::1"},
+
+		{"10.0.0.1", "2001:db8::1", true, "10.0.0.1"},
+		{"169.254.7.1", "2001:db8::1", true, "169.254.7.1"},
+		{"169.254.172.11", "2001:db8::1", false, "169.254.172.11"},
+		{"169.254.172.11", "fe80::1", true, "169.254.172.11"},
+		{"169.254.172.11", "no route", true, "169.254.172.11"},
+	} {
+		got, err := routeAddr(tt.listensOnIPv6, func(dst netip.Addr) netip.Addr {
+			if dst.Is4() {
+				return netip.MustParseAddr(tt.v4)
+			}
+			v6, _ := netip.ParseAddr(tt.v6)
+			return v6
+		})
+		if err != nil || got.String() != tt.want {
+			t.Errorf("%+v: got %v, %v", tt, got, err)
+		}
+	}
+}
