@@ -187,7 +187,7 @@ func (j *joiner) explainFailure(ctx context.Context, a netip.AddrPort, err error
 func (j *joiner) run() {
 	backoff, isolated := j.minBackoff, true
 	sawBurst := false    // since the last attempt
-	established := false // the exchanges that follow this node's own join are over
+	established := false // this node no longer needs its seed's member list
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	<-timer.C
@@ -225,15 +225,19 @@ func (j *joiner) run() {
 		case <-j.ctx.Done():
 			return
 		}
-		j.redial(recent, established)
+		if upToDate := j.redial(recent, established); upToDate {
+			established = true // spare the seed the remaining exchanges
+		}
 		sawBurst = false
 	}
 }
 
 // redial makes one attempt to reach missing seeds and failed members. If this node or many others joined
 // recently, it also contacts a live peer, which may know of more members. It prefers a seed unless
-// established is set, which means that the exchanges after this node's own join are over.
-func (j *joiner) redial(recent, established bool) {
+// established is set.
+//
+// It reports whether that peer answered, and the number of live members stayed the same.
+func (j *joiner) redial(recent, established bool) (upToDate bool) {
 	failed := shuffled(j.roster.Failed())
 	live, _ := j.roster.Counts()
 	if live == 0 {
@@ -241,7 +245,7 @@ func (j *joiner) redial(recent, established bool) {
 		wg.Go(func() { j.pushPullAll(j.ctx, failed[:min(len(failed), redials)], nil) })
 		j.seeds.tryAll(nil)
 		wg.Wait()
-		return
+		return false
 	}
 	j.seeds.recordJoined()
 	if j.unlisted.Load() {
@@ -250,8 +254,8 @@ func (j *joiner) redial(recent, established bool) {
 	failed = slices.DeleteFunc(failed, func(c meta.Contact) bool { return j.roster.IsLive(c.Addr) })
 	retried := j.seeds.search.retry(redials - min(len(failed), 1))
 	targets := sample(failed, redials-retried)
+	var informed []meta.Contact
 	if recent {
-		var informed []meta.Contact
 		for _, a := range j.seeds.search.others() {
 			if !established && j.roster.IsLive(a) && rand.IntN(live) < maxSeedResyncs {
 				informed = append(informed, meta.Contact{Addr: a})
@@ -260,9 +264,17 @@ func (j *joiner) redial(recent, established bool) {
 		if informed == nil {
 			informed = j.roster.Live()
 		}
-		targets = append(targets, sample(informed, 1)...)
+		informed = sample(informed, 1)
 	}
-	j.pushPullAll(j.ctx, targets, nil)
+
+	var answered atomic.Bool
+	j.pushPullAll(j.ctx, slices.Concat(targets, informed), func(c meta.Contact, err error) {
+		if err == nil && len(informed) > 0 && c.Addr == informed[0].Addr {
+			answered.Store(true)
+		}
+	})
+	liveAfter, _ := j.roster.Counts()
+	return answered.Load() && liveAfter == live
 }
 
 // pushPullAll exchanges member lists with all targets, and returns when all have answered or

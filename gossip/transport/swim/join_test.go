@@ -10,12 +10,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // A node joins its seed however the seed is written. A seed without a port uses the node's own
@@ -449,4 +451,41 @@ func TestIPv6WildcardFallsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = c.Close()
+}
+
+// A new node asks other members for their lists once its seed has nothing new. A failed exchange
+// does not show that.
+func TestJoinSparesSeed(t *testing.T) {
+	t.Parallel()
+	for _, seedAnswers := range []bool{true, false} {
+		virtual(t, func(t *testing.T, nw network) {
+			seed := start(t, nw.defaults("seed"))
+			for _, name := range []string{"a", "b", "c", "d"} {
+				start(t, nw.defaults(name, seed.Addr()))
+			}
+
+			// About 15 exchanges follow the join, and nothing else makes the node dial.
+			cfg := nw.defaults("new", seed.Addr())
+			cfg.JoinInterval = time.Millisecond
+			cfg.RedialInterval = time.Hour
+			cfg.PushPullInterval = 1_000_000 * time.Hour
+			setProbeInterval(&cfg, time.Hour)
+			var joined, askedOther atomic.Bool
+			testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				if addr != seed.Addr() {
+					askedOther.Store(true)
+				} else if joined.Load() && !seedAnswers {
+					return nil, context.DeadlineExceeded
+				}
+				return nw.Dial(ctx, addr)
+			}
+			start(t, cfg)
+			joined.Store(true)
+
+			time.Sleep(time.Minute)
+			if got := askedOther.Load(); got != seedAnswers {
+				t.Errorf("the seed answers: %t; asked another member: %t, want the same", seedAnswers, got)
+			}
+		})
+	}
 }
