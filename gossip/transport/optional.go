@@ -2,9 +2,16 @@ package transport
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 )
+
+// Besides the interfaces in this file, a node looks for two single methods, which a wrapper should
+// also forward:
+//
+//	Err() error                  // why the transport has stopped by itself
+//	Counters() map[string]uint64 // for the node's status and metrics
 
 // Source is a [Transport] that can hand over packets directly. This saves the goroutine that would
 // otherwise feed the Receive channel.
@@ -51,6 +58,15 @@ type Keyed interface {
 	// It returns [ErrClosed] if the transport is closed. If any key is invalid, it returns an error
 	// and keeps the old keys.
 	SetKeys(keys [][]byte) error
+}
+
+// Certified is a [Transport] that can authenticate its node with a certificate. The node exports
+// the certificate's expiry time as a metric, and warns when a renewal is overdue.
+type Certified interface {
+	Transport
+	// MemberTLS returns the TLS configuration for connections between members, or nil if there is
+	// none. The result never changes, and the caller must not modify it.
+	MemberTLS() *tls.Config
 }
 
 // Zoner is a [Transport] that tells the other members which zone its node is in. A node needs a Zoner

@@ -23,10 +23,6 @@ const (
 	Acceptor
 )
 
-// OfTransport returns the TLS configuration of a built-in transport, and nil for any other transport. Package
-// swim sets it, so that the transport needs no exported method.
-var OfTransport func(transport any) *tls.Config
-
 // Config returns the configuration for one end of a connection, made from the program's. It looks
 // up the certificate and the CAs anew each time. The program's callbacks receive ctx and raw, which
 // is nil if there is no connection.
@@ -146,6 +142,11 @@ const (
 
 // Check returns an error if the named node cannot use a TLS configuration. See [CheckName] for shared.
 func Check(given *tls.Config, node, shared string) error {
+	hasCallbacks := given.GetConfigForClient != nil || given.GetCertificate != nil || given.GetClientCertificate != nil
+	if err := CheckLayout(); err != nil && hasCallbacks {
+		return err
+	}
+
 	c, err := Config(context.Background(), given, Acceptor, nil)
 	if err != nil {
 		return err

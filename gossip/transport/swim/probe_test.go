@@ -3,6 +3,7 @@ package swim_test
 import (
 	"context"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -60,4 +61,33 @@ func TestSlowNodeWaitsForAnswers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A refused connection raises no suspicion if another member reaches the peer in time.
+func TestIndirectAnswerPreventsSuspicion(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		cfg := nw.defaults("a")
+		legacy(&cfg) // a detour would answer the probe too
+		a := start(t, cfg)
+		b := start(t, nw.defaults("b", a.Addr()))
+		c := start(t, nw.defaults("c", a.Addr()))
+		await(t, a, "b", transport.Alive)
+		await(t, a, "c", transport.Alive)
+
+		nw.SetDelay(netip.MustParseAddrPort(c.Addr()), 20*time.Millisecond) // the refusal comes first
+		closed := nw.NewAddr().String()
+		a.redirect(func(addr string) string {
+			if addr == b.Addr() {
+				return closed
+			}
+			return addr
+		})
+		for range 500 {
+			time.Sleep(10 * time.Millisecond)
+			if p, _ := a.parts.Roster.Find("b"); p.State != transport.Alive {
+				t.Fatalf("a lists b as %v, want alive", p.State)
+			}
+		}
+	})
 }

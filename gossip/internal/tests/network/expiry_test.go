@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// A node reports its certificate, even if the program has started the transport.
+// A node reports its certificate, even if the program has started and wrapped the transport.
 func TestCertificateExpiryIsReported(t *testing.T) {
 	t.Parallel()
 	ca := testca.NewAuthority()
@@ -24,7 +24,7 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 	fixture.Must(t, err)
 	for name, option := range map[string]fixture.Option{
 		"Config.TLS":       func(c *gossip.Config) { c.TLS = config },
-		"Config.Transport": fixture.Transport(tr),
+		"Config.Transport": fixture.Transport(struct{ *swim.Transport }{tr}),
 	} {
 		registry := prometheus.NewPedanticRegistry()
 		var log fixture.Log
