@@ -77,8 +77,8 @@
 //  2. core_tick.go and core_step.go are the entry points for timers and messages.
 //  3. core_exchange.go implements the paper's exchange. core_digest.go and core_packer.go fill its messages.
 //  4. core_batches.go and core_apply.go apply the received updates, and core_holes.go tracks the skipped ones.
-//  5. timekeeper.go has the clocks for timestamps and expiry. core_intake.go hashes updates before
-//     the caller takes its lock.
+//  5. timekeeper.go has the clocks for timestamps and expiry, and timekeeper_peers.go handles a
+//     peer whose time differs. core_intake.go hashes updates before the caller takes its lock.
 //
 // Catch-up (catchup_*.go) transfers a large backlog from one peer.
 //
@@ -94,7 +94,8 @@
 //  2. collect_voters.go, collect_seats.go, and collect_departures.go decide which nodes must agree.
 //  3. collect_retire.go and collect_pruning.go remove incarnations that have ended.
 //  4. collect_membership.go spreads the membership records, and collect_queues.go orders the dead
-//     updates. collect_contexts.go shortens contexts.
+//     updates. collect_contexts.go shortens contexts. collect_expiry.go keeps a fast clock from
+//     collecting values too soon.
 //  5. collect_hold.go, collect_unreachable.go, and collect_minority.go handle nodes that are away.
 //     collect_early.go and collect_poll.go collect expired values without waiting for all members.
 //  6. collect_newcomers.go, collect_clients.go, collect_upstreams.go, and collect_imported.go have
