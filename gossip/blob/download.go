@@ -47,8 +47,8 @@ const (
 )
 
 // A download is a source that fetches from other stores. It reads from one holder for as long as that works,
-// and then continues at the same chunk with the next. Only hurry and diagnosis are safe for
-// concurrent use.
+// and then continues at the same chunk with the next. Only hurry, locate, hasCopy, asked, and
+// diagnosis are safe for concurrent use.
 type download struct {
 	peers   *peers
 	dir     *directory
@@ -57,11 +57,12 @@ type download struct {
 	patient bool          // whether to retry until the context ends
 	fetched *atomic.Int64 // counts the bytes of all chunks that arrive
 
-	hurried   chan struct{} // has an element if the next backoff should be short
+	hurried   chan struct{}          // has an element if the next backoff should be short
+	asked     atomic.Pointer[string] // the store that got the latest request for content, or nil
 	diagnosis diagnosis
 
 	holder   string         // the node to ask first
-	located  members        // the result of peers.locate
+	located  members        // the result of locate
 	failures int            // how many requests have failed
 	failedAt map[string]int // the value of failures after the last failure of each node
 	stream   *call          // the open response of holder, if any
@@ -152,14 +153,15 @@ func (d *download) receive(ctx context.Context, node string, list []byte, i int,
 
 // fromAnyHolder calls try with one store after another, until it succeeds.
 func (d *download) fromAnyHolder(ctx context.Context, try func(node member) error) error {
-	if d.holder == "" && d.failures == 0 {
-		pin, _ := d.pins.find(d.ref)
-		d.located = d.peers.locate(ctx, d.ref, cmp.Or(pin.Copies, usualCopies))
+	isFirstRequest := d.holder == "" && d.failures == 0
+	if isFirstRequest && len(d.peers.members().filter(isOtherStore)) > 1 {
+		d.located = d.locate(ctx, d.hasCopy)
 	}
 
 	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
 		stores := d.candidates()
 		found, failed := stores.place(ctx, 1, func(node member) error {
+			d.asked.Store(&node.name)
 			d.diagnosis.note(node.name, errAsking)
 			if d.failures > 0 {
 				d.diagnosis.setUnavailable()

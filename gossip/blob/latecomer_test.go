@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
@@ -57,7 +58,7 @@ func TestCrowdLeavesSilentFetch(t *testing.T) {
 	}
 }
 
-// Leaving a fetch does not lose the reason why it was silent.
+// A reader that joins a silent fetch learns why it is silent.
 func TestLateReaderReportsUnavailable(t *testing.T) {
 	for timeout := time.Second; timeout < 2*time.Second; timeout += 251 * time.Millisecond {
 		inCluster(t, func(t *testing.T, c *cluster) {
@@ -77,4 +78,58 @@ func TestLateReaderReportsUnavailable(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The first reader has chosen a slow store in another zone, because the nearby one was cut off.
+func TestCrowdLeavesSlowStore(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.nodeOptions = map[string][]fixture.Option{"origin": {func(cfg *gossip.Config) { cfg.Zone = "far" }}}
+		e := c.startEdge(2 * mib)
+		c.start("near").mustRead(e.ref, e.data)
+		c.awaitStores()
+		c.net.SetBandwidth("origin", 200e3) // 42 seconds for each chunk
+		c.net.Partition([]string{"near"})
+
+		crowd(t, 2, func(i int) error {
+			if i == 0 {
+				return e.check(0, time.Hour)
+			}
+			time.Sleep(10 * time.Second)
+			c.net.Heal()
+			return e.check(0, 5*time.Second)
+		})
+	})
+}
+
+// A new stream is silent for over a second, and a reader arrives each second.
+func TestCrowdOnSatelliteLink(t *testing.T) {
+	for _, spares := range []int{0, 2} {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			e := c.startEdge(2 * mib)
+			for _, spare := range c.startMany("spare", spares) {
+				spare.mustRead(e.ref, e.data)
+			}
+			c.net.SetFaults(memnet.Faults{MinDelay: 300 * time.Millisecond, Calls: true})
+			c.net.SetBandwidth("edge", 1e6) // 17 seconds for the blob
+
+			crowd(t, 20, func(i int) error {
+				time.Sleep(time.Duration(i) * time.Second)
+				return e.check(0, 30*time.Second)
+			})
+			e.wantReceived(e.ref.Size + mib/2)
+		})
+	}
+}
+
+// The stream of a paused reader is dead, but its holder answers new calls.
+func TestCrowdReplacesDeadStream(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		e := c.startEdge(3 * mib)
+		first := e.open(e.ref)
+		fixture.Must(t, e.checkRange(first, 0, mib))
+		c.net.SetLink("origin", "edge", memnet.Faults{MinDelay: time.Hour, Calls: true})
+		time.AfterFunc(500*time.Millisecond, func() { c.net.SetLink("origin", "edge", memnet.Faults{Calls: true}) })
+
+		fixture.Must(t, e.check(0, 5*time.Second))
+	})
 }

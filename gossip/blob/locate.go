@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -18,20 +19,30 @@ const (
 	askTimeout = 2 * time.Second
 )
 
-// locate returns some stores that have a complete copy, in the order in which this node should read from
+// A holderTest reports whether a store can supply a blob. It is called concurrently.
+type holderTest func(context.Context, member) bool
+
+// hasCopy asks a store whether it has a complete copy.
+func (d *download) hasCopy(ctx context.Context, m member) bool {
+	return d.peers.ask(ctx, m, request{header: header{Op: opHas, Ref: d.ref}}) == nil
+}
+
+// locate returns some stores that pass isHolder, in the order in which this node should read from
 // them. They are in this node's zone if possible. Each reader starts with a different one.
-func (p *peers) locate(ctx context.Context, ref Ref, copies int) members {
-	stores := p.members().filter(isStore).rank(ref)
+func (d *download) locate(ctx context.Context, isHolder holderTest) members {
+	stores := d.peers.members().filter(isStore).rank(d.ref)
 	self := slices.IndexFunc(stores, func(m member) bool { return m.self })
-	if self < 0 || len(stores) <= 2 {
+	if self < 0 {
 		return nil
 	}
-	owners := stores.choose(copies, func(member) bool { return true })
+
+	pin, _ := d.pins.find(d.ref)
+	owners := stores.choose(cmp.Or(pin.Copies, usualCopies), func(member) bool { return true })
 	isNear := func(m member) bool { return m.zone == stores[self].zone }
 	turn := len(stores[:self].filter(isNear))
 	for _, in := range []func(member) bool{isNear, func(m member) bool { return !isNear(m) }} {
 		want := min(max(len(owners.filter(in)), 1), maxLocated)
-		if found := p.findHolders(ctx, owners.then(stores).filter(in).filter(isOther), ref, want); len(found) > 0 {
+		if found := findHolders(ctx, owners.then(stores).filter(in).filter(isOther), isHolder, want); len(found) > 0 {
 			return slices.Concat(found[turn%len(found):], found[:turn%len(found)])
 		}
 		turn = self
@@ -39,15 +50,15 @@ func (p *peers) locate(ctx context.Context, ref Ref, copies int) members {
 	return nil
 }
 
-// findHolders returns the first n stores that have a complete copy. It asks twice as many in each round.
-func (p *peers) findHolders(ctx context.Context, stores members, ref Ref, n int) (found members) {
+// findHolders returns the first n stores that pass isHolder. It asks twice as many in each round.
+func findHolders(ctx context.Context, stores members, isHolder holderTest, n int) (found members) {
 	stores = stores[:min(len(stores), maxAsked)]
 	for size := n; len(found) < n && len(stores) > 0; size *= 2 {
 		round := stores[:min(len(stores), size)]
 		stores = stores[len(round):]
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		holders, _ := round.place(ctx, len(round), func(m member) error {
-			if p.ask(ctx, m, request{header: header{Op: opHas, Ref: ref}}) != nil {
+			if !isHolder(ctx, m) {
 				return errMissing // even a silent store gets no second attempt
 			}
 			return nil

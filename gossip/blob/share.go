@@ -1,14 +1,12 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
 )
 
 // The calls of Get and Pin for one blob share a transfer. The first caller that needs a chunk
@@ -17,9 +15,6 @@ import (
 //
 // A load may retry forever, so a fill, on which a handoff may depend, never waits for one. Instead,
 // a load waits for a fill that is about to store its chunk; see file.awaitFill.
-
-// silenceTimeout is how long a caller waits for a silent lane that an earlier caller has opened.
-const silenceTimeout = time.Second
 
 // transfers holds the transfer of each blob that has callers.
 type transfers struct {
@@ -39,6 +34,8 @@ type transfer struct {
 	loads  map[loadKey]*load // those that a caller can join
 	lanes  []*lane
 	spare  [][]byte // unused buffers, at most one for each share
+
+	isShared atomic.Bool // it has had more than one caller
 }
 
 // A loadKey identifies a load. The users of a load keep its file open.
@@ -81,27 +78,6 @@ func (l *load) isOutdated(isStored bool) bool {
 	return l.lane != nil && isStored
 }
 
-// A lane is a download that passes from each load to the next. Callers in different parts of a
-// blob use different lanes.
-type lane struct {
-	download *download
-	ctx      context.Context
-	cancel   func()
-	openedAt time.Time
-	users    int       // loads and shares
-	isBusy   bool      // a load is using the download
-	holder   string    // the store that has supplied the latest load
-	usedAt   time.Time // when that load ended
-
-	activeAt atomic.Pointer[time.Time] // when a load last began or received bytes
-}
-
-func (n *lane) noteActivity() { n.activeAt.Store(new(time.Now())) }
-
-func (n *lane) isSilent() bool { return time.Since(*n.activeAt.Load()) >= silenceTimeout }
-
-func (n *lane) isIdle() bool { return !n.isBusy && n.ctx.Err() == nil }
-
 // A share is one caller's part in a transfer. It is not safe for concurrent use. Except for close,
 // its methods must be called during an operation; see lifetime.enter.
 type share struct {
@@ -109,7 +85,6 @@ type share struct {
 	transfer *transfer
 	ctx      context.Context
 	stop     func() bool
-	joinedAt time.Time
 
 	file *file  // nil before open, or if the disk cannot hold a copy
 	list []byte // the hash list, if there is no file
@@ -119,7 +94,7 @@ type share struct {
 
 // join returns a share whose waits end with ctx. The caller must close it.
 func (all *transfers) join(ctx context.Context, ref Ref) *share {
-	s := &share{all: all, ctx: ctx, joinedAt: time.Now()}
+	s := &share{all: all, ctx: ctx}
 	s.stop = context.AfterFunc(ctx, func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
@@ -133,13 +108,16 @@ func (all *transfers) join(ctx context.Context, ref Ref) *share {
 	}
 	s.transfer = all.byRef[ref]
 	s.transfer.shares++
+	if s.transfer.shares > 1 {
+		s.transfer.isShared.Store(true)
+	}
 	return s
 }
 
 // copierFor returns a copier that tells the users of a load when it has to make room.
-func (all *transfers) copierFor(from *download) copier {
+func (all *transfers) copierFor(from *lane) copier {
 	evict := func(ctx context.Context) bool {
-		from.diagnosis.setMakingRoom(true)
+		from.download.diagnosis.setMakingRoom(true)
 		return all.copier.evict(ctx)
 	}
 	return copier{dir: all.copier.dir, evict: evict}
@@ -189,11 +167,11 @@ func (s *share) fetchList() (err error) {
 	}
 
 	if l, isNew := s.joinLoad(loadKey{chunk: listChunk}); isNew {
-		s.startFetch(func(ctx context.Context, from *download) (err error) {
+		s.startFetch(func(ctx context.Context, from *lane) (err error) {
 			if l.data, err = from.hashList(ctx); err != nil {
 				return err
 			}
-			l.created, err = s.all.copierFor(from).open(ctx, from.ref, listSource(l.data))
+			l.created, err = s.all.copierFor(from).open(ctx, from.download.ref, listSource(l.data))
 			if isFailedAccess(err) {
 				return nil
 			}
@@ -207,43 +185,10 @@ func (s *share) fetchList() (err error) {
 // chunk returns chunk i, which is valid until the next call and must not be modified. If the copy
 // lacks the chunk, it is fetched and stored. After an accessError, the result is valid anyway.
 func (s *share) chunk(i int) ([]byte, error) {
-	var stalled *lane
-	for {
-		l, isNew := s.joinLoad(loadKey{s.file, i})
-		if isNew {
-			s.startChunk(l)
-		}
-		if !s.awaitStall() {
-			break
-		}
-		stalled = l.lane
+	if l, isNew := s.joinLoad(loadKey{s.file, i}); isNew {
+		s.startChunk(l)
 	}
-
-	data, err := s.await()
-	hasReason := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrFull)
-	if stalled != nil && err != nil && !hasReason && s.ctx.Err() != nil {
-		err = stalled.download.diagnosis.explain(err) // the new lane has not learned why yet
-	}
-	return data, err
-}
-
-// awaitStall waits for s.load. It reports whether the load stalled before it or s.ctx ended.
-func (s *share) awaitStall() bool {
-	for !s.load.isDone() && s.ctx.Err() == nil {
-		s.all.mu.Lock()
-		isStalled := s.isStalled(s.load)
-		s.all.mu.Unlock()
-		if isStalled {
-			return true
-		}
-
-		select {
-		case <-s.load.done:
-		case <-s.ctx.Done():
-		case <-time.After(silenceTimeout / 4):
-		}
-	}
-	return false
+	return s.await()
 }
 
 // complete verifies the open copy on the disk, and fetches the chunks that it lacks.
@@ -268,7 +213,7 @@ func (s *share) startChunk(l *load) {
 
 	defer func() { // even if the program's logger panics, because other callers may be waiting
 		if !l.isDone() {
-			s.startFetch(func(ctx context.Context, from *download) error {
+			s.startFetch(func(ctx context.Context, from *lane) error {
 				return s.fetchChunk(ctx, from, i, l.data)
 			})
 		}
@@ -279,16 +224,16 @@ func (s *share) startChunk(l *load) {
 }
 
 // fetchChunk does the work of a load. It may outlast s.
-func (s *share) fetchChunk(ctx context.Context, from *download, i int, buf []byte) error {
-	if i == from.ref.chunks()-1 {
-		defer from.close()
+func (s *share) fetchChunk(ctx context.Context, from *lane, i int, buf []byte) error {
+	if i == from.download.ref.chunks()-1 {
+		defer from.download.close()
 	}
 	if s.file == nil {
 		return from.readChunk(ctx, s.list, i, buf)
 	}
 
 	if s.file.fillNear(i) != nil {
-		from.close() // its holder would keep sending the chunks that the fill fetches
+		from.download.close() // its holder would keep sending the chunks that the fill fetches
 		s.file.awaitFill(ctx, i)
 	}
 	return s.all.copierFor(from).loadChunk(ctx, s.file, from, i, buf)
@@ -303,7 +248,7 @@ func (s *share) joinLoad(key loadKey) (_ *load, isNew bool) {
 	defer s.all.mu.Unlock()
 	t := s.transfer
 	l := t.loads[key]
-	isNew = l == nil || l.isOutdated(isStored) || s.isStalled(l)
+	isNew = l == nil || l.isOutdated(isStored)
 	if isNew {
 		l = t.newLoad(key)
 	} else if l.lane != nil && !l.isDone() {
@@ -315,16 +260,15 @@ func (s *share) joinLoad(key loadKey) (_ *load, isNew bool) {
 }
 
 // startFetch completes s.load in the background.
-func (s *share) startFetch(fetch func(context.Context, *download) error) {
+func (s *share) startFetch(fetch func(context.Context, *lane) error) {
 	l := s.load
 	s.all.mu.Lock()
 	defer s.all.mu.Unlock()
 	l.lane = s.chooseLane(l.key.chunk)
 	l.lane.isBusy = true
 	l.lane.users++
-	l.lane.noteActivity()
 	s.setLane(l.lane)
-	s.all.life.running.Go(func() { s.finish(l, fetch(l.lane.ctx, l.lane.download)) })
+	s.all.life.running.Go(func() { s.finish(l, fetch(l.lane.ctx, l.lane)) })
 }
 
 // finish publishes the result of a load.
@@ -334,8 +278,6 @@ func (s *share) finish(l *load, err error) {
 	if l.lane != nil {
 		l.lane.isBusy = false
 		l.lane.download.diagnosis.setMakingRoom(false)
-		l.lane.holder = l.lane.download.holder
-		l.lane.usedAt = time.Now()
 	}
 	if err != nil {
 		s.transfer.forget(l)
@@ -354,7 +296,7 @@ func (s *share) await() ([]byte, error) {
 
 	s.all.mu.Lock()
 	used := l.lane
-	if used != nil && !s.isStale(used) && s.ctx.Err() == nil {
+	if used != nil && s.ctx.Err() == nil {
 		s.setLane(used)
 	}
 	s.all.mu.Unlock()
@@ -408,12 +350,7 @@ func (s *share) chooseLane(i int) *lane {
 	t := s.transfer
 	holder := ""
 	for _, n := range t.lanes {
-		if s.isStale(n) {
-			continue
-		}
-		if !n.isSilent() {
-			holder = n.holder
-		}
+		holder = cmp.Or(n.sender(), holder)
 		if n.isIdle() && n.download.stream != nil && n.download.next == i {
 			return n
 		}
@@ -424,24 +361,11 @@ func (s *share) chooseLane(i int) *lane {
 		}
 	}
 
-	n := &lane{download: s.all.newDownload(t.ref), openedAt: time.Now()}
+	n := newLane(s.all.life.ctx, s.all.newDownload(t.ref), t.isShared.Load)
 	n.download.patient = true
 	n.download.holder = holder
-	n.ctx, n.cancel = context.WithCancel(progress.Observe(s.all.life.ctx, n.noteActivity))
 	t.lanes = append(t.lanes, n)
 	return n
-}
-
-// isStale reports whether a lane has been unused since well before s joined. Its holder may be
-// gone, which would take stallTimeout to notice. The caller holds the lock.
-func (s *share) isStale(n *lane) bool { return s.joinedAt.Sub(n.usedAt) > stuckTimeout }
-
-// isStalled reports whether l is fetching a chunk on a silent lane that is older than s. A new lane
-// may find a holder that answers, and s does not leave that one. The caller holds the lock.
-func (s *share) isStalled(l *load) bool {
-	isFetching := l.key.chunk != listChunk && l.lane != nil && !l.isDone()
-	isInherited := isFetching && l.lane.openedAt.Before(s.joinedAt)
-	return isInherited && l.lane.isSilent()
 }
 
 // setLane replaces s.lane with n, which may be nil. The caller holds the lock.
