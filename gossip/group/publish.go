@@ -136,7 +136,9 @@ func (h *Host) maintain() {
 		case <-tick:
 		case <-due:
 		}
-		if err := h.publishAll(h.ctx); err != nil && h.ctx.Err() == nil && !errors.Is(err, gossip.ErrClosed) {
+		err := h.publishAll(h.ctx)
+		err = cmp.Or(err, h.publishIncarnation(h.ctx))
+		if err != nil && h.ctx.Err() == nil && !errors.Is(err, gossip.ErrClosed) {
 			h.cfg.Logger.Warn("group: cannot update this node's entries in the list of groups", "error", err)
 		}
 		if next := s.sweep(h.ctx); !next.IsZero() {

@@ -1,11 +1,13 @@
 package group
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // Groups follow the parent's retirement of a node only for in-memory copies, and not at once. A
@@ -36,6 +38,30 @@ func (h *Host) giveUpTime(node string, noticed time.Time) (_ time.Time, ok bool)
 func (h *Host) isGivenUp(node string) bool {
 	at, ok := h.giveUpTime(node, time.Time{})
 	return ok && !time.Now().Before(at)
+}
+
+// publishIncarnation rewrites the entry of one in-memory copy, unless the parent's incarnation has
+// already written something. A retired node returns as a new incarnation, and nodes that never meet
+// it learn that only from its updates. Without one, they would apply the old retirement to the
+// node's next outage.
+func (h *Host) publishIncarnation(ctx context.Context) error {
+	groups := h.running()
+	i := slices.IndexFunc(groups, func(g *Group) bool { return !h.copyOf(g.name).stored })
+	if i < 0 {
+		return nil
+	}
+	if s := h.node.Status(); s.Vector.Version(s.Self) > 0 {
+		return nil
+	}
+
+	key := keyOf(groups[i].name, h.self.Name)
+	return h.directory.Edit(ctx, func(edit *model.MapEdit[entry]) error {
+		e, ok := edit.Get(key)
+		if !ok || e.Lost {
+			return nil // publish corrects it, which is a write too
+		}
+		return edit.SetTTL(key, e, 0) // unlike Set, it writes an unchanged value
+	})
 }
 
 // followRetirements retires, in a synced group, the nodes whose copies have been given up. The

@@ -72,3 +72,36 @@ func TestOnlyHolderIsRetired(t *testing.T) {
 		}
 	})
 }
+
+// A node that joins during c's second outage has never met the incarnation in which c returned.
+func TestOldRetirementKeepsDeletes(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = append(c.options, removeAfter(24*time.Hour))
+		a := c.start("a")
+		near := a.sync("g", inMemory)
+		c.start("b").sync("g", inMemory)
+		far := c.start("c").sync("g", inMemory)
+		far.await(near.fill("k", 1))
+		time.Sleep(10 * time.Second)
+
+		c.net.Partition([]string{"c"})
+		a.retire("c")
+		c.net.Heal()
+		time.Sleep(time.Minute)
+
+		c.net.Partition([]string{"c"})
+		fixture.Must(t, far.m.Set(t.Context(), "k0", "stale"))
+		time.Sleep(time.Minute)
+		fixture.Must(t, near.m.Delete(t.Context(), "k0"))
+		c.start("d").join("g", inMemory)
+		time.Sleep(15 * time.Minute)
+		c.net.Heal()
+		time.Sleep(2 * time.Minute)
+
+		for name, r := range map[string]*replica{"a": near, "c": far} {
+			if value, ok := r.m.Get("k0"); ok {
+				t.Errorf("%s has the deleted key, with the value %q", name, value)
+			}
+		}
+	})
+}
