@@ -40,7 +40,7 @@ type HostConfig struct {
 	Logger *slog.Logger
 
 	// Metrics is the registerer for the host's metrics, which are totals over its groups. By default no
-	// metrics are registered.
+	// metrics are registered. The label "node" follows the rules of gossip.Config.Metrics.
 	Metrics prometheus.Registerer
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 func withMetrics(r prometheus.Registerer) func(*group.HostConfig) {
@@ -386,4 +387,36 @@ func TestMetricsAreTotals(t *testing.T) {
 			t.Error("a closed host still has metrics")
 		}
 	})
+}
+
+// Two clusters have a node of the same name, and share a registerer that may add the label "node".
+func TestMetricsUseLabelsOfNode(t *testing.T) {
+	for label, added := range map[string]prometheus.Labels{"node": nil, "exported_node": {"node": "machine"}} {
+		inCluster(t, func(t *testing.T, _ *cluster) {
+			registry := prometheus.NewRegistry()
+			registerer := prometheus.WrapRegistererWith(added, registry)
+			start := func(name string) *host {
+				c := &cluster{t: t, net: memnet.New(memnet.Config{}), dirs: map[string]string{}}
+				c.options = append(c.options, func(cfg *gossip.Config) {
+					cfg.Cluster = name
+					cfg.Metrics = registerer
+				})
+				h := c.start("a", func(cfg *group.HostConfig) { cfg.Metrics = registerer })
+				h.sync("g", inMemory)
+				return h
+			}
+			wantOneGroup := func(labels ...string) {
+				if got := fixture.Sum(t, registry, "scuttlebutt_groups", labels...); got != 1 {
+					t.Errorf("got %v groups with the labels %q, want 1", got, labels)
+				}
+			}
+
+			start("east")
+			west := start("west")
+			wantOneGroup(label + `="west/a"`)
+			fixture.Must(t, west.Close())
+			wantOneGroup(label + `="a"`)
+			wantOneGroup()
+		})
+	}
 }

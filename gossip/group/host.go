@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/share"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -29,6 +30,7 @@ type Host struct {
 	directory      directory
 	carrier        *carrier
 	receipts       *receiptServer
+	metrics        *metrics.Registration
 	fetches        chan struct{} // has an element for each group that is fetching its data; see Group.awaitFetch
 
 	names share.Reads[struct{}, []string] // for Groups

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
 )
 
 // collector exports the totals over the groups of a host.
@@ -15,7 +17,7 @@ type collector struct {
 
 func newCollector(h *Host) collector {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
-		return prometheus.NewDesc("scuttlebutt_"+name, help, labels, prometheus.Labels{"node": h.self.Name})
+		return prometheus.NewDesc("scuttlebutt_"+name, help, labels, nil)
 	}
 	return collector{
 		host:      h,
@@ -33,16 +35,13 @@ func (h *Host) registerMetrics() error {
 	if h.cfg.Metrics == nil {
 		return nil
 	}
-	if err := h.cfg.Metrics.Register(newCollector(h)); err != nil {
+
+	var err error
+	h.metrics, err = metrics.RegisterFor(h.cfg.Metrics, h.node.Status().Cluster, h.self.Name, newCollector(h))
+	if err != nil {
 		return fmt.Errorf("HostConfig.Metrics: %w", err)
 	}
 	return nil
-}
-
-func (h *Host) unregisterMetrics() {
-	if h.cfg.Metrics != nil {
-		h.cfg.Metrics.Unregister(newCollector(h)) // collectors with the same descriptors are equal
-	}
 }
 
 // Describe implements prometheus.Collector.
@@ -53,7 +52,7 @@ func (c collector) Describe(descs chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (c collector) Collect(metrics chan<- prometheus.Metric) {
+func (c collector) Collect(out chan<- prometheus.Metric) {
 	states := map[string]float64{"synced": 0, "syncing": 0, "failing": 0, "stopped": 0}
 	var updates, lag, stableLag, alone float64
 	for _, g := range c.host.running() {
@@ -84,14 +83,14 @@ func (c collector) Collect(metrics chan<- prometheus.Metric) {
 		}
 	}
 	for state, n := range states {
-		metrics <- prometheus.MustNewConstMetric(c.groups, prometheus.GaugeValue, n, state)
+		out <- prometheus.MustNewConstMetric(c.groups, prometheus.GaugeValue, n, state)
 	}
-	metrics <- prometheus.MustNewConstMetric(c.updates, prometheus.GaugeValue, updates)
-	metrics <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, lag)
-	metrics <- prometheus.MustNewConstMetric(c.stableLag, prometheus.GaugeValue, stableLag)
-	metrics <- prometheus.MustNewConstMetric(c.alone, prometheus.GaugeValue, alone)
+	out <- prometheus.MustNewConstMetric(c.updates, prometheus.GaugeValue, updates)
+	out <- prometheus.MustNewConstMetric(c.lag, prometheus.GaugeValue, lag)
+	out <- prometheus.MustNewConstMetric(c.stableLag, prometheus.GaugeValue, stableLag)
+	out <- prometheus.MustNewConstMetric(c.alone, prometheus.GaugeValue, alone)
 	carrier := c.host.carrier
-	metrics <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.sent.Load()), "sent")
-	metrics <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.received.Load()), "received")
-	metrics <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(carrier.dropped.Load()))
+	out <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.sent.Load()), "sent")
+	out <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(carrier.received.Load()), "received")
+	out <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(carrier.dropped.Load()))
 }

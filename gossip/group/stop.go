@@ -252,7 +252,7 @@ func (h *Host) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
 	defer cancel()
 	_ = h.publishAll(ctx) // otherwise the others notice when the parent stops
-	h.unregisterMetrics()
+	h.metrics.Unregister()
 	h.release()
 	h.mu.Lock()
 	defer h.mu.Unlock()

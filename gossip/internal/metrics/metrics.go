@@ -3,8 +3,6 @@
 package metrics
 
 import (
-	"cmp"
-	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -34,21 +32,20 @@ var waitBuckets = []float64{.0001, .001, .005, .01, .025, .05, .1, .25, .5, 1, 2
 // A Collector reports the metrics of one node. Unregister and the Observe methods do nothing on a
 // nil *Collector.
 type Collector struct {
-	cluster, name string
-	started       time.Time
-	snapshot      func() *Snapshot
-	registerer    prometheus.Registerer // adds the label that names the node
-	staleness     prometheus.Histogram
-	waits         prometheus.Histogram
+	name         string
+	started      time.Time
+	snapshot     func() *Snapshot
+	registration *Registration
+	staleness    prometheus.Histogram
+	waits        prometheus.Histogram
 }
 
 var _ prometheus.Collector = (*Collector)(nil)
 
-// Register registers the metrics of a node with the label "node". If r already adds that label, it
-// uses "exported_node", as Prometheus does when labels collide. snapshot is called for each scrape.
+// Register registers the metrics of a node; see [RegisterFor]. snapshot is called for each scrape.
 func Register(r prometheus.Registerer, cluster, name string, snapshot func() *Snapshot) (*Collector, error) {
 	c := &Collector{
-		cluster: cluster, name: name, started: time.Now(), snapshot: snapshot,
+		name: name, started: time.Now(), snapshot: snapshot,
 		staleness: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "scuttlebutt_staleness_seconds",
 			Help:    "Age of updates from other nodes at the time they were applied.",
@@ -60,43 +57,19 @@ func Register(r prometheus.Registerer, cluster, name string, snapshot func() *Sn
 			Buckets: waitBuckets,
 		}),
 	}
-	var first error
-	for _, label := range []string{"node", "exported_node"} {
-		err := c.registerAs(r, label)
-		if err == nil {
-			return c, nil
-		}
-		if errors.As(err, new(prometheus.AlreadyRegisteredError)) {
-			return nil, err
-		}
-		first = cmp.Or(first, err)
-	}
-	return nil, first
-}
 
-// registerAs registers c with the node's name as the value of label. If a node of another cluster
-// has that value, it prepends the cluster name. A separate label would not work, because all
-// metrics with one name in a registry must have the same labels.
-func (c *Collector) registerAs(r prometheus.Registerer, label string) error {
-	for value := c.name; ; value = c.cluster + "/" + value {
-		c.registerer = prometheus.WrapRegistererWith(prometheus.Labels{label: value}, r)
-		err := c.registerer.Register(c)
-		var taken prometheus.AlreadyRegisteredError
-		if !errors.As(err, &taken) {
-			return err
-		}
-		other, ok := taken.ExistingCollector.(*Collector)
-		sameNode := ok && other.name == c.name && other.cluster == c.cluster
-		if !ok || sameNode {
-			return err
-		}
+	var err error
+	c.registration, err = RegisterFor(r, cluster, name, c)
+	if err != nil {
+		return nil, err
 	}
+	return c, nil
 }
 
 // Unregister removes the node's metrics from the registry.
 func (c *Collector) Unregister() {
 	if c != nil {
-		c.registerer.Unregister(c)
+		c.registration.Unregister()
 	}
 }
 
