@@ -143,6 +143,9 @@ func (d *decoder) convert(v reflect.Value, s *shape, h header) error {
 		allocate(v).SetFloat(f)
 		return d.dec.Skip()
 	}
+	if s.boolMap && h.isMap {
+		return d.boolMap(v, s)
+	}
 	if !s.has.recursive && s.hasOwnEncoding() {
 		return d.delegate(v, s)
 	}

@@ -26,7 +26,7 @@ type fastReader struct {
 	// Used only with a mixed plan.
 	root        *shape       // shape of the whole value
 	parts       *partDecoder // nil until it is needed
-	configured  bool         // parts may have options, so it must read all remaining values
+	configured  bool         // the program may have set decoder options, so delegate the rest
 	hasTimes    bool         // a timestamp was found
 	mayHaveZone bool         // a part has times that were not normalized
 }
@@ -79,6 +79,9 @@ func (r *fastReader) value(p *plan, v reflect.Value) (ok bool) {
 		return false
 	}
 	if p.delegated || r.configured {
+		if size := p.shape.scalarSize(r.b[r.pos:]); size > 0 {
+			return r.delegateScalar(size, v)
+		}
 		return r.delegate(p, v)
 	}
 	c := r.b[r.pos]
@@ -379,6 +382,35 @@ func (r *fastReader) dynamic(p *plan, v reflect.Value) (ok bool) {
 	return true
 }
 
+// scalarSize returns the size of the value at the start of b if it is a common scalar that always
+// fits in s, and 0 otherwise.
+func (s *shape) scalarSize(b []byte) int {
+	switch c := b[0]; {
+	case s.kind == reflect.String && msgpcode.IsFixedString(c):
+		return 1 + int(c&msgpcode.FixedStrMask)
+	case s.kind == reflect.Bool && (c == msgpcode.True || c == msgpcode.False):
+		return 1
+	case s.isInteger() && c <= msgpcode.PosFixedNumHigh:
+		return 1
+	case s.kind == reflect.Int && (c == msgpcode.Uint8 || c == msgpcode.Uint16):
+		return 2 + int(c-msgpcode.Uint8)
+	case s.kind == reflect.Int64 && c == msgpcode.Int64:
+		return 9
+	}
+	return 0
+}
+
+// delegateScalar is like delegate for a value that scalarSize accepts, which needs no scan.
+func (r *fastReader) delegateScalar(size int, v reflect.Value) bool {
+	if r.parts == nil {
+		r.parts = newPartDecoder()
+	}
+	d := r.parts
+	unread := d.start(r.b[r.pos:], size, nil)
+	r.pos += size
+	return unread >= 0 && d.decoder.dec.DecodeValue(v) == nil && d.input.Len() == unread
+}
+
 // delegate reads a part with the general decoder.
 func (r *fastReader) delegate(p *plan, v reflect.Value) bool {
 	// A part that would be misread changes how decodeValue reads the parts around it, and an
@@ -424,19 +456,26 @@ func newPartDecoder() *partDecoder {
 	return d
 }
 
+// start prepares to read the first size bytes of b. It returns the number of bytes of input that
+// must then remain, which is negative if b is too short.
+func (d *partDecoder) start(b []byte, size int, opaque []int) (unread int) {
+	// One more byte reveals a method that reads several values. The rest is not validated yet.
+	b = b[:min(size+1, len(b))]
+	d.input.Reset(b)
+	d.guard.opaque = opaque
+	return len(b) - size
+}
+
 // decode reads into v the value of the given size that check has validated.
 func (d *partDecoder) decode(check *scanner, size int, v reflect.Value, p *plan) bool {
-	// One more byte reveals a method that reads several values. The rest is not validated yet.
-	b := check.b[:min(size+1, len(check.b))]
-	d.decoder.b = b
-	d.input.Reset(b)
-	d.guard.opaque = check.opaque
+	unread := d.start(check.b, size, check.opaque)
 
 	var err error
 	if p.walked {
+		d.decoder.b = check.b[:size+unread]
 		err = d.decoder.value(v, p.shape)
 	} else {
 		err = d.decoder.dec.DecodeValue(v)
 	}
-	return err == nil && d.input.Len() == len(b)-size
+	return err == nil && d.input.Len() == unread
 }

@@ -28,7 +28,7 @@ func (s *shape) misreads(b []byte, h header) bool {
 	case reflect.Struct:
 		return isArray(code) && (!s.asArray || h.values != len(s.fields))
 	case reflect.Map:
-		return h.isExtension
+		return h.isExtension || (s.boolMap && s.misreadsKeys(b))
 	case reflect.Array:
 		if isArray(code) {
 			return h.values != s.typ.Len()

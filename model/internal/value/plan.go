@@ -138,8 +138,8 @@ func (p *plan) addParts(planOf func(reflect.Type, *shape) *plan) {
 
 // newDirectPlan returns the direct plan for t, whose shape is s, or nil if it has none.
 //
-// These conditions are part of the stored format. They decide whether values are stored with or
-// without a registered codec that the sample does not reveal, and the bytes don't record that.
+// Don't change these conditions. A direct plan skips any registered codec that the sample does not
+// reveal, and stored values don't record whether the codec ran, so they would be misread.
 func newDirectPlan(t reflect.Type, s *shape) *plan {
 	if !s.isPlain() {
 		return nil
@@ -209,7 +209,7 @@ func (m mixedPlanner) plan(t reflect.Type, s *shape) *plan {
 	}
 
 	// The msgpack package writes the strings and booleans in these without any registered encoder.
-	hasBareParts := p.op == opStrings || p.op == opStringMap || t == reflect.TypeFor[map[string]bool]()
+	hasBareParts := p.op == opStrings || p.op == opStringMap || (p.op == opMap && s.boolMap)
 	p.addParts(func(t reflect.Type, s *shape) *plan {
 		part := *m.plan(t, s)
 		part.delegated = part.delegated && !hasBareParts

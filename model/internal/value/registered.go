@@ -84,9 +84,13 @@ func (p *plan) seemsUnregistered() bool {
 			return false
 		}
 
-		// A decoder may accept the plain form, although its encoder writes another. An error
-		// reveals nothing, because the parts that lack a sample are zero, which may be invalid.
-		if written, err := marshal(v); err == nil {
+		// A decoder may accept the plain form, although its encoder writes another. Fields that
+		// lack a sample are zero, which their marshal methods may not expect, so omit them.
+		written, err := write(nil, func(_ *limitWriter, enc *msgpack.Encoder) error {
+			enc.SetOmitEmpty(true)
+			return enc.EncodeValue(v)
+		})
+		if err == nil {
 			if _, ok := p.readsAlike(written); !ok {
 				return false
 			}

@@ -146,7 +146,7 @@ type pairOf[T, U any] struct {
 func checkStoredBeside[U, T any](t *testing.T, f T, form any) {
 	t.Helper()
 	c, v := codecFor[pairOf[T, U]](), pairOf[T, U]{F: f}
-	want, _ := msgpack.Marshal(pairOf[any, U]{F: form})
+	want, _ := encode(nil, pairOf[any, U]{F: form})
 	if b, err := c.Append(nil, v); err != nil || !bytes.Equal(b, want) {
 		t.Errorf("Append(%#v) = %q, %v; want %q", v, b, err, want)
 	}
@@ -248,5 +248,64 @@ func TestBuiltinCodecsSeemUnregistered(t *testing.T) {
 		if typeFor(reflect.TypeOf(v)).mixed() == nil {
 			t.Errorf("%T seems to have a registered codec", v)
 		}
+	}
+}
+
+// The msgpack package skips the encoder for the keys of a map[string]bool, wherever the map is.
+func TestKeysSkipBothHalvesOfStringCodec(t *testing.T) {
+	const mark = "a prefix that only this test uses" // a registration cannot be undone
+	escape := func(s string) string { return strings.Replace(s, mark, mark+"!", 1) }
+	registerPair(escape, func(s string) string { return strings.Replace(s, mark+"!", mark, 1) })
+
+	type flags map[string]bool
+	type group struct {
+		Name  string
+		Flags flags
+	}
+	const key = mark + "!"
+	m := map[string]bool{"a": false, key: true, "z": true}
+	checkStoredBeside[label](t, map[label]map[string]bool{"l": m}, map[label]flags{"l": m})
+	checkStoredBeside[label](t, [2]map[string]bool{m}, [2]flags{m})
+	checkStoredBeside[label](t, new(flags(m)), m)
+	checkStoredBeside[label](t, [1]group{{key, m}}, [1]group{{key, m}})
+
+	// The codec of this map runs both halves.
+	type escapedFlags map[string]bool
+	type namedBool bool
+	registerPair(convertFlags[escapedFlags, map[string]namedBool], convertFlags[map[string]namedBool, escapedFlags])
+	checkStoredBeside[label](t, escapedFlags{key: true}, flags{escape(key): true})
+}
+
+func convertFlags[From ~map[string]A, To ~map[string]B, A, B ~bool](from From) To {
+	to := make(To)
+	for key, on := range from {
+		to[key] = B(on)
+	}
+	return to
+}
+
+// weekday counts the calls that its marshal method gets for zero, which is not a valid value.
+type weekday int
+
+var invalidWeekdays int
+
+func (d weekday) MarshalBinary() ([]byte, error) {
+	if d == 0 {
+		invalidWeekdays++
+	}
+	return []byte{byte(d)}, nil
+}
+
+func (d *weekday) UnmarshalBinary(b []byte) error {
+	*d = weekday(b[0])
+	return nil
+}
+
+// Such a method may panic with a lock held, or need a lock that the reader holds.
+func TestFirstReadDoesNotMarshalZeroFields(t *testing.T) {
+	days := []*pairOf[string, weekday]{{"backup", 3}}
+	checkStoredBeside[int](t, days, days)
+	if invalidWeekdays > 0 {
+		t.Errorf("MarshalBinary got %d values that the program never made", invalidWeekdays)
 	}
 }

@@ -20,6 +20,7 @@ type shape struct {
 	// How the msgpack package writes the type.
 	fieldTable      // set for a struct
 	sorted     bool // the keys of this map are sorted
+	boolMap    bool // a map[string]bool, or a type declared as one
 	rejectsNil bool // nil cannot be read: a time.Time that is not behind a pointer
 
 	layout  layout  // set for a struct
@@ -103,6 +104,7 @@ func newShape(t reflect.Type, all shapeCache) *shape {
 		s.key, s.elem = newShape(t.Key(), all), newShape(t.Elem(), all)
 		s.sorted = t.Key() == reflect.TypeFor[string]() &&
 			(t.Elem() == t.Key() || t.Elem() == reflect.TypeFor[bool]() || t.Elem() == reflect.TypeFor[any]())
+		s.boolMap = s.sorted && s.elem.kind == reflect.Bool
 		s.has.unordered = !s.sorted
 		s.has.irregular = !s.hasSimpleKeys() // distinct keys may read back as equal
 	case reflect.Slice, reflect.Array:
