@@ -62,9 +62,12 @@ func main() {
 	run("pointer", 2000, func(i int) *endpoint[string] { return new(endpoints(addr)(i)) })
 	run("77B", 2000, features[int](0))
 	run("5KB", 100, features[int](20))
+	run("flat+duration", 2000, endpoints(time.Minute))
+	run("flat+map", 2000, endpoints(map[string]int{"cpu": 4, "disk": 500, "memory": 16}))
 	run("flat+enum", 2000, endpoints(enum(3)))
 	run("flat+netip", 2000, endpoints(netip.MustParseAddrPort(addr)))
 	run("5KB+enum", 100, features[enum](20))
+	runUnknownField(2000, endpoints(addr))
 }
 
 func endpoints[A any](addr A) func(int) endpoint[A] {
@@ -176,6 +179,33 @@ func run[V any](name string, n int, value func(int) V) {
 	if got := fetched.Len("s"); got != n {
 		log.Fatalf("%s: fetched %d elements, want %d", name, got, n)
 	}
+	must(a.Close())
+	must(b.Close())
+}
+
+// runUnknownField measures Get on a node whose type lacks one of the stored fields.
+func runUnknownField(n int, value func(int) endpoint[string]) {
+	var newer model.Map[endpoint[string]]
+	var older model.Map[struct{ Addr, Zone string }]
+	a, b := start("a"), start("b")
+	must(a.Attach("map", &newer))
+	must(b.Attach("map", &older))
+
+	ctx := context.Background()
+	must(newer.Set(ctx, "key", value(n)))
+	_, err := b.Join(ctx, a.Status().Addr)
+	must(err)
+	must(b.Await(ctx, a.Token()))
+	if _, ok := older.Get("key"); !ok {
+		log.Fatal("cannot read a value with an unknown field")
+	}
+
+	mark()
+	for range n {
+		older.Get("key")
+	}
+	mark()
+	fmt.Println("flat+unknown/Get", n)
 	must(a.Close())
 	must(b.Close())
 }
