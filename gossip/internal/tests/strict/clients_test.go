@@ -13,10 +13,6 @@ import (
 
 const clientPrefix = "client"
 
-var clientProfile = profile{name: "clients", hasClients: true, faults: []func(*cluster){
-	(*cluster).cut, (*cluster).heal, (*cluster).restartAny, (*cluster).attachAll,
-}}
-
 // A stream is an open two-way stream.
 type stream struct{ server, client *sim.Node }
 
@@ -25,10 +21,17 @@ func areServers(a, b string) bool {
 	return !strings.HasPrefix(a, clientPrefix) && !strings.HasPrefix(b, clientPrefix)
 }
 
-// addClients makes the existing nodes the servers, and starts enough clients to outvote them.
+// servers returns the nodes that are not clients.
+func servers(nodes []*sim.Node) []*sim.Node {
+	isClient := func(n *sim.Node) bool { return strings.HasPrefix(n.Name(), clientPrefix) }
+	return slices.DeleteFunc(slices.Clone(nodes), isClient)
+}
+
+func (c *cluster) randomUpServer() *sim.Node { return pick(c.rng, servers(c.staying())...) }
+
+// addClients starts enough clients to outvote the servers.
 func (c *cluster) addClients() {
-	c.servers = slices.Clone(c.Nodes())
-	for i := range len(c.servers) {
+	for i := range len(c.Nodes()) {
 		c.clients = append(c.clients, c.Join(fmt.Sprint(clientPrefix, i)))
 	}
 }
@@ -41,7 +44,7 @@ func (c *cluster) moveClients() {
 		}
 	}
 	for _, client := range c.clients {
-		if chance(c.rng, 4) {
+		if client.Up() && !client.Leaving() && chance(c.rng, 4) {
 			c.connect(client)
 		}
 	}
@@ -49,8 +52,9 @@ func (c *cluster) moveClients() {
 
 // connect opens a stream to a random server, or replaces the one that is open.
 func (c *cluster) connect(client *sim.Node) {
-	s := stream{pick(c.rng, c.servers...), client}
+	s := stream{c.randomUpServer(), client}
 	s.server.Sync(client, true)
+	s.server.Engine().Internal().MarkClient(client.Name())
 	if !slices.Contains(c.streams, s) {
 		c.streams = append(c.streams, s)
 	}
@@ -65,6 +69,15 @@ func (c *cluster) endStream(s stream) {
 func (c *cluster) dropStream(s stream) {
 	s.server.Sync(s.client, false)
 	c.streams = slices.DeleteFunc(c.streams, func(open stream) bool { return open == s })
+}
+
+// endStreams closes the streams of a node that is about to leave.
+func (c *cluster) endStreams(n *sim.Node) {
+	for _, s := range slices.Clone(c.streams) {
+		if n == s.server || n == s.client {
+			c.endStream(s)
+		}
+	}
 }
 
 // breakStreams closes the streams of a node that is about to crash, and so excludes nobody.

@@ -15,10 +15,11 @@ import (
 )
 
 const (
-	steps    = 25
-	maxNodes = 7
-	maxTTL   = 3 * time.Second
+	steps      = 25
+	maxServers = 7
 
+	// readInterval is how often the oracle reads the nodes.
+	readInterval = 500 * time.Millisecond
 	// settleTime is how long the nodes may take to show the right values after the faults have ended.
 	settleTime = 3 * time.Minute
 	// holdTime is how long they must then keep showing them. It is long enough to collect and prune.
@@ -28,20 +29,22 @@ const (
 // A cluster is one run.
 type cluster struct {
 	*sim.Sim
-	rng     *rand.Rand
-	profile profile
-	oracle  *oracle
-	delay   sim.Delay
-	relays  bool // nodes may start without some of their models
+	rng      *rand.Rand
+	profile  profile
+	types    []*dataType
+	oracle   *oracle
+	workload *workload
+	delay    sim.Delay
+	relays   bool // nodes may start without some of their models
 
-	isCut       bool
-	clockWasSet bool
-	wrongClock  *sim.Node // the node whose clock is set, or nil
+	isCut      bool
+	wrongName  string    // the name of wrongClock, which is chosen before the nodes start
+	wrongClock *sim.Node // the node whose clock is set, or nil
 
-	servers, clients []*sim.Node // empty unless the profile has clients
-	streams          []stream
+	clients []*sim.Node // empty unless the profile has clients
+	streams []stream
 
-	collectedWhileAway bool
+	counts map[string]int // of the events that a sweep must cover, besides those of the simulator
 }
 
 func pick[T any](rng *rand.Rand, all ...T) T { return all[rng.Intn(len(all))] }
@@ -56,17 +59,62 @@ func between(rng *rand.Rand, lo, hi time.Duration) time.Duration {
 // newCluster starts a random cluster. Its engines have the given defects.
 func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (*cluster, error) {
 	rng := rand.New(rand.NewSource(seed))
+	p = p.draw(rng)
 	c := &cluster{
 		rng: rng, profile: p, relays: chance(rng, 3),
-		delay:  sim.Uniform(0, between(rng, time.Millisecond, 150*time.Millisecond)),
-		oracle: &oracle{rng: rng, wrongClocks: p.setsClock},
+		delay: sim.Uniform(0, between(rng, time.Millisecond, 150*time.Millisecond)),
+		types: chooseTypes(rng, p), oracle: new(oracle), counts: map[string]int{},
 	}
+
+	size := 3 + rng.Intn(3)
+	if p.hasClients {
+		size = 3 // as many clients follow, and more servers join later
+	}
+	switch {
+	case p.clock == rightClocks:
+	case p.hasClients && (p.clock == outvotedClock || chance(rng, 2)):
+		c.wrongName = fmt.Sprint(clientPrefix, rng.Intn(size))
+	default:
+		c.wrongName = fmt.Sprint("n", rng.Intn(size))
+	}
+
+	c.workload = &workload{
+		rng: rng, types: c.types, oracle: c.oracle, counts: c.counts,
+		clock: p.clock, wrongNode: c.wrongName,
+	}
+
+	var err error
+	c.Sim, err = sim.New(c.randomConfig(seed, defects, trace))
+	if err != nil {
+		return nil, err
+	}
+
+	for range size {
+		c.join()
+	}
+	if p.hasClients {
+		c.addClients()
+	}
+	c.wrongClock = c.Node(c.wrongName)
+	return c, nil
+}
+
+// chooseTypes returns three random data types that suit a profile.
+func chooseTypes(rng *rand.Rand, p profile) (types []*dataType) {
 	for _, i := range rng.Perm(len(dataTypes)) {
-		isHidden := p.hasClients && dataTypes[i].perProcess // a node shows only its members' presence
-		if !isHidden && len(c.oracle.types) < 3 {
-			c.oracle.types = append(c.oracle.types, dataTypes[i])
+		t := dataTypes[i]
+		isHidden := p.hasClients && t.perProcess // a node shows only its members' presence
+		needsTTL := p.clock == outvotedClock && len(types) < 2
+		if !isHidden && (t.expires || !needsTTL) {
+			types = append(types, t)
 		}
 	}
+	return types[:3]
+}
+
+// randomConfig chooses the network, the disks, and the configuration of the engines.
+func (c *cluster) randomConfig(seed int64, defects engine.Unsafe, trace io.Writer) sim.Config {
+	rng, p := c.rng, c.profile
 	cfg := sim.Config{
 		Seed: seed, Check: sim.Off, Trace: trace, Models: c.newModels, Spaces: c.chooseSpaces,
 		Link:   sim.Link{Delay: c.delay, Loss: 0.15 * rng.Float64(), Duplicate: 0.1 * rng.Float64(), Late: 0.05 * rng.Float64()},
@@ -79,30 +127,26 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 	if p.hasClients {
 		cfg.Knows = areServers
 	}
+	if p.losesDisk {
+		cfg.Disk.Lag = 1 // a change that a second node has shown must survive its crash (W1)
+	}
+
 	base := randomEngine(rng)
 	base.Unsafe = defects
+	if p.isBrief {
+		base.MaxDrift = 0 // the default; see bootFast
+	}
 	cfg.EngineOf = func(node string) engine.Config {
 		e := base
-		if p.isOld != nil && p.isOld(node) {
+		if p.isMixed && node[len(node)-1]%2 == 0 {
 			e.Formats = int(message.Formats) - 1
+		}
+		if !c.mayCollectAlone(node) {
+			e.ExcludeAfter = 0
 		}
 		return e
 	}
-	var err error
-	c.Sim, err = sim.New(cfg)
-	if err != nil {
-		return nil, err
-	}
-	for range 3 + rng.Intn(3) {
-		c.join()
-	}
-	if p.hasClients {
-		c.addClients()
-	}
-	if p.setsClock {
-		c.wrongClock = c.randomNode()
-	}
-	return c, nil
+	return cfg
 }
 
 // randomEngine returns a configuration that collects within seconds.
@@ -118,7 +162,7 @@ func randomEngine(rng *rand.Rand) engine.Config {
 
 func (c *cluster) newModels() map[string]model.Model {
 	all := map[string]model.Model{}
-	for _, t := range c.oracle.types {
+	for _, t := range c.types {
 		all[t.space] = t.new()
 	}
 	return all
@@ -126,7 +170,7 @@ func (c *cluster) newModels() map[string]model.Model {
 
 // chooseSpaces returns the spaces that a starting node attaches. It relays the others.
 func (c *cluster) chooseSpaces(string) (spaces []string) {
-	for _, t := range c.oracle.types {
+	for _, t := range c.types {
 		if !c.relays || !chance(c.rng, 6) {
 			spaces = append(spaces, t.space)
 		}
@@ -136,35 +180,95 @@ func (c *cluster) chooseSpaces(string) (spaces []string) {
 
 func (c *cluster) elapsed() time.Duration { return c.Now().Sub(c.Start()) }
 
-// run makes changes under faults, ends the faults, and checks the rule.
+// run makes changes under faults, ends the faults, and checks the rules.
 func (c *cluster) run() error {
-	for range steps {
-		if err := c.step(); err != nil {
-			return err
-		}
+	disturb := c.disturb
+	if c.profile.isBrief {
+		disturb = c.disturbBriefly
 	}
+	if err := disturb(); err != nil {
+		return err
+	}
+
 	if err := c.endFaults(); err != nil {
 		return err
 	}
 	if err := c.awaitLastChanges(); err != nil {
 		return err
 	}
-	// A call that fails promises nothing, so the rule alone would accept a node that refuses all writes.
+	// A call that fails promises nothing, so the rules alone would accept a node that refuses all writes.
 	for _, n := range c.Nodes() {
-		if err := c.oracle.create(n, c.elapsed()); err != nil {
+		if err := c.workload.create(n, c.elapsed()); err != nil {
 			return fmt.Errorf("after the faults: %w", err)
 		}
 	}
 	return c.awaitLastChanges()
 }
 
+// disturb makes changes under the faults of the profile.
+func (c *cluster) disturb() error {
+	// A clock is set only once (D10), and only one disk is lost (W1).
+	clockStep := c.rng.Intn(steps * 2 / 3)
+	diskStep := c.rng.Intn(steps)
+	for i := range steps {
+		if i == clockStep && c.wrongClock != nil {
+			c.setClock()
+		}
+		if i == diskStep && c.profile.losesDisk {
+			c.loseDisk()
+		}
+		if err := c.step(); err != nil {
+			return err
+		}
+	}
+	if c.wrongClock == nil {
+		return nil
+	}
+
+	// A node spreads its mistakes best in a healthy cluster, which collects and prunes.
+	if !chance(c.rng, 4) {
+		if err := c.runHealthy(3 * holdTime); err != nil {
+			return err
+		}
+	}
+	c.correctClock()
+	return nil
+}
+
+// disturbBriefly spreads some values, lets one node expire them early, and brings that node back.
+func (c *cluster) disturbBriefly() error {
+	for range steps / 3 {
+		if err := c.step(); err != nil {
+			return err
+		}
+	}
+	if err := c.runHealthy(2 * time.Second); err != nil {
+		return err
+	}
+
+	c.bootFast()
+	if err := c.workload.change(c.wrongClock, c.elapsed()); err != nil {
+		return err
+	}
+	if err := c.advance(between(c.rng, time.Second, 3*time.Second)); err != nil {
+		return err
+	}
+
+	if err := c.runHealthy(2 * holdTime); err != nil {
+		return err
+	}
+	c.correctClock()
+	return nil
+}
+
+// step makes a few changes, lets time pass, and may inject a fault.
 func (c *cluster) step() error {
 	for range 1 + c.rng.Intn(5) {
 		writer := c.randomUpNode()
-		if c.wrongClock != nil && chance(c.rng, 2) {
+		if c.wrongClock != nil && chance(c.rng, 3) {
 			writer = c.wrongClock
 		}
-		if err := c.oracle.change(writer, c.elapsed()); err != nil {
+		if err := c.workload.change(writer, c.elapsed()); err != nil {
 			return err
 		}
 	}
@@ -175,7 +279,7 @@ func (c *cluster) step() error {
 		return err
 	}
 	if isAway && c.collected() > before {
-		c.collectedWhileAway = true
+		c.counts[collectionWhileAway]++
 	}
 	if chance(c.rng, 2) {
 		pick(c.rng, c.profile.faults...)(c)
@@ -191,26 +295,43 @@ func (c *cluster) collected() (total uint64) {
 	return total
 }
 
-// advance lets the models do their maintenance, as a node does, and then lets d pass.
+// advance lets the models do their maintenance, as a node does, and then lets d pass while the
+// oracle watches.
 func (c *cluster) advance(d time.Duration) error {
 	type tender interface{ Tend(context.Context) error }
 	for _, n := range c.Nodes() {
-		for _, t := range c.oracle.types {
+		for _, t := range c.types {
 			if m, ok := n.Model(t.space).(tender); ok && n.Up() {
 				_ = m.Tend(ctx) // the node may be unable to write, and the next call retries
 			}
 		}
 	}
-	return c.Run(d)
+
+	for ; d > 0; d -= readInterval {
+		if err := c.Run(min(d, readInterval)); err != nil {
+			return err
+		}
+		for _, n := range c.staying() {
+			if err := c.oracle.observe(n, c.elapsed()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// runHealthy ends all faults except a wrong clock, and lets d pass.
+func (c *cluster) runHealthy(d time.Duration) error {
+	if err := c.endFaults(); err != nil {
+		return err
+	}
+	return c.advance(d)
 }
 
 // endFaults makes all nodes run, reach each other, and attach all spaces.
 func (c *cluster) endFaults() error {
 	c.heal()
 	c.resumeAll()
-	if c.wrongClock != nil {
-		c.wrongClock.SetClock(0)
-	}
 	if err := c.SetLink(sim.Link{Delay: c.delay}); err != nil {
 		return err
 	}
@@ -239,7 +360,7 @@ func (c *cluster) awaitLastChanges() error {
 		if err := c.advance(time.Second); err != nil {
 			return err
 		}
-		err := c.oracle.check(c.Nodes())
+		err := c.oracle.check(c.Nodes(), c.elapsed())
 		if err == nil {
 			continue
 		}

@@ -1,7 +1,37 @@
-// Package strict runs random simulations that are checked by one rule, with no exceptions: every node ends with the last
-// change of every key.
+// Package strict runs random simulations that are checked by two rules:
 //
-// The faults are chosen so that the rule must hold. No disk is lost, every node returns in the end, and no two changes of a
-// key are concurrent. The oracle knows only the calls that succeeded, and reads only the models. If a run fails although
-// the engine keeps its promises, narrow the scenario. Never add an exception.
+//   - Every node ends with the last change of every key.
+//   - No process stops showing a value before a call removes it or its TTL ends.
+//
+// The oracle knows only the calls that succeeded and the faults, and reads only the models. If a
+// run fails, fix the engine. Narrow a scenario only to a limit that the manual states, and list it
+// here. Codes and titles refer to gossip/design/exceptions.md and gossip/docs/guarantees.md.
+//
+// # Uncertain results
+//
+// The oracle accepts a range of results in these cases:
+//
+//   - A TTL ends within clock.Tolerance of its time. The error of a wrong clock widens that range
+//     for its own node's writes. A process whose clock was fast may hide any value that much early
+//     ("Clocks", and the condition of "Expiry").
+//   - If a lost disk held a change that no other node was seen to have, the nodes need only agree
+//     on that key (W1, D2, D3).
+//   - Truncate may delete the old events of other nodes ("No cleanup by a minority", "With
+//     ExcludeAfter"). All nodes must then do as the caller did.
+//   - The second rule leaves out presence, which is hidden while its writer is unreachable
+//     ("Presence"), and keys whose timestamps may be corrected (C1).
+//
+// # Limits of the scenarios
+//
+//   - Every node returns in the end, and at most one disk is lost (W1, D2).
+//   - A node changes an existing key only if it shows the key's last change (D5).
+//   - One clock is set wrong, once, and is corrected before the final check ("Clocks", D10). No
+//     other node changes a key after that clock's node has (D5). In such a run, a deleted or expired
+//     key is written again only by the node that changed it last ("Clock tolerance").
+//   - If such a run has TTLs, two servers with right clocks keep running, and the node with the
+//     wrong clock uses neither ExcludeAfter nor Retire. If there are clients, it is one of them
+//     ("Exceptions for clocks"). Without TTLs, other nodes may adopt the wrong time, so only the
+//     creator of a key changes it ("Clock tolerance").
+//   - Runs with clients have no presence types, because a node shows only the presence of its own
+//     members ("Presence").
 package strict

@@ -8,36 +8,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// A profile is a mix of faults.
-type profile struct {
-	name       string
-	faults     []func(*cluster)
-	setsClock  bool                   // the faults include setClock
-	hasClients bool                   // stream clients come and go
-	isOld      func(node string) bool // selects the nodes that lack the newest message format; may be nil
-}
-
-var (
-	cuts     = []func(*cluster){(*cluster).cut, (*cluster).cut, (*cluster).heal, (*cluster).pause, (*cluster).forget, (*cluster).join}
-	restarts = []func(*cluster){
-		(*cluster).cut, (*cluster).cut, (*cluster).heal, (*cluster).join, (*cluster).crash, (*cluster).leave, (*cluster).restartAny,
-		(*cluster).restartAny, (*cluster).retire, (*cluster).attachAll,
-	}
-)
-
-var profiles = []profile{
-	{name: "cuts", faults: cuts},
-	{name: "restarts", faults: restarts},
-	{name: "mixed", faults: restarts, isOld: func(node string) bool { return node[1]%2 == 0 }},
-	{name: "clocks", setsClock: true, faults: []func(*cluster){
-		(*cluster).cut, (*cluster).heal, (*cluster).pause, (*cluster).restartAny, (*cluster).setClock,
-	}},
-	clientProfile,
-}
-
 func (c *cluster) randomNode() *sim.Node { return pick(c.rng, c.Nodes()...) }
 
-// staying returns the nodes that are up and not leaving. There are always at least two.
+// staying returns the nodes that are up and not leaving. At least two of them are servers.
 func (c *cluster) staying() []*sim.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes()), func(n *sim.Node) bool { return !n.Up() || n.Leaving() })
 }
@@ -56,6 +29,13 @@ func (c *cluster) cut() {
 	default:
 		c.Cut(sim.Isolate(c.randomUpNode().Name()))
 	}
+}
+
+// isolate replaces the current partition with one that cuts off n.
+func (c *cluster) isolate(n *sim.Node) {
+	c.Heal()
+	c.isCut = true
+	c.Cut(sim.Isolate(n.Name()))
 }
 
 func (c *cluster) heal() {
@@ -99,20 +79,27 @@ func (c *cluster) recallAll() {
 }
 
 func (c *cluster) join() {
-	if len(c.Nodes()) < maxNodes {
-		c.Join(fmt.Sprint("n", len(c.Nodes())))
+	if n := len(servers(c.Nodes())); n < maxServers {
+		c.Join(fmt.Sprint("n", n))
 	}
 }
 
+// mayStop reports whether two servers with right clocks would remain without n.
+func (c *cluster) mayStop(n *sim.Node) bool {
+	return len(without(servers(c.staying()), []*sim.Node{n, c.wrongClock})) >= 2
+}
+
 func (c *cluster) crash() {
-	if len(c.staying()) > 2 {
-		c.Crash(c.randomUpNode())
+	if n := c.randomUpNode(); c.mayStop(n) {
+		c.breakStreams(n)
+		c.Crash(n)
 	}
 }
 
 func (c *cluster) leave() {
-	if len(c.staying()) > 2 {
-		c.Leave(c.randomUpNode())
+	if n := c.randomUpNode(); c.mayStop(n) {
+		c.endStreams(n)
+		c.Leave(n)
 	}
 }
 
@@ -125,10 +112,19 @@ func (c *cluster) restart(n *sim.Node) {
 	c.Restart(n, true)
 }
 
+// loseDisk restarts a node without its state.
+func (c *cluster) loseDisk() {
+	n := c.randomNode()
+	c.oracle.loseDisk(n.Name())
+	c.oracle.endProcess(n.Name(), c.elapsed())
+	c.breakStreams(n)
+	c.Restart(n, false)
+}
+
 // retire makes one node declare another lost, although it will return, or is only cut off.
 func (c *cluster) retire() {
-	at, lost := c.randomUpNode(), c.randomNode()
-	if at != lost {
+	at, lost := c.randomUpServer(), c.randomNode()
+	if at != lost && c.mayCollectAlone(at.Name()) {
 		_ = c.Retire(at, lost) // it refuses a node that it regards as alive
 	}
 }
@@ -136,7 +132,7 @@ func (c *cluster) retire() {
 // attachAll makes the running nodes attach the spaces that they have only relayed.
 func (c *cluster) attachAll() {
 	for _, n := range c.staying() {
-		for _, t := range c.oracle.types {
+		for _, t := range c.types {
 			if n.Model(t.space) != nil {
 				continue
 			}
@@ -147,16 +143,47 @@ func (c *cluster) attachAll() {
 	}
 }
 
-// setClock makes the clock of one node wrong, once in each run. After several steps, a node that is away
-// could miss a correction of timestamps, and bring a deleted key back (D10).
+// mayCollectAlone reports whether a node may make itself a majority, by Retire or ExcludeAfter.
+// With a fast clock, it would collect values that are still live elsewhere.
+func (c *cluster) mayCollectAlone(node string) bool {
+	return c.profile.clock != outvotedClock || node != c.wrongName
+}
+
+// setClock makes the clock of one node wrong.
 func (c *cluster) setClock() {
-	if c.clockWasSet {
-		return
-	}
-	c.clockWasSet = true
-	offset := pick(c.rng, 10*time.Second, 10*time.Minute, 24*time.Hour, 20*365*24*time.Hour)
-	c.wrongClock.SetClock(pick(c.rng, offset, offset, -offset))
+	const day = 24 * time.Hour
+	offset := pick(c.rng, 10*time.Second, 8*time.Minute, 10*time.Minute, day, 20*365*day)
 	if chance(c.rng, 4) {
+		offset = -offset
+	}
+	c.wrongClock.SetClock(offset)
+	c.oracle.setClock(c.wrongName, offset)
+
+	// A node trusts its own clock most if it starts without peers.
+	if chance(c.rng, 2) {
+		c.isolate(c.wrongClock)
+	}
+	if !chance(c.rng, 3) {
 		c.restart(c.wrongClock)
+	}
+}
+
+// bootFast restarts one node while it is cut off, with a clock by which every TTL has ended. The
+// error is less than MaxDrift, so the other nodes will accept its timestamps.
+func (c *cluster) bootFast() {
+	const offset = longTTL + 3*time.Minute
+	c.wrongClock.SetClock(offset)
+	c.oracle.setClock(c.wrongName, offset)
+
+	c.isolate(c.wrongClock)
+	c.restart(c.wrongClock)
+}
+
+// correctClock makes the wrong clock right, with or without a restart.
+func (c *cluster) correctClock() {
+	c.wrongClock.SetClock(0)
+	if chance(c.rng, 2) {
+		c.restart(c.wrongClock)
+		c.oracle.isRestored = true
 	}
 }

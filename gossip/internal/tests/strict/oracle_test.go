@@ -3,136 +3,250 @@ package strict
 import (
 	"errors"
 	"fmt"
-	"math/rand"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A key records the changes of one key. It never has the same value twice, so a node that shows want has seen its last change.
+// The errors of the two rules wrap these.
+var (
+	errWrong   = errors.New("a node lacks the last change of a key")
+	errDropped = errors.New("a node dropped a value before its time")
+)
+
+// A span is a range of true times, measured from the start of the run.
+type span struct{ earliest, latest time.Duration }
+
+// A change is a call that succeeded.
+type change struct {
+	at      time.Duration
+	node    string
+	what    string
+	added   int   // the value that it wrote, or 0
+	removed []int // the values that it deleted or replaced
+	expiry  *span // when the added value expires, or nil
+
+	isShared    bool // another node has shown its effect
+	isForgotten bool // its node has lost its disk since
+}
+
+// A key records the changes of one key. It never gets the same value twice.
 type key struct {
 	*dataType
 	name    string
 	creator string
-	want    []int // empty once the key is deleted or will expire
-	history []string
+	history []change
+	want    []int            // the result of the changes, until it expires
+	shown   map[string][]int // the values that each node has shown since it last started
+
+	// isReused allows writes after a delete or an expiry. Most keys are left alone, because such a
+	// write would cover up a deleted value that has come back.
+	isReused bool
+
+	// mayBeLost is set if a lost disk may have had the only copy of a change (W1, D2). The nodes
+	// must still agree.
+	mayBeLost bool
 }
 
-// An oracle makes the changes, and knows their results.
+func (k *key) last() change { return k.history[len(k.history)-1] }
+
+func (k *key) wasChangedBy(node string) bool {
+	return slices.ContainsFunc(k.history, func(ch change) bool { return ch.node == node })
+}
+
+// describe returns what a node shows, and the history that it contradicts.
+func (k *key) describe(n *sim.Node, got, want []int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s shows %s/%s = %v, want %v, after:", n.Name(), k.space, k.name, got, want)
+	for _, ch := range k.history {
+		fmt.Fprintf(&b, "\n\t%v: %s: %s", ch.at, ch.node, ch.what)
+	}
+	return b.String()
+}
+
+// An oracle works out what the nodes may show, from the calls and the faults.
 type oracle struct {
-	rng       *rand.Rand
-	types     []*dataType
-	keys      []*key
-	lastValue int
+	keys []*key
 
-	// wrongClocks restricts each key to the node that created it, and rules out TTLs. A wrong clock on a node that is cut off
-	// can reorder the changes of different nodes, and postpone an expiry by as much as it is ahead.
-	wrongClocks bool
+	wrongNode  string        // the node whose clock has been set wrong, or empty
+	clockError time.Duration // how far that clock was ahead; negative if it was behind
+	isRestored bool          // the node has since restarted with the right clock
 }
 
-// errWrong is wrapped by the errors of check.
-var errWrong = errors.New("a node lacks the last change of a key")
-
-// change makes a random change on n, unless n refuses it. A call that fails must change nothing.
-func (o *oracle) change(n *sim.Node, at time.Duration) error {
-	k := o.chooseKey(n)
-	if n.Model(k.space) == nil {
-		return nil
-	}
-	err := o.apply(n, k, at)
-	for _, refusal := range []error{sim.ErrDown, engine.ErrClock, engine.ErrJoining} {
-		if errors.Is(err, refusal) {
-			return nil
-		}
-	}
-	return err
-}
-
-// create writes a new key on n, which must accept it.
-func (o *oracle) create(n *sim.Node, at time.Duration) error { return o.apply(n, o.newKey(n), at) }
-
-// apply changes k on n, and records the change if the call succeeds.
-func (o *oracle) apply(n *sim.Node, k *key, at time.Duration) error {
-	what, want, err := o.changeKey(n.Model(k.space), k)
-	if err != nil {
-		return fmt.Errorf("%s: %s in %s/%s: %w", n.Name(), what, k.space, k.name, err)
-	}
+// record adds a change to the history of k.
+func (o *oracle) record(k *key, ch change) {
 	if k.history == nil {
 		o.keys = append(o.keys, k)
 	}
-	k.want = want
-	k.history = append(k.history, fmt.Sprintf("%v: %s: %s", at, n.Name(), what))
+	k.history = append(k.history, ch)
+
+	k.want = without(k.want, ch.removed)
+	if ch.added != 0 {
+		k.want = append(k.want, ch.added)
+	}
+}
+
+// setClock records that the clock of a node has been set ahead by offset, which may be negative.
+// The writes that no other node has yet may expire by that clock.
+func (o *oracle) setClock(node string, offset time.Duration) {
+	o.wrongNode = node
+	o.clockError = offset
+
+	for _, k := range o.keys {
+		if ch := k.last(); ch.node == node && ch.expiry != nil && !ch.isShared {
+			ch.expiry.earliest -= max(offset, 0)
+		}
+	}
+}
+
+// expiryOf returns when a value expires that node writes now. A node whose clock has been wrong
+// may date it by either time, and may correct it later.
+func (o *oracle) expiryOf(node string, now, ttl time.Duration) *span {
+	margin := clock.Tolerance
+	if node == o.wrongNode {
+		margin += o.clockError.Abs()
+	}
+	return &span{now + ttl - margin, now + ttl + margin}
+}
+
+// lead returns how early n may expire values. Expiry is final within a process, so a fast clock has
+// this effect until its node restarts with the right time.
+func (o *oracle) lead(n *sim.Node) time.Duration {
+	if n.Name() != o.wrongNode || o.isRestored {
+		return 0
+	}
+	return max(o.clockError, 0)
+}
+
+// mayHaveExpired reports whether n may regard k as expired.
+func (o *oracle) mayHaveExpired(k *key, n *sim.Node, now time.Duration) bool {
+	expiry := k.last().expiry
+	return expiry != nil && now+o.lead(n) >= expiry.earliest
+}
+
+// hasExpired reports whether the TTL of k has certainly ended.
+func (k *key) hasExpired(now time.Duration) bool {
+	expiry := k.last().expiry
+	return expiry != nil && now > expiry.latest
+}
+
+// endProcess records that the process of a node has ended. Its disk may lack what it had received.
+func (o *oracle) endProcess(node string, now time.Duration) {
+	for _, k := range o.keys {
+		delete(k.shown, node)
+		if k.perProcess && k.creator == node {
+			o.record(k, change{at: now, node: node, what: "restart", removed: k.want})
+		}
+	}
+}
+
+// loseDisk records that a node has lost its state.
+func (o *oracle) loseDisk(node string) {
+	for _, k := range o.keys {
+		for i, ch := range k.history {
+			if ch.node != node || k.perProcess {
+				continue
+			}
+			k.history[i].isForgotten = true
+			k.mayBeLost = k.mayBeLost || !ch.isShared
+		}
+	}
+}
+
+// observe reads a running node. It returns an error if the node has stopped showing a value that
+// no call has removed, and whose TTL has not ended.
+func (o *oracle) observe(n *sim.Node, now time.Duration) error {
+	for _, k := range o.keys {
+		m := n.Model(k.space)
+		if m == nil || !o.isSteady(k) {
+			continue
+		}
+
+		got := k.read(m, k)
+		gone := without(k.shown[n.Name()], got)
+		isWanted := func(value int) bool { return slices.Contains(k.want, value) }
+		if slices.ContainsFunc(gone, isWanted) && !o.mayHaveExpired(k, n, now) {
+			return fmt.Errorf("at %v: %w: %s", now, errDropped, k.describe(n, got, k.want))
+		}
+
+		k.markShared(n.Name(), got, gone)
+		k.shown[n.Name()] = append(gone, got...)
+	}
 	return nil
 }
 
-// chooseKey returns a new key, or one whose last change n has seen.
-func (o *oracle) chooseKey(n *sim.Node) *key {
-	current := slices.DeleteFunc(slices.Clone(o.keys), func(k *key) bool { return !o.mayChange(n, k) })
-	if len(current) > 0 && !chance(o.rng, 3) {
-		return pick(o.rng, current...)
-	}
-	return o.newKey(n)
+// isSteady reports whether the values of k must stay visible without interruption. Presence is
+// hidden while its writer is unreachable, and a write whose timestamp is corrected is withdrawn
+// until its copy arrives (C1).
+func (o *oracle) isSteady(k *key) bool {
+	mayBeCorrected := k.wasChangedBy(o.wrongNode)
+	return !k.perProcess && !k.mayBeLost && !mayBeCorrected
 }
 
-// newKey returns an unused key of a random type, or the key of n if the type allows only one.
-func (o *oracle) newKey(n *sim.Node) *key {
-	t := pick(o.rng, o.types...)
-	for _, k := range o.keys {
-		if t.onePerNode && k.dataType == t && k.creator == n.Name() {
-			return k
-		}
-	}
-	return &key{dataType: t, name: fmt.Sprint("k", len(o.keys)), creator: n.Name()}
-}
-
-func (o *oracle) mayChange(n *sim.Node, k *key) bool {
-	if (o.wrongClocks || k.perProcess) && k.creator != n.Name() {
-		return false
-	}
-	m := n.Model(k.space)
-	return m != nil && len(k.want) > 0 && slices.Equal(k.read(m, k), k.want)
-}
-
-// changeKey changes k in m. It returns a description of the change, and the value that the key must end with.
-func (o *oracle) changeKey(m model.Model, k *key) (what string, want []int, err error) {
-	o.lastValue++
-	value := o.lastValue
-	exists := len(k.want) > 0
-	switch {
-	case exists && k.removeFirst != nil && chance(o.rng, 4):
-		return "remove the first", k.want[1:], k.removeFirst(m, k)
-	case exists && k.remove != nil && chance(o.rng, 2):
-		return "delete", nil, k.remove(m, k)
-	case k.expires && !o.wrongClocks && (!exists || k.replaces) && chance(o.rng, 5):
-		ttl := between(o.rng, time.Millisecond, maxTTL)
-		return fmt.Sprintf("write %d for %v", value, ttl), nil, k.write(m, k, value, ttl)
-	}
-	return fmt.Sprint("write ", value), k.combine(k.want, value), k.write(m, k, value, 0)
-}
-
-// endProcess records that the process of a node has ended.
-func (o *oracle) endProcess(node string, at time.Duration) {
-	for _, k := range o.keys {
-		if k.perProcess && k.creator == node {
-			k.want = nil
-			k.history = append(k.history, fmt.Sprintf("%v: %s: restart", at, node))
+// markShared marks the changes that have reached a node, given the values that it shows, and those
+// that it no longer shows.
+func (k *key) markShared(node string, got, gone []int) {
+	for i, ch := range k.history {
+		showsWrite := slices.Contains(got, ch.added)
+		showsDelete := ch.added == 0 && len(without(ch.removed, gone)) == 0
+		if ch.node != node && (showsWrite || showsDelete) {
+			k.history[i].isShared = true
 		}
 	}
 }
 
 // check returns an error unless every node shows the last change of every key.
-func (o *oracle) check(nodes []*sim.Node) error {
+func (o *oracle) check(nodes []*sim.Node, now time.Duration) error {
 	for _, k := range o.keys {
-		for _, n := range nodes {
-			if got := k.read(n.Model(k.space), k); !slices.Equal(got, k.want) {
-				return fmt.Errorf("%w: %s shows %s/%s = %v, want %v, after:\n\t%s",
-					errWrong, n.Name(), k.space, k.name, got, k.want, strings.Join(k.history, "\n\t"))
-			}
+		var err error
+		if k.mayBeLost {
+			err = o.checkAgreement(k, nodes)
+		} else {
+			err = o.checkResult(k, nodes, now)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// checkResult returns an error unless every node shows the result of the changes of k.
+func (o *oracle) checkResult(k *key, nodes []*sim.Node, now time.Duration) error {
+	want := k.want
+	if k.hasExpired(now) {
+		want = nil
+	}
+
+	for _, n := range nodes {
+		got := k.read(n.Model(k.space), k)
+		isExpired := len(got) == 0 && o.mayHaveExpired(k, n, now)
+		if !slices.Equal(got, want) && !isExpired {
+			return fmt.Errorf("%w: %s", errWrong, k.describe(n, got, want))
+		}
+	}
+	return nil
+}
+
+// checkAgreement returns an error unless the nodes that agree on the time show the same for k.
+func (o *oracle) checkAgreement(k *key, nodes []*sim.Node) error {
+	hadTTL := slices.ContainsFunc(k.history, func(ch change) bool { return ch.expiry != nil })
+	mayHide := func(n *sim.Node) bool { return hadTTL && o.lead(n) > 0 }
+	nodes = slices.DeleteFunc(slices.Clone(nodes), mayHide)
+
+	want := k.read(nodes[0].Model(k.space), k)
+	for _, n := range nodes[1:] {
+		if got := k.read(n.Model(k.space), k); !slices.Equal(got, want) {
+			return fmt.Errorf("%w: unlike %s, %s", errWrong, nodes[0].Name(), k.describe(n, got, want))
+		}
+	}
+	return nil
+}
+
+// without returns a copy of all that lacks the elements of some.
+func without[T comparable](all, some []T) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return slices.Contains(some, v) })
 }

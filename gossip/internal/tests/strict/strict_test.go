@@ -15,7 +15,7 @@ import (
 
 var (
 	firstSeed = flag.Int64("first", 1, "first seed")
-	seeds     = flag.Int64("seeds", 2, "number of seeds for each profile")
+	seeds     = flag.Int64("seeds", 0, "number of seeds for each profile (0 means a few)")
 	showTrace = flag.Bool("trace", false, "print every event")
 )
 
@@ -26,14 +26,20 @@ type coverage struct {
 	events map[string]int
 }
 
-const collectionWhileAway = "collection while a node is away"
+// These events are counted in addition to those of the simulator.
+const (
+	collectionWhileAway = "collection while a node is away"
+	writeAfterDelete    = "write after a delete"
+	writeAfterExpiry    = "write after an expiry"
+	eventTruncated      = "log event truncated"
+)
 
 func (cov *coverage) add(c *cluster) {
 	cov.mu.Lock()
 	defer cov.mu.Unlock()
 	cov.runs++
-	if c.collectedWhileAway {
-		cov.events[collectionWhileAway]++
+	for event := range c.counts {
+		cov.events[event]++
 	}
 	for event, n := range c.Counts() {
 		if n > 0 {
@@ -53,7 +59,10 @@ func (cov *coverage) check(t *testing.T) {
 	if n := cov.events[collectionWhileAway]; 2*n <= cov.runs {
 		t.Errorf("%d of %d runs collected while a node was away, want most", n, cov.runs)
 	}
-	for _, event := range []string{"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed"} {
+	for _, event := range []string{
+		"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed",
+		writeAfterDelete, writeAfterExpiry, eventTruncated,
+	} {
 		if cov.events[event] == 0 {
 			t.Errorf("no run had the event %q", event)
 		}
@@ -64,7 +73,7 @@ func TestStrictSwarm(t *testing.T) {
 	cov := &coverage{events: map[string]int{}}
 	t.Cleanup(func() { cov.check(t) })
 	for _, p := range profiles {
-		for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		for seed := *firstSeed; seed < *firstSeed+p.seeds(); seed++ {
 			t.Run(fmt.Sprint(p.name, "-", seed), func(t *testing.T) {
 				t.Parallel()
 				var trace io.Writer
@@ -76,7 +85,7 @@ func TestStrictSwarm(t *testing.T) {
 					t.Fatal(err)
 				}
 				if err := c.run(); err != nil {
-					t.Errorf("%v\nreplay: go test ./gossip/internal/tests/strict -run 'TestStrictSwarm/%s' -first %d -seeds 1", err, p.name, seed)
+					t.Errorf("%v\nreplay: go test ./gossip/internal/tests/strict -run 'TestStrictSwarm$/^%s-' -first %d -seeds 1", err, p.name, seed)
 				}
 				cov.add(c)
 			})
@@ -84,7 +93,9 @@ func TestStrictSwarm(t *testing.T) {
 	}
 }
 
-// The rule catches engines that lose or restore data.
+func breaksRule(err error) bool { return errors.Is(err, errWrong) || errors.Is(err, errDropped) }
+
+// The rules catch engines that lose or restore data.
 func TestStrictSwarmFindsDefects(t *testing.T) {
 	const maxSeeds = 100
 	for name, defect := range map[string]engine.Unsafe{
@@ -99,7 +110,8 @@ func TestStrictSwarmFindsDefects(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if errors.Is(c.run(), errWrong) {
+				if breaksRule(c.run()) {
+					t.Logf("seed %d found the defect", seed)
 					return
 				}
 			}
@@ -108,20 +120,42 @@ func TestStrictSwarmFindsDefects(t *testing.T) {
 	}
 }
 
-// The rule catches a client that keeps a key whose tombstone was collected while it was away.
+// The rules catch a client that keeps a key whose tombstone was collected while it was away.
 func TestStrictSwarmFindsDefectWithClients(t *testing.T) {
 	t.Parallel()
 	const maxSeeds = 100
-	p := clientProfile
-	p.faults = []func(*cluster){(*cluster).attachAll} // only clients are ever away
+	p := profile{hasClients: true, faults: []fault{(*cluster).attachAll}} // only clients are ever away
 	for seed := range int64(maxSeeds) {
 		c, err := newCluster(p, seed, engine.Unsafe{Unaccounted: true}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if errors.Is(c.run(), errWrong) {
+		if breaksRule(c.run()) {
+			t.Logf("seed %d found the defect", seed)
 			return
 		}
 	}
 	t.Errorf("%d runs did not find the defect", maxSeeds)
+}
+
+// The second rule catches values that expire early, even if they would be gone by the end anyway.
+func TestStrictSwarmFindsEarlyExpiry(t *testing.T) {
+	t.Parallel()
+	const maxSeeds = 100
+	jumpUnannounced := func(c *cluster) {
+		for _, n := range c.Nodes() {
+			n.SetClock(c.elapsed())
+		}
+	}
+
+	for seed := range int64(maxSeeds) {
+		c, err := newCluster(profile{faults: []fault{jumpUnannounced}}, seed, engine.Unsafe{}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if errors.Is(c.disturb(), errDropped) {
+			return
+		}
+	}
+	t.Errorf("%d runs did not find an early expiry", maxSeeds)
 }

@@ -8,14 +8,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A dataType presents the keys of a built-in model as lists of numbers. Each number is written only once.
+// A dataType presents the keys of a built-in model as lists of numbers. Each number is written to a key only once.
 type dataType struct {
 	space string
 	new   func() model.Model
 	read  func(m model.Model, k *key) []int
-	// write adds a number to a key, and combine returns the result. The TTL is 0 unless expires is set.
-	write   func(m model.Model, k *key, value int, ttl time.Duration) error
-	combine func(old []int, value int) []int
+	// write adds a number to a key. The TTL is 0 unless expires is set.
+	write func(m model.Model, k *key, value int, ttl time.Duration) error
 	// remove deletes a key, and removeFirst its first number. Either may be nil.
 	remove, removeFirst func(m model.Model, k *key) error
 
@@ -27,15 +26,8 @@ type dataType struct {
 
 var ctx = context.Background()
 
-func replace(_ []int, value int) []int  { return []int{value} }
-func extend(old []int, value int) []int { return append(slices.Clone(old), value) }
-
-func add(old []int, value int) []int {
-	if len(old) == 0 {
-		return []int{value}
-	}
-	return []int{old[0] + value}
-}
+// maxValue is the largest number. A counter represents each number by one bit of its total.
+const maxValue = 60
 
 func optional(value int, ok bool) []int {
 	if !ok {
@@ -55,7 +47,7 @@ type event struct {
 
 var dataTypes = []*dataType{
 	{
-		space: "map", combine: replace, expires: true, replaces: true,
+		space: "map", expires: true, replaces: true,
 		new:  func() model.Model { return new(model.Map[int]) },
 		read: func(m model.Model, k *key) []int { return optional(m.(*model.Map[int]).Get(k.name)) },
 		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
@@ -67,7 +59,7 @@ var dataTypes = []*dataType{
 		remove: func(m model.Model, k *key) error { return m.(*model.Map[int]).Delete(ctx, k.name) },
 	},
 	{
-		space: "register", combine: replace, expires: true, replaces: true,
+		space: "register", expires: true, replaces: true,
 		new: func() model.Model { return new(model.Register[int]) },
 		read: func(m model.Model, k *key) (values []int) {
 			for _, sibling := range m.(*model.Register[int]).Values(k.name) {
@@ -84,7 +76,7 @@ var dataTypes = []*dataType{
 		remove: func(m model.Model, k *key) error { return m.(*model.Register[int]).Delete(ctx, k.name) },
 	},
 	{
-		space: "set", combine: extend, expires: true,
+		space: "set", expires: true,
 		new:  func() model.Model { return new(model.Set[int]) },
 		read: func(m model.Model, k *key) []int { return slices.Sorted(m.(*model.Set[int]).All(k.name)) },
 		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
@@ -97,24 +89,28 @@ var dataTypes = []*dataType{
 		removeFirst: func(m model.Model, k *key) error { return m.(*model.Set[int]).Remove(ctx, k.name, k.want[0]) },
 	},
 	{
-		space: "counter", combine: add, expires: true,
+		space: "counter", expires: true,
 		new: func() model.Model { return new(model.Counter) },
-		read: func(m model.Model, k *key) []int {
+		read: func(m model.Model, k *key) (values []int) {
 			total := m.(*model.Counter).Value(k.name)
-			return optional(int(total), total != 0)
+			for bit := range 64 {
+				if total>>bit&1 != 0 {
+					values = append(values, bit)
+				}
+			}
+			return values
 		},
 		write: func(m model.Model, k *key, value int, ttl time.Duration) error {
 			if ttl > 0 {
-				return m.(*model.Counter).AddTTL(ctx, k.name, int64(value), ttl)
+				return m.(*model.Counter).AddTTL(ctx, k.name, 1<<value, ttl)
 			}
-			return m.(*model.Counter).Add(ctx, k.name, int64(value))
+			return m.(*model.Counter).Add(ctx, k.name, 1<<value)
 		},
 		remove: func(m model.Model, k *key) error { return m.(*model.Counter).Delete(ctx, k.name) },
 	},
 	{
-		// The log is never truncated, because Truncate also deletes the events of nodes that are away.
-		space: "log", combine: extend,
-		new: func() model.Model { return new(model.Log[event]) },
+		space: "log",
+		new:   func() model.Model { return new(model.Log[event]) },
 		read: func(m model.Model, k *key) (values []int) {
 			for e := range m.(*model.Log[event]).All() {
 				if e.Value.Key == k.name {
@@ -128,8 +124,8 @@ var dataTypes = []*dataType{
 		},
 	},
 	{
-		space: "list", combine: extend,
-		new: func() model.Model { return new(model.List[int]) },
+		space: "list",
+		new:   func() model.Model { return new(model.List[int]) },
 		read: func(m model.Model, k *key) (values []int) {
 			for _, value := range m.(*model.List[int]).All(k.name) {
 				values = append(values, value)
@@ -143,8 +139,8 @@ var dataTypes = []*dataType{
 		removeFirst: func(m model.Model, k *key) error { return m.(*model.List[int]).Remove(ctx, k.name, 0, 1) },
 	},
 	{
-		space: "text", combine: extend,
-		new: func() model.Model { return new(model.Text) },
+		space: "text",
+		new:   func() model.Model { return new(model.Text) },
 		read: func(m model.Model, k *key) (values []int) {
 			for _, r := range m.(*model.Text).Get(k.name) {
 				values = append(values, int(r-firstRune))
@@ -158,7 +154,7 @@ var dataTypes = []*dataType{
 		removeFirst: func(m model.Model, k *key) error { return m.(*model.Text).Remove(ctx, k.name, 0, 1) },
 	},
 	{
-		space: "presence", combine: replace, perProcess: true, onePerNode: true,
+		space: "presence", replaces: true, perProcess: true, onePerNode: true,
 		new:  func() model.Model { return new(model.Presence[int]) },
 		read: func(m model.Model, k *key) []int { return optional(m.(*model.Presence[int]).Get(k.creator)) },
 		write: func(m model.Model, _ *key, value int, _ time.Duration) error {
@@ -167,7 +163,7 @@ var dataTypes = []*dataType{
 		remove: func(m model.Model, _ *key) error { return m.(*model.Presence[int]).Delete(ctx) },
 	},
 	{
-		space: "presencemap", combine: replace, perProcess: true,
+		space: "presencemap", replaces: true, perProcess: true,
 		new: func() model.Model { return new(model.PresenceMap[int]) },
 		read: func(m model.Model, k *key) (values []int) {
 			for _, value := range m.(*model.PresenceMap[int]).Get(k.name) {

@@ -1,0 +1,84 @@
+package strict
+
+import (
+	"math/rand"
+	"slices"
+)
+
+// A fault disturbs a cluster, or ends a disturbance.
+type fault func(*cluster)
+
+// A profile is a mix of features and faults.
+type profile struct {
+	name       string
+	faults     []fault
+	clock      clockFault
+	hasClients bool // stream clients come and go
+	isMixed    bool // every other node lacks the newest message format
+	losesDisk  bool // one node restarts without its state
+	isCombined bool // each run draws the four fields above
+
+	// isBrief selects a short run in which early expiry is nearly certain to happen, and has the
+	// best chance to spread. A few seeds of the other profiles would often miss that.
+	isBrief bool
+}
+
+// A clockFault says whether one node's clock is set wrong, and under which conditions.
+type clockFault int
+
+const (
+	rightClocks clockFault = iota
+	// anyClock may become the time of other nodes, so no write has a TTL.
+	anyClock
+	// outvotedClock is a client's, or that of a member whose peers outvote it.
+	outvotedClock
+)
+
+// seeds returns how many seeds to run.
+func (p profile) seeds() int64 {
+	switch {
+	case *seeds > 0:
+		return *seeds
+	case p.isBrief:
+		return 3
+	}
+	return 1
+}
+
+// draw returns the profile of one run.
+func (p profile) draw(rng *rand.Rand) profile {
+	if p.isCombined {
+		p.clock = pick(rng, rightClocks, anyClock, outvotedClock)
+		p.hasClients = chance(rng, 2)
+		p.isMixed = chance(rng, 3)
+		p.losesDisk = !chance(rng, 3)
+	}
+	return p
+}
+
+var (
+	cuts = []fault{
+		(*cluster).cut, (*cluster).cut, (*cluster).heal, (*cluster).pause, (*cluster).forget, (*cluster).join,
+	}
+	restarts = []fault{
+		(*cluster).cut, (*cluster).cut, (*cluster).heal, (*cluster).join, (*cluster).crash, (*cluster).leave,
+		(*cluster).restartAny, (*cluster).restartAny, (*cluster).retire, (*cluster).attachAll,
+	}
+	reboots   = []fault{(*cluster).restartAny, (*cluster).attachAll}
+	outages   = slices.Concat(restarts, []fault{(*cluster).heal, (*cluster).pause})
+	allFaults = slices.Concat(outages, []fault{(*cluster).forget})
+)
+
+var profiles = []profile{
+	{name: "cuts", faults: cuts},
+	{name: "restarts", faults: restarts},
+	{name: "mixed", faults: restarts, isMixed: true},
+	{name: "disk", faults: allFaults, losesDisk: true},
+	{name: "clocks", faults: outages, clock: anyClock},
+	{name: "expiry", faults: outages, clock: outvotedClock},
+	{name: "clients", hasClients: true, faults: allFaults},
+	{name: "clients_expiry", hasClients: true, faults: outages, clock: outvotedClock},
+	{name: "combined", faults: allFaults, isCombined: true},
+	{name: "fast_member", faults: reboots, clock: outvotedClock, isBrief: true},
+	{name: "fast_client", hasClients: true, faults: reboots, clock: outvotedClock, isBrief: true},
+}
