@@ -5,6 +5,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A node whose time is ahead expires values early. That harms no other node as long as it retains
@@ -37,6 +38,12 @@ func (st *state) expiredEarly() bool {
 	// While the hybrid clock is ahead, the item has the time of the write, not that of its expiry.
 	en, ok := item.Replica.entry(item.Version)
 	return ok && en.Update.Expires > confirmed
+}
+
+// isBeforeExpiry reports whether u is a value whose TTL may not have ended, even if this node has
+// expired it.
+func (st *state) isBeforeExpiry(u *model.Update) bool {
+	return !u.IsTombstone() && u.Expires > st.time.confirmedTime()
 }
 
 // limitSafeTimes lowers the safe times in a stream peer's copies of reports to cluster time, while

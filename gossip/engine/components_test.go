@@ -50,6 +50,11 @@ func (c *components) receive(key, value string) *model.Update {
 	if value == "" {
 		d.Kind = model.Tombstone
 	}
+	return c.receiveDraft(d)
+}
+
+// receiveDraft applies d as the peer's next update.
+func (c *components) receiveDraft(d model.Draft) *model.Update {
 	v := c.remote.version + 1
 	u := d.Update(clock.Dot{Replica: c.remote.id, Version: v}, clock.TimestampOf(c.now)+clock.Timestamp(v), "s")
 	c.state.applyUpdates(c.now, c.remote, &Batch{Replica: c.remote.id, From: v - 1, Through: v, Updates: []*model.Update{u}}, v, false, new(Output))
@@ -271,5 +276,29 @@ func TestCatchupRequests(t *testing.T) {
 		if got == requestRestart {
 			c.onRestart()
 		}
+	}
+}
+
+// A node with a fast clock has expired a session that was revoked in its absence. If it kept the
+// session despite a dirty peer's verdict, it would show it after a restart with the right time.
+func TestVerdictRemovesValueThatExpiredEarly(t *testing.T) {
+	c := newComponents(t)
+	expired := c.receiveDraft(model.Draft{Key: []byte("expired"), Value: []byte("v"), TTL: time.Second})
+	revoked := c.receiveDraft(model.Draft{Key: []byte("revoked"), Value: []byte("v"), TTL: time.Hour})
+
+	fast := c.now.Add(24 * time.Hour)
+	c.state.time.read(fast)
+	c.state.expireDue(fast, new(Output))
+	if n := c.state.countDead(); n != 2 {
+		t.Fatalf("%d values have expired, want 2", n)
+	}
+
+	c.state.time.peerTime = clock.TimestampOf(c.now.Add(time.Minute))
+	c.state.dropDead([]clock.Dot{expired.Dot, revoked.Dot}, false, new(Output))
+	if c.remote.log.Has(revoked.Version) {
+		t.Error("the value that expired early is retained, want it dropped")
+	}
+	if !c.remote.log.Has(expired.Version) {
+		t.Error("the value that expired on time is dropped, want it to keep hiding older ones")
 	}
 }

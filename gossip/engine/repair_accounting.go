@@ -123,7 +123,8 @@ func (st *state) markDead(r *replica, version clock.Version) {
 }
 
 // dropDead removes the updates that a peer has declared dead. A tombstone or an expired update goes
-// only if A is about to cover what it has superseded; otherwise it waits to be collected.
+// only if A is about to cover what it has superseded; otherwise it waits to be collected. A value
+// that has expired early goes like a live one, because a restart with the right time would show it.
 func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 	before := st.stats.Dead
 	for _, d := range dead {
@@ -132,9 +133,14 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 			continue
 		}
 		en, ok := r.log.Get(d.Version)
-		if !ok || (!accounted && st.actsAsDelete(en.Update)) {
+		if !ok {
 			continue
 		}
+		awaitsCollection := st.actsAsDelete(en.Update) && !st.isBeforeExpiry(en.Update)
+		if awaitsCollection && !accounted {
+			continue
+		}
+
 		if !accounted {
 			st.markDead(r, d.Version)
 		}
