@@ -1,5 +1,5 @@
-// Package wan implements the subcommands that run real nodes on modeled paths: wan, which compares
-// them with plain TCP, and reconcile, which measures the return of a node that was away.
+// Package wan implements the subcommands that run real nodes on modeled paths. The wan subcommand
+// compares them with plain TCP, and reconcile measures the return of a node that was away.
 //
 // Each measurement runs in a world of its own (world.go): an in-memory network and a virtual clock.
 // The baselines in tcp.go use the same network as the nodes.
