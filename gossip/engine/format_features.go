@@ -3,7 +3,7 @@ package engine
 import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 
 // This file names the features that earlier releases lack. Each function takes the newest format of a node, or
-// the format that two nodes have negotiated. See gossip/design/mixed-clusters.md.
+// the format that two nodes have negotiated. See gossip/docs/upgrading.md.
 
 // Since release 0.2.
 
