@@ -184,7 +184,7 @@ func (n *Node) flushStreams(ctx context.Context, effort handoff.Effort) {
 // that those members learn of the exclusions before it departs. Otherwise the streams stay open
 // until the shutdown, because they may have to carry the data.
 func (n *Node) dismissClients(ctx context.Context, h *handoff.Handoff) {
-	if n.streams.HasClients() && n.hasPeers() && h.Complete(ctx) {
+	if n.streams.HasServedClients() && n.hasPeers() && h.Complete(ctx) {
 		n.streams.DismissClients()
 		h.ShareExclusions(ctx)
 	}

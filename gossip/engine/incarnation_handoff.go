@@ -297,8 +297,11 @@ func (h *handoff) observeRequest(p *peer, m *Message) {
 
 // findHandoffPeers queries several members at a time, once any member has reported that it is also
 // leaving. When a large cluster shuts down, its nodes thus learn quickly that there is no receiver.
+// A leaving hub always queries its members, because its rounds seldom choose one.
 func (e *Engine) findHandoffPeers(now time.Time, out *Output) {
-	if h := &e.handoff; h.started && h.othersLeaving && !h.isDone() {
+	h := &e.handoff
+	mayLackReceiver := h.othersLeaving && !h.isDone()
+	if h.started && (mayLackReceiver || e.peers.isHub()) {
 		e.querySome(now, e.peers.alive, canReceiveHandoff, out)
 	}
 }

@@ -63,6 +63,7 @@ type Router struct {
 	members    map[string]engine.PeerState // peers in the membership that have not been removed
 	generation uint64                      // the latest session.generation
 
+	servedClients  bool // a session has had Options.Client; guarded by mu
 	refusesClients bool // DismissClients was called; guarded by mu
 }
 
@@ -189,6 +190,7 @@ func (r *Router) add(now time.Time, e *engine.Engine, s *session) (engine.Output
 	r.generation++
 	s.generation = r.generation
 	r.sessions[s.peer] = s
+	r.servedClients = r.servedClients || s.opts.Client
 	r.used.Store(true)
 	if r.routeLocked(s.peer) != nil {
 		r.open(now, e, s)
