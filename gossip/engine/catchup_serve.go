@@ -43,6 +43,12 @@ func countVersions(all []candidate) (n uint64) {
 // whether it is likely to.
 func (e *Engine) expectCatchUp(x *exchange, ack *Message, missing []candidate) {
 	x.takesOffers = ack.TakesOffers() && !x.datagramOnly
+
+	// The peer may fetch in an exchange of its own instead. On a stream, [Engine.Wait] would then keep
+	// this node waiting forever. A PULL that does come still finds the offer; see [peer.rememberOffer].
+	if x.peer.isStreamPeer() {
+		return
+	}
 	x.expectsPull = ack.Credit > 0 && !x.datagramOnly && (e.isBulk(countVersions(missing)) || e.packer.exceedsUnpaced(x.peer, missing))
 }
 
