@@ -372,7 +372,7 @@ func (e *Engine) takesOffer(now time.Time, p *peer, x *exchange, offer *Batch, o
 	// A requested resync may not be running: the peer may have declined, or a resync with another peer may have come
 	// first.
 	inResync := e.recovery.fetchesIn(now, p, x.id)
-	if offer.Floor <= e.state.versionOf(offer.Replica) || e.state.isPruned(offer.Replica) || inResync || e.cfg.Unsafe.PerReplica {
+	if inResync || !e.state.isBelowFloorOf(*offer) {
 		return true
 	}
 	e.state.noteCollection()

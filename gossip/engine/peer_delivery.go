@@ -21,6 +21,8 @@ type streamDelivery struct {
 	theirs *vector.Vector                  // its latest vector, or nil
 	later  map[clock.Replica]clock.Version // higher versions that it has sent or acknowledged
 
+	check streamCheck
+
 	// The remaining fields are used from the first call of Advance on.
 	target   *vector.Vector     // this node's vector at that call
 	sent     map[clock.Dot]bool // the starts of the batches sent within target
@@ -106,6 +108,14 @@ func (d *streamDelivery) ask(now time.Time, p *peer, missing []DigestEntry, out 
 	}
 }
 
+// hasDeliveredBacklog reports whether the peer has the updates that this node had when the stream
+// opened.
+func (d *streamDelivery) hasDeliveredBacklog() bool {
+	return !slices.ContainsFunc(d.engine.state.order, func(r *replica) bool {
+		return r.needsHandoff() && d.versionOf(r.id) < d.opened.Version(r.id)
+	})
+}
+
 // targetOf returns the version of r that the peer should reach.
 func (d *streamDelivery) targetOf(r *replica) clock.Version {
 	switch {
@@ -144,9 +154,7 @@ func (e *Engine) mayBeHeldBy(now time.Time, p *peer) bool {
 	if e.time.hlc.Last() <= plausible {
 		return false
 	}
-	return slices.ContainsFunc(e.state.order, func(r *replica) bool {
-		return r.needsHandoff() && d.versionOf(r.id) < d.opened.Version(r.id)
-	})
+	return !d.hasDeliveredBacklog()
 }
 
 // deliveries holds the open deliveries, by peer.

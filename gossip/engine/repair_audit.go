@@ -74,6 +74,9 @@ func (a *auditSchedule) observeLateArrivals(count uint64) {
 
 // onEnded records the cost of an audit. An abandoned audit does not count toward calm.
 func (a *auditSchedule) onEnded(rs *resync) {
+	if rs.samples { // it is not part of the schedule
+		return
+	}
 	a.rest = min(time.Duration(rs.steps)*restPerAnswer, maxAuditRest)
 
 	comparedAll := len(rs.spaces) == 0 && len(rs.open) == 0
@@ -82,26 +85,38 @@ func (a *auditSchedule) onEnded(rs *resync) {
 	}
 }
 
+// needsAudits reports whether a collection can have left this node with a late write.
+func (e *Engine) needsAudits() bool { return e.cfg.Collect && !e.cfg.Silent && e.state.collecting }
+
 // planAudit starts an exchange if an audit is due, or if the last audit found that a resync is needed.
 func (e *Engine) planAudit(now time.Time, out *Output) {
 	rc := &e.recovery
 	if rc.resync.audits && rc.state.needsResync() {
 		rc.endResync() // it would delay the resync
 	}
-	if !e.cfg.Collect || e.cfg.Silent || !e.state.collecting || !e.Clean() || rc.isResyncing(now) {
+	if !e.needsAudits() || !e.Clean() || rc.isResyncing(now) {
 		return
 	}
 	if rc.audit.failed {
-		p := rc.requireResyncAfterAudit(now)
-		if p != nil {
+		p := rc.peers.byName[rc.audit.peer]
+		if p == nil || p.state != PeerAlive {
+			rc.audit.failed = false // a later audit finds any difference that remains
+		} else if rc.mayRepair(now, p) && !e.isBusy(now, p) {
 			e.startExchange(now, p, out)
 		}
 		return
 	}
 	p := rc.nextAuditPeer(now)
-	if p != nil && !e.isBusy(now, p) {
+	if p != nil && !e.isBusy(now, p) && !e.isOnNewStream(now, p) {
 		e.startExchange(now, p, out)
 	}
+}
+
+// isOnNewStream reports whether the stream to p has opened within the time between two audits. Its
+// own check takes the place of an audit, which the end of a short visit would interrupt.
+func (e *Engine) isOnNewStream(now time.Time, p *peer) bool {
+	d := e.deliveries[p.name]
+	return d != nil && p.isStreamPeer() && now.Sub(d.since).Abs() < auditReports*e.cfg.ReportInterval
 }
 
 // nextAuditPeer returns the peer whose turn has just come, or nil. A node skips the audit if state hashes are enough.
@@ -136,30 +151,47 @@ func (rc *recovery) nextAuditPeer(now time.Time) *peer {
 	return p
 }
 
-// audit starts the pending audit, if it is with p. That peer has sent this ACK, and has the vector theirs.
-func (e *Engine) audit(now time.Time, p *peer, theirs *vector.Vector, ack *Message, out *Output) {
-	if e.catchup.peer != nil {
+// audit starts the audit that is pending with p, if any. That peer has sent this ACK, and has the
+// vector theirs. hashed reports whether state hashes cover the values without a TTL.
+func (e *Engine) audit(now time.Time, p *peer, theirs *vector.Vector, ack *Message, hashed bool, out *Output) {
+	if d := e.deliveries[p.name]; d != nil && p.isStreamPeer() {
+		d.checkAck(now, p, theirs, ack, hashed, out)
+	}
+
+	if e.catchup.peer != nil || e.isOnNewStream(now, p) {
 		return
 	}
-	started := e.recovery.startAudit(now, p, theirs, ack)
+	started := e.recovery.startAudit(now, p, theirs, ack, hashed)
 	if started {
 		e.continueRepair(now, out)
 	}
 }
 
-// startAudit implements [Engine.audit], and reports whether the audit has started.
-func (rc *recovery) startAudit(now time.Time, p *peer, theirs *vector.Vector, ack *Message) bool {
-	if !rc.audit.pending || rc.audit.peer != p.name {
-		return false
-	}
-	isFree := rc.resync.stage == idle || (rc.resync.audits && rc.resync.stage == waiting)
-	areComparable := ack.Clean && rc.state.isClean() && ack.RetiredSum == rc.retiredSum(p)
-	if !isFree || !areComparable || !rc.mayRepair(now, p) {
+// startAudit starts the scheduled audit if it is p's turn, and reports whether it did.
+func (rc *recovery) startAudit(now time.Time, p *peer, theirs *vector.Vector, ack *Message, hashed bool) bool {
+	if !rc.audit.pending || rc.audit.peer != p.name || !rc.canAudit(now, p, ack) {
 		return false
 	}
 	rc.audit.pending = false
+	return rc.beginAudit(now, p, theirs, ack, hashed)
+}
+
+// isComparable reports whether this node and p, which has sent this ACK, should have the same live
+// updates up to the versions that both cover.
+func (rc *recovery) isComparable(p *peer, ack *Message) bool {
+	return ack.Clean && rc.state.isClean() && ack.RetiredSum == rc.retiredSum(p)
+}
+
+// canAudit reports whether an audit can start with this ACK from p.
+func (rc *recovery) canAudit(now time.Time, p *peer, ack *Message) bool {
+	isFree := rc.resync.stage == idle || (rc.resync.audits && rc.resync.stage == waiting)
+	return isFree && rc.isComparable(p, ack) && rc.mayRepair(now, p)
+}
+
+// beginAudit begins to compare the spaces that need an audit, and reports whether there are any.
+func (rc *recovery) beginAudit(now time.Time, p *peer, theirs *vector.Vector, ack *Message, hashed bool) bool {
 	spaces := slices.DeleteFunc(slices.Clone(rc.state.spaceOrder), func(s *space) bool {
-		isCoveredByHash := ack.SaysEqual() && s.expiring == 0
+		isCoveredByHash := hashed && s.expiring == 0
 		hasOtherType := typesDiffer(p.problems.get().modelTypes[s.name], typeOf(s.model))
 		return s.model == nil || s.used().keys == 0 || isCoveredByHash || hasOtherType
 	})
@@ -178,9 +210,9 @@ func (rc *recovery) startAudit(now time.Time, p *peer, theirs *vector.Vector, ac
 
 // maySendInAudit reports whether this node may send the updates that the peer of an audit lacks, but does not declare
 // dead. A peer that trusts this node takes them even if it has collected their tombstones, so this node must have
-// everything that the peer had at the start.
+// everything that the peer had at the start. A sampled audit does not learn which updates the peer lacks.
 func (rc *recovery) maySendInAudit() bool {
-	return rc.state.isClean() && rc.coversEnd(&resync{end: rc.resync.start})
+	return !rc.resync.samples && rc.state.isClean() && rc.coversEnd(&resync{end: rc.resync.start})
 }
 
 // finishAudit calls for a resync if an update that the peer has declared dead is still live here, now that this
@@ -209,18 +241,18 @@ func (rc *recovery) finishAudit(rs *resync) {
 	rs.peer.problems.edit().nextRepairAt = rc.time.lastRead.Add(minRepairInterval) // the peer serves no repair sooner
 }
 
-// requireResyncAfterAudit makes this node need a resync, and returns the peer of the failed audit. It returns nil if that
-// peer cannot serve the resync yet, or is gone. A later audit then finds any difference that remains.
-func (rc *recovery) requireResyncAfterAudit(now time.Time) *peer {
-	p := rc.peers.byName[rc.audit.peer]
-	if p == nil || p.state != PeerAlive {
+// hasFailedAuditWith reports whether an audit has called for a resync with p that has yet to start.
+func (rc *recovery) hasFailedAuditWith(p *peer) bool {
+	return rc.audit.failed && rc.audit.peer == p.name
+}
+
+// requireResyncAfterAudit makes this node need a resync if x, which has just been answered, asked
+// for one because of an audit. If the need arose any sooner, a nearer peer that retains the same
+// dead update could settle it first.
+func (rc *recovery) requireResyncAfterAudit(x *exchange) {
+	hasTried := x.resync.requested || x.datagramOnly // see [Engine.askForResync]
+	if hasTried && rc.hasFailedAuditWith(x.peer) {
 		rc.audit.failed = false
-		return nil
+		rc.state.requireResync()
 	}
-	if !rc.mayRepair(now, p) {
-		return nil
-	}
-	rc.audit.failed = false
-	rc.state.requireResync()
-	return p
 }

@@ -54,7 +54,7 @@ func (f *auditFixture) begin(answers int) time.Duration {
 	}
 
 	ack := &Message{Clean: true, RetiredSum: n.state.retired.Sum()}
-	if p == nil || !n.recovery.startAudit(n.now, p, new(vector.Vector), ack) {
+	if p == nil || !n.recovery.startAudit(n.now, p, new(vector.Vector), ack, false) {
 		f.t.Fatal("no audit started")
 	}
 	for range answers {

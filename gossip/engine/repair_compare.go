@@ -265,6 +265,11 @@ func (e *Engine) onDiffer(now time.Time, c *comparison, step *RepairStep, out *O
 	rs.window.Answered(now, rs.peer.rtt, 0)
 	e.recovery.onAdvance(now)
 	e.recovery.recordFloors(step.Hashes)
+	if rs.samples {
+		e.continueSample(now, c, step.Hashes, out)
+		return
+	}
+
 	// A peer of an earlier release can compare only whole replicas.
 	parts, short := e.recovery.comparer(step.Space).Narrow(step.Hashes, !comparesRanges(rs.peer.format))
 	e.sendHashes(now, c, parts, out)

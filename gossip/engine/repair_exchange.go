@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"sort"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 // exchangeResync is the resync state of an exchange (R5). A dirty node asks for the resync in its SYN,
 // and the peer answers from a snapshot.
 type exchangeResync struct {
+	requested    bool            // this node's SYN has asked for a resync
 	snapshot     []snapshotRange // the updates left to send for the peer's resync, or nil
 	suspectHoles *vector.Vector  // the vector up to which the snapshot's holes are suspect, or nil
 	doubts       *message.Doubts // this node's doubts when it took the snapshot
@@ -26,7 +28,10 @@ func (e *Engine) askForResync(now time.Time, syn *Message, x *exchange) {
 	if e.pagers[message.RetirementTable].isWaiting(now) {
 		return // a resync needs equal retirements
 	}
-	syn.SetRequestsResync(e.recovery.wantsResync(now, e.catchup.exchange != nil))
+
+	followsAudit := e.recovery.hasFailedAuditWith(x.peer) && e.recovery.mayRepair(now, x.peer)
+	x.resync.requested = followsAudit || e.recovery.wantsResync(now, e.catchup.exchange != nil)
+	syn.SetRequestsResync(x.resync.requested)
 	syn.SetTakesDirty(syn.RequestsResync() && e.recovery.wantsToSurvey(now, x.peer)) // the peer need not be clean
 }
 
@@ -87,12 +92,43 @@ func (pk *packer) fillResync(ack *Message, x *exchange, missing []candidate) int
 func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
 	p := x.peer
 	e.recovery.settle(now, p, x.id, x.theirs)
+
+	// A nearer peer may have made this node clean since it asked. If only p has the versions below a
+	// floor, this node would refuse them again, ask again, and never get them.
+	if ack.GrantsResync() && e.Clean() && slices.ContainsFunc(ack.Batches, e.state.isBelowFloorOf) {
+		e.recovery.onRefusedHole()
+	}
 	if ack.GrantsResync() && !e.Clean() {
 		e.stats.Cleanings++
 		e.recovery.startResync(now, p, fetching, x.theirs, ack)
 	}
 	e.recovery.observe(p, ack)
 	e.recovery.extendFetch(p, x.id, now.Add(p.stallTimeout()))
+}
+
+// isBelowFloorOf reports whether the sender of a batch has collected a version that this node lacks.
+func (st *state) isBelowFloorOf(b Batch) bool {
+	return b.Floor > st.versionOf(b.Replica) && !st.isPruned(b.Replica) && !st.cfg.Unsafe.PerReplica
+}
+
+// resyncWithoutFetch starts a resync that this node needs, after an ACK has said that the peer has
+// an earlier vector of this node. Such an ACK grants no snapshot, because there is nothing to fetch.
+func (e *Engine) resyncWithoutFetch(now time.Time, x *exchange, ack *Message, out *Output) {
+	rc, p := &e.recovery, x.peer
+	if !x.resync.requested || !e.state.needsResync() || !rc.wantsResync(now, e.catchup.exchange != nil) {
+		return
+	}
+
+	isUseful := rc.wantsToSurvey(now, p) || rc.gradeOf(p, x.ours, ack) == settles
+	coversPeer := rc.coversEnd(&resync{end: x.ours.Entries()}) // a refetch lowers the vector
+	if !isUseful || !coversPeer {
+		return
+	}
+
+	started := rc.startAtEqualVectors(now, p, x.ours, ack, nil, out)
+	if started {
+		e.continueRepair(now, out)
+	}
 }
 
 // markEqual makes an ACK say that the vectors are equal, and adds as many state hashes as fit. If

@@ -53,6 +53,7 @@ type resync struct {
 	grade      grade
 	trims      bool          // it only drops relayed updates; see repair_trim.go
 	audits     bool          // it only looks for dead updates; see repair_audit.go
+	samples    bool          // it is an audit of only a few ranges; see repair_streamcheck.go
 	trim       trimProgress  // zero unless trims is set
 	fetched    clock.Version // the number of versions that its own exchange has delivered
 	steps      int           // the number of answers that have advanced its comparison
@@ -87,7 +88,7 @@ type comparison struct {
 //
 //	idle      -> fetching    startResync, on an ACK with a snapshot
 //	idle      -> comparing   startAtEqualVectors, on an ACK with an equal vector
-//	idle      -> comparing   startTrim or startAudit
+//	idle      -> comparing   startTrim or beginAudit
 //	fetching  -> comparing   endFetch
 //	fetching  -> waiting     endFetch, if this node has only copied the snapshot
 //	comparing -> asking      endComparison
@@ -420,6 +421,12 @@ func (rc *recovery) onAdvance(now time.Time) {
 	rs.deadline = now.Add(rc.stepTimeout(rs.peer))
 	rs.retries = resyncRetries
 	rs.steps++
+
+	// The peer ignores a repair that closely follows the last step of this one. On a stream, that would
+	// cost a whole Config.Timeout; see [recovery.keepAlive].
+	if rs.peer.isStreamPeer() {
+		rs.peer.problems.edit().nextRepairAt = now.Add(minRepairInterval)
+	}
 }
 
 // recordFloors records the peer's floors. This node adopts them along with the peer's holes.

@@ -8,6 +8,11 @@ type Tracker[Output any] interface {
 	// Open starts to track the named stream peer or follower, in place of any other Tracker.
 	Open(now time.Time, name string)
 
+	// Check looks for updates that this node shows although they are dead at the peer, and drops
+	// them. It adds its messages to out. Call it once this node has caught up with the peer, and
+	// until it returns true. peerIsSynced says that the peer has caught up too.
+	Check(now time.Time, peerIsSynced bool, out *Output) (done bool)
+
 	// Close stops the tracking. Advance then reports what was known at this point.
 	Close()
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -164,12 +165,14 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 	progress := time.NewTicker(s.cfg.Interval/4 + 1)
 	defer ticker.Stop()
 	defer progress.Stop()
-	var read uint64                      // the number of reads at the last progress check
-	var received, delivered, inSync bool // this end has the other's updates; the reverse; both
-	var ended, theyEnded bool            // this end has sent its last frame; the other one has
-	// Each end sends a synced frame once it has the other's updates, and an end frame as its last. One event can
-	// complete several steps, so they are checked in that order before each wait. In particular, this end queues
-	// its own end frame before it acts on the other's.
+	var read uint64                     // the number of reads at the last progress check
+	var received bool                   // this end has the other's updates
+	var synced, theySynced, inSync bool // this end has sent its synced frame; the other one has; both
+	var ended, theyEnded bool           // this end has sent its last frame; the other one has
+
+	// Each end sends a synced frame once it has the other's updates and has checked its state, and an
+	// end frame as its last. One event can complete several steps, so they are tried in that order
+	// before each wait. In particular, this end queues its own end frame before it acts on the other's.
 	for {
 		if !received {
 			var err error
@@ -177,16 +180,19 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 			if err != nil {
 				return err
 			}
-			if received {
+			if received && fullState {
+				s.cfg.Startup.NoteFullState()
+			}
+		}
+		if received && !synced {
+			synced = theyEnded || s.checkPeerState(theySynced)
+			if synced {
 				ticker.Stop()
 				_ = s.queue.push(frame{kind: syncedFrame})
 				s.endOneWayPhase()
-				if fullState {
-					s.cfg.Startup.NoteFullState()
-				}
 			}
 		}
-		if received && delivered && !inSync {
+		if synced && theySynced && !inSync {
 			inSync = true
 			if !s.opts.Live {
 				s.router.noteSuccess(s.outlet)
@@ -205,7 +211,7 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 		}
 		select {
 		case kind := <-s.control:
-			delivered = delivered || kind == syncedFrame
+			theySynced = theySynced || kind == syncedFrame
 			theyEnded = kind == endFrame
 		case <-s.applied:
 		case <-ticker.C:
@@ -238,14 +244,37 @@ func (s *session) hasPeerState() (bool, error) {
 		return false, nil
 	case !s.router.isCurrent(s):
 		return false, ErrReplaced // the engine now answers for the other session
-	case s.outlet.holdsOpen && !s.opts.Live && !s.oneWayPhase:
-		return false, nil // the synced frame would let the other end stop
+	case s.isHeldOpen():
+		return false, nil
 	case e.HasMet(now, s.peer):
 		return true, nil
 	case e.IsStreamStalled(now, s.peer):
 		return false, core.ErrStalled
 	}
 	return false, nil
+}
+
+// isHeldOpen reports whether the synced frame must wait for Flush, because it would let the other
+// end stop. core.Mu is held.
+func (s *session) isHeldOpen() bool {
+	return s.outlet.holdsOpen && !s.opts.Live && !s.oneWayPhase
+}
+
+// checkPeerState advances the search for updates that this node has accepted and the other end has
+// rejected, and reports whether it is over. theySynced says that the other end has caught up.
+func (s *session) checkPeerState(theySynced bool) (done bool) {
+	// The only error is that of a closed node, which the caller notices when it waits.
+	_ = s.cfg.Core.Do(func(now time.Time, _ *engine.Engine) (out engine.Output, _ error) {
+		switch {
+		case s.isHeldOpen():
+		case s.oneWayPhase, strings.HasPrefix(s.peer, DumpPrefix): // the states need not agree
+			done = true
+		default:
+			done = s.outlet.delivery.Check(now, theySynced, &out)
+		}
+		return out, nil
+	})
+	return done
 }
 
 // extendTimeouts tells the engine that messages are still being transferred, so that nothing times out.

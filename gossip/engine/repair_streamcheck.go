@@ -1,0 +1,164 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/repair"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// A device that only polls is never connected long enough for a scheduled audit. So each end of a
+// stream checks the other's state before it reports that it is in sync. Both ends must do so,
+// because only the node that retains a dead update can find and drop it.
+//
+// State hashes are enough if the vectors are equal and no value has a TTL. Otherwise the node runs
+// a sampled audit. A full one would cost too much for each visit: a polling device keeps the dead
+// updates that its server has collected, so their logs can differ everywhere.
+//
+// A check may be skipped or cut short. That only leaves a difference to a later stream or audit.
+
+const (
+	// maxStreamCheck is how long a check may delay a sync.
+	maxStreamCheck = 30 * time.Second
+
+	// maxSampledRanges is how many of the differing ranges in an answer a sampled audit follows.
+	maxSampledRanges = 2
+)
+
+// A streamCheck is the state of the check on one stream.
+type streamCheck struct {
+	deadline     time.Time // zero until this node has caught up with the peer
+	peerIsSynced bool      // the peer has said that it has caught up with this node
+	hasAsked     bool      // the check has started an exchange
+	hasAnswer    bool      // an ACK has arrived on this stream
+	hasCompared  bool      // the hashes were compared, or the audit has started or was skipped
+}
+
+func (d *streamDelivery) Check(now time.Time, peerIsSynced bool, out *Output) (done bool) {
+	e, c := d.engine, &d.check
+	p := e.peers.byName[d.peer]
+	if p == nil || !p.isStreamPeer() || !e.needsAudits() || e.handoff.started {
+		return true
+	}
+
+	// A node that cannot catch up in full skips the check. It looks behind to its peer, so two such
+	// nodes would wait for each other.
+	if c.deadline.IsZero() {
+		if !e.Clean() || e.state.refusesUpdates(now) {
+			return true
+		}
+		c.deadline = now.Add(maxStreamCheck)
+	}
+	if now.After(c.deadline) {
+		return true
+	}
+
+	hasRepaired := p.problems.get().nextRepairAt.After(d.since)
+	if c.hasCompared || hasRepaired {
+		return e.finishCheck(now, p, out)
+	}
+
+	// If the first answer shows that the peer is behind, ask again once it has caught up.
+	c.peerIsSynced = peerIsSynced
+	if (!c.hasAsked || peerIsSynced) && !e.isBusy(now, p) {
+		c.hasAsked = true
+		e.startExchange(now, p, out)
+	}
+	return false
+}
+
+// finishCheck reports whether the comparison with p has ended, along with any resync that it has
+// called for. It starts that resync without waiting for a round.
+func (e *Engine) finishCheck(now time.Time, p *peer, out *Output) bool {
+	rc := &e.recovery
+	if rc.hasFailedAuditWith(p) {
+		e.planAudit(now, out)
+		return false
+	}
+	return rc.resync.peer != p
+}
+
+// checkAck advances the check with an ACK from p, whose vector is theirs. hashed reports whether
+// the ACK's state hashes were compared.
+func (d *streamDelivery) checkAck(now time.Time, p *peer, theirs *vector.Vector, ack *Message, hashed bool, out *Output) {
+	e, c := d.engine, &d.check
+	if c.hasCompared {
+		return
+	}
+
+	// A visit with nothing to exchange must stay cheap, so it does not check values with a TTL.
+	isFirst := !c.hasAnswer
+	c.hasAnswer = true
+	if hashed && e.recovery.isComparable(p, ack) && (isFirst || e.state.countExpiring() == 0) {
+		c.hasCompared = true
+		return
+	}
+
+	// The peer rejects a late write only when it receives it, so both ends must have caught up.
+	if !c.hasAsked {
+		return
+	}
+	peerIsReady := c.peerIsSynced || (ack.Clean && d.hasDeliveredBacklog())
+	if !peerIsReady {
+		return
+	}
+
+	// A node runs one comparison at a time, and a server's clients must not queue for it.
+	c.hasCompared = true
+	if e.catchup.peer != nil || e.recovery.audit.failed || !e.recovery.canAudit(now, p, ack) {
+		return
+	}
+	started := e.recovery.beginAudit(now, p, theirs, ack, hashed)
+	if started {
+		e.recovery.resync.samples = true
+		e.continueRepair(now, out)
+	}
+}
+
+// continueSample follows a few of the ranges whose hashes differ in a sampled audit. For a short
+// range, it asks for a verdict on each live update. The peer's list could be of any length.
+func (e *Engine) continueSample(now time.Time, c *comparison, theirs []ReplicaHash, out *Output) {
+	comparer := e.recovery.comparer(c.space.name)
+	theirs = slices.Clone(theirs)
+	e.cfg.Rand.Shuffle(len(theirs), func(i, j int) { theirs[i], theirs[j] = theirs[j], theirs[i] })
+
+	var next []ReplicaHash
+	followed := 0
+	for i := 0; i < len(theirs) && followed < maxSampledRanges; i++ {
+		parts, short := comparer.Narrow(theirs[i:i+1], false)
+		next = append(next, parts...)
+
+		var live []*model.Update
+		if len(short) > 0 {
+			rng := repair.RangeOf(short[0])
+			live = e.state.liveUpdatesIn(c.space, rng)
+			e.requestVerdict(now, c, rng, live, out)
+		}
+		if len(parts)+len(live) > 0 {
+			followed++
+		}
+	}
+
+	// The peer ignores ranges that are out of order.
+	slices.SortFunc(next, func(a, b ReplicaHash) int {
+		return cmp.Or(a.Replica.Compare(b.Replica), cmp.Compare(a.From, b.From))
+	})
+	e.sendHashes(now, c, next, out)
+}
+
+// liveUpdatesIn returns the updates of a space in a range of a known replica, except for deletes.
+func (st *state) liveUpdatesIn(s *space, rng Range) (live []*model.Update) {
+	for en := range st.lookup(rng.Replica).log.After(rng.From) {
+		u := en.Update
+		if u.Version > rng.Through {
+			break
+		}
+		if u.Space == s.name && !st.actsAsDelete(u) {
+			live = append(live, u)
+		}
+	}
+	return live
+}
