@@ -19,6 +19,9 @@
 // exact oracle, which knows only the calls that succeeded. Each key is written once, and is deleted
 // only by a node that shows it. The flags -devices and -for set the size of a run.
 //
+// The grids, which need the tag long, sync a device over a line with a given round-trip time and
+// rate. Each sync must deliver everything within a time that follows from those two.
+//
 // # Registry
 //
 // A service registry stays correct while its members withdraw, return, or take over from others.
