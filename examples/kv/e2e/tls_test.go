@@ -64,6 +64,7 @@ func TestTLSAndAccess(t *testing.T) {
 		{[]string{trust, "KV_TOKEN=look"}, "put k v2", "this client has read-only access"},
 		{[]string{trust, "KV_TOKEN=guess"}, "get k", "a token or a client certificate is needed"},
 		{[]string{trust}, "get k", "a token or a client certificate is needed"},
+		{[]string{trust}, "get k", "set KV_TOKEN"},
 		{certEnv("deployer"), "put k v3", ""},
 		{certEnv("anybody"), "get k", "v3"},
 		{certEnv("anybody"), "delete k", "this client has read-only access"},

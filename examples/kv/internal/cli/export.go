@@ -132,7 +132,7 @@ func (c *caller) exportLegacyKey(ctx context.Context, key string) ([]byte, error
 	if strings.ContainsRune(key, utf8.RuneError) {
 		return nil, fmt.Errorf("%s runs an earlier release, which cannot list the key %q exactly; upgrade one daemon of the cluster, and export from it", c.addr, key)
 	}
-	value, header, err := c.fetchValue(ctx, "/v1/kv/"+url.PathEscape(key))
+	value, header, err := c.fetchValue(ctx, key)
 	if errors.Is(err, api.ErrNoSuchKey) {
 		return nil, nil
 	} else if err != nil {

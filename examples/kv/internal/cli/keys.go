@@ -25,8 +25,11 @@ func (c *caller) keyPath() (string, error) {
 	if n := len(c.args[0]); n == 0 || n > api.MaxKey {
 		return "", usageError(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", api.MaxKey, n))
 	}
-	return "/v1/kv/" + url.PathEscape(c.args[0]), nil
+	return pathOf(c.args[0]), nil
 }
+
+// pathOf returns the URL path of a key.
+func pathOf(key string) string { return "/v1/kv/" + url.PathEscape(key) }
 
 // prefix returns the prefix of keys in the optional argument or in -prefix.
 func (c *caller) prefix() (string, error) {
@@ -43,11 +46,10 @@ func (c *caller) prefix() (string, error) {
 }
 
 func (c *caller) get(ctx context.Context) error {
-	path, err := c.keyPath()
-	if err != nil {
+	if _, err := c.keyPath(); err != nil {
 		return err
 	}
-	value, header, err := c.fetchValue(ctx, path)
+	value, header, err := c.fetchValue(ctx, c.args[0])
 	switch {
 	case errors.Is(err, api.ErrNoSuchKey):
 		return fmt.Errorf("%w at %s: %q", err, c.addr, c.args[0])

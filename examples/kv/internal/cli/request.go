@@ -285,6 +285,9 @@ func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 		return api.ErrNoSuchKey
 	}
 	err = fmt.Errorf("%s returned an error: %s", c.addr, quoteIfNeeded(apiErr.Message))
+	if resp.StatusCode == http.StatusUnauthorized && c.token == "" {
+		err = fmt.Errorf("%w; to send a token, set %s", err, EnvToken)
+	}
 	written := strings.HasPrefix(apiErr.Message, api.Written)
 	if !written && isGatewayFailure(resp) && resp.Request.Method != http.MethodGet {
 		err = fmt.Errorf("%w (%w)", err, errMaybeWritten) // some proxies use the daemon's error format
@@ -346,10 +349,10 @@ func (c *caller) fetch(ctx context.Context, path string) (body []byte, header ht
 }
 
 // fetchValue is fetch for the value of a key.
-func (c *caller) fetchValue(ctx context.Context, path string) (value []byte, header http.Header, err error) {
-	value, header, err = c.fetch(ctx, path)
+func (c *caller) fetchValue(ctx context.Context, key string) (value []byte, header http.Header, err error) {
+	value, header, err = c.fetch(ctx, pathOf(key))
 	if err == nil {
-		err = c.verifyValue(ctx, path, header, value)
+		value, err = c.verifyValue(ctx, key, header, value)
 	}
 	return value, header, err
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -52,25 +54,47 @@ func forbidsSniffing(header http.Header) bool {
 	return strings.Contains(header.Get("X-Content-Type-Options"), "nosniff")
 }
 
-// verifyValue checks the response to the GET of a key. A value can look like any page, so only the
-// header can tell.
-func (c *caller) verifyValue(ctx context.Context, path string, header http.Header, value []byte) error {
-	sum := sha256.Sum256(value)
-	if strings.Contains(header.Get("ETag"), hex.EncodeToString(sum[:16])) { // a proxy may add W/
-		return nil
+// verifyValue checks the response to the GET of a key, and returns the key's value. A value can
+// look like any page, so only the header or another request can tell.
+func (c *caller) verifyValue(ctx context.Context, key string, header http.Header, body []byte) ([]byte, error) {
+	sum := sha256.Sum256(body)
+	tag := hex.EncodeToString(sum[:16])
+	if strings.Contains(header.Get("ETag"), tag) { // a proxy may add W/
+		return body, nil
 	}
 
 	// Release 0.1 sends no ETag, and a proxy may remove or replace it.
-	switch {
-	case mediaType(header) != "application/octet-stream":
-		return c.pageError(value)
-	case forbidsSniffing(header):
-		return c.verifyDaemon(ctx, path)
-	case c.reachesDaemon(ctx, path):
-		return nil
-	default:
-		return c.pageError(value)
+	if mediaType(header) == "application/octet-stream" && forbidsSniffing(header) {
+		return body, c.verifyDaemon(ctx, pathOf(key))
 	}
+
+	// A daemon can confirm the tag with a status alone.
+	_, _, err := c.fetchWith(ctx, pathOf(key), http.Header{"If-None-Match": {`"` + tag + `"`}})
+	if statusOf(err) == http.StatusNotModified {
+		return body, nil
+	}
+
+	// The body is a page, the value has changed, or the proxy also drops the headers of requests.
+	return c.listedValue(ctx, key, body)
+}
+
+// listedValue reads a value from a listing, which names the key and so needs no headers.
+// unverified is the response to the GET of the key.
+func (c *caller) listedValue(ctx context.Context, key string, unverified []byte) ([]byte, error) {
+	query := url.Values{"prefix": {key}, "limit": {"1"}} // a key sorts before all that extend it
+	body, header, err := c.fetch(ctx, "/v1/kv?"+query.Encode())
+	if err != nil {
+		return nil, fmt.Errorf("%w (checking it failed: %w)", c.pageError(unverified), err)
+	}
+
+	var listing map[string][]byte
+	err = json.Unmarshal(body, &listing)
+	value, isListed := listing[key]
+	isSamePage := bytes.Equal(body, unverified) // such as {"status":"down"}, for the key "status"
+	if err != nil || !isListed || isSamePage {
+		return nil, c.pageError(unverified)
+	}
+	return value, c.verifyListing(ctx, header)
 }
 
 // verifyWrite checks the response to a put, a delete, an import, or the retirement of a node.

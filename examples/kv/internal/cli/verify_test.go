@@ -10,6 +10,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyio"
@@ -68,7 +69,7 @@ func newProxy(t *testing.T) *httputil.ReverseProxy {
 
 func TestProxyPageIsNoSuccess(t *testing.T) {
 	t.Parallel()
-	lines := append([]string{"members", "status", "status -json", "get k", "watch", "explain k", "backup -", "export", "list", "list -values"}, writeCommands...)
+	lines := append([]string{"members", "status", "status -json", "get k", "get status", "watch", "explain k", "backup -", "export", "list", "list -values"}, writeCommands...)
 	for _, page := range append([]proxyPage{{status: 204}}, proxyPages...) {
 		for _, redirect := range []int{0, 301, 302, 303, 307, 308} {
 			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -169,5 +170,73 @@ func TestProxyOfKeysOnly(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// newGateway returns a proxy for a new daemon that gives all responses the same header. It replaces
+// each 404 with a page, as the server of a single-page application does.
+func newGateway(t *testing.T, contentType string) http.Handler {
+	gateway := newProxy(t)
+	gateway.ModifyResponse = func(resp *http.Response) error {
+		resp.Header = http.Header{"Content-Type": {contentType}}
+		if resp.StatusCode == http.StatusNotFound {
+			resp.Body.Close()
+			resp.StatusCode = http.StatusOK
+			resp.Body = io.NopCloser(strings.NewReader("<html>Welcome</html>"))
+		}
+		return nil
+	}
+	return gateway
+}
+
+func TestGetBehindGatewayThatDropsHeaders(t *testing.T) {
+	t.Parallel()
+	for name, alter := range map[string]func(*http.Request){
+		"whole requests":     func(*http.Request) {},
+		"no request headers": func(r *http.Request) { clear(r.Header) },
+		"no listings":        func(r *http.Request) { r.URL.Path = strings.TrimSuffix(r.URL.Path, "/kv") },
+	} {
+		for _, contentType := range []string{"text/html", "application/json", "application/octet-stream"} {
+			t.Run(name+", "+contentType, func(t *testing.T) {
+				gateway := newGateway(t, contentType)
+				proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					r = r.Clone(r.Context())
+					alter(r)
+					gateway.ServeHTTP(w, r)
+				}))
+				defer proxy.Close()
+
+				for _, step := range []struct {
+					line, want string
+					code       int
+				}{
+					{"put a&b/c other", "", 0},
+					{"get a&b", "", exitFailed},
+					{"put a&b <html>", "", 0},
+					{"get a&b", "<html>", 0},
+				} {
+					if stdout, stderr, code := runAt(t, proxy.URL, step.line); code != step.code || stdout != step.want {
+						t.Errorf("kv %s = %d, %q, %q; want %d and %q", step.line, code, stdout, stderr, step.code, step.want)
+					}
+				}
+			})
+		}
+	}
+}
+
+// Without headers, kv get takes several requests, between which the value can change.
+func TestGetOfChangingKeyBehindGateway(t *testing.T) {
+	t.Parallel()
+	gateway := newGateway(t, "text/html")
+	var version atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		value := strings.NewReader(fmt.Sprint("version ", version.Add(1)))
+		gateway.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "http://localhost/v1/kv/k", value))
+		gateway.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+
+	if stdout, stderr, code := runAt(t, proxy.URL, "get k"); code != 0 || !strings.HasPrefix(stdout, "version ") {
+		t.Errorf("kv get k = %d, %q, %q; want 0 and one of the values", code, stdout, stderr)
 	}
 }
