@@ -38,8 +38,22 @@ func (o *options) readEnv(fs *flag.FlagSet) (err error) {
 		}
 	}
 	o.env, err = flagutil.ReadEnv(fs, skip...)
-	o.warnings = slices.Concat(o.warnings, flagutil.EmptyVariables(fs), unknownVariables(fs))
+	o.warnings = slices.Concat(o.warnings, flagutil.EmptyVariables(fs), unknownVariables(fs), commentedVariables(o.env))
 	return err
+}
+
+var trailingComment = regexp.MustCompile(`\s#`)
+
+// commentedVariables returns a warning for each variable that seems to end with a comment. In their
+// environment files, systemd and Docker treat it as part of the value.
+func commentedVariables(env flagutil.Env) (warnings []string) {
+	for _, name := range env {
+		variable := flagutil.Variable(name)
+		if trailingComment.MatchString(flagutil.Getenv(variable)) {
+			warnings = append(warnings, "the value of "+variable+" includes a # and the text after it; put a comment on a line of its own")
+		}
+	}
+	return warnings
 }
 
 // serviceVariable matches the variables that Kubernetes adds to a pod for a Service whose name is kv

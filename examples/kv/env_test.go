@@ -128,6 +128,18 @@ func TestIgnoredVariables(t *testing.T) {
 	}
 }
 
+// A comment after a value stays part of it, but causes a warning.
+func TestCommentInVariable(t *testing.T) {
+	for value, want := range map[string]bool{"prod # main": true, "prod #main": true, "prod#1": false} {
+		t.Setenv("KV_CLUSTER", value)
+		o, err := parseFlags(nil)
+		warns := strings.Contains(strings.Join(o.warnings, "\n"), "KV_CLUSTER includes a #")
+		if err != nil || o.cluster != value || warns != want {
+			t.Errorf("KV_CLUSTER=%s: got %q, %q, %v; want the same value, and a warning: %t", value, o.cluster, o.warnings, err, want)
+		}
+	}
+}
+
 // Commands work in the environment of their daemon.
 func TestCommandsUseVariables(t *testing.T) {
 	addr, _ := serveDaemon(t)

@@ -14,18 +14,22 @@ import (
 var (
 	consulResponse = regexp.MustCompile(`"(Create|Modify|Lock)Index"\s*:`)
 	etcdResponse   = regexp.MustCompile(`^\{\s*"(header|kvs)"\s*:|"(create|mod)_revision"\s*:`)
+	bareReturn     = regexp.MustCompile(`\}[ \t]*\r[ \t\r]*\{`)
 
 	// plainWord matches numbers, words, and paths, but rarely base64-encoded binary data.
 	plainWord = regexp.MustCompile(`^(([A-Z]?[a-z0-9/]+)+|[A-Z0-9]+)$`)
 )
 
-// withFormatHint adds advice to the error for a rejected object, if another store wrote it. The object may be incomplete.
+// withFormatHint adds advice to the error for a rejected object, if another store wrote it or its
+// lines end wrongly. The object may be incomplete.
 func withFormatHint(err error, object []byte) error {
 	switch {
 	case consulResponse.Match(object):
 		return fmt.Errorf(`%w; this looks like a response of Consul's HTTP API: use consul kv export, or convert it with jq 'map({key: .Key, flags: .Flags, value: .Value})'`, err)
 	case etcdResponse.Match(object):
 		return fmt.Errorf(`%w; this looks like the JSON of etcdctl get, which has no TTLs, so keys with a lease would become permanent: convert it with jq '.kvs[]? | {key_base64: .key, value: (.value // "")}'`, err)
+	case bareReturn.Match(object):
+		return fmt.Errorf(`%w; lines must end with LF or CRLF, not CR alone: convert them with tr '\r' '\n'`, err)
 	}
 	return err
 }

@@ -92,6 +92,7 @@ func TestBadInput(t *testing.T) {
 		`k v`:                                    "want a JSON object",
 		`{"key":"k","text":"v"`:                  "invalid JSON",
 		good + good:                              "invalid JSON",
+		good + "\r" + good:                       "not CR alone",
 		`{"key":"k"}`:                            "-values",
 		`{"text":"v"}`:                           `"key" is missing`,
 		`{"Key":"k","text":"v"}`:                 `unknown field "Key"`,
