@@ -45,6 +45,7 @@ func (n *Node) Decommission(ctx context.Context) error {
 	if first := n.departure.begin(); !first {
 		return n.awaitDeparture(ctx)
 	}
+	n.departure.handedOff.Store(true)
 	n.departure.report(nil)
 	n.announceDeparture()
 

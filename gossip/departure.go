@@ -189,7 +189,15 @@ type departure struct {
 	loss     error         // wraps ErrNotHandedOver, or is nil
 	ended    chan struct{} // closed once the node has stopped, and closeErr is set
 	closeErr error
+
+	handedOff atomic.Bool // see Node.HandedOff
 }
+
+// HandedOff reports whether [Node.Leave] or [Node.Decommission] has established that members that
+// are staying have every update in the node's own spaces, at least in memory. Groups and blobs are
+// not covered. Call it after Leave, whose nil error can also mean that only the node's disk has
+// the updates, or that the cluster has ended.
+func (n *Node) HandedOff() bool { return n.departure.handedOff.Load() }
 
 func newDeparture() *departure {
 	return &departure{reported: make(chan struct{}), ended: make(chan struct{})}

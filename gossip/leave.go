@@ -135,6 +135,7 @@ func (n *Node) handOffAll(
 	began := time.Now()
 	n.dismissClients(retiring, h)
 	retired := h.Depart(retiring)
+	n.departure.handedOff.Store(h.IsDone())
 	if retiring.Err() != nil {
 		<-ctx.Done() // Close ends both contexts, but ctx a moment later
 	}

@@ -38,6 +38,7 @@ type daemon struct {
 	log         *slog.Logger
 	keyReloader *keyReloader // nil without -key-file
 
+	dir          string        // -data
 	leaveTimeout time.Duration // limits the handoff; 0 means no limit
 }
 
@@ -119,7 +120,10 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 	for _, warning := range o.warnings {
 		log.Warn(warning)
 	}
-	return &daemon{node: node, listener: listener, server: srv, served: served, log: log, keyReloader: reloader, leaveTimeout: o.leaveTimeout}, nil
+	return &daemon{
+		node: node, listener: listener, server: srv, served: served, log: log, keyReloader: reloader,
+		dir: o.data, leaveTimeout: o.leaveTimeout,
+	}, nil
 }
 
 // startNode restores and loads the store, starts the node, and attaches the keys. With a large
@@ -208,11 +212,27 @@ func (d *daemon) leave() error {
 		defer cancel()
 	}
 	err := d.node.Leave(ctx)
-	if err != nil && !mayLoseKeys(err) {
-		d.log.Warn("could not leave the cluster gracefully", "error", err)
-		return nil
+	if mayLoseKeys(err) {
+		return err
 	}
-	return err
+	if err != nil {
+		d.log.Warn("could not leave the cluster gracefully", "error", err)
+	}
+	d.logHandoff()
+	return nil
+}
+
+// logHandoff tells the operator of a daemon that has left whether its directory is still needed.
+// It logs success too, because a daemon that is killed logs no warning either.
+func (d *daemon) logHandoff() {
+	switch {
+	case d.node.HandedOff():
+		d.log.Info("handed off all keys")
+	case d.dir != "":
+		d.log.Warn("stopped without a complete handoff: keep the -data directory, which may have the only copy of some writes", "dir", d.dir)
+	default:
+		d.log.Warn("stopped without a complete handoff, and without -data: writes that no other daemon has stored are lost")
+	}
 }
 
 // mayLoseKeys reports whether an error from Leave means that keys may be lost. That includes a

@@ -92,6 +92,44 @@ func TestSignalLosesKeys(t *testing.T) {
 	}
 }
 
+// The README's procedure for removing a daemon: its log says whether the directory is still needed.
+func TestRemoveDaemon(t *testing.T) {
+	t.Parallel()
+	for name, stopPeer := range map[string]syscall.Signal{"peer left": syscall.SIGTERM, "peer crashed": syscall.SIGKILL} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a := startDaemon(t, "a", "-data", t.TempDir())
+			b := startDaemon(t, "b", "-data", t.TempDir(), "-join", a.gossip)
+			stopA := func(wantSafe bool) {
+				t.Helper()
+				code := a.Stop(syscall.SIGTERM)
+				log := a.Stderr.String()
+				isSafe := strings.Contains(log, "handed off all keys")
+				warns := strings.Contains(log, `level=WARN msg="stopped without a complete handoff: keep the -data`)
+				if code != 0 || isSafe != wantSafe || warns == wantSafe {
+					t.Fatalf("exit %d, want 0 and a complete handoff: %t; log:\n%s", code, wantSafe, log)
+				}
+			}
+
+			waitForMembers(t, []*process{a, b})
+			b.Stop(stopPeer)
+			a.put("k", "v")
+			stopA(false)
+
+			a.start() // the write now belongs to an earlier incarnation
+			stopA(false)
+
+			a.start()
+			b.start()
+			waitForMembers(t, []*process{a, b})
+			stopA(true)
+			if err := b.checkValue("k", "v"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // terminate sends a signal, waits for the daemon to exit, and returns its exit status and the time
 // taken.
 func (p *process) terminate(sig os.Signal) (int, time.Duration) {
