@@ -38,7 +38,8 @@ func (e *Engine) addReports(p *peer, m, answered *Message) {
 	}
 
 	fit := func(all []Report) []Report {
-		if p.isStreamPeer() {
+		// A slow device would hold back its server's collection.
+		if p.isStreamPeer() && !e.voters.isGroupOnDevice() {
 			e.state.limitSafeTimes(all, answered)
 		}
 		return e.packer.fitReports(m, all)

@@ -102,9 +102,9 @@ func (vs *voters) view(now time.Time) members.View {
 	return v
 }
 
-// timeAgo returns the time d before now; see [timekeeper.sharedTime].
+// timeAgo returns the time d before now; see [voters.sharedTime].
 func (vs *voters) timeAgo(now time.Time, d time.Duration) clock.Timestamp {
-	return clock.TimestampOf(vs.time.sharedTime(now).Add(-d))
+	return clock.TimestampOf(vs.sharedTime(now).Add(-d))
 }
 
 // addUnseen makes an uninformed node count the voters that it has heard of, but has no updates from. One of them may
@@ -187,7 +187,7 @@ func (vs *voters) isObsolete(now time.Time, r *Report) bool {
 	}
 	// While tombstones are held for a node, its report may be the only sign that it has run since it last retired.
 	lastSign := max(r.HLC, vs.seats.Of(r.Member.Node).Failed)
-	return vs.seats.IsExcluded(r.Member.Node) && vs.time.sharedTime(now).Sub(lastSign.Time()) > vs.cfg.RemoveAfter
+	return vs.seats.IsExcluded(r.Member.Node) && vs.sharedTime(now).Sub(lastSign.Time()) > vs.cfg.RemoveAfter
 }
 
 // dropObsoleteReports drops the obsolete reports and entries of ended, at most once per report interval.

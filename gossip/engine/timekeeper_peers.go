@@ -11,21 +11,22 @@ import (
 // only two clocks and keeps the later one, while its server ignores the device's clock. This file
 // holds the rules for such a pair.
 
-// observeTime records the time by which the sender of a message expires values.
+// observeTime records the time by which the sender of a message expires values. Most SYN and LIVE
+// messages show only the hybrid clock, which says nothing: this node may have pushed it ahead.
 func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 	switch {
 	case p.isClient():
 		e.time.peerTime = 0
-		e.observeClientTime(now, m)
+		e.observeClientTime(now, p, m)
 	case e.peers.followers[p.name]:
 		e.time.peerTime = 0
-	default:
+	case m.Clock != 0 || p.isKnownToLack(sendsClocks):
 		e.time.peerTime = cmp.Or(m.Time, m.Clock, m.HLC)
 	}
 }
 
 // observeClientTime handles a message from a client, whose clock has no part in cluster time.
-func (e *Engine) observeClientTime(now time.Time, m *Message) {
+func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 	// Clients adopt only an established time, and a server may never write. It establishes its
 	// time once its members have had the chance to correct it.
 	if !e.time.cluster.HasBegun() {
@@ -38,7 +39,7 @@ func (e *Engine) observeClientTime(now time.Time, m *Message) {
 	// A write from the far future is held so that its writer can correct it. A lone server cannot
 	// outvote the writer's clock, so it accepts the write at once.
 	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.maxAccepted(now)
-	if wouldBeHeld && m.Clock != 0 && e.peers.countClocks() == 0 {
+	if wouldBeHeld && sendsClocks(p.format) && e.peers.countClocks() == 0 {
 		e.time.observe(m.HLC)
 	}
 }
@@ -103,6 +104,25 @@ func (tk *timekeeper) sharedTime(now time.Time) time.Time {
 	theirClock := clock.TimestampOf(tk.wall(now).Add(-ahead))
 	theirs := max(tk.peerTime, theirClock)
 	return min(theirs, clock.TimestampOf(own)).Time()
+}
+
+// sharedTime is like [timekeeper.sharedTime], but also serves a device's copy of a group.
+func (vs *voters) sharedTime(now time.Time) time.Time {
+	t := vs.time.sharedTime(now)
+	if theirs := vs.time.peerTime; theirs != 0 && vs.isGroupOnDevice() {
+		return min(theirs, clock.TimestampOf(t)).Time()
+	}
+	return t
+}
+
+// isGroupOnDevice reports whether this node compares no clocks, and has only a server as its peer.
+// Nothing corrects the time of such a node.
+func (vs *voters) isGroupOnDevice() bool {
+	if !vs.cfg.TrustClock || len(vs.peers.alive) != 1 || len(vs.peers.failed) > 0 {
+		return false
+	}
+	p := vs.peers.alive[0]
+	return p.isStreamPeer() && !p.isClient()
 }
 
 // failureTime returns the timestamp with which a seat records a failure. The failed node counts as
