@@ -196,6 +196,8 @@ func (c *cluster) run() error {
 	if err := c.awaitLastChanges(); err != nil {
 		return err
 	}
+	c.oracle.mayAdopt = false
+
 	// A call that fails promises nothing, so the rules alone would accept a node that refuses all writes.
 	for _, n := range c.Nodes() {
 		if err := c.workload.create(n, c.elapsed()); err != nil {

@@ -74,6 +74,7 @@ type oracle struct {
 	wrongNode  string        // the node whose clock has been set wrong, or empty
 	clockError time.Duration // how far that clock was ahead; negative if it was behind
 	isRestored bool          // the node has since restarted with the right clock
+	mayAdopt   bool          // the node is a member, and the faults have not ended
 }
 
 // record adds a change to the history of k.
@@ -94,6 +95,7 @@ func (o *oracle) record(k *key, ch change) {
 func (o *oracle) setClock(node string, offset time.Duration) {
 	o.wrongNode = node
 	o.clockError = offset
+	o.mayAdopt = !strings.HasPrefix(node, clientPrefix)
 
 	for _, k := range o.keys {
 		if ch := k.last(); ch.node == node && ch.expiry != nil && !ch.isShared {
@@ -102,14 +104,18 @@ func (o *oracle) setClock(node string, offset time.Duration) {
 	}
 }
 
-// expiryOf returns when a value expires that node writes now. A node whose clock has been wrong
-// may date it by either time, and may correct it later.
+// expiryOf returns when a value expires that node writes now.
 func (o *oracle) expiryOf(node string, now, ttl time.Duration) *span {
-	margin := clock.Tolerance
-	if node == o.wrongNode {
-		margin += o.clockError.Abs()
+	expiry := &span{now + ttl - clock.Tolerance, now + ttl + clock.Tolerance}
+	switch {
+	case node == o.wrongNode: // it may use either time, and may correct the write later
+		expiry.earliest -= o.clockError.Abs()
+		expiry.latest += o.clockError.Abs()
+	case o.mayAdopt: // it may hear only the wrong clock, and use that time
+		expiry.earliest += min(o.clockError, 0)
+		expiry.latest += max(o.clockError, 0)
 	}
-	return &span{now + ttl - margin, now + ttl + margin}
+	return expiry
 }
 
 // lead returns how early n may expire values. Expiry is final within a process, so a fast clock has
