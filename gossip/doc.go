@@ -33,7 +33,8 @@
 //	on, ok := flags.Get("new-search") // never waits for the network
 //	fmt.Println(on, ok)
 //
-//	return node.Leave(ctx) // hand off the latest writes, then stop
+//	// Hand off the latest writes, then stop. Use a new context, because ctx may have ended.
+//	return node.Leave(context.Background())
 //
 // A write is visible immediately on the node that made it, and reaches the other nodes asynchronously.
 //

@@ -27,9 +27,9 @@ func ExampleStart() {
 		return node, colors
 	}
 	a, colorsA := start("a")
-	defer a.Leave(ctx)
+	defer a.Leave(context.Background())
 	b, colorsB := start("b", a.Status().Addr)
-	defer b.Leave(ctx)
+	defer b.Leave(context.Background())
 
 	if err := colorsA.Set(ctx, "sky", "blue"); err != nil {
 		log.Fatal(err)

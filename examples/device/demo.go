@@ -61,7 +61,7 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := device.Leave(ctx); err != nil {
+	if err := device.Leave(context.Background()); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "the device synced and stopped")

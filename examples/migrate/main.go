@@ -70,12 +70,12 @@ func play[B board](ctx context.Context, w io.Writer, start startFunc[B]) (err er
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, a.Leave(ctx)) }()
+	defer func() { err = errors.Join(err, a.Leave(context.Background())) }()
 	b, err := start(ctx, "b", "pinball", func(string, string, bool) {})
 	if err != nil {
 		return err
 	}
-	leave := sync.OnceValue(func() error { return b.Leave(ctx) })
+	leave := sync.OnceValue(func() error { return b.Leave(context.Background()) })
 	defer func() { _ = leave() }() // for early returns; the last step reports the error
 
 	for _, step := range []struct {
