@@ -28,6 +28,9 @@ func (c *checker) checkContext(n *Node, space string, d model.Draft) {
 }
 
 // checkOmitted checks an update that n has omitted from a context.
+//
+// It is checked only on members that all nodes have regarded as alive since it was written, and not
+// with streams, because other nodes resync. See TestSwarmFindsEagerContexts.
 func (c *checker) checkOmitted(n *Node, e *record) {
 	c.sim.counts.add(countOmitted, 1)
 	for _, member := range c.sim.upNodes {

@@ -71,6 +71,9 @@ func (c *checker) markStranded(n *Node) {
 
 // deletes reports whether t removes e permanently: its writer had seen e, and it has not been
 // withdrawn.
+//
+// Some nodes may never receive a delete that is withdrawn, or that a withdrawn or stranded update
+// superseded, so neither counts.
 func (c *checker) deletes(m model.Model, t, e *record) bool {
 	return t.Collectable() && t.Space == e.Space && t.writerVector.Covers(e.Dot) && m.Supersedes(&t.Update, &e.Update) &&
 		!t.withdrawn && !c.hasLostSuperseder(m, t)
@@ -78,6 +81,9 @@ func (c *checker) deletes(m model.Model, t, e *record) bool {
 
 // checkResurrection checks that a node, clean or dirty, does not accept a value after it has known
 // of the value's deletion (I7).
+//
+// After an exclusion by ExcludeAfter, each side of a partition collects by itself, so D4 applies to
+// each. A dirty node may then show a value if its own side orphaned the delete.
 func (c *checker) checkResurrection(n *Node, e *record) {
 	l, p := &n.observed.ledger, n.observed.probes[e.Space]
 	if p == nil {
@@ -108,6 +114,9 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 
 // lostRelayedDelete reports whether a dirty node has only relayed the delete t, and has had to drop it because of
 // a pruning in a cluster with an earlier release. A relay cannot object to such a pruning.
+//
+// Release 0.3 and earlier seal prunings, so the relay cannot keep the tombstone. See "no accounted
+// vector" in TestSwarmFindsWeakEngines.
 func (c *checker) lostRelayedDelete(n *Node, t *record) bool {
 	wasRelayed := !n.observed.ledger.applied[t]
 	return c.sim.sealsPrunings && wasRelayed && !n.clean && n.engine.IsVanished(t.Replica)
@@ -122,6 +131,15 @@ func (c *checker) relayMissedDelete(n *Node, t *record) bool {
 }
 
 // isExcused reports whether a documented limit allows e to outlive its deletion by t on a node.
+//
+// There are three such limits:
+//
+//   - A survey may have missed t, and a node in it ran release 0.1 or 0.2. Those releases don't
+//     tell a peer which of its updates are dead. See TestSurveyExcusesOnlyWhatItMissed.
+//   - The delete is forgotten: it may be lost, and no live peer still knows of it, so no record of
+//     it is reachable. See TestLossExcusesOnlyWhatWasLost.
+//   - The delete is orphaned: the members that collected it had neither e nor the deleter, so their
+//     accounted vectors do not cover e. See TestCollectionRulesAreNecessary.
 func (c *checker) isExcused(n *Node, m model.Model, t, e *record) bool {
 	switch {
 	case c.sim.lacksVerdicts && n.observed.surveyed.Covers(t.Dot):
@@ -181,6 +199,9 @@ func (c *checker) recordLoss(n *Node) {
 // mayBeLost reports whether a majority may no longer know of an update that it once knew: a node has
 // lost its state after it had the update, a node was declared lost, or Config.Knows hides nodes from
 // each other. A crash, or a restart with all state, is no worse than a partition.
+//
+// A node loses state if it restarts empty, restarts from an old or unsynced disk, restarts from its
+// disk while it needs a resync, or leaves without completing its handoff.
 func (c *checker) mayBeLost(r *record) bool {
 	return c.lost.Covers(r.Dot) || c.sim.counts[countRetire] > 0 || c.sim.cfg.Knows != nil
 }
@@ -258,6 +279,18 @@ func (c *checker) isOrphan(m model.Model, t, e *record) bool {
 }
 
 // checkLoss checks that a value that a node has discarded was superseded or reissued (I19).
+//
+// There are four exceptions:
+//
+//   - A write may be lost if the pruning of its replica is sealed, and no majority of the running
+//     nodes had the write when the replica was pruned. The other nodes ignore that replica from
+//     then on. See TestMinorityKeepsWritesOfMajority.
+//   - A withdrawn value that may be lost supersedes the value that it overwrote, because that value
+//     may be gone from every node. See TestLossExcusesOnlyWhatWasLost.
+//   - After an exclusion by ExcludeAfter, so does a withdrawn value that had expired and been
+//     collected. It acts as a delete, and no copy is left to reissue.
+//   - So does a withdrawn value that was reissued, if it overwrote a withdrawn value of the same
+//     replica. See isReissuedWithout and TestOnlyReissueExcusesWithdrawnOverwrite.
 func (c *checker) checkLoss(n *Node, e *record) {
 	p := n.observed.probes[e.Space]
 	if _, back := p.retained.records[e]; back || n.isCollectable(e) {
@@ -342,6 +375,20 @@ func (n *Node) isCollectable(r *record) bool {
 // checkCollected checks that every member knows the updates that a node has just collected (I6). A
 // member is exempt if it started after the update was written, or if either node has withdrawn the
 // update. Updates that the node dropped because of a peer's floor are checked on that peer.
+//
+// Collection does not wait for a member that has left or was declared lost. In these cases it does
+// not wait either, because the member resyncs, and I7 still applies in full:
+//
+//   - The member has failed, and the update is RemoveAfter old.
+//   - The collector was mostly dead, by the checker's own count, and the member has failed. This
+//     covers expired values. It covers tombstones too if the collector has not seen the member
+//     synced.
+//   - The collector was mostly dead, and the member is live, but the update has existed for as long
+//     as a poll takes, or a clock has been skewed. This covers expired values, and tombstones that
+//     are RemoveAfter old.
+//
+// See "collection after a grace period" and "early collection by a minority" in
+// TestSwarmFindsWeakEngines.
 func (c *checker) checkCollected(n *Node, m *engine.Message) {
 	w := &n.observed
 	if m != nil && m.Kind == engine.Syn {

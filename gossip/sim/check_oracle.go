@@ -179,6 +179,9 @@ func (c *checker) checkSpace(n *Node, p *probe, space int) bool {
 // violated invariant and a description, or "" if there is no violation. excused reports whether the
 // node differs because of a late write or a lost update. For example, it may retain a value that a
 // lost update supersedes on other nodes.
+//
+// A late write is older than a collected delete whose writer had not seen it. It is excused because
+// no tombstone is left to hide it.
 func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail string, excused bool) {
 	c.markStranded(n)
 	floors := n.engine.Floors()
@@ -229,6 +232,9 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 
 // isPrunedAfterLoss reports whether the replica of e was pruned after e had been superseded, by an update that the
 // node lacks and that may be lost. The oracle then retains e, although e is dead and can supersede nothing.
+//
+// The node may then show a write that is older than e, because neither update is left to hide it
+// (W1). See TestOnlyLossExcusesWriteBelowPrunedValue.
 func (c *checker) isPrunedAfterLoss(n *Node, m model.Model, e *record) bool {
 	return n.engine.IsVanished(e.Replica) && c.history.contains(func(w *record) bool {
 		return w.Space == e.Space && !n.observed.vector.Covers(w.Dot) && c.mayBeLost(w) && m.Supersedes(&w.Update, &e.Update)
@@ -239,6 +245,10 @@ func (c *checker) isPrunedAfterLoss(n *Node, m model.Model, e *record) bool {
 // cannot reach every node, so it may end before the node hears that e is dead. The update that
 // superseded e must be among those that the survey may have missed, and must be gone: it was collected,
 // or belongs to a pruned replica.
+//
+// The node still must not take back a value that it knew to be deleted, and all nodes must
+// converge. See TestStreamsFindWeakEngine, and "no accounted vector, with ExcludeAfter" in
+// TestSwarmFindsWeakEngines.
 func (c *checker) isCleanTooEarly(n *Node, m model.Model, floors clock.Vector, e *record) bool {
 	if !c.hidesNodes() {
 		return false
@@ -279,6 +289,9 @@ func (c *checker) checkRelayed(n *Node) {
 
 // checkHasSeen checks Engine.HasSeen on both sides of each entry of the vector at which the node is
 // compared with the oracle (I22).
+//
+// A clean node may report that an update will never arrive if the pruning of its replica is sealed,
+// because a sealed record may lack the version. See TestChecksDetectViolations.
 func (c *checker) checkHasSeen(n *Node) {
 	for id, version := range n.observed.vector.All() {
 		last, next := clock.Dot{Replica: id, Version: version}, clock.Dot{Replica: id, Version: version + 1}
@@ -308,6 +321,9 @@ func (c *checker) isFalselyReflected(n *Node, m model.Model, e *record) bool {
 
 // isExplained reports whether e is superseded by an update that the node lacks and that is
 // withdrawn, stranded, or within the node's horizon.
+//
+// Only some nodes saw a withdrawn or stranded update, and one within the horizon has yet to arrive.
+// See "no horizon" in TestSwarmFindsWeakEngines.
 func (c *checker) isExplained(n *Node, m model.Model, e *record) bool {
 	horizon := n.engine.Horizon()
 	for _, a := range c.history.replicas { // order: any match will do

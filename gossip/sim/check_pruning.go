@@ -120,6 +120,10 @@ func pruningIn(t *engine.Retirement, epoch uint64) message.Pruning {
 // It checks the pruning if it is new to the node (I17).
 //
 // A sealed record may lack the version, or have an outdated one, so the checker supplies its own.
+//
+// A replica may be pruned at several versions, each of which some node must have decided on. It was
+// then revived in between, or all nodes that knew of the pruning lost it. Sealing a pruning for any
+// but the reasons in gossip/design/tombstone-gc.md violates I17. See TestExceptionsHideNoDefect.
 func (c *checker) prunedVersion(n *Node, id clock.Replica, p message.Pruning) clock.Version {
 	w := &n.observed
 	own := w.vector.Version(id)
@@ -151,6 +155,10 @@ func (c *checker) prunedVersion(n *Node, id clock.Replica, p message.Pruning) cl
 
 // checkPruned records that a node has decided to prune a replica at the given version, and checks that
 // no live member retains a live update of it (I17).
+//
+// A member may retain a value that is dead. It has that value as a late write or through a
+// forgotten delete, and drops it at its next resync. See TestChecksDetectViolations and
+// TestOnlyLateDeleteExcusesPruning.
 func (c *checker) checkPruned(n *Node, id clock.Replica, version clock.Version) {
 	if c.prunings[id] == nil {
 		c.prunings[id] = new(pruning)

@@ -214,6 +214,8 @@ func (s *Sim) vectorMismatch(a, b *Node) string {
 
 // coversUnsealed reports whether the vector of a covers that of b, apart from the prunings that both have sealed. Those
 // versions come from the checker, and no exchange reconciles them if two majorities have pruned at different ones.
+//
+// See TestExceptionsHideNoDefect.
 func coversUnsealed(a, b *Node, va, vb clock.Vector) bool {
 	for id, version := range vb.All() {
 		isSealed := a.observed.pruned.isSealed(id) && b.observed.pruned.isSealed(id)

@@ -137,7 +137,7 @@ var countNames = [numCounters]string{
 	countRevived: "replica revived", countTrimmed: "relayed update trimmed", countReissue: "update reissued",
 	countHandoffDone: "handoff done", countHandoffAbandoned: "handoff abandoned", countStateLost: "state lost",
 
-	// The checker applied one of the exceptions that gossip/design/simulator.md lists.
+	// The checker applied one of its exceptions; see check.go.
 	countExcusedWithdrawn:   "I3 exception: withdrawn update",
 	countPacked:             "update packed",
 	countExcusedStranded:    "I3 exception: stranded update",

@@ -124,6 +124,9 @@ func (c *checker) recordReceived(n *Node) {
 // checkHandoff checks a node whose handoff is done (I21). Each update that it had when it began to leave,
 // and still retains or has collected, must have reached a node that was not leaving. That node may have
 // failed since.
+//
+// A member that is also leaving counts as a receiver if either node runs release 0.1 or 0.2,
+// because their messages cannot say that a node is leaving. See TestOldHandoffIsStillChecked.
 func (c *checker) checkHandoff(n *Node) {
 	var dots []clock.Dot
 	for _, u := range n.engine.RetainedAfter(clock.Dot{}, math.MaxInt) {
