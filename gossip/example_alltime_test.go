@@ -251,10 +251,33 @@ func cappedSum(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 // that expires three days after its day. Until then, any node copies the day's count into a ledger,
 // where the highest number wins and old days collapse into one sum.
 //
-// A count is never too high. It can lose additions that are cut off from the other nodes, or not
-// recorded, for three days. See [All-time counts] for the details.
+// The record method makes that copy. Call it on every node hourly, and before the node stops.
+// Expired counters free their memory only when they are collected, which needs a majority.
 //
-// [All-time counts]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/data-types.md#all-time-counts
+// A count is never too high. A partition loses nothing if it heals and record runs within three
+// days. But these faults can lose additions that returned nil:
+//
+//   - A longer partition, or a new node that runs alone, loses up to the smaller side's count for
+//     each expired day. Beyond 16 days, it loses up to everything that one side added meanwhile.
+//   - If no node calls record for three days, as when all are stopped, the additions since the last
+//     call are lost. The same happens if the cluster's time jumps ahead by days.
+//   - A node without Config.Dir that crashes, or stops while it is cut off, loses its unsent
+//     additions, as with any write.
+//   - A node that has the wrong date, and no peers to compare it with, loses its additions.
+//   - If several nodes together exceed math.MaxInt64, the excess is lost.
+//
+// The add method returns an error, and adds nothing, in these cases:
+//
+//   - The count would overflow, or the amount is negative.
+//   - The node's clock is more than an hour from the cluster's time.
+//   - record has not succeeded on this node for two days.
+//   - record has already made today's count final, or has recorded a higher number than today's
+//     counter holds. Both can happen after clocks are set back. If the cluster's time was far ahead
+//     for more than 16 days, the error lasts until the real date catches up, so give the count a
+//     new name.
+//
+// To avoid these limits, forward the additions to a plain Counter on a few nodes with stable names
+// and Config.Dir.
 func Example_allTimeCount() {
 	ctx := context.Background()
 	check := func(err error) {

@@ -12,7 +12,8 @@ import (
 
 // A store can take any time to fetch or verify a copy, and one whose disk hangs still passes the failure
 // detector. So a store sends heartbeats while its work on a request advances, and the caller stops waiting
-// when they stop.
+// when they stop. The store then counts as stuck, and the caller tries other stores first. The same
+// happens if a store must catch up to get the pin.
 
 const (
 	// heartbeatInterval is the shortest time between two heartbeats.

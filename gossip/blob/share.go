@@ -15,6 +15,10 @@ import (
 //
 // A load may retry forever, so a fill, on which a handoff may depend, never waits for one. Instead,
 // a load waits for a fill that is about to store its chunk; see file.awaitFill.
+//
+// A reader that falls behind reads from the disk. The chunk at which a fill overtakes a reader is
+// fetched twice. Readers in different parts of a blob use separate streams, and a holder sends
+// ahead on each until the connection's buffers are full.
 
 // transfers holds the transfer of each blob that has callers.
 type transfers struct {

@@ -1,6 +1,19 @@
 // Package handoff passes the updates that only one node has to the rest of the cluster before that
 // node stops. A leaving node does this itself. A process that has lost its name to a newer one does
 // it through a temporary handoff node.
+//
+// # Timeouts
+//
+// A handoff gives up after five seconds without progress. If the caller has set a deadline and data
+// may be lost, it logs a warning instead, and continues until the deadline, or until no other
+// member is live.
+//
+// A handoff makes progress while a receiver fetches data, even from another node, or while either
+// side repairs its state. The progress of any group counts for all groups.
+//
+// Messages can also wait in a network queue, which the engine cannot observe. So if a receiver
+// seems alive but its answer is late, the engine assumes progress. It does so for up to 30 seconds,
+// or for the time that the largest recent message takes at 8 KiB per second, whichever is longer.
 package handoff
 
 import (

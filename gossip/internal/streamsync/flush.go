@@ -98,6 +98,9 @@ func (r *Router) IsSending() bool {
 // ended, or has made no progress for stallTimeout. It also returns when ctx ends or the node closes.
 // It returns the number of streams that are not known to have delivered everything. A stall that
 // began during an earlier call counts from then.
+//
+// Heartbeats and incoming updates don't count as progress. A stream looks stalled if its own
+// buffers hold up a message or its acknowledgment for the whole timeout.
 func (r *Router) Flush(ctx context.Context, stallTimeout time.Duration) (undelivered int) {
 	f := flush{router: r, began: time.Now(), stallTimeout: stallTimeout, streams: map[*outlet]*flushState{}}
 	interval := min(max(r.cfg.MinInterval/2, time.Millisecond), maxFlushInterval)
