@@ -15,7 +15,7 @@ var configRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\|")
 
 func TestConfigPageListsEveryField(t *testing.T) {
 	pages := readPages(t)
-	tables := pages[guideDir+"/config.md"].prose + pages[designDir+"/experiments.md"].prose
+	tables := pages[guideDir+"/config.md"].prose
 	var rows []string
 	for _, m := range configRow.FindAllStringSubmatch(tables, -1) {
 		rows = append(rows, m[1])
@@ -23,12 +23,12 @@ func TestConfigPageListsEveryField(t *testing.T) {
 	fields := configFields(t)
 	for _, name := range fields {
 		if !slices.Contains(rows, name) {
-			t.Errorf("neither config.md nor experiments.md has a row for gossip.Config.%s", name)
+			t.Errorf("config.md has no row for gossip.Config.%s", name)
 		}
 	}
 	for _, name := range rows {
 		if !slices.Contains(fields, name) {
-			t.Errorf("config.md or experiments.md has a row for %s, which is not a field of gossip.Config", name)
+			t.Errorf("config.md has a row for %s, which is not a field of gossip.Config", name)
 		}
 	}
 }

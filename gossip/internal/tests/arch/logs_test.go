@@ -20,26 +20,101 @@ import (
 	"testing"
 )
 
-// logSchema returns the type of each field in the manual's table.
-func logSchema(t *testing.T) map[string]string {
-	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "gossip/docs/logs.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	schema := map[string]string{}
-	for _, row := range regexp.MustCompile("(?m)^\\| (`.+?`) \\| (\\w+) \\|").FindAllStringSubmatch(string(page), -1) {
-		for name := range strings.SplitSeq(strings.ReplaceAll(row[1], "`", ""), ", ") {
-			if schema[name] != "" || !regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`).MatchString(name) {
-				t.Errorf("logs.md: the field %q is listed twice, or is not in snake_case", name)
-			}
-			schema[name] = row[2]
-		}
-	}
-	return schema
+// logSchema gives the type of each log field. Log stores need a field to have one type.
+var logSchema = map[string]string{
+	// The node that wrote the line.
+	"node": "string",
+	// The cause of a failure.
+	"error": "string",
+	// The name of another node.
+	"peer": "string",
+	// That node's new state: alive, failed, or left; or removed once it has been failed for
+	// Config.RemoveAfter.
+	"state": "string",
+	// The nodes that the line is about, that relay for this node, or that collection waits for.
+	"peers": "list", "relays": "list", "waiting_for": "list",
+	// The number of nodes or causes, including those that the line omits; or the number of running
+	// totals in a counter.
+	"count": "number",
+	// A network address, and a seed as it was configured.
+	"addr": "string", "seed": "string",
+	// The address on which the node listens.
+	"bind": "string",
+	// The kind of a problem, and its causes.
+	"problem": "string", "causes": "string",
+	// Why a message was dropped, and the transport's counter for it.
+	"reason": "string", "counter": "string",
+	// Why collection is blocked or waiting.
+	"reasons": "list",
+	// The transport channel of a message.
+	"channel": "string",
+	// The size of a message, the maximum size, and the number of dropped messages.
+	"bytes": "number", "limit": "number", "messages": "number",
+	// The name of a space or a group.
+	"space": "string", "group": "string",
+	// A space's model type on this node and on a peer.
+	"model": "string", "peer_model": "string",
+	// The node that wrote an update.
+	"author": "string",
+	// The first 128 bytes of a key whose value cannot be decoded.
+	"key": "string",
+	// When an update was written, and when a certificate expires.
+	"written": "time", "expires": "time",
+	// The subject of a certificate, or else its first DNS name, its first URI, or its serial
+	// number.
+	"subject": "string",
+	// How far this node's clock is ahead; negative if it is behind.
+	"ahead": "duration",
+	// How long an operation took, or how long the majority was lost.
+	"took": "duration",
+	// The progress of a catch-up.
+	"have": "number", "want": "number",
+	// The number of updates loaded, and of the keys that the line is about.
+	"updates": "number", "keys": "number",
+	// The keys that a stopped node passed on, and those that only it may have.
+	"keys_handed_off": "number", "keys_at_risk": "number",
+	// The streams that had not acknowledged all updates when the node left.
+	"streams": "number",
+	// How often an incident has occurred since the node started.
+	"total": "number",
+	// Similar lines that a rate limit suppressed, and lines lost to a slow handler.
+	"omitted": "number", "lines": "number",
+	// The data directory, and the subdirectory for its damaged files.
+	"dir": "string", "moved_to": "string",
+	// The path of a file.
+	"file": "string", "cert": "string", "ca": "string",
+	// A line number in file.
+	"line": "number",
+	// The name of a reloaded source.
+	"source": "string",
+	// The reference of a blob, and the name that pins it.
+	"blob": "string", "pin": "string",
+	// The number of blobs, of a blob's copies, and of the copies that it lacks.
+	"blobs": "number", "copies": "number", "missing": "number",
+	// Daemon: its name, in the serving line.
+	"name": "string",
+	// Daemon: a copy of error, in the exiting line.
+	"err": "string",
+	// Daemon: its addresses.
+	"gossip": "string", "http": "string",
+	// Daemon: a request's remote address, its route, and the parameter or encoding that a warning
+	// is about.
+	"client": "string", "route": "string", "input": "string",
+	// Daemon: the addresses in a request to join.
+	"addrs": "list",
+	// Daemon: how many of those addresses responded.
+	"responded": "number",
+	// Daemon: the environment variables that set flags.
+	"variables": "string",
+	// Daemon: the number of rules in the -access file.
+	"rules": "number",
+	// Daemon: whether gossip is encrypted after a reload of the keys.
+	"encrypts": "boolean",
+	// Daemon: the limit on open files, and the resulting limits on clients and watches.
+	"files": "number", "connections": "number", "watches": "number",
 }
 
-// logType returns the manual's name for a type. Other types keep their Go names, which match no
+// logType returns the schema's name for a type. Other types keep their Go names, which match no
 // field, because handlers differ in how they encode them.
 func logType(t types.Type) string {
 	if types.Implements(t, types.Universe.Lookup("error").Type().Underlying().(*types.Interface)) {
@@ -89,7 +164,7 @@ func checkLogs(fset *token.FileSet, f *ast.File, info *types.Info, schema map[st
 			name := constant.StringVal(key)
 			used[name] = true
 			if got := logType(info.TypeOf(args[1])); got != schema[name] {
-				bad = append(bad, fmt.Sprintf("%v: the log field %q has type %s, but gossip/docs/logs.md says %q", at, name, got, schema[name]))
+				bad = append(bad, fmt.Sprintf("%v: the log field %q has type %s, but logSchema says %q", at, name, got, schema[name]))
 			}
 		}
 	}
@@ -124,7 +199,7 @@ func checkLogs(fset *token.FileSet, f *ast.File, info *types.Info, schema map[st
 	return bad
 }
 
-// Every log field of the library and the daemon has the name and the type that the manual lists.
+// Every log field of the library and the daemon has the name and the type that logSchema lists.
 func TestLogSchema(t *testing.T) {
 	t.Parallel()
 	cmd := exec.Command("go", "list", "-buildvcs=false", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./examples/kv", "./gossip/blob", "./gossip/group",
@@ -136,7 +211,7 @@ func TestLogSchema(t *testing.T) {
 	}
 	exports, fset := map[string]string{}, token.NewFileSet()
 	imp := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
-	schema, used := logSchema(t), map[string]bool{}
+	used := map[string]bool{}
 	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); { // dependencies come first
 		var l listed
 		if err := d.Decode(&l); err != nil {
@@ -152,14 +227,19 @@ func TestLogSchema(t *testing.T) {
 		}
 		info := check(fset, imp, l.ImportPath, files)
 		for _, f := range files {
-			for _, bad := range checkLogs(fset, f, info, schema, used) {
+			for _, bad := range checkLogs(fset, f, info, logSchema, used) {
 				t.Error(bad)
 			}
 		}
 	}
-	for name := range schema {
+
+	snakeCase := regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
+	for name := range logSchema {
+		if !snakeCase.MatchString(name) {
+			t.Errorf("the log field %q is not in snake_case", name)
+		}
 		if !used[name] {
-			t.Errorf("gossip/docs/logs.md lists the field %q, which nothing logs", name)
+			t.Errorf("logSchema lists the field %q, which nothing logs", name)
 		}
 	}
 }
