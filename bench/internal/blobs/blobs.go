@@ -1,4 +1,8 @@
 // Package blobs implements bench blobs, which compares the fetch of a blob with an HTTPS download.
+//
+// The command transfers 1 GiB of random bytes with mutual TLS, and times a write every 10 ms
+// meanwhile. It alternates a blob fetch with an HTTPS download that is hashed, written to a file,
+// and synced. Both sources are usually in the page cache. -dir needs room for three times the size.
 package blobs
 
 import (

@@ -1,4 +1,12 @@
 // Package groups implements bench groups, which measures the cost of groups on real sockets.
+//
+// The command runs three nodes with mutual TLS, which are members of every group. Idle costs are
+// measured with 1,000 groups in memory or 100 on disk, each with one key. Memory and files are per
+// group and node. CPU time and traffic are per node, and include the parent node. Idle groups slow
+// down to one round in 30 s, so keep -settle above that, and -duration a multiple of it.
+//
+// It also times writes to the parent while one node fetches 64 MB in 8 groups. The connections
+// share 100 Mbit/s fairly; a router with one long queue would add delay.
 package groups
 
 import (

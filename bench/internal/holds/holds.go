@@ -1,4 +1,8 @@
 // Package holds measures how long each call of the data types holds the node's locks.
+//
+// The command fills each data type with -size entries, calls each method, and reports the longest
+// time for which one of the node's locks was held. That is the thread's processor time on Linux,
+// and elapsed time elsewhere. Go's garbage collector is paused, unless you pass -gc.
 package holds
 
 import (

@@ -1,5 +1,10 @@
 // Package throttle implements the throttle subcommand, which overloads a real cluster with and
 // without flow control.
+//
+// The command turns off live updates, and makes exchanges so small that they are the bottleneck.
+// Every write has its own key. With flow control, every node writes as fast as it may. Without it,
+// each writes at -rate, by default three times the capacity. Flow control makes writers wait, so
+// staleness is reported both since a write was accepted, and since it was due at -rate.
 package throttle
 
 import (

@@ -4,6 +4,42 @@
 // compile in all of them. It may import only the standard library and the packages gossip, memnet,
 // and model. It must use reflection for a method or field that the first release lacks, and a build
 // tag for a type.
+//
+// # Application workloads
+//
+// Four workloads imitate applications. Their loads are totals for all nodes.
+//
+//   - flags: A Map of 1,000 structs with five fields. Each second has 1 write and 500 reads.
+//   - cache: A Map of up to 50,000 entries, with random TTLs from a second to an hour. Each second
+//     has 10 writes and 100 reads.
+//   - queue: A Map with a backlog of 100 jobs. Each second has 10 jobs, each added by one node, and
+//     read and deleted by another.
+//   - registry: A PresenceMap of up to 5,000 services. Releases before 0.6 lack this type. Each
+//     second has 5 registrations, changes, or withdrawals, and 100 lookups.
+//
+// Sizes and rates are proportional to -n; the list shows the default. Every release gets the same
+// calls at the same times.
+//
+// Five nodes with the default configuration run on one thread, in virtual time, on an in-memory
+// network with a delay of 1 ms. They have no stores, watches, or membership traffic. After a
+// warm-up of two minutes, they are busy with the load for 20 minutes, and then idle for 20. The
+// idle period includes collecting the last tombstones, and cache entries keep expiring in it.
+//
+// Each period has three results, which are totals for all nodes. None comes from a node's own
+// statistics.
+//
+//   - Sent: the bytes of all messages, counted by the network.
+//   - CPU: the real CPU time of the process, including the load and the network.
+//   - Heap: the live heap at the end of the period, including keys and values, minus the heap
+//     before the nodes started.
+//
+// The program keeps its own record of the writes. A run fails unless every node holds exactly the
+// recorded keys and values, both after the warm-up and at the end. It also fails if the load does
+// not finish within its period.
+//
+// Some costs appear only when nodes collect at different times, so the nodes start about 2 s apart.
+// Their random choices still differ between rounds, so read the range of the ratios as well as the
+// median. Three rounds reveal only large changes in CPU time; raise -rounds for small ones.
 package probe
 
 import (
