@@ -104,13 +104,13 @@ func (c *controlPlane) apply(t *testing.T, manifest string) (string, error) {
 	return c.run("kubectl apply --validate=strict --warnings-as-errors -f manifest.yaml")
 }
 
-// allManifests returns the manifests in the deploy directory and in the manual, by source.
+// allManifests returns the manifests in the examples and in the manual, by source.
 func allManifests(t *testing.T) map[string]string {
 	t.Helper()
 	isManifest := regexp.MustCompile(`(?m)^apiVersion: `).MatchString
 	yamlBlock := regexp.MustCompile("(?s)```yaml\n(.*?)```")
 	manifests := map[string]string{}
-	for _, pattern := range []string{"examples/kv/deploy/*.yaml", "examples/*/*.md", "gossip/docs/*.md"} {
+	for _, pattern := range []string{"examples/kv/deploy/*.yaml", "examples/kubernetes/*.yaml", "examples/*/*.md", "gossip/docs/*.md"} {
 		names, err := filepath.Glob(filepath.Join(repository, pattern))
 		must(t, err)
 		for _, name := range names {

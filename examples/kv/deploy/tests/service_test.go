@@ -15,47 +15,32 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/proctest"
 )
 
-// serviceBlock returns the code in a language from the manual's section on a service that embeds the library.
-func serviceBlock(language string) (string, error) {
-	page, err := os.ReadFile(filepath.Join(repository, "gossip/docs/deployment.md"))
-	if err != nil {
-		return "", err
-	}
-	_, section, _ := strings.Cut(string(page), "\n## Your own service on Kubernetes\n")
-	_, rest, _ := strings.Cut(section, "```"+language+"\n")
-	code, _, ok := strings.Cut(rest, "```")
-	if !ok {
-		return "", fmt.Errorf("deployment.md has no %s block for the service", language)
-	}
-	return code, nil
+// serviceDir holds the manual's service, which embeds the library.
+const serviceDir = "./examples/kubernetes"
+
+func readServiceFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repository, serviceDir, name))
+	must(t, err)
+	return string(text)
 }
 
 // buildService builds the manual's service as dir/app. It uses the Dockerfile's flags, to share its cached packages.
 func buildService(dir string) error {
-	code, err := serviceBlock("go")
-	if err != nil {
-		return err
-	}
-	source := filepath.Join(dir, "app.go")
-	if err := os.WriteFile(source, []byte(code), 0o600); err != nil {
-		return err
-	}
-	cmd := exec.Command("go", "build", "-C", repository, "-trimpath", "-o", filepath.Join(dir, "app"), source)
+	cmd := exec.Command("go", "build", "-C", repository, "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "app"), serviceDir)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	return proctest.Run(cmd)
 }
 
 func serviceManifests(t *testing.T) map[string]object {
 	t.Helper()
-	text, err := serviceBlock("yaml")
-	must(t, err)
+	text := readServiceFile(t, "app.yaml")
 	return parseManifests(t, strings.NewReader(text))
 }
 
 func TestServiceManifest(t *testing.T) {
 	t.Parallel()
-	code, err := serviceBlock("go")
-	must(t, err)
+	code := readServiceFile(t, "main.go")
 	objects := serviceManifests(t)
 	template := objects["Deployment/app"].Spec.Template
 	c := template.Spec.Containers[0]

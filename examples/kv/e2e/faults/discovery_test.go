@@ -41,11 +41,8 @@ func startShell(t *testing.T, host proctest.Host, line string) *proctest.Process
 
 func buildGuideProgram(t *testing.T) {
 	t.Helper()
-	source := filepath.Join(t.TempDir(), "web.go")
-	if err := os.WriteFile(source, []byte(fromGuide(t, "```go\n(.*?)```")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := proctest.Build(root, proctest.PreparedDir(), source); err != nil {
+	program := filepath.Join(proctest.PreparedDir(), "web")
+	if err := proctest.Build(root, program, "./examples/discovery"); err != nil {
 		t.Fatal(err)
 	}
 }

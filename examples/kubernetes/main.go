@@ -1,0 +1,85 @@
+// Kubernetes is a service that embeds the library, and runs as the Deployment in app.yaml. It has
+// no disks, so its data lasts only while some pod runs. See gossip/docs/deployment.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	keys, err := textfile.ReadKeys("/etc/app/gossip.key")
+	if err != nil {
+		return err
+	}
+	node, err := gossip.Start(ctx, gossip.Config{
+		Name:         os.Getenv("POD_NAME"),
+		Bind:         net.JoinHostPort(os.Getenv("POD_IP"), "7946"),
+		Join:         []string{"app-peers:7946"},
+		JoinTimeout:  time.Minute,      // outlasts cached DNS answers
+		ExcludeAfter: 15 * time.Minute, // must outlast any partition
+		Keys:         keys,
+		Logger:       slog.Default(),
+	})
+	if err != nil {
+		return err
+	}
+	defer func() {
+		leaving, cancel := context.WithTimeout(context.Background(), 40*time.Second) // ctx may have ended
+		defer cancel()
+		err = errors.Join(err, node.Leave(leaving))
+	}()
+
+	var settings model.Map[string]
+	if err := node.Attach("settings", &settings); err != nil {
+		return err
+	}
+	if err := node.Synced(ctx); err != nil { // until then, the readiness probe fails
+		return err
+	}
+	http.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
+	http.HandleFunc("GET /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
+		value, _ := settings.Get(r.PathValue("key"))
+		fmt.Fprintf(w, "%q", value)
+	})
+	http.HandleFunc("PUT /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
+		if err := settings.Set(r.Context(), r.PathValue("key"), r.FormValue("value")); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+
+	server := &http.Server{Addr: ":8080", ReadHeaderTimeout: 5 * time.Second}
+	failed := make(chan error, 1)
+	go func() { failed <- server.ListenAndServe() }()
+	select {
+	case err := <-failed:
+		return err
+	case <-node.Done():
+		return node.Err()
+	case <-ctx.Done():
+	}
+	requests, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	return server.Shutdown(requests)
+}
