@@ -161,10 +161,20 @@ func (e *Engine) audit(now time.Time, p *peer, theirs *vector.Vector, ack *Messa
 	if e.catchup.peer != nil || e.isOnNewStream(now, p) {
 		return
 	}
+	if e.recovery.audit.pending && e.hasMissedCollection(now, p, theirs) {
+		return // its resync finds the deletes cheaply, whereas an audit would list a range for each
+	}
 	started := e.recovery.startAudit(now, p, theirs, ack, hashed)
 	if started {
 		e.continueRepair(now, out)
 	}
+}
+
+// hasMissedCollection reports whether p, which has the vector theirs, is below one of this node's
+// floors. It will need a resync, even if it still says that it is clean.
+func (e *Engine) hasMissedCollection(now time.Time, p *peer, theirs *vector.Vector) bool {
+	missing := e.packer.sendableTo(p, e.state.missingFrom(now, theirs))
+	return slices.ContainsFunc(missing, func(c candidate) bool { return c.from < c.replica.floor })
 }
 
 // startAudit starts the scheduled audit if it is p's turn, and reports whether it did.

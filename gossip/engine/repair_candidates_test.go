@@ -96,3 +96,38 @@ func TestLiveCandidateIsRestored(t *testing.T) {
 		t.Errorf("the driver retains %d updates, want 10", got)
 	}
 }
+
+// An audit of a peer that has missed deletes would list the very ranges that its resync avoids.
+func TestAuditWaitsForResync(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, collecting)
+	a, away := w.nodes[0], w.nodes[2]
+	w.mustWrite(a, "s", "deleted", "v")
+	w.writeTTL(a, "audited", time.Hour)
+	w.converge(time.Minute)
+
+	w.isolate(away)
+	w.markFailed(away)
+	w.mustWrite(a, "s", "deleted", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+
+	// Without batches, the returning node does not learn of the floor, and stays clean.
+	dropsBatches := true
+	answers := 0
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		if m.Kind == engine.Repair && m.Repair.Phase == engine.RepairDiffer && m.From == away.e.Self() {
+			answers++
+		}
+		return !dropsBatches || len(m.Batches) == 0
+	}
+	w.cut = nil
+	w.announce()
+	w.run(15 * time.Second)
+	if answers > 0 || !away.e.Clean() {
+		t.Errorf("before its resync, the node answered %d audits, clean %t; want 0, and clean", answers, away.e.Clean())
+	}
+
+	dropsBatches = false
+	w.converge(time.Minute)
+	w.until(time.Minute, "the node is audited", func() bool { return answers > 0 })
+}
