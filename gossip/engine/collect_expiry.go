@@ -46,14 +46,20 @@ func (st *state) isBeforeExpiry(u *model.Update) bool {
 	return !u.IsTombstone() && u.Expires > st.time.confirmedTime()
 }
 
+// isServerOf reports whether p is a stream peer whose clock this node ignores, or can outvote with
+// its members. Only such a node limits safe times. A device would hold back its servers' collection.
+func (pt *peerTable) isServerOf(p *peer) bool {
+	hasMembers := len(pt.alive) > len(pt.streamPeers) || len(pt.failed) > 0
+	return p.isClient() || (p.isStreamPeer() && hasMembers)
+}
+
 // limitSafeTimes lowers the safe times in a stream peer's copies of reports to cluster time, while
 // any value has a TTL. That keeps releases up to 0.9, which lack [state.nextToCollect], from
-// collecting early. The hash of a report does not cover its safe time. m is the peer's latest
-// message.
+// collecting early. The hash of a report does not cover its safe time.
 //
 // After a write from the far future, the limit would stop the peer's collection. So a safe time
 // that far ahead is lowered only if the peer's time may be ahead too.
-func (st *state) limitSafeTimes(reports []Report, m *Message) {
+func (st *state) limitSafeTimes(reports []Report, p *peer) {
 	if !slices.ContainsFunc(st.spaceOrder, func(s *space) bool { return s.expiring > 0 }) {
 		return
 	}
@@ -61,7 +67,7 @@ func (st *state) limitSafeTimes(reports []Report, m *Message) {
 	now := st.time.lastRead
 	limit := clock.TimestampOf(st.time.clusterTime(now).Add(clock.Tolerance))
 	plausible := st.time.maxPlausible(now)
-	mayBeAhead := m.Clock == 0 || max(m.Clock, m.Time) > limit
+	mayBeAhead := !p.stream.get().isOnTime
 	for i, r := range reports {
 		if mayBeAhead || r.Safe <= plausible {
 			reports[i].Safe = min(r.Safe, limit)

@@ -31,9 +31,14 @@ func TestSafeTimesForStreamPeer(t *testing.T) {
 			inject(t, w, n, report)
 
 			n.e.SetGuest(w.now, "peer", true)
-			request := syn(1)
+			n.e.Internal().MarkClient("peer")
+			withClock := message(engine.Fin, 1)
+			withClock.Format = msg.FormatPrunings
+			withClock.Clock = in(tc.peerAhead)
+			inject(t, w, n, withClock)
+
+			request := syn(2) // a SYN carries no clock
 			request.Format = msg.FormatPrunings
-			request.Clock = in(tc.peerAhead)
 			got := inject(t, w, n, request).Send[0].Message.Reports
 			if len(got) != 1 || got[0].Safe != in(tc.wantAhead) {
 				t.Errorf("the peer got the reports %+v, want one with the safe time %v", got, in(tc.wantAhead))

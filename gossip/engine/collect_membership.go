@@ -65,7 +65,7 @@ func (e *Engine) addMembershipToAck(now time.Time, p *peer, ack, syn *Message) {
 	ack.SeatSum = e.voters.seats.Sum()
 	e.addRetirements(p, ack, syn.RetiredSum)
 	e.addOwnRetirement(p, ack)
-	e.addReports(p, ack, syn)
+	e.addReports(p, ack, syn.ReportSum)
 	if e.state.isRetired(syn.From) {
 		ack.Credit = 0 // accept no updates from a retired incarnation
 	}
@@ -97,5 +97,5 @@ func (e *Engine) addMembershipToFin(p *peer, fin, ack *Message) {
 		e.addRetirements(p, fin, ack.RetiredSum)
 		e.addSeats(p, fin, ack)
 	}
-	e.addReports(p, fin, ack)
+	e.addReports(p, fin, ack.ReportSum)
 }

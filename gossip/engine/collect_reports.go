@@ -29,22 +29,20 @@ func (e *Engine) mergeReports(now time.Time, from *peer, all []Report, out *Outp
 	}
 }
 
-// addReports adds as many reports to a message as fit, unless the message that it answers shows
-// that the peer has the same ones.
-func (e *Engine) addReports(p *peer, m, answered *Message) {
+// addReports adds as many reports to a message as fit, unless the peer's hash of its reports,
+// theirs, shows that it has the same ones.
+func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 	if e.peers.followers[p.name] {
 		m.Reports = e.upstreams.followerReports()
 		return
 	}
 
 	fit := func(all []Report) []Report {
-		// A slow device would hold back its server's collection.
-		if p.isStreamPeer() && !e.voters.isGroupOnDevice() {
-			e.state.limitSafeTimes(all, answered)
+		if e.peers.isServerOf(p) {
+			e.state.limitSafeTimes(all, p)
 		}
 		return e.packer.fitReports(m, all)
 	}
-	theirs := answered.ReportSum
 	if feed := e.peers.reportFeed(p); feed != nil {
 		m.Reports = feed.Next(&e.voters.reports, theirs, e.cfg.Rand, fit)
 	} else if theirs != e.voters.reports.Sum() {

@@ -14,6 +14,11 @@ import (
 // observeTime records the time by which the sender of a message expires values. Most SYN and LIVE
 // messages show only the hybrid clock, which says nothing: this node may have pushed it ahead.
 func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
+	if p.isStreamPeer() && m.Clock != 0 {
+		limit := clock.TimestampOf(e.Time(now).Add(clock.Tolerance))
+		p.stream.edit().isOnTime = max(m.Clock, m.Time) <= limit
+	}
+
 	switch {
 	case p.isClient():
 		e.time.peerTime = 0
@@ -37,9 +42,11 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 	}
 
 	// A write from the far future is held so that its writer can correct it. A lone server cannot
-	// outvote the writer's clock, so it accepts the write at once.
+	// outvote the writer's clock, so it accepts the write at once. But a client whose clock has only
+	// just jumped still corrects its write.
 	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.maxAccepted(now)
-	if wouldBeHeld && sendsClocks(p.format) && e.peers.countClocks() == 0 {
+	keepsOwnTime := sendsClocks(p.format) && !p.stream.ptr.isOnTime
+	if wouldBeHeld && keepsOwnTime && e.peers.countClocks() == 0 {
 		e.time.observe(m.HLC)
 	}
 }

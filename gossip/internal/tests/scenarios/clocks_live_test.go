@@ -84,3 +84,28 @@ func TestSkewedGroupClientAllowsCollection(t *testing.T) {
 		})
 	}
 }
+
+// The limit on safe times must not delay the servers, or stop a client whose clock is right.
+func TestCollectionWithTTLsAfterFutureWrite(t *testing.T) {
+	for _, ahead := range []time.Duration{8 * time.Minute, 365 * 24 * time.Hour} {
+		t.Run(ahead.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, servers := startRightServers(t, 3)
+				servers[0].addSessions(time.Hour)
+				startSkewedDevice(t, gossip.Config{Name: "fast"}, ahead).stayConnected(servers[0].Node, true)
+				right := startSkewedDevice(t, gossip.Config{Name: "right"}, 0)
+				right.stayConnected(servers[1].Node, true)
+				time.Sleep(time.Minute)
+
+				fixture.Must(t, servers[0].notes.Delete(t.Context(), "fast"))
+				time.Sleep(time.Minute)
+				for _, s := range servers {
+					s.wantCollected(1)
+				}
+				if ahead > 10*time.Minute { // otherwise the client waits for the lead to pass
+					right.wantCollected(1)
+				}
+			})
+		})
+	}
+}
