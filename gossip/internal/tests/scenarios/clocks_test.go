@@ -166,32 +166,40 @@ func TestFastMemberErasesNothing(t *testing.T) {
 	})
 }
 
-// After a power failure, the member with the fast clock starts first, and one member stays down.
-func TestRestartBesideFastMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := gossiptest.Start(t)
-		dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "fast": t.TempDir()}
-		join := func(name string, ahead time.Duration) *clockNode {
-			return joinWithClock(t, c, gossip.Config{Name: name, Dir: dirs[name]}, ahead)
-		}
-		before := []*clockNode{join("a", 0), join("b", 0), join("fast", 0)}
-		before[0].addSessions(10 * time.Minute)
-		c.Agree()
-		for _, n := range before {
-			fixture.Must(t, n.Close())
-		}
+// After a power failure, the member with the wrong clock starts first, and one member stays down.
+// The next member to start adopts the wrong time.
+func TestRestartBesideWrongClock(t *testing.T) {
+	for _, ahead := range []time.Duration{time.Hour, -time.Hour} {
+		t.Run(ahead.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { restartBesideWrongClock(t, ahead) })
+		})
+	}
+}
 
-		fast := join("fast", time.Hour)
-		fixture.Must(t, fast.notes.Set(t.Context(), "fast", "note"))
-		a := join("a", 0)
-		time.Sleep(2 * time.Minute)
-		a.wantSessions(clockSessions)
+func restartBesideWrongClock(t *testing.T, ahead time.Duration) {
+	c := gossiptest.Start(t)
+	dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "wrong": t.TempDir()}
+	join := func(name string, ahead time.Duration) *clockNode {
+		return joinWithClock(t, c, gossip.Config{Name: name, Dir: dirs[name]}, ahead)
+	}
+	before := []*clockNode{join("a", 0), join("b", 0), join("wrong", 0)}
+	before[0].addSessions(10 * time.Minute)
+	c.Agree()
+	for _, n := range before {
+		fixture.Must(t, n.Close())
+	}
 
-		b := join("b", 0)
-		time.Sleep(2 * time.Minute)
-		a.wantSessions(clockSessions)
-		b.wantSessions(clockSessions)
-	})
+	wrong := join("wrong", ahead)
+	fixture.Must(t, wrong.notes.Set(t.Context(), "wrong", "note"))
+	a := join("a", 0)
+	time.Sleep(2 * time.Minute)
+	a.wantSessions(clockSessions)
+	fixture.Must(t, a.sessions.SetTTL(t.Context(), "new", "session", 3*time.Minute))
+
+	b := join("b", 0)
+	time.Sleep(2 * time.Minute)
+	a.wantSessions(clockSessions + 1)
+	b.wantSessions(clockSessions + 1)
 }
 
 // Slow clients cannot outvote a server. They adopt its time, even if it has never written.

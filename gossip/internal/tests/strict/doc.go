@@ -24,8 +24,8 @@
 //   - A TTL ends within clock.Tolerance of its time. The error of a wrong clock widens that range
 //     for its own node's writes. A process whose clock was fast may hide any value that much early
 //     ("Clocks", and the condition of "Expiry").
-//   - While a member's clock is wrong, another member may start a TTL by that clock ("Exceptions for
-//     clocks"). So a fast clock may lengthen the TTLs of other writers, but never shorten them.
+//   - While a member's clock is wrong, another member may start a TTL by that clock if it is fast
+//     ("Exceptions for clocks"). No clock may shorten the TTLs of other writers.
 //   - If a lost disk held a change that no other node was seen to have, the nodes need only agree
 //     on that key (W1, D2, D3).
 //   - Truncate may delete the old events of other nodes ("No cleanup by a minority", "With

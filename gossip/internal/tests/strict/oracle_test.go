@@ -112,7 +112,6 @@ func (o *oracle) expiryOf(node string, now, ttl time.Duration) *span {
 		expiry.earliest -= o.clockError.Abs()
 		expiry.latest += o.clockError.Abs()
 	case o.mayAdopt: // it may hear only the wrong clock, and use that time
-		expiry.earliest += min(o.clockError, 0)
 		expiry.latest += max(o.clockError, 0)
 	}
 	return expiry
