@@ -100,7 +100,7 @@ func (e *Engine) planAudit(now time.Time, out *Output) {
 	if rc.audit.failed {
 		p := rc.peers.byName[rc.audit.peer]
 		if p == nil || p.state != PeerAlive {
-			rc.audit.failed = false // a later audit finds any difference that remains
+			rc.forgetFailedAudit()
 		} else if rc.mayRepair(now, p) && !e.isBusy(now, p) {
 			e.startExchange(now, p, out)
 		}
@@ -250,6 +250,10 @@ func (rc *recovery) finishAudit(rs *resync) {
 	rc.audit.failed = true
 	rs.peer.problems.edit().nextRepairAt = rc.time.lastRead.Add(minRepairInterval) // the peer serves no repair sooner
 }
+
+// forgetFailedAudit cancels the resync that an audit has called for. A later audit finds any
+// difference that remains.
+func (rc *recovery) forgetFailedAudit() { rc.audit.failed = false }
 
 // hasFailedAuditWith reports whether an audit has called for a resync with p that has yet to start.
 func (rc *recovery) hasFailedAuditWith(p *peer) bool {

@@ -113,10 +113,13 @@ func (d *streamDelivery) checkAck(now time.Time, p *peer, theirs *vector.Vector,
 	}
 	started := e.recovery.beginAudit(now, p, theirs, ack, hashed)
 	if started {
-		e.recovery.resync.samples = true
+		e.recovery.limitAuditToSample()
 		e.continueRepair(now, out)
 	}
 }
+
+// limitAuditToSample makes the audit that has just begun a sampled one.
+func (rc *recovery) limitAuditToSample() { rc.resync.samples = true }
 
 // continueSample follows a few of the ranges whose hashes differ in a sampled audit. For a short
 // range, it asks for a verdict on each live update. The peer's list could be of any length.
