@@ -193,10 +193,10 @@ type departure struct {
 	handedOff atomic.Bool // see Node.HandedOff
 }
 
-// HandedOff reports whether [Node.Leave] or [Node.Decommission] has established that members that
-// are staying have every update in the node's own spaces, at least in memory. Groups and blobs are
-// not covered. Call it after Leave, whose nil error can also mean that only the node's disk has
-// the updates, or that the cluster has ended.
+// HandedOff reports whether [Node.Leave] or [Node.Decommission] has confirmed that the remaining
+// members have every update in the node's own spaces, at least in memory. Groups and blobs are not
+// covered. Call it after Leave, whose nil error can also mean that only the node's disk has the
+// updates, or that the cluster has ended.
 func (n *Node) HandedOff() bool { return n.departure.handedOff.Load() }
 
 func newDeparture() *departure {

@@ -36,9 +36,9 @@ type searchable interface {
 // until yield returns false. For the types of this package, it decodes only those entries, so it
 // suits a tool that shows part of a large model.
 //
-// The caller expects to read pageSize entries, but may read more. A set or list may be cut off after
-// maxElems elements. The update is the entry's latest write for a [Register], [Log], [Presence], or
-// [PresenceMap], and otherwise nil. It must not be modified.
+// The caller expects to read pageSize entries, but may read more. A set or list may be cut off
+// after maxElems elements. The update is the entry's latest write for a [Register], [Log],
+// [Presence], or [PresenceMap], and otherwise nil. It must not be modified.
 func Search(m Lister, prefix string, pageSize, maxElems int, yield func(name string, value any, latest *Update) bool) {
 	if s, ok := m.(searchable); ok && isBuiltin(m) && s.isAttached() {
 		s.search(search{prefix: prefix, expected: pageSize, maxElems: maxElems, yield: yield})

@@ -32,7 +32,7 @@ func startServer(ctx context.Context, name, dir string) (*gossip.Node, error) {
 		Bind:         "127.0.0.1:0",
 		Key:          key,
 		RemoveAfter:  maxAbsence,
-		ExcludeAfter: maxAbsence, // for the devices of a crashed server that never return
+		ExcludeAfter: maxAbsence, // for devices that never return after their server crashes
 	})
 }
 

@@ -31,7 +31,7 @@ func syncTab(ctx context.Context, url string) error {
 		return err
 	}
 
-	// The edits come first, because the page enables its form when it gets the readings.
+	// Export the edit functions first, because the page enables its form when it gets the readings.
 	exportEdits(ctx, readings)
 	go showChanges(ctx, readings)
 

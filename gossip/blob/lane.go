@@ -12,19 +12,21 @@ import (
 // that choice: while a chunk of a shared transfer is late, the lane asks which holder a new reader
 // would choose, and starts the chunk again there, unless that holder is already sending it.
 //
-// The fetch continues while the lane asks, so a slow or distant holder is left only for one that
-// has answered. A chunk starts again at most once, so wrong answers cannot starve the callers.
+// The fetch continues while the lane asks, so the lane abandons a slow or distant holder only after
+// another has answered. A chunk starts again at most once, so wrong answers cannot starve the
+// callers.
 
 const (
-	// lateAfter is the time after which a chunk is late, and a quiet holder is no longer sending.
+	// lateAfter is the time after which a chunk is late, and after which a silent holder no longer
+	// counts as sending.
 	lateAfter = time.Second
 
 	// maxCheckDelay bounds the backoff between the checks for one chunk.
 	maxCheckDelay = 4 * lateAfter
 )
 
-// A lane is a source whose download passes from each load to the next. Callers in different parts
-// of a blob use different lanes.
+// A lane is a source that reuses one download for consecutive loads. Callers in different parts of
+// a blob use different lanes.
 type lane struct {
 	download   *download
 	ctx        context.Context // ends with the last user; the methods of source must get this one
@@ -32,7 +34,8 @@ type lane struct {
 	isShared   func() bool
 	receivedAt atomic.Pointer[time.Time] // when bytes last arrived, or nil
 
-	// These belong to the load that is using the download. A stream outlasts the load that opens it.
+	// These belong to the load that is using the download. A stream outlasts the load that opens
+	// it.
 	streamCtx context.Context
 	endStream func()
 

@@ -153,8 +153,9 @@ func (s *Store) hasUnseenPins(seen map[namedPin]bool) bool {
 	return false
 }
 
-// listUnseen returns the copies whose pins are not in seen, and adds all pins to it. It first waits for the calls
-// that are writing a pin. If the disk hangs, any copy may be the last, so it keeps waiting if effort persists.
+// listUnseen returns the copies whose pins are not in seen, and adds all pins to it. It first waits
+// for the calls that are writing a pin. If the disk hangs, any copy may be the only one, so
+// listUnseen keeps waiting if effort.Persists is true.
 func (s *Store) listUnseen(ctx context.Context, seen map[namedPin]bool, effort handoff.Effort) (_ []pinnedCopy, err error) {
 	if effort.Persists(ctx) {
 		warning := time.AfterFunc(stuckTimeout, func() { s.warnBlocked(errDiskHung) })

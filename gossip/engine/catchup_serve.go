@@ -44,8 +44,9 @@ func countVersions(all []candidate) (n uint64) {
 func (e *Engine) expectCatchUp(x *exchange, ack *Message, missing []candidate) {
 	x.takesOffers = ack.TakesOffers() && !x.datagramOnly
 
-	// The peer may fetch in an exchange of its own instead. On a stream, [Engine.Wait] would then keep
-	// this node waiting forever. A PULL that does come still finds the offer; see [peer.rememberOffer].
+	// The peer may fetch in an exchange of its own instead. On a stream, [Engine.Wait] would then
+	// keep this node waiting forever. A PULL that does come still finds the offer; see
+	// [peer.rememberOffer].
 	if x.peer.isStreamPeer() {
 		return
 	}

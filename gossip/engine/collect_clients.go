@@ -39,8 +39,8 @@ func (api internalAPI) ExcludeClient(now time.Time, name string) {
 	seat := e.voters.seats.ClientExclusion(name, e.time.now(now))
 	e.changeSeats(now, []message.Seat{seat})
 
-	// A report that is later than the seat means that its author has returned. The last report of
-	// a client with a fast clock would seem to say so, and block collection.
+	// A report that is later than the seat means that its author has returned. The last report of a
+	// client with a fast clock would be mistaken for a return, and block collection.
 	if last := e.voters.reports.Of(name); last != nil && last.HLC > seat.Failed {
 		e.voters.mergeReport(now, members.Closing(last))
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A node whose time is ahead expires values early. That harms no other node as long as it retains
-// them. Once it collects one, the value's absence means a delete (R9), which spreads.
+// A node whose time is ahead expires values early. As long as it retains them, no other node is
+// harmed. Once it collects one, the value's absence means a delete (R9), which spreads.
 //
 // The stable time does not prevent that. It follows the hybrid clock, which one fast clock pushes
 // ahead on every node. So this file adds a condition in terms of cluster time.
@@ -47,7 +47,8 @@ func (st *state) isBeforeExpiry(u *model.Update) bool {
 }
 
 // isServerOf reports whether p is a stream peer whose clock this node ignores, or can outvote with
-// its members. Only such a node limits safe times. A device would hold back its servers' collection.
+// its members. Only a server limits safe times, because a device that did so would delay its
+// servers' collection.
 func (pt *peerTable) isServerOf(p *peer) bool {
 	hasMembers := len(pt.alive) > len(pt.streamPeers) || len(pt.failed) > 0
 	return p.isClient() || (p.isStreamPeer() && hasMembers)

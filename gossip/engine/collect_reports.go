@@ -120,8 +120,9 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 
 // publishReport spreads a new report, whose safe time is at most maxSafe.
 func (e *Engine) publishReport(now time.Time, v members.View, maxSafe clock.Timestamp) {
-	// Nodes behind a stream take this node for failed until it reports after the failure in its
-	// seat. A fast peer of release 0.9 or earlier may have dated that failure far ahead.
+	// Nodes behind a stream consider this node failed until it sends a report that is later than
+	// the failure time in its seat. A peer of release 0.9 or earlier with a fast clock may have
+	// dated that failure far ahead.
 	failed := e.voters.seats.Of(e.state.self.Node).Failed
 	hasStreams := len(e.peers.streamPeers) > 0 || v.Has(members.Distant)
 	if hasStreams && failed > e.time.now(now) {

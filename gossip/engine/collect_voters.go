@@ -295,7 +295,8 @@ func (e *Engine) addSeats(p *peer, fin, ack *Message) {
 	}
 	all := e.voters.seats.Recent(ack.SeatSum)
 
-	// A member asks for older changes only after a delay, by which time a leaving node would be gone.
+	// A member asks for older changes only after a delay, by which time a leaving node would be
+	// gone.
 	cannotWait := e.handoff.started && canReceiveHandoff(p)
 	if !usesPages(fin.Format) || cannotWait {
 		all = e.voters.seats.Sample(ack.SeatSum, int(p.seatTries), e.cfg.Rand)

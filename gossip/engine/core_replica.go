@@ -30,10 +30,10 @@ import (
 //     resync adopts the sender's floor before it applies the batch.
 //   - head is the highest version that is known to exist, so V <= head. Raising H raises the head
 //     too, but the head can fall again, as when the incarnation is retired.
-//   - supersededElsewhere (E) is how far a hole may have any cause but a later update of this
-//     replica. Above E, the replica's own updates close every hole, so a batch that must leave no
-//     hole open needs nothing from other replicas. Only the sender uses E, and too high a value
-//     is safe.
+//   - supersededElsewhere (E) is the version up to which a hole may have a cause other than a
+//     later update of this replica. Above E, the replica's own updates close every hole, so a batch
+//     that must leave no hole open needs nothing from other replicas. Only the sender uses E, and
+//     too high a value is safe.
 //
 // For example, this node is clean, and has versions 1 to 3 of replica x. Then x writes a key as
 // version 4, another key as 5, and deletes the first key as 6, which supersedes 4:

@@ -177,7 +177,8 @@ func (st *state) integrate(r *replica, s *space, o updates.Hashed, out *Output) 
 	}
 
 	// A collected update may have superseded u. Peers that still have that update then reject u,
-	// while this node accepts it. Audits find such differences, and the count keeps them running.
+	// while this node accepts it. Audits find such differences, and lateArrivals keeps them
+	// running.
 	if u.Time <= st.newestCollected {
 		st.lateArrivals++
 	}

@@ -110,7 +110,8 @@
 //  3. repair_survey.go resyncs with every member if no clean peer can help. repair_doubts.go records the versions
 //     that the node cannot confirm afterward.
 //  4. repair_snapshot.go holds the updates that a peer's resync still needs.
-//  5. repair_audit.go schedules audits, and repair_trim.go and repair_trimplan.go trim.
+//  5. repair_audit.go schedules audits, and repair_streamcheck.go checks the peer of a new stream.
+//     repair_trim.go and repair_trimplan.go trim relayed spaces.
 //  6. repair_scrub.go finds damage in memory, which repair_corrupt.go injects for tests.
 //
 // Read the other groups as you need them:

@@ -35,7 +35,7 @@ type streamState struct {
 	collected  upstreamCollection  // what an upstream's cluster has collected
 	retired    members.Retirements // the retirements that an upstream has sent
 	isAssumed  bool                // retired comes from an earlier stream, and has not matched this upstream's yet
-	isOnTime   bool                // it has shown its clock and its time, and neither was ahead of cluster time
+	isOnTime   bool                // its last reported clock and time were not ahead of ours
 	isClient   bool                // see engineapi.Engine.MarkClient
 	reports    lazy[members.Feed]  // a hub also has one for each member; see peerTable.reportFeed
 }

@@ -122,9 +122,10 @@ func (st *state) markDead(r *replica, version clock.Version) {
 	st.accounting.declaredDead[clock.Dot{Replica: r.id, Version: version}] = true
 }
 
-// dropDead removes the updates that a peer has declared dead. A tombstone or an expired update goes
-// only if A is about to cover what it has superseded; otherwise it waits to be collected. A value
-// that has expired early goes like a live one, because a restart with the right time would show it.
+// dropDead removes the updates that a peer has declared dead. A tombstone or an expired update is
+// removed only if A is about to cover what it has superseded; otherwise it waits to be collected. A
+// value that has expired early is removed like a live one, because a restart with the right time
+// would show it.
 func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 	before := st.stats.Dead
 	for _, d := range dead {

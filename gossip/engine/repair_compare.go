@@ -19,8 +19,8 @@ const (
 	// dotSize and hashSize are upper bounds on the encoded size of a dot and of a replica's hash.
 	dotSize  = 24
 	hashSize = MaxName + 64
-	// maxSearched is the number of short ranges that are searched for the candidates of one request.
-	// It bounds the work of one step.
+	// maxSearched is the number of short ranges that are searched for the candidates of one
+	// request. It bounds the work of one step.
 	maxSearched = 32
 )
 
@@ -276,9 +276,9 @@ func (e *Engine) onDiffer(now time.Time, c *comparison, step *RepairStep, out *O
 	c.progress.AddShort(short)
 }
 
-// compareShortRanges sends as many requests about the short ranges that differ as the window allows.
-// Lists go first, because a search that finds nothing takes no room in the window, and one step
-// would otherwise search all ranges.
+// compareShortRanges sends as many requests about the short ranges that differ as the window
+// allows. Lists go first, because a search that finds nothing takes no room in the window, and one
+// step would otherwise search all ranges.
 func (e *Engine) compareShortRanges(now time.Time, c *comparison, out *Output) {
 	rs := &e.recovery.resync
 	for rs.hasRoom() {
@@ -300,8 +300,8 @@ func (e *Engine) compareShortRanges(now time.Time, c *comparison, out *Output) {
 // candidates to be listed.
 //
 // A hash only selects the updates to ask about. As after a list, an update is dropped only if the
-// peer declares it dead, and only once this node covers Q. Trims and audits always use lists: a trim
-// asks for no verdicts, and an audit asks for none on tombstones.
+// peer declares it dead, and only once this node covers Q. Trims and audits always use lists: a
+// trim asks for no verdicts, and an audit asks for none on tombstones.
 func (e *Engine) proposeCandidates(now time.Time, c *comparison, theirs []ReplicaHash, out *Output) {
 	rs := &e.recovery.resync
 	comparer := e.recovery.comparer(c.space.name)
@@ -400,8 +400,8 @@ func (e *Engine) requestVerdict(now time.Time, c *comparison, rng Range, all []*
 }
 
 // onVerdict records the updates that the peer has declared dead, and sends it the others. If a
-// candidate is not dead, the peer may have lost it, so its range is listed after all. That makes the
-// peer check the rest of the range for damage.
+// candidate is not dead, the peer may have lost it, so its range is listed after all. That makes
+// the peer check the rest of the range for damage.
 func (e *Engine) onVerdict(now time.Time, c *comparison, m *Message, out *Output) {
 	step := m.Repair
 	rs, live := &e.recovery.resync, RepairStep{Range: step.Range}

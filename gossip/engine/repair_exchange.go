@@ -93,8 +93,8 @@ func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
 	p := x.peer
 	e.recovery.settle(now, p, x.id, x.theirs)
 
-	// A nearer peer may have made this node clean since it asked. If only p has the versions below a
-	// floor, this node would refuse them again, ask again, and never get them.
+	// A nearer peer may have made this node clean since it asked. If only p has the versions below
+	// a floor, this node would refuse them again, ask again, and never get them.
 	if ack.GrantsResync() && e.Clean() && slices.ContainsFunc(ack.Batches, e.state.isBelowFloorOf) {
 		e.recovery.onRefusedHole()
 	}
@@ -106,13 +106,15 @@ func (e *Engine) advanceResync(now time.Time, x *exchange, ack *Message) {
 	e.recovery.extendFetch(p, x.id, now.Add(p.stallTimeout()))
 }
 
-// isBelowFloorOf reports whether the sender of a batch has collected a version that this node lacks.
+// isBelowFloorOf reports whether the sender of a batch has collected a version that this node
+// lacks.
 func (st *state) isBelowFloorOf(b Batch) bool {
 	return b.Floor > st.versionOf(b.Replica) && !st.isPruned(b.Replica) && !st.cfg.Unsafe.PerReplica
 }
 
-// resyncWithoutFetch starts a resync that this node needs, after an ACK has said that the peer has
-// an earlier vector of this node. Such an ACK grants no snapshot, because there is nothing to fetch.
+// resyncWithoutFetch starts a resync that this node needs, after an ACK has said that the peer's
+// vector equals x.ours, although this node has changed since. Such an ACK grants no snapshot,
+// because there is nothing to fetch.
 func (e *Engine) resyncWithoutFetch(now time.Time, x *exchange, ack *Message, out *Output) {
 	rc, p := &e.recovery, x.peer
 	if !x.resync.requested || !e.state.needsResync() || !rc.wantsResync(now, e.catchup.exchange != nil) {

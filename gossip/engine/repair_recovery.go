@@ -422,8 +422,8 @@ func (rc *recovery) onAdvance(now time.Time) {
 	rs.retries = resyncRetries
 	rs.steps++
 
-	// The peer ignores a repair that closely follows the last step of this one. On a stream, that would
-	// cost a whole Config.Timeout; see [recovery.keepAlive].
+	// The peer ignores a repair that closely follows the last step of this one. On a stream, that
+	// would cost a whole Config.Timeout; see [recovery.keepAlive].
 	if rs.peer.isStreamPeer() {
 		rs.peer.problems.edit().nextRepairAt = now.Add(minRepairInterval)
 	}

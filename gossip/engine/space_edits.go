@@ -6,7 +6,7 @@ import (
 )
 
 // An editMarker tells a model.Map where each edit begins and ends, so that readers without the lock
-// see it at once (R15). See [model.EditBounds].
+// see the edit atomically (R15). See [model.EditBounds].
 type editMarker struct {
 	space *space          // the space of the current edit, or nil
 	time  clock.Timestamp // of the current edit

@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// ScanSpace implements [engineapi.Engine]. It skips the chunks of other spaces, and reuses the memory
-// of unpacked updates.
+// ScanSpace implements [engineapi.Engine]. It skips the chunks of other spaces, and reuses the
+// memory of unpacked updates.
 func (api internalAPI) ScanSpace(name string) iter.Seq[*model.Update] {
 	e := api.engine
 	var logs []updates.Snapshot

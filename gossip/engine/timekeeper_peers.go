@@ -7,12 +7,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Two nodes can keep different cluster times for as long as they are connected. A fast device sees
-// only two clocks and keeps the later one, while its server ignores the device's clock. This file
-// holds the rules for such a pair.
+// Two nodes can keep different cluster times for as long as they are connected. A device with a
+// fast clock sees only two clocks and keeps the later one, while its server ignores the device's
+// clock. This file holds the rules for such a pair.
+//
+// An even split, or tie, means that the known clocks disagree and neither side has a majority. The
+// tie is open while some member's clock is still unknown.
 
 // observeTime records the time by which the sender of a message expires values. Most SYN and LIVE
-// messages show only the hybrid clock, which says nothing: this node may have pushed it ahead.
+// messages carry only the hybrid clock, which is no evidence, because this node may have pushed it
+// ahead.
 func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 	if p.isStreamPeer() && m.Clock != 0 {
 		limit := clock.TimestampOf(e.Time(now).Add(clock.Tolerance))
@@ -42,8 +46,8 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 	}
 
 	// A write from the far future is held so that its writer can correct it. A lone server cannot
-	// outvote the writer's clock, so it accepts the write at once. But a client whose clock has only
-	// just jumped still corrects its write.
+	// outvote the writer's clock, so it accepts the write at once. But a client whose clock has
+	// only just jumped still corrects its write.
 	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.maxAccepted(now)
 	keepsOwnTime := sendsClocks(p.format) && !p.stream.ptr.isOnTime
 	if wouldBeHeld && keepsOwnTime && e.peers.countClocks() == 0 {
@@ -88,8 +92,8 @@ func (tk *timekeeper) openTie() (ahead time.Duration) {
 }
 
 // expiryClock returns the time by which values expire, which is normally cluster time. A starting
-// node adopts the time of the first member that answers, and that may be the one with a fast clock.
-// Expiry cannot be undone, so it keeps to this node's own clock until the tie is broken.
+// node adopts the time of the first member that answers, and that member may have a fast clock.
+// Expiry cannot be undone, so values expire by this node's own clock until the tie is broken.
 func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 	if tk.openTie() < 0 {
 		return tk.wall(now)
@@ -99,7 +103,7 @@ func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 
 // sharedTime returns the time against which to measure the age of other nodes' timestamps. That is
 // cluster time, unless this node has the later clock of an even split, and its peer has not adopted
-// it. By its own time, such a node would take every report for stale.
+// it. By its own time, such a node would consider every report stale.
 func (tk *timekeeper) sharedTime(now time.Time) time.Time {
 	own := tk.clusterTime(now)
 	ahead, sure := tk.cluster.Off()
@@ -113,7 +117,7 @@ func (tk *timekeeper) sharedTime(now time.Time) time.Time {
 	return min(theirs, clock.TimestampOf(own)).Time()
 }
 
-// sharedTime is like [timekeeper.sharedTime], but also serves a device's copy of a group.
+// sharedTime is like [timekeeper.sharedTime], but also handles a device's copy of a group.
 func (vs *voters) sharedTime(now time.Time) time.Time {
 	t := vs.time.sharedTime(now)
 	if theirs := vs.time.peerTime; theirs != 0 && vs.isGroupOnDevice() {

@@ -40,10 +40,10 @@ func (h *Host) isGivenUp(node string) bool {
 	return ok && !time.Now().Before(at)
 }
 
-// publishIncarnation rewrites the entry of one in-memory copy, unless the parent's incarnation has
-// already written something. A retired node returns as a new incarnation, and nodes that never meet
-// it learn that only from its updates. Without one, they would apply the old retirement to the
-// node's next outage.
+// publishIncarnation rewrites this node's directory entry for one in-memory group, unless the
+// parent node's incarnation has already written something. A retired node returns as a new
+// incarnation, and nodes that never meet it learn that only from its updates. Without an update,
+// they would apply the old retirement to the node's next outage.
 func (h *Host) publishIncarnation(ctx context.Context) error {
 	groups := h.running()
 	i := slices.IndexFunc(groups, func(g *Group) bool { return !h.copyOf(g.name).stored })

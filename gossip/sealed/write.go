@@ -102,7 +102,8 @@ func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) er
 	return m.Edit(ctx, func(e *Edit[V]) error {
 		current, ok, err := e.Lookup(key)
 		stored, opened := e.open(key)
-		// Compare only the encodings where that is enough: readsAs takes constant time, and DeepEqual does not.
+		// Compare only the encodings where that is enough: readsAs takes constant time, and
+		// DeepEqual does not.
 		encodingDecides := unencodable == nil && m.encoding != encodingCustom
 		switch {
 		case err != nil:

@@ -289,8 +289,8 @@ func (c *checker) isOrphan(m model.Model, t, e *record) bool {
 //     may be gone from every node. See TestLossExcusesOnlyWhatWasLost.
 //   - After an exclusion by ExcludeAfter, so does a withdrawn value that had expired and been
 //     collected. It acts as a delete, and no copy is left to reissue.
-//   - So does a withdrawn value that was reissued, if it overwrote a withdrawn value of the same
-//     replica. See isReissuedWithout and TestOnlyReissueExcusesWithdrawnOverwrite.
+//   - A withdrawn value that was reissued supersedes a withdrawn value of the same replica that it
+//     overwrote. See isReissuedWithout and TestOnlyReissueExcusesWithdrawnOverwrite.
 func (c *checker) checkLoss(n *Node, e *record) {
 	p := n.observed.probes[e.Space]
 	if _, back := p.retained.records[e]; back || n.isCollectable(e) {

@@ -273,9 +273,9 @@ func (n *ScuttlebuttNode) stop() error {
 	return nil
 }
 
-// StartAll starts one node of this library, and then all others concurrently, which join it. It
-// does not wait for them to discover each other. The caller must close the returned nodes even if
-// there is an error. configure adjusts the configuration of each node.
+// StartAll starts one node of this library, and then starts the others concurrently, with the first
+// as their seed. It does not wait for them to discover each other. The caller must close the
+// returned nodes even if there is an error. configure adjusts the configuration of each node.
 func StartAll(ctx context.Context, count int, configure func(*gossip.Config)) (Nodes, error) {
 	nodes, errs := make(Nodes, count), make([]error, count)
 	start := func(i int, join ...string) {

@@ -142,13 +142,13 @@ func (o options) knownBy(c cluster.Node) int {
 	return c.Peers() + 1
 }
 
-// discoveryPoll is the time between two polls of a node's members. Each copies the member list, so
-// faster polling would take CPU time from the start.
+// discoveryPoll is the time between two polls of a node's members. Each poll copies the member
+// list, so faster polling would take CPU time from the starting nodes.
 const discoveryPoll = 10 * time.Millisecond
 
-// awaitDiscovery waits until known returns the number of nodes for each of them. A large start on few
-// cores can take any time, so it gives up only after a period in which the total has not grown. That
-// period includes an exchange of member lists.
+// awaitDiscovery waits until known returns the number of nodes for each of them. Starting many
+// nodes on few cores can be arbitrarily slow, so awaitDiscovery gives up only after a period in
+// which the total has not grown. That period includes an exchange of member lists.
 func awaitDiscovery(ctx context.Context, nodes int, known func(node int) int) error {
 	period := 2 * pushPullPeriod(nodes)
 	checked := time.Now()

@@ -162,7 +162,7 @@ func (a *absence) reconcile(ctx context.Context) (cost returnCost, err error) {
 	}
 
 	// No virtual time has passed, so no message has arrived. The CPU time thus leaves out only the
-	// start, and the garbage from before.
+	// node's startup, and the collection of earlier garbage.
 	runtime.GC()
 	cpu := cluster.CPUSeconds()
 	net.Heal()
@@ -172,7 +172,7 @@ func (a *absence) reconcile(ctx context.Context) (cost returnCost, err error) {
 	cost.cpuSeconds = cluster.CPUSeconds() - cpu
 	cost.took = time.Since(began)
 
-	// The clock stands still during this check, so it confirms the time.
+	// No virtual time passes during this check, so it confirms that cost.took was long enough.
 	if err := a.diff.verify(a.remote); err != nil {
 		return cost, err
 	}
@@ -185,8 +185,8 @@ func (a *absence) reconcile(ctx context.Context) (cost returnCost, err error) {
 	return cost, a.diff.verify(a.staying...)
 }
 
-// awaitLastChanges waits until the remote node has the right number of records, and the last turn of
-// each writer. Polling all changes would add to the CPU time.
+// awaitLastChanges waits until the remote node has the right number of records, and shows the
+// changes from each writer's last turn. Polling all changes would add to the CPU time.
 func (a *absence) awaitLastChanges(ctx context.Context) error {
 	missed := a.diff.missed
 	last := missed[max(0, len(missed)-2*stayingNodes*writesPerTurn):]

@@ -13,7 +13,8 @@ import (
 )
 
 // One of three daemons has a clock that is two hours ahead. The later write still wins, and the
-// page names that daemon. Only the soak runs this test, because it compiles nearly everything again.
+// page names that daemon. Only the soak runs this test, because it compiles nearly everything
+// again.
 func TestWrongClock(t *testing.T) {
 	normal, skewed := build(t, ""), build(t, "7200")
 	seed, amy := startDaemon(t, normal, "amy")

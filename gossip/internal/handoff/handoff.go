@@ -36,8 +36,8 @@ type Handoff struct {
 	// Log, if not nil, receives one warning if the handoff is blocked and keeps waiting.
 	Log *slog.Logger
 
-	// IsAtRisk, if not nil, reports whether giving up now may lose data. While it returns true, a stall does not end
-	// a call of Depart or Complete whose Effort persists.
+	// IsAtRisk, if not nil, reports whether giving up now may lose data. While it returns true, a
+	// stall does not end a call of Depart or Complete if Effort.Persists is true.
 	IsAtRisk func() bool
 
 	// Effort applies to Depart and Complete.
@@ -148,8 +148,8 @@ func (h *Handoff) noteObstacle(cause error) {
 	h.obstacle = cause
 }
 
-// gossipWhileAdvancing is like gossipUntil, but also gives up after Timeout without progress, unless data is at
-// risk and h.Effort persists.
+// gossipWhileAdvancing is like gossipUntil, but also gives up after Timeout without progress,
+// unless data is at risk and h.Effort.Persists is true.
 func (h *Handoff) gossipWhileAdvancing(ctx context.Context, isDone func(time.Time, *engine.Engine) bool) bool {
 	for {
 		limited, watchdog := WithTimeout(ctx)

@@ -29,9 +29,9 @@ const (
 
 // Terms are the conditions of a [Handoff.Transfer].
 type Terms struct {
-	// Permanent means that the node is about to erase its state. The transfer then needs a receipt, and
-	// continues until its context ends or no member is live. Unless Effort persists, it also gives
-	// up once it has waited Timeout for members that are leaving.
+	// Permanent means that the node is about to erase its state. The transfer then needs a receipt,
+	// and continues until its context ends or no member is live. Unless Effort.Persists is true, it
+	// also gives up once it has waited Timeout for members that are leaving.
 	//
 	// Any other transfer gives up at once if all members are leaving, and the caller should use [WithTimeout]. When
 	// the context ends, such a transfer succeeds if a member has the state in memory.

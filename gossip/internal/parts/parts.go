@@ -19,9 +19,10 @@ import (
 // A Part holds data outside its node's spaces. If permanent is set, its files are about to be discarded.
 // The methods are also called after the program has closed the part.
 type Part interface {
-	// HandOff passes on the data that the cluster would lack without this node. Whether or not it succeeds,
-	// the part accepts no new data until resume is called. It returns when ctx ends, even if a disk hangs. Unless
-	// permanent is set, it also gives up when it makes no progress, except if data is at risk and effort persists.
+	// HandOff passes on the data that the cluster would lack without this node. Whether or not it
+	// succeeds, the part accepts no new data until resume is called. It returns when ctx ends, even
+	// if a disk hangs. Unless permanent is set, it also gives up when it makes no progress, except
+	// if data is at risk and effort.Persists is true.
 	HandOff(ctx context.Context, permanent bool, effort handoff.Effort) (resume func(), err error)
 
 	// Depart follows HandOff. It records the part's departure in the node's spaces, even if ctx has ended. The

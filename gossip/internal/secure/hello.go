@@ -14,12 +14,12 @@ import (
 // A node uses one tls.Config as both client and server, and also needs its certificate outside a
 // handshake, so it calls the certificate callbacks itself.
 //
-// crypto/tls offers no way to give their arguments a context, or to
-// learn which configuration a ClientHelloInfo belongs to. This file reaches those unexported fields
-// through reflection.
+// crypto/tls offers no way to give the callbacks' arguments a context, or to learn which
+// configuration a ClientHelloInfo belongs to. This file reaches those unexported fields through
+// reflection.
 
 // CheckLayout returns an error if crypto/tls lacks a private field that this file uses. Without
-// them, callbacks would get no context, and a clone's client checks would be ignored.
+// those fields, callbacks would get no context, and a clone's client checks would be ignored.
 func CheckLayout() error {
 	return cmp.Or(
 		checkField[tls.ClientHelloInfo, *tls.Config]("config"),

@@ -170,9 +170,10 @@ func (s *session) exchange(ctx context.Context, fullState bool) error {
 	var synced, theySynced, inSync bool // this end has sent its synced frame; the other one has; both
 	var ended, theyEnded bool           // this end has sent its last frame; the other one has
 
-	// Each end sends a synced frame once it has the other's updates and has checked its state, and an
-	// end frame as its last. One event can complete several steps, so they are tried in that order
-	// before each wait. In particular, this end queues its own end frame before it acts on the other's.
+	// Each end sends a synced frame once it has the other's updates and has checked its state, and
+	// an end frame as its last. One event can complete several steps, so they are tried in that
+	// order before each wait. In particular, this end queues its own end frame before it acts on
+	// the other's.
 	for {
 		if !received {
 			var err error

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// withChecksOf returns a copy of original that also makes the client checks of server.
+// withChecksOf returns a copy of original that also verifies clients as server does.
 //
 // The server's configuration may be a modified clone, whose own checks the program wants, or may
 // only borrow the original's callback, and rely on the original's checks. The two look the same, so
@@ -54,9 +54,9 @@ func strictest(a, b tls.ClientAuthType) tls.ClientAuthType {
 
 func verifies(a tls.ClientAuthType) bool { return a >= tls.VerifyClientCertIfGiven }
 
-// adds reports whether the function check is set, and is not a copy of existing. Comparing their
-// code would confuse two closures of one function. Equal Values are certainly the same closure, so
-// a wrong answer can only make a check run twice.
+// adds reports whether the function check is set, and is not a copy of existing. Comparing code
+// pointers would confuse two closures of one function. Equal reflect.Values are certainly the same
+// closure, so a wrong answer can only make a check run twice.
 func adds[F any](check, existing F) bool {
 	v := reflect.ValueOf(check)
 	return !v.IsNil() && v != reflect.ValueOf(existing)

@@ -155,7 +155,7 @@ func (r *reader) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error
 	}
 
 	// The result replaces all of the server's settings, including its client checks. A server with
-	// a callback of its own has chosen this configuration on purpose, so its checks don't carry over.
+	// its own callback has chosen this configuration on purpose, so its checks don't carry over.
 	base := r.config
 	if asked := secure.ConfigOf(hello); r.isClone(asked) {
 		base = asked
@@ -178,8 +178,8 @@ func (r *reader) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error
 	return c, nil
 }
 
-// isClone reports whether c is known to be cloned from r.config, as opposed to a separate configuration that
-// only calls its GetConfigForClient.
+// isClone reports whether c is known to be cloned from r.config, as opposed to a separate
+// configuration that only calls its GetConfigForClient.
 func (r *reader) isClone(c *tls.Config) bool {
 	if c == nil || !isSameMethod(c.GetClientCertificate, r.clientCertificate) {
 		return false

@@ -70,8 +70,8 @@ type Config struct {
 
 	// Advertise is the host:port at which other nodes reach this one. An empty host or port 0 is
 	// taken from Bind. If Bind listens on all addresses, the host defaults to this machine's
-	// address on the default route. It prefers IPv4, unless that address is one of those that
-	// IPv6-only hosts use for outgoing traffic.
+	// address on the default route. It prefers IPv4, unless that address is in a range that
+	// IPv6-only hosts reserve for outgoing IPv4 traffic.
 	Advertise string
 
 	// Join lists the seeds to contact. Each is an IP address or DNS name with an optional port,

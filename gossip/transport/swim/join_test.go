@@ -454,7 +454,7 @@ func TestIPv6WildcardFallsBack(t *testing.T) {
 }
 
 // A new node asks other members for their lists once its seed has nothing new. A failed exchange
-// does not show that.
+// with the seed does not count.
 func TestJoinSparesSeed(t *testing.T) {
 	t.Parallel()
 	for _, seedAnswers := range []bool{true, false} {

@@ -30,7 +30,8 @@ func (s *shape) misreadsKeys(b []byte) bool {
 		}
 
 		if key := b[start : r.pos-1]; changes(key) {
-			// Released nodes run a decoder that changes the sample, such as one that folds case.
+			// A decoder that also changes the sample, such as one that folds case, must still run,
+			// as it does in earlier releases.
 			sample := (&plan{op: opString}).appendSample(nil, basicSample)
 			return !changes(sample) && s.writesUnchanged(b[start:r.pos], stringValue(key))
 		}

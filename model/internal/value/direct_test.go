@@ -140,8 +140,9 @@ func scribble(v reflect.Value) {
 	}
 }
 
-// checkDirect draws a type and a value. A direct plan must accept the value's encoding, and each plan
-// must agree with the general decoder on it, on damaged copies, and on a value of another type.
+// checkDirect draws a type and a value. A direct plan must accept the value's encoding, and each
+// plan must agree with the general decoder on it, on damaged copies, and on a value of another
+// type.
 func checkDirect(t *rapid.T) {
 	encoded := func(typ reflect.Type) []byte {
 		v := reflect.New(typ).Elem()

@@ -9,8 +9,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// decodeScalar decodes b into v, and returns an error if the value overflows. The result ok is false
-// unless v points to a common scalar type and b is exactly one value of that kind. Unlike
+// decodeScalar decodes b into v, and returns an error if the value overflows. The result ok is
+// false unless v points to a common scalar type and b is exactly one value of that kind. Unlike
 // reflection, it does not move v to the heap.
 func decodeScalar(b []byte, v any) (ok bool, err error) {
 	switch v := v.(type) {

@@ -70,7 +70,8 @@ const (
 const maxPlanDepth = 16
 
 // opOf returns the op for t, whose shape is s. It is opUnknown for a declared type other than a
-// struct or a duration, because programs register codecs for those, and nothing reveals that.
+// struct or a duration, because a program may have registered a codec for it, which cannot be
+// detected reliably.
 func opOf(t reflect.Type, s *shape) op {
 	switch t {
 	case timeType:
@@ -154,7 +155,7 @@ func newDirectPlan(t reflect.Type, s *shape) *plan {
 	return p
 }
 
-// directPart returns a part of a direct plan, or nil. The types in path contain t.
+// directPart returns a part of a direct plan, or nil. path lists the types that enclose t.
 func directPart(t reflect.Type, s *shape, path []reflect.Type) *plan {
 	p := &plan{op: opOf(t, s), typ: t, shape: s}
 	if p.op == opUnknown || len(path) == maxPlanDepth || slices.Contains(path, t) {
@@ -198,7 +199,7 @@ func (m mixedPlanner) plan(t reflect.Type, s *shape) *plan {
 		return p
 	}
 
-	// Record the fallback first, because a recursive type finds it where it contains itself.
+	// Record the fallback first, because a recursive type uses it for its nested occurrences.
 	isRegistered := s.kind == reflect.Struct && !s.layout.clashes && !isUnregistered(s.typ)
 	unknown := &plan{typ: t, shape: s, delegated: true, configures: s.has.configures || isRegistered}
 	m[t] = unknown

@@ -25,7 +25,7 @@
 //     consist of structs and built-in types, and show no sign of a registered codec.
 //   - A mixed plan reads the other types, and values with unknown fields. It walks structs and some
 //     containers, and delegates the rest to the general decoder. The msgpack package writes those
-//     types, so both halves of a registered codec run.
+//     types, so both the encoder and the decoder of a registered codec run.
 package value
 
 import (
@@ -142,17 +142,17 @@ func (c *Type) decode(b []byte, pointer any) error {
 	return decodeValue(b, pointer, c.shape)
 }
 
-// AppendIdentity appends bytes that are the same for all stored values that read as equal, or stored
-// itself if it cannot be decoded. They are the output of Append, except that maps are sorted even
-// where the stored form must leave them as released nodes do.
+// AppendIdentity appends a canonical form of stored, which is the same for all values that read as
+// equal. That form is the output of Append, except that maps are sorted even where Append leaves
+// them unsorted for compatibility. If stored cannot be decoded, it is appended unchanged.
 func (c *Type) AppendIdentity(b, stored []byte) ([]byte, error) {
 	v := reflect.New(c.typ)
 	if c.decode(stored, v.Interface()) != nil {
 		return append(b, stored...), nil
 	}
 
-	// Append would decode an irregular value again to check it. If it has the stored bytes, it is
-	// known to read back.
+	// Append would decode an irregular value again to check it. If the value encodes to the stored
+	// bytes, it is known to read back.
 	if c.shape.has.irregular && !c.shape.has.walked && !c.shape.has.recursive {
 		if all, err := encode(b, v.Elem().Interface()); err == nil {
 			sortMaps(all[len(b):], c.shape)

@@ -55,7 +55,7 @@ func forbidsSniffing(header http.Header) bool {
 }
 
 // verifyValue checks the response to the GET of a key, and returns the key's value. A value can
-// look like any page, so only the header or another request can tell.
+// look like a proxy's error page, so only the headers or another request can tell the two apart.
 func (c *caller) verifyValue(ctx context.Context, key string, header http.Header, body []byte) ([]byte, error) {
 	sum := sha256.Sum256(body)
 	tag := hex.EncodeToString(sum[:16])
@@ -68,13 +68,13 @@ func (c *caller) verifyValue(ctx context.Context, key string, header http.Header
 		return body, c.verifyDaemon(ctx, pathOf(key))
 	}
 
-	// A daemon can confirm the tag with a status alone.
+	// A conditional request needs no response headers: status 304 confirms the tag.
 	_, _, err := c.fetchWith(ctx, pathOf(key), http.Header{"If-None-Match": {`"` + tag + `"`}})
 	if statusOf(err) == http.StatusNotModified {
 		return body, nil
 	}
 
-	// The body is a page, the value has changed, or the proxy also drops the headers of requests.
+	// The body is a proxy's page, the value has changed, or the proxy also drops request headers.
 	return c.listedValue(ctx, key, body)
 }
 

@@ -20,8 +20,8 @@ var (
 	plainWord = regexp.MustCompile(`^(([A-Z]?[a-z0-9/]+)+|[A-Z0-9]+)$`)
 )
 
-// withFormatHint adds advice to the error for a rejected object, if another store wrote it or its
-// lines end wrongly. The object may be incomplete.
+// withFormatHint adds advice to the error for a rejected object, if another store wrote it or it
+// has the wrong line endings. The object may be incomplete.
 func withFormatHint(err error, object []byte) error {
 	switch {
 	case consulResponse.Match(object):

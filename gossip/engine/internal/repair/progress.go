@@ -119,7 +119,8 @@ func (u *Progress) Next(limit int) (rng message.Range, ok bool) {
 	return joined.Range, true
 }
 
-// Unanswered returns the number of outstanding requests for hashes, lists, and verdicts on candidates.
+// Unanswered returns the number of outstanding requests for hashes, lists, and verdicts on
+// candidates.
 func (u *Progress) Unanswered() int { return len(u.requests) + len(u.asked) + len(u.proposed) }
 
 // Awaits reports whether the list of a range answers an outstanding request. The peer may shorten a range.

@@ -16,9 +16,10 @@ type term struct {
 	hash    message.Hash
 }
 
-// Surplus returns up to three updates of a short range without which this node would have the
-// peer's hash, in order. Hashes are sums, so if the peer lacks only those updates, the two hashes
-// differ by their sum. The rest of the range is then as surely equal as any range with equal hashes.
+// Surplus returns, in order, up to three updates whose removal would make this node's hash of a
+// short range equal to the peer's. Hashes are sums, so if the peer lacks only those updates, the
+// two hashes differ by their sum. The rest of the range then has equal hashes, and needs no
+// comparison.
 //
 // It returns nil if the range must be listed: it differs in another way, has a damaged update, or
 // has more than maxBytes of keys and values to check for damage.

@@ -25,7 +25,8 @@ type Window struct {
 func (w *Window) Size() int { return min(minWindow+max(w.current, w.previous), maxWindow) }
 
 // Ranges returns the number of short ranges that one request may cover. Once maxWindow limits the
-// requests, they grow instead, so that about a period's worth of ranges is still in flight.
+// number of requests, each request grows instead, so that about a period's worth of ranges is still
+// in flight.
 func (w *Window) Ranges() int {
 	perPeriod := max(w.current, w.previous, maxWindow)
 	return min((perPeriod+maxWindow/2)/maxWindow, maxJoined)

@@ -250,7 +250,8 @@ func TestSyncWaitsForFutureWrites(t *testing.T) {
 	})
 }
 
-// By the device's clock, the servers' reports are stale once RemoveAfter has passed since its write.
+// By the device's clock, the servers' reports are stale once RemoveAfter has passed since its
+// write.
 func TestConnectedFastClientAllowsCollection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, servers := startRightServers(t, 3)

@@ -46,7 +46,8 @@ func (r deviceReturn) run(t *testing.T, line deviceLine) {
 	})
 	fixture.Must(t, result.err)
 
-	// The limit depends on the records, and not on the bytes sent, so that waste earns no time.
+	// The limit depends on the records, and not on the bytes sent, so that wasted traffic cannot
+	// raise it.
 	transmission := line.timeFor(int64(r.up+r.down) * recordSize)
 	t.Logf("%v, %d bytes, %.1f round trips", result.took, result.bytes, float64(result.took-transmission)/float64(line.rtt))
 	if limit := transmission + maxReturnTrips*line.rtt; result.took > limit {

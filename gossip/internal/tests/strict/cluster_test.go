@@ -68,7 +68,7 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 
 	size := 3 + rng.Intn(3)
 	if p.hasClients {
-		size = 3 // as many clients follow, and more servers join later
+		size = 3 // the clients are added next, and more servers join later
 	}
 	switch {
 	case p.clock == rightClocks:
@@ -198,7 +198,8 @@ func (c *cluster) run() error {
 	}
 	c.oracle.mayAdopt = false
 
-	// A call that fails promises nothing, so the rules alone would accept a node that refuses all writes.
+	// A call that fails promises nothing, so the rules alone would accept a node that refuses all
+	// writes.
 	for _, n := range c.Nodes() {
 		if err := c.workload.create(n, c.elapsed()); err != nil {
 			return fmt.Errorf("after the faults: %w", err)
@@ -227,7 +228,7 @@ func (c *cluster) disturb() error {
 		return nil
 	}
 
-	// A node spreads its mistakes best in a healthy cluster, which collects and prunes.
+	// An early expiry is most likely to spread in a healthy cluster, which collects and prunes.
 	if !chance(c.rng, 4) {
 		if err := c.runHealthy(3 * holdTime); err != nil {
 			return err

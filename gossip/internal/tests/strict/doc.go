@@ -38,8 +38,8 @@
 //   - Every node returns in the end, and at most one disk is lost (W1, D2).
 //   - A node changes an existing key only if it shows the key's last change (D5).
 //   - One clock is set wrong, once, and is corrected before the final check ("Clocks", D10). No
-//     other node changes a key after that clock's node has (D5). In such a run, a deleted or expired
-//     key is written again only by the node that changed it last ("Clock tolerance").
+//     other node changes a key after that clock's node has (D5). In such a run, a deleted or
+//     expired key is written again only by the node that changed it last ("Clock tolerance").
 //   - If such a run has TTLs, two servers with right clocks keep running, and the node with the
 //     wrong clock uses neither ExcludeAfter nor Retire. If there are clients, it is one of them
 //     ("Exceptions for clocks"). Without TTLs, other nodes may adopt the wrong time, so only the

@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// The errors of the two rules wrap these.
+// A violation of either rule in the package comment wraps one of these errors.
 var (
 	errWrong   = errors.New("a node lacks the last change of a key")
 	errDropped = errors.New("a node dropped a value before its time")
@@ -104,7 +104,7 @@ func (o *oracle) setClock(node string, offset time.Duration) {
 	}
 }
 
-// expiryOf returns when a value expires that node writes now.
+// expiryOf returns the possible expiry times of a value that node writes now.
 func (o *oracle) expiryOf(node string, now, ttl time.Duration) *span {
 	expiry := &span{now + ttl - clock.Tolerance, now + ttl + clock.Tolerance}
 	switch {

@@ -8,7 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A dataType presents the keys of a built-in model as lists of numbers. Each number is written to a key only once.
+// A dataType presents the keys of a built-in model as lists of numbers. Each number is written to a
+// key only once.
 type dataType struct {
 	space string
 	new   func() model.Model

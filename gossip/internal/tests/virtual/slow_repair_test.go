@@ -24,8 +24,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// missDeletes runs a node b until it has the keys of a, and deletes four of every n keys while it is
-// away. Fewer would need no list. It returns the option with which b restarts.
+// missDeletes runs a node b until it has the keys of a, and deletes four of every n keys while it
+// is away. With fewer deletes, a resync would not list the range. It returns the option with which
+// b restarts.
 func missDeletes(t *testing.T, net *memnet.Network, a *fixture.Node, keys, n int) fixture.Option {
 	t.Helper()
 	for i := range keys {

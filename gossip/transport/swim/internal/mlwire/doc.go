@@ -23,8 +23,9 @@
 //
 // # Wire format and behavior
 //
-// Start checks none of these, and the tests cover some only indirectly. Before raising the version,
-// compare memberlist's source with each file.
+// Each item below names files of this package, what they assume about memberlist, and what breaks
+// if memberlist changes. Start checks none of these assumptions, and the tests cover some only
+// indirectly. Before upgrading memberlist, compare its source with each file.
 //
 //   - message.go: Message types 0 to 8 and 11 to 13, flat MessagePack maps, the checksum and
 //     compound headers, a list header's Nodes and UserStateLen, and the 20 MiB limit of a list.
