@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -48,7 +49,28 @@ func (api internalAPI) ExcludeClient(now time.Time, name string) {
 
 // isFromMembership reports whether membership lists a node, or has listed it and it still votes.
 func (vs *voters) isFromMembership(name string) bool {
-	return vs.memberRecord(name).Epoch > 0 || vs.former[name] > 0
+	wasMember := vs.hasHadMembers && vs.former[name] > 0 // see rememberServers
+	return vs.memberRecord(name).Epoch > 0 || wasMember
+}
+
+// noteListed records that a peer with this role was added.
+func (vs *voters) noteListed(r role) { vs.hasHadMembers = vs.hasHadMembers || r == ordinary }
+
+// rememberServers makes a node without members store the voters behind its stream to p, in the form
+// of former members. A restart would otherwise forget those that have not written. The node would
+// then be a majority by itself, and collect whatever has expired by its own clock.
+func (vs *voters) rememberServers(p *peer) {
+	if vs.hasHadMembers || p.role != streamPeer || p.isClient() {
+		return
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(vs.remote)) {
+		before := vs.former[name]
+		vs.recordFormer(name, vs.remote[name])
+		if vs.former[name] != before {
+			vs.state.journal.member(name)
+		}
+	}
 }
 
 // AwaitsStreamPeers reports whether collection waits for absent nodes that seem to have been stream

@@ -123,9 +123,12 @@ func (e *Engine) publishReport(now time.Time, v members.View, maxSafe clock.Time
 	// Nodes behind a stream consider this node failed until it sends a report that is later than
 	// the failure time in its seat. A peer of release 0.9 or earlier with a fast clock may have
 	// dated that failure far ahead.
+	// An excluded node waits, because a fast member that has just returned cannot correct its own
+	// timestamps once another node has adopted them.
 	failed := e.voters.seats.Of(e.state.self.Node).Failed
 	hasStreams := len(e.peers.streamPeers) > 0 || v.Has(members.Distant)
-	if hasStreams && failed > e.time.now(now) {
+	isExcluded := e.voters.seats.IsExcluded(e.state.self.Node)
+	if hasStreams && !isExcluded && failed > e.time.now(now) {
 		e.time.observe(failed)
 	}
 

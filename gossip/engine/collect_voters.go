@@ -34,6 +34,7 @@ type voters struct {
 	former          map[string]uint64        // the epochs of former members, which may still run behind a partition
 	newcomers       map[string]newcomerState // the peers and former members that have never synced; nil without Engine.DeferVote
 	absent          absentMembers
+	hasHadMembers   bool      // membership has listed a peer, or the store had one
 	sweptAt         time.Time // when dropObsoleteReports last ran
 	seatsReportedAt time.Time // when Engine.reportSeats last ran
 	departedAt      time.Time // when membership last removed a voter whose retirement had not arrived
@@ -403,6 +404,7 @@ func (vs *voters) restoreMembers(c *record.Changes) {
 // finishRestore starts the period in which the restored members count as failed.
 func (vs *voters) finishRestore(now time.Time, maxSafe clock.Timestamp) {
 	vs.absent.since, vs.maxSafe = now, maxSafe
+	vs.hasHadMembers = len(vs.absent.epochs) > 0
 }
 
 // absentNames returns the sorted names of the absent members that still count. If the cluster

@@ -211,6 +211,7 @@ func (e *Engine) forgetIncarnation(p *peer) {
 func (e *Engine) listPeer(now time.Time, name string, s PeerState, r role) *peer {
 	delete(e.voters.departures, name) // a new process has the name
 	delete(e.voters.ended, name)
+	e.voters.noteListed(r)
 	if len(e.peers.byName) >= e.cfg.MaxPeers && e.peers.byName[name] == nil {
 		e.evictNonMember()
 	}

@@ -83,6 +83,7 @@ func (e *Engine) Meet(now time.Time, name string) Output {
 		return out
 	}
 
+	e.voters.rememberServers(p)
 	e.peers.setGoal(p, e.lastExchange)
 	if problems := p.problems.ptr; problems != nil {
 		clear(problems.pagedInVainAt[:]) // the peer may have new records

@@ -166,6 +166,24 @@ func TestFastMemberErasesNothing(t *testing.T) {
 	})
 }
 
+// The servers never write, so the device's data does not show that they exist.
+func TestRestartedDeviceRemembersServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, servers := startRightServers(t, 3)
+		cfg := gossip.Config{Name: "device", Dir: t.TempDir()}
+		device := startSkewedDevice(t, cfg, 0)
+		device.addSessions(5 * time.Minute)
+		device.syncOnce(servers[0].Node, gossip.SyncConfig{}, time.Minute)
+		fixture.Must(t, device.Close())
+
+		device = startSkewedDevice(t, cfg, 8*time.Minute)
+		time.Sleep(time.Minute)
+		device.stayConnected(servers[0].Node, true)
+		time.Sleep(2 * time.Minute)
+		servers[0].wantSessions(clockSessions)
+	})
+}
+
 // After a power failure, the member with the wrong clock starts first, and one member stays down.
 // The next member to start adopts the wrong time.
 func TestRestartBesideWrongClock(t *testing.T) {
