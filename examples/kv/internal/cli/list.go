@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 )
@@ -37,6 +38,9 @@ func (c *caller) list(ctx context.Context) error {
 			return err
 		}
 		after, err := c.nextAfter(header, query.Get("after"))
+		if err == nil && after == "" {
+			after, err = c.unannouncedAfter(ctx, query, header, body)
+		}
 		if err != nil || after == "" {
 			return err
 		}
@@ -52,6 +56,53 @@ func (c *caller) nextAfter(header http.Header, previous string) (string, error) 
 		return "", fmt.Errorf("%s sent an invalid X-Next-After header", c.addr)
 	}
 	return after, nil
+}
+
+// unannouncedAfter is nextAfter for a page without X-Next-After, which a proxy may have dropped. If
+// the page is full or lacks other headers too, it asks whether a key follows.
+func (c *caller) unannouncedAfter(ctx context.Context, query url.Values, header http.Header, page []byte) (string, error) {
+	keys, err := c.listedKeys(ctx, header, page)
+	if err != nil || len(keys) == 0 {
+		return "", err
+	}
+	isFull := strconv.Itoa(len(keys)) == query.Get("limit") || len(page) >= api.MaxPageBytes
+	if !isFull && isUsualListingHeader(header) {
+		return "", nil
+	}
+
+	// A listing replaces the bytes that are not valid UTF-8, so such a key is no exact position.
+	last := keys[len(keys)-1]
+	if strings.ContainsRune(last, utf8.RuneError) {
+		if isFull && !isUsualListingHeader(header) {
+			return "", fmt.Errorf("cannot list the keys after %q: the proxy at %s must forward the X-Next-After header", last, c.addr)
+		}
+		return "", nil
+	}
+
+	probe := url.Values{"prefix": query["prefix"], "after": {last}, "limit": {"1"}, "keys-only": {""}}
+	page, header, err = c.fetch(ctx, "/v1/kv?"+probe.Encode())
+	if err != nil {
+		return "", err
+	}
+	next, err := c.listedKeys(ctx, header, page)
+	if err != nil || len(next) == 0 {
+		return "", err
+	}
+
+	ignoresAfter := next[0] == keys[0]
+	if ignoresAfter || last <= query.Get("after") {
+		return "", nil
+	}
+	return last, nil
+}
+
+// listedKeys returns the keys of a listing.
+func (c *caller) listedKeys(ctx context.Context, header http.Header, body []byte) (keys []string, err error) {
+	err = c.readListing(ctx, header, body, func(e entryJSON) error {
+		keys = append(keys, e.Key)
+		return nil
+	})
+	return keys, err
 }
 
 // printPage prints the entries of a listing in the daemon's order.

@@ -117,11 +117,15 @@ func (c *caller) verifyWrite(ctx context.Context, r *response) error {
 // because pages such as {} and {"status":"down"} are valid listings.
 func (c *caller) verifyListing(ctx context.Context, header http.Header) error {
 	hasNextPage := header.Get("X-Next-After") != ""
-	hasUsualHeader := mediaType(header) == "application/json" && header.Get("Cache-Control") == "no-store" && forbidsSniffing(header)
-	if hasNextPage || hasUsualHeader {
+	if hasNextPage || isUsualListingHeader(header) {
 		return nil
 	}
 	return c.verifyDaemon(ctx, shortListing)
+}
+
+// isUsualListingHeader reports whether header has the fields that a daemon sends with every listing.
+func isUsualListingHeader(header http.Header) bool {
+	return mediaType(header) == "application/json" && header.Get("Cache-Control") == "no-store" && forbidsSniffing(header)
 }
 
 // verifyStream checks the response to a watch.

@@ -240,3 +240,33 @@ func TestGetOfChangingKeyBehindGateway(t *testing.T) {
 		t.Errorf("kv get k = %d, %q, %q; want 0 and one of the values", code, stdout, stderr)
 	}
 }
+
+// Without X-Next-After, a listing of several pages is complete, or else fails.
+func TestLongListBehindGateway(t *testing.T) {
+	t.Parallel()
+	gateway := newGateway(t, "application/json")
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = r.Clone(r.Context())
+		clear(r.Header) // so that the pages are short
+		gateway.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+
+	var want strings.Builder
+	for i := range maxResponseBytes/maxLine + 1 {
+		fmt.Fprintf(&want, "text/%04d v\n", i)
+		for _, prefix := range []string{"text/", "binary/%FF"} {
+			target := fmt.Sprintf("http://localhost/v1/kv/%s%04d", prefix, i)
+			gateway.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, target, strings.NewReader("v")))
+		}
+	}
+
+	if stdout, stderr, code := runAt(t, proxy.URL, "list -values text/"); code != 0 || stdout != want.String() {
+		t.Errorf("kv list = %d, %q, %q; want 0 and %q", code, stdout, stderr, want.String())
+	}
+	for _, line := range []string{"list -values binary/", "export"} {
+		if _, stderr, code := runAt(t, proxy.URL, line); code != exitFailed {
+			t.Errorf("kv %s = %d, %q; want 1", line, code, stderr)
+		}
+	}
+}
