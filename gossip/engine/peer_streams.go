@@ -79,6 +79,9 @@ func (e *Engine) SetGuest(now time.Time, name string, here bool) {
 func (e *Engine) Meet(now time.Time, name string) Output {
 	var out Output
 	p := e.peers.byName[name]
+	if p != nil && (p.isStreamPeer() || e.peers.followers[name]) {
+		p.admitNextRepair(now)
+	}
 	if p == nil || p.state != PeerAlive {
 		return out
 	}
@@ -96,6 +99,14 @@ func (e *Engine) Meet(now time.Time, name string) Output {
 		e.startExchange(now, p, &out)
 	}
 	return out
+}
+
+// admitNextRepair lets the peer of a new stream start a repair at once. It may have forgotten its
+// last one along with the earlier stream, and would wait a whole Config.Timeout if it were ignored.
+func (p *peer) admitNextRepair(now time.Time) {
+	if now.Before(p.problems.get().servedRepair.deadline) {
+		p.problems.edit().servedRepair.deadline = now
+	}
 }
 
 // observeStreamVector takes the goal of a stream from the first answer of the peer's incarnation,

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
@@ -95,5 +96,31 @@ func TestPollingStaysCheap(t *testing.T) {
 			t.Errorf("a visit with one write took %d bytes, want at most 25 KB", small.bytes)
 		}
 		t.Logf("idle: %v, %d bytes; one write: %v, %d bytes", idle.took, idle.bytes, small.took, small.bytes)
+	})
+}
+
+// The check on each stream starts a repair, which must not wait because of the previous one.
+func TestFollowerReconnectsAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		server := startForgetful(t, 1)[0]
+		device := startOffline(t, "device")
+		fixture.Must(t, server.data.Set(ctx, "gone", 1))
+		fixture.Must(t, server.data.Delete(ctx, "gone"))
+		awaitCollection(t, server)
+
+		for i := range 4 {
+			fixture.Must(t, server.data.SetTTL(ctx, fmt.Sprint(i), i, time.Hour))
+			inSync := make(chan struct{})
+			following := gossip.SyncConfig{Live: true, ReadOnly: true, InSync: func() { close(inSync) }}
+			cut := connect(ctx, server, device, gossip.SyncConfig{Live: true, WriteOnly: true}, following)
+			select {
+			case <-inSync:
+			case <-time.After(time.Second):
+				t.Errorf("stream %d is not in sync after a second", i)
+			}
+			cut()
+		}
 	})
 }
