@@ -87,9 +87,7 @@ func (n *Node) announceRemoval() error {
 	err := n.parts.Remove(n.graceful)
 	hasWritten := n.Token() != before
 	n.monitor.CheckDeparture()
-	h := n.beginHandoff()
-	n.dismissClients(n.graceful, h)
-	retired := h.Depart(n.graceful)
+	retired := n.retireIncarnation(n.graceful, n.beginHandoff())
 	// The node retires only once a peer has all of its writes, including those of Remove.
 	nothingToAnnounce := retired || !hasWritten
 	if err == nil && (nothingToAnnounce || n.outcome() == lastNode) {

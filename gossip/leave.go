@@ -133,8 +133,7 @@ func (n *Node) handOffAll(
 	h.HasStreams = n.streams.IsSending
 	n.monitor.CheckDeparture()
 	began := time.Now()
-	n.dismissClients(retiring, h)
-	retired := h.Depart(retiring)
+	retired := n.retireIncarnation(retiring, h)
 	n.departure.handedOff.Store(h.IsDone())
 	if retiring.Err() != nil {
 		<-ctx.Done() // Close ends both contexts, but ctx a moment later
@@ -179,6 +178,18 @@ func (n *Node) flushStreams(ctx context.Context, effort handoff.Effort) {
 	if undelivered := n.streams.Flush(ctx, stallTimeout); undelivered > 0 {
 		n.log.Warn("left before the other end of a stream had acknowledged all updates", "streams", undelivered)
 	}
+}
+
+// retireIncarnation dismisses the clients and then departs. It reports whether the node has retired.
+func (n *Node) retireIncarnation(ctx context.Context, h *handoff.Handoff) bool {
+	// Both steps wait for the handoff. Clients that are gone must not double the wait for a stall.
+	hasOnlyPastClients := n.streams.HasServedClients() && !n.streams.HasClients()
+	if hasOnlyPastClients && !h.Settle(ctx) {
+		return false
+	}
+
+	n.dismissClients(ctx, h)
+	return h.Depart(ctx)
 }
 
 // dismissClients ends the streams of clients if members that are staying have the node's data, so

@@ -79,6 +79,15 @@ func (h *Handoff) Depart(ctx context.Context) bool {
 	})
 }
 
+// Settle waits until the handoff is done or all members are leaving, and reports whether either is
+// so. Depart cannot succeed before that. It gives up like Depart.
+func (h *Handoff) Settle(ctx context.Context) bool {
+	return h.gossipWhileAdvancing(ctx, func(_ time.Time, e *engine.Engine) bool {
+		s := e.Handoff()
+		return s.Done || s.AllLeaving
+	})
+}
+
 // Complete waits until members that are not leaving have the node's state, and reports whether they
 // do. It gives up like Depart, and also if all members are leaving.
 func (h *Handoff) Complete(ctx context.Context) (done bool) {

@@ -55,6 +55,18 @@ func (r *Router) refuseClients() (sessions []*session) {
 	return sessions
 }
 
+// HasClients reports whether a session has Options.Client.
+func (r *Router) HasClients() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.sessions {
+		if s.opts.Client {
+			return true
+		}
+	}
+	return false
+}
+
 // HasServedClients reports whether any session has had Options.Client. Those that have ended count
 // too, because their exclusions may not have reached the members yet.
 func (r *Router) HasServedClients() bool {
