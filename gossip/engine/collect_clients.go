@@ -53,8 +53,21 @@ func (vs *voters) isFromMembership(name string) bool {
 	return vs.memberRecord(name).Epoch > 0 || wasMember
 }
 
-// noteListed records that a peer with this role was added.
-func (vs *voters) noteListed(r role) { vs.hasHadMembers = vs.hasHadMembers || r == ordinary }
+// noteListed records that a peer with this role was added. The first member undoes rememberServers,
+// because this node has turned out not to be a device.
+func (vs *voters) noteListed(r role) {
+	if vs.hasHadMembers || r != ordinary {
+		return
+	}
+
+	vs.hasHadMembers = true
+	for _, name := range slices.Sorted(maps.Keys(vs.remote)) {
+		if vs.former[name] == vs.remote[name] {
+			delete(vs.former, name)
+			vs.state.journal.member(name)
+		}
+	}
+}
 
 // rememberServers makes a node without members store the voters behind its stream to p, in the form
 // of former members. A restart would otherwise forget those that have not written. The node would

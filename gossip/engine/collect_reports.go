@@ -120,16 +120,12 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 
 // publishReport spreads a new report, whose safe time is at most maxSafe.
 func (e *Engine) publishReport(now time.Time, v members.View, maxSafe clock.Timestamp) {
-	// Nodes behind a stream consider this node failed until it sends a report that is later than
-	// the failure time in its seat. A peer of release 0.9 or earlier with a fast clock may have
-	// dated that failure far ahead.
-	// An excluded node waits, because a fast member that has just returned cannot correct its own
-	// timestamps once another node has adopted them.
-	failed := e.voters.seats.Of(e.state.self.Node).Failed
-	hasStreams := len(e.peers.streamPeers) > 0 || v.Has(members.Distant)
-	isExcluded := e.voters.seats.IsExcluded(e.state.self.Node)
-	if hasStreams && !isExcluded && failed > e.time.now(now) {
-		e.time.observe(failed)
+	// Nodes behind a stream consider this node failed until it writes a report that is later than
+	// the failure in its seat. A fast device of release 0.9 or earlier may have dated that failure
+	// in the future. Adopting the date is harmless only if a write has already moved the hybrid
+	// clock far ahead. Otherwise this node would accept writes that their author may yet correct.
+	if e.time.latestSeen > e.time.maxPlausible(now) {
+		e.time.observe(e.voters.seats.Of(e.state.self.Node).Failed)
 	}
 
 	e.stats.Reports++
