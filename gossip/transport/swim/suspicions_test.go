@@ -1,3 +1,0 @@
-package swim_test
-
-import ()
