@@ -61,6 +61,7 @@ func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Spare = new(atomic.Value)
 	return c, nil
 }
 

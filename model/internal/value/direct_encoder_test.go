@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -182,7 +183,8 @@ func TestDirectEncoderAllocations(t *testing.T) {
 		Labels map[string]string
 	}
 	c, v := codecFor[labeled](), labeled{someFeature, map[string]string{"a": "b", "c": "d"}}
-	if n := testing.AllocsPerRun(100, func() { c.Append(nil, v) }); n > 2 {
-		t.Errorf("Append makes %v allocations, want 2, for the argument and the result", n)
+	c.Spare = new(atomic.Value)
+	if n := testing.AllocsPerRun(100, func() { c.Append(nil, v) }); n > 1 {
+		t.Errorf("Append makes %v allocations, want 1, for the result", n)
 	}
 }

@@ -48,7 +48,13 @@ var ErrMalformed = errors.New("msgpack: malformed value")
 // Codec encodes and decodes values of type V. It is safe for concurrent use.
 //
 // It has only two methods, because a program compiles each of them for every V.
-type Codec[V any] struct{ Type Type }
+type Codec[V any] struct {
+	Type Type
+
+	// Spare, if set, keeps a variable that Append reuses, because reflection would move each value
+	// to the heap. The caller supplies an atomic.Value, for the same reason as an [OnceFunc].
+	Spare interface{ Swap(new any) (old any) }
+}
 
 // Type is the part of a [Codec] that is not generic.
 type Type struct {
@@ -90,7 +96,24 @@ func (c *Type) IsRegular() bool { return !c.shape.has.irregular }
 
 // Append appends the encoding of v to b. It returns an error if v would not read back correctly.
 // Equal values have equal encodings, unless their type has both interfaces and msgpack methods.
-func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) { return c.Type.append(b, &v) }
+func (c *Codec[V]) Append(b []byte, v V) ([]byte, error) {
+	// Without a direct plan, a method of the value may run, and keep its receiver.
+	if c.Spare == nil || c.Type.direct() == nil {
+		return c.Type.append(b, new(v))
+	}
+
+	onHeap, _ := c.Spare.Swap((*V)(nil)).(*V)
+	if onHeap == nil {
+		onHeap = new(V)
+	}
+	*onHeap = v
+	b, err := c.Type.append(b, onHeap)
+
+	var zero V
+	*onHeap = zero // so that the spare keeps nothing in memory
+	c.Spare.Swap(onHeap)
+	return b, err
+}
 
 func (c *Type) append(b []byte, pointer any) ([]byte, error) {
 	v := reflect.ValueOf(pointer).Elem()
