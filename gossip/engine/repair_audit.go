@@ -211,11 +211,21 @@ func (rc *recovery) beginAudit(now time.Time, p *peer, theirs *vector.Vector, ac
 	rc.endResync()
 	rc.resync = resync{
 		stage: comparing, audits: true, grade: settles, peer: p, exchange: ack.Exchange, deadline: now.Add(rc.stepTimeout(p)),
-		start: theirs.Entries(), spaces: spaces,
+		start: theirs.Entries(), spaces: spaces, peerExpiry: rc.latestExpiryAt(p, ack),
 		floors: map[clock.Replica]clock.Version{}, reasons: rc.state.need.reasons, floorRaises: rc.state.floorRaises,
 	}
 	p.problems.edit().nextRepairAt = now.Add(minRepairInterval)
 	return true
+}
+
+// latestExpiryAt returns the time up to which values may have expired at p, which has sent this ACK.
+// A device may have corrected its clock since, so its server goes by the hybrid clock. No other node
+// does, because its audits would then miss deletes for as long as that clock is ahead.
+func (rc *recovery) latestExpiryAt(p *peer, ack *Message) clock.Timestamp {
+	if rc.peers.isServerOf(p) || ack.Clock == 0 {
+		return ack.HLC
+	}
+	return max(ack.Clock, ack.Time)
 }
 
 // maySendInAudit reports whether this node may send the updates that the peer of an audit lacks, but does not declare
@@ -239,8 +249,8 @@ func (rc *recovery) finishAudit(rs *resync) {
 		}
 
 		// A peer with a fast clock may have collected the value early, if it was alone or runs
-		// release 0.9 or earlier. A missed delete shows as a floor, and needs no audit.
-		mayHaveExpiredThere := en.Update.Expires != 0 && en.Update.Expires <= rs.peer.hlc
+		// release 0.9 or earlier.
+		mayHaveExpiredThere := en.Update.Expires != 0 && en.Update.Expires <= rs.peerExpiry
 		return !mayHaveExpiredThere
 	}
 	if !rc.state.isClean() || !slices.ContainsFunc(rs.dead, isLive) {

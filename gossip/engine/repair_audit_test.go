@@ -134,3 +134,30 @@ func TestEventsThatEndCalm(t *testing.T) {
 		})
 	}
 }
+
+// Only a peer's own clock excuses a value that it has declared dead. The hybrid clock can be ahead
+// on every node, and the value would then outlive its delete.
+func TestAuditExcusesEarlyExpiry(t *testing.T) {
+	const lead = 48 * time.Hour
+	for peerAhead, wantResync := range map[time.Duration]bool{0: true, lead: false} {
+		t.Run(peerAhead.String(), func(t *testing.T) {
+			n := newAuditFixture(t).node
+			now := clock.TimestampOf(n.now)
+			ack := &Message{HLC: now.Add(lead), Clock: now.Add(peerAhead)}
+			n.peer.hlc = ack.HLC
+			if !n.recovery.beginAudit(n.now, n.peer, new(vector.Vector), ack, false) {
+				t.Fatal("no audit started")
+			}
+
+			for en := range n.state.lookup(n.other).log.After(0) {
+				if en.Update.Expires != 0 {
+					n.recovery.onDead(en.Update.Dot)
+				}
+			}
+			n.recovery.finishAudit(&n.recovery.resync)
+			if got := n.recovery.hasFailedAuditWith(n.peer); got != wantResync {
+				t.Errorf("the audit calls for a resync: %t, want %t", got, wantResync)
+			}
+		})
+	}
+}

@@ -51,13 +51,14 @@ type resync struct {
 	end        []DigestEntry // Q, the peer's vector after the comparison
 	covered    int           // the number of entries of Q that this node is known to cover
 	grade      grade
-	trims      bool          // it only drops relayed updates; see repair_trim.go
-	audits     bool          // it only looks for dead updates; see repair_audit.go
-	samples    bool          // it is an audit of only a few ranges; see repair_streamcheck.go
-	trim       trimProgress  // zero unless trims is set
-	fetched    clock.Version // the number of versions that its own exchange has delivered
-	steps      int           // the number of answers that have advanced its comparison
-	askedAfter uint64        // this node's latest exchange when it last sent a step
+	trims      bool            // it only drops relayed updates; see repair_trim.go
+	audits     bool            // it only looks for dead updates; see repair_audit.go
+	samples    bool            // it is an audit of only a few ranges; see repair_streamcheck.go
+	peerExpiry clock.Timestamp // for an audit; see recovery.latestExpiryAt
+	trim       trimProgress    // zero unless trims is set
+	fetched    clock.Version   // the number of versions that its own exchange has delivered
+	steps      int             // the number of answers that have advanced its comparison
+	askedAfter uint64          // this node's latest exchange when it last sent a step
 
 	spaces      []*space // whose comparison has not begun
 	open        []*comparison
