@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,8 +80,12 @@ func (n *clockNode) wantCollected(want uint64) {
 func (n *clockNode) stayConnected(server *gossip.Node, asClient bool) (stop func()) {
 	ctx, stop := context.WithCancel(n.t.Context())
 	near, far := net.Pipe()
-	go server.Sync(ctx, far, gossip.SyncConfig{Live: true, Client: asClient})
-	go n.Sync(ctx, near, gossip.SyncConfig{Live: true})
+
+	// A canceled Sync may wait briefly to send its last frame, and virtual time stops with the test.
+	var calls sync.WaitGroup
+	n.t.Cleanup(calls.Wait)
+	calls.Go(func() { server.Sync(ctx, far, gossip.SyncConfig{Live: true, Client: asClient}) })
+	calls.Go(func() { n.Sync(ctx, near, gossip.SyncConfig{Live: true}) })
 	return stop
 }
 
