@@ -8,8 +8,9 @@ import (
 )
 
 // Two nodes can keep different cluster times for as long as they are connected. A device with a
-// fast clock sees only two clocks and keeps the later one, while its server ignores the device's
-// clock. This file holds the rules for such a pair.
+// fast clock sees only two clocks and keeps the later one, while its servers ignore the device's
+// clock. This file holds the rules for such a pair. A lone server and its client avoid the problem,
+// because the client adopts the server's time.
 //
 // An even split, or tie, means that the known clocks disagree and neither side has a majority. The
 // tie is open while some member's clock is still unknown.
@@ -52,6 +53,22 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 	keepsOwnTime := sendsClocks(p.format) && !p.stream.ptr.isOnTime
 	if wouldBeHeld && keepsOwnTime && e.peers.countClocks() == 0 {
 		e.time.observe(m.HLC)
+	}
+}
+
+// MarkLoneServer implements [engineapi.Engine].
+func (api internalAPI) MarkLoneServer(name string) {
+	if p := api.engine.peers.byName[name]; p != nil && p.isStreamPeer() {
+		p.stream.edit().setsTime = true
+	}
+}
+
+// keepOfflineTimestamps prevents the retraction of the writes that this node made while it was
+// alone. It is called before the node adopts a lone server's time, which may put those writes in
+// the far future. The server accepts them at once, so a correction would come too late.
+func (tk *timekeeper) keepOfflineTimestamps(now time.Time) {
+	if tk.cluster.Heard() == 0 && tk.lastWrite.time <= tk.maxPlausible(now) {
+		tk.observe(tk.lastWrite.time)
 	}
 }
 

@@ -14,6 +14,10 @@ type Engine[Output any] interface {
 	// adds a client.
 	MarkClient(name string)
 
+	// MarkLoneServer makes this node adopt the time of a stream peer that has no members, and has
+	// marked this node as its client. Call it after each SetGuest that adds such a server.
+	MarkLoneServer(name string)
+
 	// ExcludeClient makes a node whose stream has ended stop counting toward the majority.
 	ExcludeClient(now time.Time, name string)
 

@@ -30,6 +30,8 @@ type header struct {
 	// Heartbeat is the interval at which the sender wants heartbeats. It is zero in releases that
 	// neither send nor accept them.
 	Heartbeat time.Duration `json:"heartbeat,omitempty"`
+	// LoneServer is set if the sender has Options.Client, and no other members.
+	LoneServer bool `json:"loneServer,omitempty"`
 }
 
 // handshake exchanges headers with the other end, and registers the session. It reports whether the
@@ -58,6 +60,7 @@ func (s *session) handshake(ctx context.Context) (fullState bool, err error) {
 	fullState = s.dir == receiveOnly || (s.dir == twoWay && !theirs.CatchingUp)
 	err = s.cfg.Core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		s.peer = theirs.Node
+		s.hasLoneServer = theirs.LoneServer && s.dir == twoWay
 		if s.dir != sendOnly {
 			e.Hear(append(theirs.Living, theirs.Others...))
 		}
@@ -87,6 +90,8 @@ func (s *session) ownHeader() (h header, live []clock.Replica) {
 		Cluster: s.cfg.Cluster, Node: s.cfg.Name, ReadOnly: s.opts.ReadOnly, WriteOnly: s.opts.WriteOnly, Metadata: s.opts.Metadata,
 		CatchingUp: !s.cfg.Startup.IsSynced(), Heartbeat: s.heartbeat(),
 	}
+	h.LoneServer = s.opts.Client && !h.CatchingUp && !s.router.hasMembers()
+
 	c := s.cfg.Core
 	defer c.Mu.RUnlock(c.Mu.RLock())
 	var others []clock.Replica

@@ -204,6 +204,16 @@ func (r *Router) open(now time.Time, e *engine.Engine, s *session) {
 	if _, isMember := r.members[s.peer]; !isMember && s.servesClient() {
 		e.Internal().MarkClient(s.peer)
 	}
+	if s.hasLoneServer {
+		e.Internal().MarkLoneServer(s.peer)
+	}
+}
+
+// hasMembers reports whether the membership lists another node, whether it is alive or failed.
+func (r *Router) hasMembers() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.members) > 0
 }
 
 // isCurrent reports whether s is registered, and has not been replaced.

@@ -61,6 +61,8 @@ type session struct {
 	dir         direction // set with peer; guarded by core.Mu during a one-way phase
 	oneWayPhase bool      // dir becomes twoWay later; guarded by core.Mu
 
+	hasLoneServer bool // this node is the client of a server without members; set with peer
+
 	goroutines sync.WaitGroup // all except run
 	header     chan header    // capacity 1: the other end's first frame
 	registered chan struct{}  // closed when the engine knows the peer, so that messages can be applied

@@ -30,7 +30,7 @@ func TestFastClientLeavesLoneServer(t *testing.T) {
 // A live message shows only the hybrid clock, which the device itself has pushed ahead.
 func TestBusyServerConfirmsNoEarlyExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, servers := startRightServers(t, 1)
+		c, servers := startRightServers(t, 2)
 		writer := joinWithClock(t, c, gossip.Config{Name: "writer"}, 0)
 		writer.addSessions(5 * time.Minute)
 		fixture.Must(t, writer.Leave(t.Context()))
