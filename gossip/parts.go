@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
@@ -163,14 +164,26 @@ func (f forParts) Leave(ctx context.Context, effort handoff.Effort) error {
 type sharedClock struct {
 	started time.Time
 	atStart atomic.Int64 // the cluster time at started, in Unix microseconds
+	ttlLead atomic.Int64 // a time.Duration
 }
+
+var _ engineapi.ParentClock = (*sharedClock)(nil)
 
 // update copies the engine's cluster time. The engine is locked for writing.
 func (c *sharedClock) update(now time.Time, e *engine.Engine) {
 	if t, ok := e.CertainTime(now); ok {
 		c.atStart.Store(t.Add(-now.Sub(c.started)).UnixMicro())
 	}
+
+	var lead time.Duration
+	if start, isTied := e.Internal().TTLStart(now); isTied {
+		lead = max(start.Sub(c.Shows(now)), 0)
+	}
+	c.ttlLead.Store(int64(lead))
 }
+
+// TTLLead implements engineapi.ParentClock.
+func (c *sharedClock) TTLLead() time.Duration { return time.Duration(c.ttlLead.Load()) }
 
 // Shows implements engine.Clock.
 func (c *sharedClock) Shows(now time.Time) time.Time {

@@ -64,7 +64,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		}
 		u := memory.newUpdate(d, i, dot, hlc.Last(), s.name)
 		if u.Expires != 0 {
-			e.correctExpiry(at, u)
+			e.correctExpiry(now, d, u)
 		}
 
 		n := e.cfg.Codec.UpdateSize(u)

@@ -18,6 +18,10 @@ type Engine[Output any] interface {
 	// marked this node as its client. Call it after each SetGuest that adds such a server.
 	MarkLoneServer(name string)
 
+	// TTLStart returns the time from which a new TTL counts. It also reports whether the known
+	// clocks are evenly split while some member's clock is unknown.
+	TTLStart(now time.Time) (start time.Time, isTied bool)
+
 	// ExcludeClient makes a node whose stream has ended stop counting toward the majority.
 	ExcludeClient(now time.Time, name string)
 
@@ -32,4 +36,11 @@ type Engine[Output any] interface {
 	// lock, and can be used once. Each update is valid only until the loop body returns, but a
 	// shallow copy stays valid.
 	ScanSpace(name string) iter.Seq[*model.Update]
+}
+
+// ParentClock is implemented by the engine.Clock of a group, which shows its parent's time.
+type ParentClock interface {
+	// TTLLead returns how much to add to a new TTL, because the time shown may be that much too
+	// early. It is 0 unless the parent cannot tell which of two times is right.
+	TTLLead() time.Duration
 }
