@@ -62,14 +62,18 @@ func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 	fetch, legacy := c.exportPage, false
 	for after := ""; ; {
 		var page []byte
-		var header http.Header
+		var next string
 		get := func() (err error) {
-			page, header, err = fetch(ctx, url.Values{"prefix": {c.only}, "after": {after}})
+			page, next, err = fetch(ctx, url.Values{"prefix": {c.only}, "after": {after}})
 			return err
 		}
 		err := get()
 		if after == "" && !legacy && statusOf(err) == http.StatusNotFound {
-			fetch, legacy = c.exportLegacyPage, true
+			pages := &pager{caller: c}
+			fetch = func(ctx context.Context, query url.Values) ([]byte, string, error) {
+				return c.exportLegacyPage(ctx, pages, query)
+			}
+			legacy = true
 			continue
 		}
 		if after != "" && errors.As(err, new(*busyError)) { // retry, so that the earlier pages are not wasted
@@ -85,46 +89,52 @@ func (c *caller) exportTo(ctx context.Context, w io.Writer) (int64, error) {
 			return 0, err
 		}
 		progress.done.Add(int64(bytes.Count(page, []byte("\n"))))
-		after, err = c.nextAfter(header, after)
-		if err != nil || after == "" {
-			return progress.done.Load(), err
+		if next == "" {
+			return progress.done.Load(), nil
 		}
+		after = next
 	}
 }
 
-// exportPage fetches one page. It counts the lines, because behind an HTTP/1.0 proxy a truncated
-// response looks complete.
-func (c *caller) exportPage(ctx context.Context, query url.Values) ([]byte, http.Header, error) {
+// exportPage fetches one page, and returns the after parameter for the next, or "" at the end. It
+// counts the lines, because behind an HTTP/1.0 proxy a truncated response looks complete.
+func (c *caller) exportPage(ctx context.Context, query url.Values) (page []byte, next string, err error) {
 	page, header, err := c.fetchPage(ctx, "/v1/export?"+query.Encode())
-	if err == nil && header.Get(api.CountHeader) != strconv.Itoa(bytes.Count(page, []byte("\n"))) {
-		err = fmt.Errorf("%s sent an incomplete or unexpected response; is that the -http address of a kv daemon?", c.addr)
+	if err != nil {
+		return nil, "", err
 	}
-	return page, header, err
+	if header.Get(api.CountHeader) != strconv.Itoa(bytes.Count(page, []byte("\n"))) {
+		return nil, "", fmt.Errorf("%s sent an incomplete or unexpected response; is that the -http address of a kv daemon?", c.addr)
+	}
+
+	next, err = c.nextExportAfter(header, page, query.Get("after"))
+	return page, next, err
 }
 
 // exportLegacyPage is exportPage for a daemon without GET /v1/export. A listing has no TTLs, so it
 // reads each key.
-func (c *caller) exportLegacyPage(ctx context.Context, query url.Values) ([]byte, http.Header, error) {
+func (c *caller) exportLegacyPage(ctx context.Context, pages *pager, query url.Values) (page []byte, next string, err error) {
 	query.Set("limit", strconv.Itoa(maxConcurrency))
 	body, header, err := c.fetch(ctx, "/v1/kv?"+query.Encode())
 	if err != nil {
-		return nil, nil, err
+		return nil, "", err
 	}
-	var listed []entryJSON
-	err = c.readListing(ctx, header, body, func(e entryJSON) error {
-		listed = append(listed, e)
-		return nil
-	})
+	listed, err := c.listedKeys(ctx, header, body)
 	if err != nil {
-		return nil, nil, err
+		return nil, "", err
 	}
+	next, err = pages.nextAfter(ctx, query, header, listed, len(body))
+	if err != nil {
+		return nil, "", err
+	}
+
 	lines, errs := make([][]byte, len(listed)), make([]error, len(listed))
 	var readers sync.WaitGroup
-	for i, e := range listed {
-		readers.Go(func() { lines[i], errs[i] = c.exportLegacyKey(ctx, e.Key) })
+	for i, key := range listed {
+		readers.Go(func() { lines[i], errs[i] = c.exportLegacyKey(ctx, key) })
 	}
 	readers.Wait()
-	return slices.Concat(lines...), header, cmp.Or(errs...)
+	return slices.Concat(lines...), next, cmp.Or(errs...)
 }
 
 // exportLegacyKey returns the line for a key, or nothing if the key no longer exists.

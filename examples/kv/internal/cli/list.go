@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
 )
@@ -28,72 +27,24 @@ func (c *caller) list(ctx context.Context) error {
 		query.Del("keys-only")
 		query.Set("limit", strconv.Itoa(maxResponseBytes/maxLine)) // so that a page of the largest values fits
 	}
+
+	pages := pager{caller: c}
 	for {
 		// A page is read completely before it is printed, so that a pager cannot stall the response.
 		body, header, err := c.fetchPage(ctx, "/v1/kv?"+query.Encode())
 		if err != nil {
 			return err
 		}
-		if err := c.printPage(ctx, header, body); err != nil {
+		keys, err := c.printPage(ctx, header, body)
+		if err != nil {
 			return err
 		}
-		after, err := c.nextAfter(header, query.Get("after"))
-		if err == nil && after == "" {
-			after, err = c.unannouncedAfter(ctx, query, header, body)
-		}
+		after, err := pages.nextAfter(ctx, query, header, keys, len(body))
 		if err != nil || after == "" {
 			return err
 		}
 		query.Set("after", after)
 	}
-}
-
-// nextAfter returns the after parameter for the next page, or "" if this page is the last.
-func (c *caller) nextAfter(header http.Header, previous string) (string, error) {
-	after, err := url.QueryUnescape(header.Get("X-Next-After"))
-	noProgress := after != "" && after <= previous
-	if err != nil || noProgress {
-		return "", fmt.Errorf("%s sent an invalid X-Next-After header", c.addr)
-	}
-	return after, nil
-}
-
-// unannouncedAfter is nextAfter for a page without X-Next-After, which a proxy may have dropped. If
-// the page is full or lacks other headers too, it asks whether a key follows.
-func (c *caller) unannouncedAfter(ctx context.Context, query url.Values, header http.Header, page []byte) (string, error) {
-	keys, err := c.listedKeys(ctx, header, page)
-	if err != nil || len(keys) == 0 {
-		return "", err
-	}
-	isFull := strconv.Itoa(len(keys)) == query.Get("limit") || len(page) >= api.MaxPageBytes
-	if !isFull && isUsualListingHeader(header) {
-		return "", nil
-	}
-
-	// A listing replaces the bytes that are not valid UTF-8, so such a key is no exact position.
-	last := keys[len(keys)-1]
-	if strings.ContainsRune(last, utf8.RuneError) {
-		if isFull && !isUsualListingHeader(header) {
-			return "", fmt.Errorf("cannot list the keys after %q: the proxy at %s must forward the X-Next-After header", last, c.addr)
-		}
-		return "", nil
-	}
-
-	probe := url.Values{"prefix": query["prefix"], "after": {last}, "limit": {"1"}, "keys-only": {""}}
-	page, header, err = c.fetch(ctx, "/v1/kv?"+probe.Encode())
-	if err != nil {
-		return "", err
-	}
-	next, err := c.listedKeys(ctx, header, page)
-	if err != nil || len(next) == 0 {
-		return "", err
-	}
-
-	ignoresAfter := next[0] == keys[0]
-	if ignoresAfter || last <= query.Get("after") {
-		return "", nil
-	}
-	return last, nil
 }
 
 // listedKeys returns the keys of a listing.
@@ -105,19 +56,23 @@ func (c *caller) listedKeys(ctx context.Context, header http.Header, body []byte
 	return keys, err
 }
 
-// printPage prints the entries of a listing in the daemon's order.
-func (c *caller) printPage(ctx context.Context, header http.Header, body []byte) error {
+// printPage prints the entries of a listing in the daemon's order, and returns their keys.
+func (c *caller) printPage(ctx context.Context, header http.Header, body []byte) (keys []string, err error) {
 	var text strings.Builder
 	text.Grow(len(body))
-	err := c.readListing(ctx, header, body, func(e entryJSON) error { return c.formatEntry(&text, e) })
+	err = c.readListing(ctx, header, body, func(e entryJSON) error {
+		keys = append(keys, e.Key)
+		return c.formatEntry(&text, e)
+	})
 	if err != nil {
-		return err
+		return nil, err
 	}
+
 	if c.json {
-		return c.writeJSON(text.String())
+		return keys, c.writeJSON(text.String())
 	}
 	_, err = io.WriteString(c.stdout, text.String())
-	return err
+	return keys, err
 }
 
 // formatEntry appends the line for one entry of a listing to text.

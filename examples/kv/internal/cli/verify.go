@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -50,6 +51,8 @@ func mediaType(header http.Header) string {
 	return name
 }
 
+func hasValueType(header http.Header) bool { return mediaType(header) == "application/octet-stream" }
+
 func forbidsSniffing(header http.Header) bool {
 	return strings.Contains(header.Get("X-Content-Type-Options"), "nosniff")
 }
@@ -64,7 +67,7 @@ func (c *caller) verifyValue(ctx context.Context, key string, header http.Header
 	}
 
 	// Release 0.1 sends no ETag, and a proxy may remove or replace it.
-	if mediaType(header) == "application/octet-stream" && forbidsSniffing(header) {
+	if hasValueType(header) && forbidsSniffing(header) {
 		return body, c.verifyDaemon(ctx, pathOf(key))
 	}
 
@@ -75,7 +78,25 @@ func (c *caller) verifyValue(ctx context.Context, key string, header http.Header
 	}
 
 	// The body is a proxy's page, the value has changed, or the proxy also drops request headers.
-	return c.listedValue(ctx, key, body)
+	value, err := c.listedValue(ctx, key, body)
+
+	// A proxy may offer no listings, and they cannot name a key that is not valid UTF-8.
+	if err != nil && hasValueType(header) && c.reachesDaemon(ctx, pathOf(key)) && c.revealsMissingKeys(ctx, key) {
+		return body, nil
+	}
+	return value, err
+}
+
+// revealsMissingKeys reports whether the response for a missing key differs from one with a value.
+// It asks for a random key near the given one, so that the same routes and permissions apply.
+func (c *caller) revealsMissingKeys(ctx context.Context, key string) bool {
+	suffix := rand.Text()
+	missing := key[:min(len(key), api.MaxKey-len(suffix))] + suffix
+	_, header, err := c.fetch(ctx, pathOf(missing))
+	if err == nil {
+		return !hasValueType(header)
+	}
+	return errors.Is(err, api.ErrNoSuchKey) || statusOf(err) == http.StatusNotFound
 }
 
 // listedValue reads a value from a listing, which names the key and so needs no headers.

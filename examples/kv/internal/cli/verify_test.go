@@ -270,3 +270,15 @@ func TestLongListBehindGateway(t *testing.T) {
 		}
 	}
 }
+
+// Neither a conditional request nor a listing can confirm these values.
+func TestGetOfUnlistedKey(t *testing.T) {
+	t.Parallel()
+	proxy := newFilter(t, "ETag", "If-None-Match", "X-Content-Type-Options")
+	for key, handler := range map[string]http.Handler{"\xff": proxy, "k": hiding("/v1/kv", proxy)} {
+		proxy.put(key, "v")
+		if stdout, stderr, code := runBehind(t, handler, "get "+key); code != 0 || stdout != "v" {
+			t.Errorf("kv get %q = %d, %q, %q; want 0 and v", key, code, stdout, stderr)
+		}
+	}
+}

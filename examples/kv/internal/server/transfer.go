@@ -15,9 +15,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// exportPageBytes is the default size of a page of an export. The last entry may exceed it.
-const exportPageBytes = 128 << 10
-
 var errBatchTooLarge = errors.New("the keys and values of the batch together exceed the maximum update size; kv import splits larger input")
 
 // export responds with one page of the keys that begin with the prefix parameter and sort after the
@@ -42,7 +39,7 @@ func (h *handler) export(w http.ResponseWriter, r *http.Request) {
 	if pageBytes > 0 && h.sizedPages.tryAcquire(1) {
 		defer h.sizedPages.release(1)
 	} else {
-		pageBytes = exportPageBytes
+		pageBytes = api.ExportPageBytes
 	}
 	var page []byte
 	last, count := query.Get("after"), 0
