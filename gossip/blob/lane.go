@@ -12,9 +12,10 @@ import (
 // that choice: while a chunk of a shared transfer is late, the lane asks which holder a new reader
 // would choose, and starts the chunk again there, unless that holder is already sending it.
 //
-// The fetch continues while the lane asks, so the lane abandons a slow or distant holder only after
-// another has answered. A chunk starts again at most once, so wrong answers cannot starve the
-// callers.
+// The fetch continues while the lane asks, so the lane abandons a silent holder only after another
+// has answered. An answer says nothing about speed, so a holder that is still sending is abandoned
+// only if the other delivers the chunk first. A chunk starts again at most once, so wrong answers
+// cannot starve the callers.
 
 const (
 	// lateAfter is the time after which a chunk is late, and after which a silent holder no longer
@@ -38,6 +39,7 @@ type lane struct {
 	// it.
 	streamCtx context.Context
 	endStream func()
+	outpaced  map[string]bool // the stores that have lost a race against a sender
 
 	// Guarded by transfers.mu.
 	users  int  // loads and shares
@@ -45,7 +47,7 @@ type lane struct {
 }
 
 func newLane(ctx context.Context, d *download, isShared func() bool) *lane {
-	n := &lane{download: d, isShared: isShared}
+	n := &lane{download: d, isShared: isShared, outpaced: map[string]bool{}}
 	n.ctx, n.cancel = context.WithCancel(ctx)
 	n.renewStream()
 	return n
@@ -72,8 +74,10 @@ func (n *lane) hashList(context.Context) ([]byte, error) { return n.download.has
 func (n *lane) readChunk(ctx context.Context, list []byte, i int, buf []byte) error {
 	checking, stopChecking := context.WithCancel(ctx)
 	chosen := make(chan string, 1)
+	var delivered []byte // set before the send on chosen
 	go func() {
-		holder := n.awaitBetterHolder(checking)
+		var holder string
+		holder, delivered = n.awaitBetterHolder(checking, list, i)
 		if holder != "" {
 			n.endStream()
 		}
@@ -94,26 +98,64 @@ func (n *lane) readChunk(ctx context.Context, list []byte, i int, buf []byte) er
 	if err == nil {
 		return nil
 	}
+	if delivered != nil {
+		copy(buf, delivered)
+		n.download.diagnosis.reset()
+		return nil
+	}
 	return n.download.readChunk(n.streamCtx, list, i, buf)
 }
 
-// awaitBetterHolder returns the store at which to start the current chunk again, or "" once ctx
-// ends. That can be the same store, if it answers while its stream is dead.
-func (n *lane) awaitBetterHolder(ctx context.Context) string {
+// awaitBetterHolder returns the store at which to continue, or "" once ctx ends. That can be the
+// same store, if it answers while its stream is dead. It also returns chunk i, if that store has
+// already delivered it.
+func (n *lane) awaitBetterHolder(ctx context.Context, list []byte, i int) (holder string, chunk []byte) {
 	for delay := lateAfter; pause(ctx, delay); {
 		hasChosen := n.download.asked.Load() != nil
 		if !hasChosen || !n.isShared() {
 			continue
 		}
 
-		holders := n.download.locate(ctx, n.canSupply)
-		isComplete := ctx.Err() == nil
-		if isComplete && len(holders) > 0 && holders[0].name != n.sender() {
-			return holders[0].name
-		}
+		isFirstCheck := delay == lateAfter
 		delay = min(2*delay, maxCheckDelay)
+		holders := n.download.locate(ctx, n.canSupply)
+		if ctx.Err() != nil || len(holders) == 0 {
+			continue
+		}
+
+		best, sender := holders[0].name, n.sender()
+		if sender == "" {
+			return best, nil
+		}
+		if best == sender || n.outpaced[best] {
+			continue
+		}
+		if chunk := n.race(ctx, best, list, i); chunk != nil {
+			return best, chunk
+		}
+
+		// A race costs bandwidth, so it is repeated only if the sender had a long head start.
+		n.outpaced[best] = isFirstCheck && ctx.Err() != nil
 	}
-	return ""
+	return "", nil
+}
+
+// race fetches chunk i from a store on a separate stream. It returns nil if that fails, or if ctx
+// ends first.
+func (n *lane) race(ctx context.Context, store string, list []byte, i int) []byte {
+	d := n.download
+	stream, err := d.peers.start(ctx, member{name: store}, request{header: header{Op: opRead, Ref: d.ref, Chunk: uint32(i)}})
+	if err != nil {
+		return nil
+	}
+	rival := &download{peers: d.peers, ref: d.ref, fetched: d.fetched, stream: stream, next: i}
+	defer rival.close()
+
+	chunk := make([]byte, d.ref.chunkLen(i))
+	if rival.receive(ctx, store, list, i, chunk) != nil {
+		return nil
+	}
+	return chunk
 }
 
 // canSupply reports whether a store could send the blob. The sender need not answer, because its

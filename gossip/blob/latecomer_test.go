@@ -133,3 +133,22 @@ func TestCrowdReplacesDeadStream(t *testing.T) {
 		fixture.Must(t, e.check(0, 5*time.Second))
 	})
 }
+
+// The nearby store returns during a transfer, but is no faster than the one in another zone.
+func TestCrowdKeepsFasterStore(t *testing.T) {
+	for _, bandwidths := range []map[string]int64{{"origin": 4e6, "near": 200e3}, {"edge": 4e6}} {
+		inCluster(t, func(t *testing.T, c *cluster) {
+			c.nodeOptions = map[string][]fixture.Option{"origin": {func(cfg *gossip.Config) { cfg.Zone = "far" }}}
+			e := c.startEdge(4 * mib) // 8.4 seconds at 4 Mbit/s
+			c.start("near").mustRead(e.ref, e.data)
+			c.awaitStores()
+			for name, bandwidth := range bandwidths {
+				c.net.SetBandwidth(name, bandwidth)
+			}
+			c.net.Partition([]string{"near"})
+			time.AfterFunc(500*time.Millisecond, c.net.Heal)
+
+			crowd(t, 2, func(int) error { return e.check(0, 11*time.Second) })
+		})
+	}
+}
