@@ -228,9 +228,10 @@ func (rc *recovery) latestExpiryAt(p *peer, ack *Message) clock.Timestamp {
 	return max(ack.Clock, ack.Time)
 }
 
-// maySendInAudit reports whether this node may send the updates that the peer of an audit lacks, but does not declare
-// dead. A peer that trusts this node takes them even if it has collected their tombstones, so this node must have
-// everything that the peer had at the start. A sampled audit does not learn which updates the peer lacks.
+// maySendInAudit reports whether this node may send the updates that the peer of an audit lacks,
+// but does not declare dead. A peer that trusts this node takes them even if it has collected their
+// tombstones, so this node must have everything that the peer had at the start. A sampled audit
+// does not learn which updates the peer lacks.
 func (rc *recovery) maySendInAudit() bool {
 	return !rc.resync.samples && rc.state.isClean() && rc.coversEnd(&resync{end: rc.resync.start})
 }

@@ -501,12 +501,16 @@ func (rc *recovery) onLinkReplaced(now time.Time, p *peer) {
 	}
 }
 
-// keepAlive postpones the deadline of a resync with p, whose stream is carrying messages. A stream keeps their
-// order, so once p has answered a later exchange, no answer to a step is in flight.
+// wasIgnored reports whether a stream peer has ignored the open steps of a comparison. A stream
+// keeps its order, so once the peer has answered a later exchange, no other answer is in flight.
+func (rs *resync) wasIgnored() bool {
+	return rs.stage == comparing && rs.peer.lastReplied > rs.askedAfter
+}
+
+// keepAlive postpones the deadline of a resync with p, whose stream is carrying messages.
 func (rc *recovery) keepAlive(now time.Time, p *peer) {
 	rs := &rc.resync
-	wasIgnored := rs.stage == comparing && p.lastReplied > rs.askedAfter
-	if rs.peer == p && rc.isResyncing(now) && !wasIgnored {
+	if rs.peer == p && rc.isResyncing(now) && !rs.wasIgnored() {
 		rs.deadline = now.Add(rc.cfg.Timeout)
 	}
 }

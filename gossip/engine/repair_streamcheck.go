@@ -24,13 +24,16 @@ const (
 	// maxStreamCheck is how long a check may delay a sync.
 	maxStreamCheck = 30 * time.Second
 
+	// maxSamplingTime is how long a check may begin to sample further spaces.
+	maxSamplingTime = time.Second
+
 	// maxSampledRanges is how many of the differing ranges in an answer a sampled audit follows.
 	maxSampledRanges = 2
 )
 
 // A streamCheck is the state of the check on one stream.
 type streamCheck struct {
-	deadline     time.Time // zero until this node has caught up with the peer
+	startedAt    time.Time // zero until this node has caught up with the peer
 	peerIsSynced bool      // the peer has said that it has caught up with this node
 	hasAsked     bool      // the check has started an exchange
 	hasAnswer    bool      // an ACK has arrived on this stream
@@ -46,19 +49,20 @@ func (d *streamDelivery) Check(now time.Time, peerIsSynced bool, out *Output) (d
 
 	// A node that cannot catch up in full skips the check. It looks behind to its peer, so two such
 	// nodes would wait for each other.
-	if c.deadline.IsZero() {
+	if c.startedAt.IsZero() {
 		if !e.Clean() || e.state.refusesUpdates(now) {
 			return true
 		}
-		c.deadline = now.Add(maxStreamCheck)
+		c.startedAt = now
 	}
-	if now.After(c.deadline) {
+	elapsed := now.Sub(c.startedAt)
+	if elapsed > maxStreamCheck {
 		return true
 	}
 
 	hasRepaired := p.problems.get().nextRepairAt.After(d.since)
 	if c.hasCompared || hasRepaired {
-		return e.finishCheck(now, p, out)
+		return e.finishCheck(now, p, elapsed, out)
 	}
 
 	// If the first answer shows that the peer is behind, ask again once it has caught up.
@@ -70,15 +74,36 @@ func (d *streamDelivery) Check(now time.Time, peerIsSynced bool, out *Output) (d
 	return false
 }
 
-// finishCheck reports whether the comparison with p has ended, along with any resync that it has
-// called for. It starts that resync without waiting for a round.
-func (e *Engine) finishCheck(now time.Time, p *peer, out *Output) bool {
+// finishCheck reports whether a check that has taken elapsed so far is over. It waits for the
+// comparison with p, and for any resync that follows, which it starts without waiting for a round.
+func (e *Engine) finishCheck(now time.Time, p *peer, elapsed time.Duration, out *Output) bool {
 	rc := &e.recovery
 	if rc.hasFailedAuditWith(p) {
 		e.planAudit(now, out)
 		return false
 	}
-	return rc.resync.peer != p
+
+	rs := &rc.resync
+	if rs.peer != p || rs.trims { // a trim changes nothing that this node shows
+		return true
+	}
+
+	// Releases up to 0.9 ignore a repair that closely follows one on a follower's previous stream.
+	// Another exchange reveals that within a round trip.
+	if p.isUpstream() && rs.stage == comparing && rs.steps == 0 {
+		if rs.wasIgnored() {
+			rc.endResync()
+			return true
+		}
+		if !e.isBusy(now, p) {
+			e.startExchange(now, p, out)
+		}
+	}
+
+	if elapsed >= maxSamplingTime {
+		rc.skipUnsampledSpaces()
+	}
+	return false
 }
 
 // checkAck advances the check with an ACK from p, whose vector is theirs. hashed reports whether
@@ -118,8 +143,20 @@ func (d *streamDelivery) checkAck(now time.Time, p *peer, theirs *vector.Vector,
 	}
 }
 
-// limitAuditToSample makes the audit that has just begun a sampled one.
-func (rc *recovery) limitAuditToSample() { rc.resync.samples = true }
+// limitAuditToSample makes the audit that has just begun a sampled one. It shuffles the spaces,
+// because there may not be time for all of them.
+func (rc *recovery) limitAuditToSample() {
+	rc.resync.samples = true
+	spaces := rc.resync.spaces
+	rc.cfg.Rand.Shuffle(len(spaces), func(i, j int) { spaces[i], spaces[j] = spaces[j], spaces[i] })
+}
+
+// skipUnsampledSpaces limits a sampled audit to the spaces that it has begun to compare.
+func (rc *recovery) skipUnsampledSpaces() {
+	if rc.resync.samples {
+		rc.resync.spaces = nil
+	}
+}
 
 // continueSample follows a few of the ranges whose hashes differ in a sampled audit. For a short
 // range, it asks for a verdict on each live update. The peer's list could be of any length.
