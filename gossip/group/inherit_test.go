@@ -9,6 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // startThree starts a group on the nodes a, b, and c, and returns the copy on a, and the host of c.
@@ -23,6 +24,7 @@ func (c *cluster) startThree(cfg group.Config) (*replica, *host) {
 
 // A group holds tombstones for a failed member for as long as its parent does, unless it has its own settings.
 func TestInheritsRemoveAfter(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, tc := range map[string]struct {
 		parent time.Duration
 		node   gossip.Config

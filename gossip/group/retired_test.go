@@ -7,6 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // retire retires a node on the parent as soon as its failure has been detected.
@@ -20,6 +21,7 @@ func removeAfter(d time.Duration) fixture.Option {
 }
 
 func TestGivesUpRetiredCopy(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, tc := range map[string]struct {
 		parent, own time.Duration
 		others      []string
@@ -75,6 +77,7 @@ func TestOnlyHolderIsRetired(t *testing.T) {
 
 // A node that joins during c's second outage has never met the incarnation in which c returned.
 func TestOldRetirementKeepsDeletes(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.options = append(c.options, removeAfter(24*time.Hour))
 		a := c.start("a")

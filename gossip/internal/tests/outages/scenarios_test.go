@@ -3,9 +3,12 @@ package outages
 import (
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 func TestOutages(t *testing.T) {
+	testutil.SkipIfShort(t)
 	playAll(t, []scenario{
 		{
 			name:      "others-restart-from-disk",

@@ -9,6 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // The last write travels in a live message, which does not carry its sender's clock.
@@ -64,6 +65,7 @@ func (n *clockNode) joinGroup() *clockNode {
 
 // A device that syncs only a group never adopts the servers' time, whether it is slow or fast.
 func TestSkewedGroupClientAllowsCollection(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, ahead := range []time.Duration{-time.Hour, time.Hour} {
 		t.Run(ahead.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -87,6 +89,7 @@ func TestSkewedGroupClientAllowsCollection(t *testing.T) {
 
 // The limit on safe times must not delay the servers, or stop a client whose clock is right.
 func TestCollectionWithTTLsAfterFutureWrite(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, ahead := range []time.Duration{8 * time.Minute, 365 * 24 * time.Hour} {
 		t.Run(ahead.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -104,6 +105,7 @@ func (n *clockNode) syncOnce(server *gossip.Node, cfg gossip.SyncConfig, limit t
 
 // The writer has left, so a device that collected the sessions would also prune their replica.
 func TestFastDeviceErasesNothing(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, tc := range map[string]struct {
 		servers    int
 		ahead      time.Duration
@@ -192,6 +194,7 @@ func TestRestartedDeviceRemembersServers(t *testing.T) {
 // After a power failure, the member with the wrong clock starts first, and one member stays down.
 // The next member to start adopts the wrong time.
 func TestRestartBesideWrongClock(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, ahead := range []time.Duration{time.Hour, -time.Hour} {
 		t.Run(ahead.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { restartBesideWrongClock(t, ahead) })
@@ -308,6 +311,7 @@ func TestSyncWaitsForFutureWrites(t *testing.T) {
 // By the device's clock, the servers' reports are stale once RemoveAfter has passed since its
 // write.
 func TestConnectedFastClientAllowsCollection(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, servers := startRightServers(t, 3)
 		device := startSkewedDevice(t, gossip.Config{Name: "device"}, time.Hour)
@@ -324,6 +328,7 @@ func TestConnectedFastClientAllowsCollection(t *testing.T) {
 
 // The device's last report is later than its exclusion, and must not keep it a member.
 func TestDepartedFastClientAllowsCollection(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, servers := startRightServers(t, 3)
 		servers[0].addSessions(2 * time.Minute)

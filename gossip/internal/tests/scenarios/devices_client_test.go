@@ -13,6 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 const removeAfter = 2 * time.Minute
@@ -92,6 +93,7 @@ func checkAdvice(t *testing.T, n *node, want bool) {
 }
 
 func TestAbsentClientsDoNotCount(t *testing.T) {
+	testutil.SkipIfShort(t)
 	refuse := func(gossip.SyncHeader) error { return errors.New("refused") }
 	for name, tt := range map[string]struct{ server, device gossip.SyncConfig }{
 		"live":               {serving, live},
@@ -250,6 +252,7 @@ func TestServerStopsWithClients(t *testing.T) {
 
 // The clients of a server that has crashed still count. Each documented remedy resumes collection.
 func TestRemediesAfterServerCrash(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const excludeAfter = 3 * removeAfter
 	for _, remedy := range []string{"reconnect", "Retire", "RetireUnreachable", "ExcludeAfter"} {
 		run(t, remedy, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 var (
@@ -127,6 +128,7 @@ func serve(t *testing.T, o *oracle, servers []*node, end time.Time) {
 
 // Devices that are mostly offline lose nothing, and the servers' tombstones level off.
 func TestDeviceFleet(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		servers := startServers(t, gossip.Config{})

@@ -9,11 +9,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // A client that is long gone does not prolong the Leave of a server whose members are silent.
 func TestPastClientDoesNotProlongLeave(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New(memnet.Config{})
