@@ -41,9 +41,9 @@ func (inh *inherited) observe(theirs *vector.Vector) {
 // version, for [Engine.Inherit], and the number of them that are not tombstones, expired, or the
 // library's own bookkeeping.
 //
-// The copies belong to a new incarnation. They keep their timestamps, unless those came from a
-// clock that was far ahead, so later writes and deletes by other nodes still win. Bequest does not
-// change the engine.
+// The copies belong to a new incarnation. They keep their timestamps, unless this node's clock was
+// far ahead, so later writes and deletes by other nodes still win. Bequest does not change the
+// engine.
 func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
 	own := slices.Collect(e.state.replicas[e.state.self].log.After(after))
 	for _, en := range own {
@@ -53,7 +53,15 @@ func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Updat
 		}
 	}
 	all = renumber(own, clock.Replica{Node: e.state.self.Node, Epoch: e.state.self.Epoch + 1}, 0)
-	times, limit := restamper{skew: e.time.lastWriteSkew(now)}, e.time.maxPlausible(now)
+
+	// Writes that followed another node's update from the far future must remain later than it, and
+	// their expiry times are already right.
+	limit := e.time.maxPlausible(now)
+	if e.time.latestSeen > limit {
+		return all, keys
+	}
+
+	times := restamper{skew: e.time.lastWriteSkew(now)}
 	for _, u := range all {
 		if u.Time > limit {
 			times.restamp(u)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	msg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -161,5 +162,28 @@ func TestWritesAreLaterThanMemberUpdates(t *testing.T) {
 		if got, later := out.Changed[0].New.Time, i == 1; (got > has) != later {
 			t.Errorf("wrote at %v with the member's HLC at %v and its clock at %v; want a later time only if the HLC is ahead", got, has, shows)
 		}
+	}
+}
+
+// A client's fast clock has pushed this node's timestamps ahead. With an earlier timestamp, the
+// copy would lose to the value that it overwrote.
+func TestBequestKeepsTimesAfterFutureWrite(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	n.e.SetGuest(w.now, "peer", true)
+	n.e.Internal().MarkClient("peer")
+
+	future := update(1, "k")
+	future.Time = clock.TimestampOf(w.now.Add(time.Hour))
+	m := message(engine.Push, 1, batch(future.Replica, future))
+	m.Format = msg.FormatPrunings
+	m.HLC = future.Time
+	inject(t, w, n, m)
+	w.mustWrite(n, "s", "k", "later")
+
+	copies, _ := n.e.Bequest(w.now, 0)
+	if len(copies) != 1 || copies[0].Time <= future.Time {
+		t.Errorf("Bequest = %v, want one update that is later than %v", copies, future.Time)
 	}
 }
