@@ -37,8 +37,9 @@ type streamState struct {
 	isAssumed  bool                // retired comes from an earlier stream, and has not matched this upstream's yet
 	isOnTime   bool                // its last reported clock and time were not ahead of ours
 	isClient   bool                // see engineapi.Engine.MarkClient
-	setsTime   bool                // see engineapi.Engine.MarkLoneServer
 	reports    lazy[members.Feed]  // a hub also has one for each member; see peerTable.reportFeed
+
+	isLoneServer bool // see engineapi.Engine.MarkLoneServer
 }
 
 func (p *peer) isStreamPeer() bool { return p.role != ordinary }

@@ -8,9 +8,8 @@ import (
 )
 
 // Two nodes can keep different cluster times for as long as they are connected. A device with a
-// fast clock sees only two clocks and keeps the later one, while its servers ignore the device's
-// clock. This file holds the rules for such a pair. A lone server and its client avoid the problem,
-// because the client adopts the server's time.
+// fast clock sees only two clocks and keeps the later one, while its server ignores the device's
+// clock. This file holds the rules for such a pair.
 //
 // An even split, or tie, means that the known clocks disagree and neither side has a majority. The
 // tie is open while some member's clock is still unknown.
@@ -59,16 +58,7 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 // MarkLoneServer implements [engineapi.Engine].
 func (api internalAPI) MarkLoneServer(name string) {
 	if p := api.engine.peers.byName[name]; p != nil && p.isStreamPeer() {
-		p.stream.edit().setsTime = true
-	}
-}
-
-// keepOfflineTimestamps prevents the retraction of the writes that this node made while it was
-// alone. It is called before the node adopts a lone server's time, which may put those writes in
-// the far future. The server accepts them at once, so a correction would come too late.
-func (tk *timekeeper) keepOfflineTimestamps(now time.Time) {
-	if tk.cluster.Heard() == 0 && tk.lastWrite.time <= tk.maxPlausible(now) {
-		tk.observe(tk.lastWrite.time)
+		p.stream.edit().isLoneServer = true
 	}
 }
 
@@ -111,7 +101,13 @@ func (tk *timekeeper) openTie() (ahead time.Duration) {
 // expiryClock returns the time by which values expire, which is normally cluster time. A starting
 // node adopts the time of the first member that answers, and that member may have a fast clock.
 // Expiry cannot be undone, so values expire by this node's own clock until the tie is broken.
+//
+// Nothing breaks the tie between a lone server and its client, so the client uses the earlier time.
+// Its own TTLs still count from its own time, because the server's clock may be the wrong one.
 func (tk *timekeeper) expiryClock(now time.Time) time.Time {
+	if tk.hasLoneServer {
+		return tk.sharedTime(now)
+	}
 	if tk.openTie() < 0 {
 		return tk.wall(now)
 	}

@@ -14,8 +14,9 @@ type Engine[Output any] interface {
 	// adds a client.
 	MarkClient(name string)
 
-	// MarkLoneServer makes this node adopt the time of a stream peer that has no members, and has
-	// marked this node as its client. Call it after each SetGuest that adds such a server.
+	// MarkLoneServer records that a stream peer has no members, and treats this node as its client.
+	// This node then expires no value before that peer does. Call it after each SetGuest that adds
+	// such a server.
 	MarkLoneServer(name string)
 
 	// TTLStart returns the time from which a new TTL counts. It also reports whether the known

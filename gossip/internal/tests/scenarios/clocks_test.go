@@ -248,38 +248,6 @@ func TestClientsAdoptServersTime(t *testing.T) {
 	})
 }
 
-// TTLs that are shorter than the difference of the clocks work only if both ends use one time.
-func TestLoneServerAndClientShareTime(t *testing.T) {
-	for name, tc := range map[string]struct{ server, device time.Duration }{
-		"fast device":      {device: time.Minute},
-		"very fast device": {device: 24 * time.Hour},
-		"slow server":      {server: -time.Hour},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				server := startSkewedDevice(t, gossip.Config{Name: "server"}, tc.server)
-				device := startSkewedDevice(t, gossip.Config{Name: "device"}, tc.device)
-				for _, writer := range []*clockNode{server, device, server} {
-					stop := device.stayConnected(server.Node, true)
-					time.Sleep(2 * time.Second)
-
-					writer.addSessions(10 * time.Second)
-					time.Sleep(8 * time.Second)
-					server.wantSessions(clockSessions)
-					device.wantSessions(clockSessions)
-
-					time.Sleep(4 * time.Second)
-					server.wantSessions(0)
-					device.wantSessions(0)
-
-					stop()
-					time.Sleep(5 * time.Second)
-				}
-			})
-		})
-	}
-}
-
 // After one write from a day ahead, all timestamps are that far ahead, so a new node holds them.
 func TestSyncWaitsForFutureWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

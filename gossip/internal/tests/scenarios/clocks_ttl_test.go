@@ -78,3 +78,35 @@ func TestGroupTTLBesideSlowClock(t *testing.T) {
 		})
 	}
 }
+
+// The TTLs are shorter than the difference between the clocks, and either clock may be wrong.
+func TestClientAheadOfLoneServer(t *testing.T) {
+	for name, tc := range map[string]struct{ server, device time.Duration }{
+		"fast device":      {device: time.Minute},
+		"very fast device": {device: 24 * time.Hour},
+		"slow server":      {server: -time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := startSkewedDevice(t, gossip.Config{Name: "server"}, tc.server)
+				device := startSkewedDevice(t, gossip.Config{Name: "device"}, tc.device)
+
+				// The device shows the server's values for their whole TTL.
+				server.addSessions(10 * time.Second)
+				stop := device.stayConnected(server.Node, true)
+				time.Sleep(8 * time.Second)
+				device.wantSessions(clockSessions)
+				time.Sleep(4 * time.Second)
+				device.wantSessions(0)
+
+				// Its own values outlast the stream.
+				device.addSessions(10 * time.Second)
+				time.Sleep(time.Second)
+				stop()
+				time.Sleep(7 * time.Second)
+				device.wantSessions(clockSessions)
+				server.wantSessions(clockSessions)
+			})
+		})
+	}
+}
