@@ -4,7 +4,10 @@
 // values. It runs itself under Valgrind's callgrind, with the garbage collector off. It uses only
 // the public API, so that a copy of it also runs in a checkout of release 0.9.
 //
-// It has a build tag because its many type arguments are slow to compile.
+// It has a build tag because its many type arguments are slow to compile. Valgrind needs the
+// symbol table, which go run omits by default:
+//
+//	go run -tags long -ldflags=-s=false ./bench/internal/instructions
 package main
 
 import (
@@ -111,7 +114,7 @@ func count() error {
 	for i, line := range strings.Split(strings.TrimSpace(string(out)), "\n") {
 		dump, err := os.ReadFile(fmt.Sprint(dumps, ".", 2*i+2)) // each part ends at its second mark
 		if err != nil {
-			return err
+			return fmt.Errorf("no counts from callgrind, which needs -ldflags=-s=false: %w", err)
 		}
 
 		var name string
