@@ -41,8 +41,8 @@ func (inh *inherited) observe(theirs *vector.Vector) {
 // version, for [Engine.Inherit], and the number of them that are not tombstones, expired, or the
 // library's own bookkeeping.
 //
-// The copies belong to a new incarnation. They keep their timestamps, unless this node's clock was
-// far ahead, so later writes and deletes by other nodes still win. Bequest does not change the
+// The copies belong to a new incarnation. They keep their timestamps, unless only this node's clock
+// was far ahead, so later writes and deletes by other nodes still win. Bequest does not change the
 // engine.
 func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
 	own := slices.Collect(e.state.replicas[e.state.self].log.After(after))

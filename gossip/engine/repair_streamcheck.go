@@ -24,7 +24,7 @@ const (
 	// maxStreamCheck is how long a check may delay a sync.
 	maxStreamCheck = 30 * time.Second
 
-	// maxSamplingTime is how long a check may begin to sample further spaces.
+	// maxSamplingTime is the time after which a sampled check starts no further space.
 	maxSamplingTime = time.Second
 
 	// maxSampledRanges is how many of the differing ranges in an answer a sampled audit follows.
@@ -74,8 +74,8 @@ func (d *streamDelivery) Check(now time.Time, peerIsSynced bool, out *Output) (d
 	return false
 }
 
-// finishCheck reports whether a check that has taken elapsed so far is over. It waits for the
-// comparison with p, and for any resync that follows, which it starts without waiting for a round.
+// finishCheck reports whether the check is over; elapsed is its age. The check includes the
+// comparison with p, and any resync that follows, which starts without waiting for a round.
 func (e *Engine) finishCheck(now time.Time, p *peer, elapsed time.Duration, out *Output) bool {
 	rc := &e.recovery
 	if rc.hasFailedAuditWith(p) {

@@ -15,8 +15,8 @@ type Engine[Output any] interface {
 	MarkClient(name string)
 
 	// MarkLoneServer records that a stream peer has no members, and treats this node as its client.
-	// This node then expires no value before that peer does. Call it after each SetGuest that adds
-	// such a server.
+	// While that peer is its only source of time, this node expires values by the earlier of their
+	// times. Call it after each SetGuest that adds such a server.
 	MarkLoneServer(name string)
 
 	// TTLStart returns the time from which a new TTL counts. It also reports whether the known

@@ -30,7 +30,7 @@ type header struct {
 	// Heartbeat is the interval at which the sender wants heartbeats. It is zero in releases that
 	// neither send nor accept them.
 	Heartbeat time.Duration `json:"heartbeat,omitempty"`
-	// LoneServer is set if the sender has Options.Client, and no other members.
+	// LoneServer is set if the sender has Options.Client, has caught up, and has no other members.
 	LoneServer bool `json:"loneServer,omitempty"`
 }
 

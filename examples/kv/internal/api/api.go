@@ -25,8 +25,8 @@ const (
 	MaxTTL        = 10 * 365 * 24 * time.Hour
 )
 
-// ExportPageBytes is the default size of a page of an export. The last entry may exceed it. Commands
-// recognize a full page by this size or MaxPageBytes, so neither may change.
+// ExportPageBytes is the default size of a page of an export. The last entry may exceed it.
+// Commands recognize a full page by this size or MaxPageBytes, so neither may change.
 const ExportPageBytes = 128 << 10
 
 // The default address of the API, for both daemons and commands.

@@ -83,7 +83,7 @@ func (p *pager) nextAfter(ctx context.Context, query url.Values, header http.Hea
 		return "", nil
 	}
 
-	// A listing replaces the bytes that are not valid UTF-8, so such a key is no exact position.
+	// A listing replaces the bytes that are not valid UTF-8, so such a key cannot be a cursor.
 	last := keys[len(keys)-1]
 	if strings.ContainsRune(last, utf8.RuneError) {
 		if !isFull {

@@ -116,7 +116,8 @@ func TestPagesOfGrowingKeys(t *testing.T) {
 	}
 }
 
-// A daemon omits the keys that are deleted while it sends a page, so a short page may not be the last.
+// A daemon omits the keys that are deleted while it sends a page, so a short page may not be the
+// last.
 func TestPagesAfterShortPage(t *testing.T) {
 	t.Parallel()
 	proxy := newFilter(t)

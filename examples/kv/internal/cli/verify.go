@@ -80,7 +80,7 @@ func (c *caller) verifyValue(ctx context.Context, key string, header http.Header
 	// The body is a proxy's page, the value has changed, or the proxy also drops request headers.
 	value, err := c.listedValue(ctx, key, body)
 
-	// A proxy may offer no listings, and they cannot name a key that is not valid UTF-8.
+	// A proxy may offer no listings, and a listing cannot name a key that is not valid UTF-8.
 	if err != nil && hasValueType(header) && c.reachesDaemon(ctx, pathOf(key)) && c.revealsMissingKeys(ctx, key) {
 		return body, nil
 	}

@@ -40,8 +40,8 @@ func TestRewriteKeepsExpiryAfterFutureWrite(t *testing.T) {
 	}
 }
 
-// Two of three members restart, so neither can tell whose clock is wrong. The second adopts the time
-// of the first, and writes to a group.
+// Two of three members restart, so neither can tell whose clock is wrong. The second adopts the
+// time of the first, and writes to a group.
 func TestGroupTTLBesideSlowClock(t *testing.T) {
 	for _, order := range [][2]string{{"a", "slow"}, {"slow", "a"}} {
 		t.Run(order[1]+" writes", func(t *testing.T) {
