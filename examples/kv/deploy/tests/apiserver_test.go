@@ -129,12 +129,13 @@ func allManifests(t *testing.T) map[string]string {
 	return manifests
 }
 
-// manualScript returns the shell block in deployment.md that contains a command.
+// manualScript returns the shell block with a command from the Kubernetes part of deployment.md.
 func manualScript(t *testing.T, command string) string {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(repository, "gossip/docs/deployment.md"))
 	must(t, err)
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+	_, part, _ := strings.Cut(string(page), "\n## Kubernetes\n")
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(part, -1) {
 		if strings.Contains(block[1], command) {
 			return block[1]
 		}
