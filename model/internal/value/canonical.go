@@ -90,7 +90,7 @@ func (a mapSorter) value(pos int, s *shape) int {
 
 // normalize converts the decoded value v to the form that it has on every node: times are in UTC,
 // and numbers in interfaces are int64, uint64, or float64. v must be settable.
-func normalize(v reflect.Value, s *shape) {
+func normalize(v reflect.Value, s *shape, mode readMode) {
 	for v.Kind() == reflect.Pointer && !v.IsNil() {
 		v = v.Elem()
 	}
@@ -112,17 +112,17 @@ func normalize(v reflect.Value, s *shape) {
 	case s.kind == reflect.Slice || s.kind == reflect.Array:
 		if s.elem.needsNormalizing() {
 			for i := range v.Len() {
-				normalize(v.Index(i), s.elem)
+				normalize(v.Index(i), s.elem, mode)
 			}
 		}
 	case s.kind == reflect.Map && !v.IsNil():
 		if s.key.needsNormalizing() || s.elem.needsNormalizing() {
-			normalizeMap(v, s)
+			normalizeMap(v, s, mode)
 		}
 	case s.kind == reflect.Struct:
 		for _, f := range s.fields {
 			if in, err := v.FieldByIndexErr(f.index); err == nil && f.shape.needsNormalizing() {
-				normalize(in, f.shape)
+				normalize(mode.access(in), f.shape, mode)
 			}
 		}
 	}
@@ -131,14 +131,14 @@ func normalize(v reflect.Value, s *shape) {
 // needsNormalizing reports whether normalize can change a value of this shape.
 func (s *shape) needsNormalizing() bool { return s.has.interfaces || s.has.times }
 
-func normalizeMap(v reflect.Value, s *shape) {
+func normalizeMap(v reflect.Value, s *shape, mode readMode) {
 	all := reflect.MakeMapWithSize(v.Type(), v.Len())
 	for key, value := range v.Seq2() { // order: the entries go into another map
 		k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
 		k.Set(key)
 		e.Set(value)
-		normalize(k, s.key)
-		normalize(e, s.elem)
+		normalize(k, s.key, mode)
+		normalize(e, s.elem, mode)
 		all.SetMapIndex(k, e)
 	}
 	v.Set(all)

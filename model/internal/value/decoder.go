@@ -23,6 +23,15 @@ const (
 	readExact
 )
 
+// access makes the addressable field f settable, even if it is an embedded field of an unexported
+// type. readAsReleased leaves such a field read-only, because released nodes fail on it.
+func (m readMode) access(f reflect.Value) reflect.Value {
+	if f.CanInterface() || m == readAsReleased {
+		return f
+	}
+	return settable(f)
+}
+
 // decoder reads the values that cannot be left to the msgpack package as a whole. It walks the parts
 // that the package would misread, and leaves the other parts to it. It skips unknown fields and
 // reads nil as the zero value, so that the reader's type can differ from the writer's.
@@ -51,7 +60,7 @@ func walk(b []byte, v reflect.Value, s *shape, mode readMode) error {
 	}
 	decodedTimes := check.hasTimes && s.has.times
 	if mode == readAsReleased && (decodedTimes || s.has.interfaces) {
-		normalize(v, s)
+		normalize(v, s, mode)
 	}
 	return nil
 }
@@ -131,7 +140,7 @@ func (d *decoder) delegate(v reflect.Value, s *shape) (err error) {
 		return err
 	}
 	if s.needsNormalizing() && d.mode != readAsReleased {
-		normalize(v, s)
+		normalize(v, s, d.mode)
 	}
 	return nil
 }
@@ -267,11 +276,7 @@ func (d *decoder) field(v reflect.Value, f *shapeField) error {
 	}
 	for _, i := range f.index {
 		v = allocate(v)
-		if d.mode == readAsReleased {
-			v = v.Field(i) // an unexported field cannot be set
-		} else {
-			v = (&member{index: i}).of(v)
-		}
+		v = d.mode.access(v.Field(i))
 	}
 	read := d.value
 	if f.interned {

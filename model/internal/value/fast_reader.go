@@ -55,7 +55,7 @@ func (p *plan) readMixed(b []byte, v reflect.Value) bool {
 
 	// As in decodeValue, one timestamp also converts the times that registered decoders have made.
 	if ok && r.hasTimes && r.mayHaveZone {
-		normalize(v, p.shape)
+		normalize(v, p.shape, readMsgpack)
 	}
 	return ok
 }
@@ -434,7 +434,7 @@ func (r *fastReader) delegate(p *plan, v reflect.Value) bool {
 	switch {
 	case p.walked || !p.shape.needsNormalizing():
 	case r.hasTimes || r.root.has.interfaces || r.root.has.walked:
-		normalize(v, p.shape)
+		normalize(v, p.shape, readMsgpack)
 	default:
 		r.mayHaveZone = true
 	}

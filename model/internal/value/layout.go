@@ -33,7 +33,11 @@ func (m *member) of(v reflect.Value) reflect.Value {
 	if f := v.Field(m.index); f.CanInterface() {
 		return f
 	}
-	f := addressable(v).Field(m.index)
+	return settable(addressable(v).Field(m.index))
+}
+
+// settable returns the addressable field f without the restrictions on unexported fields.
+func settable(f reflect.Value) reflect.Value {
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem()
 }
 

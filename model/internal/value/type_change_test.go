@@ -297,3 +297,34 @@ func registerHexID() {
 		return err
 	})
 }
+
+// stamp is an unexported type for embedding.
+type stamp struct{ At time.Time }
+
+// A reader may embed unexported types that the writer lacks.
+func TestUnexportedEmbeddedTypeIsAdded(t *testing.T) {
+	t.Parallel()
+	type withError struct {
+		error `msgpack:",omitempty"`
+		F     time.Time
+	}
+	type withStamp struct {
+		stamp `msgpack:"F,noinline"`
+	}
+	type withPointer struct {
+		*stamp `msgpack:",noinline"`
+		F      time.Time
+	}
+
+	checkChange(t, fieldOf[time.Time]{someInstant}, &withError{F: someInstant})
+	checkChange(t, fieldOf[time.Time]{someInstant}, &withPointer{F: someInstant})
+	checkChange(t, fieldOf[stamp]{stamp{someInstant}}, &withStamp{stamp{someInstant}})
+	checkChange(t, IDBase{1}, new(fieldOf[withError]))
+
+	// Released nodes read these types only in the third form.
+	for _, b := range [][]byte{stored(t, withError{}), stored(t, withStamp{stamp{someInstant}})} {
+		if b[0] != exactPrefix {
+			t.Errorf("stored %x, want the prefix %x", b, exactPrefix)
+		}
+	}
+}

@@ -264,7 +264,7 @@ func decodeAs(b []byte, v any, s *shape, mode readMode) (err error) {
 		hasTimes, err := unmarshal(b, v, s)
 		decodedTimes := hasTimes && s.has.times
 		if err == nil && (decodedTimes || s.has.interfaces) {
-			normalize(reflect.ValueOf(v).Elem(), s)
+			normalize(reflect.ValueOf(v).Elem(), s, mode)
 		}
 		if !errors.Is(err, errMisread) {
 			return err

@@ -471,7 +471,7 @@ func releasedRead(b []byte, typ reflect.Type, s *shape) (back reflect.Value, err
 	defer recoverAsError(&err)
 	back = reflect.New(typ).Elem()
 	if _, err = unmarshal(b, back.Addr().Interface(), nil); err == nil && s.needsNormalizing() {
-		normalize(back, s)
+		normalize(back, s, readAsReleased)
 	}
 	return back, err
 }
