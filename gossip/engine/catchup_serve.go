@@ -287,7 +287,11 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 // fillFromLogs packs the next pending updates of a catch-up into push, and returns the size for its
 // [Envelope].
 func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor int) (size int) {
+	// A catch-up that trails the live messages would repeat each of them for as long as this node
+	// keeps writing.
 	s := x.serving
+	s.pending = e.withoutQueued(x.peer, s.pending)
+
 	push.Digest.Entries = e.vectorChanges(now, x)
 	if gapless, ok := e.packer.prepareForUpdates(push, x); ok && !gapless {
 		e.packer.attachDoubts(push, e.state.doubtsAbout(s.pending))

@@ -2,10 +2,42 @@ package engine
 
 import (
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
+
+// answer delivers a message from the peer in the given exchange, and returns the reply.
+func (n *resyncFixture) answer(t *testing.T, exchange uint64, m *Message) *Message {
+	t.Helper()
+	m.From = n.other
+	m.To = n.Self().Epoch
+	m.Exchange = uint64(n.cfg.newestFormat())<<formatShift | exchange
+	m.Credit = 1 << 20
+	m.MaxUpdate = 1 << 20
+	out, err := n.Step(n.now, m)
+	if err != nil || len(out.Send) != 1 {
+		t.Fatalf("Step(%v) sends %d messages, and returns %v; want one message", m.Kind, len(out.Send), err)
+	}
+	return out.Send[0].Message
+}
+
+// answerSyn returns the reply to a SYN from a peer that has none of n's updates, and takes offers.
+func (n *resyncFixture) answerSyn(t *testing.T, exchange uint64) *Message {
+	t.Helper()
+	syn := &Message{Kind: Syn, Digest: Digest{Full: true, Entries: n.digest(5)}}
+	syn.SetTakesOffers(true)
+	return n.answer(t, exchange, syn)
+}
+
+// answerPull returns the reply to a PULL that starts a catch-up of all of n's updates.
+func (n *resyncFixture) answerPull(t *testing.T, exchange uint64) *Message {
+	t.Helper()
+	pull := &Message{Kind: Pull, Digest: Digest{Entries: []DigestEntry{{Entry: clock.Entry{Replica: n.Self()}}}}}
+	pull.SetPacedPull(true)
+	return n.answer(t, exchange, pull)
+}
 
 // On a congested line, the first PULL of a catch-up arrives after its exchange has timed out. It is still served.
 func TestLatePullAcceptsOffer(t *testing.T) {
@@ -13,30 +45,48 @@ func TestLatePullAcceptsOffer(t *testing.T) {
 	if _, err := n.Write(n.now, "s", []model.Draft{{Key: []byte("k"), Value: make([]byte, maxUnpaced)}}); err != nil {
 		t.Fatal(err)
 	}
-	answer := func(m *Message) *Message {
-		t.Helper()
-		m.From = n.other
-		m.To = n.Self().Epoch
-		m.Exchange = uint64(n.cfg.newestFormat()) << formatShift
-		m.Credit = 1 << 20
-		m.MaxUpdate = 1 << 20
-		out, err := n.Step(n.now, m)
-		if err != nil || len(out.Send) != 1 {
-			t.Fatalf("Step(%v) sends %d messages, and returns %v; want one message", m.Kind, len(out.Send), err)
-		}
-		return out.Send[0].Message
-	}
-	syn := &Message{Kind: Syn, Digest: Digest{Full: true, Entries: n.digest(5)}}
-	syn.SetTakesOffers(true)
-	if ack := answer(syn); !ack.IsOffer() {
+	if ack := n.answerSyn(t, 0); !ack.IsOffer() {
 		t.Fatal("the ACK is not an offer")
 	}
 
 	n.now = n.now.Add(2 * n.cfg.Timeout)
 	n.Tick(n.now)
-	pull := &Message{Kind: Pull, Digest: Digest{Entries: []DigestEntry{{Entry: clock.Entry{Replica: n.Self()}}}}}
-	pull.SetPacedPull(true)
-	if push := answer(pull); len(push.Batches) == 0 {
+	if push := n.answerPull(t, 0); len(push.Batches) == 0 {
 		t.Error("the PUSH has no updates")
+	}
+}
+
+// A catch-up does not repeat the live updates that are queued on a slow link, unless they are lost.
+func TestCatchUpSkipsQueuedUpdates(t *testing.T) {
+	for name, lost := range map[string]bool{"queued": false, "lost": true} {
+		t.Run(name, func(t *testing.T) {
+			n := newResyncFixture(t, Config{})
+			n.answerSyn(t, 1)
+			n.SetLink(n.now, n.other.Node, true)
+
+			// One update fills the link's window.
+			if _, err := n.Write(n.now, "s", []model.Draft{{Key: []byte("k"), Value: make([]byte, 70_000)}}); err != nil {
+				t.Fatal(err)
+			}
+			if out := n.Feed(n.now, []string{n.other.Node}); len(out.Live) != 1 {
+				t.Fatalf("Feed sends %d live messages, want 1", len(out.Live))
+			}
+
+			// Two digests overtake it. The second one shows that the link is slow.
+			if ack := n.answerSyn(t, 2); !ack.IsOffer() {
+				t.Fatal("the ACK is not an offer")
+			}
+			n.now = n.now.Add(3 * time.Second)
+			n.answerSyn(t, 3)
+
+			if lost {
+				n.SetLink(n.now, n.other.Node, false)
+				n.SetLink(n.now, n.other.Node, true)
+			}
+			push := n.answerPull(t, 2)
+			if repeated := len(push.Batches) > 0; repeated != lost || push.HasMore() {
+				t.Errorf("the PUSH has updates: %t, and has more: %t; want %t and false", repeated, push.HasMore(), lost)
+			}
+		})
 	}
 }

@@ -106,7 +106,12 @@ func mostThatFit(total int, fits func(n int) bool) int {
 // fillOrOffer is like [Engine.fill], but makes m an offer if the peer should fetch the updates in a
 // catch-up.
 func (e *Engine) fillOrOffer(m *Message, x *exchange, missing []candidate, credit uint32) int {
-	missing = e.withoutQueued(x.peer, missing)
+	// The answers to a catch-up's probes must travel behind its updates, which an ACK without
+	// batches does not; see [catchup.onProbeAck].
+	if x.peer.serving == nil {
+		missing = e.withoutQueued(x.peer, missing)
+	}
+
 	if credit > 0 && e.packer.hasRoom(m) && e.packer.offer(m, x, missing) {
 		return e.cfg.Codec.Size(m)
 	}

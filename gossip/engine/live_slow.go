@@ -61,9 +61,8 @@ func (e *Engine) withoutQueued(p *peer, missing []candidate) []candidate {
 	if l == nil || self == nil || !l.IsSlowlyDelivering(&self.live) {
 		return missing
 	}
-	// A peer that lacks very many versions starts a catch-up without an offer. The answers to a catch-up's probes
-	// must travel behind its updates, which an ACK without batches does not; see [catchup.onProbeAck].
-	if p.serving != nil || e.isBulk(countVersions(missing)) {
+	// A peer that lacks very many versions starts a catch-up without an offer.
+	if e.isBulk(countVersions(missing)) {
 		return missing
 	}
 	return slices.DeleteFunc(slices.Clone(missing), func(c candidate) bool { return c.replica == self })
