@@ -105,11 +105,11 @@ func (tk *timekeeper) openTie() (ahead time.Duration) {
 // Nothing breaks the tie between a lone server and its client, so the client uses the earlier time.
 // Its own TTLs still count from its own time, because the server's clock may be the wrong one.
 func (tk *timekeeper) expiryClock(now time.Time) time.Time {
-	if tk.hasLoneServer {
-		return tk.sharedTime(now)
-	}
 	if tk.openTie() < 0 {
 		return tk.wall(now)
+	}
+	if tk.hasLoneServer {
+		return tk.sharedTime(now)
 	}
 	return tk.clusterTime(now)
 }
@@ -120,7 +120,8 @@ func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 func (tk *timekeeper) sharedTime(now time.Time) time.Time {
 	own := tk.clusterTime(now)
 	ahead, sure := tk.cluster.Off()
-	if sure || ahead <= 0 || tk.peerTime == 0 {
+	hasPeer := tk.peerTime != 0 || tk.hasLoneServer // this node's own clients reset peerTime
+	if sure || ahead <= 0 || !hasPeer {
 		return own
 	}
 

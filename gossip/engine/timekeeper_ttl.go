@@ -18,7 +18,7 @@ func (e *Engine) correctExpiry(now time.Time, d *model.Draft, u *model.Update) {
 	// Earlier releases expire values by the hybrid clock, so nothing may be shortened for them.
 	mayShorten := tk.usesClusterTime() && e.peers.counts.ownClock == 0
 
-	// An absolute expiry time, as in Map.Update, is already in cluster time. The draft has raised
+	// An absolute expiry time, as in Map.Edit, is already in cluster time. The draft has raised
 	// it to the timestamp, which is too late if that is ahead.
 	if d.TTL == 0 {
 		expired := max(clock.TimestampOf(tk.expiryClock(now)), tk.lastExpiry)
