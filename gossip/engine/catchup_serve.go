@@ -287,8 +287,8 @@ func (e *Engine) sendCatchUpPush(now time.Time, p *peer, x *exchange, divisor in
 // fillFromLogs packs the next pending updates of a catch-up into push, and returns the size for its
 // [Envelope].
 func (e *Engine) fillFromLogs(now time.Time, push *Message, x *exchange, divisor int) (size int) {
-	// A catch-up that trails the live messages would repeat each of them for as long as this node
-	// keeps writing.
+	// Leave out what a slow link is delivering, or the catch-up would repeat each live message for
+	// as long as this node keeps writing. So the catch-up can end while the peer lacks updates.
 	s := x.serving
 	s.pending = e.withoutQueued(x.peer, s.pending)
 

@@ -106,8 +106,8 @@ func mostThatFit(total int, fits func(n int) bool) int {
 // fillOrOffer is like [Engine.fill], but makes m an offer if the peer should fetch the updates in a
 // catch-up.
 func (e *Engine) fillOrOffer(m *Message, x *exchange, missing []candidate, credit uint32) int {
-	// The answers to a catch-up's probes must travel behind its updates, which an ACK without
-	// batches does not; see [catchup.onProbeAck].
+	// While the peer is catching up, keep the queued updates. Without batches, the ACK to a probe
+	// could be a datagram, and overtake the catch-up's updates; see [catchup.onProbeAck].
 	if x.peer.serving == nil {
 		missing = e.withoutQueued(x.peer, missing)
 	}
