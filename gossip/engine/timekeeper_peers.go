@@ -31,7 +31,17 @@ func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 		e.time.peerTime = 0
 	case m.Clock != 0 || p.isKnownToLack(sendsClocks):
 		e.time.peerTime = cmp.Or(m.Time, m.Clock, m.HLC)
+		e.time.peerName = p.name
 	}
+}
+
+// awaitsExcludedServer reports whether this node is a device whose last server was excluded by
+// other nodes, and may return. Servers that exclude each other in a partition can leave the device
+// as the only voter. It must not take that as a reason to collect values by its own clock.
+func (vs *voters) awaitsExcludedServer() bool {
+	server := vs.time.peerName
+	isDevice := !vs.hasHadMembers && vs.cfg.ExcludeAfter == 0
+	return isDevice && vs.remote[server] > 0 && vs.seats.IsExcluded(server)
 }
 
 // observeClientTime handles a message from a client, whose clock has no part in cluster time.

@@ -187,3 +187,36 @@ func TestBequestKeepsTimesAfterFutureWrite(t *testing.T) {
 		t.Errorf("Bequest = %v, want one update that is later than %v", copies, future.Time)
 	}
 }
+
+// Servers that have excluded each other in a partition can leave a device as the only voter. If it
+// collected values by its fast clock, their absence would spread as a delete.
+func TestFastDeviceAwaitsExcludedServer(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{Collect: true, RemoveAfter: time.Second})
+	n := w.nodes[0]
+	w.writeTTL(n, "k", time.Second)
+
+	m := fin(1)
+	m.Format = msg.FormatPrunings
+	m.Clock = clock.TimestampOf(w.now.Add(-time.Hour))
+	m.HLC = m.Clock
+	m.Seats = []msg.Seat{{Node: "peer", Turn: 2, Failed: m.Clock}} // excluded
+	n.e.Hear([]clock.Replica{m.From})
+	n.e.SetGuest(w.now, "peer", true)
+	inject(t, w, n, syn(1))
+	inject(t, w, n, m)
+	n.e.SetGuest(w.now, "peer", false)
+
+	w.run(time.Minute)
+	if got := n.e.Stats().Collected; got != 0 {
+		t.Fatalf("collected %d values while the server may return, want 0", got)
+	}
+
+	if err := n.e.Retire(w.now, "peer"); err != nil {
+		t.Fatal(err)
+	}
+	w.run(time.Minute)
+	if got := n.e.Stats().Collected; got != 1 {
+		t.Errorf("collected %d values after the server was retired, want 1", got)
+	}
+}
