@@ -7,11 +7,11 @@
 // run fails, fix the engine. Narrow a scenario only to a limit that the manual states, and list it
 // here. Codes and titles refer to gossip/design/exceptions.md and gossip/docs/guarantees.md.
 //
-// The workload uses all data types of package model, with TTLs, truncated logs, and keys that are
-// written again after a delete or an expiry. The profiles combine it with partitions, pauses,
-// crashes, departures, joins, Retire, ExcludeAfter, stream clients, relays, one wrong clock, one
-// lost disk, and nodes that lack the newest message format. Most runs collect tombstones while a
-// node is away.
+// The workload uses all data types of package model, with TTLs, map writes that keep an expiry
+// time, truncated logs, and keys that are written again after a delete or an expiry. The profiles
+// combine it with partitions, pauses, crashes, departures, joins, Retire, ExcludeAfter, stream
+// clients, relays, one wrong clock, one lost disk, and nodes that lack the newest message format.
+// Most runs collect tombstones while a node is away.
 //
 // The oracle reads the nodes twice per simulated second. The rules miss a deleted value that comes
 // back only for a while, and stalled collection. The recovery scripts and the other swarms cover

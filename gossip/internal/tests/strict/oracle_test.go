@@ -20,6 +20,11 @@ var (
 // A span is a range of true times, measured from the start of the run.
 type span struct{ earliest, latest time.Duration }
 
+func (s *span) widen(d time.Duration) {
+	s.earliest -= d
+	s.latest += d
+}
+
 // A change is a call that succeeded.
 type change struct {
 	at      time.Duration
@@ -109,12 +114,21 @@ func (o *oracle) expiryOf(node string, now, ttl time.Duration) *span {
 	expiry := &span{now + ttl - clock.Tolerance, now + ttl + clock.Tolerance}
 	switch {
 	case node == o.wrongNode: // it may use either time, and may correct the write later
-		expiry.earliest -= o.clockError.Abs()
-		expiry.latest += o.clockError.Abs()
+		expiry.widen(o.clockError.Abs())
 	case o.mayAdopt: // it may hear only the wrong clock, and use that time
 		expiry.latest += max(o.clockError, 0)
 	}
 	return expiry
+}
+
+// keptExpiry returns the possible expiry times of k after node rewrites its value. They stay the
+// same, unless the writer's own clock is wrong, as in expiryOf.
+func (o *oracle) keptExpiry(node string, k *key) *span {
+	expiry := *k.last().expiry
+	if node == o.wrongNode {
+		expiry.widen(o.clockError.Abs())
+	}
+	return &expiry
 }
 
 // lead returns how early n may expire values. Expiry is final within a process, so a fast clock has

@@ -31,6 +31,7 @@ const (
 	collectionWhileAway = "collection while a node is away"
 	writeAfterDelete    = "write after a delete"
 	writeAfterExpiry    = "write after an expiry"
+	expiryKept          = "write that keeps an expiry time"
 	eventTruncated      = "log event truncated"
 )
 
@@ -61,7 +62,7 @@ func (cov *coverage) check(t *testing.T) {
 	}
 	for _, event := range []string{
 		"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed",
-		writeAfterDelete, writeAfterExpiry, eventTruncated,
+		writeAfterDelete, writeAfterExpiry, expiryKept, eventTruncated,
 	} {
 		if cov.events[event] == 0 {
 			t.Errorf("no run had the event %q", event)

@@ -18,11 +18,27 @@ type dataType struct {
 	write func(m model.Model, k *key, value int, ttl time.Duration) error
 	// remove deletes a key, and removeFirst its first number. Either may be nil.
 	remove, removeFirst func(m model.Model, k *key) error
+	// rewrites are the calls that replace the number of a key, and keep its expiry time.
+	rewrites []rewrite
 
 	expires    bool // writes can have a TTL
 	replaces   bool // a write replaces the whole key
 	perProcess bool // a key belongs to one process, and ends with it
 	onePerNode bool // a process has only one key
+}
+
+// A rewrite is a call that replaces the only number of a key.
+type rewrite struct {
+	name string
+	call func(m model.Model, k *key, value int) error
+}
+
+func compareAndSet(m model.Model, k *key, value int) error {
+	return m.(*model.Map[int]).CompareAndSet(ctx, k.name, k.want[0], value)
+}
+
+func setInEdit(m model.Model, k *key, value int) error {
+	return m.(*model.Map[int]).Edit(ctx, func(e *model.MapEdit[int]) error { return e.Set(k.name, value) })
 }
 
 var ctx = context.Background()
@@ -57,7 +73,8 @@ var dataTypes = []*dataType{
 			}
 			return m.(*model.Map[int]).Set(ctx, k.name, value)
 		},
-		remove: func(m model.Model, k *key) error { return m.(*model.Map[int]).Delete(ctx, k.name) },
+		remove:   func(m model.Model, k *key) error { return m.(*model.Map[int]).Delete(ctx, k.name) },
+		rewrites: []rewrite{{"CompareAndSet", compareAndSet}, {"Edit", setInEdit}},
 	},
 	{
 		space: "register", expires: true, replaces: true,

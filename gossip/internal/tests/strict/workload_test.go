@@ -108,12 +108,15 @@ func (w *workload) isForeign(n *sim.Node, k *key) bool {
 // apply changes k on n, and records the change if the call succeeds.
 func (w *workload) apply(n *sim.Node, k *key, now time.Duration) error {
 	exists := len(k.want) > 0 && !k.hasExpired(now)
+	hasTTL := exists && k.last().expiry != nil
 	// The oracle keeps one expiry time for a key, so a value with a TTL is its key's only one.
-	isFull := exists && k.last().expiry != nil && !k.replaces
+	isFull := hasTTL && !k.replaces
 
 	var ch change
 	var err error
 	switch m := n.Model(k.space); {
+	case hasTTL && k.rewrites != nil && chance(w.rng, 2):
+		ch, err = w.rewrite(n, k)
 	case exists && k.removeFirst != nil && chance(w.rng, 4):
 		ch = change{what: "remove the first", removed: k.want[:1]}
 		err = k.removeFirst(m, k)
@@ -157,6 +160,20 @@ func (w *workload) write(n *sim.Node, k *key, isOnly bool, now time.Duration) (c
 		ch.expiry = w.oracle.expiryOf(n.Name(), now, ttl)
 	}
 	return ch, k.write(n.Model(k.space), k, value, ttl)
+}
+
+// rewrite replaces the value of k, which has a TTL, by a call that must keep its expiry time.
+func (w *workload) rewrite(n *sim.Node, k *key) (change, error) {
+	r := pick(w.rng, k.rewrites...)
+	value := len(k.history) + 1
+	ch := change{what: fmt.Sprint("write ", value, " by ", r.name), added: value, removed: k.want}
+	ch.expiry = w.oracle.keptExpiry(n.Name(), k)
+
+	err := r.call(n.Model(k.space), k, value)
+	if err == nil {
+		w.counts[expiryKept]++
+	}
+	return ch, err
 }
 
 // drawsTTL decides whether a write gets a TTL.
