@@ -162,9 +162,10 @@ func (f forParts) Leave(ctx context.Context, effort handoff.Effort) error {
 // A sharedClock shows a node's cluster time to its groups, without the node's locks. Between two updates it
 // follows the monotonic clock, so a jump of the wall clock reaches the groups only if the node accepts it.
 type sharedClock struct {
-	started time.Time
-	atStart atomic.Int64 // the cluster time at started, in Unix microseconds
-	ttlLead atomic.Int64 // a time.Duration
+	started   time.Time
+	atStart   atomic.Int64 // the cluster time at started, in Unix microseconds
+	ttlLead   atomic.Int64 // a time.Duration
+	expiryLag atomic.Int64 // a time.Duration
 }
 
 var _ engineapi.ParentClock = (*sharedClock)(nil)
@@ -172,6 +173,7 @@ var _ engineapi.ParentClock = (*sharedClock)(nil)
 // update copies the engine's cluster time. The engine is locked for writing.
 func (c *sharedClock) update(now time.Time, e *engine.Engine) {
 	if t, ok := e.CertainTime(now); ok {
+		c.expiryLag.Store(int64(e.Internal().ExpiryLag(now)))
 		c.atStart.Store(t.Add(-now.Sub(c.started)).UnixMicro())
 	}
 
@@ -184,6 +186,9 @@ func (c *sharedClock) update(now time.Time, e *engine.Engine) {
 
 // TTLLead implements engineapi.ParentClock.
 func (c *sharedClock) TTLLead() time.Duration { return time.Duration(c.ttlLead.Load()) }
+
+// ExpiryLag implements engineapi.ParentClock.
+func (c *sharedClock) ExpiryLag() time.Duration { return time.Duration(c.expiryLag.Load()) }
 
 // Shows implements engine.Clock.
 func (c *sharedClock) Shows(now time.Time) time.Time {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 )
 
 // Two nodes can keep different cluster times for as long as they are connected. A device with a
@@ -121,7 +122,16 @@ func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 	if tk.hasLoneServer {
 		return tk.sharedTime(now)
 	}
+	if parent, ok := tk.cfg.Clock.(engineapi.ParentClock); ok {
+		return tk.clusterTime(now).Add(-parent.ExpiryLag())
+	}
 	return tk.clusterTime(now)
+}
+
+// ExpiryLag implements [engineapi.Engine].
+func (api internalAPI) ExpiryLag(now time.Time) time.Duration {
+	tk := &api.engine.time
+	return tk.clusterTime(now).Sub(tk.expiryClock(now))
 }
 
 // sharedTime returns the time against which to measure the age of other nodes' timestamps. That is

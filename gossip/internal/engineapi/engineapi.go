@@ -19,6 +19,9 @@ type Engine[Output any] interface {
 	// times. Call it after each SetGuest that adds such a server.
 	MarkLoneServer(name string)
 
+	// ExpiryLag returns how far the time by which values expire is behind cluster time.
+	ExpiryLag(now time.Time) time.Duration
+
 	// TTLStart returns the time from which a new TTL counts. It also reports whether the known
 	// clocks are evenly split while some member's clock is unknown.
 	TTLStart(now time.Time) (start time.Time, isTied bool)
@@ -44,4 +47,8 @@ type ParentClock interface {
 	// TTLLead returns how much to add to a new TTL, because the time shown may be that much too
 	// early. It is 0 unless the parent cannot tell which of two times is right.
 	TTLLead() time.Duration
+
+	// ExpiryLag returns how long to delay expiry, because the time shown is that far ahead of the
+	// parent's lone server.
+	ExpiryLag() time.Duration
 }

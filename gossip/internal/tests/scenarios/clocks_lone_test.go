@@ -81,3 +81,23 @@ func TestRestartBesideFastLoneServer(t *testing.T) {
 		member.wantSessions(clockSessions)
 	})
 }
+
+// The device keeps its own time, but its groups expire values by the server's, as it does.
+func TestGroupAheadOfLoneServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := startSkewedDevice(t, gossip.Config{Name: "server"}, 0)
+		device := startSkewedDevice(t, gossip.Config{Name: "device"}, time.Minute)
+		writer := server.joinGroup()
+		reader := device.joinGroup()
+		device.stayConnected(server.Node, true)
+		reader.stayConnected(writer.Node, true)
+		time.Sleep(2 * time.Second)
+
+		writer.addSessions(10 * time.Second)
+		time.Sleep(8 * time.Second)
+		reader.wantSessions(clockSessions)
+
+		time.Sleep(4 * time.Second)
+		reader.wantSessions(0)
+	})
+}
