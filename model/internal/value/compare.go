@@ -33,6 +33,9 @@ type comparer struct {
 	// trustInterfaces is set for the output of exactEncoder, which checks interfaces itself.
 	trustInterfaces bool
 	dynamic         shapeCache // shapes of the types found in interfaces
+
+	uniqueNames bool // the value is in the third form, in which no two fields share a name
+	inClash     bool // fields of an enclosing struct share a name, and may get each other's values
 }
 
 // readsBack returns an error unless b decodes as v. A value without exactPrefix must also do so on a
@@ -156,6 +159,11 @@ func (c *comparer) sameStruct(v, back reflect.Value, s *shape, skip func(*member
 	}
 	if s.layout.hidden && !v.IsZero() && !reflect.DeepEqual(v.Interface(), back.Interface()) {
 		return errHidden(s.typ)
+	}
+
+	if s.layout.clashes && !c.uniqueNames && !c.inClash {
+		c.inClash = true
+		defer func() { c.inClash = false }()
 	}
 	for i := range s.layout.members {
 		m := &s.layout.members[i]
@@ -282,8 +290,27 @@ func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
 			}
 		}
 	}
-	// The methods decide what the value is, provided that they were called at all.
-	return differsUnless(!back.IsZero() || v.IsZero() || marshalsAsZero(v, s))
+
+	// The methods decide what the value is, provided that they were called, and for no other field.
+	if back.IsZero() {
+		return differsUnless(v.IsZero() || marshalsAsZero(v, s))
+	}
+	return differsUnless(!c.inClash || readsAloneAs(v, back, s))
+}
+
+// readsAloneAs reports whether v, which has marshal methods, reads as back when it is stored alone.
+func readsAloneAs(v, back reflect.Value, s *shape) bool {
+	b, err := marshal(v)
+	if err != nil {
+		return false
+	}
+	if again, err := marshal(back); err == nil && bytes.Equal(b, again) {
+		return true
+	}
+
+	alone := reflect.New(v.Type())
+	err = decodeAs(b, alone.Interface(), s, readAsReleased)
+	return err == nil && reflect.DeepEqual(alone.Elem().Interface(), back.Interface())
 }
 
 func marshalsAsNil(v reflect.Value) bool {

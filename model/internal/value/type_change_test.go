@@ -328,3 +328,52 @@ func TestUnexportedEmbeddedTypeIsAdded(t *testing.T) {
 		}
 	}
 }
+
+// anyText accepts any text, and appendedText adds it to what it already holds.
+type (
+	anyText      struct{ s string }
+	appendedText struct{ s string }
+)
+
+func (a anyText) MarshalText() ([]byte, error)      { return []byte(a.s), nil }
+func (a appendedText) MarshalText() ([]byte, error) { return []byte(a.s), nil }
+
+func (a *anyText) UnmarshalText(b []byte) error {
+	a.s = string(b)
+	return nil
+}
+
+func (a *appendedText) UnmarshalText(b []byte) error {
+	a.s += string(b)
+	return nil
+}
+
+// A zero printedLevel is stored as text, which must not end up in another field of the same name.
+func TestMethodsGetOnlyTheirOwnField(t *testing.T) {
+	t.Parallel()
+	type Base struct{ N printedLevel }
+	type omitted struct {
+		Base
+		N anyText `msgpack:",omitempty"`
+	}
+	type appended struct {
+		Base
+		N appendedText
+	}
+	type replaced struct {
+		Base
+		N anyText
+	}
+	type nested struct {
+		A fieldOf[printedLevel]
+		B fieldOf[appendedText] `msgpack:",alias:A"`
+	}
+
+	roundTrip(t, omitted{})
+	roundTrip(t, omitted{N: anyText{"a"}})
+	roundTrip(t, appended{N: appendedText{"a"}})
+	roundTrip(t, nested{B: fieldOf[appendedText]{appendedText{"a"}}})
+
+	// The field's own value replaces the other one here, so the first form is still right.
+	checkEncoding(t, replaced{N: anyText{"a"}}, "82a14ec4056c6576656ca14ec40161")
+}

@@ -227,6 +227,7 @@ func exactForm(v reflect.Value, s *shape) ([]byte, error) {
 		return b, nil
 	}
 	b = slices.Insert(b, 0, exactPrefix)
+	c.uniqueNames = true
 	return b, c.readsBack(b, v, s)
 }
 
