@@ -42,8 +42,8 @@
 //     expired key is written again only by the node that changed it last ("Clock tolerance").
 //   - If such a run has TTLs, two servers with right clocks keep running, and the node with the
 //     wrong clock uses neither ExcludeAfter nor Retire. If there are clients, it is one of them
-//     ("Exceptions for clocks"). Without TTLs, other nodes may adopt the wrong time, so only the
-//     creator of a key changes it ("Clock tolerance").
+//     ("Exceptions for clocks"), and none of them uses ExcludeAfter (C4). Without TTLs, other nodes
+//     may adopt the wrong time, so only the creator of a key changes it ("Clock tolerance").
 //   - Runs with clients have no presence types, because a node shows only the presence of its own
 //     members ("Presence").
 package strict

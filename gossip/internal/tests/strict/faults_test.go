@@ -3,6 +3,7 @@ package strict
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
@@ -144,9 +145,13 @@ func (c *cluster) attachAll() {
 }
 
 // mayCollectAlone reports whether a node may make itself a majority, by Retire or ExcludeAfter.
-// With a fast clock, it would collect values that are still live elsewhere.
+// With a fast clock, it would collect values that are still live elsewhere. Once timestamps are
+// ahead, servers cannot tell that from a delete that a client has collected alone (C4).
 func (c *cluster) mayCollectAlone(node string) bool {
-	return c.profile.clock != outvotedClock || node != c.wrongName
+	if c.profile.clock != outvotedClock {
+		return true
+	}
+	return node != c.wrongName && !strings.HasPrefix(node, clientPrefix)
 }
 
 // setClock makes the clock of one node wrong.
