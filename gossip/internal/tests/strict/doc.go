@@ -44,6 +44,8 @@
 //     wrong clock uses neither ExcludeAfter nor Retire. If there are clients, it is one of them
 //     ("Exceptions for clocks"), and none of them uses ExcludeAfter (C4). Without TTLs, other nodes
 //     may adopt the wrong time, so only the creator of a key changes it ("Clock tolerance").
+//   - In a run with TTLs, a process that has received no updates restarts if its clock is set back
+//     ("Clocks", for a node that is alone).
 //   - Runs with clients have no presence types, because a node shows only the presence of its own
 //     members ("Presence").
 package strict

@@ -168,7 +168,12 @@ func (c *cluster) setClock() {
 	if chance(c.rng, 2) {
 		c.isolate(c.wrongClock)
 	}
-	if !chance(c.rng, 3) {
+
+	// A process that has always been alone takes a step back for a correction, and backdates its
+	// own values.
+	wasAlone := c.wrongClock.Engine().Stats().UpdatesApplied == 0
+	wouldBackdate := offset < 0 && wasAlone && c.profile.clock == outvotedClock
+	if !chance(c.rng, 3) || wouldBackdate {
 		c.restart(c.wrongClock)
 	}
 }
