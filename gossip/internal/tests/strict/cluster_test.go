@@ -141,7 +141,7 @@ func (c *cluster) randomConfig(seed int64, defects engine.Unsafe, trace io.Write
 		if p.isMixed && node[len(node)-1]%2 == 0 {
 			e.Formats = int(message.Formats) - 1
 		}
-		if !c.mayCollectAlone(node) {
+		if !c.mayExclude(node) {
 			e.ExcludeAfter = 0
 		}
 		return e

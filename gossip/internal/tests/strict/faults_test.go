@@ -125,7 +125,7 @@ func (c *cluster) loseDisk() {
 // retire makes one node declare another lost, although it will return, or is only cut off.
 func (c *cluster) retire() {
 	at, lost := c.randomUpServer(), c.randomNode()
-	if at != lost && c.mayCollectAlone(at.Name()) {
+	if at != lost && c.mayRetire(at.Name()) {
 		_ = c.Retire(at, lost) // it refuses a node that it regards as alive
 	}
 }
@@ -144,14 +144,20 @@ func (c *cluster) attachAll() {
 	}
 }
 
-// mayCollectAlone reports whether a node may make itself a majority, by Retire or ExcludeAfter.
-// With a fast clock, it would collect values that are still live elsewhere. Once timestamps are
-// ahead, servers cannot tell that from a delete that a client has collected alone (C4).
-func (c *cluster) mayCollectAlone(node string) bool {
+// mayRetire reports whether a node may call Retire, which can make it a majority by itself. With a
+// fast clock, it would then collect values that are still live elsewhere.
+func (c *cluster) mayRetire(node string) bool {
+	return c.profile.clock != outvotedClock || node != c.wrongName
+}
+
+// mayExclude reports whether a node may use ExcludeAfter. The exclusions of any member can leave a
+// fast member as the only voter. A client would collect its own deletes alone, and servers keep
+// those values while timestamps are ahead (C4).
+func (c *cluster) mayExclude(node string) bool {
 	if c.profile.clock != outvotedClock {
 		return true
 	}
-	return node != c.wrongName && !strings.HasPrefix(node, clientPrefix)
+	return c.profile.hasClients && !strings.HasPrefix(node, clientPrefix)
 }
 
 // setClock makes the clock of one node wrong.
