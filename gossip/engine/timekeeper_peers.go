@@ -38,7 +38,7 @@ func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 
 // awaitsExcludedServer reports whether this node is a device whose last server was excluded by
 // other nodes, and may return. Servers that exclude each other in a partition can leave the device
-// as the only voter. It must not take that as a reason to collect values by its own clock.
+// as the only voter. Even then, the device must not collect expired values by its own clock.
 func (vs *voters) awaitsExcludedServer() bool {
 	server := vs.time.peerName
 	isDevice := !vs.hasHadMembers && vs.cfg.ExcludeAfter == 0
@@ -115,6 +115,7 @@ func (tk *timekeeper) openTie() (ahead time.Duration) {
 //
 // Nothing breaks the tie between a lone server and its client, so the client uses the earlier time.
 // Its own TTLs still count from its own time, because the server's clock may be the wrong one.
+// The client's groups delay expiry by the same amount as the client.
 func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 	if tk.openTie() < 0 {
 		return tk.wall(now)

@@ -19,7 +19,8 @@ type Engine[Output any] interface {
 	// times. Call it after each SetGuest that adds such a server.
 	MarkLoneServer(name string)
 
-	// ExpiryLag returns how far the time by which values expire is behind cluster time.
+	// ExpiryLag returns the difference between cluster time and the time that this node uses to
+	// expire values. It is positive if expiry is delayed.
 	ExpiryLag(now time.Time) time.Duration
 
 	// TTLStart returns the time from which a new TTL counts. It also reports whether the known

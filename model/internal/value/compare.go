@@ -291,14 +291,16 @@ func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
 		}
 	}
 
-	// The methods decide what the value is, provided that they were called, and for no other field.
+	// The methods decide what the value is, provided that they were called, and that the data of
+	// another field with the same name did not change the result.
 	if back.IsZero() {
 		return differsUnless(v.IsZero() || marshalsAsZero(v, s))
 	}
 	return differsUnless(!c.inClash || readsAloneAs(v, back, s))
 }
 
-// readsAloneAs reports whether v, which has marshal methods, reads as back when it is stored alone.
+// readsAloneAs reports whether storing v outside its struct and reading it would also produce back.
+// The type of v has marshal methods.
 func readsAloneAs(v, back reflect.Value, s *shape) bool {
 	b, err := marshal(v)
 	if err != nil {

@@ -41,9 +41,10 @@
 //     other node changes a key after that clock's node has (D5). In such a run, a deleted or
 //     expired key is written again only by the node that changed it last ("Clock tolerance").
 //   - If such a run has TTLs, two servers with right clocks keep running, and the node with the
-//     wrong clock does not call Retire. If there are clients, it is one of them, and only servers
-//     use ExcludeAfter; otherwise no node does ("Exceptions for clocks", C4). Without TTLs, other
-//     nodes may adopt the wrong time, so only the creator of a key changes it ("Clock tolerance").
+//     wrong clock does not call Retire. If there are clients, that node is a client, and only
+//     servers use ExcludeAfter. If there are none, no node uses ExcludeAfter ("Exceptions for
+//     clocks", C4). Without TTLs, other nodes may adopt the wrong time, so only the creator of a
+//     key changes it ("Clock tolerance").
 //   - In a run with TTLs, a process that has received no updates restarts if its clock is set back
 //     ("Clocks", for a node that is alone).
 //   - Runs with clients have no presence types, because a node shows only the presence of its own

@@ -175,8 +175,8 @@ func (c *cluster) setClock() {
 		c.isolate(c.wrongClock)
 	}
 
-	// A process that has always been alone takes a step back for a correction, and backdates its
-	// own values.
+	// A process that has always been alone mistakes a backward step of its clock for a correction,
+	// and backdates its own values.
 	wasAlone := c.wrongClock.Engine().Stats().UpdatesApplied == 0
 	wouldBackdate := offset < 0 && wasAlone && c.profile.clock == outvotedClock
 	if !chance(c.rng, 3) || wouldBackdate {
