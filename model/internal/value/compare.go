@@ -35,7 +35,7 @@ type comparer struct {
 	dynamic         shapeCache // shapes of the types found in interfaces
 
 	uniqueNames bool // the value is in the third form, in which no two fields share a name
-	inClash     bool // fields of an enclosing struct share a name, and may get each other's values
+	shadowing   bool // the current part is inside a field that may get another field's value
 }
 
 // readsBack returns an error unless b decodes as v. A value without exactPrefix must also do so on a
@@ -160,25 +160,28 @@ func (c *comparer) sameStruct(v, back reflect.Value, s *shape, skip func(*member
 	if s.layout.hidden && !v.IsZero() && !reflect.DeepEqual(v.Interface(), back.Interface()) {
 		return errHidden(s.typ)
 	}
-
-	if s.layout.clashes && !c.uniqueNames && !c.inClash {
-		c.inClash = true
-		defer func() { c.inClash = false }()
-	}
 	for i := range s.layout.members {
 		m := &s.layout.members[i]
 		if skip != nil && skip(m) {
 			continue
 		}
-		field, fieldBack := m.of(v), m.of(back)
-		if m.embedded && field.Kind() == reflect.Pointer && field.IsNil() && !fieldBack.IsNil() {
-			field = reflect.New(m.shape.typ) // reads back as a pointer to the zero value
-		}
-		if err := c.same(field, fieldBack, m.shape, m.omitEmpty); err != nil {
+		if err := c.sameMember(m.of(v), m.of(back), m); err != nil {
 			return withPath(err, ".%s", m.name)
 		}
 	}
 	return nil
+}
+
+func (c *comparer) sameMember(v, back reflect.Value, m *member) error {
+	if m.embedded && v.Kind() == reflect.Pointer && v.IsNil() && !back.IsNil() {
+		v = reflect.New(m.shape.typ) // reads back as a pointer to the zero value
+	}
+
+	if m.shadows && !c.uniqueNames && !c.shadowing {
+		c.shadowing = true
+		defer func() { c.shadowing = false }()
+	}
+	return c.same(v, back, m.shape, m.omitEmpty)
 }
 
 func (c *comparer) sameElements(v, back reflect.Value, s *shape) error {
@@ -296,7 +299,7 @@ func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
 	if back.IsZero() {
 		return differsUnless(v.IsZero() || marshalsAsZero(v, s))
 	}
-	return differsUnless(!c.inClash || readsAloneAs(v, back, s))
+	return differsUnless(!c.shadowing || readsAloneAs(v, back, s))
 }
 
 // readsAloneAs reports whether storing v outside its struct and reading it would also produce back.

@@ -101,6 +101,17 @@ func (t *fieldTable) setName(name string, f *shapeField) {
 	t.names[name] = f
 }
 
+// shadowsAt reports whether the struct's i'th declared field, or a field that is promoted from it,
+// has taken the name of an earlier field. The msgpack package reads both values into it.
+func (t *fieldTable) shadowsAt(i int) bool {
+	for _, f := range t.names { // order: any match is enough
+		if f.shadows && f.index[0] == i {
+			return true
+		}
+	}
+	return false
+}
+
 // field returns the shape of the named field, or nil if there is none. It tries the i'th field
 // first, because fields are usually stored in order.
 func (t *fieldTable) field(i int, name string) *shape {

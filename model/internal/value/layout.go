@@ -25,6 +25,7 @@ type member struct {
 	shape     *shape
 	omitEmpty bool
 	embedded  bool // a struct whose fields can be stored among those of its parent
+	shadows   bool // see fieldTable.shadowsAt
 }
 
 // of returns this member of the struct v. The result can be set if v can, even if the member is an
@@ -150,7 +151,10 @@ func (s *shape) addLayout(all shapeCache) {
 		if tag.skip {
 			continue
 		}
-		m := member{f.Name, tag.name, tag.alias(), f.Index[0], newShape(f.Type, all), omitAll || tag.has("omitempty"), isEmbedded(f, tag)}
+		m := member{
+			name: f.Name, stored: tag.name, alias: tag.alias(), index: f.Index[0], shape: newShape(f.Type, all),
+			omitEmpty: omitAll || tag.has("omitempty"), embedded: isEmbedded(f, tag), shadows: s.shadowsAt(f.Index[0]),
+		}
 		embedsPointer := m.embedded && f.Type.Kind() == reflect.Pointer
 		unexported := !m.embedded && !f.IsExported()
 		omitsByMethod := m.omitEmpty && hasIsZero(f.Type) && m.shape.typ != reflect.TypeFor[time.Time]()
