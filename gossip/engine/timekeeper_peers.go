@@ -115,7 +115,7 @@ func (tk *timekeeper) openTie() (ahead time.Duration) {
 //
 // Nothing breaks the tie between a lone server and its client, so the client uses the earlier time.
 // Its own TTLs still count from its own time, because the server's clock may be the wrong one.
-// The client's groups delay expiry by the same amount as the client.
+// The client's groups delay expiry by the same amount, once they have synced with another node.
 func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 	if tk.openTie() < 0 {
 		return tk.wall(now)
@@ -123,7 +123,9 @@ func (tk *timekeeper) expiryClock(now time.Time) time.Time {
 	if tk.hasLoneServer {
 		return tk.sharedTime(now)
 	}
-	if parent, ok := tk.cfg.Clock.(engineapi.ParentClock); ok {
+
+	hasHadPeer := tk.peerName != ""
+	if parent, ok := tk.cfg.Clock.(engineapi.ParentClock); ok && hasHadPeer {
 		return tk.clusterTime(now).Add(-parent.ExpiryLag())
 	}
 	return tk.clusterTime(now)

@@ -101,3 +101,18 @@ func TestGroupAheadOfLoneServer(t *testing.T) {
 		reader.wantSessions(0)
 	})
 }
+
+// A group that has never had a peer holds only the device's own values, which need no delay.
+func TestLocalGroupIgnoresSlowLoneServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := startSkewedDevice(t, gossip.Config{Name: "server"}, -time.Minute)
+		device := startSkewedDevice(t, gossip.Config{Name: "device"}, 0)
+		local := device.joinGroup()
+		device.stayConnected(server.Node, true)
+		time.Sleep(2 * time.Second)
+
+		local.addSessions(10 * time.Second)
+		time.Sleep(12 * time.Second)
+		local.wantSessions(0)
+	})
+}
