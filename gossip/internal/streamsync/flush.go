@@ -186,6 +186,7 @@ func (f *flush) undelivered() (n int) {
 // flushState is the progress of one stream, as of its last check.
 type flushState struct {
 	done       bool
+	isChecked  bool // check has run before
 	advancedAt time.Time
 	status     engineapi.Status
 
@@ -206,7 +207,8 @@ func (st *flushState) check(now time.Time, o *outlet, out *engine.Output) {
 	if status.Arrived > st.status.Arrived || (st.isWriting && writes != st.writes) {
 		st.advancedAt = now
 	}
-	hasSent := status.Sent != st.status.Sent
+	hasSent := !st.isChecked || status.Sent != st.status.Sent // Sent omits earlier messages
+	st.isChecked = true
 	st.status = status
 	st.writes = writes
 
