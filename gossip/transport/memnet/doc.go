@@ -38,7 +38,8 @@
 // sequence of sends therefore give the same faults, regardless of other traffic or of when the
 // faults were enabled.
 //
-// [Network.SetBandwidth] puts a node behind a slow line.
+// [Network.SetBandwidth] puts a node behind a slow line, and [Network.SetSharedBandwidth] puts
+// several nodes behind the same one.
 //
 // [Network.Tap] observes every message, and [Network.Inject] delivers a forged or replayed one.
 //

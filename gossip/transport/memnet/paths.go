@@ -15,10 +15,20 @@ type paths struct {
 	faults    Faults               // the default faults
 	overrides map[direction]Faults // set by SetLink
 	up, down  map[string]*line     // by node; set by SetBandwidth
+	sites     map[string]*site     // by node; set by SetSharedBandwidth
 }
 
+// A site is a set of nodes that share one connection to the rest of the network.
+type site struct{ up, down line }
+
 func newPaths(f Faults) *paths {
-	return &paths{faults: f, overrides: map[direction]Faults{}, up: map[string]*line{}, down: map[string]*line{}}
+	return &paths{
+		faults:    f,
+		overrides: map[direction]Faults{},
+		up:        map[string]*line{},
+		down:      map[string]*line{},
+		sites:     map[string]*site{},
+	}
 }
 
 // SetFaults replaces the default faults, which apply wherever [Network.SetLink] has not overridden
@@ -74,6 +84,40 @@ func (n *Network) SetBandwidth(name string, bitsPerSecond int64) {
 	p.down[name] = &line{bitsPerSecond: bitsPerSecond}
 }
 
+// SetSharedBandwidth is like [Network.SetBandwidth], but puts the named nodes behind one line, as
+// in a remote site. The limit applies to their combined traffic with all other nodes, and not to
+// the traffic among them. It replaces their previous shared line. Their own limits still apply.
+func (n *Network) SetSharedBandwidth(names []string, bitsPerSecond int64) {
+	if bitsPerSecond < 0 {
+		panic(fmt.Errorf("memnet: bandwidth is negative: %d", bitsPerSecond))
+	}
+	var s *site
+	if bitsPerSecond > 0 {
+		s = &site{up: line{bitsPerSecond: bitsPerSecond}, down: line{bitsPerSecond: bitsPerSecond}}
+	}
+
+	p := n.paths
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, name := range names {
+		p.sites[name] = s
+	}
+}
+
+// linesBetween returns the lines on the path from one node to another. Those without a limit are
+// nil. The caller holds p.mu.
+func (p *paths) linesBetween(from, to string) [4]*line {
+	var out, in *line
+	source, target := p.sites[from], p.sites[to]
+	if source != nil && source != target {
+		out = &source.up
+	}
+	if target != nil && source != target {
+		in = &target.down
+	}
+	return [4]*line{p.up[from], out, in, p.down[to]}
+}
+
 func (p *paths) faultsOf(from, to string) Faults {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,12 +127,16 @@ func (p *paths) faultsOf(from, to string) Faults {
 	return p.faults
 }
 
-// transmit puts a message on the lines of its sender and receiver, and returns how long it takes
-// until its last byte has passed both.
+// transmit puts a message on the lines of its path, and returns how long it takes until its last
+// byte has passed all of them.
 func (p *paths) transmit(from, to string, ch transport.Channel, size int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return max(p.up[from].carry(ch, size), p.down[to].carry(ch, size))
+	var wait time.Duration
+	for _, l := range p.linesBetween(from, to) {
+		wait = max(wait, l.carry(ch, size))
+	}
+	return wait
 }
 
 // forCall returns the path of one direction of a call. It follows later changes of the faults and bandwidth.
@@ -100,9 +148,14 @@ func (p *paths) forCall(from, to string) pipe.Path {
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		up, down := p.up[from], p.down[to]
-		n = min(up.segmentSize(waiting), down.segmentSize(waiting))
-		busy = max(up.carrySegment(n), down.carrySegment(n))
+		lines := p.linesBetween(from, to)
+		n = waiting
+		for _, l := range lines {
+			n = l.segmentSize(n)
+		}
+		for _, l := range lines {
+			busy = max(busy, l.carrySegment(n))
+		}
 		return n, busy, f.meanDelay()
 	}
 }
