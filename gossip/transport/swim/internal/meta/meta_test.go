@@ -71,6 +71,7 @@ func TestRelease(t *testing.T) {
 		{with(8, 9), "0.8", 8},
 		{with(9, 9), "0.9", 8},
 		{with(10, 9), "0.10", 8},
+		{with(11, 9), "0.11", 8},
 		{with(release.Serial+1, 9), ">" + release.Current, 8},
 		{Encode(incarnation, 0), release.Current, 0},
 		{Encode(incarnation, 7), release.Current, 7},
