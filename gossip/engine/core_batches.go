@@ -13,6 +13,8 @@ type applyResult struct {
 	progressed bool // the version vector changed
 	gap        bool // a batch began beyond the version vector
 	refused    bool
+	fresh      uint64 // the number of versions by which the batches advanced the vector
+	known      uint64 // the number of their versions that it already covered
 }
 
 // applyContext holds a message while its batches are applied.
@@ -43,12 +45,13 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 
 	a := applyContext{Message: m, from: p, theirs: theirs, hasRoom: e.state.hasRoomFor(nil, nil, m.Batches)}
 	growChanges(out, m.Batches)
-	e.broadcast.decideRelaying(m)
+	e.broadcast.decideRelaying(m, e.recovery.fetchesIn(now, p, m.Exchange))
 	for _, x := range m.Exceptions {
 		e.state.recordHead(x.Replica, x.Version)
 	}
 
 	// Apply the batches. Even one that is refused shows which versions exist.
+	var result applyResult
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		e.state.recordHead(b.Replica, b.Through)
@@ -67,7 +70,10 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 			e.findForks(now, e.state.lookup(e.state.self), b, out)
 			e.incarnation.markConflict()
 		case batchApplicable:
+			had := r.version
 			e.applyBatch(now, &a, r, b, out)
+			result.fresh += uint64(max(r.version, had) - had)
+			result.known += uint64(min(had, b.Through) - b.From)
 		}
 	}
 
@@ -88,7 +94,11 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	if m.Kind != Live && !inCatchUp {
 		e.pullGaps(now, p, m.Exchange, a.gaps, out)
 	}
-	return applyResult{progressed: e.state.changes != before, gap: len(a.gaps) > 0, refused: e.stats.BatchesRefused != refused}
+
+	result.progressed = e.state.changes != before
+	result.gap = len(a.gaps) > 0
+	result.refused = e.stats.BatchesRefused != refused
+	return result
 }
 
 // applyBatch applies an applicable batch of r, unless it has holes that must be refused.

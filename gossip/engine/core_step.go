@@ -95,6 +95,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	// doubts have been inherited, and after advanceAccounted has resolved those that it can.
 	e.state.expireDue(now, &out) // reissued updates may have expired
 	e.answerAckRequests(now, &out)
+	e.resumeLive(now, &out)
 	if e.state.changes-before != e.broadcast.announced-announced && e.catchup.exchange == nil {
 		e.announce(now) // peers may lack the new updates
 	}
@@ -212,6 +213,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		}
 		p.observeVector(m, e.received.vector)
 		e.broadcast.observeVector(now, p, m, e.received.vector)
+		e.observeZone(now, p, m, e.received.vector)
 		e.initialSync.observeVector(now, p, m, &e.received)
 		e.adoptCheckpoint(p, m, e.received.vector)
 		e.observeBallot(now, p, m, e.received.vector)

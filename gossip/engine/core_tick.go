@@ -77,6 +77,7 @@ func (e *Engine) Tick(now time.Time) Output {
 
 	// Tell the peers about the resulting state.
 	e.answerAckRequests(now, &out)
+	e.resumeLive(now, &out)
 	e.updateBridge(now, &out)
 	e.startRound(now, &out)
 	e.planTrim(now, &out)

@@ -161,6 +161,9 @@ func (bc *broadcaster) recordSent(out *Output) {
 				continue
 			}
 			l.Advance(&r.live, b.Through)
+			if b.Through >= r.version {
+				l.Resume(&r.live) // the gap is closed, so the link need not wait for the GRAFT
+			}
 			if r.id == bc.state.self {
 				l.Expect(&r.live, 0, b.Through) // an exchange continues from the peer's version
 			}

@@ -133,6 +133,7 @@ func (ls *Links) Forget(r *Replica) {
 	delete(ls.routes, r)
 	for _, l := range ls.sorted {
 		delete(l.sent, r)
+		delete(l.suspended, r)
 	}
 }
 
@@ -230,13 +231,14 @@ type Link struct {
 	Muted      bool      // the link carries no updates
 	Fixed      bool      // the link is never pruned or grafted; the caller decides what it skips
 
-	owner    *Links
-	sent     map[*Replica]clock.Version
-	delivers map[*Replica]bool // the replicas whose source is this link
-	standby  bool              // see SetStandby
-	bit      linkSet
-	resetAt  uint32 // Links.generation at the last reset
-	delivery delivery
+	owner     *Links
+	sent      map[*Replica]clock.Version
+	delivers  map[*Replica]bool // the replicas whose source is this link
+	suspended map[*Replica]bool // see Suspend; may be nil
+	standby   bool              // see SetStandby
+	bit       linkSet
+	resetAt   uint32 // Links.generation at the last reset
+	delivery  delivery
 	window
 }
 
@@ -249,6 +251,22 @@ func (l *Link) SetStandby(standby bool) {
 		}
 	}
 	l.standby = standby
+}
+
+// Suspend stops sending r over the link, until [Link.Resume] or a reset. Unlike [Link.Prune], it
+// applies to every kind of link.
+func (l *Link) Suspend(r *Replica) {
+	if l.suspended == nil {
+		l.suspended = map[*Replica]bool{}
+	}
+	l.suspended[r] = true
+}
+
+// Resume undoes [Link.Suspend], and reports whether r was suspended.
+func (l *Link) Resume(r *Replica) bool {
+	was := l.suspended[r]
+	delete(l.suspended, r)
+	return was
 }
 
 // A Cursor is the version after which a link's peer lacks updates of a replica.
@@ -274,7 +292,8 @@ func (l *Link) HasMissing() bool {
 
 // carries reports whether updates of r are sent over the link.
 func (l *Link) carries(r *Replica) bool {
-	return !l.Muted && !l.standby && r.IsFor(l.Peer) && (!l.owner.Sparse || l.Fixed || l.isInTree(r))
+	isIdle := l.Muted || l.standby || l.suspended[r]
+	return !isIdle && r.IsFor(l.Peer) && (!l.owner.Sparse || l.Fixed || l.isInTree(r))
 }
 
 // cursor returns the version up to which the peer has r, or was sent it. For a fresh replica

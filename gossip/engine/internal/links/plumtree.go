@@ -223,6 +223,9 @@ func (ls *Links) ResetRoute(r *Replica) (graft []*Link) {
 	return graft
 }
 
+// IsPrunedHere reports whether this node has asked not to receive r over the link.
+func (l *Link) IsPrunedHere(r *Replica) bool { return l.owner.route(r).prunedIn.has(l.bit) }
+
 // Prune stops sending r over the link.
 func (l *Link) Prune(r *Replica) {
 	rt := l.owner.route(r)

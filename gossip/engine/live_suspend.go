@@ -1,0 +1,86 @@
+package engine
+
+import (
+	"slices"
+	"time"
+)
+
+// A node that is catching up must discard the live updates that follow its gap, and the catch-up
+// then carries them again. If the writers use half of the line, that leaves nothing for the backlog.
+// So the node suspends those replicas on the link, and resumes each when it has caught up with it.
+//
+// The requests are a PRUNE and a GRAFT whose entries are marked as held. Releases up to 0.10 take
+// them for ordinary ones, which have the same effect on the links that can be pruned.
+//
+// A writer decides about its own updates; see live_slow.go.
+
+// A suspension is a replica whose live updates from one peer are of no use during a catch-up.
+type suspension struct {
+	peer    *peer
+	replica *replica
+}
+
+// maxSuspensions limits the number of suspensions at a time.
+const maxSuspensions = 256
+
+// isRelayed reports whether the peer is not the replica's writer.
+func (s suspension) isRelayed() bool { return s.replica.id.Node != s.peer.name }
+
+// suspendLive suspends the replicas of a live message that has been applied, if they have a gap, or
+// the catch-up is bringing the same updates over the same line.
+func (e *Engine) suspendLive(now time.Time, p *peer, m *Message, out *Output) {
+	c := &e.catchup
+	if c.exchange == nil {
+		return
+	}
+	sharesLine := p == c.peer || (e.peers.isRemote(p) && e.peers.isRemote(c.peer))
+
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		r := e.state.lookup(b.Replica)
+		if r == nil || e.state.isHeld(now, r) {
+			continue
+		}
+		s := suspension{p, r}
+		isWasted := r.version < b.Through || (sharesLine && c.fetching[r])
+		if isWasted && len(e.suspensions) < maxSuspensions && !slices.Contains(e.suspensions, s) {
+			e.suspensions = append(e.suspensions, s)
+			e.sendSuspension(now, Prune, s, out)
+		}
+	}
+}
+
+// resumeFetched resumes the replicas that a message of the catch-up has completed.
+func (e *Engine) resumeFetched(now time.Time, m *Message, out *Output) {
+	e.suspensions = slices.DeleteFunc(e.suspensions, func(s suspension) bool {
+		inMessage := slices.ContainsFunc(m.Batches, func(b Batch) bool { return b.Replica == s.replica.id })
+		isComplete := inMessage && !e.catchup.fetching[s.replica]
+		if isComplete {
+			e.sendSuspension(now, Graft, s, out)
+		}
+		return isComplete
+	})
+}
+
+// resumeLive resumes all suspended replicas, unless a catch-up is in progress.
+func (e *Engine) resumeLive(now time.Time, out *Output) {
+	if e.catchup.exchange != nil {
+		return
+	}
+	for _, s := range e.suspensions {
+		e.sendSuspension(now, Graft, s, out)
+	}
+	e.suspensions = nil
+}
+
+// sendSuspension begins a suspension with a PRUNE, or ends it with a GRAFT. It leaves a link alone
+// that is not part of the replica's tree.
+func (e *Engine) sendSuspension(now time.Time, k Kind, s suspension, out *Output) {
+	l := e.broadcast.links.To(s.peer.name)
+	if l == nil || !s.isRelayed() || l.IsPrunedHere(&s.replica.live) {
+		return
+	}
+	entry := e.state.entryOf(s.replica.id)
+	entry.Held = true
+	e.sendTreeMessages(now, s.peer, k, []DigestEntry{entry}, out)
+}
