@@ -23,10 +23,9 @@ const (
 	// minZoneStall is how long a zone must go without progress before any of its nodes may try.
 	minZoneStall = 2 * time.Second
 	// After a lost race, a node backs off for raceBackoff times as long as its last window took to
-	// arrive. So its attempts take at most 2% of the line's time, however slow the line is.
-	raceBackoff = 50
-	// maxRaceTime limits the time that counts toward that backoff.
-	maxRaceTime = 6 * time.Second
+	// arrive. So its attempts take at most 2% of the line's time.
+	raceBackoff    = 50
+	maxRaceBackoff = 10 * time.Minute
 	// raceMargin is how many times faster than the bridges a node must be to win a race.
 	raceMargin = 2
 )
@@ -44,6 +43,8 @@ type zoneWait struct {
 	openUntil time.Time     // the zone has failed to deliver, so offers need not wait until then
 	lostAt    time.Time     // when the last race that this node lost began
 	raceTime  time.Duration // how long the last window of that race took
+	liveAt    time.Time     // when a live message from another zone was last applied
+	gapAt     time.Time     // when one last showed a gap
 }
 
 // versionsAbove returns the number of versions that a has and b lacks.
@@ -85,11 +86,42 @@ func (w *zoneWait) observePeer(now time.Time, theirs *vector.Vector) {
 	}
 }
 
+// observeBusyRival records that a rival is in a catch-up. That counts as progress, because one large
+// update can take many seconds. But the rival's source may be dead, so a bridge counts it only once
+// the offered versions have reached the zone, and can show no further progress.
+func (w *zoneWait) observeBusyRival(now time.Time, rank int) {
+	if rank >= bridgesPerZone || w.zoneLacks == 0 {
+		w.progressAt = now
+	}
+}
+
+// observeLive records a live message from another zone.
+func (w *zoneWait) observeLive(now time.Time, hasGap bool) {
+	if hasGap {
+		w.gapAt = now
+	} else {
+		w.liveAt = now
+	}
+}
+
+// linkDelivers reports whether this node's own links from other zones are delivering their updates.
+// A catch-up would then repeat those that are in flight.
+func (w *zoneWait) linkDelivers(now time.Time) bool {
+	return now.Sub(w.liveAt).Abs() < minZoneStall && now.Sub(w.gapAt).Abs() >= minZoneStall
+}
+
+// isPending reports whether this node has declined an offer, and has yet to ask for it again.
+func (w *zoneWait) isPending() bool { return w.offered != nil && w.peer != "" }
+
+// isOpen reports whether this node takes offers from other zones without a wait.
+func (w *zoneWait) isOpen(now time.Time) bool { return now.Before(w.openUntil) && !w.linkDelivers(now) }
+
 // isOver reports whether a node of the given rank has waited long enough. Only the bridges try while
 // the zone is making progress, so the cost of the attempts does not grow with the zone.
 func (w *zoneWait) isOver(now time.Time, rank int) bool {
-	backsOff := now.Sub(w.lostAt).Abs() < raceBackoff*w.raceTime
-	if rank == 0 || (rank < bridgesPerZone && !backsOff) {
+	backsOff := now.Sub(w.lostAt).Abs() < min(raceBackoff*w.raceTime, maxRaceBackoff)
+	isDue := rank == 0 || (rank < bridgesPerZone && !backsOff)
+	if isDue && !w.linkDelivers(now) {
 		return now.Sub(w.since).Abs() >= localHeadStart
 	}
 
@@ -103,14 +135,21 @@ func (w *zoneWait) isOver(now time.Time, rank int) bool {
 // open ends the wait, and lets this node take offers from other zones until the given time.
 func (w *zoneWait) open(until time.Time) {
 	w.offered = nil
+	w.peer = ""
 	w.openUntil = until
+}
+
+// onWonRace makes this node ask p again, because the bridges may be too slow for new updates too.
+func (w *zoneWait) onWonRace(now time.Time, p *peer) {
+	w.peer = p.name
+	w.since = now
 }
 
 // onLostRace starts the backoff after a race that began at the given time.
 func (w *zoneWait) onLostRace(began time.Time, lastWindow time.Duration) {
 	w.openUntil = time.Time{}
 	w.lostAt = began
-	w.raceTime = min(lastWindow, maxRaceTime)
+	w.raceTime = lastWindow
 }
 
 // sharesLineTo reports whether p is outside this node's zone, and the zone has other members.
@@ -147,7 +186,7 @@ func (e *Engine) waitsForZone(now time.Time, p *peer) bool {
 // the updates.
 func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 	w, p := &e.zoneWait, x.peer
-	if !e.peers.sharesLineTo(p) || now.Before(w.openUntil) {
+	if !e.peers.sharesLineTo(p) || w.isOpen(now) {
 		return false
 	}
 
@@ -163,16 +202,27 @@ func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 	return true
 }
 
-// retryRemoteOffer asks the peer of a declined offer again, once the wait is over.
+// retryRemoteOffer asks the peer of a declined offer again, once the wait is over. The winner
+// of a race asks again in the next regular round.
 func (e *Engine) retryRemoteOffer(now time.Time, out *Output) {
 	w := &e.zoneWait
 	isWaiting := e.reviewZoneWait(now)
-	if !isWaiting || !w.isOver(now, e.peers.rank()) || e.catchup.peer != nil {
+	hasWaited := isWaiting && w.isOver(now, e.peers.rank())
+	if isWaiting && !hasWaited && now.Sub(w.progressAt) >= minZoneStall/4 {
+		e.askRivals(now, e.cfg.Interval/2, out) // the zone may be making progress that this node cannot see
+	}
+
+	hasWon := w.isOpen(now) && now.Sub(w.since) >= e.cfg.Interval
+	if (!hasWaited && !hasWon) || e.catchup.peer != nil {
 		return
 	}
 
-	if p := e.peers.byName[w.peer]; p != nil && !e.isBusy(now, p) {
-		w.peer = ""
+	p := e.peers.byName[w.peer]
+	if p != nil && e.isBusy(now, p) {
+		return
+	}
+	w.peer = ""
+	if p != nil {
 		e.startExchange(now, p, out)
 	}
 }
@@ -181,8 +231,14 @@ func (e *Engine) retryRemoteOffer(now time.Time, out *Output) {
 type zoneRace struct {
 	// lead is the number of versions that the catch-up has delivered first, minus raceMargin times
 	// those that the zone has received in other ways. Earlier messages count less.
-	lead    float64
-	vectors map[*peer]*vector.Vector // the latest of each rival
+	lead   float64
+	rivals map[*peer]rivalState
+}
+
+// rivalState is what the latest SYN or ACK of a rival has shown.
+type rivalState struct {
+	vector           *vector.Vector
+	fetchesElsewhere bool // it is catching up from a node other than this one
 }
 
 // leadDecay is the part of the lead that remains after each message.
@@ -195,24 +251,25 @@ func (r *zoneRace) onPush(fresh, known uint64) {
 
 // observeRival records a rival's progress in the replicas that the catch-up is fetching. That counts
 // only if the updates did not come from this node, so the rival must be ahead or fetch elsewhere.
-func (r *zoneRace) observeRival(p *peer, theirs *vector.Vector, fetching map[*replica]bool, fetchesElsewhere bool) {
-	if r.vectors == nil {
-		r.vectors = map[*peer]*vector.Vector{}
+func (r *zoneRace) observeRival(p *peer, latest rivalState, fetching map[*replica]bool) {
+	if r.rivals == nil {
+		r.rivals = map[*peer]rivalState{}
 	}
-	before := r.vectors[p]
-	if before != nil && len(fetching) == 0 {
+	before, isKnown := r.rivals[p]
+	if isKnown && len(fetching) == 0 {
 		return // the first message will show which replicas to compare
 	}
-	r.vectors[p] = theirs
-	if before == nil {
+	r.rivals[p] = latest
+	if !isKnown {
 		return
 	}
 
+	fetchesElsewhere := before.fetchesElsewhere && latest.fetchesElsewhere
 	var gained uint64
 	for rep := range fetching { // order: only the sum is used
-		version := theirs.Version(rep.id)
+		version := latest.vector.Version(rep.id)
 		if fetchesElsewhere || version > rep.version {
-			gained += uint64(version - min(version, before.Version(rep.id)))
+			gained += uint64(version - min(version, before.vector.Version(rep.id)))
 		}
 	}
 	r.lead -= raceMargin * float64(gained)
@@ -237,19 +294,23 @@ func (e *Engine) observeZone(now time.Time, p *peer, m *Message, theirs *vector.
 	}
 
 	e.zoneWait.observePeer(now, theirs)
-	if e.isRacing() && slices.Contains(e.peers.rivals(), p) {
-		fetchesElsewhere := m.Credit == 0 && !e.isServing(p.name) // see creditFor
-		e.catchup.race.observeRival(p, theirs, e.catchup.fetching, fetchesElsewhere)
+	if !slices.Contains(e.peers.rivals(), p) {
+		return
+	}
+
+	fetchesElsewhere := m.Credit == 0 && !e.isServing(p.name) // see creditFor
+	if fetchesElsewhere {
+		e.zoneWait.observeBusyRival(now, e.peers.rank())
+	}
+	if e.isRacing() {
+		e.catchup.race.observeRival(p, rivalState{theirs, fetchesElsewhere}, e.catchup.fetching)
 	}
 }
 
-// askRivals starts exchanges with this node's rivals if it is in a race, to learn their progress.
-func (e *Engine) askRivals(now time.Time, out *Output) {
-	if !e.isRacing() {
-		return
-	}
+// askRivals starts exchanges with this node's rivals, to learn their progress.
+func (e *Engine) askRivals(now time.Time, minGap time.Duration, out *Output) {
 	for _, p := range e.peers.rivals() {
-		wasJustAsked := p.outgoing != nil && now.Sub(p.outgoing.lastActive) < e.cfg.MinInterval
+		wasJustAsked := p.outgoing != nil && now.Sub(p.outgoing.lastActive) < minGap
 		if !wasJustAsked && !e.isBusy(now, p) {
 			e.startExchange(now, p, out)
 		}
@@ -262,9 +323,23 @@ func (e *Engine) shareWithZone(now time.Time, p *peer, out *Output) {
 		return
 	}
 	e.zoneWait.open(now.Add(e.cfg.Timeout))
-	e.askRivals(now, out)
+	e.askRivals(now, e.cfg.MinInterval, out)
 	if !e.broadcast.relaying {
 		e.Hurry(now)
+	}
+}
+
+// scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up of
+// one large update ends before a rival can show progress, so a very slow one counts as a loss.
+func (e *Engine) scoreRace(now time.Time) {
+	c := &e.catchup
+	lastWindow := now.Sub(c.grantedAt)
+	switch {
+	case !e.isRacing():
+	case c.race.lead <= 0, lastWindow >= minZoneStall:
+		e.zoneWait.onLostRace(c.startedAt, lastWindow)
+	default:
+		e.zoneWait.onWonRace(now, c.peer)
 	}
 }
 

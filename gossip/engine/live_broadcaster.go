@@ -261,6 +261,7 @@ func (bc *broadcaster) updateNeighbors() {
 		s := bc.peers.sideOf(l.Peer)
 		inLocalMesh := s == sideLocal && !bc.sparseZone
 		l.Fixed = zoned && (s == sideForeign || inLocalMesh)
+		l.Pipelined = zoned && s == sideForeign
 		l.SetStandby(zoned && s == sideForeign && bc.isStandby(bc.peers.byName[l.Peer]))
 	}
 }

@@ -67,6 +67,10 @@ type Flight struct {
 
 // window is the congestion window of a link.
 type window struct {
+	// Pipelined allows a second message in flight even if the first one overfills the window. The
+	// path is then not idle while the receipt returns.
+	Pipelined bool
+
 	size          int           // the limit on weight
 	inFlight      []Flight      // live messages without a receipt, oldest first
 	weight        int           // the total weight of inFlight
@@ -87,12 +91,19 @@ type window struct {
 func (w *window) Size() int { return w.size }
 
 // IsFull reports whether the link must wait for a receipt before it sends more.
-func (w *window) IsFull() bool { return w.weight >= w.size }
+func (w *window) IsFull() bool {
+	awaitsSecond := w.Pipelined && len(w.inFlight) == 1
+	return w.weight >= w.size && !awaitsSecond
+}
 
 // MessageSize returns the size in bytes at which the next message should be cut, so that it does not
 // block a slow path for long.
 func (w *window) MessageSize() int {
-	return max(w.size-w.weight, minWindow, int(min(w.rtt.weightIn(maxMessageTime), math.MaxInt32)))
+	limit := maxMessageTime
+	if w.Pipelined {
+		limit /= 2
+	}
+	return max(w.size-w.weight, minWindow, int(min(w.rtt.weightIn(limit), math.MaxInt32)))
 }
 
 // WantsReceipt reports whether a message of this weight should request a receipt.
