@@ -16,142 +16,6 @@ import (
 // decides when it may try, and a zoneRace decides whether it may continue. Both use only the version
 // vectors of ordinary exchanges, so they work with bridges of any release.
 
-const (
-	// localHeadStart is how long a bridge declines offers from other zones, so that a peer in its
-	// own zone can make one.
-	localHeadStart = 250 * time.Millisecond
-	// minZoneStall is how long a zone must go without progress before any of its nodes may try.
-	minZoneStall = 2 * time.Second
-	// After a lost race, a node backs off for raceBackoff times as long as its last window took to
-	// arrive. So its attempts take at most 2% of the line's time.
-	raceBackoff    = 50
-	maxRaceBackoff = 10 * time.Minute
-	// raceMargin is how many times faster than the bridges a node must be to win a race.
-	raceMargin = 2
-)
-
-// A zoneWait is a node's wait for its own zone to deliver the updates that another zone has offered.
-type zoneWait struct {
-	offered    *vector.Vector // the vector of the first declined offer, or nil if there is no wait
-	peer       string         // the sender of the latest one; empty once it was asked again
-	since      time.Time
-	nodeLacks  uint64    // the number of offered versions that this node lacks
-	zoneLacks  uint64    // the same for the peer in this zone that lacks the fewest
-	progressAt time.Time // when either number last fell
-
-	// The following fields are kept from one wait to the next.
-	openUntil time.Time     // the zone has failed to deliver, so offers need not wait until then
-	lostAt    time.Time     // when the last race that this node lost began
-	raceTime  time.Duration // how long the last window of that race took
-	liveAt    time.Time     // when a live message from another zone was last applied
-	gapAt     time.Time     // when one last showed a gap
-}
-
-// versionsAbove returns the number of versions that a has and b lacks.
-func versionsAbove(a, b *vector.Vector) (n uint64) {
-	for inA, inB := range vector.Differences(a, b) {
-		n += uint64(inA.Version - min(inA.Version, inB.Version))
-	}
-	return n
-}
-
-// begin starts to wait for the offered vector, of which this node lacks the given number of versions.
-func (w *zoneWait) begin(now time.Time, offered *vector.Vector, lacks uint64) {
-	w.offered = offered
-	w.since = now
-	w.nodeLacks = lacks
-	w.zoneLacks = lacks
-	w.progressAt = now
-}
-
-// observeNode records how many offered versions this node lacks, and ends the wait if there are none.
-func (w *zoneWait) observeNode(now time.Time, lacks uint64) {
-	if lacks < w.nodeLacks {
-		w.progressAt = now
-	}
-	w.nodeLacks = lacks
-	if lacks == 0 {
-		w.offered = nil
-	}
-}
-
-// observePeer records the vector of a peer in this node's zone.
-func (w *zoneWait) observePeer(now time.Time, theirs *vector.Vector) {
-	if w.offered == nil {
-		return
-	}
-	if lacks := versionsAbove(w.offered, theirs); lacks < w.zoneLacks {
-		w.zoneLacks = lacks
-		w.progressAt = now
-	}
-}
-
-// observeBusyRival records that a rival is in a catch-up. That counts as progress, because one large
-// update can take many seconds. But the rival's source may be dead, so a bridge counts it only once
-// the offered versions have reached the zone, and can show no further progress.
-func (w *zoneWait) observeBusyRival(now time.Time, rank int) {
-	if rank >= bridgesPerZone || w.zoneLacks == 0 {
-		w.progressAt = now
-	}
-}
-
-// observeLive records a live message from another zone.
-func (w *zoneWait) observeLive(now time.Time, hasGap bool) {
-	if hasGap {
-		w.gapAt = now
-	} else {
-		w.liveAt = now
-	}
-}
-
-// linkDelivers reports whether this node's own links from other zones are delivering their updates.
-// A catch-up would then repeat those that are in flight.
-func (w *zoneWait) linkDelivers(now time.Time) bool {
-	return now.Sub(w.liveAt).Abs() < minZoneStall && now.Sub(w.gapAt).Abs() >= minZoneStall
-}
-
-// isPending reports whether this node has declined an offer, and has yet to ask for it again.
-func (w *zoneWait) isPending() bool { return w.offered != nil && w.peer != "" }
-
-// isOpen reports whether this node takes offers from other zones without a wait.
-func (w *zoneWait) isOpen(now time.Time) bool { return now.Before(w.openUntil) && !w.linkDelivers(now) }
-
-// isOver reports whether a node of the given rank has waited long enough. Only the bridges try while
-// the zone is making progress, so the cost of the attempts does not grow with the zone.
-func (w *zoneWait) isOver(now time.Time, rank int) bool {
-	backsOff := now.Sub(w.lostAt).Abs() < min(raceBackoff*w.raceTime, maxRaceBackoff)
-	isDue := rank == 0 || (rank < bridgesPerZone && !backsOff)
-	if isDue && !w.linkDelivers(now) {
-		return now.Sub(w.since).Abs() >= localHeadStart
-	}
-
-	stall := minZoneStall
-	if backsOff {
-		stall = max(stall, 2*w.raceTime) // one message can take that long
-	}
-	return now.Sub(w.progressAt).Abs() >= stall
-}
-
-// open ends the wait, and lets this node take offers from other zones until the given time.
-func (w *zoneWait) open(until time.Time) {
-	w.offered = nil
-	w.peer = ""
-	w.openUntil = until
-}
-
-// onWonRace makes this node ask p again, because the bridges may be too slow for new updates too.
-func (w *zoneWait) onWonRace(now time.Time, p *peer) {
-	w.peer = p.name
-	w.since = now
-}
-
-// onLostRace starts the backoff after a race that began at the given time.
-func (w *zoneWait) onLostRace(began time.Time, lastWindow time.Duration) {
-	w.openUntil = time.Time{}
-	w.lostAt = began
-	w.raceTime = lastWindow
-}
-
 // sharesLineTo reports whether p is outside this node's zone, and the zone has other members.
 func (pt *peerTable) sharesLineTo(p *peer) bool { return pt.isRemote(p) && len(pt.local) > 0 }
 
@@ -198,7 +62,7 @@ func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 		w.open(now.Add(e.cfg.Timeout))
 		return false
 	}
-	w.peer = p.name
+	w.onDeclined(p)
 	return true
 }
 
@@ -221,58 +85,10 @@ func (e *Engine) retryRemoteOffer(now time.Time, out *Output) {
 	if p != nil && e.isBusy(now, p) {
 		return
 	}
-	w.peer = ""
+	w.onAsked()
 	if p != nil {
 		e.startExchange(now, p, out)
 	}
-}
-
-// A zoneRace compares a catch-up from another zone with the progress of this node's rivals.
-type zoneRace struct {
-	// lead is the number of versions that the catch-up has delivered first, minus raceMargin times
-	// those that the zone has received in other ways. Earlier messages count less.
-	lead   float64
-	rivals map[*peer]rivalState
-}
-
-// rivalState is what the latest SYN or ACK of a rival has shown.
-type rivalState struct {
-	vector           *vector.Vector
-	fetchesElsewhere bool // it is catching up from a node other than this one
-}
-
-// leadDecay is the part of the lead that remains after each message.
-const leadDecay = 0.875
-
-// onPush records a message with the given numbers of new and of already known versions.
-func (r *zoneRace) onPush(fresh, known uint64) {
-	r.lead = r.lead*leadDecay + float64(fresh) - raceMargin*float64(known)
-}
-
-// observeRival records a rival's progress in the replicas that the catch-up is fetching. That counts
-// only if the updates did not come from this node, so the rival must be ahead or fetch elsewhere.
-func (r *zoneRace) observeRival(p *peer, latest rivalState, fetching map[*replica]bool) {
-	if r.rivals == nil {
-		r.rivals = map[*peer]rivalState{}
-	}
-	before, isKnown := r.rivals[p]
-	if isKnown && len(fetching) == 0 {
-		return // the first message will show which replicas to compare
-	}
-	r.rivals[p] = latest
-	if !isKnown {
-		return
-	}
-
-	fetchesElsewhere := before.fetchesElsewhere && latest.fetchesElsewhere
-	var gained uint64
-	for rep := range fetching { // order: only the sum is used
-		version := latest.vector.Version(rep.id)
-		if fetchesElsewhere || version > rep.version {
-			gained += uint64(version - min(version, before.vector.Version(rep.id)))
-		}
-	}
-	r.lead -= raceMargin * float64(gained)
 }
 
 // isRacing reports whether this node is catching up from another zone, and is not the first bridge.

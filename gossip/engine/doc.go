@@ -88,6 +88,8 @@
 //     catchup_progress.go, catchup_refusals.go, and catchup_stranded.go decide when to give up.
 //  3. catchup_window.go, catchup_backlog.go, and catchup_yield.go pace the transfer.
 //  4. catchup_paging.go fetches older membership records.
+//  5. catchup_zones.go lets one node fetch for its whole zone, using catchup_zonewait.go and
+//     catchup_zonerace.go.
 //
 // Collection (collect_*.go) drops the tombstones and vector entries that no member needs.
 //

@@ -1,0 +1,55 @@
+package engine
+
+import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+
+// A zoneRace compares a catch-up from another zone with the progress of this node's rivals.
+type zoneRace struct {
+	// lead is the number of versions that the catch-up has delivered first, minus raceMargin times
+	// those that the zone has received in other ways. Earlier messages count less.
+	lead   float64
+	rivals map[*peer]rivalState
+}
+
+// rivalState is what the latest SYN or ACK of a rival has shown.
+type rivalState struct {
+	vector           *vector.Vector
+	fetchesElsewhere bool // it is catching up from a node other than this one
+}
+
+const (
+	// raceMargin is how many times faster than its rivals a node must be to win a race.
+	raceMargin = 2
+	// leadDecay is the part of the lead that remains after each message.
+	leadDecay = 0.875
+)
+
+// onPush records a message with the given numbers of new and of already known versions.
+func (r *zoneRace) onPush(fresh, known uint64) {
+	r.lead = r.lead*leadDecay + float64(fresh) - raceMargin*float64(known)
+}
+
+// observeRival records a rival's progress in the replicas that the catch-up is fetching. That counts
+// only if the updates did not come from this node, so the rival must be ahead or fetch elsewhere.
+func (r *zoneRace) observeRival(p *peer, latest rivalState, fetching map[*replica]bool) {
+	if r.rivals == nil {
+		r.rivals = map[*peer]rivalState{}
+	}
+	before, isKnown := r.rivals[p]
+	if isKnown && len(fetching) == 0 {
+		return // the first message will show which replicas to compare
+	}
+	r.rivals[p] = latest
+	if !isKnown {
+		return
+	}
+
+	fetchesElsewhere := before.fetchesElsewhere && latest.fetchesElsewhere
+	var gained uint64
+	for rep := range fetching { // order: only the sum is used
+		version := latest.vector.Version(rep.id)
+		if fetchesElsewhere || version > rep.version {
+			gained += uint64(version - min(version, before.vector.Version(rep.id)))
+		}
+	}
+	r.lead -= raceMargin * float64(gained)
+}

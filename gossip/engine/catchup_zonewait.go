@@ -1,0 +1,147 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
+
+const (
+	// localHeadStart is how long a bridge declines offers from other zones, so that a peer in its
+	// own zone can make one.
+	localHeadStart = 250 * time.Millisecond
+	// minZoneStall is how long a zone must go without progress before any of its nodes may try.
+	minZoneStall = 2 * time.Second
+	// After a lost race, a node backs off for raceBackoff times as long as its last window took to
+	// arrive. So its attempts take at most 2% of the line's time.
+	raceBackoff    = 50
+	maxRaceBackoff = 10 * time.Minute
+)
+
+// A zoneWait is a node's wait for its own zone to deliver the updates that another zone has offered.
+type zoneWait struct {
+	offered    *vector.Vector // the vector of the first declined offer, or nil if there is no wait
+	peer       string         // the sender of the latest one; empty once it was asked again
+	since      time.Time
+	nodeLacks  uint64    // the number of offered versions that this node lacks
+	zoneLacks  uint64    // the same for the peer in this zone that lacks the fewest
+	progressAt time.Time // when either number last fell
+
+	// The following fields are kept from one wait to the next.
+	openUntil time.Time     // the zone has failed to deliver, so offers need not wait until then
+	lostAt    time.Time     // when the last race that this node lost began
+	raceTime  time.Duration // how long the last window of that race took
+	liveAt    time.Time     // when a live message from another zone was last applied
+	gapAt     time.Time     // when one last showed a gap
+}
+
+// versionsAbove returns the number of versions that a has and b lacks.
+func versionsAbove(a, b *vector.Vector) (n uint64) {
+	for inA, inB := range vector.Differences(a, b) {
+		n += uint64(inA.Version - min(inA.Version, inB.Version))
+	}
+	return n
+}
+
+// begin starts to wait for the offered vector, of which this node lacks the given number of versions.
+func (w *zoneWait) begin(now time.Time, offered *vector.Vector, lacks uint64) {
+	w.offered = offered
+	w.since = now
+	w.nodeLacks = lacks
+	w.zoneLacks = lacks
+	w.progressAt = now
+}
+
+// onDeclined records that this node has declined an offer from p.
+func (w *zoneWait) onDeclined(p *peer) { w.peer = p.name }
+
+// onAsked records that this node has asked its peer again.
+func (w *zoneWait) onAsked() { w.peer = "" }
+
+// observeNode records how many offered versions this node lacks, and ends the wait if there are none.
+func (w *zoneWait) observeNode(now time.Time, lacks uint64) {
+	if lacks < w.nodeLacks {
+		w.progressAt = now
+	}
+	w.nodeLacks = lacks
+	if lacks == 0 {
+		w.offered = nil
+	}
+}
+
+// observePeer records the vector of a peer in this node's zone.
+func (w *zoneWait) observePeer(now time.Time, theirs *vector.Vector) {
+	if w.offered == nil {
+		return
+	}
+	if lacks := versionsAbove(w.offered, theirs); lacks < w.zoneLacks {
+		w.zoneLacks = lacks
+		w.progressAt = now
+	}
+}
+
+// observeBusyRival records that a rival is in a catch-up. That counts as progress, because one large
+// update can take many seconds. But the rival's source may be dead, so a bridge counts it only once
+// the offered versions have reached the zone, and can show no further progress.
+func (w *zoneWait) observeBusyRival(now time.Time, rank int) {
+	if rank >= bridgesPerZone || w.zoneLacks == 0 {
+		w.progressAt = now
+	}
+}
+
+// observeLive records a live message from another zone.
+func (w *zoneWait) observeLive(now time.Time, hasGap bool) {
+	if hasGap {
+		w.gapAt = now
+	} else {
+		w.liveAt = now
+	}
+}
+
+// linkDelivers reports whether this node's own links from other zones are delivering their updates.
+// A catch-up would then repeat those that are in flight.
+func (w *zoneWait) linkDelivers(now time.Time) bool {
+	return now.Sub(w.liveAt).Abs() < minZoneStall && now.Sub(w.gapAt).Abs() >= minZoneStall
+}
+
+// isPending reports whether this node has declined an offer, and has yet to ask for it again.
+func (w *zoneWait) isPending() bool { return w.offered != nil && w.peer != "" }
+
+// isOpen reports whether this node takes offers from other zones without a wait.
+func (w *zoneWait) isOpen(now time.Time) bool { return now.Before(w.openUntil) && !w.linkDelivers(now) }
+
+// isOver reports whether a node of the given rank has waited long enough. Only the bridges try while
+// the zone is making progress, so the cost of the attempts does not grow with the zone.
+func (w *zoneWait) isOver(now time.Time, rank int) bool {
+	backsOff := now.Sub(w.lostAt).Abs() < min(raceBackoff*w.raceTime, maxRaceBackoff)
+	isDue := rank == 0 || (rank < bridgesPerZone && !backsOff)
+	if isDue && !w.linkDelivers(now) {
+		return now.Sub(w.since).Abs() >= localHeadStart
+	}
+
+	stall := minZoneStall
+	if backsOff {
+		stall = max(stall, 2*w.raceTime) // one message can take that long
+	}
+	return now.Sub(w.progressAt).Abs() >= stall
+}
+
+// open ends the wait, and lets this node take offers from other zones until the given time.
+func (w *zoneWait) open(until time.Time) {
+	w.offered = nil
+	w.peer = ""
+	w.openUntil = until
+}
+
+// onWonRace makes this node ask p again, because the bridges may be too slow for new updates too.
+func (w *zoneWait) onWonRace(now time.Time, p *peer) {
+	w.peer = p.name
+	w.since = now
+}
+
+// onLostRace starts the backoff after a race that began at the given time.
+func (w *zoneWait) onLostRace(began time.Time, lastWindow time.Duration) {
+	w.openUntil = time.Time{}
+	w.lostAt = began
+	w.raceTime = lastWindow
+}
