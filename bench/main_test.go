@@ -67,6 +67,7 @@ func TestUsageErrors(t *testing.T) {
 		{"wan", "-far", "150ms"}, {"wan", "-far", "150,1Mbit"}, {"wan", "-far", "-1s,1Mbit"}, {"wan", "-thin", "50ms,1"}, {"wan", "-thin", "50ms,0Mbit"},
 		{"wan", "-thin", "50ms,NaNMbit"}, {"wan", "-jitter", "120ms-80ms,1Mbit"}, {"wan", "-jitter", "80ms-120ms,100Gbit"},
 		{"wan", "-far-mb", "0"}, {"wan", "-thin-mb", "NaN"}, {"wan", "-zone-rtts", "80ms"}, {"wan", "-zone-rtts", "80ms,0s,80ms"},
+		{"wan", "-cases", "far", "-chart", file},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := program.Run(t.Context(), args, &stdout, &stderr)

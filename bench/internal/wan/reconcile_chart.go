@@ -10,17 +10,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// Sizes in the chart, in pixels.
-const (
-	panelWidth  = 440
-	plotWidth   = 350
-	plotHeight  = 260
-	plotLeft    = 72
-	plotTop     = 46
-	legendTop   = plotTop + plotHeight + 72
-	legendPitch = 20
-)
-
 // A curve is one line in each panel of the chart.
 type curve struct {
 	label, color, dashes string
@@ -115,17 +104,14 @@ func (o reconcileOptions) drawChart(results []reconcileResult) []byte {
 	height := legendTop + legendRows*legendPitch + 24
 
 	b := new(bytes.Buffer)
-	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" height="%[2]d"`, width, height)
-	fmt.Fprintln(b, ` font-family="sans-serif" font-size="13" fill="#24292f">`)
-	fmt.Fprintln(b, `<rect width="100%" height="100%" rx="6" fill="#fff"/>`)
+	beginChart(b, width, height)
 
 	for i, kind := range o.kinds {
 		title := kind + " alone"
 		if kind == mixed {
 			title = "inserts, overwrites, and deletes"
 		}
-		fmt.Fprintf(b, `<g transform="translate(%d %d)">`+"\n", plotLeft+i*panelWidth, plotTop)
-		fmt.Fprintf(b, `<text y="-18" font-weight="bold" font-size="14">Bytes sent for %s</text>`+"\n", title)
+		beginPanel(b, i, "Bytes sent for "+title)
 		g.drawAxes(b)
 		for _, c := range curves {
 			g.drawCurve(b, c, kind, results)
@@ -133,13 +119,7 @@ func (o reconcileOptions) drawChart(results []reconcileResult) []byte {
 		fmt.Fprintln(b, "</g>")
 	}
 
-	for i, c := range curves {
-		x := plotLeft + i/legendRows*panelWidth
-		y := legendTop + i%legendRows*legendPitch
-		fmt.Fprintf(b, `<path d="M%d %dh29" %s/>`, x, y-4, c.stroke())
-		fmt.Fprintf(b, `<text x="%d" y="%d">%s</text>`+"\n", x+38, y, c.label)
-	}
-	fmt.Fprintf(b, `<text x="%d" y="%d" fill="#57606a">%s Both axes are logarithmic.</text>`+"\n", plotLeft, height-16, o.setup())
-	fmt.Fprintln(b, "</svg>")
+	drawLegend(b, curves, legendRows)
+	endChart(b, height, o.setup()+" Both axes are logarithmic.")
 	return b.Bytes()
 }

@@ -12,6 +12,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -20,13 +21,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-const help = `wan compares real nodes with plain TCP on modeled wide-area paths. It has five cases:
+const help = `wan compares real nodes with plain TCP on modeled wide-area paths. It has six cases:
 
   far     A new node catches up over a long, fast path.
   thin    A new node catches up over a slow line.
   jitter  A node writes to a peer over a path whose round-trip time varies.
   slow    A node writes to a cluster in which one node is behind the slow line.
   zones   Nodes in three zones write, with and without Config.Zone.
+  shared  Two zones share a line, and recover from an outage and an overload while writes continue.
 
 A path is a round-trip time, or a range of them, and a rate in kbit, Mbit, or Gbit per second:
 150ms,100Mbit or 80ms-120ms,1Gbit.
@@ -40,7 +42,7 @@ const caveat = `All times are virtual: they include the network and the timers, 
 Neither the nodes nor plain TCP pay for handshakes, slow start, or packet headers.
 `
 
-var allCases = []string{"far", "thin", "jitter", "slow", "zones"}
+var allCases = []string{"far", "thin", "jitter", "slow", "zones", "shared"}
 
 // options holds the validated flags.
 type options struct {
@@ -52,6 +54,7 @@ type options struct {
 	duration          time.Duration    // of the measured writes
 	seed              int64
 	profile           string // file for a CPU profile, or empty
+	chart             string // file for the chart of the shared case, or empty
 	json              bool
 	targets           bool
 }
@@ -80,6 +83,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	rtts := fs.String("zone-rtts", "80ms,150ms,250ms", "round-trip `times` between zones a and b, a and c, and b and c")
 	fs.DurationVar(&o.duration, "duration", 20*time.Second, "virtual `time` for which writes are measured")
 	fs.Int64Var(&o.seed, "seed", 1, "`seed` for the network's delays and the nodes' random choices")
+	fs.StringVar(&o.chart, "chart", "", "draw the staleness over time of the shared case in this SVG `file`")
 	quick := fs.Bool("quick", false, "run a small version: defaults of -far-mb 10 -thin-mb 0.8 -nodes 18 -duration 2s")
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
@@ -117,6 +121,8 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 		}
 	}
 	switch {
+	case o.chart != "" && !o.runs("shared"):
+		return o, cli.Usagef("wan: -chart needs shared in -cases")
 	case !(o.farMB >= minMB && o.farMB <= maxMB):
 		return o, cli.Usagef("wan: -far-mb: %v, want %v to %v", o.farMB, minMB, maxMB)
 	case !(o.thinMB >= minMB && o.thinMB <= maxMB):
@@ -177,18 +183,30 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	if err != nil {
 		return err
 	}
+	shared, err := measureAll(ctx, o.sharedCases(), o.seed, stderr)
+	if err != nil {
+		return err
+	}
+
 	writes := slices.Concat(jitter, slow)
 	if o.json {
-		return errors.Join(printJSON(stdout, catchUps), printJSON(stdout, writes), printJSON(stdout, zones))
+		err = errors.Join(printJSON(stdout, catchUps), printJSON(stdout, writes), printJSON(stdout, zones), printJSON(stdout, shared))
+	} else {
+		fmt.Fprint(stdout, caveat, "\n")
+		printTable(stdout, catchUpTable, catchUps)
+		printTable(stdout, writeTable, writes)
+		printTable(stdout, zoneTable, zones)
+		printTable(stdout, sharedTable, shared)
+		if o.targets {
+			report.PrintTargets(stdout, slices.Concat(
+				catchUpTargets(catchUps), jitterTargets(jitter), slowTargets(slow), o.zoneTargets(zones), sharedTargets(shared)))
+		}
 	}
-	fmt.Fprint(stdout, caveat, "\n")
-	printTable(stdout, catchUpTable, catchUps)
-	printTable(stdout, writeTable, writes)
-	printTable(stdout, zoneTable, zones)
-	if o.targets {
-		report.PrintTargets(stdout, slices.Concat(catchUpTargets(catchUps), jitterTargets(jitter), slowTargets(slow), o.zoneTargets(zones)))
+
+	if err != nil || o.chart == "" {
+		return err
 	}
-	return nil
+	return os.WriteFile(o.chart, drawStaleness(shared), 0o644)
 }
 
 // A measurement produces one row of a table.

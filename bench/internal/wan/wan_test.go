@@ -138,7 +138,7 @@ func runSmall(t *testing.T, flags string) string {
 
 func TestTablesAndTargets(t *testing.T) {
 	out := runSmall(t, " -targets")
-	for _, want := range []string{"no processor time", catchUpTable.Title, writeTable.Title, zoneTable.Title, "80ms-120ms,2Mbit", " of 28 targets met"} {
+	for _, want := range []string{"no processor time", catchUpTable.Title, writeTable.Title, zoneTable.Title, sharedTable.Title, "80ms-120ms,2Mbit", " of 33 targets met"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}
