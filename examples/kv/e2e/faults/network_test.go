@@ -29,12 +29,15 @@ func newNetwork(t *testing.T) *network {
 		t.Fatal(err)
 	}
 	for host := range hosts {
-		link, router := fmt.Sprintf("veth%d-%d", n.subnet, host), n.address(host, 1)
+		link, router := n.link(host), n.address(host, 1)
 		n.hosts[host] = proctest.NewHost(t, link, n.ip(host)+"/30", router)
 		proctest.IP(t, fmt.Sprintf("address add %s/30 dev %s", router, link))
 	}
 	return n
 }
+
+// link returns the name of the router's interface to a host.
+func (n *network) link(host int) string { return fmt.Sprintf("veth%d-%d", n.subnet, host) }
 
 // address returns one of the two addresses on a host's link.
 func (n *network) address(host, end int) string {
