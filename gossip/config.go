@@ -208,6 +208,16 @@ type Config struct {
 	// should use the same setting. The default is [FlowQuota].
 	Flow FlowControl
 
+	// MaxLag slows this node's writes, so that they reach every other zone within about this time.
+	// A write has reached a zone when one of its members has it. If there is no other zone, the
+	// other members count as one. A zone that is cut off, or in its initial sync, does not count.
+	//
+	// MaxLag also limits bursts: after a pause, about 20 KiB pass before writes wait for a round
+	// trip, and Try methods return [ErrThrottled]. Set it on every node that writes much. It must be
+	// at least 1 second, and cannot be combined with [FlowOff]. The default is 0, for no limit.
+	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/limits.md#bounding-staleness.
+	MaxLag time.Duration
+
 	// RoundsOnly disables live updates, so that new writes spread only through gossip rounds. It also
 	// makes a catch-up keep to Budget instead of Window. It is for experiments. By default the node
 	// sends each write to its peers immediately.
@@ -410,6 +420,10 @@ func (c Config) Validate() error {
 		return bad("Window", "%d is out of range: must be between 0 and %d bytes", c.Window, maxWindow)
 	case c.Flow > FlowOff:
 		return bad("Flow", "%v is unknown: use FlowQuota, FlowAIMD, or FlowOff", c.Flow)
+	case c.MaxLag != 0 && c.MaxLag < time.Second:
+		return bad("MaxLag", "%v is out of range: must be 0, or at least 1s", c.MaxLag)
+	case c.MaxLag != 0 && c.Flow == FlowOff:
+		return bad("MaxLag", "requires flow control, but Config.Flow is FlowOff")
 	case c.Order > engine.Breadth:
 		return bad("Order", "%v is unknown: use engine.Hybrid, Span, Depth, or Breadth", c.Order)
 	case c.MaxUpdate < 0 || c.MaxUpdate > maxUpdateLimit:

@@ -101,6 +101,7 @@ func startHandoffNode(ctx context.Context, cfg Config, t transport.Renamer) (*No
 	cfg.Metrics = nil
 	cfg.Logger = nil
 	cfg.Flow = FlowOff
+	cfg.MaxLag = 0
 	cfg.Seed = 0
 
 	var err error

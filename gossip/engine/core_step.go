@@ -247,15 +247,18 @@ func (e *Engine) dispatch(now time.Time, p *peer, m *Message, out *Output) {
 	case Repair:
 		e.onRepair(now, p, m, out)
 	case Live:
-		if m.IsInquiry() && answersRequests(e.cfg.newestFormat()) { // earlier releases take it for a live message
+		switch {
+		case m.IsInquiry() && answersRequests(e.cfg.newestFormat()): // earlier releases take it for a live message
 			e.ackRequests.Add(now, p.name, m.Digest.Entries)
-		} else {
+		case m.Exchange == pollNumber:
+			e.answerPoll(now, p, m, out)
+		default:
 			e.onLive(now, p, m, out)
 		}
 	case Receipt:
 		if m.IsConfirmation() {
 			e.onWriteAck(now, p, m, out)
-		} else {
+		} else if m.Exchange != pollNumber {
 			e.onReceipt(now, p, m, out)
 		}
 	case Prune:

@@ -34,6 +34,18 @@ type Engine[Output any] interface {
 	// seats during the current handoff.
 	HasHandedOffSeats() bool
 
+	// OtherZones returns the sorted names of the live members of each other zone. If there is no
+	// such zone, or this node has none, it returns all other live members under the empty name.
+	OtherZones() map[string][]string
+
+	// IsUnsynced reports whether a member was in its initial sync when this node last heard.
+	IsUnsynced(name string) bool
+
+	// AskVersion adds a request to out, which the named member answers with a RECEIPT that has its
+	// version of this node's replica. Neither node sends updates as a result. It ignores an
+	// unknown name.
+	AskVersion(now time.Time, name string, out *Output)
+
 	// NewDelivery returns a Tracker for a stream whose other end is not known yet.
 	NewDelivery() Tracker[Output]
 

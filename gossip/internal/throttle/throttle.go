@@ -7,6 +7,8 @@
 // A write is free if it replaces an update that has not been sent to most peers yet. Writes also
 // wait when the links have been full for some time, and while most peers are seconds behind. A few slow
 // peers don't count for any of these limits.
+//
+// With Config.MaxLag, writes also wait while another zone is behind; see lagLimit.
 package throttle
 
 import (
@@ -57,6 +59,7 @@ type Config struct {
 	AIMD        bool          // use the paper's controller instead of quotas
 	Budget      int           // bytes of updates in one exchange
 	MinInterval time.Duration // time between back-to-back exchanges
+	MaxLag      time.Duration // see gossip.Config.MaxLag; if set, the caller must run PollZones
 }
 
 // A Throttle decides when local writes may proceed. A nil *Throttle lets all writes proceed. Unless
@@ -84,6 +87,7 @@ type Throttle struct {
 	staysFull bool         // they have had no room since fullAt
 
 	backlog backlogLimit
+	lag     *lagLimit // nil without Config.MaxLag
 
 	written clock.Dot // the newest local update
 	sent    clock.Dot // the newest local update in any message; guarded by the ordering lock
@@ -104,6 +108,9 @@ func New(cfg Config) *Throttle {
 		budget:       max(1, float64(cfg.Budget)/assumedUpdateSize),
 		limiter:      rate.NewLimiter(rate.Inf, 1),
 		turn:         make(chan struct{}, 1), changed: make(chan struct{}, 1),
+	}
+	if cfg.MaxLag > 0 {
+		t.lag = newLagLimit(cfg.MaxLag)
 	}
 	t.reset()
 	return t
@@ -173,6 +180,9 @@ func (t *Throttle) SetDisabled(now time.Time, disabled bool) {
 		return
 	}
 	t.disabled = disabled
+	if t.lag != nil {
+		core.Signal(t.lag.wake)
+	}
 	t.adjust(now)
 }
 
@@ -236,7 +246,7 @@ func (t *Throttle) IsOpen(now time.Time) bool {
 	if t == nil {
 		return true
 	}
-	if t.waiting.Load() != 0 || t.full.Load() || t.backlog.exceeded.Load() {
+	if t.waiting.Load() != 0 || t.full.Load() || t.backlog.exceeded.Load() || t.lag.isExceeded() {
 		return false
 	}
 	return t.limiter.Limit() == rate.Inf || t.limiter.TokensAt(now) >= 1
@@ -244,6 +254,9 @@ func (t *Throttle) IsOpen(now time.Time) bool {
 
 // HasUnsent reports whether any write could be free.
 func (t *Throttle) HasUnsent(e *engine.Engine) bool {
+	if t.lag.isExceeded() {
+		return false
+	}
 	if t.backlog.exceeded.Load() && t.backlog.countsOverwrites() {
 		return false
 	}
@@ -288,6 +301,9 @@ func (t *Throttle) Charge(now time.Time, e *engine.Engine, changed []model.Chang
 		}
 		if !isFree || t.backlog.countsOverwrites() {
 			t.backlog.charge(size)
+		}
+		if t.lag != nil {
+			t.chargeLag(now, e, size)
 		}
 	}
 	if e.Room() <= 0 {
@@ -416,8 +432,8 @@ func (t *Throttle) sleep(ctx context.Context, done <-chan struct{}) bool {
 			roomWait := maxRoomWait * time.Duration(max(1, t.lastBytes.Load()/roomWaitBytes))
 			d = max(d, start.Add(roomWait).Sub(now))
 		}
-		if t.backlog.exceeded.Load() {
-			d = time.Hour // until CheckRoom signals
+		if t.backlog.exceeded.Load() || t.lag.isExceeded() {
+			d = time.Hour // until CheckRoom or updateLag signals
 		}
 		if d <= 0 {
 			return true
