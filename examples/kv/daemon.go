@@ -93,6 +93,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		TLSSharedName:  o.tlsSharedName,
 		Reload:         reload,
 		Flow:           o.flow,
+		MaxLag:         o.maxLag,
 		RemoveAfter:    o.removeAfter,
 		ExcludeAfter:   o.excludeAfter,
 		DeadMargin:     o.deadMargin,

@@ -27,7 +27,7 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 		"name=n zone=z bind=127.0.0.2:1 advertise=127.0.0.3:2 http=127.0.0.2:3 allow-host=a,b join=a:1,srv://b.invalid join-timeout=1d " +
 			"leave-timeout=2s detector=fast cluster=c key=plain tls-cert=c tls-key=k tls-ca=a tls-shared-name=n access=f flow=off heartbeat=1s remove-after=1h " +
 			"dead-margin=2MB exclude-after=1d report-interval=3s max-keys=4 max-watches=6 max-bytes=5kB data=d restore=r refill=true sync=never log-level=warn log-format=json pprof=1",
-		"key-file=f",
+		"key-file=f max-lag=2s",
 		"import=f timeout=1m json=true",
 	}
 	covered := []string{"version"}

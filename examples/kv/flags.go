@@ -66,6 +66,7 @@ type options struct {
 	tlsSharedName  string
 	access         string // name of the access file; empty allows everyone
 	flow           gossip.FlowControl
+	maxLag         time.Duration
 	detector       gossip.Detector
 	heartbeat      time.Duration
 	removeAfter    time.Duration
@@ -123,6 +124,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.tlsSharedName, "tls-shared-name", "", "let all nodes share one certificate, by requiring this `name` in each node's certificate instead of its -name; any member can then claim any -name; needs -tls-ca")
 	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes; a file without rules denies everyone (default: allow everyone)")
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
+	flagutil.DurationVar(fs, &o.maxLag, "max-lag", 0, "slow local writes, including bursts, so that they reach every other live zone (without zones, another daemon) within about this `time`; at least 1s (0 means no limit)")
 	flagutil.DurationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
 	flagutil.DurationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
 	o.deadMargin = defaultDeadMargin
@@ -276,6 +278,12 @@ func (o *options) parseRaw(raw rawFlags) error {
 		if o.flow == gossip.FlowOff {
 			return fmt.Errorf("-flow: want quota, aimd or off, got %q", raw.flow)
 		}
+	}
+	if o.maxLag != 0 && o.maxLag < time.Second {
+		return fmt.Errorf("-max-lag: want 0, or at least 1s, got %v", o.maxLag)
+	}
+	if o.maxLag != 0 && o.flow == gossip.FlowOff {
+		return errors.New("-max-lag: cannot be combined with -flow off")
 	}
 	var ok bool
 	if o.detector, ok = detectors[raw.detector]; !ok {
