@@ -32,14 +32,26 @@ const (
 // on the link.
 type receiveWindow struct {
 	size, limit int
-	shared      bool          // see Config.SharedLinks
+	maxRTT      time.Duration // a longer round trip is taken for a queue; 0 for no limit
 	rtt         time.Duration // measured before the transfer has built a queue; 0 until the first message
 	since       time.Time     // the start of the current measurement
 	received    int           // the bytes since then
 }
 
 func newReceiveWindow(now time.Time, cfg *Config) receiveWindow {
-	return receiveWindow{size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window, shared: cfg.SharedLinks, since: now}
+	w := receiveWindow{size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window, since: now}
+	if cfg.SharedLinks {
+		w.maxRTT = maxSharedRTT
+	}
+	return w
+}
+
+// shareLine keeps the window from growing with the queue that other nodes have built on its line.
+// idleRTT is the line's round-trip time without a queue.
+func (w *receiveWindow) shareLine(idleRTT time.Duration) {
+	if w.maxRTT == 0 {
+		w.maxRTT = max(idleRTT, maxSharedRTT)
+	}
 }
 
 // observe adjusts the window to a message of the given size. peerRTT is the round-trip time of earlier
@@ -71,8 +83,8 @@ func (w *receiveWindow) observe(now time.Time, bytes int, peerRTT time.Duration)
 // sizeFor returns the window for a delivery rate in bytes per second.
 func (w *receiveWindow) sizeFor(rate float64) float64 {
 	rtt := w.rtt
-	if w.shared {
-		rtt = min(rtt, maxSharedRTT)
+	if w.maxRTT > 0 {
+		rtt = min(rtt, w.maxRTT)
 	}
 	floor := min(usualReceiveWindow, rate*maxQueueTime.Seconds())
 	slack := min(maxWindowSlack, windowGain*rate*minWindowPeriod.Seconds())

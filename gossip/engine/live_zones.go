@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 )
@@ -22,13 +23,30 @@ func (e *Engine) SetZone(name, zone string) {
 type zoneTable struct {
 	self      string // this node's zone
 	hash      schedule.Hash
-	names     []string            // the other zones that have live members, sorted
-	members   map[string][]*peer  // by zone, in order of rank
-	neighbors *schedule.Neighbors // among the members of this node's zone
+	names     []string                 // the other zones that have live members, sorted
+	members   map[string][]*peer       // by zone, in order of rank
+	neighbors *schedule.Neighbors      // among the members of this node's zone
+	minRTT    map[string]time.Duration // the shortest round trip to each other zone, if one is known
 }
 
 func newZoneTable(node, zone string, hash schedule.Hash) zoneTable {
-	return zoneTable{self: zone, hash: hash, members: map[string][]*peer{}, neighbors: schedule.NewNeighbors(node, hash)}
+	return zoneTable{
+		self:      zone,
+		hash:      hash,
+		members:   map[string][]*peer{},
+		neighbors: schedule.NewNeighbors(node, hash),
+		minRTT:    map[string]time.Duration{},
+	}
+}
+
+// observeRTT records a round trip to a member of a zone.
+func (zt *zoneTable) observeRTT(zone string, rtt time.Duration) {
+	if zone == "" || zone == zt.self || zt.members[zone] == nil {
+		return
+	}
+	if least, ok := zt.minRTT[zone]; !ok || rtt < least {
+		zt.minRTT[zone] = rtt
+	}
 }
 
 // isZoned reports whether this node routes by zone: it has one, and some live member is outside it.
@@ -62,6 +80,7 @@ func (zt *zoneTable) set(p *peer, listed bool) {
 	empty := len(zt.members[p.zone]) == 0
 	if empty {
 		delete(zt.members, p.zone)
+		delete(zt.minRTT, p.zone)
 	}
 	switch i, found := slices.BinarySearch(zt.names, p.zone); {
 	case p.zone == zt.self && listed:

@@ -13,6 +13,7 @@ func (e *Engine) recordReply(now time.Time, p *peer, exchange uint64) {
 	if delay := e.replyTimeout(p); exchange > p.lastReplied && !p.isStreamPeer() {
 		if !isLate {
 			delay = now.Sub(x.lastActive)
+			e.peers.zones.observeRTT(p.zone, delay)
 		}
 		e.replyDelay = max(delay, (e.replyDelay+delay)/2)
 	}
