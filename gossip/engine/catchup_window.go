@@ -25,6 +25,9 @@ const (
 	// all catch-ups on a link add up to the link's rate. So their windows together take windowGain times maxSharedRTT
 	// to arrive, even if each measured the queue of the others.
 	maxSharedRTT = 300 * time.Millisecond
+	// zoneQueueTime replaces maxQueueTime between zones. It is the queue that a link builds there. A
+	// longer one would make that link's window shrink, and starve the live updates.
+	zoneQueueTime = 400 * time.Millisecond
 )
 
 // A receiveWindow limits the bytes in flight in a catch-up. It follows the bandwidth-delay product of
@@ -32,6 +35,7 @@ const (
 // on the link.
 type receiveWindow struct {
 	size, limit int
+	queueTime   time.Duration // maxQueueTime or zoneQueueTime
 	maxRTT      time.Duration // a longer round trip is taken for a queue; 0 for no limit
 	rtt         time.Duration // measured before the transfer has built a queue; 0 until the first message
 	since       time.Time     // the start of the current measurement
@@ -39,7 +43,7 @@ type receiveWindow struct {
 }
 
 func newReceiveWindow(now time.Time, cfg *Config) receiveWindow {
-	w := receiveWindow{size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window, since: now}
+	w := receiveWindow{size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window, queueTime: maxQueueTime, since: now}
 	if cfg.SharedLinks {
 		w.maxRTT = maxSharedRTT
 	}
@@ -50,7 +54,8 @@ func newReceiveWindow(now time.Time, cfg *Config) receiveWindow {
 // idleRTT is the line's round-trip time without a queue.
 func (w *receiveWindow) shareLine(idleRTT time.Duration) {
 	if w.maxRTT == 0 {
-		w.maxRTT = max(idleRTT, maxSharedRTT)
+		w.maxRTT = max(idleRTT, zoneQueueTime/windowGain)
+		w.queueTime = zoneQueueTime
 	}
 }
 
@@ -86,7 +91,7 @@ func (w *receiveWindow) sizeFor(rate float64) float64 {
 	if w.maxRTT > 0 {
 		rtt = min(rtt, w.maxRTT)
 	}
-	floor := min(usualReceiveWindow, rate*maxQueueTime.Seconds())
+	floor := min(usualReceiveWindow, rate*w.queueTime.Seconds())
 	slack := min(maxWindowSlack, windowGain*rate*minWindowPeriod.Seconds())
 	return max(floor, slack, windowGain*rate*rtt.Seconds())
 }
