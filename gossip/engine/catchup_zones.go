@@ -30,6 +30,16 @@ func (pt *peerTable) rivals() []*peer {
 	return pt.zones.members[pt.zones.self][:min(pt.rank(), bridgesPerZone)]
 }
 
+// sourceFor returns the peer from which this node should fetch what p offers. That is p, unless p is
+// the first bridge of its zone. It may then be the slow node that a race is meant to bypass.
+func (pt *peerTable) sourceFor(p *peer) *peer {
+	bridges, rank := pt.zones.bridgesOf(p.zone), pt.rank()
+	if rank == 0 || len(bridges) < 2 || bridges[0] != p {
+		return p
+	}
+	return bridges[min(rank, len(bridges)-1)]
+}
+
 // reviewZoneWait records this node's progress, and reports whether it still lacks updates of an
 // offer that it has declined.
 func (e *Engine) reviewZoneWait(now time.Time) bool {
@@ -41,16 +51,29 @@ func (e *Engine) reviewZoneWait(now time.Time) bool {
 	return w.offered != nil
 }
 
+// hasWaitedForZone reports whether this node's wait is over.
+func (e *Engine) hasWaitedForZone(now time.Time) bool {
+	var bridgeHeardAt time.Time
+	if rivals := e.peers.rivals(); len(rivals) > 0 {
+		bridgeHeardAt = rivals[0].lastHeard
+	}
+	return e.zoneWait.isOver(now, e.peers.rank(), bridgeHeardAt)
+}
+
 // waitsForZone reports whether this node has declined an offer, and would now decline one from p.
 func (e *Engine) waitsForZone(now time.Time, p *peer) bool {
-	return e.peers.sharesLineTo(p) && e.reviewZoneWait(now) && !e.zoneWait.isOver(now, e.peers.rank())
+	return e.peers.sharesLineTo(p) && e.reviewZoneWait(now) && !e.hasWaitedForZone(now)
 }
 
 // defersToZone reports whether to decline a catch-up in x, because this node's own zone may deliver
 // the updates.
 func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 	w, p := &e.zoneWait, x.peer
-	if !e.peers.sharesLineTo(p) || w.isOpen(now) {
+	if !e.peers.sharesLineTo(p) {
+		return false
+	}
+	source := e.peers.sourceFor(p)
+	if source == p && w.isOpen(now) {
 		return false
 	}
 
@@ -58,11 +81,11 @@ func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 	case !isWaiting:
 		w.begin(now, x.theirs, p.lacking)
 		e.Hurry(now) // most rounds stay within the zone
-	case w.isOver(now, e.peers.rank()):
+	case source == p && e.hasWaitedForZone(now), w.isStalled(now):
 		w.open(now.Add(e.cfg.Timeout))
 		return false
 	}
-	w.onDeclined(p)
+	w.onDeclined(source)
 	return true
 }
 
@@ -71,8 +94,8 @@ func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 func (e *Engine) retryRemoteOffer(now time.Time, out *Output) {
 	w := &e.zoneWait
 	isWaiting := e.reviewZoneWait(now)
-	hasWaited := isWaiting && w.isOver(now, e.peers.rank())
-	if isWaiting && !hasWaited && now.Sub(w.progressAt) >= minZoneStall/4 {
+	hasWaited := isWaiting && e.hasWaitedForZone(now)
+	if isWaiting && !hasWaited && now.Sub(w.progressAt) >= localHeadStart/4 {
 		e.askRivals(now, e.cfg.Interval/2, out) // the zone may be making progress that this node cannot see
 	}
 
@@ -133,6 +156,16 @@ func (e *Engine) askRivals(now time.Time, minGap time.Duration, out *Output) {
 	}
 }
 
+// relaysCatchUp reports whether a bridge passes on the updates in m over its links, even if they are
+// many. It leaves a fast catch-up to exchanges; see [Engine.leavesToZone]. It does the same for a
+// resync, whose holes its peers could not accept.
+func (e *Engine) relaysCatchUp(now time.Time, p *peer, m *Message) bool {
+	if m.Kind == Live || e.broadcast.bridgeLinkFor(p.name) == "" {
+		return false
+	}
+	return e.catchup.window.size < usualReceiveWindow && !e.recovery.fetchesIn(now, p, m.Exchange)
+}
+
 // shareWithZone lets this node's zone see the progress of a catch-up from another zone.
 func (e *Engine) shareWithZone(now time.Time, p *peer, out *Output) {
 	if !e.peers.sharesLineTo(p) {
@@ -143,6 +176,28 @@ func (e *Engine) shareWithZone(now time.Time, p *peer, out *Output) {
 	if !e.broadcast.relaying {
 		e.Hurry(now)
 	}
+}
+
+// maxFanOut is the number of peers to which a node passes on a fast catch-up at a time.
+const maxFanOut = 2
+
+// leavesToZone reports whether to refuse p a catch-up, because this node is already passing on a
+// backlog within its zone. The peers that it is serving can pass that on in turn, whereas
+// serving the whole zone would fill this node's own line. Slow peers seldom grant credit, and so don't
+// keep others waiting.
+func (e *Engine) leavesToZone(now time.Time, p *peer) bool {
+	if !now.Before(e.zoneWait.openUntil) || e.peers.sideOf(p.name) != sideLocal {
+		return false
+	}
+
+	const recently = 100 * time.Millisecond
+	served := 0
+	for _, other := range e.peers.local {
+		if other != p && e.isServing(other.name) && now.Sub(other.serving.lastActive) < recently {
+			served++
+		}
+	}
+	return served >= maxFanOut
 }
 
 // scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up of

@@ -1,14 +1,15 @@
 package engine
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 const (
-	// localHeadStart is how long a bridge declines offers from other zones, so that a peer in its
-	// own zone can make one.
+	// localHeadStart is how long the first bridge declines offers from other zones, so that a peer in its
+	// own zone can make one. The other bridges wait twice as long.
 	localHeadStart = 250 * time.Millisecond
 	// minZoneStall is how long a zone must go without progress before any of its nodes may try.
 	minZoneStall = 2 * time.Second
@@ -21,7 +22,7 @@ const (
 // A zoneWait is a node's wait for its own zone to deliver the updates that another zone has offered.
 type zoneWait struct {
 	offered    *vector.Vector // the vector of the first declined offer, or nil if there is no wait
-	peer       string         // the sender of the latest one; empty once it was asked again
+	peer       string         // the peer to ask again, or empty
 	since      time.Time
 	nodeLacks  uint64    // the number of offered versions that this node lacks
 	zoneLacks  uint64    // the same for the peer in this zone that lacks the fewest
@@ -46,14 +47,16 @@ func versionsAbove(a, b *vector.Vector) (n uint64) {
 // begin starts to wait for the offered vector, of which this node lacks the given number of versions.
 func (w *zoneWait) begin(now time.Time, offered *vector.Vector, lacks uint64) {
 	w.offered = offered
+	w.peer = ""
 	w.since = now
 	w.nodeLacks = lacks
 	w.zoneLacks = lacks
 	w.progressAt = now
 }
 
-// onDeclined records that this node has declined an offer from p.
-func (w *zoneWait) onDeclined(p *peer) { w.peer = p.name }
+// onDeclined records that this node has declined an offer from p. The peer whose offer came first
+// is likely to be the fastest.
+func (w *zoneWait) onDeclined(p *peer) { w.peer = cmp.Or(w.peer, p.name) }
 
 // onAsked records that this node has asked its peer again.
 func (w *zoneWait) onAsked() { w.peer = "" }
@@ -112,15 +115,31 @@ func (w *zoneWait) isOpen(now time.Time) bool { return now.Before(w.openUntil) &
 
 // isOver reports whether a node of the given rank has waited long enough. Only the bridges try while
 // the zone is making progress, so the cost of the attempts does not grow with the zone.
-func (w *zoneWait) isOver(now time.Time, rank int) bool {
-	backsOff := now.Sub(w.lostAt).Abs() < min(raceBackoff*w.raceTime, maxRaceBackoff)
-	isDue := rank == 0 || (rank < bridgesPerZone && !backsOff)
-	if isDue && !w.linkDelivers(now) {
-		return now.Sub(w.since).Abs() >= localHeadStart
+// bridgeHeardAt is when the first bridge last sent a message.
+func (w *zoneWait) isOver(now time.Time, rank int, bridgeHeardAt time.Time) bool {
+	waited := now.Sub(w.since).Abs()
+	switch {
+	case w.linkDelivers(now):
+	case rank == 0:
+		return waited >= localHeadStart
+	case w.backsOff(now):
+	case bridgeHeardAt.Before(w.since) && w.progressAt.Equal(w.since): // it may be dead
+		return waited >= localHeadStart
+	case rank < bridgesPerZone:
+		return waited >= 2*localHeadStart
 	}
+	return w.isStalled(now)
+}
 
+// backsOff reports whether this node has lost a race too recently to try again.
+func (w *zoneWait) backsOff(now time.Time) bool {
+	return now.Sub(w.lostAt).Abs() < min(raceBackoff*w.raceTime, maxRaceBackoff)
+}
+
+// isStalled reports whether the zone has stopped making progress.
+func (w *zoneWait) isStalled(now time.Time) bool {
 	stall := minZoneStall
-	if backsOff {
+	if w.backsOff(now) {
 		stall = max(stall, 2*w.raceTime) // one message can take that long
 	}
 	return now.Sub(w.progressAt).Abs() >= stall

@@ -45,7 +45,7 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 
 	a := applyContext{Message: m, from: p, theirs: theirs, hasRoom: e.state.hasRoomFor(nil, nil, m.Batches)}
 	growChanges(out, m.Batches)
-	e.broadcast.decideRelaying(m, e.recovery.fetchesIn(now, p, m.Exchange))
+	e.broadcast.decideRelaying(m, e.relaysCatchUp(now, p, m))
 	for _, x := range m.Exceptions {
 		e.state.recordHead(x.Replica, x.Version)
 	}

@@ -115,6 +115,9 @@ func (zt *zoneTable) check(alive peerList) error {
 	return nil
 }
 
+// isInOtherZone reports whether p's zone differs from the given one, and neither is empty.
+func (p *peer) isInOtherZone(zone string) bool { return zone != "" && p.zone != "" && p.zone != zone }
+
 // A side says where a peer is, as seen from a node that has a zone.
 type side uint8
 
