@@ -65,6 +65,13 @@ func (e *Engine) waitsForZone(now time.Time, p *peer) bool {
 	return e.peers.sharesLineTo(p) && e.reviewZoneWait(now) && !e.hasWaitedForZone(now)
 }
 
+// hasFetchedForZone reports whether p may have the updates that this node is waiting for. A resync
+// should then take them from p even if p is still dirty, or they would have to cross the line again.
+func (e *Engine) hasFetchedForZone(p *peer) bool {
+	haveArrived := e.zoneWait.offered != nil && e.zoneWait.zoneLacks == 0
+	return haveArrived && p.lacking > 0 && e.peers.sideOf(p.name) == sideLocal
+}
+
 // defersToZone reports whether to decline a catch-up in x, because this node's own zone may deliver
 // the updates.
 func (e *Engine) defersToZone(now time.Time, x *exchange) bool {

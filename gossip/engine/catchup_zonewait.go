@@ -92,7 +92,7 @@ func (w *zoneWait) observeBusyRival(now time.Time, rank int) {
 	}
 }
 
-// observeLive records a live message from another zone.
+// observeLive records a live message from another zone. The need for a resync counts as a gap.
 func (w *zoneWait) observeLive(now time.Time, hasGap bool) {
 	if hasGap {
 		w.gapAt = now
