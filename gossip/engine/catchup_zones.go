@@ -40,6 +40,16 @@ func (pt *peerTable) sourceFor(p *peer) *peer {
 	return bridges[min(rank, len(bridges)-1)]
 }
 
+// isDetour reports whether m offers the updates of a third zone to a node other than the first bridge.
+// They would arrive in addition to those on that zone's link, which only the bridge can suspend.
+func (pt *peerTable) isDetour(p *peer, m *Message) bool {
+	if !m.IsOffer() || pt.rank() == 0 {
+		return false
+	}
+	writer := pt.byName[m.Batches[0].Replica.Node]
+	return writer != nil && writer.state == PeerAlive && writer.isInOtherZone(p.zone)
+}
+
 // reviewZoneWait records this node's progress, and reports whether it still lacks updates of an
 // offer that it has declined.
 func (e *Engine) reviewZoneWait(now time.Time) bool {
@@ -73,8 +83,8 @@ func (e *Engine) hasFetchedForZone(p *peer) bool {
 }
 
 // defersToZone reports whether to decline a catch-up in x, because this node's own zone may deliver
-// the updates.
-func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
+// the updates. m is the peer's latest message.
+func (e *Engine) defersToZone(now time.Time, x *exchange, m *Message) bool {
 	w, p := &e.zoneWait, x.peer
 	if !e.peers.sharesLineTo(p) {
 		return false
@@ -84,11 +94,12 @@ func (e *Engine) defersToZone(now time.Time, x *exchange) bool {
 		return false
 	}
 
+	isWorthRacing := source == p && !e.peers.isDetour(p, m)
 	switch isWaiting := e.reviewZoneWait(now); {
 	case !isWaiting:
 		w.begin(now, x.theirs, p.lacking)
 		e.Hurry(now) // most rounds stay within the zone
-	case source == p && e.hasWaitedForZone(now), w.isStalled(now):
+	case isWorthRacing && e.hasWaitedForZone(now), w.isStalled(now):
 		w.open(now.Add(e.cfg.Timeout))
 		return false
 	}
@@ -140,6 +151,7 @@ func (e *Engine) observeZone(now time.Time, p *peer, m *Message, theirs *vector.
 	}
 
 	e.zoneWait.observePeer(now, theirs)
+	e.broadcast.clearOvertaken(theirs)
 	if !slices.Contains(e.peers.rivals(), p) {
 		return
 	}

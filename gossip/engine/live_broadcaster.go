@@ -322,6 +322,16 @@ func (bc *broadcaster) clearStreamed(peer string) {
 	}
 }
 
+// clearOvertaken stops trusting the link to a writer in another zone if the vector of a peer in this
+// node's zone is ahead of it. The link would bring a second copy of those updates over the line.
+func (bc *broadcaster) clearOvertaken(local *vector.Vector) {
+	for _, writer := range bc.bridge.serves { // order: the writers are independent
+		for _, r := range bc.state.order.ofNode(writer) {
+			r.streamed = r.streamed && r.version >= local.Version(r.id)
+		}
+	}
+}
+
 // streamedEntries returns the entries of a vector that a peer is to leave out: the streamed
 // replicas, and this node's own. By the time that the peer answers, links may have brought it more
 // of this node's updates than the digest says.

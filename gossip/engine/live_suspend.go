@@ -3,6 +3,8 @@ package engine
 import (
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
 // A node that is catching up must discard the live updates that follow its gap, and the catch-up
@@ -17,14 +19,14 @@ import (
 // A suspension is a replica whose live updates from one peer are of no use during a catch-up.
 type suspension struct {
 	peer    *peer
-	replica *replica
+	replica clock.Replica
 }
 
 // maxSuspensions limits the number of suspensions at a time.
 const maxSuspensions = 256
 
 // isRelayed reports whether the peer is not the replica's writer.
-func (s suspension) isRelayed() bool { return s.replica.id.Node != s.peer.name }
+func (s suspension) isRelayed() bool { return s.replica.Node != s.peer.name }
 
 // suspendLive suspends the replicas of a live message that has been applied, if they have a gap, or
 // the catch-up is bringing the same updates over the same line.
@@ -38,11 +40,11 @@ func (e *Engine) suspendLive(now time.Time, p *peer, m *Message, out *Output) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		r := e.state.lookup(b.Replica)
-		if r == nil || e.state.isHeld(now, r) {
+		if e.state.isPruned(b.Replica) || (r != nil && e.state.isHeld(now, r)) {
 			continue
 		}
-		s := suspension{p, r}
-		isWasted := r.version < b.Through || (sharesLine && c.fetching[r])
+		s := suspension{p, b.Replica}
+		isWasted := e.state.versionOf(b.Replica) < b.Through || (sharesLine && c.fetching[r])
 		if isWasted && len(e.suspensions) < maxSuspensions && !slices.Contains(e.suspensions, s) {
 			e.suspensions = append(e.suspensions, s)
 			e.sendSuspension(now, Prune, s, out)
@@ -53,8 +55,8 @@ func (e *Engine) suspendLive(now time.Time, p *peer, m *Message, out *Output) {
 // resumeFetched resumes the replicas that a message of the catch-up has completed.
 func (e *Engine) resumeFetched(now time.Time, m *Message, out *Output) {
 	e.suspensions = slices.DeleteFunc(e.suspensions, func(s suspension) bool {
-		inMessage := slices.ContainsFunc(m.Batches, func(b Batch) bool { return b.Replica == s.replica.id })
-		isComplete := inMessage && !e.catchup.fetching[s.replica]
+		inMessage := slices.ContainsFunc(m.Batches, func(b Batch) bool { return b.Replica == s.replica })
+		isComplete := inMessage && !e.catchup.fetching[e.state.lookup(s.replica)]
 		if isComplete {
 			e.sendSuspension(now, Graft, s, out)
 		}
@@ -77,10 +79,14 @@ func (e *Engine) resumeLive(now time.Time, out *Output) {
 // that is not part of the replica's tree.
 func (e *Engine) sendSuspension(now time.Time, k Kind, s suspension, out *Output) {
 	l := e.broadcast.links.To(s.peer.name)
-	if l == nil || !s.isRelayed() || l.IsPrunedHere(&s.replica.live) {
+	if l == nil || !s.isRelayed() {
 		return
 	}
-	entry := e.state.entryOf(s.replica.id)
+	if r := e.state.lookup(s.replica); r != nil && l.IsPrunedHere(&r.live) {
+		return
+	}
+
+	entry := e.state.entryOf(s.replica)
 	entry.Held = true
 	e.sendTreeMessages(now, s.peer, k, []DigestEntry{entry}, out)
 }

@@ -351,7 +351,7 @@ func (rc *recovery) isCopy() bool {
 // startAtEqualVectors starts a resync in the comparing stage, after an ACK has said that p has this
 // node's vector, ours. differ lists the spaces whose hashes differ. It reports whether the resync started.
 func (rc *recovery) startAtEqualVectors(now time.Time, p *peer, ours *vector.Vector, ack *Message, differ []*space, out *Output) bool {
-	if !rc.mayRepair(now, p) {
+	if !rc.mayRepair(now, p) || rc.prefersMemberTo(p) {
 		return false
 	}
 	started := rc.startResync(now, p, comparing, ours, ack)
