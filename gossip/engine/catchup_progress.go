@@ -18,7 +18,8 @@ func (e *Engine) IsTransferring(now time.Time) bool {
 }
 
 func (e *Engine) inTransfer(now time.Time) bool {
-	return e.catchup.isAdvancing(now) || e.recovery.isAdvancing(now) || e.pagers.isAdvancing(now)
+	isFetching := e.catchup.isAdvancing(now) || e.zoneWait.isAdvancing(now)
+	return isFetching || e.recovery.isAdvancing(now) || e.pagers.isAdvancing(now)
 }
 
 // isAdvancing reports whether a paced catch-up has delivered updates since it last named the missing ranges.

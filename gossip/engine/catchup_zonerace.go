@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
 
 // A zoneRace compares a catch-up from another zone with the progress of this node's rivals.
 type zoneRace struct {
@@ -52,4 +56,32 @@ func (r *zoneRace) observeRival(p *peer, latest rivalState, fetching map[*replic
 		}
 	}
 	r.lead -= raceMargin * float64(gained)
+}
+
+// isRacing reports whether this node is catching up from another zone, and is not the first bridge.
+func (e *Engine) isRacing() bool {
+	c := &e.catchup
+	return c.exchange != nil && e.peers.isRemote(c.peer) && e.peers.rank() > 0
+}
+
+// scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up of
+// one large update ends before a rival can show progress, so a very slow one counts as a loss.
+func (e *Engine) scoreRace(now time.Time) {
+	c := &e.catchup
+	lastWindow := now.Sub(c.grantedAt)
+	switch {
+	case !e.isRacing():
+	case c.race.lead <= 0, lastWindow >= minZoneStall:
+		e.zoneWait.onLostRace(c.startedAt, lastWindow)
+	default:
+		e.zoneWait.onWonRace(now, c.peer)
+	}
+}
+
+// trailsZone reports whether the catch-up gets no more credit for now, because it is in a race that
+// it is not winning. One whole window must arrive before the lead means anything.
+func (e *Engine) trailsZone() bool {
+	c := &e.catchup
+	inFirstWindow := c.grants == 1 && c.exchange.credit.remaining() > 0
+	return e.isRacing() && (inFirstWindow || c.race.lead <= 0)
 }

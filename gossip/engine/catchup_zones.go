@@ -132,12 +132,6 @@ func (e *Engine) retryRemoteOffer(now time.Time, out *Output) {
 	}
 }
 
-// isRacing reports whether this node is catching up from another zone, and is not the first bridge.
-func (e *Engine) isRacing() bool {
-	c := &e.catchup
-	return c.exchange != nil && e.peers.isRemote(c.peer) && e.peers.rank() > 0
-}
-
 // observeZone records the vector in a SYN or ACK, if its sender is in this node's zone.
 func (e *Engine) observeZone(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
 	if e.peers.sideOf(p.name) != sideLocal {
@@ -173,70 +167,4 @@ func (e *Engine) askRivals(now time.Time, minGap time.Duration, out *Output) {
 			e.startExchange(now, p, out)
 		}
 	}
-}
-
-// relaysCatchUp reports whether a bridge passes on the updates in m over its links, even if they are
-// many. It leaves a fast catch-up to exchanges; see [Engine.leavesToZone]. It does the same for a
-// resync, whose holes its peers could not accept.
-func (e *Engine) relaysCatchUp(now time.Time, p *peer, m *Message) bool {
-	if m.Kind == Live || e.broadcast.bridgeLinkFor(p.name) == "" {
-		return false
-	}
-	return e.catchup.window.size < usualReceiveWindow && !e.recovery.fetchesIn(now, p, m.Exchange)
-}
-
-// shareWithZone lets this node's zone see the progress of a catch-up from another zone.
-func (e *Engine) shareWithZone(now time.Time, p *peer, out *Output) {
-	if !e.peers.sharesLineTo(p) {
-		return
-	}
-	e.zoneWait.open(now.Add(e.cfg.Timeout))
-	e.askRivals(now, e.cfg.MinInterval, out)
-	if !e.broadcast.relaying {
-		e.Hurry(now)
-	}
-}
-
-// maxFanOut is the number of peers to which a node passes on a fast catch-up at a time.
-const maxFanOut = 2
-
-// leavesToZone reports whether to refuse p a catch-up, because this node is already passing on a
-// backlog within its zone. The peers that it is serving can pass that on in turn, whereas
-// serving the whole zone would fill this node's own line. Slow peers seldom grant credit, and so don't
-// keep others waiting.
-func (e *Engine) leavesToZone(now time.Time, p *peer) bool {
-	if !now.Before(e.zoneWait.openUntil) || e.peers.sideOf(p.name) != sideLocal {
-		return false
-	}
-
-	const recently = 100 * time.Millisecond
-	served := 0
-	for _, other := range e.peers.local {
-		if other != p && e.isServing(other.name) && now.Sub(other.serving.lastActive) < recently {
-			served++
-		}
-	}
-	return served >= maxFanOut
-}
-
-// scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up of
-// one large update ends before a rival can show progress, so a very slow one counts as a loss.
-func (e *Engine) scoreRace(now time.Time) {
-	c := &e.catchup
-	lastWindow := now.Sub(c.grantedAt)
-	switch {
-	case !e.isRacing():
-	case c.race.lead <= 0, lastWindow >= minZoneStall:
-		e.zoneWait.onLostRace(c.startedAt, lastWindow)
-	default:
-		e.zoneWait.onWonRace(now, c.peer)
-	}
-}
-
-// trailsZone reports whether the catch-up gets no more credit for now, because it is in a race that
-// it is not winning. One whole window must arrive before the lead means anything.
-func (e *Engine) trailsZone() bool {
-	c := &e.catchup
-	inFirstWindow := c.grants == 1 && c.exchange.credit.remaining() > 0
-	return e.isRacing() && (inFirstWindow || c.race.lead <= 0)
 }

@@ -145,6 +145,12 @@ func (w *zoneWait) isStalled(now time.Time) bool {
 	return now.Sub(w.progressAt).Abs() >= stall
 }
 
+// isAdvancing reports whether the zone is delivering a backlog, which stands in for a catch-up. A
+// short wait may only be for updates that were in flight.
+func (w *zoneWait) isAdvancing(now time.Time) bool {
+	return w.offered != nil && w.progressAt.Sub(w.since) >= minZoneStall && !w.isStalled(now)
+}
+
 // open ends the wait, and lets this node take offers from other zones until the given time.
 func (w *zoneWait) open(until time.Time) {
 	w.offered = nil

@@ -89,7 +89,7 @@
 //  3. catchup_window.go, catchup_backlog.go, and catchup_yield.go pace the transfer.
 //  4. catchup_paging.go fetches older membership records.
 //  5. catchup_zones.go lets one node fetch for its whole zone, using catchup_zonewait.go and
-//     catchup_zonerace.go.
+//     catchup_zonerace.go. catchup_zonerelay.go passes the updates on.
 //
 // Collection (collect_*.go) drops the tombstones and vector entries that no member needs.
 //

@@ -394,6 +394,34 @@ func TestBandwidth(t *testing.T) {
 	})
 }
 
+func TestSharedBandwidth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnet.New(memnet.Config{})
+		n.SetSharedBandwidth([]string{"b", "c"}, 8000) // one byte per millisecond
+		ends := join(t, n, "a", "b", "c")
+		a, b, c := ends[0], ends[1], ends[2]
+
+		// The messages are listed in the order of their arrival.
+		messages := []struct {
+			from, to *memnet.Endpoint
+			size, ms int
+		}{{b, c, 900, 0}, {b, a, 100, 100}, {c, a, 200, 300}, {a, b, 400, 400}, {a, c, 500, 900}}
+		start := time.Now()
+		for _, m := range messages {
+			if err := m.from.Send(m.to.Name(), transport.Stream, make([]byte, m.size)); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		for _, want := range messages {
+			p := <-want.to.Receive()
+			if got := int(time.Since(start).Milliseconds()); len(p.Bytes) != want.size || got != want.ms {
+				t.Errorf("got %d bytes after %d ms, want %d after %d", len(p.Bytes), got, want.size, want.ms)
+			}
+		}
+	})
+}
+
 func TestZone(t *testing.T) {
 	ends := join(t, memnet.New(memnet.Config{}), "a", "b")
 	_, changed := ends[1].Members()

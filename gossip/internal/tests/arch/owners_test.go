@@ -18,7 +18,9 @@ var engineOwners = map[string]string{
 
 	"recovery": "recovery", "resync": "recovery", "survey": "recovery", "trimSchedule": "recovery",
 
-	"catchup": "catchup", "receiveWindow": "catchup", "remoteOffer": "catchup",
+	"catchup": "catchup", "receiveWindow": "catchup", "zoneRace": "catchup",
+
+	"zoneWait": "zoneWait",
 
 	"serveQueue": "serveQueue",
 
