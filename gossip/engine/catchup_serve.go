@@ -15,6 +15,9 @@ const (
 	// maxUnpaced is the most bytes of updates that a peer gets without asking for a catch-up, if it can
 	// ask for one. Several nodes may send it the same updates, so a slow line must carry this much quickly.
 	maxUnpaced = 32 << 10
+	// maxUnpacedCopy replaces maxUnpaced for updates that a bridge is probably sending too. On a
+	// slow line, such copies would cause the delay that leads to more copies.
+	maxUnpacedCopy = 4 << 10
 	// updateOverhead is the approximate encoded size of an update, apart from its key and value.
 	updateOverhead = 16
 	// maxUpdatesPerMessage keeps a message from blocking the receiver's readers for more than about
@@ -109,6 +112,10 @@ func (p *peer) expireOffers(now time.Time) {
 func (pk *packer) exceedsUnpaced(p *peer, missing []candidate) bool {
 	size := p.backlog.get().bytes
 	limit := min(maxUnpaced, cmp.Or(pk.cfg.Window, maxUnpaced))
+	if pk.isQueuedAtBridge(p, missing) {
+		limit = min(limit, maxUnpacedCopy)
+	}
+
 	for _, c := range missing {
 		for u := range c.replica.log.Scan(c.from) {
 			size += updateOverhead + len(u.Key) + len(u.Value)
@@ -118,6 +125,21 @@ func (pk *packer) exceedsUnpaced(p *peer, missing []candidate) bool {
 		}
 	}
 	return false
+}
+
+// isQueuedAtBridge reports whether p is in another zone, and lacks both old and recent updates of
+// one writer. That writer's updates are then probably waiting for the line.
+func (pk *packer) isQueuedAtBridge(p *peer, missing []candidate) bool {
+	if !p.isInOtherZone(pk.cfg.Zone) {
+		return false
+	}
+
+	now := pk.state.time.hlc.Last()
+	return slices.ContainsFunc(missing, func(c candidate) bool {
+		oldest := c.replica.log.Next(c.from)
+		isLate := oldest != nil && oldest.Time.Add(zoneQueueTime) < now
+		return isLate && c.replica.changedAt.Add(zoneQueueTime) >= now
+	})
 }
 
 // catchUpSource holds what this node has yet to send to a peer that is catching up.
