@@ -210,11 +210,13 @@ type Config struct {
 
 	// MaxLag slows this node's writes, so that they reach every other zone within about this time.
 	// A write has reached a zone when one of its members has it. If there is no other zone, the
-	// other members count as one. A zone that is cut off, or in its initial sync, does not count.
+	// other members count as one zone. MaxLag ignores a zone that is cut off, has stopped receiving
+	// updates, or is far behind in its initial sync.
 	//
-	// MaxLag also limits bursts: after a pause, about 20 KiB pass before writes wait for a round
-	// trip, and Try methods return [ErrThrottled]. Set it on every node that writes much. It must be
-	// at least 1 second, and cannot be combined with [FlowOff]. The default is 0, for no limit.
+	// MaxLag also limits bursts: after a pause, about 20 KiB pass at once. Further writes wait for
+	// a round trip, during which Try methods return [ErrThrottled]. Set MaxLag on every node that
+	// writes heavily. It must be at least 1 second, and cannot be combined with [FlowOff]. The
+	// default is 0, for no limit.
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/limits.md#bounding-staleness.
 	MaxLag time.Duration
 

@@ -124,7 +124,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.tlsSharedName, "tls-shared-name", "", "let all nodes share one certificate, by requiring this `name` in each node's certificate instead of its -name; any member can then claim any -name; needs -tls-ca")
 	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes; a file without rules denies everyone (default: allow everyone)")
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
-	flagutil.DurationVar(fs, &o.maxLag, "max-lag", 0, "slow local writes, including bursts, so that they reach every other live zone (without zones, another daemon) within about this `time`; at least 1s (0 means no limit)")
+	flagutil.DurationVar(fs, &o.maxLag, "max-lag", 0, "slow local writes, including bursts, so that they reach every other live zone (without zones, another daemon) within about this `time`; at least 1s; cannot be combined with -flow off (0 means no limit)")
 	flagutil.DurationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
 	flagutil.DurationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
 	o.deadMargin = defaultDeadMargin

@@ -244,8 +244,8 @@ func sortByAge(all []candidate) []candidate {
 }
 
 // keepBehindPushes routes an offer to another zone over the stream channel if the peer is catching
-// up from this node. A datagram would overtake the updates in flight, and make the peer request them
-// again; see [catchup.onProbeAck]. If there is a link, all offers take it anyway.
+// up from this node. A datagram would overtake the updates in flight, and make the peer request
+// them again; see [catchup.onProbeAck]. If there is a link, all offers take it anyway.
 func (e *Engine) keepBehindPushes(x *exchange, ack []Envelope) {
 	if x.peer.serving == nil || x.datagramOnly || !e.peers.isRemote(x.peer) {
 		return

@@ -25,8 +25,8 @@ const (
 	// all catch-ups on a link add up to the link's rate. So their windows together take windowGain times maxSharedRTT
 	// to arrive, even if each measured the queue of the others.
 	maxSharedRTT = 300 * time.Millisecond
-	// zoneQueueTime replaces maxQueueTime between zones. It is the queue that a link builds there. A
-	// longer one would make that link's window shrink, and starve the live updates.
+	// zoneQueueTime replaces maxQueueTime between zones. It matches the queuing delay that a link
+	// causes there. A longer queue would shrink that link's window, and starve the live updates.
 	zoneQueueTime = 400 * time.Millisecond
 )
 
@@ -36,7 +36,7 @@ const (
 type receiveWindow struct {
 	size, limit int
 	queueTime   time.Duration // maxQueueTime or zoneQueueTime
-	maxRTT      time.Duration // a longer round trip is taken for a queue; 0 for no limit
+	maxRTT      time.Duration // caps rtt, to exclude queuing delay; 0 for no limit
 	rtt         time.Duration // measured before the transfer has built a queue; 0 until the first message
 	since       time.Time     // the start of the current measurement
 	received    int           // the bytes since then

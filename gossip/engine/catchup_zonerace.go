@@ -6,7 +6,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// A zoneRace compares a catch-up from another zone with the progress of this node's rivals.
+// A zoneRace compares a catch-up from another zone with the progress of this node's rivals, which
+// are the bridges of its zone that rank before it.
 type zoneRace struct {
 	// lead is the number of versions that the catch-up has delivered first, minus raceMargin times
 	// those that the zone has received in other ways. Earlier messages count less.
@@ -32,8 +33,9 @@ func (r *zoneRace) onPush(fresh, known uint64) {
 	r.lead = r.lead*leadDecay + float64(fresh) - raceMargin*float64(known)
 }
 
-// observeRival records a rival's progress in the replicas that the catch-up is fetching. That counts
-// only if the updates did not come from this node, so the rival must be ahead or fetch elsewhere.
+// observeRival records a rival's progress in the replicas that the catch-up is fetching. That
+// counts only if the updates did not come from this node, so the rival must be ahead or fetch
+// elsewhere.
 func (r *zoneRace) observeRival(p *peer, latest rivalState, fetching map[*replica]bool) {
 	if r.rivals == nil {
 		r.rivals = map[*peer]rivalState{}
@@ -64,8 +66,8 @@ func (e *Engine) isRacing() bool {
 	return c.exchange != nil && e.peers.isRemote(c.peer) && e.peers.rank() > 0
 }
 
-// scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up of
-// one large update ends before a rival can show progress, so a very slow one counts as a loss.
+// scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up
+// of one large update ends before a rival can show progress, so a very slow one counts as a loss.
 func (e *Engine) scoreRace(now time.Time) {
 	c := &e.catchup
 	lastWindow := now.Sub(c.grantedAt)

@@ -4,9 +4,9 @@ import "time"
 
 // This file passes on a catch-up from another zone to the rest of this node's zone.
 
-// relaysCatchUp reports whether a bridge passes on the updates in m over its links, even if they are
-// many. It leaves a fast catch-up to exchanges; see [Engine.leavesToZone]. It does the same for a
-// resync, whose holes its peers could not accept.
+// relaysCatchUp reports whether this node, as a bridge, relays the updates in m over its links,
+// however many there are. A fast catch-up spreads through exchanges instead; see
+// [Engine.leavesToZone]. So does a resync, whose holes the peers could not accept.
 func (e *Engine) relaysCatchUp(now time.Time, p *peer, m *Message) bool {
 	if m.Kind == Live || e.broadcast.bridgeLinkFor(p.name) == "" {
 		return false
@@ -31,8 +31,8 @@ const maxFanOut = 2
 
 // leavesToZone reports whether to refuse p a catch-up, because this node is already passing on a
 // backlog within its zone. The peers that it is serving can pass that on in turn, whereas
-// serving the whole zone would fill this node's own line. Slow peers seldom grant credit, and so don't
-// keep others waiting.
+// serving the whole zone would fill this node's own line. Slow peers seldom grant credit, and so
+// don't keep others waiting.
 func (e *Engine) leavesToZone(now time.Time, p *peer) bool {
 	if !now.Before(e.zoneWait.openUntil) || e.peers.sideOf(p.name) != sideLocal {
 		return false

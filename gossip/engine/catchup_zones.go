@@ -12,9 +12,9 @@ import (
 // bridge fetches the backlog and passes it on. Any other node fetches from another zone only while
 // it is more than twice as fast as the bridges that rank before it.
 //
-// A node can learn that only by trying, because a slow bridge looks like a slow line. A zoneWait
-// decides when it may try, and a zoneRace decides whether it may continue. Both use only the version
-// vectors of ordinary exchanges, so they work with bridges of any release.
+// A node can learn whether it is faster only by trying, because a slow bridge looks like a slow
+// line. A zoneWait decides when it may try, and a zoneRace decides whether it may continue. Both
+// use only the version vectors of ordinary exchanges, so they work with bridges of any release.
 
 // sharesLineTo reports whether p is outside this node's zone, and the zone has other members.
 func (pt *peerTable) sharesLineTo(p *peer) bool { return pt.isRemote(p) && len(pt.local) > 0 }
@@ -30,8 +30,9 @@ func (pt *peerTable) rivals() []*peer {
 	return pt.zones.members[pt.zones.self][:min(pt.rank(), bridgesPerZone)]
 }
 
-// sourceFor returns the peer from which this node should fetch what p offers. That is p, unless p is
-// the first bridge of its zone. It may then be the slow node that a race is meant to bypass.
+// sourceFor returns the peer from which this node should fetch what p offers. That is usually p.
+// But a node that must race avoids the first bridge of p's zone if it can, because that bridge may
+// be the slow node that the race is meant to bypass.
 func (pt *peerTable) sourceFor(p *peer) *peer {
 	bridges, rank := pt.zones.bridgesOf(p.zone), pt.rank()
 	if rank == 0 || len(bridges) < 2 || bridges[0] != p {
@@ -40,8 +41,9 @@ func (pt *peerTable) sourceFor(p *peer) *peer {
 	return bridges[min(rank, len(bridges)-1)]
 }
 
-// isDetour reports whether m offers the updates of a third zone to a node other than the first bridge.
-// They would arrive in addition to those on that zone's link, which only the bridge can suspend.
+// isDetour reports whether m offers the updates of a third zone to a node other than the first
+// bridge. They would arrive in addition to those on that zone's link, which only the bridge can
+// suspend.
 func (pt *peerTable) isDetour(p *peer, m *Message) bool {
 	if !m.IsOffer() || pt.rank() == 0 {
 		return false
@@ -61,7 +63,7 @@ func (e *Engine) reviewZoneWait(now time.Time) bool {
 	return w.offered != nil
 }
 
-// hasWaitedForZone reports whether this node's wait is over.
+// hasWaitedForZone reports whether this node has waited long enough for its own zone.
 func (e *Engine) hasWaitedForZone(now time.Time) bool {
 	var bridgeHeardAt time.Time
 	if rivals := e.peers.rivals(); len(rivals) > 0 {
@@ -76,7 +78,8 @@ func (e *Engine) waitsForZone(now time.Time, p *peer) bool {
 }
 
 // hasFetchedForZone reports whether p may have the updates that this node is waiting for. A resync
-// should then take them from p even if p is still dirty, or they would have to cross the line again.
+// should then take them from p even if p is still dirty, or they would have to cross the line
+// again.
 func (e *Engine) hasFetchedForZone(p *peer) bool {
 	haveArrived := e.zoneWait.offered != nil && e.zoneWait.zoneLacks == 0
 	return haveArrived && p.lacking > 0 && e.peers.sideOf(p.name) == sideLocal
@@ -114,7 +117,8 @@ func (e *Engine) retryRemoteOffer(now time.Time, out *Output) {
 	isWaiting := e.reviewZoneWait(now)
 	hasWaited := isWaiting && e.hasWaitedForZone(now)
 	if isWaiting && !hasWaited && now.Sub(w.progressAt) >= localHeadStart/4 {
-		e.askRivals(now, e.cfg.Interval/2, out) // the zone may be making progress that this node cannot see
+		// The zone may be making progress that this node cannot see.
+		e.askRivals(now, e.cfg.Interval/2, out)
 	}
 
 	hasWon := w.isOpen(now) && now.Sub(w.since) >= e.cfg.Interval

@@ -8,18 +8,20 @@ import (
 )
 
 const (
-	// localHeadStart is how long the first bridge declines offers from other zones, so that a peer in its
-	// own zone can make one. The other bridges wait twice as long.
+	// localHeadStart is how long the first bridge declines offers from other zones, so that a peer
+	// in its own zone can make one. The other bridges wait twice as long.
 	localHeadStart = 250 * time.Millisecond
-	// minZoneStall is how long a zone must go without progress before any of its nodes may try.
+	// minZoneStall is how long a zone must go without progress before any of its nodes may fetch
+	// from another zone.
 	minZoneStall = 2 * time.Second
 	// After a lost race, a node backs off for raceBackoff times as long as its last window took to
-	// arrive. So its attempts take at most 2% of the line's time.
+	// arrive. So its attempts normally take about 2% of the line's time.
 	raceBackoff    = 50
 	maxRaceBackoff = 10 * time.Minute
 )
 
-// A zoneWait is a node's wait for its own zone to deliver the updates that another zone has offered.
+// A zoneWait is a node's wait for its own zone to deliver the updates that another zone has
+// offered.
 type zoneWait struct {
 	offered    *vector.Vector // the vector of the first declined offer, or nil if there is no wait
 	peer       string         // the peer to ask again, or empty
@@ -29,11 +31,11 @@ type zoneWait struct {
 	progressAt time.Time // when either number last fell
 
 	// The following fields are kept from one wait to the next.
-	openUntil time.Time     // the zone has failed to deliver, so offers need not wait until then
+	openUntil time.Time     // until then, offers from other zones are accepted without a wait
 	lostAt    time.Time     // when the last race that this node lost began
 	raceTime  time.Duration // how long the last window of that race took
 	liveAt    time.Time     // when a live message from another zone was last applied
-	gapAt     time.Time     // when one last showed a gap
+	gapAt     time.Time     // when such a message last showed a gap
 }
 
 // versionsAbove returns the number of versions that a has and b lacks.
@@ -44,7 +46,8 @@ func versionsAbove(a, b *vector.Vector) (n uint64) {
 	return n
 }
 
-// begin starts to wait for the offered vector, of which this node lacks the given number of versions.
+// begin starts to wait for the offered vector, of which this node lacks the given number of
+// versions.
 func (w *zoneWait) begin(now time.Time, offered *vector.Vector, lacks uint64) {
 	w.offered = offered
 	w.peer = ""
@@ -61,7 +64,8 @@ func (w *zoneWait) onDeclined(p *peer) { w.peer = cmp.Or(w.peer, p.name) }
 // onAsked records that this node has asked its peer again.
 func (w *zoneWait) onAsked() { w.peer = "" }
 
-// observeNode records how many offered versions this node lacks, and ends the wait if there are none.
+// observeNode records how many offered versions this node lacks, and ends the wait if there are
+// none.
 func (w *zoneWait) observeNode(now time.Time, lacks uint64) {
 	if lacks < w.nodeLacks {
 		w.progressAt = now
@@ -83,9 +87,9 @@ func (w *zoneWait) observePeer(now time.Time, theirs *vector.Vector) {
 	}
 }
 
-// observeBusyRival records that a rival is in a catch-up. That counts as progress, because one large
-// update can take many seconds. But the rival's source may be dead, so a bridge counts it only once
-// the offered versions have reached the zone, and can show no further progress.
+// observeBusyRival records that a rival is in a catch-up. That counts as progress, because one
+// large update can take many seconds. But the rival's source may be dead, so a bridge counts it
+// only after all offered versions have reached the zone, when zoneLacks can fall no further.
 func (w *zoneWait) observeBusyRival(now time.Time, rank int) {
 	if rank >= bridgesPerZone || w.zoneLacks == 0 {
 		w.progressAt = now
@@ -113,8 +117,8 @@ func (w *zoneWait) isPending() bool { return w.offered != nil && w.peer != "" }
 // isOpen reports whether this node takes offers from other zones without a wait.
 func (w *zoneWait) isOpen(now time.Time) bool { return now.Before(w.openUntil) && !w.linkDelivers(now) }
 
-// isOver reports whether a node of the given rank has waited long enough. Only the bridges try while
-// the zone is making progress, so the cost of the attempts does not grow with the zone.
+// isOver reports whether a node of the given rank has waited long enough. Only the bridges try
+// while the zone is making progress, so the cost of the attempts does not grow with the zone.
 // bridgeHeardAt is when the first bridge last sent a message.
 func (w *zoneWait) isOver(now time.Time, rank int, bridgeHeardAt time.Time) bool {
 	waited := now.Sub(w.since).Abs()
@@ -123,7 +127,7 @@ func (w *zoneWait) isOver(now time.Time, rank int, bridgeHeardAt time.Time) bool
 	case rank == 0:
 		return waited >= localHeadStart
 	case w.backsOff(now):
-	case bridgeHeardAt.Before(w.since) && w.progressAt.Equal(w.since): // it may be dead
+	case bridgeHeardAt.Before(w.since) && w.progressAt.Equal(w.since): // the bridge may be dead
 		return waited >= localHeadStart
 	case rank < bridgesPerZone:
 		return waited >= 2*localHeadStart

@@ -28,9 +28,9 @@ func (api internalAPI) IsUnsynced(name string) bool {
 	return p != nil && p.unsynced
 }
 
-// pollNumber is the number of an empty live message that only asks for the receiver's version of
-// its sender's replica. No link reaches that number, and its receipt frees no window. An ack
-// request would not do, because a node with open holes does not answer it.
+// pollNumber is the sequence number of a poll: an empty live message that only asks for the
+// receiver's version of its sender's replica. No link reaches that number, and its receipt frees no
+// window. An ack request would not do, because a node with open holes does not answer it.
 const pollNumber = 1 << 62
 
 // AskVersion implements [engineapi.Engine].
@@ -49,7 +49,7 @@ func (api internalAPI) AskVersion(now time.Time, name string, out *Output) {
 }
 
 // answerPoll answers a poll in a datagram, which needs no connection, and overtakes queued updates.
-// Release 0.10 takes the poll for an ordinary live message, and sends the same answer on a stream.
+// Release 0.10 treats the poll as an ordinary live message, and sends the same answer on a stream.
 func (e *Engine) answerPoll(now time.Time, p *peer, m *Message, out *Output) {
 	r := e.newMessage(now, p, Receipt, pollNumber)
 	r.Digest.Entries = []DigestEntry{e.state.entryOf(m.From)}

@@ -322,8 +322,9 @@ func (bc *broadcaster) clearStreamed(peer string) {
 	}
 }
 
-// clearOvertaken stops trusting the link to a writer in another zone if the vector of a peer in this
-// node's zone is ahead of it. The link would bring a second copy of those updates over the line.
+// clearOvertaken stops trusting the link to a writer in another zone if the vector of a peer in
+// this node's zone is ahead of it. The link would bring a second copy of those updates over the
+// line.
 func (bc *broadcaster) clearOvertaken(local *vector.Vector) {
 	for _, writer := range bc.bridge.serves { // order: the writers are independent
 		for _, r := range bc.state.order.ofNode(writer) {

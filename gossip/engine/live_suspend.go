@@ -8,13 +8,14 @@ import (
 )
 
 // A node that is catching up must discard the live updates that follow its gap, and the catch-up
-// then carries them again. If the writers use half of the line, that leaves nothing for the backlog.
-// So the node suspends those replicas on the link, and resumes each when it has caught up with it.
+// then carries them again. If the writers use half of the line, that leaves nothing for the
+// backlog. So the node suspends those replicas on the link, and resumes each when it has caught up
+// with it.
 //
-// The requests are a PRUNE and a GRAFT whose entries are marked as held. Releases up to 0.10 take
-// them for ordinary ones, which have the same effect on the links that can be pruned.
+// The requests are a PRUNE and a GRAFT whose entries are marked as held. Releases up to 0.10 treat
+// them as ordinary ones, which have the same effect on the links that can be pruned.
 //
-// A writer decides about its own updates; see live_slow.go.
+// Only relays get these requests. A writer decides when to send its own updates; see live_slow.go.
 
 // A suspension is a replica whose live updates from one peer are of no use during a catch-up.
 type suspension struct {
@@ -75,8 +76,8 @@ func (e *Engine) resumeLive(now time.Time, out *Output) {
 	e.suspensions = nil
 }
 
-// sendSuspension begins a suspension with a PRUNE, or ends it with a GRAFT. It leaves a link alone
-// that is not part of the replica's tree.
+// sendSuspension begins a suspension with a PRUNE, or ends it with a GRAFT. It sends nothing to the
+// replica's writer, or over a link that is not part of the replica's tree.
 func (e *Engine) sendSuspension(now time.Time, k Kind, s suspension, out *Output) {
 	l := e.broadcast.links.To(s.peer.name)
 	if l == nil || !s.isRelayed() {

@@ -26,7 +26,7 @@ type zoneTable struct {
 	names     []string                 // the other zones that have live members, sorted
 	members   map[string][]*peer       // by zone, in order of rank
 	neighbors *schedule.Neighbors      // among the members of this node's zone
-	minRTT    map[string]time.Duration // the shortest round trip to each other zone, if one is known
+	minRTT    map[string]time.Duration // the shortest round trip to each other zone, if known
 }
 
 func newZoneTable(node, zone string, hash schedule.Hash) zoneTable {

@@ -54,9 +54,9 @@ func (rc *recovery) wantsToSurvey(now time.Time, p *peer) bool {
 	return !rc.hasSurveyed(p) && rc.needsSurvey(now)
 }
 
-// prefersMemberTo reports whether to resync with a clean member before p, because p is a client that
-// has nothing new. The client may have become clean only by surveying this node, and would then pass
-// on doubts that never end.
+// prefersMemberTo reports whether to resync with a clean member before p, because p is a client
+// that has nothing new. The client may have become clean only by surveying this node, and would
+// then pass on doubts that never end.
 func (rc *recovery) prefersMemberTo(p *peer) bool {
 	if !p.stream.get().isClient || p.lacking > 0 || !rc.state.isUninformed() {
 		return false

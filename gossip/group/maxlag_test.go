@@ -23,7 +23,7 @@ func TestMaxLagPacesImport(t *testing.T) {
 		reader := b.sync("g", cfg)
 		time.Sleep(5 * time.Second)
 
-		const keys = 150 // 12 seconds of the line
+		const keys = 150 // the line needs 12 seconds for these
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		for i := range keys {

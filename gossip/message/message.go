@@ -31,10 +31,10 @@ const (
 	// peers. It also serves as an ack request; see [Message.IsInquiry].
 	Live
 	// Receipt acknowledges the LIVE messages up to a sequence number, which makes room for more, or
-	// answers an ack request.
+	// answers an ack request or a poll for the node's progress.
 	Receipt
 	// Prune asks the receiver to stop sending LIVE messages for some replicas, whose updates arrive
-	// sooner over another link (Plumtree).
+	// sooner over another link (Plumtree), or in a catch-up; see [DigestEntry.Held].
 	Prune
 	// Graft asks the receiver to resume sending LIVE messages for some replicas, from the given
 	// versions (Plumtree).
@@ -260,6 +260,8 @@ type DigestEntry struct {
 	clock.Entry
 	// Held asks the receiver not to send this replica's updates, because the sender is holding them
 	// back (their timestamps may be too far ahead, for example) or gets them over a link.
+	// In a PRUNE, it suspends the replica's live updates during a catch-up. In a GRAFT, it resumes
+	// them.
 	Held bool
 }
 

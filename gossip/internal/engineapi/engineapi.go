@@ -38,7 +38,8 @@ type Engine[Output any] interface {
 	// such zone, or this node has none, it returns all other live members under the empty name.
 	OtherZones() map[string][]string
 
-	// IsUnsynced reports whether a member was in its initial sync when this node last heard.
+	// IsUnsynced reports whether a member was in its initial sync when this node last heard from
+	// it.
 	IsUnsynced(name string) bool
 
 	// AskVersion adds a request to out, which the named member answers with a RECEIPT that has its

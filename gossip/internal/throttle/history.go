@@ -18,8 +18,8 @@ type history struct {
 
 // A mark stands for consecutive writes.
 type mark struct {
-	at      time.Time     // of the first write
-	version clock.Version // of the last write
+	at      time.Time     // the time of the first write
+	version clock.Version // the version of the last write
 	total   int64         // the bytes written through that version
 }
 

@@ -29,10 +29,11 @@ const (
 
 // A lagLimit implements Config.MaxLag, by feeding one backlogLimit for each other zone.
 //
-// A zone may lack as many bytes as it has received of those written in the last half of maxLag. It
-// has just shown that it can receive that many in that time. Anything more is a backlog. The other
-// half is a margin for competing traffic, and for relaying within the zone. The same rule limits a
-// burst, which starts small, and doubles whenever the zone reports that it has arrived.
+// A zone's allowance is the number of bytes that were both written and delivered to it in the last
+// half of maxLag. The zone has just shown that it can receive that many in that time. If it lacks
+// more, the excess is a backlog. The other half of maxLag is a margin for competing traffic, and
+// for relaying within the zone. The same rule limits a burst, because the allowance starts small,
+// and doubles whenever the zone acknowledges the writes so far.
 type lagLimit struct {
 	maxLag   time.Duration
 	self     clock.Replica // the incarnation that written describes
@@ -42,7 +43,8 @@ type lagLimit struct {
 	wake     chan struct{} // capacity 1: a zone needs polling
 }
 
-// A zone tracks how this node's updates reach a set of members. Only the best of them counts.
+// A zone tracks how this node's updates reach a set of members. Only the most up-to-date member
+// counts.
 type zone struct {
 	name    string
 	members []string // sorted, and never empty
@@ -82,7 +84,7 @@ func (l *lagLimit) follow(self clock.Replica) {
 	}
 }
 
-// measure returns how many bytes a zone lacks beyond those that it may, and schedules its polls.
+// measure returns how many bytes a zone lacks beyond its allowance, and schedules its polls.
 func (l *lagLimit) measure(now time.Time, e *engine.Engine, z *zone, delivered int64) int64 {
 	lacking := l.written.total() - delivered - negligibleBytes
 	allowed := max(0, delivered-l.written.before(now.Add(-l.maxLag/2)))
@@ -138,8 +140,8 @@ func (l *lagLimit) observe(now time.Time, z *zone, member string, version clock.
 	z.answeredAt = now
 }
 
-// poll asks two members of each zone that is due for their versions: the best one, and the others
-// in turn. It returns the time of the next poll, or zero if there is none.
+// poll requests the versions of up to two members of each zone that is due: the most up-to-date
+// member, and one other in turn. It returns the time of the next poll, or zero if there is none.
 func (l *lagLimit) poll(now time.Time, e *engine.Engine, out *engine.Output) (next time.Time) {
 	for _, z := range l.zones {
 		if z.pollingSince.IsZero() {
@@ -205,7 +207,8 @@ func (t *Throttle) chargeLag(now time.Time, e *engine.Engine, bytes int) {
 	}
 }
 
-// UpdateZones must be called after the engine's members or their zones have changed.
+// UpdateZones refreshes the zones that Config.MaxLag tracks. Call it after the engine's members or
+// their zones have changed.
 func (t *Throttle) UpdateZones(now time.Time, e *engine.Engine) {
 	if t == nil || t.lag == nil {
 		return

@@ -13,7 +13,8 @@ import (
 )
 
 // One node writes faster than the line of a new member or device, which thus never has all of its
-// updates. The calls need only the updates that existed when they began.
+// updates. Synced, Confirm, and Sync must still return, because they need only the updates that
+// existed when they began.
 func TestCatchUpPassesBusyWriter(t *testing.T) {
 	for name, m := range map[string]mix{
 		"inserts":    {inserts: 1},
@@ -88,8 +89,8 @@ func TestLargeWritePassesEndlessCatchUp(t *testing.T) {
 	})
 }
 
-// startBusyWriter lifts the members' limits, and starts the load on one of them. Later it sets a flag
-// on another, which it returns along with the context for the test's calls.
+// startBusyWriter lifts the members' limits, and starts the load on one of them. Later it sets a
+// flag on another, which it returns along with the context for the test's calls.
 func (c *cluster) startBusyWriter() (context.Context, *node) {
 	c.setCapacity(0)
 	c.startWriter(c.members[0], c.mix, math.MaxInt, c.pause())

@@ -227,7 +227,8 @@ func (c *cluster) syncDevice(ctx context.Context, device, server *node, live boo
 	defer far.Close()
 	serving.Go(func() {
 		defer near.Close()
-		_ = server.Sync(ctx, near, gossip.SyncConfig{Live: live, Client: true}) // the device reports a failure
+		// The device's Sync reports any failure.
+		_ = server.Sync(ctx, near, gossip.SyncConfig{Live: live, Client: true})
 	})
 	return device.Sync(ctx, far, gossip.SyncConfig{Live: live})
 }

@@ -148,8 +148,8 @@ func (c *cluster) steadyWrites() (n int) {
 	return n
 }
 
-// startCalls starts the calls that must return within the time allowed. When Confirm, Await, or Sync
-// returns, the nodes concerned must show the writes that preceded it.
+// startCalls starts the calls that must return within the time allowed. When Confirm, Await, or
+// Sync returns, the nodes concerned must show the writes that preceded it.
 func (c *cluster) startCalls(calls *sync.WaitGroup, allowed time.Duration) {
 	call := func(name string, w *writer, readers []*node, f func(context.Context) error) {
 		want := w.count()
@@ -177,7 +177,7 @@ func (c *cluster) startCalls(calls *sync.WaitGroup, allowed time.Duration) {
 	}
 	for _, w := range c.writers {
 		call("Confirm on "+w.node.name, w, c.members, func(ctx context.Context) error {
-			return w.node.Confirm(ctx, gossip.Copies(len(c.members))) // All would include a lost node
+			return w.node.Confirm(ctx, gossip.Copies(len(c.members))) // All counts lost nodes
 		})
 	}
 	if !c.device {

@@ -41,8 +41,9 @@ type mix struct{ inserts, overwrites, deletes, ttls int }
 
 // A scenario describes one run.
 //
-// With several zones, each zone has one line, which its nodes share. With one, each node has its own
-// line. A line that must send several copies of an update is that many times faster than capacity.
+// With several zones, each zone has one line, which its nodes share. With one, each node has its
+// own line. A line that must send several copies of an update is that many times faster than
+// capacity.
 type scenario struct {
 	seed     uint64
 	zones    []int   // the number of nodes in each

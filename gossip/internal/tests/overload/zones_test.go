@@ -43,7 +43,8 @@ func TestBacklogCrossesOnce(t *testing.T) { testCrossesOnce(t, 4, "import", "out
 
 // testCrossesOnce runs the named cases, or all of them.
 func testCrossesOnce(t *testing.T, perZone int, only ...string) {
-	deletes := twoZones(perZone+1, perZone, longOutage, 4*shortRemoveAfter) // the near zone can collect
+	// The near zone has the majority, so it can collect.
+	deletes := twoZones(perZone+1, perZone, longOutage, 4*shortRemoveAfter)
 	deletes.mix = mix{inserts: 9, deletes: 1}
 	expiry := deletes
 	expiry.mix = mix{inserts: 9, deletes: 1, ttls: 1}
@@ -72,7 +73,8 @@ func testCrossesOnce(t *testing.T, perZone int, only ...string) {
 			c.causeEvent()
 			crossed := c.bytesInto("b")
 
-			// Count only until the backlog is gone, because the steady load would dilute the result.
+			// Count only until the backlog is gone, because the steady load would dilute the
+			// result.
 			began := time.Now()
 			for c.worstStaleness(c.members, 2*slack) > level+slack {
 				if time.Since(began) > c.allowance(c.backlog()) {

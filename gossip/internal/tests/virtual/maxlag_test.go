@@ -176,7 +176,8 @@ func TestMaxLagKeepsFastNetworkFast(t *testing.T) {
 	})
 }
 
-// A slow bridge does delay its zone, so it slows the writers, but must not stop them.
+// A slow member must not slow the writers. A slow bridge delays its whole zone, so it may slow the
+// writers, but must not stop them.
 func TestMaxLagWithSlowNode(t *testing.T) {
 	cases := []struct {
 		name, slow string
