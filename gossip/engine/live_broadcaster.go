@@ -59,6 +59,7 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 	p := e.peers.byName[peer]
 	if l := e.broadcast.links.To(peer); l != nil {
 		l.Background, l.Muted = e.peers.sideOf(peer) == sideStream, p != nil && p.isUpstream()
+		e.resumeLink(now, p, &out)
 	}
 	e.broadcast.updateRoom(now)
 	if wasUp {

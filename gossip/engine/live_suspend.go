@@ -76,6 +76,17 @@ func (e *Engine) resumeLive(now time.Time, out *Output) {
 	e.suspensions = nil
 }
 
+// resumeLink ends the suspensions of a new link, because its other end has probably forgotten them.
+// The next useless update suspends its replica again.
+func (e *Engine) resumeLink(now time.Time, p *peer, out *Output) {
+	e.suspensions = slices.DeleteFunc(e.suspensions, func(s suspension) bool {
+		if s.peer == p {
+			e.sendSuspension(now, Graft, s, out)
+		}
+		return s.peer == p
+	})
+}
+
 // sendSuspension begins a suspension with a PRUNE, or ends it with a GRAFT. It sends nothing to the
 // replica's writer, or over a link that is not part of the replica's tree.
 func (e *Engine) sendSuspension(now time.Time, k Kind, s suspension, out *Output) {
