@@ -30,6 +30,13 @@ func (bc *broadcaster) isDatagramOnly(p *peer) bool {
 	return true
 }
 
+// leavesToBridges reports whether this node asks for no more updates in x, because it is a
+// datagram-only exchange with another zone. Congestion causes those too, and each would fetch its
+// own copy of the backlog. If connections really fail, the bridges lack links, and still ask.
+func (bc *broadcaster) leavesToBridges(x *exchange) bool {
+	return x.datagramOnly && x.peer.isInOtherZone(bc.cfg.Zone) && bc.isLinked()
+}
+
 // record records whether an exchange was answered.
 func (ps *pathState) record(x *exchange, answered bool) {
 	switch {

@@ -69,7 +69,7 @@ func randomScenario(seed uint64) scenario {
 		zones:    make([]int, pick(rng, 1, 2, 2, 2, 3)),
 		capacity: pick(rng, 1, 2, 2, 5, 20) * mbit,
 		load:     pick(rng, 0.15, 0.3, 0.4, 0.5),
-		delay:    pick[time.Duration](rng, 2, 20, 20, 60) * time.Millisecond,
+		delay:    time.Duration(pick(rng, 2, 20, 20, 60)) * time.Millisecond,
 		writers:  pick(rng, 1, 1, 2, 3),
 		group:    rng.IntN(6) == 0,
 		device:   rng.IntN(5) == 0,

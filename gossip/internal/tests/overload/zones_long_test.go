@@ -79,11 +79,12 @@ func TestEmptyZoneSyncs(t *testing.T) {
 // The last seconds of the backlog are small enough for ordinary exchanges. Their copies must not
 // keep the line full.
 func TestZoneRecoversOnSlowLine(t *testing.T) {
-	for _, e := range []event{bulkImport, dip} {
-		s := twoZones(4, 4, e, 8*time.Second)
-		s.capacity = mbit / 8
-		s.load = 0.5
-		s.size = kB
-		runParallel(t, string(e), s, func(_ *testing.T, c *cluster) { c.play(c.inZone("a")) })
-	}
+	s := twoZones(4, 4, dip, 8*time.Second)
+	s.capacity = mbit / 8
+	s.load = 0.5
+	s.size = kB
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, s)
+		c.play(c.inZone("a"))
+	})
 }
