@@ -33,6 +33,9 @@ func (r *zoneRace) onPush(fresh, known uint64) {
 	r.lead = r.lead*leadDecay + float64(fresh) - raceMargin*float64(known)
 }
 
+// onRelayed records new versions that a bridge's link has delivered.
+func (r *zoneRace) onRelayed(versions uint64) { r.lead -= raceMargin * float64(versions) }
+
 // observeRival records a rival's progress in the replicas that the catch-up is fetching. That
 // counts only if the updates did not come from this node, so the rival must be ahead or fetch
 // elsewhere.
@@ -64,6 +67,22 @@ func (r *zoneRace) observeRival(p *peer, latest rivalState, fetching map[*replic
 func (e *Engine) isRacing() bool {
 	c := &e.catchup
 	return c.exchange != nil && e.peers.isRemote(c.peer) && e.peers.rank() > 0
+}
+
+// observeRelayed counts a live message against this node's race if all of its updates come from the
+// catch-up's zone. The bridge's link may be busy with other replicas than the catch-up.
+func (e *Engine) observeRelayed(m *Message, result applyResult) {
+	if !e.isRacing() {
+		return
+	}
+
+	for i := range m.Batches {
+		writer := e.peers.byName[m.Batches[i].Replica.Node]
+		if writer == nil || writer.zone != e.catchup.peer.zone {
+			return
+		}
+	}
+	e.catchup.race.onRelayed(result.fresh)
 }
 
 // scoreRace records the result of the race, if any, of a catch-up that is about to end. A catch-up
