@@ -21,6 +21,7 @@ var terms = []string{
 	"Config.JoinTimeout", "-join-timeout",
 	"Config.Join", "-join",
 	"Config.Keys", "-key or -key-file",
+	"Config.MaxLag", "-max-lag",
 	"Config.Name", "-name",
 	"Config.Refill", "-refill",
 	"Config.RemoveAfter", "-remove-after",
