@@ -43,11 +43,14 @@ type receiveWindow struct {
 }
 
 func newReceiveWindow(now time.Time, cfg *Config) receiveWindow {
-	w := receiveWindow{size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window, queueTime: maxQueueTime, since: now}
+	var maxRTT time.Duration
 	if cfg.SharedLinks {
-		w.maxRTT = maxSharedRTT
+		maxRTT = maxSharedRTT
 	}
-	return w
+	return receiveWindow{
+		size: min(initialReceiveWindow, cfg.Window), limit: cfg.Window,
+		queueTime: maxQueueTime, maxRTT: maxRTT, since: now,
+	}
 }
 
 // shareLine keeps the window from growing with the queue that other nodes have built on its line.
