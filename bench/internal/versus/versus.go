@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/checkout"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/versus/probe"
@@ -105,11 +106,11 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 }
 
 func (o options) run(ctx context.Context, stdout, stderr io.Writer) (err error) {
-	repo, err := findRepository(ctx, ".")
+	repo, err := checkout.Find(ctx, ".", probeDir)
 	if err != nil {
 		return err
 	}
-	releases, err := repo.releases(ctx, o.releases, stderr)
+	releases, err := findReleases(ctx, repo, o.releases, stderr)
 	if err != nil {
 		return err
 	}
@@ -139,14 +140,14 @@ type side struct {
 }
 
 // buildSides builds the probe in tmp, first for the working tree and then for each release.
-func buildSides(ctx context.Context, repo repository, releases []release, tmp string, progress io.Writer) ([]*side, error) {
+func buildSides(ctx context.Context, repo checkout.Repository, releases []release, tmp string, progress io.Writer) ([]*side, error) {
 	var sides []*side
 	for i, r := range slices.Concat([]release{{name: "the working tree"}}, releases) {
 		fmt.Fprintf(progress, "versus: building %s\n", r.name)
 		tree := string(repo)
 		if r.commit != "" {
 			tree = filepath.Join(tmp, "source"+strconv.Itoa(i))
-			if err := repo.extract(ctx, r.commit, tree); err != nil {
+			if err := repo.Extract(ctx, r.commit, probeDir, tree); err != nil {
 				return nil, fmt.Errorf("extracting %s: %w", r.name, err)
 			}
 		}
@@ -168,7 +169,7 @@ func runProbe(ctx context.Context, program, tmp, caseName string, keys int) (res
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	out, err := output(command(ctx, tmp, program, caseName, strconv.Itoa(keys), dir))
+	out, err := checkout.Output(checkout.Command(ctx, tmp, program, caseName, strconv.Itoa(keys), dir))
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/checkout"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/versus/probe"
 )
@@ -163,15 +164,15 @@ func TestBuildTags(t *testing.T) {
 }
 
 // newRepository returns a repository with two commits. The first is tagged v1, and is its only release.
-func newRepository(t *testing.T) repository {
+func newRepository(t *testing.T) checkout.Repository {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("git is not installed: ", err)
 	}
 	t.Setenv("GIT_CONFIG_GLOBAL", filepath.Join(t.TempDir(), "none"))
 	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
-	r := repository(t.TempDir())
+	r := checkout.Repository(t.TempDir())
 	git := func(args ...string) {
-		_, err := r.git(t.Context(), append([]string{"-c", "user.name=test", "-c", "user.email=test@example.com"}, args...)...)
+		_, err := r.Git(t.Context(), append([]string{"-c", "user.name=test", "-c", "user.email=test@example.com"}, args...)...)
 		must(t, err)
 	}
 	commit := func(content string, names ...string) {
@@ -193,11 +194,11 @@ func newRepository(t *testing.T) repository {
 // A release has its own library, but the working tree's probe.
 func TestExtract(t *testing.T) {
 	r, dir := newRepository(t), filepath.Join(t.TempDir(), "source")
-	all, err := r.releases(t.Context(), nil, io.Discard)
+	all, err := findReleases(t.Context(), r, nil, io.Discard)
 	if err != nil || len(all) != 1 {
 		t.Fatalf("releases = %v, %v; want v1", all, err)
 	}
-	must(t, r.extract(t.Context(), all[0].commit, dir))
+	must(t, r.Extract(t.Context(), all[0].commit, probeDir, dir))
 	for name, want := range map[string]string{"model/code": "old", probeDir + "/code": "v1\n"} {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
 			t.Errorf("%s = %q, %v; want %q", name, got, err, want)
@@ -216,7 +217,7 @@ func (cancel cancelingWriter) Write(p []byte) (int, error) {
 // A run that fails says why, and leaves no files.
 func TestFailures(t *testing.T) {
 	r, shallow, outside, tmp := newRepository(t), t.TempDir(), t.TempDir(), t.TempDir()
-	_, err := r.git(t.Context(), "clone", "--no-local", "--depth=1", ".", shallow)
+	_, err := r.Git(t.Context(), "clone", "--no-local", "--depth=1", ".", shallow)
 	must(t, err)
 	for _, name := range []string{"TMPDIR", "TMP"} {
 		t.Setenv(name, tmp)
