@@ -17,6 +17,7 @@
 //	go run ./bench groups                # cost of 1,000 idle groups, and of their catch-ups
 //	go run ./bench blobs                 # a fetch of 1 GiB, compared with an HTTPS download
 //	go run ./bench scale                 # cost per node in a large cluster
+//	go run ./bench scale -processes 100  # one process per node, compared with memberlist
 //	go run ./bench wan                   # modeled wide-area paths, compared with plain TCP
 //	go run ./bench text -trace FILE      # bytes that a new node receives for an edited text
 //	go run ./bench limit                 # upper bounds for this machine

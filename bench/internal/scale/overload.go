@@ -23,7 +23,6 @@ const (
 	// settledRatio is how far above its idle footprint a cluster may be, and still count as settled.
 	settledRatio = 1.25
 	sampleEvery  = 250 * time.Millisecond
-	hogsPerCPU   = 8
 )
 
 // An overloadResult describes how a real cluster recovers from one disturbance. The counts are per
@@ -138,13 +137,13 @@ func (o options) measureOverload(ctx context.Context, progress io.Writer) ([]ove
 			idle = f.footprint()
 			return err
 		}},
-		{"CPU shortage", func() error { return starve(ctx, o.overload) }},
+		{"CPU shortage", func() error { return cluster.Starve(ctx, o.overload) }},
 		{"pause", func() error { return suspend(o.overload) }},
 		{"half crash and restart", func() error { return f.restart(ctx, len(f)/2) }},
 		{"start during a CPU shortage", func() error {
 			f.close()
 			starved := make(chan error, 1)
-			go func() { starved <- starve(ctx, o.overload) }()
+			go func() { starved <- cluster.Starve(ctx, o.overload) }()
 			return errors.Join(f.restart(ctx, 0), <-starved)
 		}},
 	} {
@@ -198,25 +197,6 @@ func (f fleet) measureRecovery(ctx context.Context, disturb func() error, idle *
 		}
 	}
 	return r, nil
-}
-
-// starve keeps all CPUs busy with other processes for d.
-func starve(ctx context.Context, d time.Duration) error {
-	hogging, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	var all sync.WaitGroup
-	defer all.Wait()
-	for range hogsPerCPU * runtime.NumCPU() {
-		hog := exec.CommandContext(hogging, "sh", "-c", "while kill -0 $PPID; do :; done") // it also ends with this process
-		if err := hog.Start(); err != nil && hogging.Err() == nil {
-			cancel()
-			return err
-		} else if err == nil {
-			all.Go(func() { _ = hog.Wait() }) // it is killed
-		}
-	}
-	<-hogging.Done()
-	return ctx.Err()
 }
 
 // suspend stops this process for d, as when a virtual machine is paused.

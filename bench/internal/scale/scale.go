@@ -27,6 +27,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale/processes"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/slots"
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -53,6 +54,12 @@ In a simulated cluster of more than 2,000 nodes, only one node in 99 knows all m
 others know their neighbors and the writers. Each writer takes about 1.4 KB on each node, or
 14 GB with -nodes 10000 -writers 1000, so set GOMEMLIMIT for such a run.
 
+With -processes, scale instead runs each node in its own process, and compares the cost of
+membership with plain memberlist's. This needs Linux and a git clone of the repository. The flags
+-tags, -settle, -rest, -overload, and -json also apply. For example:
+
+  bench scale -processes 100 -tags -key on -phases start,idle,restart,starve
+
 usage: bench scale [flags]
 
 `
@@ -70,6 +77,8 @@ type options struct {
 	settle       time.Duration // how long the real cluster rests before its first load
 	tags         bool          // each real node starts with a tag
 	overload     time.Duration // length of a CPU shortage or pause; 0 skips the disturbances
+
+	processes processes.Options // if it has nodes, it replaces all other measurements
 }
 
 const (
@@ -91,9 +100,18 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the idle real nodes to this `file`; needs exactly one kind in -digests")
 	quick := fs.Bool("quick", false, "run a small version: short measurements, and defaults of -nodes 10,100 -real 8 -rest 4s")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
-	if err := cli.Parse(fs, args, help, stdout); err != nil {
+	processFlags := processes.DefineFlags(fs)
+	err := cli.Parse(fs, args, help, stdout)
+	if err != nil {
 		return o, err
 	}
+
+	shared := processes.Shared{Tags: o.tags, Settle: o.settle, Rest: o.duration, Overload: o.overload, JSON: o.json}
+	o.processes, err = processFlags.Options(shared)
+	if err != nil {
+		return o, cli.Usagef("scale: %w", err)
+	}
+
 	if *quick {
 		given := map[string]bool{}
 		fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
@@ -160,6 +178,13 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if o.processes.Nodes > 0 {
+		if err := o.processes.Run(ctx, stdout, stderr); err != nil {
+			return fmt.Errorf("scale: %w", err)
+		}
+		return nil
+	}
+
 	if err := o.runSimulated(ctx, stdout, stderr); err != nil || o.real == 0 {
 		return err
 	}

@@ -1,0 +1,16 @@
+//go:build !linux
+
+package processes
+
+import (
+	"errors"
+	"os/exec"
+	"time"
+)
+
+// Options.Run rejects other systems before it needs these functions.
+
+func isolateThread() (bool, error)       { return false, errors.ErrUnsupported }
+func cpuTime(int) (time.Duration, error) { return 0, errors.ErrUnsupported }
+func setOwnGroup(*exec.Cmd)              {}
+func lowerPriority(int) (func(), error)  { return nil, errors.ErrUnsupported }

@@ -1,0 +1,183 @@
+package processes
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+const (
+	maxRestarts     = 10
+	restartInterval = 2 * time.Second
+	pollInterval    = 500 * time.Millisecond
+	finalPeriod     = 5 * time.Second // see result.FinalCPU
+)
+
+// A phase is an action on a cluster, made of evenly spaced steps, and the recovery from it.
+type phase struct {
+	name   string
+	pause  time.Duration // before the phase; not measured
+	window time.Duration // from the start of the phase; costs are counted for this long
+
+	steps    int
+	interval time.Duration
+	step     func(ctx context.Context, i int) error
+}
+
+// plan returns the selected phases. The start is always among them, because the others need it.
+func (o Options) plan(f *fleet) []phase {
+	start := phase{name: "start", steps: o.Nodes, step: f.start}
+	start.interval = time.Duration(float64(time.Second) / o.rate)
+	start.window = start.due(start.steps-1) + o.window
+
+	idle := phase{name: "idle", pause: o.shared.Settle, window: o.shared.Rest}
+
+	// The restarted nodes are spread over old and young ones, and never include the seed.
+	restart := phase{name: "restart", steps: min(maxRestarts, o.Nodes-1), interval: restartInterval}
+	restart.window = restart.due(restart.steps-1) + o.window
+	restart.step = func(ctx context.Context, i int) error {
+		index := 1 + i*(o.Nodes-1)/restart.steps
+		f.kill(index)
+		return f.start(ctx, index)
+	}
+
+	starvation := cmp.Or(o.shared.Overload, defaultStarvation)
+	starve := phase{name: "starve", steps: 1, window: starvation + o.window}
+	starve.step = func(ctx context.Context, _ int) error { return f.starve(ctx, starvation) }
+
+	phases := []phase{start}
+	for _, p := range []phase{idle, restart, starve} {
+		if o.selected(p.name) {
+			phases = append(phases, p)
+		}
+	}
+	return phases
+}
+
+// due returns the time of a step, from the start of the phase.
+func (p phase) due(step int) time.Duration { return time.Duration(step) * p.interval }
+
+// measure runs a phase, and fills in the figures of r.
+func (o Options) measure(ctx context.Context, f *fleet, p phase, r *result) error {
+	if err := cluster.Sleep(ctx, p.pause); err != nil {
+		return err
+	}
+	f.views.takeFailures() // those of the pause
+	first, err := f.sample()
+	if err != nil {
+		return err
+	}
+	m := meter{fleet: f, windowEnd: first.at.Add(p.window), samples: []sample{first}}
+
+	for i := range p.steps {
+		if err := m.sampleAt(ctx, first.at.Add(p.due(i))); err != nil {
+			return err
+		}
+		if err := p.step(ctx, i); err != nil {
+			return err
+		}
+	}
+	acted := time.Now()
+
+	for done := false; !done; {
+		if err := m.sampleAt(ctx, time.Now().Add(pollInterval)); err != nil {
+			return err
+		}
+		since, complete := f.views.completeSince()
+		known := max(0, since.Sub(acted))
+		settled, decided := o.judge(complete, known, time.Since(acted))
+		done = decided && m.windowIsOver()
+
+		r.Settled = settled
+		r.Known = report.Missing
+		if settled {
+			r.Known = seconds(known)
+		}
+	}
+
+	r.Action = seconds(acted.Sub(first.at))
+	r.FalseFailures, r.Accused = f.views.takeFailures()
+	m.setCosts(r)
+	return nil
+}
+
+// judge reports whether a cluster has settled, and whether there is no more reason to wait. If
+// complete is set, all nodes have known each other since known. Times count from the action's end.
+func (o Options) judge(complete bool, known, now time.Duration) (settled, decided bool) {
+	if complete && known <= o.timeout {
+		held := now-known >= o.hold
+		return held, held
+	}
+	return false, now >= o.timeout
+}
+
+// A meter samples the costs of a fleet during one phase.
+type meter struct {
+	fleet     *fleet
+	windowEnd time.Time
+	samples   []sample // in order of time; never empty
+}
+
+// sampleAt takes a sample at the given time, or at the end of the window if that comes first. No
+// step is due after the window.
+func (m *meter) sampleAt(ctx context.Context, at time.Time) error {
+	if !m.windowIsOver() && m.windowEnd.Before(at) {
+		at = m.windowEnd
+	}
+	if err := cluster.Sleep(ctx, time.Until(at)); err != nil {
+		return err
+	}
+
+	s, err := m.fleet.sample()
+	if err != nil {
+		return err
+	}
+	m.samples = append(m.samples, s)
+	return nil
+}
+
+func (m *meter) last() sample { return m.samples[len(m.samples)-1] }
+
+func (m *meter) windowIsOver() bool { return !m.last().at.Before(m.windowEnd) }
+
+// firstFrom returns the first sample at or after t, or else the last one.
+func (m *meter) firstFrom(t time.Time) sample {
+	for _, s := range m.samples {
+		if !s.at.Before(t) {
+			return s
+		}
+	}
+	return m.last()
+}
+
+func (m *meter) setCosts(r *result) {
+	begin := m.samples[0]
+	end := m.firstFrom(m.windowEnd)
+	r.Window = seconds(end.at.Sub(begin.at))
+	r.CPU = seconds(end.cpu - begin.cpu)
+	r.MeanCPU = end.coresSince(begin) / report.Number(r.Nodes)
+	r.Bytes = end.traffic.bytes - begin.traffic.bytes
+	r.Packets = end.traffic.packets - begin.traffic.packets
+	r.Connections = end.traffic.connections - begin.traffic.connections
+
+	last := m.last()
+	recent := m.firstFrom(last.at.Add(-finalPeriod))
+	r.FinalCPU = last.coresSince(recent) / report.Number(r.Nodes)
+}
+
+// A sample holds the kernel's running totals for a fleet.
+type sample struct {
+	at      time.Time
+	cpu     time.Duration
+	traffic traffic
+}
+
+// coresSince returns the mean number of busy cores since an earlier sample.
+func (s sample) coresSince(earlier sample) report.Number {
+	return seconds(s.cpu-earlier.cpu) / seconds(s.at.Sub(earlier.at))
+}
+
+func seconds(d time.Duration) report.Number { return report.Number(d.Seconds()) }
