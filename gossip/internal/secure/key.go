@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"sync"
 	"time"
 )
 
@@ -19,20 +20,27 @@ var ErrKey = errors.New("the peer has a different key")
 // wire format.
 const keyLabel = "scuttlebutt: certificate of who has this key"
 
-// KeyConfig returns the TLS configuration for one end of a connection that is authenticated only by
+// KeyCertificates caches the certificates that stand for shared keys, because deriving one is a large
+// part of a handshake. The zero value is ready to use, and is safe for concurrent use.
+type KeyCertificates struct {
+	mu    sync.Mutex
+	byKey map[string]*tls.Certificate
+}
+
+// Config returns the TLS configuration for one end of a connection that is authenticated only by
 // a shared key. The acceptor uses its first key. The dialer accepts any of its keys. The key in use
 // is stored in *used.
 //
 // Each key stands for a certificate whose private key is derived from it, so only holders of the
 // key can present that certificate. Both ends do.
-func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
+func (kc *KeyCertificates) Config(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 	if role == Acceptor {
 		keys = keys[:1]
 	}
 	certs := make([]*tls.Certificate, len(keys))
 	for i, key := range keys {
 		var err error
-		if certs[i], err = certificateOf(key); err != nil {
+		if certs[i], err = kc.get(key); err != nil {
 			return nil, err
 		}
 	}
@@ -56,6 +64,25 @@ func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 		return ErrKey
 	}
 	return c, nil
+}
+
+// get returns the certificate of a key, which it derives on first use.
+func (kc *KeyCertificates) get(key []byte) (*tls.Certificate, error) {
+	kc.mu.Lock()
+	defer kc.mu.Unlock()
+	if cert := kc.byKey[string(key)]; cert != nil {
+		return cert, nil
+	}
+
+	cert, err := certificateOf(key)
+	if err != nil {
+		return nil, err
+	}
+	if kc.byKey == nil {
+		kc.byKey = map[string]*tls.Certificate{}
+	}
+	kc.byKey[string(key)] = cert
+	return cert, nil
 }
 
 func certificateOf(key []byte) (*tls.Certificate, error) {

@@ -118,6 +118,7 @@ type handshake struct {
 	ctx          context.Context // for the callbacks of Config.TLS
 	cfg          *Config
 	keys         keyList
+	keyCerts     *secure.KeyCertificates
 	self         instance
 	mine, theirs nonce
 	conn         *conn
@@ -166,7 +167,7 @@ func (l *Links) handshakeOn(ctx context.Context, c *conn) *handshake {
 	_ = c.SetDeadline(limit)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &handshake{ctx: ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
+	return &handshake{ctx: ctx, cfg: &l.cfg, keys: l.keys, keyCerts: l.keyCerts, self: l.instance, mine: newNonce(&l.cfg), conn: c}
 }
 
 // dial runs the dialer's side of a handshake. The other end must be peer.

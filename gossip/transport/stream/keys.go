@@ -2,9 +2,11 @@ package stream
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -86,11 +88,39 @@ func (l *Links) SetKeys(keys [][]byte) error {
 	if l.closed {
 		return transport.ErrClosed
 	}
-	l.keys = list
+	close(l.keysReplaced)
+	l.useKeys(list)
 	for _, k := range l.links {
 		if c := k.conn; c != nil && !c.certified && !list[:min(1, len(list))].has(c.key) {
 			l.retireConn(k)
 		}
 	}
 	return nil
+}
+
+// useKeys replaces the keys, and forgets the certificates of the previous ones. The caller holds
+// l.mu, or has the only reference to l.
+func (l *Links) useKeys(keys keyList) {
+	l.keys = keys
+	l.keyCerts = new(secure.KeyCertificates)
+	l.keysReplaced = make(chan struct{})
+}
+
+// awaitRemoval waits until a key is no longer accepted, or ctx is done.
+func (l *Links) awaitRemoval(ctx context.Context, key []byte) {
+	for {
+		l.mu.Lock()
+		isAccepted := l.keys.has(key)
+		replaced := l.keysReplaced
+		l.mu.Unlock()
+		if !isAccepted {
+			return
+		}
+
+		select {
+		case <-replaced:
+		case <-ctx.Done():
+			return
+		}
+	}
 }

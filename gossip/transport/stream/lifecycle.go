@@ -289,6 +289,10 @@ const drainTimeout = 10 * time.Second
 // guard verifies the peer's credentials periodically until ctx is done. If they fail, it calls revoke.
 // It calls expire if ctx is still not done drainTimeout later, or if a verification hangs.
 func (l *Links) guard(ctx context.Context, c *conn, revoke func(reason error), expire func()) {
+	if !c.certified {
+		l.awaitRemoval(ctx, c.key) // unlike a certificate, a key stays valid until then
+	}
+
 	lease := time.AfterFunc(secure.Lease, expire)
 	defer lease.Stop()
 	ticker := time.NewTicker(min(secure.RecheckInterval, l.cfg.Timeout/4))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -34,14 +35,16 @@ type Links struct {
 	pool       bufferPool
 	headerFunc atomic.Pointer[transport.HeaderFunc]
 
-	mu         sync.Mutex
-	keys       keyList
-	links      map[string]*link
-	conns      map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise
-	pending    int                 // number of nonzero values in conns
-	arrived    uint64
-	lastConnID uint64 // the latest link.connID
-	closed     bool
+	mu           sync.Mutex
+	keys         keyList
+	keyCerts     *secure.KeyCertificates // of keys
+	keysReplaced chan struct{}           // closed when keys is replaced
+	links        map[string]*link
+	conns        map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise
+	pending      int                 // number of nonzero values in conns
+	arrived      uint64
+	lastConnID   uint64 // the latest link.connID
+	closed       bool
 
 	changed chan struct{} // capacity 1; see Changed
 }
@@ -56,7 +59,8 @@ func New(cfg Config) (*Links, error) {
 		return nil, err
 	}
 	l := &Links{cfg: cfg.withDefaults(), logs: logqueue.New(cfg.Logger), compressor: comp, links: map[string]*link{}, conns: map[net.Conn]uint64{}, changed: make(chan struct{}, 1), rekeyAfter: rekeyBytes}
-	l.keys, l.dials = keysOf(cfg), make(chan struct{}, maxDials)
+	l.useKeys(keysOf(cfg))
+	l.dials = make(chan struct{}, maxDials)
 	l.instance = cfg.Instance
 	if l.instance == (instance{}) {
 		_, _ = rand.Read(l.instance[:]) // never fails

@@ -97,7 +97,7 @@ func (hs *handshake) startCertificateTLS(role secure.Role) error {
 
 // startKeyTLS starts TLS in which both ends prove that they have a key.
 func (hs *handshake) startKeyTLS(keys keyList, role secure.Role) error {
-	cfg, err := secure.KeyConfig(keys, role, &hs.conn.key)
+	cfg, err := hs.keyCerts.Config(keys, role, &hs.conn.key)
 	if err != nil {
 		return fmt.Errorf("stream: %w", err)
 	}
