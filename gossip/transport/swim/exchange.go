@@ -34,7 +34,8 @@ type exchange struct {
 	received bool
 	msg      []byte // the unread part of the peer's message
 
-	reply additions // for the reply to the peer's member list
+	reply   additions // for the reply to the peer's member list
+	hasTurn bool      // see takeTurn
 }
 
 // Read implements net.Conn.
@@ -67,6 +68,8 @@ func (x *exchange) Write(b []byte) (int, error) {
 		msg = s.outgoing(b, add)
 	})
 	msg = mlwire.AddSender(msg, x.s.incarnation)
+
+	x.endTurn() // before the write, so that a peer that does not read holds up no others
 	if _, err := to.Write(x.s.envelope.SealStream(msg, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
 		return 0, err
 	}
@@ -102,8 +105,42 @@ func (x *exchange) receive() error {
 		return fmt.Errorf("swim: %w", mlwire.ErrSelf)
 	}
 	x.s.onMessage(msg)
+	if _, isList := mlwire.ParseList(msg); isList && !x.dialed {
+		if err := x.takeTurn(); err != nil {
+			return err
+		}
+	}
 	x.s.withScreen(func(s *screen) { x.msg, x.reply = s.incoming(msg, x.dialed) })
 	return nil
+}
+
+// takeTurn waits until no other member list is being answered, or until the peer has given up. A seed
+// that is short of CPU would otherwise divide it among all the nodes that join, finish no answer in
+// time, and miss its probes too.
+func (x *exchange) takeTurn() error {
+	ctx, cancel := context.WithTimeout(x.s.ctx, x.s.timeout)
+	defer cancel()
+	select {
+	case x.s.answering <- struct{}{}:
+		x.hasTurn = true
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("swim: waiting to answer %s: %w", x.RemoteAddr(), ctx.Err())
+	}
+}
+
+// endTurn undoes takeTurn, if x has the turn.
+func (x *exchange) endTurn() {
+	if x.hasTurn {
+		x.hasTurn = false
+		<-x.s.answering
+	}
+}
+
+// Close implements net.Conn.
+func (x *exchange) Close() error {
+	x.endTurn()
+	return x.conn.Close()
 }
 
 // handshake runs TLS on the connection, within its deadline, and begins a session.
