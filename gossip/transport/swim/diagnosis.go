@@ -53,13 +53,11 @@ func (t *Transport) newDiagnosis() *diagnosis {
 	return &diagnosis{self: t.socks.addr, roster: t.roster, seeds: t.joiner.seeds, dials: dials, problems: t.problems}
 }
 
-// run reviews the node periodically until ctx is done.
-func (d *diagnosis) run(ctx context.Context) {
-	ticker := time.NewTicker(diagnosisInterval)
-	defer ticker.Stop()
+// run reviews the node at each tick until ctx is done. The ticks are diagnosisInterval apart.
+func (d *diagnosis) run(ctx context.Context, ticks <-chan time.Time) {
 	for {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 			d.review()
 			d.problems.set(transport.ProblemLink, 0, d.dials.review(diagnosisInterval)...)
 		case <-ctx.Done():

@@ -25,20 +25,21 @@ const (
 	doubtPeriod = 5 * time.Second
 )
 
+// seedInterval returns the time between two rounds.
+func (j *joiner) seedInterval() time.Duration {
+	return max(j.redialInterval/roundsPerRedial, j.minBackoff)
+}
+
 // watchSeeds retries lost seeds until the transport stops. A node that has never had a peer keeps its backoff,
 // because such nodes cannot share the work.
-func (j *joiner) watchSeeds() {
+func (j *joiner) watchSeeds(rounds <-chan time.Time) {
 	search := j.seeds.search
-	interval := max(j.redialInterval/roundsPerRedial, j.minBackoff)
-	timer := time.NewTimer(jitter(interval))
-	defer timer.Stop()
 	for round := 0; ; round++ {
 		select {
-		case <-timer.C:
+		case <-rounds:
 		case <-j.ctx.Done():
 			return
 		}
-		timer.Reset(jitter(interval))
 		live, _ := j.roster.Counts()
 		hasJoined := live > 0 || search.hasLostPeer()
 		hasTurn := hasJoined && rand.IntN(live+1) < dialersPerRound

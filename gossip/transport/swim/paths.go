@@ -35,11 +35,15 @@ const (
 const (
 	blockedMisses = 3 // missing echoes that make a path blocked
 	warningMisses = 6 // and that make it worth a warning
+	trustedPaths  = 2 // direct paths that show that this node has UDP
 	maxCheckShift = 6 // the time between checks doubles this often
 
 	// lagFactor is how much longer than its lag a node waits for UDP. All of its UDP packets wait in one
 	// queue, whereas each link has its own reader, so on a slow node the links are far ahead.
 	lagFactor = 16
+
+	// periodsPerLagSample is the time between two measurements of the lag, in review periods.
+	periodsPerLagSample = 4
 )
 
 // path is the state for one peer.
@@ -77,7 +81,9 @@ type pathTable struct {
 	start   time.Time
 	period  time.Duration // between reviews, and between the first checks of a path
 	timeout time.Duration // Config.TCPTimeout
-	lag     lagMeter      // of the reviews, and of UDP behind the links
+	lag     lagMeter      // of the timers, and of UDP behind the links
+
+	detoured chan struct{} // capacity 1; signals that a detour has begun
 
 	mu        sync.Mutex
 	direct    map[string]*path
@@ -91,7 +97,7 @@ type pathTable struct {
 func newPathTable(cfg *Config) *pathTable {
 	return &pathTable{
 		start: time.Now(), period: max(min(cfg.ProbeTimeout/2, cfg.TCPTimeout/8), time.Millisecond), timeout: cfg.TCPTimeout,
-		direct: map[string]*path{}, detours: map[string]*path{},
+		direct: map[string]*path{}, detours: map[string]*path{}, detoured: make(chan struct{}, 1),
 		lag: lagMeter{limit: cfg.TCPTimeout / 4, halfLife: cfg.TCPTimeout / 4},
 	}
 }
@@ -134,6 +140,14 @@ func (t *pathTable) state(peer roster.Peer) pathState {
 	return pathUnknown
 }
 
+// trustsUDP reports whether UDP works with so many peers that the other paths need no check until
+// something goes wrong.
+func (t *pathTable) trustsUDP() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.direct) >= trustedPaths
+}
+
 // forget makes the path to a peer unknown.
 func (t *pathTable) forget(name string) {
 	t.mu.Lock()
@@ -159,6 +173,17 @@ func (t *pathTable) beginDetour(peer roster.Peer) {
 	now := time.Now()
 	delete(t.direct, peer.Node.Name)
 	t.detours[peer.Node.Name] = &path{incarnation: incarnationOf(peer), state: pathDoubted, since: now, used: now}
+	select {
+	case t.detoured <- struct{}{}:
+	default: // a signal is already pending
+	}
+}
+
+// needsReview reports whether there are detours, or a verdict about earlier ones to withdraw.
+func (t *pathTable) needsReview() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.detours) > 0 || t.lacksUDP
 }
 
 // nextCheck reports whether a check is due, and returns its stamp.

@@ -63,6 +63,10 @@ func (r *router) route(msg []byte, to memberlist.Address) (udp bool) {
 	if state == pathDirect {
 		return true
 	}
+	isInDoubt := state != pathUnknown || lacksUDP || p.Details.LacksUDP
+	if !isInDoubt && r.paths.trustsUDP() {
+		return true
+	}
 	if lacksUDP {
 		if redirected := r.redirect(p, msg); redirected {
 			return true
@@ -226,10 +230,11 @@ func (r *router) handle(c control, overLink bool) {
 	case kindCheck:
 		echo := control{kind: kindEcho, stamp: c.stamp, name: r.name}.encode()
 		r.paths.recordCheck(p, c.stamp, overLink)
-		if overLink {
-			r.sendLink(p, echo)
-		} else {
+		switch {
+		case !overLink:
 			r.sendUDP(p, echo)
+		case !r.paths.isSlow(): // otherwise the echo over UDP is so late that it would seem blocked
+			r.sendLink(p, echo)
 		}
 	case kindEcho:
 		if r.paths.recordEcho(p, c.stamp, overLink) == blockedMisses-1 {
@@ -265,15 +270,24 @@ func (r *router) test(p roster.Peer) {
 	})
 }
 
-// run reviews the paths periodically until the transport stops.
-func (r *router) run() {
-	ticker := time.NewTicker(r.paths.period)
-	defer ticker.Stop()
+// run measures this node's lag, and reviews the paths while there are detours, until the transport
+// stops.
+func (r *router) run(lagSamples <-chan time.Time) {
+	var reviews <-chan time.Time // nil while there is nothing to review
 	for {
 		select {
-		case due := <-ticker.C:
+		case due := <-lagSamples:
+			r.paths.lag.observe(time.Since(due))
+		case <-r.paths.detoured:
+			if reviews == nil {
+				reviews = time.Tick(r.paths.period)
+			}
+		case due := <-reviews:
 			r.paths.lag.observe(time.Since(due))
 			r.review()
+			if !r.paths.needsReview() {
+				reviews = nil
+			}
 		case <-r.ctx.Done():
 			return
 		}
