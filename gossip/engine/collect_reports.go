@@ -63,6 +63,33 @@ func (pk *packer) fitReports(m *Message, all []Report) []Report {
 	return m.Reports
 }
 
+// shortenReports drops reports from the outgoing messages that would need a new connection only because
+// of them. The exchanges with neighbors carry those reports instead.
+func (e *Engine) shortenReports(out *Output) {
+	for i := range out.Send {
+		env := &out.Send[i]
+		if !env.Stream || len(env.Message.Reports) == 0 || e.broadcast.hasLink(env.To) {
+			continue
+		}
+		p := e.peers.byName[env.To]
+		if p == nil || p.isStreamPeer() || e.peers.isHub() || !e.reliesOnNeighbors() {
+			continue // a feed has recorded the reports as sent, or no neighbor will carry them
+		}
+
+		short := *env.Message
+		all := short.Reports
+		fit := mostThatFit(len(all), func(n int) bool {
+			short.Reports = all[:n]
+			return e.cfg.Codec.Size(&short) <= e.cfg.MaxDatagram
+		})
+		// A message that already fits uses the connection in order to stay behind earlier ones.
+		if fit > 0 && fit < len(all) && p.serving == nil {
+			env.Message.Reports = all[:fit]
+			env.Stream = false
+		}
+	}
+}
+
 // reportFeed returns the feed of reports to p, or nil if gossip is enough. Gossip sends the latest
 // few reports, and relies on other partners for the rest. But a stream may be the only path to a
 // node, and a hub is the only source of its stream peers' reports.

@@ -102,6 +102,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 
 	// Route the outgoing messages. These calls iterate over out.Send, so they must follow every step that
 	// sends.
+	e.shortenReports(&out)
 	e.broadcast.recordSent(&out)
 	e.deliveries.recordSent(&out)
 	e.broadcast.preferLinks(&out)

@@ -125,14 +125,14 @@ func (e *Engine) startRound(now time.Time, out *Output) {
 	if p == nil {
 		return
 	}
-	if e.spareQueries(now) > 0 || now.Sub(e.lastRound).Abs() >= e.cfg.Interval {
+	if e.mayAddExchange(now) || now.Sub(e.lastRound).Abs() >= e.cfg.Interval {
 		e.lastRound = now
 		e.startExchange(now, p, out)
 	}
 
 	// While links are missing, new updates spread through rounds, so a hurried round has a second partner.
 	isHurried := e.rounds.Interval() < e.cfg.Interval
-	if !isHurried || e.broadcast.isLinked() || e.spareQueries(now) <= 0 {
+	if !isHurried || e.broadcast.isLinked() || !e.mayAddExchange(now) {
 		return
 	}
 	if second := e.choosePartner(now, 1); second != nil {

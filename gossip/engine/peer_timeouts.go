@@ -66,15 +66,20 @@ func (e *Engine) isBusy(now time.Time, p *peer) bool {
 // unanswered SYN to a live peer takes up one, until it is presumed lost. That takes longer while other
 // answers are late, so a node in an overloaded cluster sends less instead of trying more peers.
 func (e *Engine) spareQueries(now time.Time) int {
-	spare := maxConcurrentQueries
+	return maxConcurrentQueries - e.countUnanswered(now)
+}
+
+// countUnanswered returns the number of SYNs to live members that are neither answered nor presumed
+// lost.
+func (e *Engine) countUnanswered(now time.Time) (n int) {
 	for _, p := range e.peers.active {
 		x := p.outgoing
 		if x != nil && x.theirs == nil && p.state == PeerAlive && !p.isStreamPeer() &&
 			now.Sub(x.lastActive) < max(e.replyTimeout(p), 2*e.replyDelay) {
-			spare--
+			n++
 		}
 	}
-	return spare
+	return n
 }
 
 // expireExchanges ends the exchanges and digests that have timed out, drops silent non-members, and
