@@ -18,7 +18,8 @@ type Host interface {
 	//
 	//	defer h.RUnlock(h.RLock())
 	//
-	// RLock never waits for the network. Hold the lock briefly, and do not nest calls.
+	// RLock never waits for the network. Hold the lock briefly, and do not nest calls. Calling it in
+	// Bind, or in a method of [Model], deadlocks the node.
 	RLock() (reader int)
 	// RUnlock releases the lock. Its argument is the token that RLock returned.
 	RUnlock(reader int)
@@ -262,6 +263,14 @@ func seedOf(h Host) uint64 {
 		return s.Seed()
 	}
 	return 0
+}
+
+// AttachedHost is a [Host] that reports which model it serves. A [Map] uses it to learn that it is
+// part of another model, whose methods may call [Map.Get] while the node is locked. A host that
+// wraps another host should forward it.
+type AttachedHost interface {
+	// Attached returns the handle that was attached to the space. Call it in Bind.
+	Attached() Model
 }
 
 // ReportHost is a [Host] that logs and counts values that a handle cannot decode.

@@ -25,6 +25,7 @@ type mapCore struct {
 	kind      Kind      // of the codec
 	copies    bool      // an encoding may alias its value, and must be copied if it is kept
 	ofBytes   bool      // the values are of type []byte
+	isWrapped bool      // another model contains this one, so lookup may be called with the node locked
 
 	tables         any             // a *mapTables; see tablesOf
 	live           int             // number of visible entries in the index
@@ -40,6 +41,7 @@ type mapTables struct {
 	// arrives expired; see mapCore.prepare.
 	hiddenThrough atomic.Uint64
 	// withdrawals counts the visible values that Discard has removed. A reader that holds the lock copies it to settled.
+	// Both stay 0 in a wrapped map.
 	withdrawals, settled atomic.Uint32
 	// pending is the edit that is being applied, or nil.
 	pending atomic.Pointer[pendingEdit]
@@ -77,9 +79,22 @@ func (storedKey) Key(s *Stored) string { return s.keyString() }
 func (m *mapCore) bind(h Host, reencode func(b, stored []byte) ([]byte, error)) {
 	m.host, tablesOf(m).reencode = h, reencode
 	m.draftHost, _ = h.(DraftHost)
+	m.isWrapped = !m.isAttachedTo(h)
 	if s, ok := h.(SeedHost); ok {
 		tablesOf(m).index.Seed(s.Seed())
 	}
+}
+
+// isAttachedTo reports whether h serves the map itself, and not a model that wraps it.
+func (m *mapCore) isAttachedTo(h Host) bool {
+	if a, ok := h.(AttachedHost); ok {
+		return plainMapCore(a.Attached()) == m
+	}
+
+	// Either h belongs to another kind of node, or a model has wrapped the host as well as the map.
+	// Wrapping a host hides its optional interfaces, even the one that most data types require.
+	_, isComplete := h.(SelfHost)
+	return isComplete
 }
 
 // apply applies u, and retains it as s.
@@ -133,7 +148,7 @@ func (m *mapCore) discard(u *Update) {
 	t := tablesOf(m)
 	if old := t.index.Get(keyOf(u)); t.origins.isSame(old, u) {
 		m.willChange(old, old)
-		if m.isVisible(old) {
+		if m.isVisible(old) && !m.isWrapped {
 			t.withdrawals.Add(1)
 		}
 		t.index.Delete(keyOf(u))
@@ -223,7 +238,8 @@ func (m *mapCore) findOrAdd(s *Stored, mayLend bool) findResult {
 // lookup returns the visible update for key, or nil if there is none.
 //
 // It takes the lock only for a miss just after a repair or a clock correction has withdrawn a visible value. The engine
-// may be about to apply that value again.
+// may be about to apply that value again. A wrapped map never takes the lock, because it cannot
+// tell whether its caller holds it.
 func (m *mapCore) lookup(key string) *Stored {
 	if m.host == nil {
 		return nil

@@ -162,7 +162,7 @@ func (e *Engine) acceptRetirement(now time.Time, t Retirement, out *Output) {
 	}
 	e.state.retract(past, t.Final, out)
 	e.mergeRetirement(t, out)
-	e.startIncarnation(now, next, own, out)
+	e.startIncarnation(now, next, own, nil, out)
 }
 
 // mergeRetirement merges a retirement into the state.

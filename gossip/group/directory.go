@@ -47,6 +47,17 @@ func splitKey(key string) (group, node string) {
 	return group, node
 }
 
+// Get is like Map.Get, but confirms a miss under the parent's lock. A wrapped map can miss a key
+// while its update is being replaced, and a member that has no entry may be retired. The caller
+// must not hold Host.mu, which a write to the directory takes with the parent locked.
+func (d *directory) Get(key string) (entry, bool) {
+	if e, ok := d.Map.Get(key); ok {
+		return e, true
+	}
+	e, ok := d.GetAll(key)[key]
+	return e, ok
+}
+
 // entries returns the entries of a group by node, in order of name.
 func (d *directory) entries(group string) iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
