@@ -58,12 +58,21 @@ func (e *Engine) compareHashes(now time.Time, p *peer, x *exchange, m *Message, 
 	}
 	e.rounds.Wake()
 	if e.Clean() && m.RetiredSum == e.recovery.retiredSum(p) {
-		e.stats.Mismatches++
+		e.recovery.recordMismatch(differ[0]) // a clean node gets here only if a space differs
 	}
 	if e.recovery.startAtEqualVectors(now, p, x.ours, m, differ, out) {
 		e.continueRepair(now, out)
 	}
 }
+
+// recordMismatch counts a comparison in which s was the first space whose hashes differed.
+func (rc *recovery) recordMismatch(s *space) {
+	rc.stats.Mismatches++
+	rc.mismatchedSpace = s.name
+}
+
+// MismatchedSpace implements [engineapi.Engine].
+func (api internalAPI) MismatchedSpace() string { return api.engine.recovery.mismatchedSpace }
 
 // trim starts to trim the relayed spaces if that is due. p has sent this ACK, and has the vector theirs.
 func (e *Engine) trim(now time.Time, p *peer, theirs *vector.Vector, ack *Message, out *Output) {

@@ -28,6 +28,8 @@ type recovery struct {
 	trims  map[*space]*spaceTrims // read it through trimsOf
 
 	attempts resyncAttempts
+
+	mismatchedSpace string // of the latest mismatch, for the log
 }
 
 const (

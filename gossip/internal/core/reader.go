@@ -98,3 +98,6 @@ type Rules interface {
 
 // Expiring is c.Engine.Expiring in a form that can be inlined, because every locked read of a model calls it.
 func (c *Core) Expiring(space string) bool { return c.engine.Expiring(space) }
+
+// MismatchedSpace returns the space of the latest state mismatch. The caller must hold Mu.
+func (c *Core) MismatchedSpace() string { return c.engine.Internal().MismatchedSpace() }

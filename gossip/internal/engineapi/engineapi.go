@@ -47,6 +47,10 @@ type Engine[Output any] interface {
 	// unknown name.
 	AskVersion(now time.Time, name string, out *Output)
 
+	// MismatchedSpace returns the first space that differed when Stats.Mismatches last grew. Unlike
+	// the other methods, it needs only the read lock.
+	MismatchedSpace() string
+
 	// NewDelivery returns a Tracker for a stream whose other end is not known yet.
 	NewDelivery() Tracker[Output]
 

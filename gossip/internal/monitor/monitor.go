@@ -140,12 +140,16 @@ func (m *Monitor) logIncidents(e core.Reader) {
 	s := e.Stats()
 	was, now := m.incidents, incidents{s.Mismatches, s.Damaged, s.Forks, s.Anew, s.Resets}
 	m.incidents = now
+
+	if now.mismatches > was.mismatches {
+		const text = "state mismatch with a peer that has the same version vector: repairing"
+		m.log.Limited(text, slog.LevelWarn, text, "total", now.mismatches, "space", m.core.MismatchedSpace())
+	}
 	for _, i := range []struct {
 		level    slog.Level
 		now, was uint64
 		text     string
 	}{
-		{slog.LevelWarn, now.mismatches, was.mismatches, "state mismatch with a peer that has the same version vector: repairing"},
 		{slog.LevelError, now.damaged, was.damaged, "an update or its entry in a model was corrupted in memory: repairing"},
 		{slog.LevelError, now.forks, was.forks, "two different updates have the same ID: two processes are writing as the same replica; check for duplicate node names"},
 		{slog.LevelWarn, now.retired, was.retired, "this node was retired while it was running: continuing as a new incarnation"},
