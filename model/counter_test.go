@@ -52,6 +52,8 @@ func TestCounterKeepsTheLaws(t *testing.T) {
 		},
 		Value: func(m *model.Counter) any { return []any{m.Len(), maps.Collect(m.All())} },
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

@@ -66,6 +66,8 @@ func TestListKeepsTheLaws(t *testing.T) {
 			return all
 		},
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

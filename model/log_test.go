@@ -83,6 +83,8 @@ func TestLogKeepsTheLaws(t *testing.T) {
 			return all
 		},
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

@@ -59,6 +59,8 @@ func TestMapKeepsTheLaws(t *testing.T) {
 			return []any{m.Len(), maps.Collect(m.All())}
 		},
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

@@ -50,6 +50,8 @@ func TestPresenceMapKeepsTheLaws(t *testing.T) {
 		},
 		Value: func(m *namedPresenceMap) any { return []any{m.Len(), maps.Collect(m.All())} },
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

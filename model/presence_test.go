@@ -47,6 +47,8 @@ func TestPresenceKeepsTheLaws(t *testing.T) {
 		},
 		Value: func(m *model.Presence[int]) any { return []any{m.Len(), maps.Collect(m.All())} },
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

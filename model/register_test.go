@@ -65,6 +65,8 @@ func TestRegisterKeepsTheLaws(t *testing.T) {
 		},
 		Value: func(m *model.Register[int]) any { return []any{m.Len(), maps.Collect(m.All())} },
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

@@ -45,6 +45,8 @@ func TestSetKeepsTheLaws(t *testing.T) {
 		},
 		Value: func(m *model.Set[string]) any { return setContents(m) },
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

@@ -76,6 +76,8 @@ func TestTextKeepsTheLaws(t *testing.T) {
 		Write: editText,
 		Value: func(m *model.Text) any { return textContents(m) },
 		Cases: *lawCases, Seed: *lawSeed,
+
+		ShortInput: true,
 	})
 }
 

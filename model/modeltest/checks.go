@@ -35,6 +35,9 @@ func (s *sim[M]) recordOrder(id int) *Failure {
 	for i := range (u.supersedes & u.supersededBy).all() {
 		return failf(StrictOrder, "%v and %v supersede each other", s.issued[i].update.Dot, u.update.Dot)
 	}
+	if f := s.checkCompatibility(id); f != nil {
+		return f
+	}
 	return s.checkTransitive(id)
 }
 
@@ -82,6 +85,29 @@ func (s *sim[M]) checkLaws() *Failure {
 	for _, r := range s.observations {
 		if f := s.compare(r.calls, r.retained, r.value, Truncation); f != nil {
 			return s.checkWriter(r, f)
+		}
+	}
+	if f := s.checkQueries(); f != nil {
+		return f
+	}
+	return s.checkShortInput()
+}
+
+// checkQueries checks the locking of Type and Find, which no other check calls.
+func (s *sim[M]) checkQueries() *Failure {
+	for _, r := range s.replicas {
+		sub := r.subject
+		s.current = sub
+		if typed, ok := any(sub.model).(model.Typed); ok {
+			sub.host.locked("Type", func() { typed.Type() })
+		}
+		if finder, ok := any(sub.model).(model.Finder); ok {
+			for _, g := range sub.given {
+				sub.host.locked("Find", func() { finder.Find(g.update.Key) })
+			}
+		}
+		if f := sub.host.check(); f != nil {
+			return f
 		}
 	}
 	return nil
@@ -413,7 +439,7 @@ func (s *sim[M]) expireThrough(sub *subject[M], at clock.Timestamp) *Failure {
 	for _, id := range due {
 		sub.calls = append(sub.calls, call{id, expired})
 		sub.expiredThrough = s.issued[id].update.Expires
-		any(sub.model).(model.Expirer).Expire(sub.latest(id))
+		sub.host.locked("Expire", func() { any(sub.model).(model.Expirer).Expire(sub.latest(id)) })
 	}
 	return s.checkUnmodified(sub, "Expire")
 }

@@ -13,12 +13,14 @@
 //				}
 //				return c.Add(context.Background(), item, 1+rng.IntN(9))
 //			},
-//			Value: func(c *Cart) any { return maps.Collect(c.Items()) },
+//			Value:      func(c *Cart) any { return maps.Collect(c.Items()) },
+//			ShortInput: true,
 //		})
 //	}
 //
 // Write calls the methods of a [model.Handle], which is bound to a fake host. For a model that is
 // not a handle, set [Config].Drafts instead. Use only a few keys, so that writes conflict.
+// Before you change a model that is in use, test both versions together with [CheckUpgrade].
 //
 // In each history, several replicas write and exchange updates. The test then replays those updates
 // into new models, reordering, repeating, omitting, and discarding them as a real cluster can.

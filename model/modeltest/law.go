@@ -47,10 +47,15 @@ const (
 	// knows. If Config.Written is set, it must accept each write.
 	Writing Law = "writing"
 	// Locking requires that a handle follow the locking rules of [model.Host]. It catches calls
-	// that would deadlock a real node.
+	// that would deadlock a real node, such as RLock inside Apply or Discard.
 	Locking Law = "locking"
-	// Totality requires that no sequence of updates make the model panic.
+	// Totality requires that no sequence of updates make the model panic. If Config.ShortInput is
+	// set, that includes updates with truncated keys and values.
 	Totality Law = "totality"
+	// Compatibility requires that a new version of a model order the old version's updates as that
+	// version does, and that the old version supersede no update that the new one would retain.
+	// Only [CheckUpgrade] and [RunUpgrade] test it.
+	Compatibility Law = "compatibility"
 )
 
 // Failure is an error that describes a violated law and the smallest history found that violates

@@ -55,6 +55,13 @@ type Config[M model.Model] struct {
 	Writes int
 	// Replicas is the maximum number of replicas per history, up to 8. The default is 4.
 	Replicas int
+
+	// ShortInput also gives the model updates whose keys or values are truncated or empty. The model
+	// may treat them in any way, but neither it nor Value may panic. A real node does not recover
+	// from such a panic, so one bad update would stop every node that receives it.
+	ShortInput bool
+
+	other *otherVersion // set only by RunUpgrade
 }
 
 // Validate returns an error that names the first missing or invalid field, or nil if c is valid.
@@ -94,12 +101,23 @@ func (c Config[M]) withDefaults() Config[M] {
 // trace.
 func Check[M model.Model](t testing.TB, cfg Config[M]) {
 	t.Helper()
+	report(t, Run(cfg.withReplaySeed()))
+}
+
+// withReplaySeed limits c to one history if the -run flag names a seed.
+func (c Config[M]) withReplaySeed() Config[M] {
 	if f := flag.Lookup("test.run"); f != nil {
 		if seed, ok := replaySeed(f.Value.String()); ok {
-			cfg.Seed, cfg.Cases = seed, 1
+			c.Seed = seed
+			c.Cases = 1
 		}
 	}
-	err := Run(cfg)
+	return c
+}
+
+// report fails t if err, the result of a run, is not nil.
+func report(t testing.TB, err error) {
+	t.Helper()
 	if err == nil {
 		return
 	}

@@ -37,6 +37,7 @@ type sim[M model.Model] struct {
 	expected     map[idSet]any // cache for expectedValue
 	observations []observation
 	current      *subject[M] // the model called last, for reporting a panic
+	activity     string      // describes the calls in progress if current is nil
 	failed       *Failure    // set by issue, which can return only an error
 	trace        bool
 	lines        []string
@@ -52,6 +53,8 @@ type replica[M model.Model] struct {
 	clock   clock.HLC
 	now     time.Time
 	written []int // IDs written in the current step
+
+	twin *twin // makes the writes, if the replica runs the other version of an upgrade
 }
 
 // issued is an update and its relation to the other updates.
@@ -78,6 +81,8 @@ func runPlan[M model.Model](cfg Config[M], p plan, tries int, trace bool) (s *si
 			f = failf(Totality, "panic: %v", v)
 			if s.current != nil {
 				f.Detail = s.describeCalls(s.current.calls) + "\n" + f.Detail
+			} else if s.activity != "" {
+				f.Detail = s.activity + "\n" + f.Detail
 			}
 		}
 	}()
@@ -102,6 +107,9 @@ func (s *sim[M]) run() *Failure {
 		sub.host.self = replicaIDs[i]
 		r := &replica[M]{subject: sub, id: replicaIDs[i], index: i}
 		sub.host.next = func() clock.Version { return clock.Version(len(r.own) + 1) }
+		if f := s.addTwin(r); f != nil {
+			return f
+		}
 		s.replicas = append(s.replicas, r)
 	}
 	for _, st := range s.plan.steps {
@@ -127,20 +135,11 @@ func (s *sim[M]) write(r *replica[M], st step) *Failure {
 	rng := rand.New(rand.NewPCG(mix(st.seed), 2))
 	r.now = time.UnixMilli(st.millis)
 	r.written = r.written[:0]
-	r.subject.host.issue = func(d []model.Draft) error { return s.issue(r, d) }
-	var err error
-	useDrafts := s.cfg.Write == nil
-	if s.cfg.Write != nil && s.cfg.Drafts != nil {
-		useDrafts = rng.IntN(2) == 0
+	if r.twin != nil {
+		return s.writeAsTwin(r, rng)
 	}
-	if useDrafts {
-		if drafts := s.cfg.Drafts(rng, r.subject.model); len(drafts) > 0 {
-			err = s.issue(r, drafts)
-		}
-	} else {
-		err = s.cfg.Write(rng, r.subject.model)
-	}
-	r.subject.host.issue = nil
+
+	err := s.cfg.write(rng, r.subject.model, &r.subject.host, func(d []model.Draft) error { return s.issue(r, d) })
 	if s.failed != nil {
 		return s.failed
 	}
@@ -161,6 +160,24 @@ func (s *sim[M]) write(r *replica[M], st step) *Failure {
 		return failf(Writing, "%s\nWritten: %v", s.describeCalls(r.subject.calls), err)
 	}
 	return r.subject.host.check()
+}
+
+// write makes a random write with m, whose host is h, and passes its drafts to issue.
+func (c Config[M]) write(rng *rand.Rand, m M, h *host, issue func([]model.Draft) error) error {
+	h.issue = issue
+	defer func() { h.issue = nil }()
+
+	useDrafts := c.Write == nil
+	if c.Write != nil && c.Drafts != nil {
+		useDrafts = rng.IntN(2) == 0
+	}
+	if !useDrafts {
+		return c.Write(rng, m)
+	}
+	if drafts := c.Drafts(rng, m); len(drafts) > 0 {
+		return issue(drafts)
+	}
+	return nil
 }
 
 // issue turns drafts into updates, as the engine does, and applies them to the writer's model. It
@@ -185,7 +202,7 @@ func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 		r.known[r.index] = len(r.own)
 		s.byDot[u.Dot] = id
 		s.issued = append(s.issued, issued{update: clone(u), oracleCopy: clone(u), author: r.index})
-		s.tracef("%v writes %s", r.id, describe(u))
+		s.tracef("%s writes %s", s.describeWriter(r), describe(u))
 		s.failed = s.recordOrder(id)
 		if s.failed != nil {
 			return errMisuse

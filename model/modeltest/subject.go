@@ -42,12 +42,7 @@ const (
 // newSubject returns a new model, which is bound if it is a handle.
 func (s *sim[M]) newSubject() (*subject[M], *Failure) {
 	sub := &subject[M]{model: s.cfg.New()}
-	if h, ok := any(sub.model).(model.Handle); ok {
-		if err := h.Bind(&sub.host); err != nil {
-			return nil, failf(Writing, "Bind failed on a handle from Config.New: %v", err)
-		}
-	}
-	return sub, sub.host.check()
+	return sub, sub.host.bind(sub.model)
 }
 
 // apply applies u to the model, and checks the returned Effect against Supersedes.
@@ -65,10 +60,7 @@ func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) 
 		return f
 	}
 	sub.calls = append(sub.calls, call{id, kind})
-	if p, ok := any(sub.model).(model.Preparer); ok {
-		p.Prepare(u)
-	}
-	effect := sub.model.Apply(u)
+	effect := sub.host.apply(u)
 	if f := s.checkUnmodified(sub, "Apply"); f != nil {
 		return f
 	}
@@ -101,7 +93,7 @@ func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) 
 func (s *sim[M]) remove(sub *subject[M], id int) *Failure {
 	s.current = sub
 	sub.calls = append(sub.calls, call{id, removed})
-	sub.model.Discard(sub.latest(id))
+	sub.host.locked("Discard", func() { sub.model.Discard(sub.latest(id)) })
 	sub.retained &^= singleton(id)
 	return s.checkUnmodified(sub, "Discard")
 }
@@ -121,7 +113,9 @@ func (sub *subject[M]) latest(id int) *model.Update {
 func (s *sim[M]) checkSupersedes(sub *subject[M], u *model.Update, id int) *Failure {
 	for _, g := range sub.given {
 		for _, q := range [2]struct{ a, b given }{{given{u, id}, g}, {g, given{u, id}}} {
-			if got := sub.model.Supersedes(q.a.update, q.b.update); got != s.issued[q.a.id].supersedes.has(q.b.id) {
+			var got bool
+			sub.host.locked("Supersedes", func() { got = sub.model.Supersedes(q.a.update, q.b.update) })
+			if got != s.issued[q.a.id].supersedes.has(q.b.id) {
 				return failf(StrictOrder, "%s\nSupersedes(%v, %v) = %t here, %t on a fresh model: the result must depend only on the two updates",
 					s.describeCalls(sub.calls), q.a.update.Dot, q.b.update.Dot, got, !got)
 			}
@@ -160,9 +154,14 @@ func (s *sim[M]) checkVerify(sub *subject[M]) *Failure {
 		return nil
 	}
 	for _, g := range sub.given {
-		if got := v.Verify(g.update); got != sub.retained.has(g.id) {
+		var got bool
+		sub.host.locked("Verify", func() { got = v.Verify(g.update) })
+		if got != sub.retained.has(g.id) {
 			return failf(Verification, "%s\nVerify(%v) = %t, want %t", s.describeCalls(sub.calls), g.update.Dot, got, !got)
 		}
+	}
+	if f := sub.host.check(); f != nil {
+		return f
 	}
 	return s.checkUnmodified(sub, "Verify")
 }
