@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"strconv"
 	"testing"
@@ -20,7 +19,7 @@ import (
 // entry wins a tie.
 type Records struct {
 	host model.Host
-	best map[string]*model.Update // by name; each value is a decimal number
+	best map[string]*model.Update // by name; each value is an integer as text
 }
 
 func (r *Records) Bind(h model.Host) error {
@@ -34,7 +33,7 @@ func (r *Records) Bind(h model.Host) error {
 // Enter records n under name. It writes nothing unless n beats the current record.
 func (r *Records) Enter(ctx context.Context, name string, n int) error {
 	return r.host.Write(ctx, true, func(tx *model.Tx) error {
-		if best := r.best[name]; best == nil || n > number(best) {
+		if best := r.best[name]; best == nil || n > score(best) {
 			tx.Put(model.Draft{Key: []byte(name), Value: strconv.AppendInt(nil, int64(n), 10)})
 		}
 		return nil
@@ -45,7 +44,7 @@ func (r *Records) Enter(ctx context.Context, name string, n int) error {
 func (r *Records) Best(name string) (n int, node string) {
 	defer r.host.RUnlock(r.host.RLock())
 	if u := r.best[name]; u != nil {
-		return number(u), u.Replica.Node
+		return score(u), u.Replica.Node
 	}
 	return 0, ""
 }
@@ -54,6 +53,8 @@ func (r *Records) Apply(u *model.Update) model.Effect {
 	name := string(u.Key)
 	old := r.best[name]
 	switch {
+	case !isKnown(u):
+		return model.Effect{} // the node retains it for a later version of this model
 	case old == nil:
 		r.best[name] = u
 		return model.Effect{}
@@ -72,40 +73,53 @@ func (r *Records) Discard(u *model.Update) {
 	}
 }
 
-// Supersedes must order any two updates with the same name. Timestamps can be equal, so the dots
-// break the final tie.
+// Supersedes must order any two known updates with the same name. Timestamps can be equal, so the
+// dots break the final tie.
 func (r *Records) Supersedes(a, b *model.Update) bool {
-	higher := cmp.Or(cmp.Compare(number(a), number(b)), cmp.Compare(b.Time, a.Time), b.Dot.Compare(a.Dot))
-	return bytes.Equal(a.Key, b.Key) && higher > 0
+	if !isKnown(a) || !isKnown(b) {
+		return false
+	}
+	order := cmp.Or(cmp.Compare(score(a), score(b)), cmp.Compare(b.Time, a.Time), b.Dot.Compare(a.Dot))
+	return bytes.Equal(a.Key, b.Key) && order > 0
 }
 
-// number decodes an update's value. A model must tolerate malformed input, so an invalid value
-// counts as 0.
-func number(u *model.Update) int {
+// isKnown reports whether this version of the model understands u. Updates come from the
+// network, so bad input must not cause a panic.
+func isKnown(u *model.Update) bool {
+	_, err := strconv.Atoi(string(u.Value))
+	return u.Kind == 0 && err == nil
+}
+
+// score decodes the value of a known update.
+func score(u *model.Update) int {
 	n, _ := strconv.Atoi(string(u.Value))
 	return n
 }
 
-func TestRecordsKeepTheLaws(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
-	}
-	t.Parallel()
-	modeltest.Check(t, modeltest.Config[*Records]{
+func recordsConfig() modeltest.Config[*Records] {
+	names := []string{"jump", "run"}
+	return modeltest.Config[*Records]{
 		New: func() *Records { return new(Records) },
 		Write: func(rng *rand.Rand, r *Records) error {
-			return r.Enter(context.Background(), []string{"jump", "run"}[rng.IntN(2)], rng.IntN(5))
+			return r.Enter(context.Background(), names[rng.IntN(len(names))], rng.IntN(20))
 		},
 		Value: func(r *Records) any {
 			all := map[string]string{}
-			for name := range maps.Keys(r.best) {
+			for _, name := range names {
 				n, node := r.Best(name)
 				all[name] = fmt.Sprint(n, " by ", node)
 			}
 			return all
 		},
-		Cases: 50,
-	})
+		ShortInput: true, // truncated keys and values must not cause a panic
+	}
+}
+
+func TestRecordsKeepTheLaws(t *testing.T) {
+	t.Parallel()
+	cfg := recordsConfig()
+	cfg.Cases = 50
+	modeltest.Check(t, cfg)
 }
 
 // This example uses a custom model, Records, defined in example_custom_test.go. A custom model is

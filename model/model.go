@@ -20,7 +20,8 @@ var errBound = errors.New("model: handle is already attached; use a new handle f
 // collection. See [Custom models] for the complete laws.
 //
 // The engine calls a model from one goroutine at a time while the node is locked, so methods must
-// not block. A model may keep the updates that it is given, but must not modify them.
+// not block or take the host's lock. A model may keep the updates that it is given, but must not
+// modify them.
 //
 // [Custom models]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/custom-models.md
 type Model interface {
@@ -41,6 +42,10 @@ type Model interface {
 type Effect struct {
 	// Redundant reports that a retained update supersedes the new one. The new update is not
 	// retained, and Superseded must be empty.
+	//
+	// Dropping an update on one node can delete it on all nodes, because a repair takes its absence
+	// for a delete. That also applies to Superseded. To ignore an update, such as one in an unknown
+	// format, return the zero Effect.
 	Redundant bool
 	// Superseded lists the retained updates that the new one superseded. The slice is valid only
 	// until the next call to the model.

@@ -108,6 +108,9 @@ func (c compiler) checkPage(name string, p page) error {
 		}
 	}
 	for _, pkg := range implicitImports {
+		if pkg == "crypto/rand" && strings.Contains(declarations.String(), "*rand.Rand") {
+			pkg = "math/rand/v2" // the two packages have the same name
+		}
 		fmt.Fprintf(&imports, "import %q\n", pkg)
 	}
 	const file = "package sample\n%s%sfunc _(ctx context.Context, node *gossip.Node) error {\n%s%s\nreturn nil\n}\n"
@@ -173,6 +176,10 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 		{"README.md", "main", "gossip/example_test.go", "ExampleStart"},
 		{guideDir + "/testing.md", "TestFlagsReachAllNodes", "gossip/gossiptest/readme_test.go", "TestFlagsReachAllNodes"},
 		{guideDir + "/streams.md", "startDevice", "examples/device/device.go", "startDevice"},
+		{guideDir + "/custom-models.md", "recordsConfig", "model/example_custom_test.go", "recordsConfig"},
+		{guideDir + "/custom-models.md", "isKnown", "model/example_custom_test.go", "isKnown"},
+		{guideDir + "/custom-models.md", "(r *Records) Apply", "model/example_custom_test.go", "(r *Records) Apply"},
+		{guideDir + "/custom-models.md", "(r *Records) Supersedes", "model/example_custom_test.go", "(r *Records) Supersedes"},
 	} {
 		want := funcBody(sources[tc.file], tc.testedFunc)
 		matches := func(s sample) bool { return funcBody(s.code, tc.sampleFunc) == want }
@@ -184,7 +191,7 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 
 // funcBody returns the body of the named function up to its Output comment, or "" if there is none.
 func funcBody(source, name string) string {
-	m := regexp.MustCompile(`(?ms)^func ` + name + `\(.*?\n(.*?)^(?:\t// Output:|})`).FindStringSubmatch(source)
+	m := regexp.MustCompile(`(?ms)^func ` + regexp.QuoteMeta(name) + `\(.*?\n(.*?)^(?:\t// Output:|})`).FindStringSubmatch(source)
 	if m == nil {
 		return ""
 	}
