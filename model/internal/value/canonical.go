@@ -41,6 +41,10 @@ func (e encodedEntry) compare(o encodedEntry) int {
 // value sorts the maps in the value at pos, and returns the value's end offset. Struct fields keep
 // their order, and so does a value of unknown shape, for which s is nil.
 func (a mapSorter) value(pos int, s *shape) int {
+	if pos < len(a.b) && fixedSizes[a.b[pos]] > 0 { // fast path
+		return pos + int(fixedSizes[a.b[pos]])
+	}
+
 	h, ok := parseHeader(a.b[pos:])
 	if !ok {
 		return len(a.b)
@@ -172,8 +176,14 @@ func normalizeAny(v any) any {
 			v[i] = normalizeAny(v[i])
 		}
 	case map[string]any:
-		for key := range v { // order: the entries are independent
-			v[key] = normalizeAny(v[key])
+		for key, in := range v { // order: the entries are independent
+			switch in.(type) {
+			case nil, bool, string, int64, float64: // already normal
+			case []any, map[string]any:
+				normalizeAny(in) // in place
+			default:
+				v[key] = normalizeAny(in)
+			}
 		}
 	}
 	return v

@@ -46,6 +46,10 @@ func (e *exactEncoder) run(v reflect.Value, s *shape) ([]byte, error) {
 // write appends to b the bytes that f writes, within the limits of a value.
 func write(b []byte, f func(*limitWriter, *msgpack.Encoder) error) (_ []byte, err error) {
 	defer recoverAsError(&err)
+	if b == nil {
+		b = make([]byte, 0, initialSize)
+	}
+
 	w := &limitWriter{b: b, begin: len(b), pos: len(b)}
 	enc := msgpack.GetEncoder()
 	defer msgpack.PutEncoder(enc)

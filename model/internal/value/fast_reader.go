@@ -79,9 +79,6 @@ func (r *fastReader) value(p *plan, v reflect.Value) (ok bool) {
 		return false
 	}
 	if p.delegated || r.configured {
-		if size := p.shape.scalarSize(r.b[r.pos:]); size > 0 {
-			return r.delegateScalar(size, v)
-		}
 		return r.delegate(p, v)
 	}
 	c := r.b[r.pos]
@@ -151,11 +148,8 @@ func (r *fastReader) next(n int) []byte {
 }
 
 func (r *fastReader) integer(p *plan, v reflect.Value) bool {
-	c, size := r.b[r.pos], 1
-	if c >= msgpcode.Uint8 && c <= msgpcode.Int64 {
-		size += 1 << ((c - msgpcode.Uint8) % 4)
-	}
-	bits, ok := integerBits(r.next(size))
+	c := r.b[r.pos]
+	bits, ok := integerBits(r.next(int(fixedSizes[c])))
 
 	if p.op == opUint {
 		v.SetUint(bits)
@@ -382,10 +376,27 @@ func (r *fastReader) dynamic(p *plan, v reflect.Value) (ok bool) {
 	return true
 }
 
+// fullWidthCodes has the type code of each kind of number that is always written at its full width.
+// For int and uint it has 0, which is the encoding of zero.
+var fullWidthCodes = [...]byte{
+	reflect.Int8:    msgpcode.Int8,
+	reflect.Int16:   msgpcode.Int16,
+	reflect.Int32:   msgpcode.Int32,
+	reflect.Int64:   msgpcode.Int64,
+	reflect.Uint8:   msgpcode.Uint8,
+	reflect.Uint16:  msgpcode.Uint16,
+	reflect.Uint32:  msgpcode.Uint32,
+	reflect.Uint64:  msgpcode.Uint64,
+	reflect.Float32: msgpcode.Float,
+	reflect.Float64: msgpcode.Double,
+}
+
 // scalarSize returns the size of the value at the start of b if it is a common scalar that always
 // fits in s, and 0 otherwise.
 func (s *shape) scalarSize(b []byte) int {
 	switch c := b[0]; {
+	case s.isNumber() && c == fullWidthCodes[s.kind]:
+		return int(fixedSizes[c])
 	case s.kind == reflect.String && msgpcode.IsFixedString(c):
 		return 1 + int(c&msgpcode.FixedStrMask)
 	case s.kind == reflect.Bool && (c == msgpcode.True || c == msgpcode.False):
@@ -394,8 +405,8 @@ func (s *shape) scalarSize(b []byte) int {
 		return 1
 	case s.kind == reflect.Int && (c == msgpcode.Uint8 || c == msgpcode.Uint16):
 		return 2 + int(c-msgpcode.Uint8)
-	case s.kind == reflect.Int64 && c == msgpcode.Int64:
-		return 9
+	case c == msgpcode.Bin8 && len(b) > 1 && s.methods.decodes && !s.has.multiValue && !s.has.times:
+		return 2 + int(b[1])
 	}
 	return 0
 }
@@ -413,6 +424,10 @@ func (r *fastReader) delegateScalar(size int, v reflect.Value) bool {
 
 // delegate reads a part with the general decoder.
 func (r *fastReader) delegate(p *plan, v reflect.Value) bool {
+	if size := p.shape.scalarSize(r.b[r.pos:]); size > 0 {
+		return r.delegateScalar(size, v)
+	}
+
 	// A part that would be misread changes how decodeValue reads the parts around it, and an
 	// interned string may refer to one of them.
 	check := scanner{b: r.b[r.pos:]}

@@ -141,7 +141,7 @@ func (s *shape) addLayout(all shapeCache) {
 	l.opaque = s.typ.NumField() > 0 && strings.HasPrefix(s.typ.Field(0).Tag.Get("protogen"), "opaque.")
 	names := make(map[string]bool)
 	l.clashes = s.addNames(names, []reflect.Type{s.typ})
-	s.has.irregular = l.hidden || l.opaque || l.clashes
+	s.has.entangled = l.hidden || l.opaque || l.clashes
 	omitAll := false
 	for f := range s.typ.Fields() {
 		tag := tagOf(f)
@@ -158,11 +158,12 @@ func (s *shape) addLayout(all shapeCache) {
 		embedsPointer := m.embedded && f.Type.Kind() == reflect.Pointer
 		unexported := !m.embedded && !f.IsExported()
 		omitsByMethod := m.omitEmpty && hasIsZero(f.Type) && m.shape.typ != reflect.TypeFor[time.Time]()
-		if tag.unusual || embedsPointer || unexported || omitsByMethod {
-			s.has.irregular = true
-		}
+		s.has.entangled = s.has.entangled || tag.unusual || embedsPointer || unexported
+		s.has.irregular = s.has.irregular || omitsByMethod
 		l.members = append(l.members, m)
 	}
+	s.has.irregular = s.has.irregular || s.has.entangled
+
 	// The msgpack package gives a repeated name to the last field. The others get their Go names.
 	for i := range l.members {
 		m := &l.members[i]

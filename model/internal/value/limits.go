@@ -5,6 +5,8 @@ import "fmt"
 const (
 	// maxSize is the maximum size in bytes of an encoded value. It exceeds every node's limit.
 	maxSize = 16 << 20
+	// initialSize is the room in bytes with which an encoding starts.
+	initialSize = 128
 	// depthCheckInterval is the number of bytes written between checks of the nesting depth. It
 	// bounds the recursion of the msgpack package.
 	depthCheckInterval = 4 << 10
@@ -45,6 +47,13 @@ func (w *limitWriter) WriteByte(c byte) error {
 }
 
 func (w *limitWriter) check() error {
+	if len(w.b)-w.begin <= depthCheckInterval { // inlined fast path
+		return nil
+	}
+	return w.checkLimits()
+}
+
+func (w *limitWriter) checkLimits() error {
 	switch {
 	case len(w.b)-w.begin > maxSize:
 		return fmt.Errorf("%w: more than %d bytes of msgpack", tooLargeError{}, maxSize)
@@ -91,6 +100,10 @@ func (w *limitWriter) checkDepth() error {
 		if len(w.open) > maxDepth {
 			return fmt.Errorf("%s%w", w.field(), errDeep)
 		}
+		if w.skipScalars() {
+			continue
+		}
+
 		h, ok := parseHeader(w.b[w.pos:])
 		if !ok {
 			break // the header is incomplete
@@ -104,4 +117,20 @@ func (w *limitWriter) checkDepth() error {
 		}
 	}
 	return nil
+}
+
+// skipScalars is the fast path of checkDepth. It skips the next values of the innermost array or map
+// for as long as they have a fixed size, and reports whether there were any.
+func (w *limitWriter) skipScalars() bool {
+	if len(w.open) == 0 {
+		return false
+	}
+
+	start := w.pos
+	left := &w.open[len(w.open)-1]
+	for *left > 0 && w.pos < len(w.b) && fixedSizes[w.b[w.pos]] > 0 {
+		w.pos += int(fixedSizes[w.b[w.pos]])
+		*left--
+	}
+	return w.pos > start
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A plan says how the fast paths read and write a type. The package comment describes its two
-// kinds, direct and mixed.
+// A plan says how the fast paths read and write a type. The package comment describes its three
+// kinds: direct, mixed, and verifying.
 type plan struct {
 	op     op
 	typ    reflect.Type
@@ -19,7 +19,7 @@ type plan struct {
 
 	zeroSize int // length of the zero value's encoding; set at the root of a direct plan
 
-	// Set only in a mixed plan.
+	// Not set in a direct plan.
 	delegated  bool // the general decoder reads this part, so op only describes its samples
 	configures bool // the program's code gets the msgpack.Decoder, and may set its options
 	walked     bool // the general decoder walks the parent, and does not leave it to msgpack
@@ -184,25 +184,49 @@ func newMixedPlan(t reflect.Type, s *shape) *plan {
 	if s.has.recursive {
 		return nil
 	}
-	p := make(mixedPlanner).plan(t, s)
+	return mixedPlanner{}.root(t, s)
+}
+
+// newVerifyingPlan returns the verifying plan for t, whose shape is s. It returns nil if the values
+// of t need no check, or must be checked as a whole.
+func newVerifyingPlan(t reflect.Type, s *shape) *plan {
+	if !s.has.irregular || s.has.entangled || s.has.walked {
+		return nil
+	}
+	if isGeneric(reflect.Zero(t).Interface()) { // sortAndVerify has a shortcut for these
+		return nil
+	}
+	return mixedPlanner{verifying: true}.root(t, s)
+}
+
+// mixedPlanner makes the parts of a mixed or verifying plan, and remembers them by type.
+type mixedPlanner struct {
+	known map[reflect.Type]*plan
+
+	// verifying extends the trust in samples to scalars, arrays, and containers of any. A reader
+	// must not go that far, because it would skip the decoders that the samples don't reveal.
+	verifying bool
+}
+
+// root returns the plan for a whole value, or nil if it would delegate all of it.
+func (m mixedPlanner) root(t reflect.Type, s *shape) *plan {
+	m.known = make(map[reflect.Type]*plan)
+	p := m.plan(t, s)
 	if p.delegated {
 		return nil
 	}
 	return p
 }
 
-// mixedPlanner makes the parts of a mixed plan, and remembers them by type.
-type mixedPlanner map[reflect.Type]*plan
-
 func (m mixedPlanner) plan(t reflect.Type, s *shape) *plan {
-	if p := m[t]; p != nil {
+	if p := m.known[t]; p != nil {
 		return p
 	}
 
 	// Record the fallback first, because a recursive type uses it for its nested occurrences.
 	isRegistered := s.kind == reflect.Struct && !s.layout.clashes && !isUnregistered(s.typ)
 	unknown := &plan{typ: t, shape: s, delegated: true, configures: s.has.configures || isRegistered}
-	m[t] = unknown
+	m.known[t] = unknown
 
 	p := &plan{op: opOf(t, s), typ: t, shape: s}
 	if p.op == opUnknown || (p.op == opStruct && !isOrdinaryStruct(s)) {
@@ -220,18 +244,23 @@ func (m mixedPlanner) plan(t reflect.Type, s *shape) *plan {
 		return &part
 	})
 	p.configures = unknown.configures
-	if p.height >= maxPlanDepth || p.key.lacksSample() || p.elem.lacksSample() {
+	samplesAny := m.verifying && p.elem != nil && p.elem.op == opAny
+	if p.height >= maxPlanDepth || p.key.lacksSample() || (p.elem.lacksSample() && !samplesAny) {
 		return unknown
 	}
 
 	switch p.op {
 	case opAny, opStruct:
 	case opPointer, opSlice, opStrings, opMap, opStringMap:
-		p.delegated = p.elem.delegated || !p.seemsUnregistered()
+		if samplesAny { // the built-in decoders cannot fill these in place
+			p.delegated = !p.readsSamplesAlike()
+		} else {
+			p.delegated = p.elem.delegated || !p.seemsUnregistered()
+		}
 	default:
-		p.delegated = true
+		p.delegated = !m.verifying || !p.readsSamplesAlike()
 	}
-	m[t] = p
+	m.known[t] = p
 	return p
 }
 

@@ -99,6 +99,18 @@ func (p *plan) seemsUnregistered() bool {
 	return true
 }
 
+// readsSamplesAlike reports whether p agrees with the general decoder on every sample.
+func (p *plan) readsSamplesAlike() bool {
+	defer recoverAsError(new(error))
+
+	for _, which := range []sample{basicSample, lowSample, highSample} {
+		if _, ok := p.readsAlike(p.appendSample(nil, which)); !ok {
+			return false
+		}
+	}
+	return true
+}
+
 // readsAlike decodes b, and reports whether the mixed plan p agrees with the general decoder.
 func (p *plan) readsAlike(b []byte) (reflect.Value, bool) {
 	fast, general := reflect.New(p.typ).Elem(), reflect.New(p.typ).Elem()
@@ -118,8 +130,9 @@ const (
 	highSample                // the highest integers, and long strings
 )
 
-// lacksSample reports whether p is not nil, and no valid encoding of its type is known.
-func (p *plan) lacksSample() bool { return p != nil && p.op < opBool }
+// lacksSample reports whether p is not nil, and must be left out of the samples of other types.
+// Either no valid encoding of it is known, or it holds an any, which cannot be decoded in place.
+func (p *plan) lacksSample() bool { return p != nil && (p.op < opBool || p.elem.lacksSample()) }
 
 // appendSample appends the encoding of a value in which every part that has a sample is set.
 func (p *plan) appendSample(b []byte, which sample) []byte {

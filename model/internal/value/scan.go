@@ -133,6 +133,18 @@ func (s *scanner) values(pos, end int, h header, depth int, to *shape) (int, boo
 	if to != nil && to.kind == reflect.Interface {
 		to = nil
 	}
+
+	// Fast path: skip the numbers at the start of an array for as long as they are certain to fit.
+	if to != nil && !h.isMap && to.elem != nil && to.elem.isNumber() && depth < maxDepth {
+		for ; h.values > 0 && pos < end; h.values-- {
+			size := to.elem.scalarSize(s.b[pos:])
+			if size == 0 || size > end-pos {
+				break
+			}
+			pos += size
+		}
+	}
+
 	var next *shape // shape of the value at pos
 	for i := range h.values {
 		if to != nil {
@@ -181,6 +193,17 @@ type header struct {
 	isMap       bool // the values alternate between keys and elements
 	isExtension bool
 }
+
+// fixedSizes has the size of each value that has no elements, if its type code determines the size.
+// It has 0 for the other codes, and is read-only.
+var fixedSizes = func() (sizes [256]uint8) {
+	for c := range sizes {
+		if h, ok := parseHeader([]byte{byte(c)}); ok && h.values == 0 {
+			sizes[c] = uint8(h.size + h.data)
+		}
+	}
+	return sizes
+}()
 
 // parseHeader parses the header at the start of b. It returns false if the header is truncated or
 // invalid.

@@ -39,6 +39,7 @@ type traits struct {
 	irregular  bool // types of which the msgpack package may lose or reject some values
 	recursive  bool // structs that embed themselves, on which the msgpack package overflows the stack
 	walked     bool // types that decoder must walk, whatever the stored value is
+	entangled  bool // structs that may not read back although each stored field does
 }
 
 var timeType = reflect.TypeFor[time.Time]()
@@ -173,6 +174,7 @@ func (s *shape) propagateTraits() bool {
 			s.has.configures = s.has.configures || in.has.configures
 			s.has.irregular = s.has.irregular || in.has.irregular
 			s.has.recursive = s.has.recursive || in.has.recursive
+			s.has.entangled = s.has.entangled || in.has.entangled
 		}
 	}
 	add(s.key)

@@ -19,13 +19,15 @@
 //
 // # Fast paths
 //
-// The msgpack package would dominate the cost of most calls, so a type may have two plans:
+// The msgpack package would dominate the cost of most calls, so a type may have these plans:
 //
 //   - A direct plan reads and writes a whole value without that package. It is for plain types that
 //     consist of structs and built-in types, and show no sign of a registered codec.
 //   - A mixed plan reads the other types, and values with unknown fields. It walks structs and some
 //     containers, and delegates the rest to the general decoder. The msgpack package writes those
 //     types, so both the encoder and the decoder of a registered codec run.
+//   - A verifying plan is a variant of the mixed plan that checks the first form of an irregular
+//     value, and decodes only the parts that need it.
 package value
 
 import (
@@ -62,8 +64,8 @@ type Type struct {
 	shape *shape
 
 	// The plans are made on first use, so that a program can register codecs after it attaches a
-	// handle. Either may be nil.
-	direct, mixed func() *plan
+	// handle. Each may be nil.
+	direct, mixed, verifying func() *plan
 }
 
 // NewCodec returns the codec for V, and an error if no value of that type can be stored.
@@ -77,6 +79,7 @@ func (c *Type) init(pointer any, once OnceFunc) error {
 	c.shape = shapeOf(c.typ)
 	c.direct = cached(once, func() *plan { return newDirectPlan(c.typ, c.shape) })
 	c.mixed = cached(once, func() *plan { return newMixedPlan(c.typ, c.shape) })
+	c.verifying = cached(once, func() *plan { return newVerifyingPlan(c.typ, c.shape) })
 	return c.shape.check()
 }
 
@@ -128,6 +131,9 @@ func (c *Type) append(b []byte, pointer any) ([]byte, error) {
 
 	if c.shape.isPlain() {
 		return encode(b, v.Interface())
+	}
+	if p := c.verifying(); p != nil {
+		return appendVerified(b, v, c.shape, p.sortAndVerify)
 	}
 	return appendValue(b, v, c.shape)
 }
@@ -197,12 +203,17 @@ func (c *Type) AppendIdentity(b, stored []byte) ([]byte, error) {
 
 // appendValue appends the encoding of v, whose shape is s, or returns why v would not read back.
 func appendValue(b []byte, v reflect.Value, s *shape) ([]byte, error) {
+	return appendVerified(b, v, s, sortAndVerify)
+}
+
+// appendVerified is like appendValue, but sorts and checks the first form with verify.
+func appendVerified(b []byte, v reflect.Value, s *shape, verify func([]byte, reflect.Value, *shape) error) ([]byte, error) {
 	if !s.has.recursive {
 		all, err := encode(b, v.Interface())
 		if exceedsLimit(err) {
 			return nil, err
 		}
-		if err == nil && sortAndVerify(all[len(b):], v, s) == nil {
+		if err == nil && verify(all[len(b):], v, s) == nil {
 			return all, nil
 		}
 	}
