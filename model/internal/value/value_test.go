@@ -479,9 +479,9 @@ func releasedRead(b []byte, typ reflect.Type, s *shape) (back reflect.Value, err
 // Every value of a generated shape is stored and reads back. Its bytes are those of release 81a32fe
 // if that release stored it correctly, and that release never misreads them.
 //
-// The claim about bytes fails for about one shape in 200,000, in which an embedded struct takes the
-// stored name of another field. Release 81a32fe reads that field into the struct, which happens to
-// work for some zero values. Release 0.9 rejects those bytes, so they must not be written.
+// The claim about bytes has one exception. If an embedded struct takes the stored name of another
+// field, release 81a32fe reads that field into the struct, which happens to work for some zero
+// values. Release 0.9 rejects those bytes as a mismatch, so they must not be written.
 func TestGeneratedShapesReadBack(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -509,6 +509,10 @@ func TestGeneratedShapesReadBack(t *testing.T) {
 			}
 			if released, err := encode(nil, v.Interface()); err == nil {
 				sortMaps(released, s)
+				readErr := decodeAs(released, reflect.New(typ).Interface(), s, readAsReleased)
+				if s.has.entangled && errors.As(readErr, new(mismatchError)) {
+					continue
+				}
 				if old, err := releasedRead(released, typ, s); err == nil && readsAs(v, old) && ordered && !bytes.Equal(b, released) {
 					t.Fatalf("%#v is stored as %x, but a released node stores it correctly as %x", v, b, released)
 				}
