@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // willChange records a change to u's key for any open snapshots. It must be called for each change to
 // the index, with the lock held. The argument old is the update that the key had before, or nil.
@@ -26,6 +29,20 @@ func (m *mapCore) snapshot(prefix string) []*Stored {
 		return nil
 	}
 	return newMapSnapshot(m).take(prefix)
+}
+
+// keysWith implements Map.Keys.
+func (m *mapCore) keysWith(prefix string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for c := (mapCursor{prefix: prefix}); m.advance(&c); {
+			for _, u := range c.page {
+				// Copy the key, because an alias would keep the update's value in memory.
+				if !yield(string(u.key())) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // snapshotOf returns the visible update of each key, or nil for a key that has none.

@@ -246,7 +246,7 @@ func differences(f fleet, l *ledger) []string {
 				differ("%q is %q, want %q", key, got, want)
 			}
 		}
-		for key := range m.keys.All() {
+		for key := range m.keys.Keys("") {
 			if _, ok := l.values[key]; !ok {
 				differ("%q was never written", key)
 			}

@@ -180,7 +180,7 @@ func (p *pinSet) requiredCopies(pin namedPin) int {
 // claims returns the keys of the claims that programs see under a name.
 func (p *pinSet) claims(name string) (keys []string) {
 	if strings.HasPrefix(name, recoveredPrefix) {
-		for key := range p.m.Prefix(name + claimSeparator) {
+		for key := range p.m.Keys(name + claimSeparator) {
 			keys = append(keys, key)
 		}
 	}

@@ -194,8 +194,11 @@ func (r *recovery) repin(ctx context.Context, lost record) (namedPin, error) {
 
 // withdraw deletes the void claims, and reports whether it has deleted all of them.
 func (r *recovery) withdraw(ctx context.Context) bool {
-	for key := range r.pins.m.Prefix(recoveredPrefix) {
+	for key := range r.pins.m.Keys(recoveredPrefix) {
 		if !r.pins.isVoid(key) {
+			continue
+		}
+		if _, ok := r.pins.m.Get(key); !ok { // already deleted, or not a pin
 			continue
 		}
 		if err := r.pins.m.Delete(ctx, key); err != nil {

@@ -18,7 +18,7 @@ import (
 // The everyday methods are:
 //
 //   - Write: [Map.Set], [Map.SetTTL], [Map.Delete]
-//   - Read: [Map.Get], [Map.All], [Map.Prefix], [Map.Len], [Map.Watch]
+//   - Read: [Map.Get], [Map.All], [Map.Prefix], [Map.Keys], [Map.Len], [Map.Watch]
 //   - Read and write atomically on this node: [Map.Update], [Map.SetIf], [Map.Edit]
 //   - Rotate the encryption key: [Map.Stale], [Map.Reseal]
 //
@@ -140,6 +140,10 @@ func (m *Map[V]) All() iter.Seq2[Item[V], error] { return m.Prefix("") }
 func (m *Map[V]) Prefix(prefix string) iter.Seq2[Item[V], error] {
 	return m.items(m.boxes.Prefix(prefix))
 }
+
+// Keys is like [Map.Prefix], but yields only the keys. It decrypts nothing, so it includes keys whose
+// values cannot be read, such as those that a member without the encryption key has forged.
+func (m *Map[V]) Keys(prefix string) iter.Seq[string] { return m.boxes.Keys(prefix) }
 
 // From is like [Map.Prefix], but starts at key and takes no snapshot. See [model.Map.From].
 func (m *Map[V]) From(prefix, key string) iter.Seq2[Item[V], error] {

@@ -179,7 +179,7 @@ func mapSuites() []*suite {
 // writes them in one transaction, which it does not measure.
 func deleteAndCollect(f *fixture, m *hostedMap) error {
 	var drafts []model.Draft
-	for key := range m.All() {
+	for key := range m.Keys("") {
 		drafts = append(drafts, model.Draft{Key: []byte(key), Kind: model.Tombstone})
 	}
 	err := m.host.Write(f.ctx, true, func(tx *model.Tx) error {

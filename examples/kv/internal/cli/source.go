@@ -73,12 +73,12 @@ func (s *importSource) sendBackup(ctx context.Context, in io.Reader, batches cha
 		return err
 	}
 	var total int64
-	for range keys.Prefix(s.prefix) {
+	for range keys.Keys(s.prefix) {
 		total++
 	}
 	s.total.Store(total)
 	return s.sendEntries(ctx, func(yield func(keyio.Entry, error) bool) {
-		for key := range keys.All() {
+		for key := range keys.Keys("") {
 			value, expires, ok := keys.GetWithExpiry(key)
 			if ok && !yield(keyio.Entry{Key: key, Value: value, Expires: expires}, nil) {
 				return
