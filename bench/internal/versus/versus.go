@@ -30,7 +30,8 @@ usage: bench versus [flags]
 
 Run it in a git clone of the repository. The benchmarks are catchup, live, hot, struct, edit,
 start, attach, and TYPE/insert, TYPE/overwrite, TYPE/read, and TYPE/memory for the types Map,
-Set, Register, and Counter.
+Set, Register, and Counter. VALUE/write and VALUE/read use a Map of structs: ring has an enum and
+a long slice, login has UUIDs, and rules has fields of type any.
 
 The workloads flags, cache, queue, and registry each run a cluster for 20 virtual minutes with
 load (NAME/busy), and then for 20 without (NAME/idle). Their sizes and rates grow with -n.
