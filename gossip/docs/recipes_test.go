@@ -3,6 +3,7 @@ package docs
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The rest of this file is copied from the manual, so that faults_test.go can run it.
+// The rest of this file is copied from the manual, so that other tests can run it.
 func TestRecipesMatchManual(t *testing.T) {
 	source, err := os.ReadFile("recipes_test.go")
 	must(t, err)
@@ -29,6 +30,7 @@ func TestRecipesMatchManual(t *testing.T) {
 	for start, name := range map[string]string{
 		"type Entry": "memberlist.md", "calls :=": "services.md", "isCache :=": "services.md",
 		"func backUp": "persistence.md", "func recoverFlags": "persistence.md", "const day": "data-types.md",
+		"func readServer": "data-types.md", "type Sketch": "data-types.md", "type Histogram": "data-types.md",
 	} {
 		if !slices.ContainsFunc(pages[guideDir+"/"+name].samples, func(s sample) bool {
 			return strings.HasPrefix(s.code, start) && strings.Contains(squeeze(string(source)), squeeze(s.code))
@@ -147,6 +149,67 @@ func weeklyVisits(visits *model.Counter, page string) (sum int64) {
 	now := time.Now()
 	for age := time.Duration(0); age < 7*day; age += day {
 		sum += visits.Value(dailyName(page, now.Add(-age)))
+	}
+	return sum
+}
+
+func readServer(parts *model.Map[string], name string) (addr, load string, ok bool) {
+	found := parts.GetAll(name+"/addr", name+"/load")
+	return found[name+"/addr"], found[name+"/load"], len(found) == 2
+}
+
+func reportLoad(ctx context.Context, parts *model.Map[string], name, addr, load string) error {
+	return parts.Edit(ctx, func(e *model.MapEdit[string]) error {
+		if old, ok := e.Get(name + "/addr"); !ok || old != addr {
+			if err := e.Set(name+"/addr", addr); err != nil {
+				return err
+			}
+		}
+		return e.Set(name+"/load", load)
+	})
+}
+
+type Sketch [4096]byte // such as the buckets of a HyperLogLog
+
+func mergeSketches(all ...Sketch) (merged Sketch) {
+	for _, s := range all {
+		for i := range s {
+			merged[i] = max(merged[i], s[i])
+		}
+	}
+	return merged
+}
+
+func readSketch(sketches *model.Register[Sketch], key string) (merged Sketch) {
+	for _, sibling := range sketches.Values(key) {
+		merged = mergeSketches(merged, sibling.Value)
+	}
+	return merged
+}
+
+func flushSketch(ctx context.Context, sketches *model.Register[Sketch], key string, local Sketch) error {
+	if known := readSketch(sketches, key); mergeSketches(known, local) == known {
+		return nil // nothing is new
+	}
+	return sketches.Update(ctx, key, func(siblings []Sketch) Sketch {
+		return mergeSketches(append(siblings, local)...)
+	})
+}
+
+type Histogram [32]int64 // the number of samples in each bucket
+
+func histogramFlusher(latency *model.Map[Histogram]) func(context.Context, Histogram) error {
+	key := rand.Text() // under the node's name, a restart would overwrite the earlier samples
+	return func(ctx context.Context, sinceStart Histogram) error {
+		return latency.SetTTL(ctx, key, sinceStart, 10*time.Minute)
+	}
+}
+
+func sumHistograms(latency *model.Map[Histogram]) (sum Histogram) {
+	for _, h := range latency.All() {
+		for i := range h {
+			sum[i] += h[i]
+		}
 	}
 	return sum
 }
