@@ -210,7 +210,8 @@ func (c *comparer) sameMap(v, back reflect.Value, s *shape) error {
 	if !s.hasSimpleKeys() {
 		return c.sameEntries(v, back, s)
 	}
-	for key, value := range v.Seq2() { // order: any difference is enough
+	for entry := v.MapRange(); entry.Next(); { // order: any difference is enough
+		key, value := entry.Key(), entry.Value()
 		valueBack := back.MapIndex(key)
 		if !valueBack.IsValid() {
 			return errKeys
@@ -233,7 +234,8 @@ func (c *comparer) sameEntries(v, back reflect.Value, s *shape) error {
 	for _, e := range unmatched {
 		byKey[string(e.encoded)] = append(byKey[string(e.encoded)], e)
 	}
-	for key, value := range v.Seq2() { // order: any difference is enough
+	for entry := v.MapRange(); entry.Next(); { // order: any difference is enough
+		key, value := entry.Key(), entry.Value()
 		id, err := encodeAsRead(key, s.key)
 		if err != nil {
 			return err
