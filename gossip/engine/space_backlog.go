@@ -22,11 +22,12 @@ type backlog struct {
 // chunkWork is the cost of reading a chunk, as a number of applied updates.
 const chunkWork = 16
 
-// newBacklog returns the backlog for the n updates of a space. It sorts them only if one has a context.
-// If lend is set, it reuses the memory of the updates that have been applied.
+// newBacklog returns the backlog for the n updates of a space. It sorts them only if one has a
+// context, or depends on another replica. If lend is set, it reuses the memory of the updates that
+// have been applied.
 func newBacklog(logs []updates.Snapshot, space string, n int, lend bool) backlog {
 	b := backlog{space: space}
-	b.byTime = slices.ContainsFunc(logs, func(s updates.Snapshot) bool { return s.HasContexts(space) })
+	b.byTime = slices.ContainsFunc(logs, func(s updates.Snapshot) bool { return s.NeedsTimeOrder(space) })
 	if b.byTime {
 		b.updates = slices.AppendSeq(make([]*model.Update, 0, n), updatesOf(logs, space))
 		slices.SortFunc(b.updates, b.compare)

@@ -22,6 +22,8 @@ import (
 // applied before its own replacement, and after the values that it supersedes. Otherwise, those values
 // would reappear. Updates with contexts are therefore applied oldest first. A superseded value that
 // arrives later is rejected by a shadow, as in an attached space; see [state.shadow].
+//
+// An update is later than its dependencies, so the same order serves updates that have any.
 type filling struct {
 	retainer
 	attachment *attachment

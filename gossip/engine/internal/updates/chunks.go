@@ -18,6 +18,8 @@ type chunks struct {
 	list    []chunk // none empty; versions ascend within and across
 	count   int
 	origins origins
+
+	lastDependent clock.Version // the highest version ever inserted that depends on another replica
 }
 
 // A chunk holds consecutive entries of a log. It keeps copies of their first and last versions,
@@ -128,6 +130,9 @@ func (l *chunks) insert(o *Hashed, h *Hasher) {
 	s := l.origins.slotOf(o)
 	version := o.Update.Version
 	l.count++
+	if dependsOnOthers(o.Update) {
+		l.lastDependent = max(l.lastDependent, version)
+	}
 	if len(l.list) == 0 {
 		l.list = []chunk{newChunk(o, s, 4)}
 		return

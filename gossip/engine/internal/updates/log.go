@@ -210,6 +210,26 @@ func (l *Log) CountAfter(version clock.Version) int {
 	return l.countSingle(version)
 }
 
+// LastDependent returns a version above which no update depends on another replica.
+func (l *Log) LastDependent() clock.Version {
+	if l.chunks != nil {
+		return l.chunks.lastDependent
+	}
+	if u := l.single.Update; u != nil && dependsOnOthers(u) {
+		return u.Version
+	}
+	return 0
+}
+
+func dependsOnOthers(u *model.Update) bool {
+	for _, d := range u.Deps.All() {
+		if d.Replica != u.Replica {
+			return true
+		}
+	}
+	return false
+}
+
 // NextHole returns the lowest version above the given one that is not retained.
 func (l *Log) NextHole(version clock.Version) clock.Version {
 	if l.chunks != nil {

@@ -66,11 +66,12 @@ func (s *Snapshot) add(c *chunk, j int) {
 	s.parts = append(s.parts, c.entries[j:])
 }
 
-// HasContexts reports whether an update of a space has a context.
-func (s Snapshot) HasContexts(space string) bool {
+// NeedsTimeOrder reports whether an update of a space has a context, or depends on another replica.
+func (s Snapshot) NeedsTimeOrder(space string) bool {
 	for _, part := range s.parts {
 		for _, en := range part {
-			if u := en.stored.Update(); u != nil && u.Context.Len() > 0 && u.Space == space { // packed updates have none
+			u := en.stored.Update() // nil for a packed update, which has neither
+			if u != nil && (u.Context.Len() > 0 || dependsOnOthers(u)) && u.Space == space {
 				return true
 			}
 		}
@@ -95,6 +96,14 @@ func (s *Snapshot) TakeChunk(all []*model.Update, space string, pool *Pool) []*m
 
 // IsEmpty reports whether s has no entries.
 func (s Snapshot) IsEmpty() bool { return len(s.parts) == 0 }
+
+// Next returns the first update with a larger version, or nil.
+func (s Snapshot) Next(version clock.Version) *model.Update {
+	for en := range s.After(version) {
+		return en.Update
+	}
+	return nil
+}
 
 // After iterates over the entries with a larger version, in order.
 func (s Snapshot) After(version clock.Version) iter.Seq[Entry] {
