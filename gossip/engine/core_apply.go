@@ -7,7 +7,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -208,37 +207,6 @@ func copyUpdate(r *replica, s *space, u *model.Update) *model.Update {
 	kept := u.Clone()
 	kept.Replica, kept.Space = r.id, s.name
 	return kept
-}
-
-// isDepMet reports whether an update no longer has to wait for d. A late update of a pruned replica is worth
-// waiting for, because a node that has it revives the replica, unless the pruning is sealed.
-func (st *state) isDepMet(d clock.Dot) bool {
-	p, _ := st.retired.Pruning(d.Replica)
-	mayBeRevived := st.isPruned(d.Replica) && p.Turn != message.Sealed && d.Version > p.Version
-	return st.isKnown(d) && !mayBeRevived
-}
-
-// depsKnown reports whether all dependencies of u are known.
-func (st *state) depsKnown(u *model.Update) bool {
-	return !slices.ContainsFunc(u.Deps.All(), func(d clock.Dot) bool { return !st.isDepMet(d) })
-}
-
-// missingDep returns a dependency of u, the next update of r, that is not known yet. A dependency
-// on a retired incarnation may be lost for good, so it is awaited for only one Timeout.
-func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.Dot, bool) {
-	if u.Deps.Len() == 0 {
-		return clock.Dot{}, false
-	}
-	hold := r.hold.get()
-	// A hold ends when its dependency arrives. Its time does not count toward the wait for another one.
-	stillAwaited := hold.dependency != (clock.Dot{}) && !st.isDepMet(hold.dependency)
-	waited := stillAwaited && !now.Before(hold.until)
-	for _, d := range u.Deps.All() {
-		if !st.isDepMet(d) && !(waited && st.isRetired(d.Replica)) {
-			return d, true
-		}
-	}
-	return clock.Dot{}, false
 }
 
 // isHeld reports whether updates of r are currently refused.

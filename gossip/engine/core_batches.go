@@ -50,30 +50,13 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 		e.state.recordHead(x.Replica, x.Version)
 	}
 
-	// Apply the batches. Even one that is refused shows which versions exist.
+	// Apply the batches.
 	var result applyResult
-	for i := range m.Batches {
-		b := &m.Batches[i]
-		e.state.recordHead(b.Replica, b.Through)
-		if b.Floor > 0 {
-			e.state.noteCollection()
-		}
-		switch r, fit := e.state.classify(b); fit {
-		case batchPruned:
-			e.stats.UpdatesRedundant += uint64(len(b.Updates))
-		case batchRejected:
-			e.stats.BatchesRefused++
-		case batchAfterGap:
-			e.stats.Gaps++
-			a.gaps = append(a.gaps, e.state.entryOf(b.Replica))
-		case batchConflicting:
-			e.findForks(now, e.state.lookup(e.state.self), b, out)
-			e.incarnation.markConflict()
-		case batchApplicable:
-			had := r.version
-			e.applyBatch(now, &a, r, b, out)
-			result.fresh += uint64(max(r.version, had) - had)
-			result.known += uint64(min(had, b.Through) - b.From)
+	if e.state.needsInterleaving(now, m) {
+		e.state.interleave(m.Batches, func(part Batch) { e.receiveBatch(now, &a, &part, &result, out) })
+	} else {
+		for i := range m.Batches {
+			e.receiveBatch(now, &a, &m.Batches[i], &result, out)
 		}
 	}
 
@@ -101,10 +84,39 @@ func (e *Engine) applyBatches(now time.Time, p *peer, m *Message, theirs *vector
 	return result
 }
 
+// receiveBatch applies a batch if it is applicable, and adds its versions to result. Even a batch
+// that is refused shows which versions exist.
+func (e *Engine) receiveBatch(now time.Time, a *applyContext, b *Batch, result *applyResult, out *Output) {
+	e.state.recordHead(b.Replica, b.Through)
+	if b.Floor > 0 {
+		e.state.noteCollection()
+	}
+	switch r, fit := e.state.classify(b); fit {
+	case batchPruned:
+		e.stats.UpdatesRedundant += uint64(len(b.Updates))
+	case batchRejected:
+		e.stats.BatchesRefused++
+	case batchAfterGap:
+		e.stats.Gaps++
+		a.gaps = append(a.gaps, e.state.entryOf(b.Replica))
+	case batchConflicting:
+		e.findForks(now, e.state.lookup(e.state.self), b, out)
+		e.incarnation.markConflict()
+	case batchApplicable:
+		had := r.version
+		e.applyBatch(now, a, r, b, out)
+		result.fresh += uint64(max(r.version, had) - had)
+		result.known += uint64(min(had, b.Through) - b.From)
+	}
+}
+
 // applyBatch applies an applicable batch of r, unless it has holes that must be refused.
 func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch, out *Output) {
 	// Look for forks first, because a batch with no new versions can still reveal one.
 	e.findForks(now, r, b, out)
+	if r.isWaiting() {
+		e.state.reviewWait(now, a, r, b)
+	}
 	if b.Through <= r.version || e.state.isHeld(now, r) {
 		delete(a.from.pulls, r.id)
 		e.stats.UpdatesRedundant += uint64(len(b.Updates))

@@ -44,15 +44,18 @@ func (e *Engine) recordLacking(now time.Time, x *exchange) {
 }
 
 // missingHere compares a peer's vector with this node's. It returns this node's entries for up to
-// limit replicas of which it lacks updates, and the total number of missing versions. It skips held
-// and streamed replicas.
+// limit replicas of which it lacks updates, and the total number of missing versions. It skips
+// streamed replicas, and held ones unless the peer has what they are waiting for.
 func (e *Engine) missingHere(now time.Time, theirs *vector.Vector, limit int) (ask []DigestEntry, versions uint64) {
 	for d, own := range vector.Differences(theirs, e.state.snapshot(now)) {
 		if d.Version <= own.Version || e.IsVanished(d.Replica) {
 			continue
 		}
-		if r := e.state.lookup(d.Replica); r != nil && (e.state.isHeld(now, r) || e.isStreamed(now, r)) {
-			continue
+		if r := e.state.lookup(d.Replica); r != nil {
+			staysHeld := e.state.isHeld(now, r) && !r.canRelease(theirs)
+			if staysHeld || e.isStreamed(now, r) {
+				continue
+			}
 		}
 		versions += uint64(d.Version - own.Version)
 		if len(ask) < limit {

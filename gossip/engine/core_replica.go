@@ -82,6 +82,8 @@ type holdState struct {
 	futureTime clock.Timestamp // the update's timestamp if that is too far ahead, or 0
 	claim      futureClaim     // about the versions above V
 	mustWait   bool            // the hold lasts until futureTime is near, however long that takes
+
+	refetchedFor clock.Dot // the dependency without which the update was sent again; see reviewWait
 }
 
 // replicaOf returns the replica whose field live is r.

@@ -35,7 +35,7 @@ import (
 // fields of a replica or a space. Each mechanism has its methods in one file:
 //
 //	core_replica.go        the replicas, their version vector, and their heads
-//	core_apply.go          applying batches, and holding updates
+//	core_apply.go          applying batches, and holding updates; core_deps.go has their dependencies
 //	core_holes.go          the horizon
 //	confirm_intact.go      the writers that a dirty node can acknowledge
 //	repair_doubts.go       the holes that remain when a horizon is given up

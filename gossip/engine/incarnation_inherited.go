@@ -62,8 +62,9 @@ func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Updat
 	}
 
 	times := restamper{skew: e.time.lastWriteSkew(now)}
-	for _, u := range all {
+	for i, u := range all {
 		if u.Time > limit {
+			times.followDeps(&e.state, all[i:], limit)
 			times.restamp(u)
 		}
 		times.last = u.Time

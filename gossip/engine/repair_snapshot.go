@@ -22,6 +22,8 @@ type snapshotRange struct {
 	floor   clock.Version
 	updates updates.Snapshot
 	wanted  bool // the peer still lacks some of it
+
+	lastDependent clock.Version // no later update depends on another replica
 }
 
 // takeResyncSnapshot captures all updates that a peer lacks, and reports false if this node is
@@ -46,6 +48,7 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
 		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
 		r.updates = c.replica.log.Snapshot(c.from)
+		r.lastDependent = c.replica.log.LastDependent()
 		x.resync.snapshot = append(x.resync.snapshot, r)
 	}
 	return true
@@ -81,16 +84,40 @@ func (x *exchange) hasUnsentSnapshot() bool {
 
 func (r snapshotRange) hasUnsent() bool { return r.wanted && r.from < r.through }
 
-// fillFromSnapshot packs the next room bytes of a snapshot into m, replica by replica, regardless of
-// the budget. It returns an upper bound on the size of m.
+func (r snapshotRange) hasDeps() bool { return r.hasUnsent() && r.lastDependent > r.from }
+
+// oldestOf returns the oldest unsent part of a snapshot with which m takes at most limit bytes.
+func (pk *packer) oldestOf(snapshot []snapshotRange, m *Message, limit int) []snapshotRange {
+	var part []snapshotRange
+	var sources []pack.Source
+	for _, r := range snapshot {
+		if r.hasUnsent() {
+			part = append(part, r)
+			sources = append(sources, pack.Source{Replica: r.replica, From: r.from, Through: r.through, Floor: r.floor, Next: r.updates.Next})
+		}
+	}
+
+	for i, through := range pk.updates.CausalCut(m, sources, limit, maxUpdatesPerMessage) {
+		part[i].through = through
+	}
+	return part
+}
+
+// fillFromSnapshot packs the next room bytes of a snapshot into m, regardless of the budget. It goes
+// replica by replica, unless they depend on each other. It returns an upper bound on the size of m.
 func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 	pk.attachDoubts(m, x.resync.doubts)
 	sizer := pk.cfg.Codec.Sizer(m)
 	size := pk.cfg.Codec.Size(m)
 	limit := min(size+room, pk.cfg.MaxStream)
+	ranges := x.resync.snapshot
+	if slices.ContainsFunc(ranges, snapshotRange.hasDeps) {
+		ranges = pk.oldestOf(ranges, m, limit)
+	}
+
 	sent := 0
-	for i := range x.resync.snapshot {
-		r := &x.resync.snapshot[i]
+	for i := range ranges {
+		r := &ranges[i]
 		if !r.hasUnsent() {
 			continue
 		}

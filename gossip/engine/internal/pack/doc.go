@@ -29,6 +29,12 @@
 // wrong clock gains little priority. [Arrivals] records arrival times, in at most 16 version ranges
 // per replica.
 //
+// # Dependencies
+//
+// A receiver discards an update that overtakes its dependency, and the rest of that batch. So if a
+// pending update depends on another replica, no order applies. The message gets the oldest writes
+// of all replicas instead, still as one batch per replica; see [Packer.CausalCut].
+//
 // # Holes
 //
 // A hole is a version that a batch covers but does not contain. It has one of four causes:

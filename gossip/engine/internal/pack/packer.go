@@ -54,8 +54,15 @@ type Fits func(bytes, write int) bool
 // Fill adds batches of the candidates to m, in the configured order. The batches take at most room
 // bytes, and the message at most MaxMessage. However small room is, m gets one write or one empty
 // batch (R2). theirs is the receiver's vector, and may be partial.
+//
+// If a candidate depends on another replica, the oldest updates go first, whatever the order.
 func (p *Packer) Fill(m *message.Message, all []Candidate, theirs Known, room int, fits Fits) Packed {
 	pk := p.Begin(m, fits)
+	if len(all) > 1 && slices.ContainsFunc(all, func(c Candidate) bool { return c.Log.LastDependent() > c.From }) {
+		pk.AddOldest(all, message.MaxBatch, room)
+		return pk.Finish(theirs)
+	}
+
 	limit := min(pk.base+room, p.MaxMessage)
 	for _, ph := range p.plan(m, all, pk.base, limit) {
 		pk.runPhase(ph)
@@ -192,7 +199,7 @@ func (p *Builder) run(t *turn, limit int) bool {
 // update's overhead beyond its key and value exceeds any saving from reordering the batches.
 func (p *Builder) tooLong(t *turn, limit int) bool {
 	u := t.Log.Next(t.sent)
-	return u != nil && p.updates > 0 && p.size+len(u.Key)+len(u.Value) > limit
+	return u != nil && u.Version <= t.end() && p.updates > 0 && p.size+len(u.Key)+len(u.Value) > limit
 }
 
 // moveToEnd returns the batch of t, and creates it if necessary. It makes that batch the last one,

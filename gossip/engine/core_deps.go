@@ -1,0 +1,237 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// This file has the receiver's side of model.Update.Deps. An update whose dependency is missing is
+// not buffered: it must be sent again, along with all later updates of its replica. To make that
+// rare, a sender packs the oldest updates of all replicas together (see pack.Packer.CausalCut), and
+// the receiver alternates between the batches of a message.
+
+// isDepMet reports whether an update no longer has to wait for d. A late update of a pruned replica is worth
+// waiting for, because a node that has it revives the replica, unless the pruning is sealed.
+func (st *state) isDepMet(d clock.Dot) bool {
+	p, _ := st.retired.Pruning(d.Replica)
+	mayBeRevived := st.isPruned(d.Replica) && p.Turn != message.Sealed && d.Version > p.Version
+	return st.isKnown(d) && !mayBeRevived
+}
+
+// depsKnown reports whether all dependencies of u are known.
+func (st *state) depsKnown(u *model.Update) bool {
+	return !slices.ContainsFunc(u.Deps.All(), func(d clock.Dot) bool { return !st.isDepMet(d) })
+}
+
+// missingDep returns a dependency of u, the next update of r, that is not known yet. A dependency
+// on a retired incarnation may be lost for good, so it is awaited for only one Timeout.
+func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.Dot, bool) {
+	if u.Deps.Len() == 0 {
+		return clock.Dot{}, false
+	}
+	hold := r.hold.get()
+	// A hold ends when its dependency arrives. Its time does not count toward the wait for another one.
+	stillAwaited := hold.dependency != (clock.Dot{}) && !st.isDepMet(hold.dependency)
+	waited := stillAwaited && !now.Before(hold.until)
+	for _, d := range u.Deps.All() {
+		if !st.isDepMet(d) && !(waited && st.isRetired(d.Replica)) {
+			return d, true
+		}
+	}
+	return clock.Dot{}, false
+}
+
+// timeOf returns the timestamp of an update, or 0 if it is not retained.
+func (st *state) timeOf(d clock.Dot) clock.Timestamp {
+	if r := st.lookup(d.Replica); r != nil {
+		if en, ok := r.log.Get(d.Version); ok {
+			return en.Update.Time
+		}
+	}
+	return 0
+}
+
+// canRelease reports whether r is held for a dependency that a peer with the vector theirs can
+// send. That peer is asked for r too, because the updates that follow the dependency may in turn
+// depend on r.
+func (r *replica) canRelease(theirs *vector.Vector) bool {
+	hold := r.hold.get()
+	d := hold.dependency
+	return d.Version > 0 && d != hold.refetchedFor && theirs.Version(d.Replica) >= d.Version
+}
+
+// reviewWait updates the hold of r when b, another batch of r, arrives.
+func (st *state) reviewWait(now time.Time, a *applyContext, r *replica, b *Batch) {
+	st.extendWait(now, r, b, a.theirs)
+
+	// If asking for r again has not helped, ask only for its dependency. Releases up to 0.10 send
+	// one replica after another, so r could crowd that out forever.
+	if a.Kind == Push && b.Through > r.version && st.isHeld(now, r) {
+		hold := r.hold.edit()
+		hold.refetchedFor = hold.dependency
+	}
+}
+
+// extendWait renews the expired hold of r if a peer with the vector theirs has the dependency,
+// which is therefore not lost.
+func (st *state) extendWait(now time.Time, r *replica, b *Batch, theirs *vector.Vector) {
+	hold := r.hold.get()
+	if hold.dependency.Version == 0 || now.Before(hold.until) || st.isDepMet(hold.dependency) {
+		return
+	}
+	next := slices.IndexFunc(b.Updates, func(u *model.Update) bool { return u.Version > r.version })
+	if next < 0 || b.Updates[next].Version > r.version+1 {
+		return // the held update has been superseded
+	}
+
+	for _, d := range b.Updates[next].Deps.All() {
+		if !st.isDepMet(d) && theirs.Version(d.Replica) >= d.Version && !st.waitsInCycle(d) {
+			st.hold(r, now.Add(st.cfg.Timeout), d)
+			return
+		}
+	}
+}
+
+// waitsInCycle reports whether d is stuck behind updates that wait for each other, as they can
+// after a fork (R1).
+func (st *state) waitsInCycle(d clock.Dot) bool {
+	for range len(st.order) + 1 {
+		r := st.lookup(d.Replica)
+		if r == nil || st.isDepMet(d) {
+			return false
+		}
+		d = r.hold.get().dependency
+	}
+	return true
+}
+
+// needsInterleaving reports whether the batches of m may have to be applied in parts. If the clock
+// of m is too far ahead, a hole at the end of a part would be held; see [state.acceptableThrough].
+func (st *state) needsInterleaving(now time.Time, m *Message) bool {
+	if len(m.Batches) < 2 {
+		return false
+	}
+	for i := range m.Batches {
+		for _, u := range m.Batches[i].Updates {
+			if u.Deps.Len() > 0 {
+				return m.HLC <= st.time.maxAccepted(now)
+			}
+		}
+	}
+	return false
+}
+
+// An interleaver splits the batches of a message into parts, and applies those in an order that
+// puts each update after its dependencies. It visits each update once, and never splits a write.
+type interleaver struct {
+	state *state
+	rests map[clock.Replica]*batchRest // the applicable batches
+	apply func(Batch)
+}
+
+// A batchRest is the part of a batch that has not been applied yet.
+type batchRest struct {
+	batch   Batch
+	waiting bool // the dependencies of its first write are being applied
+	done    bool // nothing is left, or a part was refused or held
+}
+
+// interleave calls apply for the batches, or for consecutive parts of them.
+func (st *state) interleave(batches []Batch, apply func(Batch)) {
+	il := interleaver{state: st, rests: make(map[clock.Replica]*batchRest, len(batches)), apply: apply}
+	rests := make([]*batchRest, len(batches))
+	for i := range batches {
+		b := &batches[i]
+		_, class := st.classify(b)
+		if class == batchApplicable && b.Through > st.versionOf(b.Replica) && il.rests[b.Replica] == nil {
+			st.recordHead(b.Replica, b.Through) // its last part may never be applied
+			rests[i] = &batchRest{batch: *b}
+			il.rests[b.Replica] = rests[i]
+		}
+	}
+
+	for i, rest := range rests {
+		if rest == nil {
+			apply(batches[i])
+		} else {
+			il.advance(rest, rest.batch.Through)
+		}
+	}
+}
+
+// advance applies a batch up to a version, along with the dependencies in other batches.
+func (il *interleaver) advance(rest *batchRest, through clock.Version) {
+	b := &rest.batch
+	if rest.waiting { // only the holes before the waiting write can be older than it
+		il.applyPart(rest, 0, min(through, b.Updates[0].Version-1))
+		return
+	}
+
+	ready := 0 // the number of updates that need nothing from other batches
+	for !rest.done && ready < len(b.Updates) && b.Updates[ready].Version <= through {
+		write := firstWrite(b.Updates[ready:])
+		if slices.ContainsFunc(write, il.mustWait) {
+			if ready > 0 {
+				il.applyPart(rest, ready, b.Updates[ready-1].Version)
+				ready = 0
+			}
+			il.applyDeps(rest, write)
+		}
+		ready += len(write)
+		through = max(through, write[len(write)-1].Version)
+	}
+	il.applyPart(rest, ready, through)
+}
+
+// mustWait reports whether u is new, and lacks a dependency.
+func (il *interleaver) mustWait(u *model.Update) bool {
+	return !il.state.depsKnown(u) && !il.state.isKnown(u.Dot)
+}
+
+// applyDeps advances the other batches to the dependencies of the first write of rest.
+func (il *interleaver) applyDeps(rest *batchRest, write []*model.Update) {
+	rest.waiting = true
+	for _, u := range write {
+		for _, d := range u.Deps.All() {
+			if other := il.rests[d.Replica]; other != nil && !il.state.isDepMet(d) {
+				il.advance(other, min(d.Version, other.batch.Through))
+			}
+		}
+	}
+	rest.waiting = false
+}
+
+// applyPart applies the versions of rest up to through, which include n updates.
+func (il *interleaver) applyPart(rest *batchRest, n int, through clock.Version) {
+	b := &rest.batch
+	if rest.done || through <= b.From {
+		return
+	}
+
+	part := *b
+	hashed := min(n, len(b.Hashed))
+	part.Through = through
+	part.Updates = b.Updates[:n]
+	part.Hashed = b.Hashed[:hashed]
+	il.apply(part)
+
+	b.From = through
+	b.Updates = b.Updates[n:]
+	b.Hashed = b.Hashed[hashed:]
+	rest.done = through == b.Through || il.state.versionOf(b.Replica) < through
+}
+
+// firstWrite returns the first of a replica's updates, and those that are joined to it (R15).
+func firstWrite(all []*model.Update) []*model.Update {
+	n := 1
+	for n < len(all) && pack.IsJoined(all[0], all[n]) {
+		n++
+	}
+	return all[:n]
+}

@@ -1,0 +1,221 @@
+package engine_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// dependOn makes u depend on other, and returns u.
+func dependOn(u, other *model.Update) *model.Update {
+	u.Deps = clock.NewDots([]clock.Dot{other.Dot})
+	return u
+}
+
+// chainOf returns n updates that the writers wrote in turns, each depending on the previous one. It
+// also returns them as one batch per writer.
+func chainOf(writers []clock.Replica, n int, key func(int) string) ([]*model.Update, []engine.Batch) {
+	var chain []*model.Update
+	batches := make([]engine.Batch, len(writers))
+	for i := range n {
+		b := &batches[i%len(writers)]
+		b.Replica = writers[i%len(writers)]
+		b.Through++
+		u := updateOf(b.Replica, b.Through, key(i))
+		u.Time = clock.TimestampOf(startTime) + clock.Timestamp(i)
+		if i > 0 {
+			dependOn(u, chain[i-1])
+		}
+		b.Updates = append(b.Updates, u)
+		chain = append(chain, u)
+	}
+	return chain, batches
+}
+
+func keyNumbered(i int) string { return fmt.Sprint("k", i) }
+
+// orderRecorder is a register that records the keys in the order in which it gets them.
+type orderRecorder struct {
+	*register
+	keys []string
+}
+
+func (r *orderRecorder) Apply(u *model.Update) model.Effect {
+	r.keys = append(r.keys, string(u.Key))
+	return r.register.Apply(u)
+}
+
+// recordOrder replaces the model of n. The function pause runs between the steps of the attachment.
+func recordOrder(t *testing.T, n *node, pause func()) *orderRecorder {
+	t.Helper()
+	r := &orderRecorder{register: newRegister()}
+	n.e.Detach("s")
+	err := n.e.AttachInSteps("s", r, func(work func()) {
+		work()
+		pause()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// wantNumbered checks that the model got the first n results of keyNumbered, in order.
+func (r *orderRecorder) wantNumbered(t *testing.T, n int) {
+	t.Helper()
+	var want []string
+	for i := range n {
+		want = append(want, keyNumbered(i))
+	}
+	if !slices.Equal(r.keys, want) {
+		t.Errorf("applied %v, want %v", r.keys, want)
+	}
+}
+
+// One message is enough for batches that depend on each other.
+func TestBatchesAreInterleaved(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	r := recordOrder(t, w.nodes[0], func() {})
+	chain, batches := chainOf(replicas(3), 12, keyNumbered)
+	slices.Reverse(batches)
+	inject(t, w, w.nodes[0], message(engine.Push, 1, batches...))
+	r.wantNumbered(t, len(chain))
+}
+
+// Updates that arrive while a model is being attached follow their dependencies.
+func TestDependenciesDuringAttach(t *testing.T) {
+	t.Parallel()
+	const before = 300 // enough for several steps
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	count := before
+	deliverMore := func() {
+		count += 3
+		_, batches := chainOf(replicas(3), count, keyNumbered)
+		inject(t, w, n, message(engine.Push, 1, batches...))
+	}
+	deliverMore()
+	r := recordOrder(t, n, deliverMore)
+	r.wantNumbered(t, count)
+}
+
+// However small the messages are, none has an update that its receiver must refuse. That includes
+// updates whose dependencies have been superseded.
+func TestMessagesIncludeDependencies(t *testing.T) {
+	t.Parallel()
+	partlyOverwritten := func(i int) string {
+		if i%5 < 2 {
+			return "hot"
+		}
+		return keyNumbered(i)
+	}
+	for _, cfg := range []engine.Config{{Budget: 1}, {Budget: 300}, {Budget: 300, Order: engine.Depth}, {Window: 600}, smallMessages} {
+		w := newWorld(t, 1, 1, cfg)
+		chain, _ := chainOf(replicas(3), 60, partlyOverwritten)
+		for _, u := range chain {
+			w.recordUpdate(u)
+			b := batch(u.Replica, u)
+			b.From = u.Version - 1
+			inject(t, w, w.nodes[0], message(engine.Push, 1, b))
+		}
+
+		fresh := w.add("new")
+		w.announce()
+		w.until(time.Minute, "the new node has everything", func() bool {
+			for _, r := range replicas(3) {
+				if d := fresh.e.Reach(w.now, r).Awaited; d.Version > 0 {
+					t.Fatalf("budget %d, window %d: an update of %v was sent before %v", cfg.Budget, cfg.Window, r, d)
+				}
+			}
+			return sameVector(fresh, w.nodes[0])
+		})
+	}
+}
+
+// A held replica is requested together with its dependency. If the peer answers with only the held
+// updates, as earlier releases can, the next request leaves them out.
+func TestHeldReplicaIsRequestedOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	ids := replicas(3)
+	_, batches := chainOf(ids[:2], 4, keyNumbered)
+	wantPull := func(out engine.Output, want ...engine.DigestEntry) {
+		t.Helper()
+		if len(out.Send) != 1 || !slices.Equal(out.Send[0].Message.Digest.Entries, want) {
+			t.Fatalf("sent %+v, want a PULL for %v", out.Send, want)
+		}
+	}
+
+	inject(t, w, n, syn(1, entry(ids[0], 2), entry(ids[1], 2), entry(ids[2], 1)))
+	wantPull(inject(t, w, n, fin(1, batches[1])), entry(ids[0], 0), entry(ids[1], 0), entry(ids[2], 0))
+
+	push := fin(1, batches[1], batch(ids[2], updateOf(ids[2], 1, "unrelated")))
+	push.Kind = engine.Push
+	wantPull(inject(t, w, n, push), entry(ids[0], 0))
+}
+
+// A dependency on a retired incarnation does not time out while the sender has it, unless the
+// dependencies form a cycle.
+func TestDependencyThatPeerHasIsNotLost(t *testing.T) {
+	t.Parallel()
+	for _, isCycle := range []bool{false, true} {
+		w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
+		n := w.nodes[0]
+		n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+		ids := replicas(2)
+		chain, batches := chainOf(ids, 2, keyNumbered)
+		if isCycle {
+			dependOn(chain[0], chain[1])
+		} else {
+			batches = batches[1:]
+		}
+
+		for x := uint64(1); x <= 3; x++ {
+			m := fin(x, batches...)
+			m.Retired = []engine.Retirement{{Node: ids[0].Node, Gone: ids[0].Epoch + 1}}
+			inject(t, w, n, syn(x, entry(ids[0], 1), entry(ids[1], 1)))
+			inject(t, w, n, m)
+			w.now = w.now.Add(2 * time.Second)
+		}
+		if got := n.e.Vector().Covers(chain[1].Dot); got != isCycle {
+			t.Errorf("cycle %t: applied = %t, want %t", isCycle, got, isCycle)
+		}
+	}
+}
+
+// fastClock is a clock that is ahead of the timers.
+type fastClock struct{ ahead time.Duration }
+
+func (c *fastClock) Shows(now time.Time) time.Time { return now.Add(c.ahead) }
+
+// A write whose timestamp is corrected for a handoff stays later than its dependency.
+func TestBequestFollowsDependencies(t *testing.T) {
+	t.Parallel()
+	wall := new(fastClock)
+	w := newWorld(t, 1, 1, engine.Config{Clock: wall})
+	n := w.nodes[0]
+	parent := update(1, "parent")
+	parent.Time = clock.TimestampOf(w.now.Add(time.Second))
+	inject(t, w, n, message(engine.Push, 1, batch(writer, parent)))
+
+	wall.ahead = time.Hour
+	out, err := n.e.Write(w.now, "s", []model.Draft{{Key: []byte("reply"), Deps: []clock.Dot{parent.Dot}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	written := out.Changed[0].New.Time
+	wall.ahead = 0
+
+	copies, _ := n.e.Bequest(w.now, 0)
+	if got := copies[0].Time; got <= parent.Time || got >= written {
+		t.Errorf("the copy has the time %v, want one between %v and %v", got, parent.Time, written)
+	}
+}
