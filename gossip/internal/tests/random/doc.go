@@ -15,6 +15,7 @@
 //     shows an expired item.
 //   - No node drops a presence value or the tags of a live member, or announces an entry that a member
 //     deleted before it returned.
+//   - An operation-based model gets each update after its dependencies.
 //   - A watch reproduces what reads show, and a log's watch yields each event once.
 //   - When Confirm, Await, Leave, or Join returns nil, reads reflect the writes that the call covers.
 //     These calls may return an error during a fault, but not in a healthy cluster.

@@ -71,6 +71,7 @@ func checkProgress(n *node, s *space) {
 		}
 	}
 	a.shown = items
+	checkReplies(n, s)
 }
 
 // checkWatch checks that the watch of a space has reported what reads show.
@@ -99,6 +100,7 @@ func checkOutcome(n *node, s *space) {
 		}
 	}
 	checkOrder(n, items)
+	checkReplies(n, s)
 }
 
 // checkTransient checks that an item is shown for as long as its author runs. If the author has

@@ -98,6 +98,8 @@ func TestPlantedBugs(t *testing.T) {
 	restarts.restarts, restarts.rounds, merge.merge = true, 6, true
 	slow := restarts
 	slow.slow = true
+	noDeps := restarts
+	noDeps.space = &space{name: "thread", open: newThreadWithoutDeps}
 
 	for _, bug := range []struct {
 		name    string
@@ -143,6 +145,7 @@ func TestPlantedBugs(t *testing.T) {
 		{"a list changes its order", calm("list"), misordered, tamper(func(ctx context.Context, m *model.List[int], _ effect) {
 			m.Move(ctx, sequenceName, 0, 1) // fails while the list is short
 		})},
+		{"dependencies are ignored", noDeps, beforeDependency, hooks{}},
 		{"a watch skips events", calm("log"), watchDiffers, hooks{skipChange: func() bool { return true }}},
 		{"the transport drops messages", calm("set"), notConverged, hooks{
 			transport: func(j joiner) transport.Transport { return mute{j} },

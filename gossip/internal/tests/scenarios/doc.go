@@ -13,6 +13,11 @@
 //
 //	go test -v -tags long -run 'Crowds|ShareWork' ./gossip/internal/tests/scenarios -full
 //
+// # Deps
+//
+// An operation-based model gets each update after its dependencies, however its node came by them.
+// A transfer of such updates takes at most twice the size of their values.
+//
 // # Devices
 //
 // Servers have stream clients that come and go (gossip.SyncConfig.Client). TestDeviceFleet has an
