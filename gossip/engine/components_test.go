@@ -57,7 +57,7 @@ func (c *components) receive(key, value string) *model.Update {
 func (c *components) receiveDraft(d model.Draft) *model.Update {
 	v := c.remote.version + 1
 	u := d.Update(clock.Dot{Replica: c.remote.id, Version: v}, clock.TimestampOf(c.now)+clock.Timestamp(v), "s")
-	c.state.applyUpdates(c.now, c.remote, &Batch{Replica: c.remote.id, From: v - 1, Through: v, Updates: []*model.Update{u}}, v, false, new(Output))
+	c.state.applyUpdates(c.now, c.remote, &Batch{Replica: c.remote.id, From: v - 1, Through: v, Updates: []*model.Update{u}}, v, false, nil, new(Output))
 	c.state.advanceAccounted()
 	return u
 }

@@ -113,7 +113,10 @@ func (st *state) hasRoomFor(theirs *vector.Vector, exceptions []clock.Entry, bat
 
 // applyUpdates integrates the new updates of a batch. It advances the vector to through, or to just
 // before the first update that must be held. fromRelay says that the sender may retain superseded updates.
-func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock.Version, fromRelay bool, out *Output) {
+// theirs is the sender's vector, or nil if that is unknown.
+func (st *state) applyUpdates(
+	now time.Time, r *replica, b *Batch, through clock.Version, fromRelay bool, theirs *vector.Vector, out *Output,
+) {
 	limit := st.time.maxAccepted(now)
 	defer st.edits.end()
 	var s *space
@@ -153,6 +156,10 @@ func (st *state) applyUpdates(now time.Time, r *replica, b *Batch, through clock
 			st.advance(r, u.Version-1)
 			st.hold(r, now.Add(st.cfg.Timeout), d)
 			return
+		}
+		if u.Deps.Len() > 0 && st.needsHigherFinal(u, theirs) {
+			st.stats.BatchesRefused++
+			return // without a hold, because the next exchange settles it
 		}
 
 		// Advance V before integrating u, so that the log stays within V.
@@ -359,6 +366,9 @@ func (st *state) canApplyBatch(now time.Time, b *Batch) bool {
 	limit := st.time.maxAccepted(now)
 	for _, u := range b.Updates {
 		if u.Version > known && (u.Time > limit || st.lookupSpace(u.Space) == nil || !st.depsKnown(u)) {
+			return false
+		}
+		if u.Deps.Len() > 0 && u.Version > known && st.needsHigherFinal(u, nil) {
 			return false
 		}
 	}

@@ -158,7 +158,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 	if e.broadcast.relaying {
 		e.broadcast.markFresh(r, out)
 	}
-	e.state.applyUpdates(now, r, b, through, a.Relays, out)
+	e.state.applyUpdates(now, r, b, through, a.Relays, a.theirs, out)
 	e.broadcast.recordApplied(r, changes)
 
 	// Tell recovery and the links what an exchange has delivered.

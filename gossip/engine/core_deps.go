@@ -47,6 +47,22 @@ func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.D
 	return clock.Dot{}, false
 }
 
+// needsHigherFinal reports whether u depends on an update beyond its replica's final version, which
+// a sender with the vector theirs may have. That sender raises the final version once it learns of
+// the retirement, so the dependency is not lost. theirs is nil if it is unknown.
+func (st *state) needsHigherFinal(u *model.Update, theirs *vector.Vector) bool {
+	for _, d := range u.Deps.All() {
+		final, ok := st.final(d.Replica)
+		if !ok || d.Version <= final || st.isPruned(d.Replica) || st.retired.Of(d.Replica.Node).Retracted {
+			continue
+		}
+		if theirs == nil || theirs.Version(d.Replica) >= d.Version {
+			return true
+		}
+	}
+	return false
+}
+
 // timeOf returns the timestamp of an update, or 0 if it is not retained.
 func (st *state) timeOf(d clock.Dot) clock.Timestamp {
 	if r := st.lookup(d.Replica); r != nil {

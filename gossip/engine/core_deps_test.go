@@ -191,6 +191,37 @@ func TestDependencyThatPeerHasIsNotLost(t *testing.T) {
 	}
 }
 
+// An operator has retired a writer whose last update only an absent peer has. That update counts
+// as lost only if the peer's vector shows that it lacks the update too.
+func TestDependencyBeyondFinalVersion(t *testing.T) {
+	t.Parallel()
+	for _, peerHas := range []clock.Version{0, 1} {
+		w := newWorld(t, 1, 1, engine.Config{})
+		n := w.nodes[0]
+		n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+		r := recordOrder(t, n, func() {})
+		ids := replicas(2)
+		chain, batches := chainOf(ids, 2, keyNumbered)
+		deliver := func(m *engine.Message, final clock.Version) {
+			m.Retired = []engine.Retirement{{Node: ids[0].Node, Gone: ids[0].Epoch, Final: final}}
+			inject(t, w, n, m)
+		}
+
+		deliver(message(engine.Push, 1, batches[1]), 0) // without the sender's vector
+		r.wantNumbered(t, 0)
+
+		deliver(syn(2, entry(ids[0], peerHas), entry(ids[1], 1)), 0)
+		deliver(fin(2, batches[1]), 0)
+		if got, want := n.e.Vector().Covers(chain[1].Dot), peerHas == 0; got != want {
+			t.Fatalf("the peer has version %d: applied = %t, want %t", peerHas, got, want)
+		}
+		if peerHas > 0 {
+			deliver(fin(2, batches...), peerHas)
+			r.wantNumbered(t, len(chain))
+		}
+	}
+}
+
 // fastClock is a clock that is ahead of the timers.
 type fastClock struct{ ahead time.Duration }
 
