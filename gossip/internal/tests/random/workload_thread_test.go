@@ -114,7 +114,6 @@ func checkReplies(n *node, s *space) {
 	defer l.host.RUnlock(l.host.RLock())
 	for _, r := range l.early {
 		reply, parent := n.history.lookup(s, r.reply), n.history.lookup(s, r.parent)
-		excuse := cmp.Or(lostItem(parent), reissuedItem(parent, l.posts[r.parent]))
-		n.report.failUnless(excuse, beforeDependency, "%v: %v came before %v", n, reply, parent)
+		n.report.failUnless(lostItem(parent), beforeDependency, "%v: %v came before %v", n, reply, parent)
 	}
 }
