@@ -95,7 +95,7 @@ func (st *state) reviewWait(now time.Time, a *applyContext, r *replica, b *Batch
 }
 
 // extendWait renews the expired hold of r if a peer with the vector theirs has the dependency,
-// which is therefore not lost.
+// which is therefore not lost, unless this node rejects it, as after its key was revoked.
 func (st *state) extendWait(now time.Time, r *replica, b *Batch, theirs *vector.Vector) {
 	hold := r.hold.get()
 	if hold.dependency.Version == 0 || now.Before(hold.until) || st.isDepMet(hold.dependency) {
@@ -107,7 +107,8 @@ func (st *state) extendWait(now time.Time, r *replica, b *Batch, theirs *vector.
 	}
 
 	for _, d := range b.Updates[next].Deps.All() {
-		if !st.isDepMet(d) && theirs.Version(d.Replica) >= d.Version && !st.waitsInCycle(d) {
+		isOffered := !st.isDepMet(d) && theirs.Version(d.Replica) >= d.Version
+		if isOffered && !st.hasRefused(d.Replica) && !st.waitsInCycle(d) {
 			st.hold(r, now.Add(st.cfg.Timeout), d)
 			return
 		}

@@ -1,0 +1,50 @@
+package scenarios
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+)
+
+// trustAllBut makes a node sign its updates, and reject those of one node.
+func trustAllBut(revoked string) fixture.Option {
+	return func(c *gossip.Config) {
+		c.Sign = func([]byte) []byte { return []byte("signed") }
+		c.Verify = func(node string, _, _ []byte) error {
+			if node == revoked {
+				return errors.New("the key is revoked")
+			}
+			return nil
+		}
+	}
+}
+
+// A new node rejects the updates of a departed writer whose key was revoked, although its peers
+// keep them. It must still get the other writers' updates.
+func TestDepsWithRevokedWriter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const count = 10
+		c := startOpCluster(t, 3, trustAllBut(""))
+		writeInTurns(t, c.logs[2:], 1, opSize, onLast)
+		c.logs[0].wantInOrder(t, 1)
+		writeInTurns(t, c.logs[:1], count, opSize, onLast)
+		c.logs[1].wantInOrder(t, 1+count)
+		must(t, c.nodes[2].Leave(t.Context()))
+
+		n := fixture.Start(t, c.net, "new", trustAllBut("n2"))
+		l := attachOpLog(t, n.Node)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		must(t, n.Synced(ctx))
+
+		defer l.host.RUnlock(l.host.RLock())
+		if got := len(l.applied); got != count {
+			t.Errorf("the new node has %d operations, want %d", got, count)
+		}
+	})
+}
