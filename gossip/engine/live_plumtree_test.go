@@ -204,3 +204,40 @@ func TestFirstUpdateFromRound(t *testing.T) {
 		}
 	}
 }
+
+// While members join, only a writer's second batch builds a tree. Often none follows the first.
+func TestFirstBatchDuringJoinsBuildsNoTree(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []engine.Kind{engine.Prune, engine.Graft} {
+		w := newWorld(t, 1, 20, noRounds) // the joins count as recent for one Interval
+		w.skipChecks = true               // for speed
+		w.connect()
+		w.advance(time.Minute)
+		sent := map[engine.Kind]int{}
+		w.intercept = func(m *engine.Message, _ *delivery) bool {
+			sent[m.Kind]++
+			return true
+		}
+
+		writer := w.nodes[0]
+		far := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n != writer && w.pipe(writer, n) == nil })]
+		write := func(key string) {
+			w.mustWrite(writer, "s", key, "v")
+			if kind == engine.Graft { // the update arrives in an exchange instead of over a link
+				w.connectOnly(writer, far)
+				w.send(far, far.e.Meet(w.clock(far), writer.name))
+			}
+			w.advance(100 * time.Millisecond)
+			wantSameVector(t, writer, far)
+		}
+
+		write("first")
+		if sent[kind] > 0 {
+			t.Errorf("the first batch caused %d of %v, want none", sent[kind], kind)
+		}
+		write("second")
+		if sent[kind] == 0 {
+			t.Errorf("the second batch caused no %v", kind)
+		}
+	}
+}

@@ -3,9 +3,11 @@
 package swim_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // When two clusters merge, each node has a burst of new members. All nodes learn of them without a periodic
@@ -87,6 +90,39 @@ func TestBurstWithEarlierRelease(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		if some, all := current.Counters()["udp_bytes_out"], mixed.Counters()["udp_bytes_out"]; all < 2*some {
 			t.Errorf("a node gossiped %d bytes with an earlier release and %d without, want at least twice as many", all, some)
+		}
+	})
+}
+
+// Gossip keeps up with ten joins per second, so the nodes need few member lists.
+func TestStaggeredStartExchangesFewLists(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		const size, maxPerNode = 50, 5
+		var dials atomic.Int64 // without probes and links, each is an exchange of lists
+		var nodes []*testNode
+		var seeds []string
+		for i := range size {
+			cfg := nw.attach(swim.Config{Name: fmt.Sprint("n", i), Bind: "127.0.0.1:0", Join: seeds, PushPullInterval: 1000 * time.Hour})
+			setProbeInterval(&cfg, time.Hour)
+			testhook.HooksOf(&cfg).Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				dials.Add(1)
+				return nw.Dial(ctx, addr)
+			}
+			nodes = append(nodes, start(t, cfg))
+			seeds = []string{nodes[0].Addr()}
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(3 * time.Second)
+		if got := dials.Load(); got > size*maxPerNode {
+			t.Errorf("%d nodes exchanged lists %d times, want at most %d per node", size, got, maxPerNode)
+		}
+
+		time.Sleep(20 * time.Second)
+		for i, n := range nodes {
+			if got := len(liveNames(n)); got != size {
+				t.Errorf("node %d lists %d members, want %d", i, got, size)
+			}
 		}
 	})
 }
