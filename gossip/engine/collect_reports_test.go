@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -41,5 +42,29 @@ func TestReportsOpenNoConnections(t *testing.T) {
 			t.Errorf("%v with reports to unlinked members: %d on streams and %d in datagrams, want only datagrams",
 				kind, streamed[kind], datagrams[kind])
 		}
+	}
+}
+
+// An offer shows that the stream channel works, so it takes that channel whatever its reports.
+func TestOfferWithReportsStaysOnStream(t *testing.T) {
+	t.Parallel()
+	cfg := collecting
+	cfg.MaxDatagram = 512
+	w := newLinkedWorld(t, 1, 20, cfg)
+	w.skipChecks = true // for speed
+	n := w.nodes[0]
+	w.mustWrite(n, "s", "k", "")
+	w.advance(5 * time.Second) // until all nodes have reported
+	w.mustWrite(n, "s", "large", strings.Repeat("v", 500_000))
+
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	peer := w.start("peer", 1, cfg)
+	peer.e.SetPeer(w.now, n.name, engine.PeerAlive)
+	request := peer.e.Meet(w.now, n.name).Send[0].Message
+	request.Digest = engine.Digest{Full: true, Base: request.Exchange}
+	request.SetTakesOffers(true)
+	ack := inject(t, w, n, request).Send[0]
+	if !ack.Message.IsOffer() || !ack.Stream {
+		t.Errorf("the ACK is an offer: %t, and on the stream channel: %t; want both", ack.Message.IsOffer(), ack.Stream)
 	}
 }
