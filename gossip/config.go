@@ -232,8 +232,8 @@ type Config struct {
 	WholeVectors bool
 
 	// Order selects which updates an exchange sends first when they do not all fit in Budget. It is for
-	// experiments. The default is [engine.Hybrid]. If some of the updates have Deps on other nodes,
-	// the oldest always go first.
+	// experiments. The default is [engine.Hybrid]. If some of the updates depend on another node's
+	// updates, the oldest always go first.
 	Order engine.Order
 
 	// MaxUpdate is the maximum size in bytes of an encoded update that this node writes, including

@@ -18,8 +18,8 @@ type Host interface {
 	//
 	//	defer h.RUnlock(h.RLock())
 	//
-	// RLock never waits for the network. Hold the lock briefly, and do not nest calls. Calling it in
-	// Bind, or in a method of [Model], deadlocks the node.
+	// RLock never waits for the network. Hold the lock briefly, and do not nest calls. Calling it
+	// in Bind, or in a method of [Model], deadlocks the node.
 	RLock() (reader int)
 	// RUnlock releases the lock. Its argument is the token that RLock returned.
 	RUnlock(reader int)

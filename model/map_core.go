@@ -25,7 +25,7 @@ type mapCore struct {
 	kind      Kind      // of the codec
 	copies    bool      // an encoding may alias its value, and must be copied if it is kept
 	ofBytes   bool      // the values are of type []byte
-	isWrapped bool      // another model contains this one, so lookup may be called with the node locked
+	isWrapped bool      // part of another model, so lookup may be called with the node locked
 
 	tables         any             // a *mapTables; see tablesOf
 	live           int             // number of visible entries in the index
@@ -92,7 +92,7 @@ func (m *mapCore) isAttachedTo(h Host) bool {
 	}
 
 	// Either h belongs to another kind of node, or a model has wrapped the host as well as the map.
-	// Wrapping a host hides its optional interfaces, even the one that most data types require.
+	// Wrapping a host hides its optional interfaces, even SelfHost, which most data types require.
 	_, isComplete := h.(SelfHost)
 	return isComplete
 }

@@ -43,9 +43,9 @@ type Effect struct {
 	// Redundant reports that a retained update supersedes the new one. The new update is not
 	// retained, and Superseded must be empty.
 	//
-	// Dropping an update on one node can delete it on all nodes, because a repair takes its absence
-	// for a delete. That also applies to Superseded. To ignore an update, such as one in an unknown
-	// format, return the zero Effect.
+	// Dropping an update on one node can delete it on all nodes, because a repair treats its
+	// absence as a delete. That also applies to Superseded. To ignore an update, such as one in an
+	// unknown format, return the zero Effect.
 	Redundant bool
 	// Superseded lists the retained updates that the new one superseded. The slice is valid only
 	// until the next call to the model.

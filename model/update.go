@@ -45,11 +45,11 @@ type Update struct {
 	// seen. [Set] and [Register] use it to detect concurrent writes.
 	Context clock.Vector
 	// Deps optionally lists updates that must be applied before this one. The writer must have
-	// applied them. Every node keeps that order, also when a model is attached to stored updates.
+	// applied them. Every node keeps that order, even when a model is attached to stored updates.
 	//
-	// A model may never get a dependency that has been superseded, collected, refused, or lost. It
-	// may get one late if that was reissued under a new dot, or dropped and then repaired. So Apply
-	// must not panic if a dependency is missing.
+	// A model might never receive a dependency that has been superseded, collected, refused, or
+	// lost. A dependency can arrive late if it was reissued under a new dot, or dropped and then
+	// restored by a repair. So Apply must not panic if a dependency is missing.
 	Deps clock.Dots
 	// Expires is the time from which the update is hidden, or 0 if it never expires. See [Expirer].
 	Expires clock.Timestamp

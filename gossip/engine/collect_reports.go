@@ -63,8 +63,8 @@ func (pk *packer) fitReports(m *Message, all []Report) []Report {
 	return m.Reports
 }
 
-// shortenReports drops reports from the outgoing messages that would need a new connection only because
-// of them. The exchanges with neighbors carry those reports instead.
+// shortenReports drops reports from an outgoing message if it then fits in a datagram, and so needs
+// no new connection. Exchanges with neighbors carry the dropped reports instead.
 func (e *Engine) shortenReports(out *Output) {
 	for i := range out.Send {
 		env := &out.Send[i]
@@ -82,7 +82,8 @@ func (e *Engine) shortenReports(out *Output) {
 			short.Reports = all[:n]
 			return e.cfg.Codec.Size(&short) <= e.cfg.MaxDatagram
 		})
-		// A message that already fits uses the connection in order to stay behind earlier ones.
+		// A message that already fits stays on the connection, so that it cannot overtake earlier
+		// messages.
 		if fit > 0 && fit < len(all) && p.serving == nil {
 			env.Message.Reports = all[:fit]
 			env.Stream = false

@@ -85,7 +85,7 @@ type Config struct {
 	Timeout time.Duration
 
 	// Order selects which updates are sent first when they don't all fit. The default is [Hybrid].
-	// If some of them have Deps on other replicas, the oldest always go first.
+	// If some of them depend on another replica's updates, the oldest always go first.
 	Order Order
 	// Budget limits the bytes of updates that one exchange carries in each direction. The default
 	// is 1 MiB.

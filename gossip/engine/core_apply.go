@@ -159,7 +159,7 @@ func (st *state) applyUpdates(
 		}
 		if u.Deps.Len() > 0 && st.needsHigherFinal(u, theirs) {
 			st.stats.BatchesRefused++
-			return // without a hold, because the next exchange settles it
+			return // no hold is needed: the next exchange shows whether the dependency exists
 		}
 
 		// Advance V before integrating u, so that the log stays within V.

@@ -16,8 +16,9 @@ import (
 // rare, a sender packs the oldest updates of all replicas together (see pack.Packer.CausalCut), and
 // the receiver alternates between the batches of a message.
 
-// isDepMet reports whether an update no longer has to wait for d. A late update of a pruned replica is worth
-// waiting for, because a node that has it revives the replica, unless the pruning is sealed.
+// isDepMet reports whether an update no longer has to wait for d. A late update of a pruned replica
+// is worth waiting for, because a node that has it revives the replica, unless the pruning is
+// sealed.
 func (st *state) isDepMet(d clock.Dot) bool {
 	p, _ := st.retired.Pruning(d.Replica)
 	mayBeRevived := st.isPruned(d.Replica) && p.Turn != message.Sealed && d.Version > p.Version
@@ -36,7 +37,8 @@ func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.D
 		return clock.Dot{}, false
 	}
 	hold := r.hold.get()
-	// A hold ends when its dependency arrives. Its time does not count toward the wait for another one.
+	// A hold ends when its dependency arrives. Its time does not count toward the wait for another
+	// one.
 	stillAwaited := hold.dependency != (clock.Dot{}) && !st.isDepMet(hold.dependency)
 	waited := stillAwaited && !now.Before(hold.until)
 	for _, d := range u.Deps.All() {
@@ -47,9 +49,10 @@ func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.D
 	return clock.Dot{}, false
 }
 
-// needsHigherFinal reports whether u depends on an update beyond its replica's final version, which
-// a sender with the vector theirs may have. That sender raises the final version once it learns of
-// the retirement, so the dependency is not lost. theirs is nil if it is unknown.
+// needsHigherFinal reports whether u depends on an update beyond its replica's final version, and
+// the sender may have that update. Such a sender raises the final version once it learns of the
+// retirement, so the dependency is not lost. theirs is the sender's vector, or nil if that is
+// unknown.
 func (st *state) needsHigherFinal(u *model.Update, theirs *vector.Vector) bool {
 	for _, d := range u.Deps.All() {
 		final, ok := st.final(d.Replica)
@@ -87,7 +90,8 @@ func (st *state) reviewWait(now time.Time, a *applyContext, r *replica, b *Batch
 	st.extendWait(now, r, b, a.theirs)
 
 	// If asking for r again has not helped, ask only for its dependency. Releases up to 0.10 send
-	// one replica after another, so r could crowd that out forever.
+	// one replica after another, so the updates of r could fill every reply, and the dependency
+	// would never arrive.
 	if a.Kind == Push && b.Through > r.version && st.isHeld(now, r) {
 		hold := r.hold.edit()
 		hold.refetchedFor = hold.dependency
@@ -185,7 +189,7 @@ func (st *state) interleave(batches []Batch, apply func(Batch)) {
 // advance applies a batch up to a version, along with the dependencies in other batches.
 func (il *interleaver) advance(rest *batchRest, through clock.Version) {
 	b := &rest.batch
-	if rest.waiting { // only the holes before the waiting write can be older than it
+	if rest.waiting { // only the holes before the waiting write can be applied now
 		il.applyPart(rest, 0, min(through, b.Updates[0].Version-1))
 		return
 	}
@@ -244,7 +248,8 @@ func (il *interleaver) applyPart(rest *batchRest, n int, through clock.Version) 
 	rest.done = through == b.Through || il.state.versionOf(b.Replica) < through
 }
 
-// firstWrite returns the first of a replica's updates, and those that are joined to it (R15).
+// firstWrite returns the first of a replica's updates, and the following ones that belong to the
+// same atomic write (R15).
 func firstWrite(all []*model.Update) []*model.Update {
 	n := 1
 	for n < len(all) && pack.IsJoined(all[0], all[n]) {

@@ -83,7 +83,7 @@ type holdState struct {
 	claim      futureClaim     // about the versions above V
 	mustWait   bool            // the hold lasts until futureTime is near, however long that takes
 
-	refetchedFor clock.Dot // the dependency without which the update was sent again; see reviewWait
+	refetchedFor clock.Dot // the dependency that a resent update still lacked; see reviewWait
 }
 
 // replicaOf returns the replica whose field live is r.

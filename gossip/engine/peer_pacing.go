@@ -2,23 +2,26 @@ package engine
 
 import "time"
 
-// In a large cluster, one event can make all nodes hurry their rounds. If that slows the nodes down,
-// answers and links come late, which must not lead to more exchanges or connections. This file
-// limits the hurried rounds accordingly. The links carry the new updates in any case.
+// In a large cluster, one event can make all nodes hurry their rounds, that is, run them more often
+// than once per Interval. If that slows the nodes down, replies and new links are delayed, which
+// must not lead to more exchanges or connections. This file limits the hurried rounds accordingly.
+// The links carry the new updates in any case.
 
-// maxHurriedExchanges is the number of unanswered exchanges at which a node in a large cluster skips
-// its hurried rounds.
+// maxHurriedExchanges is the number of unanswered exchanges at which a node in a large cluster
+// skips its hurried rounds.
 const maxHurriedExchanges = 2
 
 // reliesOnNeighbors reports whether this node has links in a cluster that is too large for a full
-// mesh. It returns false while a caller waits for confirmation from members that only rounds can ask.
+// mesh. It returns false while a caller waits for confirmation from legacy members, which can
+// confirm only through an exchange.
 func (e *Engine) reliesOnNeighbors() bool {
 	return e.broadcast.isSparse() && e.Links() > 0 && !e.acks.LegacyLacks()
 }
 
 // seeksAdmission reports whether this node should try many members, to find one that already lists
-// it. The others ignore it. Until most of its links are up, silence may just mean that the cluster is
-// slow. Then every member that it tried would connect to it, and send it the same updates.
+// it as a member. The others ignore its messages. The result is false until most of the node's
+// links are up, because silence may just mean that the cluster is slow. In that case, every member
+// that the node tried would eventually connect and send the same updates.
 func (e *Engine) seeksAdmission(now time.Time) bool {
 	return e.IsJoining(now) && 2*e.Links() > len(e.Neighbours())
 }

@@ -224,7 +224,7 @@ func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
 // withdrawReissued removes an update that its writer reissues. In a space with contexts, it stores no exemption. The
 // updates that the original superseded must stay dead, and the copy's context may no longer name them.
 //
-// In a map, the original is only in the way of its own copy. It then stays until
+// In a map, the original conflicts only with its own copy. It then stays until
 // [Engine.startIncarnation] applies that copy, so that a reader without the lock does not miss the
 // key while all the other updates are reissued. In other models, it may supersede other copies too.
 func (st *state) withdrawReissued(r *replica, en updates.Entry, out *Output) {

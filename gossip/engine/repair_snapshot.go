@@ -86,7 +86,8 @@ func (r snapshotRange) hasUnsent() bool { return r.wanted && r.from < r.through 
 
 func (r snapshotRange) hasDeps() bool { return r.hasUnsent() && r.lastDependent > r.from }
 
-// oldestOf returns the oldest unsent part of a snapshot with which m takes at most limit bytes.
+// oldestOf returns the oldest unsent part of a snapshot that can be added to m without making m
+// larger than limit bytes.
 func (pk *packer) oldestOf(snapshot []snapshotRange, m *Message, limit int) []snapshotRange {
 	var part []snapshotRange
 	var sources []pack.Source
@@ -103,8 +104,9 @@ func (pk *packer) oldestOf(snapshot []snapshotRange, m *Message, limit int) []sn
 	return part
 }
 
-// fillFromSnapshot packs the next room bytes of a snapshot into m, regardless of the budget. It goes
-// replica by replica, unless they depend on each other. It returns an upper bound on the size of m.
+// fillFromSnapshot packs the next room bytes of a snapshot into m, regardless of the budget. It
+// packs one replica after another, or the oldest updates first if any depends on another replica.
+// It returns an upper bound on the size of m.
 func (pk *packer) fillFromSnapshot(m *Message, x *exchange, room int) int {
 	pk.attachDoubts(m, x.resync.doubts)
 	sizer := pk.cfg.Codec.Sizer(m)

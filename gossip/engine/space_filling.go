@@ -23,7 +23,8 @@ import (
 // would reappear. Updates with contexts are therefore applied oldest first. A superseded value that
 // arrives later is rejected by a shadow, as in an attached space; see [state.shadow].
 //
-// An update is later than its dependencies, so the same order serves updates that have any.
+// An update is later than its dependencies, so updates that depend on another replica are applied
+// oldest first too.
 type filling struct {
 	retainer
 	attachment *attachment

@@ -48,8 +48,8 @@ func splitKey(key string) (group, node string) {
 }
 
 // Get is like Map.Get, but confirms a miss under the parent's lock. A wrapped map can miss a key
-// while its update is being replaced, and a member that has no entry may be retired. The caller
-// must not hold Host.mu, which a write to the directory takes with the parent locked.
+// while its update is being replaced, and a member that has no entry could be retired by mistake.
+// The caller must not hold Host.mu, which a write to the directory takes with the parent locked.
 func (d *directory) Get(key string) (entry, bool) {
 	if e, ok := d.Map.Get(key); ok {
 		return e, true

@@ -8,7 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A reissuingHost is locked until it has applied an update again.
+// A reissuingHost imitates a node that is reissuing an update: RLock returns only after the update
+// has been applied again.
 type reissuingHost struct {
 	model.Host
 	directory model.Model

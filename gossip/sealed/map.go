@@ -141,8 +141,8 @@ func (m *Map[V]) Prefix(prefix string) iter.Seq2[Item[V], error] {
 	return m.items(m.boxes.Prefix(prefix))
 }
 
-// Keys is like [Map.Prefix], but yields only the keys. It decrypts nothing, so it includes keys whose
-// values cannot be read, such as those that a member without the encryption key has forged.
+// Keys is like [Map.Prefix], but yields only the keys. It decrypts nothing, so it includes keys
+// whose values cannot be read, such as those that a member without the encryption key has forged.
 func (m *Map[V]) Keys(prefix string) iter.Seq[string] { return m.boxes.Keys(prefix) }
 
 // From is like [Map.Prefix], but starts at key and takes no snapshot. See [model.Map.From].

@@ -138,7 +138,8 @@ func (h *host) apply(u *model.Update) (effect model.Effect) {
 	return effect
 }
 
-// locked runs call, which calls the named method of the model. A real node holds its lock meanwhile.
+// locked runs call, which calls the named method of the model. A real node holds its lock
+// meanwhile.
 func (h *host) locked(method string, call func()) {
 	h.inside = method
 	call()

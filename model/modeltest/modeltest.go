@@ -56,9 +56,9 @@ type Config[M model.Model] struct {
 	// Replicas is the maximum number of replicas per history, up to 8. The default is 4.
 	Replicas int
 
-	// ShortInput also gives the model updates whose keys or values are truncated or empty. The model
-	// may treat them in any way, but neither it nor Value may panic. A real node does not recover
-	// from such a panic, so one bad update would stop every node that receives it.
+	// ShortInput also gives the model updates whose keys or values are truncated or empty. The
+	// model may treat them in any way, but neither it nor Value may panic. A real node does not
+	// recover from such a panic, so one bad update would stop every node that receives it.
 	ShortInput bool
 
 	other *otherVersion // set only by RunUpgrade

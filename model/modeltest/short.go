@@ -50,7 +50,8 @@ func (s *sim[M]) lengthsBelow(n int) []int {
 }
 
 // replayWithShort applies the history to a new model, with short in place of update id, and then
-// removes it again. It trusts the model's results, so only a panic or a deadlock is a failure.
+// discards all retained updates. It trusts the model's results, so only a panic or a deadlock is a
+// failure.
 func (s *sim[M]) replayWithShort(id int, short *model.Update) *Failure {
 	sub, f := s.newSubject()
 	if f != nil {

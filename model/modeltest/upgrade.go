@@ -14,9 +14,9 @@ import (
 // one. Each version must satisfy all laws on the updates of both, and together they must satisfy
 // [Compatibility]. The versions may show different values.
 //
-// Both configurations should write the same few keys, and after should write each new format. Each
-// version is checked with its own settings, such as Cases. Replicas must not be 1. Failures are
-// reported as by [Check].
+// Both configurations should write the same few keys, and the new one should write each new format.
+// Each version is checked with its own settings, such as Cases. Replicas must not be 1. Failures
+// are reported as by [Check].
 func CheckUpgrade[Old, New model.Model](t testing.TB, before Config[Old], after Config[New]) {
 	t.Helper()
 	report(t, RunUpgrade(before.withReplaySeed(), after.withReplaySeed()))
@@ -188,8 +188,9 @@ func (s *sim[M]) checkCompatibility(id int) *Failure {
 
 // checkSameWinner compares the versions' results for whether update a supersedes update b.
 //
-// A cluster loses every update that either version drops. If the new version's order contains the
-// old one's, the cluster still ends with the updates that the new version alone would retain.
+// A cluster loses every update that either version drops. If Supersedes is true in the new version
+// whenever it is true in the old one, the cluster still ends with the updates that the new version
+// alone would retain.
 func (s *sim[M]) checkSameWinner(a, b int) *Failure {
 	winner, loser := &s.issued[a], &s.issued[b]
 	inOld := winner.supersedes.has(b)

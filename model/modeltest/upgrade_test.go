@@ -36,7 +36,7 @@ func (m oneKind) Apply(u *model.Update) model.Effect {
 	return m.register.Apply(u)
 }
 
-// renamed has another type name than hookedLease.
+// renamed has a different type name from hookedLease.
 type renamed struct{ *register }
 
 func (renamed) Type() string { return "renamed" }

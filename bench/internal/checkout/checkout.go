@@ -21,7 +21,7 @@ import (
 // A Repository is the top directory of a git checkout of this project.
 type Repository string
 
-// Find returns the repository that contains dir. It must have the directory probeDir.
+// Find returns the repository that contains dir. The repository must have the directory probeDir.
 func Find(ctx context.Context, dir, probeDir string) (Repository, error) {
 	out, err := Output(Command(ctx, dir, "git", "rev-parse", "--show-toplevel"))
 	if err != nil {
@@ -40,8 +40,8 @@ func (r Repository) Resolve(ctx context.Context, name string) (string, error) {
 	return strings.TrimSpace(string(commit)), err
 }
 
-// ShallowHint returns advice to append to a message about a missing commit, or "" if the clone is not
-// shallow.
+// ShallowHint returns advice to append to a message about a missing commit, or "" if the clone is
+// not shallow.
 func (r Repository) ShallowHint(ctx context.Context) string {
 	if out, _ := r.Git(ctx, "rev-parse", "--is-shallow-repository"); bytes.HasPrefix(out, []byte("true")) {
 		return "; this clone is shallow, so run git fetch --unshallow"
@@ -114,7 +114,7 @@ func Build(ctx context.Context, tree, pkg, tags, tmp, name string) (string, erro
 	return program, err
 }
 
-// Command returns a command that runs in dir, and ends with ctx.
+// Command returns a command that runs in dir, and is killed when ctx is done.
 func Command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir, cmd.WaitDelay = dir, 10*time.Second

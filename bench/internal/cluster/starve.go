@@ -17,7 +17,8 @@ func Starve(ctx context.Context, d time.Duration) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for range hogsPerCPU * runtime.NumCPU() {
-		hog := exec.CommandContext(hogging, "sh", "-c", "while kill -0 $PPID; do :; done") // it also ends with this process
+		// The shell loop also ends if this process exits.
+		hog := exec.CommandContext(hogging, "sh", "-c", "while kill -0 $PPID; do :; done")
 		if err := hog.Start(); err != nil && hogging.Err() == nil {
 			cancel()
 			return err

@@ -78,7 +78,7 @@ type options struct {
 	tags         bool          // each real node starts with a tag
 	overload     time.Duration // length of a CPU shortage or pause; 0 skips the disturbances
 
-	processes processes.Options // if it has nodes, it replaces all other measurements
+	processes processes.Options // replaces all other measurements if Nodes is not 0
 }
 
 const (

@@ -20,8 +20,8 @@ var ErrKey = errors.New("the peer has a different key")
 // wire format.
 const keyLabel = "scuttlebutt: certificate of who has this key"
 
-// KeyCertificates caches the certificates that stand for shared keys, because deriving one is a large
-// part of a handshake. The zero value is ready to use, and is safe for concurrent use.
+// KeyCertificates caches the certificates that stand for shared keys, because deriving one is a
+// large part of a handshake. The zero value is ready to use, and is safe for concurrent use.
 type KeyCertificates struct {
 	mu    sync.Mutex
 	byKey map[string]*tls.Certificate

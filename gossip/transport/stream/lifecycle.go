@@ -290,7 +290,7 @@ const drainTimeout = 10 * time.Second
 // It calls expire if ctx is still not done drainTimeout later, or if a verification hangs.
 func (l *Links) guard(ctx context.Context, c *conn, revoke func(reason error), expire func()) {
 	if !c.certified {
-		l.awaitRemoval(ctx, c.key) // unlike a certificate, a key stays valid until then
+		l.awaitRemoval(ctx, c.key) // unlike a certificate, a key stays valid until it is removed
 	}
 
 	lease := time.AfterFunc(secure.Lease, expire)

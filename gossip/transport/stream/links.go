@@ -37,7 +37,7 @@ type Links struct {
 
 	mu           sync.Mutex
 	keys         keyList
-	keyCerts     *secure.KeyCertificates // of keys
+	keyCerts     *secure.KeyCertificates // derived from keys
 	keysReplaced chan struct{}           // closed when keys is replaced
 	links        map[string]*link
 	conns        map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise

@@ -69,7 +69,7 @@ func (x *exchange) Write(b []byte) (int, error) {
 	})
 	msg = mlwire.AddSender(msg, x.s.incarnation)
 
-	x.endTurn() // before the write, so that a peer that does not read holds up no others
+	x.endTurn() // before the write, so that a peer that does not read cannot block the others
 	if _, err := to.Write(x.s.envelope.SealStream(msg, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
 		return 0, err
 	}
@@ -114,9 +114,9 @@ func (x *exchange) receive() error {
 	return nil
 }
 
-// takeTurn waits until no other member list is being answered, or until the peer has given up. A seed
-// that is short of CPU would otherwise divide it among all the nodes that join, finish no answer in
-// time, and miss its probes too.
+// takeTurn waits until no other member list is being answered, and returns an error on timeout or
+// shutdown. Without this limit, an overloaded seed would divide its CPU time among all joining
+// nodes, and answer neither them nor probes in time.
 func (x *exchange) takeTurn() error {
 	ctx, cancel := context.WithTimeout(x.s.ctx, x.s.timeout)
 	defer cancel()

@@ -35,7 +35,7 @@ const (
 const (
 	blockedMisses = 3 // missing echoes that make a path blocked
 	warningMisses = 6 // and that make it worth a warning
-	trustedPaths  = 2 // direct paths that show that this node has UDP
+	trustedPaths  = 2 // direct paths that show that UDP works on this node
 	maxCheckShift = 6 // the time between checks doubles this often
 
 	// lagFactor is how much longer than its lag a node waits for UDP. All of its UDP packets wait in one
@@ -140,7 +140,7 @@ func (t *pathTable) state(peer roster.Peer) pathState {
 	return pathUnknown
 }
 
-// trustsUDP reports whether UDP works with so many peers that the other paths need no check until
+// trustsUDP reports whether UDP works with enough peers that the other paths need no check until
 // something goes wrong.
 func (t *pathTable) trustsUDP() bool {
 	t.mu.Lock()
@@ -179,7 +179,8 @@ func (t *pathTable) beginDetour(peer roster.Peer) {
 	}
 }
 
-// needsReview reports whether there are detours, or a verdict about earlier ones to withdraw.
+// needsReview reports whether there are detours, or lacksUDP is still set and may have to be
+// cleared.
 func (t *pathTable) needsReview() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

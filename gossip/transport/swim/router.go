@@ -233,7 +233,7 @@ func (r *router) handle(c control, overLink bool) {
 		switch {
 		case !overLink:
 			r.sendUDP(p, echo)
-		case !r.paths.isSlow(): // otherwise the echo over UDP is so late that it would seem blocked
+		case !r.paths.isSlow(): // a slow node's UDP echo is so late that UDP would seem blocked
 			r.sendLink(p, echo)
 		}
 	case kindEcho:

@@ -5,7 +5,7 @@ import "fmt"
 const (
 	// maxSize is the maximum size in bytes of an encoded value. It exceeds every node's limit.
 	maxSize = 16 << 20
-	// initialSize is the room in bytes with which an encoding starts.
+	// initialSize is the initial capacity in bytes of an encoding buffer.
 	initialSize = 128
 	// depthCheckInterval is the number of bytes written between checks of the nesting depth. It
 	// bounds the recursion of the msgpack package.
@@ -119,8 +119,8 @@ func (w *limitWriter) checkDepth() error {
 	return nil
 }
 
-// skipScalars is the fast path of checkDepth. It skips the next values of the innermost array or map
-// for as long as they have a fixed size, and reports whether there were any.
+// skipScalars is the fast path of checkDepth. It skips the next values of the innermost array or
+// map for as long as they have a fixed size, and reports whether there were any.
 func (w *limitWriter) skipScalars() bool {
 	if len(w.open) == 0 {
 		return false

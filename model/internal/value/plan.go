@@ -203,8 +203,9 @@ func newVerifyingPlan(t reflect.Type, s *shape) *plan {
 type mixedPlanner struct {
 	known map[reflect.Type]*plan
 
-	// verifying extends the trust in samples to scalars, arrays, and containers of any. A reader
-	// must not go that far, because it would skip the decoders that the samples don't reveal.
+	// verifying makes the planner also use samples to rule out registered decoders for scalars,
+	// arrays, and containers of type any. A plan for reading must not do that, because it would
+	// skip the decoders that the samples don't reveal.
 	verifying bool
 }
 

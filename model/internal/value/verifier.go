@@ -12,9 +12,10 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// verifier checks the first form of an irregular value by a verifying plan. It reads back only the
-// delegated parts. It compares the others with their bytes in place, which is enough to show that no
-// registered encoder has changed them.
+// verifier uses a verifying plan to check the msgpack package's encoding of an irregular value (the
+// first form in the package comment). It reads back only the delegated parts. It compares the
+// others with their bytes in place, which is enough to show that no registered encoder has changed
+// them.
 //
 // Its methods report whether the next part of the input is certain to read back as v. Anything else
 // is left to comparer.readsBack, so a verifier never rejects a value.
@@ -37,7 +38,7 @@ func (p *plan) verifies(b []byte, v reflect.Value) bool {
 	defer recoverAsError(new(error))
 
 	// No string outlives the call, so all may alias b. A reader converts times if it finds a
-	// timestamp anywhere, which can merge the keys of a map, so assume that it does.
+	// timestamp anywhere, which can merge the keys of a map, so assume that b has one.
 	c := verifier{input: fastReader{b: b, window: unsafeString(b), root: p.shape, hasTimes: true}}
 	ok := c.value(p, v, false)
 	if c.input.parts != nil {
@@ -169,8 +170,8 @@ func (c *verifier) entries(p *plan, v reflect.Value) bool {
 	return true
 }
 
-// generic checks a value of type any that is not nil. If its contents are generic, a comparer would
-// require only that they decode. If generic returns false, it has consumed no input.
+// generic checks a value of type any that is not nil. If its contents satisfy isGeneric, a comparer
+// would require only that they decode. If generic returns false, it has consumed no input.
 func (c *verifier) generic(v reflect.Value) bool {
 	r := &c.input
 	start := r.pos

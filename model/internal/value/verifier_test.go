@@ -13,7 +13,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkVerifier checks that if the plan accepts b as the encoding of v, reading all of b back agrees.
+// checkVerifier checks that if the plan accepts b as the encoding of v, reading all of b back
+// agrees.
 func checkVerifier(t rapid.TB, p *plan, b []byte, v reflect.Value) {
 	t.Helper()
 	if !p.verifies(b, v) {

@@ -61,12 +61,12 @@ func DefineFlags(fs *flag.FlagSet) *Flags {
 		listOf(&o.systems, "tree", "release", "memberlist"))
 	fs.Func("key", "with -processes, comma-separated encryption `settings`: on, off (default: both)",
 		listOf(&o.keys, "on", "off"))
-	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, starve (default: start, idle, restart with -tags, and starve with -overload)",
+	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, starve (default: start and idle; -tags adds restart, and -overload adds starve)",
 		listOf(&o.phases, "start", "idle", "restart", "starve"))
 	fs.Float64Var(&o.rate, "rate", 10, "with -processes, `nodes` to start per second")
-	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long costs are counted after the starts, restarts, or starvation are due to end")
-	fs.DurationVar(&o.hold, "hold", 10*time.Second, "with -processes, how long all nodes must keep knowing each other")
-	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "with -processes, how long to wait until all nodes know each other")
+	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long to keep counting costs after the scheduled end of the starts, restarts, or CPU shortage")
+	fs.DurationVar(&o.hold, "hold", 10*time.Second, "with -processes, how long every node's member list must stay complete for the cluster to count as settled")
+	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "with -processes, how long to wait until every node's member list is complete")
 	return f
 }
 

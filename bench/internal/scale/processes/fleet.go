@@ -28,7 +28,7 @@ type fleet struct {
 	subnet  int // keeps concurrent runs apart if they share a network
 	views   *views
 
-	running   []*process    // nil for a node that does not run
+	running   []*process    // nil for a node that is not running
 	killedCPU time.Duration // total of the processes that have been killed
 }
 
@@ -73,7 +73,7 @@ func (f *fleet) start(ctx context.Context, index int) error {
 	p := &process{cmd: f.command(index, generation), listening: make(chan struct{}), ended: make(chan struct{})}
 	p.cmd.Stderr = &p.stderr
 
-	// The command keeps this pipe open. If the benchmark dies, the node reads its end, and exits.
+	// The command keeps this pipe open. If the benchmark dies, the node reads EOF and exits.
 	if _, err := p.cmd.StdinPipe(); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ type phase struct {
 	step     func(ctx context.Context, i int) error
 }
 
-// plan returns the selected phases. The start is always among them, because the others need it.
+// plan returns the selected phases. The start phase is always included, because the others need it.
 func (o Options) plan(f *fleet) []phase {
 	start := phase{name: "start", steps: o.Nodes, step: f.start}
 	start.interval = time.Duration(float64(time.Second) / o.rate)
@@ -35,7 +35,7 @@ func (o Options) plan(f *fleet) []phase {
 
 	idle := phase{name: "idle", pause: o.shared.Settle, window: o.shared.Rest}
 
-	// The restarted nodes are spread over old and young ones, and never include the seed.
+	// The restarted nodes are spread evenly over the start order, and never include the seed.
 	restart := phase{name: "restart", steps: min(maxRestarts, o.Nodes-1), interval: restartInterval}
 	restart.window = restart.due(restart.steps-1) + o.window
 	restart.step = func(ctx context.Context, i int) error {
@@ -65,7 +65,7 @@ func (o Options) measure(ctx context.Context, f *fleet, p phase, r *result) erro
 	if err := cluster.Sleep(ctx, p.pause); err != nil {
 		return err
 	}
-	f.views.takeFailures() // those of the pause
+	f.views.takeFailures() // discard the failures during the pause
 	first, err := f.sample()
 	if err != nil {
 		return err

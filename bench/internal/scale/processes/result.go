@@ -20,10 +20,10 @@ type result struct {
 
 	Action        report.Number `json:"action_s"`
 	Settled       bool          `json:"settled"`
-	Known         report.Number `json:"all_known_s"` // from the end of the action; missing unless Settled
+	Known         report.Number `json:"all_known_s"` // after the action; missing unless Settled
 	FalseFailures int           `json:"false_failures"`
 	Accused       int           `json:"accused"`
-	FinalCPU      report.Number `json:"final_cpu_per_node"` // cores, during the phase's last finalPeriod
+	FinalCPU      report.Number `json:"final_cpu_per_node"` // cores, during the last finalPeriod
 
 	// The remaining figures cover only the window.
 	Window      report.Number `json:"window_s"`

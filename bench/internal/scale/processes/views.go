@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale/processes/node"
 )
 
-// views compares what each node has reported with the processes that really run. It is safe for
-// concurrent use.
+// views compares what each node has reported with the processes that are actually running. It is
+// safe for concurrent use.
 type views struct {
 	tagged bool
 
@@ -35,7 +35,8 @@ func newViews(nodes int, tagged bool) *views {
 	return v
 }
 
-// started records that a node has a new process, which knows nobody, and returns its generation.
+// started records that a node has a new process, which knows no members yet, and returns its
+// generation.
 func (v *views) started(index int) uint16 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -87,7 +88,8 @@ func (v *views) completeSince() (time.Time, bool) {
 	return time.Unix(0, latest), true
 }
 
-// takeFailures returns the number of false failures since the last call, and of their members.
+// takeFailures returns the number of false failures since the last call, and the number of distinct
+// members that they were about.
 func (v *views) takeFailures() (failures, accused int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -19,7 +19,7 @@ type Source struct {
 }
 
 // CausalCut returns the version at which each source's batch must end, so that m holds the oldest
-// writes of all sources. An update is later than its dependencies, so none of them is left behind.
+// writes of all sources. An update is later than its dependencies, so it is never sent before them.
 //
 // With those batches, in the order of the sources, m takes at most limit bytes. It gets no further
 // write once it has maxUpdates updates. However small the limits are, it gets one write or one
@@ -53,7 +53,7 @@ func (p *Packer) CausalCut(m *message.Message, sources []Source, limit, maxUpdat
 }
 
 // AddOldest fills an empty message with a [Packer.CausalCut] of the candidates, whose batches take
-// at most room bytes. It returns the last version that the message covers of each candidate.
+// at most room bytes. It returns each candidate's last version that the message covers.
 func (p *Builder) AddOldest(all []Candidate, maxUpdates, room int) []clock.Version {
 	sources := make([]Source, len(all))
 	for i := range all {
@@ -75,7 +75,7 @@ func (p *Builder) AddOldest(all []Candidate, maxUpdates, room int) []clock.Versi
 type merger struct {
 	cursors   []cursor
 	byReplica map[clock.Replica]*cursor
-	queue     cursorQueue // the cursors that may have more
+	queue     cursorQueue // the cursors that have not reached their end
 	steps     []step
 	updates   int // the number of updates in the steps
 	minBytes  int // a lower bound on their encoded size

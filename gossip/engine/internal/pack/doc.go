@@ -32,8 +32,8 @@
 // # Dependencies
 //
 // A receiver discards an update that overtakes its dependency, and the rest of that batch. So if a
-// pending update depends on another replica, no order applies. The message gets the oldest writes
-// of all replicas instead, still as one batch per replica; see [Packer.CausalCut].
+// pending update depends on another replica, the configured order is ignored. The message gets the
+// oldest writes of all replicas instead, still as one batch per replica; see [Packer.CausalCut].
 //
 // # Holes
 //

@@ -55,7 +55,8 @@ type Fits func(bytes, write int) bool
 // bytes, and the message at most MaxMessage. However small room is, m gets one write or one empty
 // batch (R2). theirs is the receiver's vector, and may be partial.
 //
-// If a candidate depends on another replica, the oldest updates go first, whatever the order.
+// If a candidate depends on another replica, the oldest updates go first, regardless of the
+// configured order.
 func (p *Packer) Fill(m *message.Message, all []Candidate, theirs Known, room int, fits Fits) Packed {
 	pk := p.Begin(m, fits)
 	if len(all) > 1 && slices.ContainsFunc(all, func(c Candidate) bool { return c.Log.LastDependent() > c.From }) {

@@ -46,7 +46,7 @@ func (c *opCluster) join(t *testing.T, opts ...fixture.Option) *fixture.Node {
 	return n
 }
 
-// A model gets the updates that its node already has after their dependencies.
+// A newly attached model receives each stored update after its dependencies.
 func TestDepsOnAttach(t *testing.T) {
 	const count = 30
 	for name, open := range map[string]func(*testing.T, *opCluster) *gossip.Node{

@@ -15,8 +15,8 @@
 //
 // # Deps
 //
-// An operation-based model gets each update after its dependencies, however its node came by them.
-// A transfer of such updates takes at most twice the size of their values.
+// An operation-based model gets each update after its dependencies, no matter how its node received
+// them. A transfer of such updates takes at most twice the size of their values.
 //
 // # Devices
 //
