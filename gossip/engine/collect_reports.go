@@ -72,23 +72,31 @@ func (e *Engine) shortenReports(out *Output) {
 			continue
 		}
 		p := e.peers.byName[env.To]
-		if p == nil || p.isStreamPeer() || e.peers.isHub() || !e.reliesOnNeighbors() {
-			continue // a feed has recorded the reports as sent, or no neighbor will carry them
+		if p == nil || !e.leavesReportsToNeighbors(p) {
+			continue
+		}
+		if env.Message.IsOffer() || p.serving != nil {
+			continue // it must stay behind the updates in flight
 		}
 
-		short := *env.Message
-		all := short.Reports
+		all := env.Message.Reports
 		fit := mostThatFit(len(all), func(n int) bool {
+			short := *env.Message
 			short.Reports = all[:n]
 			return e.cfg.Codec.Size(&short) <= e.cfg.MaxDatagram
 		})
-		// A message that already fits stays on the connection, so that it cannot overtake earlier
-		// messages.
-		if fit > 0 && fit < len(all) && p.serving == nil {
+		if fit > 0 && fit < len(all) {
 			env.Message.Reports = all[:fit]
 			env.Stream = false
 		}
 	}
+}
+
+// leavesReportsToNeighbors reports whether p can get the reports that a message omits in other
+// exchanges. A feed would not repeat them, and exchanges between zones are too rare.
+func (e *Engine) leavesReportsToNeighbors(p *peer) bool {
+	hasFeed := p.isStreamPeer() || e.peers.isHub()
+	return e.reliesOnNeighbors() && !hasFeed && !e.peers.isRemote(p)
 }
 
 // reportFeed returns the feed of reports to p, or nil if gossip is enough. Gossip sends the latest

@@ -8,7 +8,7 @@ import "time"
 // The links carry the new updates in any case.
 
 // maxHurriedExchanges is the number of unanswered exchanges at which a node in a large cluster
-// skips its hurried rounds.
+// skips its hurried rounds while it lacks some of its links.
 const maxHurriedExchanges = 2
 
 // reliesOnNeighbors reports whether this node has links in a cluster that is too large for a full
@@ -26,11 +26,12 @@ func (e *Engine) seeksAdmission(now time.Time) bool {
 	return e.IsJoining(now) && 2*e.Links() > len(e.Neighbours())
 }
 
-// mayAddExchange reports whether a round may start an exchange beyond one per Interval.
+// mayAddExchange reports whether a round may start an exchange beyond one per Interval. A node that
+// has all its links needs no extra limit, because it has at most one exchange with each neighbor.
 func (e *Engine) mayAddExchange(now time.Time) bool {
 	joinsLargeCluster := e.IsJoining(now) && e.broadcast.isSparse()
-	waitsForAnswers := (e.reliesOnNeighbors() || joinsLargeCluster) && !e.seeksAdmission(now)
-	if waitsForAnswers {
+	awaitsLinks := (e.reliesOnNeighbors() || joinsLargeCluster) && !e.broadcast.isLinked()
+	if awaitsLinks && !e.seeksAdmission(now) && !e.handoff.started {
 		return e.countUnanswered(now) < maxHurriedExchanges
 	}
 	return e.spareQueries(now) > 0

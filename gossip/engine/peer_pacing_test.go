@@ -48,8 +48,13 @@ func TestHurriedRoundsWithLateAnswers(t *testing.T) {
 		}
 
 		partners := hurriedPartners(w, n, seconds*time.Second)
-		if got := len(partners); got < seconds || got > 3*seconds {
-			t.Errorf("%d missing links: %d exchanges in %d seconds, want 1 to 3 per second", tt.missingLinks, got, seconds)
+		maxRate := 3
+		if tt.missingLinks == 0 {
+			maxRate = len(linked)
+		}
+		if got := len(partners); got < seconds || got > maxRate*seconds {
+			t.Errorf("%d missing links: %d exchanges in %d seconds, want 1 to %d per second",
+				tt.missingLinks, got, seconds, maxRate)
 		}
 		unlinked := slices.DeleteFunc(partners, func(name string) bool { return slices.Contains(linked, name) })
 		if got := len(unlinked); got < tt.minUnlinked || got > tt.maxUnlinked {
