@@ -56,8 +56,11 @@ func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.D
 func (st *state) needsHigherFinal(u *model.Update, theirs *vector.Vector) bool {
 	for _, d := range u.Deps.All() {
 		final, ok := st.final(d.Replica)
-		if !ok || d.Version <= final || st.isPruned(d.Replica) || st.retired.Of(d.Replica.Node).Retracted {
+		if !ok || d.Version <= final {
 			continue
+		}
+		if st.isPruned(d.Replica) || st.retired.Of(d.Replica.Node).Retracted {
+			continue // the final version cannot rise
 		}
 		if theirs == nil || theirs.Version(d.Replica) >= d.Version {
 			return true

@@ -42,7 +42,8 @@ const (
 // newSubject returns a new model, which is bound if it is a handle.
 func (s *sim[M]) newSubject() (*subject[M], *Failure) {
 	sub := &subject[M]{model: s.cfg.New()}
-	return sub, sub.host.bind(sub.model)
+	failure := sub.host.bind(sub.model)
+	return sub, failure
 }
 
 // apply applies u to the model, and checks the returned Effect against Supersedes.

@@ -35,7 +35,10 @@ func RunUpgrade[Old, New model.Model](before Config[Old], after Config[New]) err
 	if err := Run(after); err != nil {
 		return newVersion.annotate(err)
 	}
-	if a, b := typeOf(before.New()), typeOf(after.New()); a != "" && b != "" && a != b {
+
+	a := typeOf(before.New())
+	b := typeOf(after.New())
+	if a != "" && b != "" && a != b {
 		return failf(Compatibility, "Type is %q in the old version and %q in the new one, so they cannot share a space", a, b)
 	}
 
@@ -108,7 +111,8 @@ func (c Config[M]) asOther(v version) *otherVersion {
 		t.write = func(rng *rand.Rand, issue func([]model.Draft) error) error {
 			return c.write(rng, m, &t.host, issue)
 		}
-		return t, t.host.bind(m)
+		failure := t.host.bind(m)
+		return t, failure
 	}
 	return &otherVersion{version: v, oracle: c.New(), newTwin: newTwin}
 }

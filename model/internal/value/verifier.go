@@ -56,7 +56,8 @@ func (c *verifier) value(p *plan, v reflect.Value, omitEmpty bool) bool {
 	case p.delegated || r.configured:
 		return c.readBack(p, v, omitEmpty)
 	case (p.op >= opBytes || p.op == opAny) && v.IsNil():
-		return r.next(1)[0] == msgpcode.Nil
+		code := r.next(1)[0]
+		return code == msgpcode.Nil
 	}
 
 	switch p.op {
@@ -115,7 +116,8 @@ func (c *verifier) scalar(p *plan, v reflect.Value) bool {
 // readBack decodes a part with the general decoder, and compares the result with v.
 func (c *verifier) readBack(p *plan, v reflect.Value, omitEmpty bool) bool {
 	back := reflect.New(p.typ).Elem()
-	return c.input.delegate(p, back) && c.compare.same(v, back, p.shape, omitEmpty) == nil
+	decoded := c.input.delegate(p, back)
+	return decoded && c.compare.same(v, back, p.shape, omitEmpty) == nil
 }
 
 // fields checks a struct.
@@ -158,7 +160,9 @@ func (c *verifier) entries(p *plan, v reflect.Value) bool {
 	for i := range n {
 		previous := key.String()
 		key.SetZero()
-		if !c.input.value(p.key, key) || (i > 0 && key.String() <= previous) {
+		decoded := c.input.value(p.key, key)
+		ascends := i == 0 || key.String() > previous
+		if !decoded || !ascends {
 			return false
 		}
 
@@ -175,11 +179,15 @@ func (c *verifier) entries(p *plan, v reflect.Value) bool {
 func (c *verifier) generic(v reflect.Value) bool {
 	r := &c.input
 	start := r.pos
-	if r.b[start] != msgpcode.Nil && isGeneric(v.Interface()) && c.skipGeneric(maxPlanDepth) {
-		return true
+	if r.b[start] == msgpcode.Nil || !isGeneric(v.Interface()) {
+		return false
 	}
-	r.pos = start
-	return false
+
+	ok := c.skipGeneric(maxPlanDepth)
+	if !ok {
+		r.pos = start
+	}
+	return ok
 }
 
 // skipGeneric skips a value, and reports whether it has only strings as keys, and no extensions.
@@ -187,7 +195,10 @@ func (c *verifier) generic(v reflect.Value) bool {
 func (c *verifier) skipGeneric(depth int) bool {
 	r := &c.input
 	h, ok := parseHeader(r.b[r.pos:])
-	if !ok || h.isExtension || depth > maxDepth || r.next(h.size+h.data) == nil {
+	if !ok || h.isExtension || depth > maxDepth {
+		return false
+	}
+	if skipped := r.next(h.size + h.data); skipped == nil {
 		return false
 	}
 

@@ -26,7 +26,11 @@ type Source struct {
 // empty batch (R2).
 func (p *Packer) CausalCut(m *message.Message, sources []Source, limit, maxUpdates int) []clock.Version {
 	mg := newMerger(sources)
-	for len(mg.queue) > 0 && (len(mg.steps) == 0 || (mg.minBytes < limit && mg.updates < maxUpdates)) {
+	for len(mg.queue) > 0 {
+		isFull := mg.minBytes >= limit || mg.updates >= maxUpdates
+		if isFull && len(mg.steps) > 0 {
+			break
+		}
 		mg.takeOldest()
 	}
 
