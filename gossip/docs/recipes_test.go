@@ -199,7 +199,7 @@ func flushSketch(ctx context.Context, sketches *model.Register[Sketch], key stri
 type Histogram [32]int64 // the number of samples in each bucket
 
 func histogramFlusher(latency *model.Map[Histogram]) func(context.Context, Histogram) error {
-	key := rand.Text() // under the node's name, a restart would overwrite the earlier samples
+	key := rand.Text() // not the node's name, or a restart would overwrite the earlier samples
 	return func(ctx context.Context, sinceStart Histogram) error {
 		return latency.SetTTL(ctx, key, sinceStart, 10*time.Minute)
 	}
