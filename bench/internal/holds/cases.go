@@ -133,6 +133,7 @@ func mapSuites() []*suite {
 			scan2("From", func(m M) iter.Seq2[string, string] { return m.From("", "") }),
 			scan2("Prefix", func(m M) iter.Seq2[string, string] { return m.Prefix("key/10") }),
 			scan2("All", M.All),
+			scan("Keys", func(m M) iter.Seq[string] { return m.Keys("") }),
 			scan2("List", M.List),
 			write("Set", func(f *fixture, m M) error { return m.Set(f.ctx, f.anyKey(), value) }),
 			write("TrySet", func(f *fixture, m M) error { return m.TrySet(f.ctx, f.anyKey(), value) }),
