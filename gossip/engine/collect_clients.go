@@ -22,7 +22,7 @@ func (api internalAPI) MarkClient(name string) {
 	}
 
 	p.stream.edit().isClient = true
-	e.time.cluster.Forget(name)
+	e.time.forgetClock(name)
 }
 
 func (p *peer) isClient() bool {

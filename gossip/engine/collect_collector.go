@@ -95,9 +95,7 @@ func (e *Engine) runCollection(now time.Time) {
 	// view. A node that is dirty, or cannot track all replicas, may lack updates, so it has no stable
 	// time.
 	v := e.report(now)
-	if v.Others == 0 && len(e.peers.alive) == 0 && !e.voters.awaitsExcludedServer() {
-		e.time.peerTime = 0 // no peer is left to confirm the time
-	}
+	e.observeIsolation(v.Others)
 	waits := e.state.countDead() > 0 || v.Has(members.PrunableFormer)
 	cannotRepair := !e.Clean() && !v.HasMajority() // the operator needs to know which voters are missing
 	e.collector.stableAt = 0

@@ -293,7 +293,7 @@ func TestVerdictRemovesValueThatExpiredEarly(t *testing.T) {
 		t.Fatalf("%d values have expired, want 2", n)
 	}
 
-	c.state.time.peerTime = clock.TimestampOf(c.now.Add(time.Minute))
+	c.state.time.hearTime("peer", clock.TimestampOf(c.now.Add(time.Minute)))
 	c.state.dropDead([]clock.Dot{expired.Dot, revoked.Dot}, false, new(Output))
 	if c.remote.log.Has(revoked.Version) {
 		t.Error("the value that expired early is retained, want it dropped")

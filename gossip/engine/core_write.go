@@ -92,7 +92,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	}
 
 	// Nothing can fail from here on. Commit the clock, and apply the updates.
-	e.time.hlc = hlc
+	e.time.commitHLC(hlc)
 	out.Changed = e.writeChanges[:0]
 	e.issue(self, s, updates, &out)
 	e.writeChanges = out.Changed
@@ -147,7 +147,6 @@ func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Ou
 	for _, u := range updates {
 		e.broadcast.links.RecordWrite(u)
 	}
-	e.time.cluster.Begin()
 	e.time.recordWrite(updates[len(updates)-1])
 	e.stats.UpdatesWritten += uint64(len(updates))
 }

@@ -150,7 +150,7 @@ func (e *Engine) mayBeHeldBy(now time.Time, p *peer) bool {
 		return false
 	}
 
-	plausible := clock.TimestampOf(e.time.sharedTime(now).Add(e.cfg.MaxDrift))
+	plausible := clock.TimestampOf(e.time.clocks(now).Shared().Add(e.cfg.MaxDrift))
 	if e.time.hlc.Last() <= plausible {
 		return false
 	}

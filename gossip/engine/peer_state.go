@@ -257,7 +257,7 @@ func (e *Engine) dropPeer(name string) {
 		return
 	}
 	e.forgetIncarnation(p)
-	e.time.cluster.Forget(name)
+	e.time.forgetClock(name)
 	e.initialSync.stopAwaiting(p)
 	e.upstreams.keepRetirements(p)
 	e.peers.remove(p)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -125,8 +126,7 @@ func (st *state) expire(item collect.Item[source], u *model.Update, out *Output)
 	s.deadBytes += bytesOf(u)
 	st.stats.Expired++
 	st.enqueue(item.Replica.replica, u)
-	st.time.hlc.Observe(item.Time)
-	st.time.lastExpiry = item.Time
+	st.time.recordExpiry(item.Time)
 	s.expirer.Expire(u)
 	if out != nil {
 		out.Changed = append(out.Changed, model.Change{Old: u})
@@ -215,6 +215,20 @@ func (e *Engine) nextExpiry() (time.Time, bool) {
 		return e.rounds.Last(), true // immediately
 	}
 	return e.time.timerTime(e.state.expiries.First().Time), true
+}
+
+// Expiry implements [engineapi.Engine].
+func (api internalAPI) Expiry(now time.Time, space string) engineapi.Expiry {
+	e := api.engine
+	due, isCertain := e.time.expiryTime(now)
+	x := engineapi.Expiry{Due: due}
+	if s := e.state.spaces[space]; s != nil {
+		x.Hidden = s.expiredThrough
+	}
+	if isCertain {
+		x.Hidden = max(x.Hidden, due)
+	}
+	return x
 }
 
 // hasExpired reports whether the model of s treats u as expired.

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -21,14 +20,14 @@ func (e *Engine) correctExpiry(now time.Time, d *model.Draft, u *model.Update) {
 	// An absolute expiry time, as in Map.Edit, is already in cluster time. The draft has raised
 	// it to the timestamp, which is too late if that is ahead.
 	if d.TTL == 0 {
-		expired := max(clock.TimestampOf(tk.expiryClock(now)), tk.lastExpiry)
+		expired := max(clock.TimestampOf(tk.clocks(now).Expiry()), tk.lastExpiry)
 		if mayShorten && u.Time > expired.Add(clock.Tolerance) {
 			u.Expires = max(d.Expires, expired.Add(time.Millisecond))
 		}
 		return
 	}
 
-	start := max(clock.TimestampOf(tk.ttlStart(now)), tk.lastExpiry)
+	start := max(clock.TimestampOf(tk.clocks(now).TTLStart()), tk.lastExpiry)
 	lead := u.Time.Time().Sub(start.Time())
 	switch {
 	case lead < -clock.Tolerance:
@@ -36,23 +35,4 @@ func (e *Engine) correctExpiry(now time.Time, d *model.Draft, u *model.Update) {
 	case lead > clock.Tolerance && mayShorten:
 		u.Expires = subtract(u.Expires, lead)
 	}
-}
-
-// ttlStart returns the time from which a new TTL counts, which is normally cluster time. In an open
-// tie, this node may have adopted the time of a slow clock. The TTL then counts from this node's
-// own clock, because otherwise the value would expire early once the tie is broken.
-func (tk *timekeeper) ttlStart(now time.Time) time.Time {
-	if parent, ok := tk.cfg.Clock.(engineapi.ParentClock); ok {
-		return tk.clusterTime(now).Add(parent.TTLLead())
-	}
-	if tk.openTie() > 0 {
-		return tk.wall(now)
-	}
-	return tk.clusterTime(now)
-}
-
-// TTLStart implements [engineapi.Engine].
-func (api internalAPI) TTLStart(now time.Time) (start time.Time, isTied bool) {
-	tk := &api.engine.time
-	return tk.ttlStart(now), tk.openTie() != 0
 }

@@ -19,6 +19,9 @@ type Engine[Output any] interface {
 	// times. Call it after each SetGuest that adds such a server.
 	MarkLoneServer(name string)
 
+	// Expiry returns the times up to which the values of a space have expired.
+	Expiry(now time.Time, space string) Expiry
+
 	// ExpiryLag returns the difference between cluster time and the time that this node uses to
 	// expire values. It is positive if expiry is delayed.
 	ExpiryLag(now time.Time) time.Duration

@@ -22,6 +22,8 @@ var engineOwners = map[string]string{
 
 	"zoneWait": "zoneWait",
 
+	"timekeeper": "timekeeper",
+
 	"serveQueue": "serveQueue",
 
 	"broadcaster": "broadcaster", "replica.streamed": "broadcaster", "replica.streamedAt": "broadcaster",

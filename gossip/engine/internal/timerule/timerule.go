@@ -1,0 +1,137 @@
+// Package timerule decides which time a node uses to start a TTL, to hide and to collect a value,
+// to age a report, and to record a failure. It has no state, and reads no clock.
+//
+// A node follows cluster time, which is the median of the members' clocks. If that time is in
+// dispute, the node chooses the time that keeps a value longer: the later one to start a TTL, and
+// the earlier one to end it. The time is in dispute during a tie that a missing member may still
+// break, and while the node is ahead of a lone server. Hiding a value affects only this node, but
+// the other decisions affect its peers. So for those, the node also does not run ahead of the time
+// that a peer last reported.
+package timerule
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// Clocks is what a node knows about the time at one instant.
+type Clocks struct {
+	Own     time.Time // this node's wall clock
+	Cluster time.Time // its cluster time; see [clock.Cluster]
+
+	// Tie is how far Own is ahead of the other side's clocks, if the known clocks disagree and
+	// neither side has a majority. It is negative if Own is behind, and 0 if there is no tie.
+	Tie time.Duration
+
+	// A group compares no clocks. It has the cluster time of its parent node, and shifts TTLStart
+	// and Expiry by as much as the parent does.
+	ParentLead, ParentLag time.Duration
+
+	Peers
+}
+
+// Peers is the part of [Clocks] that changes only with messages and membership.
+type Peers struct {
+	// Reported is the time that a peer last reported. It is 0 if this node is alone, and after a
+	// message from a client or a follower, whose times don't count.
+	Reported clock.Timestamp
+
+	// LacksClocks is set if some member's clock is unknown, and so may break a tie.
+	LacksClocks bool
+
+	// HasLoneServer is set if the last reading came from a server without other members. That
+	// server ignores this node's clock, so nothing will break a tie between the two.
+	HasLoneServer bool
+
+	// IsCutOff is set if no peer can confirm the time now, but one is expected to return.
+	IsCutOff bool
+}
+
+// OpenTie returns c.Tie if a member may still break the tie, and otherwise 0.
+func (c *Clocks) OpenTie() time.Duration {
+	if c.LacksClocks {
+		return c.Tie
+	}
+	return 0
+}
+
+// TTLStart returns the time from which a new TTL counts.
+func (c *Clocks) TTLStart() time.Time {
+	switch {
+	case c.ParentLead != 0:
+		return c.Cluster.Add(c.ParentLead)
+	case c.OpenTie() > 0: // cluster time may have come from a slow clock
+		return c.Own
+	}
+	return c.Cluster
+}
+
+// Expiry returns the time up to which values are hidden. A process never shows them again.
+func (c *Clocks) Expiry() time.Time {
+	switch {
+	case c.ParentLag != 0:
+		return c.Cluster.Add(-c.ParentLag)
+	case c.OpenTie() < 0: // cluster time may have come from a fast clock
+		return c.Own
+	case c.HasLoneServer:
+		return c.Shared()
+	}
+	return c.Cluster
+}
+
+// Confirmed returns the time up to which hidden values may be collected, or 0 if none may. Both
+// this node and a peer have reached that time, within the tolerance of their clocks. So it has
+// really come, unless both are wrong. A node that expects no peer has to trust its own time.
+func (c *Clocks) Confirmed() clock.Timestamp {
+	if c.IsCutOff {
+		return 0
+	}
+
+	t := clock.TimestampOf(c.Cluster)
+	if c.Reported != 0 {
+		t = min(t, c.Reported)
+	}
+	if c.OpenTie() > 0 { // the peer may only have adopted this node's time
+		t = min(t, c.otherSide())
+	}
+	return t.Add(clock.Tolerance)
+}
+
+// Shared returns the time against which to measure the age of other nodes' timestamps. That is
+// cluster time, unless this node has the later clock of a tie, and its peer has not adopted it. By
+// its own time, such a node would consider every report stale.
+func (c *Clocks) Shared() time.Time {
+	hasPeer := c.Reported != 0 || c.HasLoneServer // this node's own clients reset Reported
+	if c.Tie <= 0 || !hasPeer {
+		return c.Cluster
+	}
+
+	// Reported stands still while the peer is silent, but the reading of its clock advances.
+	theirs := max(c.Reported, c.otherSide())
+	return min(theirs, clock.TimestampOf(c.Cluster)).Time()
+}
+
+// SharedWithServer replaces [Clocks.Shared] for a group whose only peer is a server. A group
+// compares no clocks, so it sees no tie, even if it is far ahead of that server.
+func (c *Clocks) SharedWithServer() time.Time {
+	if c.Reported == 0 {
+		return c.Cluster
+	}
+	return min(c.Reported, clock.TimestampOf(c.Cluster)).Time()
+}
+
+// Failure returns the timestamp with which to record that a node has failed. That node counts as
+// back once it reports a later one, so the result must not be one that the peers would refuse for
+// being more than maxDrift ahead. The argument hlc is this node's hybrid clock, and seen is the
+// latest timestamp that came from elsewhere.
+func (c *Clocks) Failure(hlc, seen clock.Timestamp, maxDrift time.Duration) clock.Timestamp {
+	t := max(hlc, clock.TimestampOf(c.Cluster))
+	if c.Reported != 0 && t > c.Reported.Add(maxDrift) {
+		return max(c.Reported, seen)
+	}
+	return t
+}
+
+// otherSide returns the reading of the clocks on the other side of the tie.
+func (c *Clocks) otherSide() clock.Timestamp { return clock.TimestampOf(c.Own.Add(-c.Tie)) }
