@@ -41,7 +41,7 @@ const (
 	CauseCatchingUp Cause = "catching up"
 
 	// CauseClock means that the node is holding back a write whose timestamp is too far in the
-	// future.
+	// future, or has expired the value early because its own time was ahead.
 	CauseClock Cause = "clock"
 
 	// CauseAwaits means that the write depends on an update that the node has not received yet.
@@ -267,7 +267,8 @@ func (d *diagnosis) all() []memberState {
 	return append([]memberState{{d.node, d.state}}, d.others...)
 }
 
-// latest returns the latest update of the key that any member has.
+// latest returns the latest update of the key that any member has. If the target has that update,
+// the result says whether it has expired there.
 func (d *diagnosis) latest() (latest query.KeyUpdate, ok bool) {
 	if len(d.writes) > 0 && presence.IsType(d.modelType()) {
 		return slices.MaxFunc(d.writes, compareRelevance).KeyUpdate, true
@@ -434,6 +435,9 @@ func (d *diagnosis) explainPresent(latest query.KeyUpdate) (Cause, string) {
 	switch s := d.state.Space; {
 	case latest.Tombstone:
 		return CauseDeleted, fmt.Sprintf("%s deleted the key %s", writer, when)
+	case latest.IsEarly:
+		return CauseClock, fmt.Sprintf("%s has the key but hides it before its TTL has ended, because its time was ahead; "+
+			"correct the clock, and restart %[1]s", d.node)
 	case latest.Expired:
 		return CauseExpired, fmt.Sprintf("the key has expired: %s wrote it %s with a TTL", writer, when)
 	case !s.Attached:

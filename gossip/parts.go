@@ -147,6 +147,8 @@ func (c *Config) inheritExcludeAfter(parent time.Duration) {
 	}
 }
 
+func (f forParts) Expiry(space string) engineapi.Expiry { return f.node.expiryOf(space) }
+
 func (f forParts) Presence() *presence.Service { return f.node.presence }
 
 func (f forParts) Suspend() (resume func()) { return f.node.suspend() }

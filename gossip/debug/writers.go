@@ -81,10 +81,9 @@ func entryNamer(n *gossip.Node, kind model.Typed) namer {
 // latestWrites returns the latest value of each entry whose name has the prefix. It scans the space's updates.
 func latestWrites(n *gossip.Node, space, prefix string, nameOf namer) map[string]*model.Update {
 	latest := map[string]*model.Update{}
-	now := time.Now()
+	expiry := parts.Of(n).Expiry(space)
 	for u := range parts.Of(n).Updates(space) {
-		hasExpired := u.Expires != 0 && !u.Expires.Time().After(now)
-		if u.IsTombstone() || hasExpired {
+		if u.IsTombstone() || expiry.Hides(u) {
 			continue
 		}
 		name, ok := nameOf(u)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -87,6 +88,9 @@ type Node interface {
 	// Updates returns the retained updates of a space. Each is valid only until the loop body
 	// returns, but a shallow copy stays valid.
 	Updates(space string) iter.Seq[*model.Update]
+
+	// Expiry returns the times up to which the values of a space have expired.
+	Expiry(space string) engineapi.Expiry
 
 	// ReplacedProcesses returns a function that reports whether a process's node ran another process at the time of the call.
 	ReplacedProcesses() func(model.Process) bool

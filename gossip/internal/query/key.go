@@ -15,6 +15,7 @@ type KeyUpdate struct {
 	Time      clock.Timestamp
 	Tombstone bool
 	Expired   bool
+	IsEarly   bool `json:",omitempty"` // the node has expired it before the end of its TTL
 }
 
 // Compare orders updates from earliest to latest.
