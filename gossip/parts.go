@@ -147,7 +147,9 @@ func (c *Config) inheritExcludeAfter(parent time.Duration) {
 	}
 }
 
-func (f forParts) Expiry(space string) engineapi.Expiry { return f.node.expiryOf(space) }
+func (f forParts) ExpiryCheck(space string) func(*model.Update) (hasExpired, isEarly bool) {
+	return f.node.expiryCheck(space)
+}
 
 func (f forParts) Presence() *presence.Service { return f.node.presence }
 

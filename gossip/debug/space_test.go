@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -66,5 +68,34 @@ func TestWritersOfOtherTypes(t *testing.T) {
 		if got, want := w.Body.String(), `"writer":"a","time":"2`; !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", space, got, want)
 		}
+	}
+}
+
+// slowClock is a wall clock that is a day behind.
+type slowClock struct{}
+
+func (slowClock) Shows(now time.Time) time.Time { return now.Add(-24 * time.Hour) }
+
+// wrappedRegister is a custom model, for which the handler has to scan the updates.
+type wrappedRegister struct{ model.Register[string] }
+
+// The value has expired by the machine's clock, but not by the node's time.
+func TestWritersFollowNodesTime(t *testing.T) {
+	t.Parallel()
+	cfg := gossip.Config{Name: "a"}
+	testhook.SetClock(&cfg, slowClock{})
+	node := gossiptest.Start(t).JoinWith(cfg)
+	var register wrappedRegister
+	if err := node.Attach("register", &register); err != nil {
+		t.Fatal(err)
+	}
+	if err := register.SetTTL(t.Context(), "k", "v", time.Hour); err != nil {
+		t.Fatal(err)
+	}
+
+	w := httptest.NewRecorder()
+	debug.Handler(node).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/spaces/register?writers=true", nil))
+	if got, want := w.Body.String(), `"writer":"a"`; !strings.Contains(got, want) {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

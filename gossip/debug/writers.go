@@ -81,9 +81,10 @@ func entryNamer(n *gossip.Node, kind model.Typed) namer {
 // latestWrites returns the latest value of each entry whose name has the prefix. It scans the space's updates.
 func latestWrites(n *gossip.Node, space, prefix string, nameOf namer) map[string]*model.Update {
 	latest := map[string]*model.Update{}
-	expiry := parts.Of(n).Expiry(space)
+	checkExpiry := parts.Of(n).ExpiryCheck(space)
 	for u := range parts.Of(n).Updates(space) {
-		if u.IsTombstone() || expiry.Hides(u) {
+		hasExpired, _ := checkExpiry(u)
+		if u.IsTombstone() || hasExpired {
 			continue
 		}
 		name, ok := nameOf(u)

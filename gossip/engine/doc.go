@@ -77,8 +77,9 @@
 //  2. core_tick.go and core_step.go are the entry points for timers and messages.
 //  3. core_exchange.go implements the paper's exchange. core_digest.go and core_packer.go fill its messages.
 //  4. core_batches.go and core_apply.go apply the received updates, and core_holes.go tracks the skipped ones.
-//  5. timekeeper.go has the clocks for timestamps and expiry, and timekeeper_peers.go handles a
-//     peer whose time differs. timekeeper_ttl.go sets the expiry times of new updates.
+//  5. Package timerule states the rule for time. timekeeper.go has the clocks, timekeeper_peers.go
+//     observes those of peers, and timekeeper_rule.go applies the rule.
+//     timekeeper_ttl.go sets the expiry times of new updates.
 //     core_intake.go hashes updates before the caller takes its lock.
 //
 // Catch-up (catchup_*.go) transfers a large backlog from one peer.

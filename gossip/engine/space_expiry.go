@@ -7,7 +7,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -217,18 +216,22 @@ func (e *Engine) nextExpiry() (time.Time, bool) {
 	return e.time.timerTime(e.state.expiries.First().Time), true
 }
 
-// Expiry implements [engineapi.Engine].
-func (api internalAPI) Expiry(now time.Time, space string) engineapi.Expiry {
+// ExpiryCheck implements [engineapi.Engine].
+func (api internalAPI) ExpiryCheck(now time.Time, space string) func(*model.Update) (hasExpired, isEarly bool) {
 	e := api.engine
-	due, isCertain := e.time.expiryTime(now)
-	x := engineapi.Expiry{Due: due}
+	var hidden clock.Timestamp
 	if s := e.state.spaces[space]; s != nil {
-		x.Hidden = s.expiredThrough
+		hidden = s.expiredThrough // ahead of due, if the node's time has been ahead
 	}
+	due, isCertain := e.time.expiryTime(now)
 	if isCertain {
-		x.Hidden = max(x.Hidden, due)
+		hidden = max(hidden, due)
 	}
-	return x
+
+	return func(u *model.Update) (hasExpired, isEarly bool) {
+		hasExpired = u.Expires != 0 && u.Expires <= hidden
+		return hasExpired, hasExpired && u.Expires > due.Add(clock.Tolerance)
+	}
 }
 
 // hasExpired reports whether the model of s treats u as expired.

@@ -19,8 +19,10 @@ type Engine[Output any] interface {
 	// times. Call it after each SetGuest that adds such a server.
 	MarkLoneServer(name string)
 
-	// Expiry returns the times up to which the values of a space have expired.
-	Expiry(now time.Time, space string) Expiry
+	// ExpiryCheck returns a function that reports whether this node has expired an update of a
+	// space by now, and whether it did so before the end of the TTL. The function needs no lock.
+	// Diagnostics must use it instead of a clock, so that they agree with the space's model.
+	ExpiryCheck(now time.Time, space string) func(*model.Update) (hasExpired, isEarly bool)
 
 	// ExpiryLag returns the difference between cluster time and the time that this node uses to
 	// expire values. It is positive if expiry is delayed.

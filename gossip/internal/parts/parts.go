@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -89,8 +88,8 @@ type Node interface {
 	// returns, but a shallow copy stays valid.
 	Updates(space string) iter.Seq[*model.Update]
 
-	// Expiry returns the times up to which the values of a space have expired.
-	Expiry(space string) engineapi.Expiry
+	// ExpiryCheck is engineapi.Engine.ExpiryCheck at the current time.
+	ExpiryCheck(space string) func(*model.Update) (hasExpired, isEarly bool)
 
 	// ReplacedProcesses returns a function that reports whether a process's node ran another process at the time of the call.
 	ReplacedProcesses() func(model.Process) bool
