@@ -23,6 +23,10 @@ const drainGrace = 2 * time.Second
 // have this node's earlier writes; use [Node.Confirm]. To take a node out of service for a while, use
 // [Node.SetReady].
 //
+// Drain does not wait for failed members, flow control, or disks. It does wait up to two seconds
+// for the node's earlier writes to spread, or longer if no member has them. If the context ends
+// during that wait, and all members know of the drain, Drain still returns nil.
+//
 // If the wait ends before all members know, the error is a [*ConfirmError], and the node is still draining.
 // Drain also returns the errors of [Node.SetTags]. It is safe to call Drain again. See [Leaving].
 //

@@ -18,6 +18,9 @@ import (
 // stops gracefully, and then calls [Node.Leave]. Tags, metadata, and readiness are not affected; see
 // [Node.Drain].
 //
+// Withdraw does not wait for failed members, flow control, or disks, unless a member runs release
+// 0.6 or earlier.
+//
 // If the wait ends first, the error wraps a [*ConfirmError], and Withdraw can be called again. The
 // withdrawal lasts until the node restarts, even if Withdraw fails. Setting a presence value then fails
 // with [ErrClosed], but other writes still work.
