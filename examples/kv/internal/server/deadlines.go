@@ -12,6 +12,13 @@ import (
 
 // progressBytes is how much of a body must be transferred to renew a timeout. If every byte counted,
 // a client could hold the daemon's memory almost indefinitely by trickling.
+//
+// A client must read faster than this size implies, about 8 KiB per second, because the daemon sees
+// progress only when the client's kernel asks for more data, which it does in large steps. On
+// Linux, a step is about 128 KiB, or a sixteenth of the receive buffer if that is more. The buffer
+// grows while a client reads quickly, so a client that slows down afterward needs another 3 KiB per
+// second for each MiB of buffer. Setting SO_RCVBUF prevents that growth. A client can pause for as
+// long as the pending data fits in the sockets' buffers.
 const progressBytes = 32 << 10
 
 // renewDeadlines restarts the server's read and write timeouts after every progressBytes of a request
