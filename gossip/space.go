@@ -69,6 +69,10 @@ func (n *Node) Attach(space string, h model.Handle) error {
 // A node can attach a space at any time, and stores and relays the updates of spaces that it has not
 // attached. Both calls pass that data to h in short steps, so writes to other spaces and gossip continue
 // meanwhile. A concurrent Attach or Detach of the same space waits until the call returns.
+//
+// The keys that are already deleted, as after a restart, don't count toward cfg.MaxBytes if the
+// space is over that limit, or if they exceed its share of [Config.DeadMargin]. This needs no
+// majority.
 func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 	switch {
 	case space == "" || len(space) > engine.MaxName:
