@@ -152,6 +152,7 @@ func (e *Engine) Restored(now time.Time) {
 	if life.Epoch >= e.state.self.Epoch {
 		e.state.resumeAs(e.nextEpoch(now, clock.Replica{Node: e.state.self.Node, Epoch: life.Epoch}))
 	}
+	e.time.finishRestore(now)
 	e.voters.finishRestore(now, life.Safe)
 	e.state.finishRestore(now)
 }

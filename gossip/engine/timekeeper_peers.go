@@ -62,7 +62,7 @@ func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 	case m.Clock != 0 || p.isKnownToLack(sendsClocks):
 		e.time.hearTime(p.name, cmp.Or(m.Time, m.Clock, m.HLC))
 		if m.Kind == Ack { // only an ACK also shows whether the two clocks are tied
-			e.time.setCutOff(false)
+			e.time.confirm(now)
 		}
 	}
 }
@@ -74,13 +74,13 @@ func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 // and the remaining voters have left since. If it then collected by a fast clock, the excluded
 // nodes would lose those values on their return.
 func (e *Engine) observeIsolation(others int) {
-	if others == 0 && len(e.peers.alive) == 0 {
+	if others == 0 && len(e.peers.alive) == 0 && !e.voters.awaitsExcludedServer() {
 		e.time.forgetTime()
 	}
 
 	hasHeardPeer := e.time.peerName != ""
 	if !hasHeardPeer || e.peers.countClocks() == 0 {
-		e.time.setCutOff(e.voters.expectsMember() || e.voters.awaitsExcludedServer())
+		e.time.setCutOff(e.voters.expectsMember())
 	}
 }
 
@@ -104,7 +104,7 @@ func (vs *voters) expectsMember() bool {
 
 // awaitsExcludedServer reports whether this node is a device whose last server was excluded by
 // other nodes, and may return. Servers that exclude each other in a partition can leave the device
-// as the only voter.
+// as the only voter. Even then, the device must not collect expired values by its own clock.
 func (vs *voters) awaitsExcludedServer() bool {
 	server := vs.time.peerName
 	isDevice := !vs.hasHadMembers && vs.cfg.ExcludeAfter == 0

@@ -25,6 +25,9 @@ func (tk *timekeeper) fillClocks(now time.Time, c *timerule.Clocks) {
 	if ahead, sure := tk.cluster.Off(); !sure {
 		c.Tie = ahead
 	}
+	if tk.isCutOff && tk.trusted != 0 {
+		c.Estimate = tk.trusted.Add(max(now.Sub(tk.trustedAt), 0))
+	}
 
 	if parent, ok := tk.cfg.Clock.(engineapi.ParentClock); ok {
 		c.ParentLead = parent.TTLLead()
@@ -62,7 +65,21 @@ func (tk *timekeeper) hearTime(name string, t clock.Timestamp) {
 func (tk *timekeeper) forgetTime() { tk.peers.Reported = 0 }
 
 // setCutOff records whether this node waits for a peer to confirm the time.
-func (tk *timekeeper) setCutOff(isCutOff bool) { tk.peers.IsCutOff = isCutOff }
+func (tk *timekeeper) setCutOff(isCutOff bool) { tk.isCutOff = isCutOff }
+
+// confirm records that a peer has just shown both its clock and its time.
+func (tk *timekeeper) confirm(now time.Time) {
+	tk.isCutOff = false
+	tk.trusted = subtract(tk.clocks(now).Confirmed(), clock.Tolerance)
+	tk.trustedAt = now
+}
+
+// finishRestore trusts the latest stored timestamp, because the clock may have been set wrong while
+// the node was down.
+func (tk *timekeeper) finishRestore(now time.Time) {
+	tk.trusted = tk.latestSeen
+	tk.trustedAt = now
+}
 
 // establish makes this node's time one that other nodes may adopt.
 func (tk *timekeeper) establish() { tk.cluster.Begin() }

@@ -6,7 +6,7 @@
 // the earlier one to end it. The time is in dispute during a tie that a missing member may still
 // break, and while the node is ahead of a lone server. Hiding a value affects only this node, but
 // the other decisions affect its peers. So for those, the node also does not run ahead of the time
-// that a peer last reported.
+// that a peer last reported. While it is cut off, it estimates that time from its running time.
 package timerule
 
 import (
@@ -28,6 +28,11 @@ type Clocks struct {
 	// and Expiry by as much as the parent does.
 	ParentLead, ParentLag time.Duration
 
+	// Estimate is set only while this node is cut off from all of its members. It is the last time
+	// that a peer confirmed, or that the store recorded, plus the running time since then. Unlike
+	// Own, it does not depend on how the wall clock has been set.
+	Estimate clock.Timestamp
+
 	Peers
 }
 
@@ -43,9 +48,6 @@ type Peers struct {
 	// HasLoneServer is set if the last reading came from a server without other members. That
 	// server ignores this node's clock, so nothing will break a tie between the two.
 	HasLoneServer bool
-
-	// IsCutOff is set if no peer can confirm the time now, but one is expected to return.
-	IsCutOff bool
 }
 
 // OpenTie returns c.Tie if a member may still break the tie, and otherwise 0.
@@ -80,17 +82,16 @@ func (c *Clocks) Expiry() time.Time {
 	return c.Cluster
 }
 
-// Confirmed returns the time up to which hidden values may be collected, or 0 if none may. Both
-// this node and a peer have reached that time, within the tolerance of their clocks. So it has
-// really come, unless both are wrong. A node that expects no peer has to trust its own time.
+// Confirmed returns the time up to which hidden values may be collected. Both this node and a peer
+// have reached that time, within the tolerance of their clocks. So it has really come, unless both
+// are wrong. A node that expects no peer has to trust its own time.
 func (c *Clocks) Confirmed() clock.Timestamp {
-	if c.IsCutOff {
-		return 0
-	}
-
 	t := clock.TimestampOf(c.Cluster)
 	if c.Reported != 0 {
 		t = min(t, c.Reported)
+	}
+	if c.Estimate != 0 {
+		t = min(t, c.Estimate)
 	}
 	if c.OpenTie() > 0 { // the peer may only have adopted this node's time
 		t = min(t, c.otherSide())

@@ -15,7 +15,6 @@ const (
 var (
 	early = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 	late  = early.Add(gap)
-	never time.Time
 
 	atEarly = clock.TimestampOf(early)
 	atLate  = clock.TimestampOf(late)
@@ -49,9 +48,14 @@ var situations = []struct {
 		want:   all(late),
 	},
 	{
-		name:   "cut off from members or an excluded server",
-		clocks: Clocks{Own: late, Cluster: late, Peers: Peers{IsCutOff: true}},
-		want:   answers{late, late, never, late, late},
+		name:   "only voter with a fast clock, cut off from its members",
+		clocks: Clocks{Own: late, Cluster: late, Estimate: atEarly},
+		want:   answers{late, late, early, late, late},
+	},
+	{
+		name:   "only voter with a right clock, cut off from its members",
+		clocks: Clocks{Own: late, Cluster: late, Estimate: atLate},
+		want:   all(late),
 	},
 	{
 		name:   "two nodes, the peer has adopted the later time",
@@ -153,13 +157,11 @@ func TestRule(t *testing.T) {
 	for _, s := range situations {
 		c := &s.clocks
 		got := answers{
-			start:   c.TTLStart(),
-			expiry:  c.Expiry(),
-			shared:  c.Shared(),
-			failure: c.Failure(s.seen, s.seen, maxDrift).Time(),
-		}
-		if confirmed := c.Confirmed(); confirmed != 0 {
-			got.confirmed = confirmed.Time().Add(-clock.Tolerance)
+			start:     c.TTLStart(),
+			expiry:    c.Expiry(),
+			confirmed: c.Confirmed().Time().Add(-clock.Tolerance),
+			shared:    c.Shared(),
+			failure:   c.Failure(s.seen, s.seen, maxDrift).Time(),
 		}
 
 		check := func(method string, got, want time.Time) {

@@ -60,6 +60,7 @@ func TestFastLastVoterErasesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				v := startLastVoter(t, time.Hour)
+				v.cfg.DeadMargin = 1 // early collection must wait too
 				isolate(v)
 				time.Sleep(2 * time.Minute)
 
@@ -86,9 +87,11 @@ func TestLastVoterCollectsOnceMembersAreGone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				v := startLastVoter(t, 2*time.Minute)
+				v := startLastVoter(t, 20*time.Minute)
 				v.dismissOthers()
-				v.restart(0)
+				fixture.Must(t, v.Close())
+				time.Sleep(20 * time.Minute) // the node cannot tell this from a fast clock
+				v.clockNode = joinWithClock(t, v.cluster, v.cfg, 0)
 
 				giveUp(v)
 				time.Sleep(2 * time.Minute)
@@ -96,4 +99,21 @@ func TestLastVoterCollectsOnceMembersAreGone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// With a right clock, the missing members must not keep a node from collecting early.
+func TestLastVoterCollectsEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := startLastVoter(t, 2*time.Minute)
+		v.cfg.DeadMargin = 1
+		v.restart(0)
+		v.dismissOthers()
+		time.Sleep(90 * time.Second)
+		v.wantCollected(clockSessions)
+
+		v.addSessions(time.Minute)
+		v.restart(0)
+		time.Sleep(90 * time.Second)
+		v.wantCollected(clockSessions)
+	})
 }
