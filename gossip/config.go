@@ -55,12 +55,17 @@ type Config struct {
 	// port. ":7946" and "[::]:7946" listen on all local addresses, and "0.0.0.0:7946" on all IPv4 addresses.
 	// The default is "127.0.0.1:7946", which other machines cannot reach.
 	//
+	// The host may be the name of a network interface, as in "wg0:7946". It stands for the first
+	// IPv4 address that the interface has at startup, or else the first IPv6 address; link-local
+	// addresses come last. The name is looked up as a host first, and means that host if it exists.
+	//
 	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10).
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md.
 	Bind string
 
 	// Advertise is the host:port at which other nodes reach this node. An empty host or a port of 0
-	// is taken from Bind. The default is the Bind address.
+	// is taken from Bind. The default is the Bind address, or this machine's address on the default
+	// route if Bind listens on all addresses. As in Bind, the host may be an interface's name.
 	Advertise string
 
 	// Join lists the seeds: the addresses or DNS names of nodes to contact at startup, such as
@@ -258,6 +263,7 @@ type Config struct {
 	// node stops keeping expired values for a failed or slow member. An expired value that is gone no longer
 	// hides that member's earlier writes of the key. If writes with a TTL must win like deletes, raise it on all
 	// nodes to more than the total size of the data that is deleted or expires within RemoveAfter.
+	// It also limits the dead data that an offline device exempts from [SpaceConfig.MaxBytes].
 	// The default is 1 MiB.
 	DeadMargin int64
 

@@ -107,8 +107,8 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.SetOutput(io.Discard) // run prints errors itself
 	fs.StringVar(&o.name, "name", "", "stable node `name`, unique in the cluster (default: the host name)")
 	fs.StringVar(&o.zone, "zone", "", "`name` of the availability zone or region; daemons keep their traffic within their zone where they can (default: no zone)")
-	fs.StringVar(&o.bind, "bind", "127.0.0.1:"+defaultGossipPort, "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
-	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
+	fs.StringVar(&o.bind, "bind", "127.0.0.1:"+defaultGossipPort, "`host:port` to listen on for gossip, over UDP and TCP; the host may be a network interface, as in wg0:7946; port 0 picks a free port")
+	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; the host may be a network interface; :port uses the host of -bind (default: -bind)")
 	fs.StringVar(&o.http, "http", api.DefaultAddr, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
 	fs.Var(&raw.hosts, "allow-host", "comma-separated host `names` that clients may use for the HTTP API, besides localhost and IP addresses; prevents DNS rebinding; may be repeated (default: allow all names)")
 	fs.Var(&raw.join, "join", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host, a host alone uses the port of -bind, and srv://NAME stands for the SRV records of NAME; may be repeated (default: wait to be joined)")
@@ -354,7 +354,7 @@ func (o *options) checkName(fs *flag.FlagSet) error {
 }
 
 // parseListener parses an address to listen on. It needs a port unless its host is an IP address or
-// localhost, because any other single word is more likely a mistake than an interface.
+// localhost, because any other single word is more likely a mistake than a host or an interface.
 func parseListener(text string) (parse.Address, error) {
 	a, err := parse.Addr(text, 0)
 	if err == nil && a.Scheme == "" && a.Port == "" && a.Host != "localhost" && !parse.IsIP(a.Host) {

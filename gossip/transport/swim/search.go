@@ -50,6 +50,7 @@ type searchEnv struct {
 	isOwn       func(netip.AddrPort) bool
 	isLive      func(netip.AddrPort) bool
 	greet       func(context.Context, netip.AddrPort) greeting
+	guess       *addr.Guess // may be nil
 	count       *stats.Counters
 	log         *slog.Logger
 }
@@ -325,6 +326,7 @@ func (s *search) contact(p pass, at *seedAddr) {
 		defer p.dials.acquire()()
 		var g greeting
 		if s.ctx.Err() == nil {
+			s.env.guess.Check(at.addr)
 			g = s.env.greet(s.ctx, at.addr)
 		}
 		s.mu.Lock()

@@ -123,7 +123,8 @@ func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 }
 
 // Resolve returns one address for a host:port. If the host is empty or "::", the IP address is the zero
-// value, with which [Listen] uses every IP version that the machine has.
+// value, with which [Listen] uses every IP version that the machine has. A host that does not
+// resolve may be the name of a network interface.
 func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	host, port, err := split(hostport)
 	if err != nil || host == "" || isIPv6Wildcard(host) {
@@ -131,7 +132,8 @@ func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	}
 	ips, err := lookupHost(ctx, host)
 	if err != nil {
-		return netip.AddrPort{}, err
+		ip, err := resolveInterface(ctx, host, err)
+		return netip.AddrPortFrom(ip, port), err
 	}
 	for _, ip := range ips { // prefer IPv4, which other nodes are more likely to have
 		if ip.Is4() {
@@ -188,6 +190,8 @@ var (
 	xlat      = netip.MustParsePrefix("192.0.0.0/29")     // 464XLAT
 )
 
+func isEgressOnly(ip netip.Addr) bool { return podEgress.Contains(ip) || xlat.Contains(ip) }
+
 // sourceFor returns the address from which this host would send to dst, or the zero value if there
 // is no route. Connecting a UDP socket sends nothing.
 func sourceFor(dst netip.Addr) netip.Addr {
@@ -204,8 +208,7 @@ func sourceFor(dst netip.Addr) netip.Addr {
 // It looks up routes with source.
 func routeAddr(listensOnIPv6 bool, source func(dst netip.Addr) netip.Addr) (netip.Addr, error) {
 	v4 := source(distantIPv4)
-	isEgressOnly := podEgress.Contains(v4) || xlat.Contains(v4)
-	if isEgressOnly && listensOnIPv6 {
+	if isEgressOnly(v4) && listensOnIPv6 {
 		if v6 := source(distantIPv6); v6.IsGlobalUnicast() {
 			return v6, nil
 		}
@@ -218,11 +221,9 @@ func routeAddr(listensOnIPv6 bool, source func(dst netip.Addr) netip.Addr) (neti
 	if err != nil {
 		return netip.Addr{}, err
 	}
-	for _, i := range ifs {
-		if p, err := netip.ParsePrefix(i.String()); err == nil {
-			if a := p.Addr().Unmap(); a.IsGlobalUnicast() {
-				return a, nil
-			}
+	for _, ip := range ipsOf(ifs) {
+		if ip.IsGlobalUnicast() {
+			return ip, nil
 		}
 	}
 	return netip.Addr{}, errors.New("this host has no routable address")
@@ -299,17 +300,6 @@ func FindRemote(addrs []netip.AddrPort) (remote netip.AddrPort, ok bool) {
 		}
 	}
 	return remote, ok
-}
-
-// interfaceAddrs returns the addresses of this machine's interfaces, or nil if they are unavailable.
-func interfaceAddrs() (ips []netip.Addr) {
-	ifs, _ := net.InterfaceAddrs()
-	for _, i := range ifs {
-		if p, err := netip.ParsePrefix(i.String()); err == nil {
-			ips = append(ips, p.Addr().Unmap())
-		}
-	}
-	return ips
 }
 
 // IsUnroutable reports whether the cause of a failed dial is that this machine has no route, source
