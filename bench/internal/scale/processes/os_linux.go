@@ -5,7 +5,8 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
-	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // isolateThread moves the calling thread to a new network namespace, and brings up its loopback
@@ -21,16 +22,13 @@ func isolateThread() (bool, error) {
 	}
 	defer func() { _ = syscall.Close(socket) }() // it has sent nothing
 
-	var request struct { // struct ifreq; see netdevice(7)
-		name  [syscall.IFNAMSIZ]byte
-		flags uint16
-		_     [22]byte
+	request, err := unix.NewIfreq("lo")
+	if err != nil {
+		return false, err
 	}
-	copy(request.name[:], "lo")
-	request.flags = syscall.IFF_UP
-	_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, uintptr(socket), syscall.SIOCSIFFLAGS, uintptr(unsafe.Pointer(&request)))
-	if errno != 0 {
-		return false, os.NewSyscallError("ioctl", errno)
+	request.SetUint16(unix.IFF_UP)
+	if err := unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, request); err != nil {
+		return false, os.NewSyscallError("ioctl", err)
 	}
 	return true, nil
 }
@@ -41,10 +39,9 @@ func cpuTime(pid int) (time.Duration, error) {
 	const schedulerClock = 2
 	clock := ^pid<<3 | schedulerClock // the ID that clock_getcpuclockid(3) returns
 
-	var t syscall.Timespec
-	_, _, errno := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(clock), uintptr(unsafe.Pointer(&t)), 0)
-	if errno != 0 {
-		return 0, os.NewSyscallError("clock_gettime", errno)
+	var t unix.Timespec
+	if err := unix.ClockGettime(int32(clock), &t); err != nil {
+		return 0, os.NewSyscallError("clock_gettime", err)
 	}
 	return time.Duration(t.Nano()), nil
 }
