@@ -88,9 +88,9 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	minN := 1
 	switch c.name {
 	case "limit":
-		fs.IntVar(&o.n, "n", o.n, "number of `records`")
+		fs.IntVar(&o.n, "n", o.n, "number of `records`, which must fit in memory")
 	case "catchup", "ratios", "workloads":
-		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch")
+		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch; every node holds them in memory")
 	case "maxrate":
 		minN = 0
 		fs.IntVar(&o.n, "n", o.n, "`keys` per writer (default: measure both 50,000 and 1,000)")

@@ -50,7 +50,7 @@ type row struct {
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err error) {
 	var o options
 	fs := flag.NewFlagSet("holds", flag.ContinueOnError)
-	fs.IntVar(&o.size, "size", 100_000, "number of entries in each data type")
+	fs.IntVar(&o.size, "size", 100_000, "number of entries in each data type, which must fit in memory")
 	pattern := fs.String("run", "", "run only the cases whose names match this regular `expression`, such as '^Set\\.'")
 	fs.BoolVar(&o.gc, "gc", false, "keep Go's garbage collector running during the calls, so that its work counts")
 	profile := fs.String("cpuprofile", "", "write a CPU profile to this `file`")

@@ -50,7 +50,7 @@ func Run(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	fs := flag.NewFlagSet("store", flag.ContinueOnError)
 	fs.StringVar(&o.dir, "dir", "", "`directory` on the disk to measure (default: the system's temporary directory)")
 	fs.DurationVar(&o.duration, "duration", 3*time.Second, "length of each run")
-	fs.IntVar(&o.n, "n", 1_000_000, "number of `keys` to load")
+	fs.IntVar(&o.n, "n", 1_000_000, "number of `keys` to load, which must fit in memory")
 	if err := cli.Parse(fs, args, storeHelp, stdout); err != nil {
 		return err
 	}

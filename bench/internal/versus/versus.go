@@ -67,7 +67,7 @@ func parse(args []string, stdout io.Writer) (options, error) {
 		return nil
 	})
 	run := fs.String("run", "", "run only the benchmarks whose names match this `regexp`")
-	fs.IntVar(&o.keys, "n", 200_000, "number of `keys`")
+	fs.IntVar(&o.keys, "n", 200_000, "number of `keys`, which must fit in memory")
 	fs.IntVar(&o.rounds, "rounds", 0, "number of `times` to run each benchmark (default: "+report.EnoughHelp+"; "+strconv.Itoa(workloadRounds)+" for a workload)")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per release, benchmark, and metric instead of tables")
 	if err := cli.Parse(fs, args, help, stdout); err != nil {

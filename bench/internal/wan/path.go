@@ -21,6 +21,9 @@ const (
 	localRTT         = time.Millisecond // between nodes that are not separated by a path
 	minRTT, maxRTT   = 2 * time.Millisecond, 10 * time.Second
 	minRate, maxRate = 10e3, 100e9
+
+	// maxReliableRTT is the engine's timeout for an exchange. Beyond it, only some runs finish.
+	maxReliableRTT = 5 * time.Second
 )
 
 // rateUnits lists the units of a rate, largest first.

@@ -54,11 +54,11 @@ type reconcileOptions struct {
 
 func parseReconcileFlags(args []string, stdout io.Writer) (o reconcileOptions, err error) {
 	fs := flag.NewFlagSet("reconcile", flag.ContinueOnError)
-	fs.IntVar(&o.keys, "n", 100_000, "number of shared `keys`")
+	fs.IntVar(&o.keys, "n", 100_000, "number of shared `keys`, up to 10 million; a run needs about 1.2 KB of memory per key")
 	sizes := fs.String("diffs", "", "comma-separated `numbers` of changed keys, up to -n (default 10, 100, and so on, and half of -n)")
 	kinds := fs.String("kinds", "mixed,deletes", "comma-separated `kinds` of change: inserts, overwrites, deletes, or mixed, which has a third of each")
 	absences := fs.String("absences", strings.Join(allAbsences, ","), "comma-separated `kinds` of absence")
-	rtt := fs.String("rtt", "2ms", "round-trip `time` between the returning node and the others")
+	rtt := fs.String("rtt", "2ms", "round-trip `time` between the returning node and the others, from 2ms to 10s; above 5s, exchanges time out, and only small runs finish")
 	rate := fs.String("bandwidth", "1Gbit", "`rate` of the returning node's line, in kbit, Mbit, or Gbit per second")
 	fs.Int64Var(&o.seed, "seed", 1, "`seed` for the changed keys, the moment of the return, and the nodes' random choices")
 	fs.StringVar(&o.chart, "chart", "", "draw the bytes against the size of the difference in this SVG `file`")

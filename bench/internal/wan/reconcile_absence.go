@@ -206,11 +206,20 @@ func (a *absence) await(ctx context.Context, ok func() bool) error {
 
 	for began := time.Now(); !ok(); {
 		if time.Since(began) > limit {
-			return fmt.Errorf("the remote node has not converged after %v", limit)
+			return a.timeoutError(limit)
 		}
 		if err := sleep(ctx, max(time.Millisecond, time.Since(began)/100)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// timeoutError returns the error for a run that has not converged within limit.
+func (a *absence) timeoutError(limit time.Duration) error {
+	err := fmt.Errorf("the remote node has not converged after %v of virtual time", limit)
+	if rtt := a.path.maxRTT; rtt > maxReliableRTT {
+		return fmt.Errorf("%w; -rtt: %v exceeds the nodes' timeout for an exchange, so use at most %v", err, rtt, maxReliableRTT)
+	}
+	return err
 }

@@ -84,3 +84,17 @@ func TestDifferenceIsVerified(t *testing.T) {
 		}
 	}
 }
+
+// A round-trip time beyond the nodes' timeout is accepted, because small runs finish.
+func TestReconcileWithLongRTT(t *testing.T) {
+	run := func(keys string) error {
+		args := strings.Fields("-diffs 10 -kinds mixed -absences partition -rtt 10s -n " + keys)
+		return RunReconcile(t.Context(), args, io.Discard, io.Discard)
+	}
+	if err := run("50"); err != nil {
+		t.Errorf("50 keys: %v", err)
+	}
+	if err := run("500"); err == nil || !strings.Contains(err.Error(), "-rtt: 10s") {
+		t.Errorf("500 keys: got %v, want an error that names -rtt", err)
+	}
+}

@@ -31,7 +31,8 @@ const help = `wan compares real nodes with plain TCP on modeled wide-area paths.
   shared  Two zones share a line, and recover from an outage and an overload while writes continue.
 
 A path is a round-trip time, or a range of them, and a rate in kbit, Mbit, or Gbit per second:
-150ms,100Mbit or 80ms-120ms,1Gbit.
+150ms,100Mbit or 80ms-120ms,1Gbit. Round-trip times range from 2ms to 10s. Above 5s, the nodes'
+exchanges time out, so a case may not finish.
 
 ` + caveat + `
 usage: bench wan [flags]
@@ -77,8 +78,8 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	fs.Var(&o.far, "far", "`path` of the far case")
 	fs.Var(&o.thin, "thin", "`path` of the thin and slow cases")
 	fs.Var(&o.jitter, "jitter", "`path` of the jitter case, which is compared with a constant path of its longest round-trip time")
-	fs.Float64Var(&o.farMB, "far-mb", 100, "`megabytes` of values in the far case")
-	fs.Float64Var(&o.thinMB, "thin-mb", 2, "`megabytes` of values in the thin case")
+	fs.Float64Var(&o.farMB, "far-mb", 100, "`megabytes` of values in the far case, which every node holds in memory")
+	fs.Float64Var(&o.thinMB, "thin-mb", 2, "`megabytes` of values in the thin case, which every node holds in memory")
 	fs.IntVar(&o.nodes, "nodes", 48, "number of `nodes` in the zones case")
 	rtts := fs.String("zone-rtts", "80ms,150ms,250ms", "round-trip `times` between zones a and b, a and c, and b and c")
 	fs.DurationVar(&o.duration, "duration", 20*time.Second, "virtual `time` for which writes are measured")
