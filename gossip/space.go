@@ -31,8 +31,9 @@ type SpaceConfig struct {
 	// MaxBytes is the maximum total size in bytes of the keys and values in the space, including
 	// deleted keys and expired values that have not been collected yet. While a majority is live,
 	// those stop counting if their collection is held up, for example by a failed or slow member.
-	// So do deleted keys that take more memory than the space's share of [Config.DeadMargin]. The
-	// default is 0, for no limit.
+	// So do deleted keys that take more memory than the space's share of [Config.DeadMargin]. On an
+	// offline device, which has no members and only uses [Node.Sync], deleted keys and expired
+	// values count only beyond that share. The default is 0, for no limit.
 	//
 	// Neither limit bounds the node's memory.
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/limits.md#memory.

@@ -18,7 +18,8 @@ type Limits struct {
 	MaxKeys int
 	// MaxBytes limits the total size of the keys and values of all retained updates. While there
 	// is a majority, tombstones and expired updates stop counting if their collection is held up.
-	// So do tombstones that outweigh the space's share of Config.DeadMargin.
+	// So do tombstones that outweigh the space's share of Config.DeadMargin. Without a majority, a
+	// node that has had no members exempts dead updates up to that share.
 	MaxBytes int64
 }
 
@@ -55,7 +56,7 @@ func (s *space) expiredBytes() int64 { return s.deadBytes - s.tombstoneBytes }
 // A waiver says how many bytes of a space's dead updates are exempt from Limits.MaxBytes. Held
 // updates can far exceed a quota that suits a healthy cluster, and one member must not stop all
 // writes. An exemption lasts until the updates are collected. Without a majority, nothing limits
-// how long they stay, so only setLimits adds an exemption.
+// how long they stay, so only setLimits and waiveWithinMargin add an exemption.
 type waiver struct {
 	tombstones, expired int64
 }
@@ -78,11 +79,15 @@ func (e *Engine) renewWaivers(now time.Time) {
 
 // extendWaiver exempts a space's dead updates if they are held, or its tombstones if there are many.
 func (e *Engine) extendWaiver(now time.Time, s *space) {
-	if s.limits.MaxBytes <= 0 || s.countChargedDead() == 0 || !e.HasMajority(now) {
+	if s.limits.MaxBytes <= 0 || s.countChargedDead() == 0 {
 		return
 	}
 
 	switch {
+	case !e.HasMajority(now):
+		if !e.voters.hasHadMembers { // a device has no majority whenever it is offline
+			e.state.waiveWithinMargin(s)
+		}
 	case e.isCollectionHeld(now):
 		e.state.waiveTombstones(s)
 		e.state.waiveExpired(s)
@@ -109,6 +114,22 @@ func (e *Engine) isCollectionHeld(now time.Time) bool {
 func (st *state) waiveTombstones(s *space) { s.waived.tombstones = s.tombstoneBytes }
 
 func (st *state) waiveExpired(s *space) { s.waived.expired = s.expiredBytes() }
+
+// waiveWithinMargin extends a waiver until the exempt updates take the space's share of
+// Config.DeadMargin. The share is an amount of memory, so their overhead counts too.
+func (st *state) waiveWithinMargin(s *space) {
+	allowed := s.deadBytes
+	if share := st.marginPerSpace(); s.deadWeight() > share {
+		fraction := float64(share) / float64(s.deadWeight())
+		allowed = int64(fraction * float64(s.deadBytes))
+	}
+
+	st.trimWaiver(s)
+	room := max(0, allowed-s.waived.tombstones-s.waived.expired)
+	forTombstones := min(room, s.tombstoneBytes-s.waived.tombstones)
+	s.waived.tombstones += forTombstones
+	s.waived.expired += room - forTombstones
+}
 
 // trimWaiver ends the exemption of the updates that have been collected.
 func (st *state) trimWaiver(s *space) {
