@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"time"
-
-	"github.com/coder/websocket"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
@@ -79,21 +77,19 @@ func syncWithRetry(ctx context.Context, node *gossip.Node, url string, cfg gossi
 func syncOnce(ctx context.Context, node *gossip.Node, url string, cfg gossip.SyncConfig) error {
 	dialCtx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	ws, _, err := websocket.Dial(dialCtx, url, nil) //nolint:bodyclose // Dial closes the body
+	conn, err := dial(dialCtx, url)
 	if err != nil {
 		return fmt.Errorf("connecting to %s: %w", url, err)
 	}
+	defer func() { _ = conn.Close() }() // Sync reports whether the data arrived
 
-	// The connection outlives ctx, so that a canceled Sync can tell the server that it is stopping.
-	conn := websocket.NetConn(context.WithoutCancel(ctx), ws, websocket.MessageBinary)
-	defer conn.Close()
 	return syncUnlessSilent(ctx, node, conn, cfg)
 }
 
 // syncUnlessSilent calls Sync, but returns ErrSilent if the server never answers. Without Live,
 // Sync would wait forever for that answer, and a deadline would also end a slow transfer.
 // It replaces cfg.Header.
-func syncUnlessSilent(ctx context.Context, node *gossip.Node, conn net.Conn, cfg gossip.SyncConfig) error {
+func syncUnlessSilent(ctx context.Context, node *gossip.Node, conn io.ReadWriter, cfg gossip.SyncConfig) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(answerTimeout, func() { cancel(gossip.ErrSilent) })

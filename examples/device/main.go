@@ -3,7 +3,7 @@
 //	go run ./examples/device
 //
 // It runs both in one process. The device writes before the server answers, writes again, and stops
-// once the server has both values. The code to copy is in server.go and device.go.
+// once the server has both values. The code to copy is in server.go, device.go, and dial.go.
 //
 // With -http, it runs only the server, and serves a page that makes each browser tab a device. The
 // page runs this same program as WebAssembly; see tab.go. The build commands are in

@@ -5,6 +5,9 @@ interface Window {
     deleteReading(key: string): Promise<void>
   }
 
+  /** Every WebSocket that the tab has created. Only test.js defines it. */
+  sockets: WebSocket[]
+
   /** Go's runtime support, from wasm_exec.js. */
   Go: new () => {
     env: Record<string, string>
