@@ -26,4 +26,7 @@ ENV PATH=/usr/local/bin \
     KV_LEAVE_TIMEOUT=7s
 VOLUME /data
 EXPOSE 7946/tcp 7946/udp 8080/tcp
+
+# Without this, Docker takes SIGHUP for a request to stop, and skips the restart after a crash.
+STOPSIGNAL SIGTERM
 ENTRYPOINT ["kv"]

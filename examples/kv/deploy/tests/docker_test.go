@@ -80,7 +80,7 @@ func buildImage(dir string) error {
 			cmd := exec.Command("sh", "-c", strings.Join(in.args, " "))
 			cmd.Dir, cmd.Env = workdir, append(os.Environ(), "TARGETARCH="+runtime.GOARCH)
 			err = proctest.Run(cmd)
-		case "ARG", "USER", "ENV", "VOLUME", "EXPOSE", "ENTRYPOINT": // these create no files
+		case "ARG", "USER", "ENV", "VOLUME", "EXPOSE", "STOPSIGNAL", "ENTRYPOINT": // these create no files
 		default:
 			err = fmt.Errorf("the test does not implement %s", in.name)
 		}
@@ -203,6 +203,13 @@ func TestDockerfile(t *testing.T) {
 	checkGossipPort(t, hosts[0], daemons[0], ports)
 	checkCommands(t, hosts[0])
 	checkGracePeriod(t, hosts[0], 10*time.Second)
+}
+
+// Unless the image declares its stop signal, SIGHUP cancels Docker's next restart of a container.
+func TestDockerfileStopSignal(t *testing.T) {
+	if got := argsOf(t, "STOPSIGNAL"); !slices.Equal(got, []string{"SIGTERM"}) {
+		t.Errorf("the stop signal is %q, want SIGTERM", got)
+	}
 }
 
 // The base image does not download a newer toolchain, so it must have the version in go.mod.
