@@ -25,7 +25,9 @@ metadata: {name: app}
 spec:
   replicas: 3 # at least 2; under an autoscaler, set its minReplicas instead
   strategy:
-    rollingUpdate: {maxUnavailable: 0} # an old pod stops only after a new one has the data
+    rollingUpdate:
+      maxUnavailable: 0 # an old pod stops only after a new one has the data
+      maxSurge: 1 # several new pods could mistake each other for the cluster
   selector:
     matchLabels: {app: app}
   template:
@@ -58,6 +60,7 @@ spec:
             - {name: http, containerPort: 8080, protocol: TCP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          # The port opens once the pod has the data, so a liveness probe would kill a waiting pod.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2

@@ -33,6 +33,12 @@ func run() (err error) {
 	if err != nil {
 		return err
 	}
+
+	// This comes before Start, so that a DNS outage does not use up JoinTimeout.
+	readyPods, err := awaitReadyPods(ctx, "app-peers", os.Getenv("POD_IP"))
+	if err != nil {
+		return err
+	}
 	node, err := gossip.Start(ctx, gossip.Config{
 		Name:         os.Getenv("POD_NAME"),
 		Bind:         net.JoinHostPort(os.Getenv("POD_IP"), "7946"),
@@ -55,9 +61,18 @@ func run() (err error) {
 	if err := node.Attach("settings", &settings); err != nil {
 		return err
 	}
+
+	// After JoinTimeout, Synced can return without the data, and a rollout would go on to stop the
+	// pods that have it. Exiting stalls the rollout, and Kubernetes starts this program again.
+	if len(readyPods) > 0 {
+		if _, err := node.Join(ctx, readyPods...); err != nil {
+			return fmt.Errorf("cannot join the pods that have the data: %w", err)
+		}
+	}
 	if err := node.Synced(ctx); err != nil { // until then, the readiness probe fails
 		return err
 	}
+
 	http.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
 	http.HandleFunc("GET /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
 		value, _ := settings.Get(r.PathValue("key"))

@@ -28,6 +28,7 @@ type object struct {
 		// Of a StatefulSet or a Deployment.
 		ServiceName          string
 		Replicas             int
+		Strategy             struct{ RollingUpdate map[string]any }
 		VolumeClaimTemplates []struct{ Metadata metadata }
 		Template             struct {
 			Metadata metadata
@@ -61,7 +62,10 @@ type container struct {
 	Args []string
 	Env  []struct {
 		Name, Value string
-		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+		ValueFrom   struct {
+			FieldRef     struct{ FieldPath string }
+			SecretKeyRef struct{ Optional bool }
+		}
 	}
 	Ports []struct {
 		Name, Protocol string
@@ -134,7 +138,11 @@ func installPod(t *testing.T, h *host, p pod) {
 	h.args = append(h.args, c.Args...)
 	fields := map[string]string{"metadata.name": h.name, "status.podIP": h.ip}
 	for _, v := range c.Env {
-		if h.env[v.Name] = v.Value + fields[v.ValueFrom.FieldRef.FieldPath]; h.env[v.Name] == "" {
+		if v.ValueFrom.SecretKeyRef.Optional { // the pod must work without it
+			continue
+		}
+		h.env[v.Name] = v.Value + fields[v.ValueFrom.FieldRef.FieldPath]
+		if h.env[v.Name] == "" {
 			t.Fatalf("the test cannot determine the value of %s", v.Name)
 		}
 	}

@@ -2,6 +2,7 @@ package tests
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -38,6 +39,30 @@ func serviceManifests(t *testing.T) map[string]object {
 	return parseManifests(t, strings.NewReader(text))
 }
 
+// newServiceHosts returns hosts with the files and environment of the service's pods.
+func newServiceHosts(t *testing.T, names ...string) []*host {
+	t.Helper()
+	p := serviceManifests(t)["Deployment/app"].Spec.Template.Spec
+	c := p.Containers[0]
+	hosts := newHosts(t, names...)
+	for _, h := range hosts {
+		must(t, os.Link(filepath.Join(imageDir, "app"), filepath.Join(h.root, "app")))
+		installPod(t, h, p)
+		h.port = c.port(t, c.ReadinessProbe.HTTPGet.Port, "TCP")
+	}
+	return hosts
+}
+
+func startService(t *testing.T, h *host) *daemon {
+	t.Helper()
+	return launch(t, h.command("/app"), h.ip+":"+h.port)
+}
+
+// publishService lets the hosts find each other through the headless service.
+func publishService(hosts []*host) {
+	publish(hosts, func(*host) string { return "app-peers" })
+}
+
 func TestServiceManifest(t *testing.T) {
 	t.Parallel()
 	code := readServiceFile(t, "main.go")
@@ -55,6 +80,11 @@ func TestServiceManifest(t *testing.T) {
 		if seed := "app-peers:" + c.port(t, p.TargetPort, p.Protocol); !strings.Contains(code, strconv.Quote(seed)) {
 			t.Errorf("the program does not join %s", seed)
 		}
+	}
+
+	want := map[string]any{"maxUnavailable": 0.0, "maxSurge": 1.0}
+	if got := objects["Deployment/app"].Spec.Strategy.RollingUpdate; !maps.Equal(got, want) {
+		t.Errorf("the rolling update has the limits %v, want %v", got, want)
 	}
 
 	timeouts := regexp.MustCompile(`WithTimeout\(context.Background\(\), (\d+)\*time.Second\)`).FindAllStringSubmatch(code, -1)
@@ -78,22 +108,16 @@ func TestServiceReplacesAllPods(t *testing.T) {
 	deployment := serviceManifests(t)["Deployment/app"].Spec
 	c := deployment.Template.Spec.Containers[0]
 	ready := c.ReadinessProbe.HTTPGet
-	start := func(h *host) *daemon {
-		must(t, os.Link(filepath.Join(imageDir, "app"), filepath.Join(h.root, "app")))
-		installPod(t, h, deployment.Template.Spec)
-		return launch(t, h.command("/app"), h.ip+":"+c.port(t, ready.Port, "TCP"))
-	}
 	names := []string{"app-new"}
 	for i := range deployment.Replicas {
 		names = append(names, fmt.Sprint("app-old-", i))
 	}
-	hosts := newHosts(t, names...)
-	service := func(*host) string { return "app-peers" }
+	hosts := newServiceHosts(t, names...)
 
-	publish(hosts[1:], service)
+	publishService(hosts[1:])
 	var old []*daemon
 	for _, h := range hosts[1:] {
-		old = append(old, start(h))
+		old = append(old, startService(t, h))
 	}
 	for _, d := range old {
 		d.awaitOK(ready.Path)
@@ -106,8 +130,8 @@ func TestServiceReplacesAllPods(t *testing.T) {
 	}
 	put("blue")
 
-	publish(hosts, service)
-	replacement := start(hosts[0])
+	publishService(hosts)
+	replacement := startService(t, hosts[0])
 	check := func(want string) {
 		t.Helper()
 		if _, got := replacement.send("GET", "/settings/color", "", ""); got != strconv.Quote(want) {
