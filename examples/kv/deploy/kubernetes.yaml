@@ -117,6 +117,13 @@ spec:
               value: /etc/kv/gossip.key
             - name: KV_ACCESS
               value: /etc/kv/access
+            # Only commands under kubectl exec use this token. The daemon runs without it.
+            - name: KV_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: kv-exec
+                  key: token
+                  optional: true
             - name: KV_LOG_FORMAT
               value: json
             # About 90% of the memory request, so that Go collects garbage before the pod risks eviction.
