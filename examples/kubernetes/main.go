@@ -73,18 +73,19 @@ func run() (err error) {
 		return err
 	}
 
-	http.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
-	http.HandleFunc("GET /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
+	mux := http.NewServeMux() // the default mux would also serve /debug/vars
+	mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
 		value, _ := settings.Get(r.PathValue("key"))
 		fmt.Fprintf(w, "%q", value)
 	})
-	http.HandleFunc("PUT /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("PUT /settings/{key}", func(w http.ResponseWriter, r *http.Request) {
 		if err := settings.Set(r.Context(), r.PathValue("key"), r.FormValue("value")); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
 
-	server := &http.Server{Addr: ":8080", ReadHeaderTimeout: 5 * time.Second}
+	server := &http.Server{Addr: ":8080", Handler: mux, ReadHeaderTimeout: 5 * time.Second}
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
 	select {
