@@ -57,7 +57,7 @@ type Config struct {
 	//
 	// The host may be the name of a network interface, as in "wg0:7946". It stands for the first
 	// IPv4 address that the interface has at startup, or else the first IPv6 address; link-local
-	// addresses come last. The name is looked up as a host first, and means that host if it exists.
+	// IPv4 addresses come last. If the name also resolves as a host name, that host is used.
 	//
 	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10).
 	// See https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/networking.md.

@@ -71,9 +71,9 @@ func (n *Node) Attach(space string, h model.Handle) error {
 // attached. Both calls pass that data to h in short steps, so writes to other spaces and gossip continue
 // meanwhile. A concurrent Attach or Detach of the same space waits until the call returns.
 //
-// The keys that are already deleted, as after a restart, don't count toward cfg.MaxBytes if the
-// space is over that limit, or if they exceed its share of [Config.DeadMargin]. This needs no
-// majority.
+// A space can already have deleted keys when it is attached, as after a restart. They don't count
+// toward cfg.MaxBytes if the space is over that limit, or if they exceed its share of
+// [Config.DeadMargin]. That applies even if no majority is live.
 func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 	switch {
 	case space == "" || len(space) > engine.MaxName:

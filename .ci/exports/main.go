@@ -31,8 +31,9 @@ func main() {
 	}
 }
 
-// A printer names each member by the path that reaches it, so moving an internal type changes no
-// name. It holds the types on the current path, because they can be recursive.
+// A printer prints each field or method under the exported name that leads to it, so moving an
+// internal type does not change the output. The map holds the types that are being printed, to stop
+// at recursive ones.
 type printer map[*types.Named]bool
 
 // object prints obj and the names that it exposes, if it is exported.

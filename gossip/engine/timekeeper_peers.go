@@ -8,9 +8,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// This file decides what messages and membership show about the time. Two nodes can keep different
-// cluster times for as long as they are connected. A device with a fast clock sees only two clocks
-// and keeps the later one, while its server ignores the device's clock.
+// This file derives the inputs of package timerule from messages and membership. Two nodes can keep
+// different cluster times for as long as they are connected. A device with a fast clock sees only
+// two clocks and keeps the later one, while its server ignores the device's clock.
 
 // observeClock records the clock in an ACK. Only an answer to a SYN has a known maximum age.
 func (e *Engine) observeClock(now time.Time, p *peer, m *Message) {

@@ -64,24 +64,24 @@ func (tk *timekeeper) hearTime(name string, t clock.Timestamp) {
 // forgetTime discards the time that a peer last reported.
 func (tk *timekeeper) forgetTime() { tk.peers.Reported = 0 }
 
-// setCutOff records whether this node waits for a peer to confirm the time.
+// setCutOff records whether this node must estimate the time, because no peer can confirm it.
 func (tk *timekeeper) setCutOff(isCutOff bool) { tk.isCutOff = isCutOff }
 
-// confirm records that a peer has just shown both its clock and its time.
+// confirm records that a peer has just reported both its wall clock and its cluster time.
 func (tk *timekeeper) confirm(now time.Time) {
 	tk.isCutOff = false
 	tk.trusted = subtract(tk.clocks(now).Confirmed(), clock.Tolerance)
 	tk.trustedAt = now
 }
 
-// finishRestore trusts the latest stored timestamp, because the clock may have been set wrong while
-// the node was down.
+// finishRestore starts the estimate of the time at the latest stored timestamp, because the clock
+// may have been set wrong while the node was down.
 func (tk *timekeeper) finishRestore(now time.Time) {
 	tk.trusted = tk.latestSeen
 	tk.trustedAt = now
 }
 
-// establish makes this node's time one that other nodes may adopt.
+// establish allows other nodes to adopt this node's time.
 func (tk *timekeeper) establish() { tk.cluster.Begin() }
 
 // expiryTime returns the time up to which updates have expired. That is unknown just after this

@@ -1,4 +1,5 @@
-// Two tabs edit the readings while connections fail and the server restarts, in Chromium and Firefox.
+// Two tabs edit the readings while connections fail and the server restarts. The test runs in
+// Chromium and in Firefox.
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

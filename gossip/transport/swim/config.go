@@ -66,7 +66,7 @@ type Config struct {
 	//
 	// The host may be the name of a network interface, as in "wg0:7946". It stands for the first
 	// IPv4 address that the interface has at startup, or else the first IPv6 address; link-local
-	// addresses come last. The name is looked up as a host first, and means that host if it exists.
+	// IPv4 addresses come last. If the name also resolves as a host name, that host is used.
 	//
 	// Bind, Advertise, and Join reject link-local IPv6 addresses (fe80::/10), because they need a
 	// zone, which membership messages do not carry.
@@ -75,8 +75,8 @@ type Config struct {
 	// Advertise is the host:port at which other nodes reach this one. An empty host or port 0 is
 	// taken from Bind. If Bind listens on all addresses, the host defaults to this machine's
 	// address on the default route. It prefers IPv4, unless that address is in a range that
-	// IPv6-only hosts reserve for outgoing IPv4 traffic. The node then warns once if it reaches a
-	// seed over another network. As in Bind, the host may be the name of a network interface.
+	// IPv6-only hosts reserve for outgoing IPv4 traffic. With that default, the node warns once if
+	// it reaches a seed over another network. As in Bind, the host may be an interface's name.
 	Advertise string
 
 	// Join lists the seeds to contact. Each is an IP address or DNS name with an optional port,

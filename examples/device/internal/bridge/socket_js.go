@@ -14,7 +14,8 @@ import (
 // normalClosure is the only standard status code that a browser lets a page send.
 const normalClosure = 1000
 
-// socketEvents omits "error", which has no details, and is always followed by "close".
+// socketEvents lists the events that a socket handles. It omits "error", which has no details, and
+// is always followed by "close".
 var socketEvents = []string{"open", "message", "close"}
 
 // A socket is a byte stream over the browser's WebSocket.
@@ -159,7 +160,7 @@ func (s *socket) end(reason error) {
 	s.err = reason
 	s.changed.Broadcast()
 
-	// Remove the listener first, because closing causes events that must not call a released one.
+	// Remove the listener first. Closing causes events, which must not call a released function.
 	for _, event := range socketEvents {
 		s.ws.Call("removeEventListener", event, s.listener)
 	}

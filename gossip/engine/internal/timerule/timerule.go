@@ -1,12 +1,15 @@
 // Package timerule decides which time a node uses to start a TTL, to hide and to collect a value,
-// to age a report, and to record a failure. It has no state, and reads no clock.
+// to measure a report's age, and to record a failure. It has no state, and reads no clock.
 //
-// A node follows cluster time, which is the median of the members' clocks. If that time is in
-// dispute, the node chooses the time that keeps a value longer: the later one to start a TTL, and
-// the earlier one to end it. The time is in dispute during a tie that a missing member may still
-// break, and while the node is ahead of a lone server. Hiding a value affects only this node, but
-// the other decisions affect its peers. So for those, the node also does not run ahead of the time
-// that a peer last reported. While it is cut off, it estimates that time from its running time.
+// A node follows cluster time, which is the median of the members' clocks. If it cannot tell which
+// clock is right, it chooses the time that keeps a value longer: the later one to start a TTL, and
+// the earlier one to end it. That happens during a tie between clocks that a missing member may
+// still break, and while the node is ahead of a server that has no other members.
+//
+// Hiding a value affects only this node, but collecting it can erase it on all nodes. So a node
+// collects only up to the time that a peer last reported. While it is cut off, it estimates that
+// time from how long it has been running. A node that is ahead of its peer can also use the peer's
+// time for reports and failures; see [Clocks.Shared] and [Clocks.Failure].
 package timerule
 
 import (
@@ -24,13 +27,13 @@ type Clocks struct {
 	// neither side has a majority. It is negative if Own is behind, and 0 if there is no tie.
 	Tie time.Duration
 
-	// A group compares no clocks. It has the cluster time of its parent node, and shifts TTLStart
-	// and Expiry by as much as the parent does.
+	// ParentLead and ParentLag are how far a group's parent node shifts TTLStart and Expiry from
+	// cluster time. A group compares no clocks, so it uses its parent's time and the same shifts.
 	ParentLead, ParentLag time.Duration
 
-	// Estimate is set only while this node is cut off from all of its members. It is the last time
-	// that a peer confirmed, or that the store recorded, plus the running time since then. Unlike
-	// Own, it does not depend on how the wall clock has been set.
+	// Estimate is the last time that a peer confirmed, or that the store recorded, plus how long
+	// this node has run since then. Setting the wall clock does not change it. It is 0 unless this
+	// node is cut off from all other members.
 	Estimate clock.Timestamp
 
 	Peers
@@ -83,8 +86,9 @@ func (c *Clocks) Expiry() time.Time {
 }
 
 // Confirmed returns the time up to which hidden values may be collected. Both this node and a peer
-// have reached that time, within the tolerance of their clocks. So it has really come, unless both
-// are wrong. A node that expects no peer has to trust its own time.
+// have reached that time, within the tolerance of their clocks. So the values have really expired,
+// unless both clocks are wrong. A node that is cut off uses c.Estimate in place of a peer's time,
+// and a node that expects no peer has to trust its own time.
 func (c *Clocks) Confirmed() clock.Timestamp {
 	t := clock.TimestampOf(c.Cluster)
 	if c.Reported != 0 {
@@ -123,9 +127,9 @@ func (c *Clocks) SharedWithServer() time.Time {
 }
 
 // Failure returns the timestamp with which to record that a node has failed. That node counts as
-// back once it reports a later one, so the result must not be one that the peers would refuse for
-// being more than maxDrift ahead. The argument hlc is this node's hybrid clock, and seen is the
-// latest timestamp that came from elsewhere.
+// failed until it reports a later timestamp, so the result must not be one that the peers would
+// refuse for being more than maxDrift ahead. The argument hlc is this node's hybrid clock, and seen
+// is the latest timestamp that did not come from this incarnation's writes.
 func (c *Clocks) Failure(hlc, seen clock.Timestamp, maxDrift time.Duration) clock.Timestamp {
 	t := max(hlc, clock.TimestampOf(c.Cluster))
 	if c.Reported != 0 && t > c.Reported.Add(maxDrift) {

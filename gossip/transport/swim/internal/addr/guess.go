@@ -7,21 +7,21 @@ import (
 	"sync/atomic"
 )
 
-// A Guess checks an advertised address that was not configured against the routes to the seeds. It
-// is safe for concurrent use.
+// A Guess is an advertised address that the node has chosen itself. It can be checked against the
+// routes to the seeds, and is safe for concurrent use.
 type Guess struct {
 	advertised netip.AddrPort
 	log        *slog.Logger
 	warned     atomic.Bool
 
-	// These describe the machine.
+	// These functions look up the machine's routes and addresses.
 	sourceFor func(dst netip.Addr) netip.Addr
 	siblings  func(netip.Addr) []netip.Addr
 	local     func() []netip.Addr
 }
 
-// NewGuess takes the arguments and the result of [Advertised]. It returns nil if the configuration
-// has determined the host.
+// NewGuess returns a Guess for the address that [Advertised] has derived from advertise and bound.
+// It returns nil if either of those names a specific host.
 func NewGuess(advertise string, bound, advertised netip.AddrPort, log *slog.Logger) *Guess {
 	host, _, _ := split(advertise)
 	if host != "" || !bound.Addr().Unmap().IsUnspecified() {
@@ -31,7 +31,7 @@ func NewGuess(advertise string, bound, advertised netip.AddrPort, log *slog.Logg
 }
 
 // Check logs a warning for the first seed that this machine reaches over another network. That
-// layout may be intended, so it is not a problem. Check sends nothing, and g may be nil.
+// layout may be intended, so it is not an error. Check sends nothing, and g may be nil.
 func (g *Guess) Check(seed netip.AddrPort) {
 	if g == nil || g.warned.Load() {
 		return

@@ -39,8 +39,8 @@ func addrOfInterface(iface *net.Interface) (netip.Addr, error) {
 	return chooseAddr(ipsOf(addrs))
 }
 
-// chooseAddr returns the address of an interface that other nodes are most likely to reach. Among
-// equals, it returns the first, which is normally the primary address.
+// chooseAddr returns the address of an interface that other nodes are most likely to reach. If
+// several are equally good, it returns the first, which is normally the primary address.
 func chooseAddr(ips []netip.Addr) (netip.Addr, error) {
 	if len(ips) == 0 {
 		return netip.Addr{}, errors.New("it has no IP address")
@@ -56,7 +56,7 @@ func chooseAddr(ips []netip.Addr) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("it has only %v: %w", ips, errLinkLocal)
 }
 
-// interfaceAddrs returns the addresses of this machine's interfaces, or nil if they are unavailable.
+// interfaceAddrs returns the addresses of this machine's interfaces, or nil if the lookup fails.
 func interfaceAddrs() []netip.Addr {
 	addrs, _ := net.InterfaceAddrs()
 	return ipsOf(addrs)
