@@ -34,7 +34,7 @@ func run() (err error) {
 		return err
 	}
 
-	// This comes before Start, so that a DNS outage does not use up JoinTimeout.
+	// Wait for DNS before Start, so that a DNS outage does not use up JoinTimeout.
 	readyPods, err := awaitReadyPods(ctx, "app-peers", os.Getenv("POD_IP"))
 	if err != nil {
 		return err

@@ -15,7 +15,9 @@ import (
 // observeClock records the clock in an ACK. Only an answer to a SYN has a known maximum age.
 func (e *Engine) observeClock(now time.Time, p *peer, m *Message) {
 	x := p.outgoing
-	if !e.time.usesClusterTime() || e.cfg.TrustClock || m.Kind != Ack || m.HLC == 0 || x == nil || x.id != m.Exchange || x.theirs != nil {
+	comparesClocks := e.time.usesClusterTime() && !e.cfg.TrustClock
+	isFirstAnswer := m.Kind == Ack && x != nil && x.id == m.Exchange && x.theirs == nil
+	if !comparesClocks || !isFirstAnswer || m.HLC == 0 {
 		return
 	}
 	rtt := now.Sub(x.lastActive)
@@ -89,7 +91,8 @@ func (e *Engine) observeIsolation(others int) {
 // a fast clock makes every failure seem old.
 func (vs *voters) expectsMember() bool {
 	mayReturn := func(name string, epoch uint64) bool {
-		return !vs.hasLeft(name, max(epoch, vs.state.lastEpoch(name), 1))
+		epoch = max(epoch, vs.state.lastEpoch(name), 1) // 1 stands for an unknown epoch
+		return !vs.hasLeft(name, epoch)
 	}
 	for name, epoch := range vs.absent.epochs { // order: any match gives the same result
 		if mayReturn(name, epoch) {

@@ -27,6 +27,6 @@ ENV PATH=/usr/local/bin \
 VOLUME /data
 EXPOSE 7946/tcp 7946/udp 8080/tcp
 
-# Without this, Docker takes SIGHUP for a request to stop, and skips the restart after a crash.
+# Without this, Docker treats SIGHUP as a request to stop, and skips the restart after a crash.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["kv"]

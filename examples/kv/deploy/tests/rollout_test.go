@@ -33,7 +33,7 @@ func checkReadyWithData(t *testing.T, d *daemon) {
 	}
 }
 
-// A pod that waited instead could form an empty cluster with the next pod that has the wrong key.
+// If the pod kept running, it could form an empty cluster with the next pod that has the wrong key.
 func TestServiceExitsWithWrongKey(t *testing.T) {
 	t.Parallel()
 	hosts := startOldPods(t)
