@@ -4,12 +4,11 @@
 // A node follows cluster time, which is the median of the members' clocks. If it cannot tell which
 // clock is right, it chooses the time that keeps a value longer: the later one to start a TTL, and
 // the earlier one to end it. That happens during a tie between clocks that a missing member may
-// still break, and while the node is ahead of a server that has no other members.
-//
-// Hiding a value affects only this node, but collecting it can erase it on all nodes. So a node
-// collects only up to the time that a peer last reported. While it is cut off, it estimates that
-// time from how long it has been running. A node that is ahead of its peer can also use the peer's
-// time for reports and failures; see [Clocks.Shared] and [Clocks.Failure].
+// still break, and while the node is ahead of a server that has no other members. Hiding a value
+// affects only this node, but collecting it can erase it on all nodes. So a node collects only up
+// to the time that a peer last reported. While it is cut off, it estimates that time from how long
+// it has been running. A node that is ahead of its peer can also use the peer's time for reports
+// and failures; see [Clocks.Shared] and [Clocks.Failure].
 package timerule
 
 import (
