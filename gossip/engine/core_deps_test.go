@@ -250,3 +250,42 @@ func TestBequestFollowsDependencies(t *testing.T) {
 		t.Errorf("the copy has the time %v, want one between %v and %v", got, parent.Time, written)
 	}
 }
+
+// A snapshot sends a held replica only on request. A request that it cannot serve gets an empty
+// reply, so that the peer does not keep waiting.
+func TestSnapshotAnswersEveryPull(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	ids := replicas(3)
+	_, batches := chainOf(ids[:2], 4, keyNumbered)
+	inject(t, w, n, message(engine.Push, 1, batches...))
+	wantReply := func(m *engine.Message, want ...clock.Replica) {
+		t.Helper()
+		out := inject(t, w, n, m)
+		if len(out.Send) != 1 {
+			t.Fatalf("sent %d replies to a %v, want 1", len(out.Send), m.Kind)
+		}
+		var got []clock.Replica
+		for _, b := range out.Send[0].Message.Batches {
+			got = append(got, b.Replica)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("the reply to a %v has batches of %v, want %v", m.Kind, got, want)
+		}
+	}
+	pull := func(id clock.Replica) *engine.Message {
+		m := message(engine.Pull, 2)
+		m.Digest.Entries = []engine.DigestEntry{entry(id, 0)}
+		return m
+	}
+
+	held := entry(ids[1], 0)
+	held.Held = true
+	request := syn(2, held)
+	request.SetRequestsResync(true)
+	wantReply(request, ids[0])
+	wantReply(pull(ids[1]), ids[1])
+	wantReply(pull(ids[2]))
+}

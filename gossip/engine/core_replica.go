@@ -464,6 +464,17 @@ func (st *state) missingFrom(now time.Time, theirs *vector.Vector) []candidate {
 	return all
 }
 
+// missingOrHeld is like [state.missingFrom], but includes the replicas that are marked as held.
+func (st *state) missingOrHeld(now time.Time, theirs *vector.Vector) []candidate {
+	var all []candidate
+	for d, own := range vector.Differences(theirs, st.snapshot(now)) {
+		if d.Version < own.Version {
+			all = append(all, candidate{st.lookup(d.Replica), d.Version})
+		}
+	}
+	return all
+}
+
 // requested returns the candidates that a PULL names.
 func (st *state) requested(wanted []DigestEntry) []candidate {
 	var all []candidate

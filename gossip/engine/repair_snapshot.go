@@ -21,7 +21,7 @@ type snapshotRange struct {
 	through clock.Version
 	floor   clock.Version
 	updates updates.Snapshot
-	wanted  bool // the peer still lacks some of it
+	wanted  bool // the peer still lacks some of it, and would accept it
 
 	lastDependent clock.Version // no later update depends on another replica
 }
@@ -45,8 +45,13 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	}
 	x.resync.snapshot, x.resync.suspectHoles = []snapshotRange{}, e.recovery.suspectHolesFor(x.peer)
 	x.resync.doubts = e.state.doubts
-	for _, c := range e.packer.sendableTo(x.peer, e.state.missingFrom(now, x.theirs)) {
-		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor, wanted: true}
+
+	// Include the replicas that the peer has marked as held, but send them only on request. The
+	// snapshot may bring the dependency that ends a hold, and its other updates may in turn depend
+	// on the held ones.
+	for _, c := range e.packer.sendableTo(x.peer, e.state.missingOrHeld(now, x.theirs)) {
+		r := snapshotRange{replica: c.replica.id, start: c.from, from: c.from, through: c.replica.version, floor: c.replica.floor}
+		r.wanted = !x.theirs.IsHeld(r.replica)
 		r.updates = c.replica.log.Snapshot(c.from)
 		r.lastDependent = c.replica.log.LastDependent()
 		x.resync.snapshot = append(x.resync.snapshot, r)

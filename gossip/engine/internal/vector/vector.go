@@ -134,6 +134,14 @@ func (v *Vector) Version(id clock.Replica) clock.Version {
 	return VersionIn(v.leaf, id)
 }
 
+// IsHeld reports whether the entry of a replica is marked as held.
+func (v *Vector) IsHeld(id clock.Replica) bool {
+	for d := range v.From(id) {
+		return d.Replica == id && d.Held
+	}
+	return false
+}
+
 // With returns a copy of v with the sorted entries of diff in place of its own. A zero entry
 // removes its replica.
 func (v *Vector) With(diff []message.DigestEntry) *Vector {

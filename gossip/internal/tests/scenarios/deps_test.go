@@ -181,6 +181,21 @@ func (m *readMeter) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// syncOnce syncs a device with a server, and returns the number of bytes that the device received.
+func syncOnce(t *testing.T, device, server *fixture.Node, cfg gossip.SyncConfig) *atomic.Int64 {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	here, there := net.Pipe()
+	meter := &readMeter{Conn: here}
+	served := make(chan error, 1)
+	go func() { served <- server.Sync(ctx, there, gossip.SyncConfig{}) }()
+	must(t, device.Sync(ctx, meter, cfg))
+	must(t, <-served, here.Close())
+	return &meter.bytes
+}
+
 func TestDepsInStream(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startOpCluster(t, 3)
@@ -189,16 +204,40 @@ func TestDepsInStream(t *testing.T) {
 		device := fixture.StartAlone(t, "device")
 		l := attachOpLog(t, device.Node)
 
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		here, there := net.Pipe()
-		meter := &readMeter{Conn: here}
-		served := make(chan error, 1)
-		go func() { served <- c.nodes[0].Sync(ctx, there, gossip.SyncConfig{}) }()
-		must(t, device.Sync(ctx, meter, gossip.SyncConfig{}))
-		must(t, <-served, here.Close())
-
+		received := syncOnce(t, device, c.nodes[0], gossip.SyncConfig{})
 		l.wantInOrder(t, opCount)
-		wantAtMostTwice(t, &meter.bytes, opCount)
+		wantAtMostTwice(t, received, opCount)
+	})
+}
+
+// A device has missed one writer's delete, so it refuses that writer's updates until it resyncs.
+// By then, the other writers' updates are held because they depend on the refused ones. The resync
+// must still fetch the whole chain, instead of starting over at each dependency.
+func TestDepsHeldBeforeResync(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const size = 200 // small enough that all operations are sent without a catch-up
+		readOnly := gossip.SyncConfig{ReadOnly: true}
+		c := startOpCluster(t, 3)
+		server := c.nodes[0]
+		device := fixture.StartAlone(t, "device")
+		l := attachOpLog(t, device.Node)
+		must(t, server.Map.Set(t.Context(), "k", "v"))
+		syncOnce(t, device, server, readOnly)
+
+		must(t, server.Map.Delete(t.Context(), "k"))
+		writeInTurns(t, c.logs, opCount, size, onLast)
+		time.Sleep(3 * time.Minute) // the tombstone is collected
+
+		received := syncOnce(t, device, server, readOnly).Load()
+		l.wantInOrder(t, opCount)
+		if device.Map.Len() > 0 {
+			t.Error("the device still shows the deleted key")
+		}
+
+		// Operations that were refused or held are sent again, but not once per dependency.
+		const maxCopies = 6
+		if received > maxCopies*opCount*size {
+			t.Errorf("received %d bytes for %d bytes of values", received, opCount*size)
+		}
 	})
 }
