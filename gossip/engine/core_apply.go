@@ -151,15 +151,17 @@ func (st *state) applyUpdates(
 			st.hold(r, now.Add(st.cfg.Interval), clock.Dot{})
 			return
 		}
-		if d, ok := st.missingDep(now, r, u); ok {
+		if d, ok := st.missingDep(now, r, u, theirs); ok {
 			st.stats.BatchesRefused++
 			st.advance(r, u.Version-1)
 			st.hold(r, now.Add(st.cfg.Timeout), d)
 			return
 		}
-		if u.Deps.Len() > 0 && st.needsHigherFinal(u, theirs) {
+		if u.Deps.Len() > 0 && st.mayHaveDep(u, theirs) {
+			// The next exchange shows whether the dependency exists. A new hold would keep u out of
+			// that exchange, so a series of late messages could make u wait forever.
 			st.stats.BatchesRefused++
-			return // no hold is needed: the next exchange shows whether the dependency exists
+			return
 		}
 
 		// Advance V before integrating u, so that the log stays within V.

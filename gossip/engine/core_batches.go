@@ -115,7 +115,7 @@ func (e *Engine) applyBatch(now time.Time, a *applyContext, r *replica, b *Batch
 	// Look for forks first, because a batch with no new versions can still reveal one.
 	e.findForks(now, r, b, out)
 	if r.isWaiting() {
-		e.state.reviewWait(now, a, r, b)
+		r.reviewWait(a.Kind, b)
 	}
 	if b.Through <= r.version || e.state.isHeld(now, r) {
 		delete(a.from.pulls, r.id)

@@ -31,8 +31,9 @@ func (st *state) depsKnown(u *model.Update) bool {
 }
 
 // missingDep returns a dependency of u, the next update of r, that is not known yet. A dependency
-// on a retired incarnation may be lost for good, so it is awaited for only one Timeout.
-func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.Dot, bool) {
+// on a retired incarnation may be lost for good, so after one Timeout it is returned only if the
+// sender's vector, theirs, offers it. The caller must also check [state.mayHaveDep].
+func (st *state) missingDep(now time.Time, r *replica, u *model.Update, theirs *vector.Vector) (clock.Dot, bool) {
 	if u.Deps.Len() == 0 {
 		return clock.Dot{}, false
 	}
@@ -42,11 +43,32 @@ func (st *state) missingDep(now time.Time, r *replica, u *model.Update) (clock.D
 	stillAwaited := hold.dependency != (clock.Dot{}) && !st.isDepMet(hold.dependency)
 	waited := stillAwaited && !now.Before(hold.until)
 	for _, d := range u.Deps.All() {
-		if !st.isDepMet(d) && !(waited && st.isRetired(d.Replica)) {
+		if st.isDepMet(d) {
+			continue
+		}
+		timedOut := waited && st.isRetired(d.Replica)
+		if !timedOut || st.isOffered(d, theirs) {
 			return d, true
 		}
 	}
 	return clock.Dot{}, false
+}
+
+// mayHaveDep reports whether the sender of u may have a dependency that would otherwise count as
+// lost. Only its vector can show that it does not. theirs is nil for a live or late message.
+func (st *state) mayHaveDep(u *model.Update, theirs *vector.Vector) bool {
+	// An engine that is only fed updates never sees a vector, so it must rely on the timeout.
+	hasExchanged := st.stats.Exchanges.Started > 0 || st.stats.Exchanges.Answered > 0
+	if theirs == nil && hasExchanged && !st.depsKnown(u) {
+		return true
+	}
+	return st.needsHigherFinal(u, theirs)
+}
+
+// needsRevival reports whether u is new, and depends on a late update of a pruned replica.
+func (st *state) needsRevival(u *model.Update) bool {
+	isLate := func(d clock.Dot) bool { return st.isPruned(d.Replica) && !st.isDepMet(d) }
+	return slices.ContainsFunc(u.Deps.All(), isLate) && !st.isKnown(u.Dot)
 }
 
 // needsHigherFinal reports whether u depends on an update beyond its replica's final version, and
@@ -89,37 +111,20 @@ func (r *replica) canRelease(theirs *vector.Vector) bool {
 }
 
 // reviewWait updates the hold of r when b, another batch of r, arrives.
-func (st *state) reviewWait(now time.Time, a *applyContext, r *replica, b *Batch) {
-	st.extendWait(now, r, b, a.theirs)
-
+func (r *replica) reviewWait(kind Kind, b *Batch) {
 	// If asking for r again has not helped, ask only for its dependency. Releases up to 0.10 send
 	// one replica after another, so the updates of r could fill every reply, and the dependency
 	// would never arrive.
-	if a.Kind == Push && b.Through > r.version && st.isHeld(now, r) {
+	if kind == Push && b.Through > r.version {
 		hold := r.hold.edit()
 		hold.refetchedFor = hold.dependency
 	}
 }
 
-// extendWait renews the expired hold of r if a peer with the vector theirs has the dependency,
-// which is therefore not lost, unless this node rejects it, as after its key was revoked.
-func (st *state) extendWait(now time.Time, r *replica, b *Batch, theirs *vector.Vector) {
-	hold := r.hold.get()
-	if hold.dependency.Version == 0 || now.Before(hold.until) || st.isDepMet(hold.dependency) {
-		return
-	}
-	next := slices.IndexFunc(b.Updates, func(u *model.Update) bool { return u.Version > r.version })
-	if next < 0 || b.Updates[next].Version > r.version+1 {
-		return // the held update has been superseded
-	}
-
-	for _, d := range b.Updates[next].Deps.All() {
-		isOffered := !st.isDepMet(d) && theirs.Version(d.Replica) >= d.Version
-		if isOffered && !st.hasRefused(d.Replica) && !st.waitsInCycle(d) {
-			st.hold(r, now.Add(st.cfg.Timeout), d)
-			return
-		}
-	}
+// isOffered reports whether this node can get d from a peer with the vector theirs. It cannot if it
+// rejects the update, as after the writer's key was revoked.
+func (st *state) isOffered(d clock.Dot, theirs *vector.Vector) bool {
+	return theirs.Version(d.Replica) >= d.Version && !st.hasRefused(d.Replica) && !st.waitsInCycle(d)
 }
 
 // waitsInCycle reports whether d is stuck behind updates that wait for each other, as they can

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -188,6 +189,69 @@ func TestDependencyThatPeerHasIsNotLost(t *testing.T) {
 		if got := n.e.Vector().Covers(chain[1].Dot); got != isCycle {
 			t.Errorf("cycle %t: applied = %t, want %t", isCycle, got, isCycle)
 		}
+	}
+}
+
+// The wait for a dependency has timed out, and the held update arrives again. It is applied only
+// once a sender's vector shows that the dependency is lost. Other messages don't delay that.
+func TestTimeoutAloneLosesNoDependency(t *testing.T) {
+	t.Parallel()
+	ids := replicas(2)
+	ended, replier := ids[0], ids[1]
+	parent := updateOf(ended, 2, "parent")
+	reply := batch(replier, dependOn(updateOf(replier, 1, "reply"), parent))
+	overwrite := batch(replier, dependOn(updateOf(replier, 2, "reply"), parent))
+	overwrite.Closed = true
+	ack := message(engine.Ack, 2, reply)
+	ack.Digest = syn(2, entry(ended, parent.Version), entry(replier, 1)).Digest
+
+	retired := engine.Retirement{Node: ended.Node, Gone: ended.Epoch + 1}
+	pruned := engine.Retirement{
+		Node: ended.Node, Vanished: []uint64{ended.Epoch},
+		Prunings: []wiremsg.Pruning{{Epoch: ended.Epoch, Version: 1}},
+	}
+	for _, tt := range []struct {
+		name       string
+		retirement engine.Retirement
+		again      *engine.Message
+		inExchange bool          // the sender's vector is known, and covers the parent
+		renewal    time.Duration // how much longer the update is held
+	}{
+		{name: "live", retirement: retired, again: message(engine.Live, 2, reply)},
+		{name: "late ACK", retirement: retired, again: ack},
+		{name: "late FIN", retirement: retired, again: fin(2, reply)},
+		{name: "late PUSH", retirement: retired, again: message(engine.Push, 2, reply)},
+		{name: "overwritten", retirement: retired, again: fin(2, overwrite), inExchange: true, renewal: time.Second},
+		{name: "sender is unaware of a pruning", retirement: pruned, again: fin(2, reply), inExchange: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
+			n := w.nodes[0]
+			n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+			r := recordOrder(t, n, func() {})
+			inject(t, w, n, syn(1))
+			first := message(engine.Push, 1, reply)
+			first.Format = wiremsg.FormatPrunings
+			first.Retired = []engine.Retirement{tt.retirement}
+			inject(t, w, n, first)
+			w.now = w.now.Add(2 * time.Second)
+
+			resent := tt.again.Batches[0]
+			if tt.inExchange {
+				inject(t, w, n, syn(2, entry(ended, parent.Version), entry(replier, resent.Through)))
+			}
+			inject(t, w, n, tt.again)
+			if len(r.keys) > 0 {
+				t.Fatalf("applied %v before the parent", r.keys)
+			}
+
+			w.now = w.now.Add(tt.renewal)
+			inject(t, w, n, syn(3, entry(replier, resent.Through)))
+			inject(t, w, n, fin(3, resent))
+			if want := []string{"reply"}; !slices.Equal(r.keys, want) {
+				t.Errorf("applied %v from a sender that lacks the parent, want %v", r.keys, want)
+			}
+		})
 	}
 }
 
