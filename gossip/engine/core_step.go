@@ -259,7 +259,10 @@ func (e *Engine) dispatch(now time.Time, p *peer, m *Message, out *Output) {
 	case Receipt:
 		if m.IsConfirmation() {
 			e.onWriteAck(now, p, m, out)
-		} else if m.Exchange != pollNumber {
+			break
+		}
+		e.broadcast.closeGap(p.name, m, out) // before onReceipt records the peer's progress
+		if m.Exchange != pollNumber {
 			e.onReceipt(now, p, m, out)
 		}
 	case Prune:

@@ -44,12 +44,28 @@ func (bc *broadcaster) observeVector(now time.Time, p *peer, m *Message, theirs 
 }
 
 // skipAfterGap keeps a slow link from sending local updates that its peer would have to discard. Exchanges carry
-// them until one has closed the gap.
+// them until the gap is closed, or small enough for closeGap.
 func (bc *broadcaster) skipAfterGap(peer string) {
 	l := bc.links.To(peer)
 	self := bc.state.lookup(bc.state.self)
 	if l != nil && self != nil && l.HasSlowGap(&self.live) {
 		l.Advance(&self.live, self.version)
+	}
+}
+
+// closeGap resumes the local updates on a slow link if a receipt shows that its peer has nearly
+// caught up through other nodes.
+func (bc *broadcaster) closeGap(peer string, receipt *Message, out *Output) {
+	l := bc.links.To(peer)
+	self := bc.state.lookup(bc.state.self)
+	if l == nil || self == nil {
+		return
+	}
+
+	version := vector.VersionIn(receipt.Digest.Entries, self.id)
+	resumed := l.CloseGap(&self.live, &self.log, version)
+	if resumed {
+		out.Fresh = true
 	}
 }
 

@@ -132,6 +132,28 @@ func (l *Link) HasSlowGap(own *Replica) bool {
 	return d.slow && d.expected < l.cursor(own)
 }
 
+// CloseGap makes a slow link send the rest of a gap, if other nodes have brought the peer to version
+// and little is left. It reports whether it did, and must be called before Observe.
+//
+// Other nodes may never close the gap, because this node writes again while their updates are in
+// flight. A peer that refuses the updates makes no progress, so they are not sent repeatedly.
+func (l *Link) CloseGap(own *Replica, log *updates.Log, version clock.Version) bool {
+	if !l.HasSlowGap(own) || !l.carries(own) {
+		return false
+	}
+	if version <= l.delivery.expected || version >= l.cursor(own) {
+		return false
+	}
+	if weighRange(log, version, own.Known(), initialWindow) >= initialWindow {
+		return false
+	}
+
+	l.owner.MarkFresh(own)
+	l.sent[own] = version
+	l.delivery.expected = version
+	return true
+}
+
 // IsSlowlyDelivering reports whether the link is slow, and is busy sending all that its peer lacks of this
 // node's updates.
 func (l *Link) IsSlowlyDelivering(own *Replica) bool {
