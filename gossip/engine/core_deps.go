@@ -55,9 +55,11 @@ func (st *state) missingDep(now time.Time, r *replica, u *model.Update, theirs *
 }
 
 // mayHaveDep reports whether the sender of u may have a dependency that would otherwise count as
-// lost. Only its vector can show that it does not. theirs is nil for a live or late message.
+// lost. Only the sender's vector can rule that out. theirs is nil for a live message, and for one
+// whose exchange has ended.
 func (st *state) mayHaveDep(u *model.Update, theirs *vector.Vector) bool {
-	// An engine that is only fed updates never sees a vector, so it must rely on the timeout.
+	// An engine that takes part in no exchanges never sees a vector, so it must rely on the
+	// timeout. These counters are never reset.
 	hasExchanged := st.stats.Exchanges.Started > 0 || st.stats.Exchanges.Answered > 0
 	if theirs == nil && hasExchanged && !st.depsKnown(u) {
 		return true

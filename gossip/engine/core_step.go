@@ -380,8 +380,8 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 // A peer that has not heard of a pruning may have received more updates of the pruned replica.
 // Those don't count here, but may explain the holes in its batches. So batches with holes are
 // dropped for the rest of an exchange that names a pruned replica, because a later message may
-// overtake the one that informs the peer. So are batches that depend on such updates, which would
-// seem lost once the replica is removed from the peer's digest.
+// overtake the one that informs the peer. Batches that depend on the pruned replica's extra updates
+// are dropped too, because the filtered digest would make those dependencies seem lost.
 //
 // For example, this node has pruned replica X at version 5. A peer that was away has X:6, which
 // superseded Y:3, so its batch of Y has a hole at version 3. Normally that hole would raise this
@@ -425,7 +425,8 @@ func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) 
 	rest.Digest.Entries = entries
 	if !isRetired {
 		rest.Batches = slices.DeleteFunc(slices.Clone(m.Batches), func(b Batch) bool {
-			// An upstream stays unaware, but this node has already revived replicas on its behalf.
+			// An upstream does not learn of this node's prunings, but this node has already revived
+			// replicas on its behalf.
 			awaitsRevival := !p.isUpstream() && slices.ContainsFunc(b.Updates, e.state.needsRevival)
 			return awaitsRevival || pack.HasHole(&b, b.From, b.Through)
 		})

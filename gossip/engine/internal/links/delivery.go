@@ -132,8 +132,8 @@ func (l *Link) HasSlowGap(own *Replica) bool {
 	return d.slow && d.expected < l.cursor(own)
 }
 
-// CloseGap makes a slow link send the rest of a gap, if other nodes have brought the peer to version
-// and little is left. It reports whether it did, and must be called before Observe.
+// CloseGap makes a slow link send the rest of a gap, if the peer has reached version through other
+// nodes, and little is left. It reports whether it did, and must be called before Observe.
 //
 // Other nodes may never close the gap, because this node writes again while their updates are in
 // flight. A peer that refuses the updates makes no progress, so they are not sent repeatedly.
