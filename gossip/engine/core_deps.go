@@ -123,18 +123,25 @@ func (r *replica) reviewWait(kind Kind, b *Batch) {
 	}
 }
 
-// isOffered reports whether this node can get d from a peer with the vector theirs. It cannot if it
-// rejects the update, as after the writer's key was revoked.
+// isOffered reports whether this node can get d from a peer with the vector theirs.
 func (st *state) isOffered(d clock.Dot, theirs *vector.Vector) bool {
-	return theirs.Version(d.Replica) >= d.Version && !st.hasRefused(d.Replica) && !st.waitsInCycle(d)
+	return theirs.Version(d.Replica) >= d.Version && !st.isBlocked(d)
 }
 
-// waitsInCycle reports whether d is stuck behind updates that wait for each other, as they can
-// after a fork (R1).
-func (st *state) waitsInCycle(d clock.Dot) bool {
+// isBlocked reports whether waiting for d is futile. Either this node rejects d or an update that d
+// waits for, as after a writer's key was revoked, or d is stuck behind updates that wait for each
+// other, as they can after a fork (R1).
+func (st *state) isBlocked(d clock.Dot) bool {
 	for range len(st.order) + 1 {
+		if st.isDepMet(d) {
+			return false
+		}
+		if st.hasRefused(d.Replica) {
+			return true
+		}
+
 		r := st.lookup(d.Replica)
-		if r == nil || st.isDepMet(d) {
+		if r == nil {
 			return false
 		}
 		d = r.hold.get().dependency

@@ -48,3 +48,21 @@ func TestDepsWithRevokedWriter(t *testing.T) {
 		}
 	})
 }
+
+// An update can also wait for a revoked writer indirectly, through a writer that has left. It must
+// not hold up the updates of a writer that is still there.
+func TestDepsBehindRevokedWriter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startOpCluster(t, 4, trustAllBut(""))
+		writeInTurns(t, []*opLog{c.logs[2], c.logs[1], c.logs[0]}, 3, opSize, onLast)
+		c.logs[3].wantInOrder(t, 3)
+		must(t, c.nodes[1].Leave(t.Context()))
+
+		n := fixture.Start(t, c.net, "new", trustAllBut("n2"))
+		l := attachOpLog(t, n.Node)
+		fixture.Eventually(t, 2*time.Minute, "the operation of n0", func() bool {
+			defer l.host.RUnlock(l.host.RLock())
+			return l.last.Replica.Node == "n0"
+		})
+	})
+}
