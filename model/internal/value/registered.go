@@ -103,13 +103,51 @@ func (p *plan) seemsUnregistered() bool {
 func (p *plan) readsSamplesAlike() bool {
 	defer recoverAsError(new(error))
 
+	samples := p.edgeSamples()
 	for _, which := range []sample{basicSample, lowSample, highSample} {
-		if _, ok := p.readsAlike(p.appendSample(nil, which)); !ok {
+		samples = append(samples, p.appendSample(nil, which))
+	}
+
+	for _, b := range samples {
+		if _, ok := p.readsAlike(b); !ok {
 			return false
 		}
 	}
 	return true
 }
+
+// edgeSamples returns encodings that reveal a decoder that supplies a default, rounds, or
+// validates. The first one is the zero value.
+func (p *plan) edgeSamples() [][]byte {
+	var edge any
+	switch p.op {
+	case opFloat32:
+		edge = float32(-math.MaxFloat32)
+	case opFloat64:
+		edge = -math.MaxFloat64
+	case opString:
+		edge = "\x00\xff\n" + strings.Repeat("x", longSample)
+	case opBytes:
+		edge = make([]byte, longSample)
+	case opTime:
+		edge = time.Unix(1<<33, 123456789)
+	}
+
+	values := []any{reflect.Zero(p.typ).Interface()}
+	if edge != nil {
+		values = append(values, edge)
+	}
+	var samples [][]byte
+	for _, v := range values {
+		if b, err := encode(nil, v); err == nil {
+			samples = append(samples, b)
+		}
+	}
+	return samples
+}
+
+// longSample is a length in bytes that exceeds the usual limits of a validating decoder.
+const longSample = 1<<16 + 1
 
 // readsAlike decodes b, and reports whether the mixed plan p agrees with the general decoder.
 func (p *plan) readsAlike(b []byte) (reflect.Value, bool) {
