@@ -34,7 +34,7 @@ func ExampleStart() {
 	if err := colorsA.Set(ctx, "sky", "blue"); err != nil {
 		log.Fatal(err)
 	}
-	// Writes replicate in the background. Wait until b has those of a.
+	// Writes replicate in the background. Wait until node b has node a's writes.
 	if err := b.Await(ctx, a.Token()); err != nil {
 		log.Fatal(err)
 	}

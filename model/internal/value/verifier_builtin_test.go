@@ -45,7 +45,8 @@ func registerFilter[T any](decode func(*msgpack.Decoder) (T, error), filter func
 	})
 }
 
-// These decoders round, supply a default, sanitize, or validate, so they leave most values alone.
+// The verifier must notice decoders that round, supply a default, sanitize, or validate, even
+// though they leave most values unchanged.
 func TestVerifierNoticesDecodersOfBuiltInTypes(t *testing.T) {
 	inOwnProcess(t, func() {
 		registerFilter((*msgpack.Decoder).DecodeTime, func(at time.Time) (time.Time, error) {
@@ -84,7 +85,8 @@ func TestVerifierNoticesDecodersOfBuiltInTypes(t *testing.T) {
 	})
 }
 
-// A sample on which the built-in decoders disagree would make every write read that field back.
+// Without registered codecs, the fast and general decoders must agree on every sample. Otherwise,
+// every write would needlessly decode fields of built-in types to verify them.
 func TestVerifierTrustsBuiltInDecoders(t *testing.T) {
 	inOwnProcess(t, func() {
 		type record struct {

@@ -49,8 +49,8 @@ func TestDepsWithRevokedWriter(t *testing.T) {
 	})
 }
 
-// An update can also wait for a revoked writer indirectly, through a writer that has left. It must
-// not hold up the updates of a writer that is still there.
+// An update can depend on a revoked writer indirectly, through a writer that has left. A new node
+// must still deliver that update.
 func TestDepsBehindRevokedWriter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startOpCluster(t, 4, trustAllBut(""))
