@@ -232,7 +232,8 @@ func (st *state) isHeld(now time.Time, r *replica) bool {
 }
 
 // hold refuses the updates of r until the given time. If awaited is not zero, the hold also ends
-// when that update arrives. The digest marks r as held, so peers leave it out.
+// when that update arrives. The digest marks r as held, so peers leave it out. A resync request
+// omits the mark if r waits for a dependency; see [state.withoutDepHolds].
 func (st *state) hold(r *replica, until time.Time, awaited clock.Dot) {
 	hold := r.hold.edit()
 	hold.until, hold.dependency = until, awaited

@@ -112,6 +112,18 @@ func (r *replica) canRelease(theirs *vector.Vector) bool {
 	return d.Version > 0 && d != hold.refetchedFor && theirs.Version(d.Replica) >= d.Version
 }
 
+// withoutDepHolds returns own without the Held flags of the replicas that wait for a dependency.
+// own must be the latest result of [state.snapshot].
+func (st *state) withoutDepHolds(own *vector.Vector) *vector.Vector {
+	var unmarked []DigestEntry
+	for _, d := range st.held {
+		if st.lookup(d.Replica).hold.get().dependency != (clock.Dot{}) {
+			unmarked = append(unmarked, DigestEntry{Entry: d.Entry})
+		}
+	}
+	return own.With(unmarked)
+}
+
 // reviewWait updates the hold of r when b, another batch of r, arrives.
 func (r *replica) reviewWait(kind Kind, b *Batch) {
 	// If asking for r again has not helped, ask only for its dependency. Releases up to 0.10 send

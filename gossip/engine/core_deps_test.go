@@ -353,3 +353,41 @@ func TestSnapshotAnswersEveryPull(t *testing.T) {
 	wantReply(pull(ids[1]), ids[1])
 	wantReply(pull(ids[2]))
 }
+
+// Releases up to 0.10 omit from their snapshot the replicas that a SYN marks as held. A request for
+// a resync must therefore not mark a replica that waits for a dependency, which the snapshot may
+// bring. Other SYNs do mark it.
+func TestResyncAsksForHeldReplicas(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{Timeout: time.Minute})
+	n := w.nodes[0]
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	ids := replicas(2)
+	_, batches := chainOf(ids, 2, keyNumbered)
+	wantSyn := func(isResync, isMarked bool) {
+		t.Helper()
+		w.now = w.now.Add(10 * time.Second)
+		out := n.e.Tick(w.now)
+		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
+			t.Fatalf("sent %+v, want a SYN", out.Send)
+		}
+
+		m := out.Send[0].Message
+		held := entry(ids[1], 0)
+		held.Held = true
+		if m.RequestsResync() != isResync || slices.Contains(m.Digest.Entries, held) != isMarked {
+			t.Fatalf("SYN has resync %t and digest %v, want resync %t and held %t",
+				m.RequestsResync(), m.Digest.Entries, isResync, isMarked)
+		}
+
+		ack := message(engine.Ack, m.Exchange)
+		ack.Digest.Full = true
+		inject(t, w, n, ack)
+	}
+
+	inject(t, w, n, message(engine.Push, 1, batches[1]))
+	wantSyn(false, true)
+
+	makeDirty(t, w, n, writer, update(2, "j"))
+	wantSyn(true, false)
+}
