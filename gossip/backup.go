@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/startup"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"

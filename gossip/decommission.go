@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 )
 
 var errNotAnnounced = errors.New("gossip: the handoff is complete, but no member has learned of the departure: " +

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

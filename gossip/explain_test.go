@@ -11,8 +11,8 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/presence"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/query"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )

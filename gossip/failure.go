@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/maintenance"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/maintenance"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

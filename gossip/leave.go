@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 )
 
 // A node hands off its data before it stops. If data is left afterward, the result depends on the rest of the

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"

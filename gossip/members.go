@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )

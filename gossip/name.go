@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/persist"
 )
 
 // StableName returns the name of the node that dir belongs to. Use it as [Config.Name] if the program sets

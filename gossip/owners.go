@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

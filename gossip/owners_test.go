@@ -12,7 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )

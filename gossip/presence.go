@@ -5,9 +5,9 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/presence"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/waiters"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/presence"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/waiters"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/startup"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/startup"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tlsfiles"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/tlsfiles"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

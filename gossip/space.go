@@ -12,8 +12,8 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metadata"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

@@ -9,12 +9,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/calls"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/monitor"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/calls"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metrics"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/monitor"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/throttle"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metadata"
 )
 
 // SetTags replaces all of this node's tags, which other nodes see in [Node.Members]. Tags are strings

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

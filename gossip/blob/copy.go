@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // A copier fills this node's copies from sources.

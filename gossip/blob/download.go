@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // A source supplies the verified parts of one blob that a copy lacks.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 

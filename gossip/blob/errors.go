@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 )
 
 // Sentinel errors. They are wrapped, so test for them with [errors.Is].

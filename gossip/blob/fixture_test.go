@@ -22,7 +22,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"

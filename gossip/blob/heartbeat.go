@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // A store can take any time to fetch or verify a copy, and one whose disk hangs still passes the failure

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // A store that is asked to take a copy normally dials the caller to fetch it. If it cannot, it fetches the

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
 )
 
 // journalHeader is the first line of a journal. Each other line is a record in JSON, which replaces the

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // A caller that joins a transfer inherits an earlier caller's choice of holder. One rule corrects

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

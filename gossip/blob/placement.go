@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/roster"
 )
 
 // A member is a node that may hold a copy.

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // service is the name under which stores call each other. A call carries one request and its response.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 )
 
 // A recovery tells a pin that was removed from one that was lost, as when a cluster without gossip.Config.Dir

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // maintain periodically replaces lost copies, and deletes unpinned ones.

@@ -8,7 +8,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // sendBuffer is the size of the pieces in which a complete copy is sent.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // Before a restart, a store needs to know only that each of its blobs stays available. A survey finds that out

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/contents"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/contents"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

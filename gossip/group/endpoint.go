@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/listing"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/membercache"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -22,9 +22,9 @@ type endpoint struct {
 	carrier      *carrier
 	group        string
 	admit        func(node string) bool
-	linksChanged chan struct{} // capacity 1
-	received     atomic.Uint64 // bytes
-	list         listing.Cache // reset under mu
+	linksChanged chan struct{}     // capacity 1
+	received     atomic.Uint64     // bytes
+	list         membercache.Cache // reset under mu
 
 	mu           sync.Mutex // taken before carrier.mu
 	arrived      sync.Cond  // signals a packet, or the close

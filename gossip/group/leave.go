@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 )
 
 // Leave removes this node from the group, while the parent keeps running. It hands off this node's copy,

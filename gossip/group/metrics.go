@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/metrics"
 )
 
 // collector exports the totals over the groups of a host.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 )
 
 // receiptService is the name under which a leaving member asks another to store its copy, if one of them

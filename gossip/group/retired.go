@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/parts"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/parts"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
 )
 
 // Close stops all groups and the host, while the parent keeps running. A program that stops the parent need

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"

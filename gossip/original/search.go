@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/contents"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/contents"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

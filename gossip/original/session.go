@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/streamio"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

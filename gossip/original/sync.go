@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/streamio"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 

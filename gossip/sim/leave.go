@@ -58,7 +58,7 @@ func (s *Sim) LeaveWithin(n *Node, timeout time.Duration) {
 }
 
 // pollHandoff advances a handoff, and schedules its next step. It mirrors the loop in package
-// gossip/internal/handoff.
+// gossip/internal/node/handoff.
 func (s *Sim) pollHandoff(n *Node, h *handoff) {
 	if n.handoff != h {
 		return // the node has crashed

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pieces"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/pieces"
 )
 
 // Records wait in memory while the disk is busy. The caller's state has their changes too, so the store can drop

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 

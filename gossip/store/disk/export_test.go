@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
 )
 
 // BlockWrites keeps the store from writing until release is called.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/dirs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/dirs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 )
 
 // spareFiles is the number of file descriptors that the stores of a process share, beyond one for

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipe"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/pipe"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/listing"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/membercache"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -29,7 +29,7 @@ type Endpoint struct {
 
 	queue    chan transport.Packet // written and closed under net.mu
 	handlers sync.WaitGroup        // the goroutines that run handleCall
-	list     listing.Cache         // reset under net.mu
+	list     membercache.Cache     // reset under net.mu
 
 	// The rest is guarded by net.mu.
 	zone         string

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipe"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/pipe"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

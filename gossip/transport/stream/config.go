@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 )
 
 // Config configures [Links]. Name, Dial, and Deliver are required, and other fields use their

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 )
 
 // counter is an index into counters.

@@ -13,7 +13,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 )
 
 // First is the first byte sent on every link. No memberlist connection starts with it, so the two

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 )
 
 // maxDials limits the dials in flight, including their handshakes. Further ones wait. Kept links are

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 

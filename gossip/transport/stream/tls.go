@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
 )
 
 // A tunnel is TLS on top of a connection. It collects the records in a buffer instead of writing

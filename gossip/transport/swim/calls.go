@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/pipeline"
 )
 
 // Rare probes do not slow down the news of joins and departures.

@@ -12,8 +12,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/certs/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"

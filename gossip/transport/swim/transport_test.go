@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/release"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"

@@ -26,7 +26,7 @@ var bugs = []bug{
 	{
 		// The store acknowledges changes without logging them, so only snapshots reach the disk.
 		name: "unlogged",
-		file: "gossip/internal/persist/persist.go",
+		file: "gossip/internal/node/persist/persist.go",
 		old:  "s.disk.Append(e.records)",
 		new:  "s.disk.Append(nil)",
 		want: lostWrite,

@@ -11,8 +11,8 @@ import (
 // allowedRecompiles lists, for a tested package, the other packages that may be compiled again for
 // its tests.
 var allowedRecompiles = map[string][]string{
-	"gossip/internal/core": {"gossip/internal/core/coretest"},
-	"gossip/store":         {"gossip/store/storetest"},
+	"gossip/internal/node/core": {"gossip/internal/node/core/coretest"},
+	"gossip/store":              {"gossip/store/storetest"},
 }
 
 // If a package has in-package tests, go test compiles a second copy of it, and of every package

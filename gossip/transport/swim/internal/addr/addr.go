@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/oserr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/oserr"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/listing"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/membercache"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
@@ -52,7 +52,7 @@ type Roster struct {
 	earlier  int                      // alive or suspect peers that run release 0.4 or earlier
 	trackers []*tracker               // those that have been read and not stopped
 	shared   tracker                  // used by Changes
-	list     listing.Cache
+	list     membercache.Cache
 	changed  chan struct{} // closed at the next change
 	closed   bool
 }

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/logqueue"
 )
 
 // A Counter identifies one of the counters.

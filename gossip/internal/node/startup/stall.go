@@ -1,0 +1,118 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
+)
+
+// RefillAdvice describes a refill that has no source, and its remedies.
+const RefillAdvice = "this node's store is new or was damaged, and no reachable member has the data: start a node that has it, or restore a backup; " +
+	"to continue without the data, stop one such node, remove the file \"bare\" from its directory, and start it again"
+
+const (
+	// minSourceGrace is the minimum time for which a call must find the sources overdue before it fails. The caller may
+	// just have applied a remedy, which takes a few rounds to reach this node.
+	minSourceGrace = 5 * time.Second
+	// maxNames limits the number of nodes that an error names.
+	maxNames = 10
+)
+
+// A sourceError explains why no node delivers the data. It wraps core.ErrStalled, but omits its text, which
+// is about deleted keys.
+type sourceError string
+
+func (e sourceError) Error() string { return "gossip: this node's catch-up has stalled: " + string(e) }
+
+func (sourceError) Unwrap() error { return core.ErrStalled }
+
+// checkSources returns an error if the sync has had no source for so long that it probably needs an operator.
+func (t *Tracker) checkSources() error {
+	e := t.core.Lock()
+	defer t.core.Unlock()
+	return t.diagnose(time.Now(), e)
+}
+
+// reviewSources updates the result of SourceProblem, which cannot ask the engine under a read lock.
+func (t *Tracker) reviewSources(now time.Time, e *engine.Engine) {
+	if now.Sub(t.reviewedAt) >= progressPoll {
+		t.reviewedAt = now
+		t.sourceErr = t.diagnose(now, e)
+	}
+}
+
+// SourceProblem explains why the initial sync has no source, or returns "" if none is overdue. core.Mu must be held.
+func (t *Tracker) SourceProblem() string {
+	var cause sourceError
+	if t.IsSynced() || !errors.As(t.sourceErr, &cause) {
+		return ""
+	}
+	return string(cause)
+}
+
+// diagnose is checkSources for a caller that holds core.Mu.
+func (t *Tracker) diagnose(now time.Time, e *engine.Engine) error {
+	if _, synced := e.SyncSources(); synced || e.IsTransferring(now) {
+		return nil
+	}
+
+	// These come first, because a retirement does not end them.
+	overdueFor := now.Sub(t.progressAt) - e.SourceTimeout()
+	switch {
+	case t.IsSynced():
+	case t.refilling:
+		if overdueFor < 0 {
+			return nil
+		}
+		return sourceError(RefillAdvice)
+	case awaitsHolder(t.cfg.Transport):
+		if overdueFor < t.cfg.ExcludeAfter { // which ends the wait for a holder whose node is down
+			return nil
+		}
+		return sourceError("no holder of the data is reachable" + listNames(t.downMembers()) +
+			": bring one back; to continue without a group's data, call Host.Forget for each holder")
+	}
+	if names, overdue := e.OverdueSources(now); overdue {
+		remedy := "Retire them or call RetireUnreachable on this node"
+		if t.cfg.InGroup {
+			remedy = core.ForgetAdvice
+		}
+		return sourceError("no live member is synced, and the nodes that may have the missing data are gone" + listNames(names) +
+			": bring one back; to continue without the data, " + remedy + ", or set Config.ExcludeAfter on all nodes")
+	}
+	if names := e.OverduePeers(now); len(names) > 0 {
+		remedy := "call RetireUnreachable on those members, or stop them"
+		if t.cfg.InGroup {
+			remedy = core.ForgetAdvice
+		}
+		return sourceError("this node waits for members that don't answer, or lack data themselves" + listNames(names) +
+			": bring back a node that has the data; to continue without it, see Status.Problems and " + remedy)
+	}
+	return nil
+}
+
+// downMembers returns the names of the transport's members that are not live.
+func (t *Tracker) downMembers() (names []string) {
+	members, _ := t.cfg.Transport.Members()
+	for _, m := range members {
+		if !m.Live() {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// listNames returns the names in parentheses after a space, or "" if there are none.
+func listNames(names []string) string {
+	switch {
+	case len(names) == 0:
+		return ""
+	case len(names) > maxNames:
+		return fmt.Sprintf(" (%s, and %d more)", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
+	}
+	return " (" + strings.Join(names, ", ") + ")"
+}

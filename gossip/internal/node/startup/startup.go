@@ -1,0 +1,387 @@
+// Package startup tracks the two things that a new node waits for. After admission as a member, it
+// accepts writes. After the initial sync, it has its cluster's data.
+package startup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/util/progress"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+const (
+	// AdmissionTimeout is how long a node that has found peers waits for one of them to admit it.
+	// After that it accepts writes anyway, like one side of a partition.
+	AdmissionTimeout = 5 * time.Second
+	// DefaultJoinTimeout is the default of gossip.Config.JoinTimeout.
+	DefaultJoinTimeout = 5 * time.Second
+	// survivorWait is how long a node whose seeds are all starting waits for running members to find one of them.
+	// It covers a dial that began while the seed's host was down, and the attempt after that.
+	survivorWait = 5 * time.Second
+	// claimLead is enough time for most round trips; see claimBefore.
+	claimLead = 250 * time.Millisecond
+	// peerPoll is how often a node checks whether the engine knows the peers that the transport has found.
+	peerPoll = 100 * time.Millisecond
+	// progressPoll is how often a waiting call checks whether the sync is advancing.
+	progressPoll = 500 * time.Millisecond
+)
+
+// Config describes a starting node. The durations are those of gossip.Config.
+type Config struct {
+	// Transport decides when the wait for the seeds is over. The Tracker tells it when the node is synced.
+	Transport transport.Transport
+	// Caller, if not nil, opens the calls that show whether a silent member has exited.
+	Caller transport.Caller
+	// Go starts a goroutine for which the node waits when it closes.
+	Go func(func())
+	// HasPeers reports whether the transport knows another live member.
+	HasPeers func() bool
+	// OnSynced is called once, with core.Mu held, when the initial sync completes.
+	OnSynced func(now time.Time, e *engine.Engine, hasSeeds bool)
+
+	HasSeeds  bool // Begin also sets it if the transport is a transport.SeedWaiter that has seeds
+	Refilling bool // the node's files were damaged, so only other nodes have its state
+	Stored    bool // the node has loaded the state of an earlier run
+	InGroup   bool // errors name the remedies for the node of a group
+
+	JoinTimeout, Interval, MinInterval, ExcludeAfter time.Duration
+}
+
+// A Tracker follows the startup of one node.
+type Tracker struct {
+	core   *core.Core
+	cfg    Config
+	synced chan struct{} // closed when the initial sync is complete
+
+	seedsOver   <-chan struct{}    // the result of the transport's AwaitSeeds, or nil
+	stopSeeking context.CancelFunc // ends that call's context
+	listSource  chan string        // passes the argument of fetchMemberList to AwaitSeeds, at most once
+
+	// Guarded by core.Mu.
+	aloneAt      time.Time     // when the node stops waiting for peers and stored members
+	coldStartAt  time.Time     // until then, the node does not assume that the whole cluster is starting
+	progressAt   time.Time     // when the node started, or the initial sync last advanced
+	admitted     chan struct{} // closed on admission, and nil from then on
+	foundPeers   bool          // the engine is waiting for the state of its peers
+	seeking      bool          // the transport is waiting for its seeds
+	assumesSeeds bool          // only the transport's wait suggests that there are seeds
+	refilling    bool
+	alive        int      // the number of live peers
+	catchUp      *catchUp // nil unless CatchUp has started one
+
+	sourceErr  error // see reviewSources
+	reviewedAt time.Time
+
+	listRequested, listFetched bool // see awaitsMemberList
+}
+
+// Begin makes the engine join any peers that the transport has found, and starts tracking it.
+func Begin(c *core.Core, cfg Config) *Tracker {
+	now, joining := time.Now(), cfg.HasPeers()
+	t := &Tracker{core: c, cfg: cfg, synced: make(chan struct{}), aloneAt: now, progressAt: now, refilling: cfg.Refilling}
+	t.seekSeeds(now, joining)
+	e := c.Lock()
+	defer c.Unlock()
+	if joining {
+		t.admitted = make(chan struct{})
+		e.Join(now)
+	}
+	e.SetStarting(true)
+	e.DeferVote()
+	e.SetRefilling(cfg.Refilling)
+	if joining || t.cfg.HasSeeds || e.MissesMembers(now) {
+		t.aloneAt = now.Add(cfg.JoinTimeout)
+		t.seeking = t.seedsOver != nil
+	}
+	c.Poll(now, t.poll)
+	return t
+}
+
+// seekSeeds starts the transport's wait for its seeds. A transport that the program has started is configured
+// separately, so only that wait shows whether there are any: without seeds, it ends at once.
+func (t *Tracker) seekSeeds(now time.Time, hasPeers bool) {
+	w, ok := t.cfg.Transport.(transport.SeedWaiter)
+	if !ok {
+		return
+	}
+	var ctx context.Context
+	ctx, t.stopSeeking = context.WithDeadline(context.Background(), now.Add(t.cfg.JoinTimeout))
+	t.listSource = make(chan string, 1)
+	t.seedsOver = w.AwaitSeeds(ctx)
+	select {
+	case <-t.seedsOver:
+		t.cfg.HasSeeds = t.cfg.HasSeeds || hasPeers // the seeds may all have answered already
+	default:
+		t.assumesSeeds = !t.cfg.HasSeeds && !hasPeers
+		t.cfg.HasSeeds = true
+	}
+}
+
+// AwaitSeeds runs the transport's wait for its seeds, and returns when the node is synced or closed.
+// It must be called once. The flush function must return once the engine knows the transport's current
+// members. Otherwise the node could finish its sync without the seed that has just answered.
+func (t *Tracker) AwaitSeeds(flush func()) {
+	if t.seedsOver == nil {
+		return
+	}
+	defer t.stopSeeking()
+	for over := t.seedsOver; ; {
+		var record func(now time.Time)
+		select {
+		case <-over:
+			over = nil
+			record = t.endSeeking
+		case peer := <-t.listSource:
+			t.fetchMemberList(peer)
+			record = func(time.Time) { t.listFetched = true }
+		case <-t.synced:
+			return
+		case <-t.core.Done():
+			return
+		}
+		flush()
+		// The only error is that the core is closed.
+		_ = t.core.Do(func(now time.Time, _ *engine.Engine) (engine.Output, error) {
+			record(now)
+			return engine.Output{}, nil
+		})
+	}
+}
+
+// endSeeking records that the transport's wait is over. If it ends early and without a peer, there are no seeds.
+func (t *Tracker) endSeeking(now time.Time) {
+	t.seeking = false
+	if t.waitsForSurvivors() {
+		t.coldStartAt = now.Add(min(survivorWait, t.aloneAt.Sub(now)))
+	}
+	if !t.assumesSeeds || t.foundPeers || !now.Before(t.aloneAt) {
+		return
+	}
+	t.cfg.HasSeeds = false
+	if !t.core.Engine.MissesMembers(now) {
+		t.aloneAt = now
+	}
+}
+
+// waitsForSurvivors reports whether the node gives running members time to find it. A restart of all seeds looks
+// like the start of a whole cluster until such a member dials one. The wait slows every cold start, so it
+// applies only if the program has raised JoinTimeout.
+func (t *Tracker) waitsForSurvivors() bool {
+	return t.cfg.HasSeeds && t.cfg.JoinTimeout > DefaultJoinTimeout
+}
+
+// Abandon ends the transport's wait for its seeds. Call it instead of AwaitSeeds if the node fails to start.
+func (t *Tracker) Abandon() {
+	if t.stopSeeking != nil {
+		t.stopSeeking()
+	}
+}
+
+// poll ends each wait once its condition is met.
+func (t *Tracker) poll(now time.Time, e *engine.Engine) (due time.Time, done bool) {
+	if t.admitted != nil && !e.IsJoining(now) {
+		close(t.admitted)
+		t.admitted = nil
+	}
+	t.probeSilent(now, e)
+	if !t.IsSynced() {
+		if e.IsTransferring(now) {
+			t.progressAt = now
+		}
+		if complete, due := t.isComplete(now, e); !complete {
+			t.reviewSources(now, e)
+			return claimBefore(now, due, e), false
+		}
+		if counted, due := e.ClaimVote(now); !counted {
+			return due, false
+		}
+		e.SetStarting(false)
+		t.cfg.OnSynced(now, e, t.cfg.HasSeeds)
+		if m, ok := t.cfg.Transport.(transport.ReadyMarker); ok {
+			m.MarkReady()
+		}
+		close(t.synced)
+	}
+	due = t.pollCatchUp(now, e)
+	return due, t.admitted == nil && t.catchUp == nil
+}
+
+// claimBefore claims the node's vote shortly before a timeout ends its wait for silent members, so that the claim does
+// not extend that wait. It returns when to poll again.
+func claimBefore(now, timeout time.Time, e *engine.Engine) (due time.Time) {
+	if _, hasState := e.SyncSources(); !hasState || timeout.IsZero() {
+		return timeout
+	}
+	if at := timeout.Add(-claimLead); now.Before(at) {
+		return at
+	}
+	e.ClaimVote(now)
+	return timeout
+}
+
+// isComplete reports whether the initial sync is complete, and otherwise when a timeout may end it.
+func (t *Tracker) isComplete(now time.Time, e *engine.Engine) (ok bool, due time.Time) {
+	ok, due = e.Synced(now)
+	if !ok {
+		return false, due
+	}
+	// If no member is synced, a seed or a stored member that has not answered may hold the state.
+	switch answered, synced := e.SyncSources(); {
+	case synced:
+		return !t.awaitsMemberList(now, e), time.Time{}
+	case t.refilling, awaitsHolder(t.cfg.Transport):
+		return false, now.Add(t.cfg.Interval)
+	case t.seeking:
+		return false, time.Time{}
+	case now.Before(t.aloneAt) && (!answered || e.MissesMembers(now)):
+		return false, t.aloneAt
+	case answered && now.Before(t.coldStartAt):
+		return false, t.coldStartAt
+	case answered:
+	case !t.foundPeers && t.cfg.HasPeers(): // the engine has not been told about the peers yet
+		return false, now.Add(peerPoll)
+	case isForeign(t.cfg.Transport):
+		return false, now.Add(t.cfg.Interval)
+	}
+	return true, time.Time{}
+}
+
+func awaitsHolder(in transport.Transport) bool {
+	t, ok := in.(transport.Awaiter)
+	return ok && t.AwaitsHolder()
+}
+
+// isForeign reports whether a seed is reachable but rejects the node, for example because it has a
+// different key or cluster name.
+func isForeign(in transport.Transport) bool {
+	t, ok := in.(transport.Seeker)
+	return ok && slices.ContainsFunc(t.FailedSeeds(), func(f transport.SeedFailure) bool { return f.Foreign })
+}
+
+// SetPeers begins the wait for the state of the peers when the first ones appear. The engine must
+// already know them, and core.Mu must be held.
+func (t *Tracker) SetPeers(now time.Time, e *engine.Engine, alive int) {
+	t.alive = alive
+	if alive > 0 && !t.foundPeers && !t.IsSynced() {
+		t.foundPeers = true
+		e.Await(now)
+	}
+}
+
+// NoteAlone ends the waits for admission and for a first answer, because all other members are known to have
+// left. The node still waits for any state that one of them has reported.
+func (t *Tracker) NoteAlone() {
+	// The only error is that the core is closed.
+	_ = t.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		if t.alive == 0 && !e.MissesMembers(now) {
+			t.aloneAt = now
+			e.CancelJoin()
+		}
+		return engine.Output{}, nil
+	})
+}
+
+// Synced returns a channel that is closed when the initial sync is complete.
+func (t *Tracker) Synced() <-chan struct{} { return t.synced }
+
+// IsSynced reports whether the initial sync is complete.
+func (t *Tracker) IsSynced() bool {
+	select {
+	case <-t.synced:
+		return true
+	default:
+		return false
+	}
+}
+
+// WaitSynced waits for the initial sync. It fails if ctx ends, if the sync stalls, or if the node is closed or leaving.
+func (t *Tracker) WaitSynced(ctx context.Context) error {
+	if err := t.core.Available(); err != nil || t.IsSynced() {
+		return err
+	}
+	if err := t.waitFor(ctx, t.synced); err != nil {
+		return err
+	}
+	return t.core.Available()
+}
+
+// waitFor waits until the sync that closes done is complete. It notes the progress of the sync in ctx.
+func (t *Tracker) waitFor(ctx context.Context, done <-chan struct{}) error {
+	ticker := time.NewTicker(progressPoll)
+	defer ticker.Stop()
+	grace := max(minSourceGrace, 3*t.cfg.Interval)
+	failAt := time.Now().Add(grace)
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-t.core.Done():
+			return t.core.Err()
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-ticker.C:
+		}
+		transferring, stalled := t.checkProgress()
+		if stalled {
+			return t.stallError()
+		}
+		switch err := t.checkSources(); {
+		case err == nil:
+			failAt = time.Now().Add(grace)
+		case !time.Now().Before(failAt):
+			return err
+		}
+		if transferring {
+			progress.Note(ctx)
+		}
+	}
+}
+
+func (t *Tracker) checkProgress() (transferring, stalled bool) {
+	e := t.core.Lock()
+	defer t.core.Unlock()
+	now := time.Now()
+	return e.IsTransferring(now), e.IsSyncStalled(now)
+}
+
+// stallError returns the error for a sync that has stalled.
+func (t *Tracker) stallError() error {
+	defer t.core.Mu.RUnlock(t.core.Mu.RLock())
+	if t.core.Engine.HasTooManyReplicas() {
+		return fmt.Errorf("%w: the cluster exceeds the limit on replicas", core.ErrStalled)
+	}
+	return core.ErrStalled
+}
+
+// IsJoining reports whether the node is waiting for its first admission.
+func (t *Tracker) IsJoining() bool {
+	defer t.core.Mu.RUnlock(t.core.Mu.RLock())
+	return t.admitted != nil
+}
+
+// WaitAdmitted waits until a write that failed with engine.ErrJoining is worth retrying.
+func (t *Tracker) WaitAdmitted(ctx context.Context) error {
+	reader := t.core.Mu.RLock()
+	admitted, timeout := t.admitted, AdmissionTimeout
+	t.core.Mu.RUnlock(reader)
+	if admitted == nil { // the node was retired and is joining again, which nothing signals
+		timeout = t.cfg.MinInterval
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-admitted:
+		return nil
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-t.core.Done():
+		return t.core.Err()
+	}
+}

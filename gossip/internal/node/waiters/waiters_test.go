@@ -1,0 +1,143 @@
+package waiters
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core/coretest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+func newSet(t *testing.T, name string) (*coretest.Engine, *Set) {
+	e := coretest.New(t, name)
+	s := New(e.Core, coretest.Cluster)
+	e.OnEvent = s.Check
+	return e, s
+}
+
+// Confirm and Await block during a partition, and return after it heals.
+func TestWaitForReplication(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a, onA := newSet(t, "a")
+		b, onB := newSet(t, "b")
+		net := memnet.New(memnet.Config{})
+		coretest.Connect(t, net, a, b)
+		time.Sleep(time.Minute)
+		net.Partition([]string{"a"})
+		a.Set(t, "k", "v")
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		shortfall, err := onA.Confirm(ctx, 2)
+		if want := (&Shortfall{Have: 1, Lacking: []string{"b"}}); !errors.Is(err, context.DeadlineExceeded) || !reflect.DeepEqual(shortfall, want) {
+			t.Errorf("Confirm = %+v, %v, want %+v and a timeout", shortfall, err, want)
+		}
+		if err := onB.Await(ctx, onA.Token()); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Await = %v, want a timeout", err)
+		}
+		if len(onA.confirms) > 0 || len(onB.awaits) > 0 {
+			t.Errorf("%d calls of Confirm and %d of Await are left, want none", len(onA.confirms), len(onB.awaits))
+		}
+
+		time.AfterFunc(time.Second, net.Heal)
+		ctx, cancel = context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		err = onB.Await(ctx, onA.Token())
+		if got, _ := b.Map.Get("k"); err != nil || got != "v" {
+			t.Errorf("Await = %v and then Get = %q, want nil and %q", err, got, "v")
+		}
+		if _, err := onA.Confirm(ctx, 2); err != nil {
+			t.Errorf("Confirm = %v after the partition, want nil", err)
+		}
+	})
+}
+
+func TestAwaitWaitsForDoubtedWrite(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e, s := newSet(t, "a")
+		first := clock.Replica{Node: "writer", Epoch: 1}
+		second := clock.Replica{Node: "writer", Epoch: 2}
+		inner := e.Core.Lock()
+		err := inner.Restore(&record.Changes{
+			Marks: []record.Mark{{Replica: first, Version: 5, Head: 9}, {Replica: second, Version: 1, Head: 1}},
+			Doubts: &message.Doubts{
+				Ranges:  []message.Range{{Replica: first, From: 2, Through: 9}},
+				Awaited: []clock.Entry{{Replica: first, Version: 9}},
+			},
+		})
+		e.Core.Unlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		entry := func(r clock.Replica, v clock.Version) engine.DigestEntry {
+			return engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}}
+		}
+		for _, tt := range []struct {
+			written []engine.DigestEntry
+			want    error
+		}{
+			{[]engine.DigestEntry{entry(first, 2)}, nil},
+			{[]engine.DigestEntry{entry(first, 3)}, context.DeadlineExceeded},
+			{[]engine.DigestEntry{entry(first, 5), entry(second, 1)}, nil},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if err := s.Await(ctx, encodeToken(coretest.Cluster, "writer", tt.written, summary{})); !errors.Is(err, tt.want) {
+				t.Errorf("Await(%v) = %v, want %v", tt.written, err, tt.want)
+			}
+			cancel()
+		}
+	})
+}
+
+// A token is short, can be put in a cookie, and is rejected if any character changes.
+func TestToken(t *testing.T) {
+	t.Parallel()
+	const largest = 1<<48 - 1
+	entry := func(epoch uint64, version uint64) engine.DigestEntry {
+		var d engine.DigestEntry
+		d.Replica.Epoch, d.Version = epoch, clock.Version(version)
+		return d
+	}
+	name := strings.Repeat("n", 128)
+	for _, written := range [][]engine.DigestEntry{nil, {entry(1_700_000_000_000, 12_345)}, {entry(largest-2, largest), entry(largest-1, largest), entry(largest, largest)}} {
+		token := encodeToken("c", name, written, summary{})
+		if len(token) > 110 || strings.Trim(token, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_") != "" {
+			t.Errorf("token %s has %d characters, want at most 110 that are URL-safe", token, len(token))
+		}
+		got, err := decodeToken("c", token)
+		if err != nil || len(got) != len(written) {
+			t.Fatalf("decodeToken(%q) = %v, %v, want %d entries", token, got, err, len(written))
+		}
+		for i, w := range got {
+			if w.epoch != written[i].Replica.Epoch || w.version != written[i].Version || w.nodeHash != string(nodeHash("c", name)) {
+				t.Errorf("%s: got %v, want %v", token, w, written[i])
+			}
+		}
+		for i := range token {
+			other := byte('A')
+			if token[i] == other {
+				other = 'B'
+			}
+			if _, err := decodeToken("c", token[:i]+string(other)+token[i+1:]); !errors.Is(err, ErrToken) {
+				t.Errorf("%s with character %d changed: got %v, want ErrToken", token, i, err)
+			}
+			if _, err := decodeToken("c", token[:i]); !errors.Is(err, ErrToken) {
+				t.Errorf("decodeToken(%q) = %v, want ErrToken", token[:i], err)
+			}
+		}
+		for cause, bad := range map[string]string{"another cluster": token, "newer release": "3" + token[1:], "too long": strings.Repeat(token, 20)} {
+			if _, err := decodeToken("d", bad); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), cause) {
+				t.Errorf("got %v, want ErrToken with %q", err, cause)
+			}
+		}
+	}
+}
