@@ -25,7 +25,7 @@ import (
 //
 // An update supersedes earlier ones whose effect it includes. A tombstone therefore leaves nothing
 // of its run, and can be collected, because no update depends on another to find its position. See
-// runs_tend.go for when a node may write one.
+// list_runs_tombstones.go for when a node may write one.
 type runStore struct {
 	author     author                                  // zero until the handle is bound
 	byName     index.Index[sequenceState, sequenceKey] // the empty ones are hidden
