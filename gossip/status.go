@@ -300,7 +300,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Transport:   n.transportCounters(),
 		Refusals:    n.verifier.Refusals(),
 		Reloads:     maps.Collect(n.reloads.Results()),
-		Expiry:      n.expiry.Report(),
+		Expiry:      n.certExpiry.Report(),
 		Undecodable: n.undecodable.Load(),
 	}
 	for _, p := range s.LaggingPeers {

@@ -1,4 +1,5 @@
-// Package certexpiry finds out when a node's certificates and CAs expire, and warns of those whose renewal is overdue.
+// Package certexpiry finds out when a node's certificates and CAs expire, and warns of those whose
+// renewal is overdue.
 package certexpiry
 
 import (

@@ -1,5 +1,5 @@
-// Package membercache caches the member list of a transport, so that programs can read it for each request without
-// waiting for each other.
+// Package membercache caches the member list of a transport, so that programs can read it for each
+// request without waiting for each other.
 package membercache
 
 import (
