@@ -12,13 +12,13 @@ import (
 // updates take the most memory.
 
 // Kept holds the items that a partial collection has taken from the queues, but must not drop.
-type Kept []collect.Item[Source]
+type Kept []collect.Item[source]
 
 // CollectWithin is like [State.Collect], but drops only the updates that a vector covers. It takes
 // the others out of the queues and adds them to kept, which the caller must pass to [State.Requeue]
 // when it is done.
 func (st *State) CollectWithin(cut Cutoffs, within *vector.Vector, kept *Kept) (more bool) {
-	isCovered := func(item collect.Item[Source]) bool {
+	isCovered := func(item collect.Item[source]) bool {
 		return item.Version <= within.Version(item.Replica.ID)
 	}
 	_, more = st.collectMatching(cut, isCovered, kept)
@@ -27,13 +27,13 @@ func (st *State) CollectWithin(cut Cutoffs, within *vector.Vector, kept *Kept) (
 
 // collectMatching is like [State.CollectWithin], for the updates for which match is true. It also
 // reports whether it has dropped any.
-func (st *State) collectMatching(cut Cutoffs, match func(collect.Item[Source]) bool, kept *Kept) (dropped, more bool) {
+func (st *State) collectMatching(cut Cutoffs, match func(collect.Item[source]) bool, kept *Kept) (dropped, more bool) {
 	for n := 0; ; n++ {
 		q := st.nextToCollect(cut)
 		if q == nil {
 			return dropped, false
 		}
-		if n == maxCollectPerTick || st.Split.At != 0 {
+		if n == maxCollectPerTick || st.HasSplitExpiry() {
 			return dropped, true
 		}
 
@@ -49,7 +49,7 @@ func (st *State) collectMatching(cut Cutoffs, match func(collect.Item[Source]) b
 // Requeue returns the kept items to the collection queues, and empties kept.
 func (st *State) Requeue(kept *Kept) {
 	for _, item := range *kept {
-		if en, ok := item.Replica.Entry(item.Version); ok {
+		if en, ok := item.Replica.entry(item.Version); ok {
 			st.enqueue(item.Replica.Replica, en.Update)
 		}
 	}
@@ -61,8 +61,8 @@ func (st *State) Requeue(kept *Kept) {
 type Sweep struct {
 	cutoffs         Cutoffs
 	within          *vector.Vector
-	tombstoneSpaces []*Attachment
-	expiredSpaces   []*Attachment
+	tombstoneSpaces []*attachment
+	expiredSpaces   []*attachment
 	era             uint64 // the era in which within is valid
 	kept            Kept
 }
@@ -72,8 +72,8 @@ func (st *State) NewSweep(cut Cutoffs, within *vector.Vector) *Sweep {
 	return &Sweep{
 		cutoffs:         cut,
 		within:          within,
-		tombstoneSpaces: st.HeavySpaces((*Space).TombstoneWeight),
-		expiredSpaces:   st.HeavySpaces((*Space).ExpiredWeight),
+		tombstoneSpaces: st.heavySpaces((*Space).tombstoneWeight),
+		expiredSpaces:   st.heavySpaces((*Space).expiredWeight),
 		era:             st.Era,
 	}
 }
@@ -94,13 +94,13 @@ func (st *State) ContinueSweep(sw *Sweep) (dropped, more bool) {
 	return dropped, more
 }
 
-func (sw *Sweep) includes(item collect.Item[Source]) bool {
-	en, ok := item.Replica.Entry(item.Version)
+func (sw *Sweep) includes(item collect.Item[source]) bool {
+	en, ok := item.Replica.entry(item.Version)
 	if !ok || item.Version > sw.within.Version(item.Replica.ID) {
 		return false
 	}
 	if en.Update.IsTombstone() {
-		return slices.Contains(sw.tombstoneSpaces, item.Replica.Attachment)
+		return slices.Contains(sw.tombstoneSpaces, item.Replica.attachment)
 	}
-	return slices.Contains(sw.expiredSpaces, item.Replica.Attachment)
+	return slices.Contains(sw.expiredSpaces, item.Replica.attachment)
 }
