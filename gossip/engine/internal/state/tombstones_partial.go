@@ -104,3 +104,52 @@ func (sw *Sweep) includes(item collect.Item[source]) bool {
 	}
 	return slices.Contains(sw.expiredSpaces, item.Replica.attachment)
 }
+
+// Safety requires only that a majority knows of a delete. Collection also waits for the other members, which spares
+// them a resync, and lets a dead update hide their late writes. A node whose data is mostly dead stops waiting, and
+// collects expired values early (R10). Tombstones always stay for RemoveAfter.
+//
+// If the members in question have failed, the reports show what the majority has. If one is alive, it keeps the reports
+// from agreeing, so the node takes a poll instead; see collect_poll.go.
+
+// retainedOverhead is the approximate memory in bytes that an update takes beyond its key and value, unless
+// it is packed. It applies to all updates, so that nodes agree on what is mostly dead.
+const retainedOverhead = 173
+
+func (s *Space) weight() int64 { return s.Bytes + retainedOverhead*int64(s.Updates) }
+
+func (s *Space) deadWeight() int64 {
+	return s.DeadBytes + retainedOverhead*int64(s.Tombstones+s.Expired)
+}
+
+func (s *Space) tombstoneWeight() int64 {
+	return s.tombstoneBytes + retainedOverhead*int64(s.Tombstones)
+}
+
+func (s *Space) expiredWeight() int64 { return s.deadWeight() - s.tombstoneWeight() }
+
+func (st *State) IsMostlyDead() bool {
+	var live, dead int64
+	for _, s := range st.Spaces {
+		if s.Model != nil {
+			dead += s.deadWeight()
+			live += s.weight() - s.deadWeight()
+		}
+	}
+	return dead-live > st.cfg.DeadMargin
+}
+
+// HeavySpaces returns the attachments of the spaces in which one kind of dead update is worth collecting early. All other
+// spaces together have at most Config.DeadMargin of that kind, so a busy cache does not shorten the wait for them.
+func (st *State) heavySpaces(weight func(*Space) int64) (heavy []*attachment) {
+	share := st.marginPerSpace()
+	for _, s := range st.Spaces {
+		if s.Model != nil && weight(s) > share {
+			heavy = append(heavy, s.attachment)
+		}
+	}
+	return heavy
+}
+
+// marginPerSpace returns each space's share of Config.DeadMargin. There must be a space.
+func (st *State) marginPerSpace() int64 { return st.cfg.DeadMargin / int64(len(st.Spaces)) }

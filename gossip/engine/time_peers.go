@@ -164,3 +164,12 @@ func (vs *voters) isGroupOnDevice() bool {
 	p := vs.peers.alive[0]
 	return p.isStreamPeer() && !p.isClient()
 }
+
+// sharedTime returns the time against which to measure the age of reports.
+func (vs *voters) sharedTime(now time.Time) time.Time {
+	c := vs.time.Clocks(now)
+	if vs.isGroupOnDevice() {
+		return c.SharedWithServer()
+	}
+	return c.Shared()
+}

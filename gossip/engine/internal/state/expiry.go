@@ -214,20 +214,6 @@ func (s *Space) hasExpired(u *model.Update) bool {
 	return u.Expires != 0 && u.Expires <= s.ExpiredThrough
 }
 
-// IsDead reports whether u is a tombstone or has expired, and so only hides older updates. In a
-// space without a model, no update is known to be dead (R14).
-func (s *Space) IsDead(u *model.Update) bool {
-	return s.Model != nil && (u.IsTombstone() || s.hasExpired(u))
-}
-
-// deadSince returns the time that must be stable before a dead update can be collected (R8).
-func deadSince(u *model.Update) clock.Timestamp {
-	if u.IsTombstone() {
-		return u.Time
-	}
-	return max(u.Time, u.Expires)
-}
-
 // CountExpiring counts the updates that will expire, in attached spaces.
 func (st *State) CountExpiring() int {
 	n := 0
@@ -237,21 +223,4 @@ func (st *State) CountExpiring() int {
 		}
 	}
 	return n
-}
-
-// emitChange adds a change to the output, as users see it: u, which may be nil, replaces the
-// updates in gone. Expired updates are left out, because they are already invisible.
-func (s *Space) emitChange(u *model.Update, gone []*model.Update, out *[]model.Change) {
-	var c model.Change
-	if u != nil && !s.hasExpired(u) {
-		c.New = u
-	}
-	for _, old := range gone {
-		if c.Old == nil && !s.hasExpired(old) {
-			c.Old = old
-		}
-	}
-	if c != (model.Change{}) {
-		*out = append(*out, c)
-	}
 }

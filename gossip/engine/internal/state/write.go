@@ -5,6 +5,66 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+// ApplyOwn integrates new updates of self, this node's replica, whose versions follow its last one.
+func (st *State) ApplyOwn(self *Replica, s *Space, all []*model.Update, out *[]model.Change) {
+	unchanged := st.Changes == st.restored.changes
+	for i, u := range all {
+		st.ApplyNext(self, s, all[i:], out)
+		st.recordWrite(u)
+	}
+	st.EndEdit()
+
+	if unchanged { // local writes don't count as changes for hasModelState
+		st.restored.changes = st.Changes
+	}
+}
+
+// ApplyNext advances V of r to next[0], an update of s that originates on this node, and integrates
+// that update. The rest of next holds the updates that follow it. The caller must call
+// [State.EndEdit] after the last update.
+func (st *State) ApplyNext(r *Replica, s *Space, next []*model.Update, out *[]model.Change) {
+	u := next[0]
+	st.advance(r, u.Version)
+	st.edits.mark(s, next)
+	st.integrate(r, s, st.hasher.Hash(u), out)
+}
+
+// EndEdit shows the current atomic write, if there is one, to the readers of its model.
+func (st *State) EndEdit() { st.edits.end() }
+
+// An editMarker tells a model.Map where each edit begins and ends, so that readers without the lock
+// see the edit atomically (R15). See [model.EditBounds].
+type editMarker struct {
+	space *Space          // the space of the current edit, or nil
+	time  clock.Timestamp // of the current edit
+}
+
+// Mark must be called just before next[0] is applied to s. The rest of next holds the updates of
+// the same replica that follow it. The caller must call end before the engine's call returns.
+func (m *editMarker) mark(s *Space, next []*model.Update) {
+	u := next[0]
+	if m.space == s && m.time == u.Time {
+		return
+	}
+	m.end()
+
+	beginsEdit := len(next) > 1 && next[1].Time == u.Time
+	if beginsEdit && s.retainer.beginEdit != nil {
+		m.space = s
+		m.time = u.Time
+		s.retainer.beginEdit(u.Time)
+	}
+}
+
+// End ends the current edit, if there is one.
+func (m *editMarker) end() {
+	if m.space == nil {
+		return
+	}
+	m.space.retainer.endEdit()
+	m.space = nil
+}
+
 // A writeCache maps the hashes of recently written keys to their latest versions. It is
 // set-associative, and evicts the oldest write in a set. It stays empty until the first call to
 // Unsent that needs it.

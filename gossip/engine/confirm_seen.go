@@ -4,15 +4,17 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/feature"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/state"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// A node that gives up a horizon becomes clean with holes whose superseding updates it may lack. This file
-// records those holes as doubts, so that the node does not acknowledge writes that it may have lost. It does
-// the same for collected deletes that no peer may know of. Doubts have no effect on replication or collection.
-// See gossip/design/tombstone-gc.md.
+// HasSeen reports whether this node's models reflect the update d, or a later update that
+// superseded it. If void is true, there is no reason to wait: the incarnation that wrote d has ended,
+// and is not known to have reached that version. Before acknowledging d, also check [Engine.IsInDoubt].
+func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.HasSeen(d) }
+
+// Reflects is like [Engine.HasSeen], but also reports d as seen on a dirty node that is sure to have each update
+// of d's node that its vector covers, or one that superseded it. It is safe for concurrent readers.
+func (e *Engine) Reflects(d clock.Dot) (seen, void bool) { return e.state.Reflects(d) }
 
 // IsInDoubt reports whether this node may lack both an update of d's replica up to d and the update that
 // superseded it, even if [Engine.HasSeen] reports d as seen. It is safe for concurrent readers.
@@ -36,20 +38,4 @@ func (e *Engine) IsInDoubt(d clock.Dot) bool {
 func (e *Engine) isLatestOfPeer(id clock.Replica) bool {
 	p := e.peers.byName[id.Node]
 	return p != nil && p.epoch == id.Epoch && !e.state.HasEnded(p.incarnation())
-}
-
-// attachDoubts adds doubts, which may be nil, to a message. It omits their details if those would leave no room
-// for an update.
-func (pk *packer) attachDoubts(m *Message, doubts *message.Doubts) {
-	if doubts == nil || !feature.KeepsDoubts(m.Format) {
-		return
-	}
-	m.Doubts = doubts
-	fits := pk.hasRoom(m)
-	if m.Kind == Repair {
-		fits = pk.cfg.Codec.Size(m) <= pk.maxListSize()
-	}
-	if !fits {
-		m.Doubts = &message.Doubts{}
-	}
 }
