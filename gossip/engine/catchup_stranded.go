@@ -94,7 +94,7 @@ func (is *initialSync) strandedFor(now time.Time) time.Duration {
 
 // observeStranded adopts the wait in a peer's ACK, if it began before this node's.
 func (is *initialSync) observeStranded(now time.Time, g *goal, ack *Message) {
-	g.stranded = ack.Starting && ack.Stranded > 0
+	g.observeAck(ack)
 	if !g.stranded {
 		return
 	}

@@ -41,12 +41,25 @@ func (vs *voters) observeClock(now time.Time, p *peer, m *Message) {
 
 	from := timekeeper.ClockSource{
 		Name:         p.name,
-		IsLoneServer: p.isStreamPeer() && p.stream.Get().isLoneServer,
+		IsLoneServer: p.isStreamPeer() && p.stream.Get().clock.isLoneServer,
 		Live:         vs.peers.countClocks(),
 		Missing:      len(vs.peers.failed) + len(vs.absent.epochs),
 	}
 	vs.time.HearClock(from, r)
 }
+
+// streamClock describes the clock of a stream peer.
+type streamClock struct {
+	isOnTime     bool // its last reported clock and time were not ahead of ours
+	isLoneServer bool // see engineapi.Engine.MarkLoneServer
+}
+
+// observe records whether the clock and the time in a message are within limit.
+func (c *streamClock) observe(m *Message, limit clock.Timestamp) {
+	c.isOnTime = max(m.Clock, m.Time) <= limit
+}
+
+func (c *streamClock) markLoneServer() { c.isLoneServer = true }
 
 // observeTime records the time by which the sender of a message expires values. Most SYN and LIVE
 // messages carry only the hybrid clock, which is no evidence, because this node may have pushed it
@@ -54,7 +67,7 @@ func (vs *voters) observeClock(now time.Time, p *peer, m *Message) {
 func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 	if p.isStreamPeer() && m.Clock != 0 {
 		limit := clock.TimestampOf(e.Time(now).Add(clock.Tolerance))
-		p.stream.Edit().isOnTime = max(m.Clock, m.Time) <= limit
+		p.stream.Edit().clock.observe(m, limit)
 	}
 
 	switch {
@@ -131,7 +144,7 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 	// outvote the writer's clock, so it accepts the write at once. But a client whose clock has
 	// only just jumped still corrects its write.
 	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.MaxAccepted(now)
-	keepsOwnTime := feature.SendsClocks(p.format) && !p.stream.Ptr.isOnTime
+	keepsOwnTime := feature.SendsClocks(p.format) && !p.stream.Ptr.clock.isOnTime
 	if wouldBeHeld && keepsOwnTime && e.peers.countClocks() == 0 {
 		e.time.Observe(m.HLC)
 	}
@@ -140,7 +153,7 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 // MarkLoneServer implements [engineapi.Engine].
 func (api internalAPI) MarkLoneServer(name string) {
 	if p := api.engine.peers.byName[name]; p != nil && p.isStreamPeer() {
-		p.stream.Edit().isLoneServer = true
+		p.stream.Edit().clock.markLoneServer()
 	}
 }
 
