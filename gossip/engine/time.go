@@ -121,10 +121,8 @@ func (e *Engine) retractFutureWrites(now time.Time, out *Output) {
 // local write has an earlier timestamp.
 func (e *Engine) Now(now time.Time) clock.Timestamp { return e.time.Now(now) }
 
-// A draft derives an update's expiry time from its timestamp, which a wrong clock on any node can
-// distort. This file corrects the expiry times of new updates.
-
-// correctExpiry sets the expiry time of u, which was just made from d.
+// correctExpiry sets the expiry time of u, which was just made from d. A draft derives that time
+// from the update's timestamp, which a wrong clock on any node can distort.
 func (e *Engine) correctExpiry(now time.Time, d *model.Draft, u *model.Update) {
 	tk := &e.time
 

@@ -139,6 +139,7 @@ func (st *State) IsObsolete(c Candidate) bool {
 	return c.Replica.Pruned || st.Lookup(c.Replica.ID) != c.Replica || c.From >= c.Replica.Version
 }
 
+// ToPack returns the candidate as package pack needs it.
 func (c Candidate) ToPack() pack.Candidate {
 	r := c.Replica
 	return pack.Candidate{
@@ -150,15 +151,16 @@ func (c Candidate) ToPack() pack.Candidate {
 // HasDeps reports whether the updates that the peer lacks may depend on another replica.
 func (c Candidate) HasDeps() bool { return c.Replica.Log.LastDependent() > c.From }
 
-// A Target is a vector that nodes are to reach. To check a node, it is enough to look at missing,
+// A Target is a vector that nodes are to reach. To check a node, it is enough to look at Missing,
 // and at the entries in which that node differs from this one. So the check stays cheap however old
 // the target is.
 type Target struct {
 	Want    *vector.Vector
-	Missing []message.DigestEntry // the entries of want that this node did not cover
-	era     uint64                // state.era at that time; within an era, this node keeps covering the rest
+	Missing []message.DigestEntry // the entries of Want that this node did not cover
+	era     uint64                // State.Era at that time; within an era, this node keeps covering the rest
 }
 
+// NewTarget returns a target for the vector v.
 func (st *State) NewTarget(now time.Time, v *vector.Vector) *Target {
 	t := &Target{Want: v, era: st.Era}
 	for d, own := range vector.Differences(v, st.Snapshot(now)) {

@@ -27,14 +27,14 @@ type expiryState struct {
 // A model hides the whole group on the first call to its Expire method, but corrects its counts and
 // sums one update at a time. They are wrong until the last call, and would stay wrong if an update of
 // the group were superseded or discarded. So nothing else may change the model meanwhile. Local writes
-// and messages fail with ErrExpiring, collection is postponed, and scrubbing does not verify the
-// model. The rare operations that cannot wait call [State.FinishExpiry].
+// and messages fail with engine.ErrExpiring, collection is postponed, and scrubbing does not verify the
+// model. The rare operations that cannot wait call [State.finishExpiry].
 type expirySplit struct {
 	at         clock.Timestamp // the expiry time, or 0 if no group is split
 	unreported []model.Change  // expiries from calls that return no Output; ExpireDue reports them
 }
 
-// ExpiryTime returns the time through which updates are to expire, if that is known. A split group is
+// expiryTime returns the time through which updates are to expire, if that is known. A split group is
 // finished before any later update expires, so that its spaces are usable in between.
 func (st *State) expiryTime(now time.Time) (clock.Timestamp, bool) {
 	if st.expiry.split.at != 0 {
@@ -136,7 +136,7 @@ func (st *State) arrivesExpired(r *Replica, s *Space, u *model.Update) bool {
 }
 
 // prepareForExpired must be called just before the model of s applies u, which arrives expired. Models expire updates
-// in order, so it first expires those that come before u; see [Engine.awaitsExpiry].
+// in order, so it first expires those that come before u; see [State.AwaitsExpiry].
 //
 // A model.Map has readers that take no lock, so it must hide u before applying it. A copy without a version tells it
 // to do so. For any other model, that copy is an ordinary hint.
@@ -165,7 +165,7 @@ func (st *State) markSplit(cut clock.Timestamp) {
 	}
 }
 
-// FinishExpiry expires the rest of a split group at once, if s is in the middle of it. It must be called
+// finishExpiry expires the rest of a split group at once, if s is in the middle of it. It must be called
 // before the model of s is changed. The space counts as expiring until the next call to ExpireDue.
 func (st *State) finishExpiry(s *Space, out *[]model.Change) {
 	if s.MidExpiry {

@@ -87,7 +87,7 @@ func (st *State) ForgetHeads(nodes []string, isCurrent func(*Replica) bool) {
 			}
 		}
 	}
-	for id := range st.heads.versions { // order: Changes sorts them
+	for id := range st.heads.versions { // order: TakeChanges sorts them
 		st.journal.head(id)
 	}
 	clear(st.heads.versions)

@@ -33,7 +33,7 @@ type holdTable struct {
 	refused     map[clock.Replica]clock.Version // the latest rejected update of some replicas
 }
 
-// IsWaiting reports whether the next update of r has arrived, and was held.
+// isWaiting reports whether the next update of r has arrived, and was held.
 func (r *Replica) isWaiting() bool {
 	hold := r.hold.Ptr
 	return hold != nil && (hold.futureTime > 0 || !hold.until.IsZero())

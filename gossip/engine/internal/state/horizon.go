@@ -29,14 +29,14 @@ func (st *State) Lagging() ReplicaList { return st.horizon.lagging }
 // HorizonOf returns H of a replica.
 //
 // An open hole raises the horizon to its sender's whole vector, most of which this node already
-// covers. That part is kept in HorizonBase, instead of being written into each replica. It is not
+// covers. That part is kept in horizonState.base, instead of being written into each replica. It is not
 // stored, because it matters only if the vector falls, and then the node is dirty anyway.
-// replica.horizon is exact wherever it is above the vector.
+// Replica.Horizon is exact wherever it is above the vector.
 func (st *State) HorizonOf(r *Replica) clock.Version {
 	return max(r.Horizon, st.horizon.base.Version(r.ID))
 }
 
-// RaiseHorizon raises the horizon of r to at least version.
+// raiseHorizon raises the horizon of r to at least version.
 func (st *State) raiseHorizon(r *Replica, version clock.Version) {
 	if st.horizon.raised != nil {
 		st.horizon.raised[r] = max(st.horizon.raised[r], version)

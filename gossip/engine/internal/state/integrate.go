@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Integrate applies an update of r to its model, retains it, and drops the updates that it
+// integrate applies an update of r to its model, retains it, and drops the updates that it
 // supersedes. There are three reasons not to retain it, and each leaves a hole:
 //
 //   - It is unauthorized.
@@ -30,7 +30,7 @@ func (st *State) integrate(r *Replica, s *Space, o updates.Hashed, out *[]model.
 	}
 
 	// A collected update may have superseded u. Peers that still have that update then reject u,
-	// while this node accepts it. Audits find such differences, and lateArrivals keeps them
+	// while this node accepts it. Audits find such differences, and Events.LateArrivals keeps them
 	// running.
 	if u.Time <= st.collection.newest {
 		st.Events.LateArrivals++
@@ -190,7 +190,8 @@ func (st *State) Discard(r *Replica, en updates.Entry, out *[]model.Change) {
 	st.removeFromLog(s, r, en.Update)
 }
 
-// discardDead discards an intact update that other nodes no longer retain; see [HostRules.IsDiscardedByOthers].
+// discardDead discards an intact update that other nodes no longer retain; see
+// [State.IsDiscardedByOthers].
 func (st *State) discardDead(r *Replica, en updates.Entry, out *[]model.Change) {
 	st.discardingDead = en.Update
 	st.Discard(r, en, out)

@@ -21,6 +21,8 @@ type resyncNeed struct {
 	shadows map[uint64][]*model.Update
 }
 
+// NeedsResync reports whether this node may retain a dead update, or lack a live one, in a way that
+// its horizon does not show.
 func (st *State) NeedsResync() bool { return st.need.needed }
 
 // MayLackUpdates reports whether this node may lack a live update that its vector covers, or may have
@@ -94,7 +96,7 @@ func (st *State) SuspectBatch(b *message.Batch) {
 // the model takes the old value for a concurrent one, and shows both.
 //
 // A shadow fills that gap. It is made wherever such an update is lost early: when it is superseded
-// ([State.dropSuperseded]), when it is redundant on arrival ([State.Integrate]), and when its replica is
+// ([State.dropSuperseded]), when it is redundant on arrival ([State.integrate]), and when its replica is
 // pruned ([State.DropPruned]). Shadows end with the need for a resync, because A then covers the
 // values. They are not stored.
 func (st *State) shadow(u *model.Update) {

@@ -62,7 +62,7 @@ func (r *replacements) grow() {
 	*r = longer
 }
 
-// eraReplacements holds replacements, which are valid only while state.era is unchanged.
+// eraReplacements holds replacements, which are valid only while State.Era is unchanged.
 type eraReplacements struct {
 	replacements
 	era uint64

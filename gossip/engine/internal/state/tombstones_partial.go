@@ -33,7 +33,7 @@ func (st *State) collectMatching(cut Cutoffs, match func(collect.Item[source]) b
 		if q == nil {
 			return dropped, false
 		}
-		if n == maxCollectPerTick || st.HasSplitExpiry() {
+		if n == maxCollectPerCall || st.HasSplitExpiry() {
 			return dropped, true
 		}
 
@@ -110,7 +110,7 @@ func (sw *Sweep) includes(item collect.Item[source]) bool {
 // collects expired values early (R10). Tombstones always stay for RemoveAfter.
 //
 // If the members in question have failed, the reports show what the majority has. If one is alive, it keeps the reports
-// from agreeing, so the node takes a poll instead; see collect_poll.go.
+// from agreeing, so the node takes a poll instead; see the engine's collect_poll.go.
 
 // retainedOverhead is the approximate memory in bytes that an update takes beyond its key and value, unless
 // it is packed. It applies to all updates, so that nodes agree on what is mostly dead.
@@ -128,6 +128,8 @@ func (s *Space) tombstoneWeight() int64 {
 
 func (s *Space) expiredWeight() int64 { return s.deadWeight() - s.tombstoneWeight() }
 
+// IsMostlyDead reports whether the dead updates of attached spaces take more memory than the live
+// ones, by more than Config.DeadMargin. It is safe for concurrent readers.
 func (st *State) IsMostlyDead() bool {
 	var live, dead int64
 	for _, s := range st.Spaces {
@@ -139,8 +141,9 @@ func (st *State) IsMostlyDead() bool {
 	return dead-live > st.cfg.DeadMargin
 }
 
-// HeavySpaces returns the attachments of the spaces in which one kind of dead update is worth collecting early. All other
-// spaces together have at most Config.DeadMargin of that kind, so a busy cache does not shorten the wait for them.
+// heavySpaces returns the attachments of the spaces in which one kind of dead update is worth
+// collecting early. All other spaces together have at most Config.DeadMargin of that kind, so a
+// busy cache does not shorten the wait for them.
 func (st *State) heavySpaces(weight func(*Space) int64) (heavy []*attachment) {
 	share := st.marginPerSpace()
 	for _, s := range st.Spaces {

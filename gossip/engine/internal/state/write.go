@@ -39,8 +39,8 @@ type editMarker struct {
 	time  clock.Timestamp // of the current edit
 }
 
-// Mark must be called just before next[0] is applied to s. The rest of next holds the updates of
-// the same replica that follow it. The caller must call end before the engine's call returns.
+// mark must be called just before next[0] is applied to s. The rest of next holds the updates of
+// the same replica that follow it. The caller must call end after the last update.
 func (m *editMarker) mark(s *Space, next []*model.Update) {
 	u := next[0]
 	if m.space == s && m.time == u.Time {
@@ -56,7 +56,7 @@ func (m *editMarker) mark(s *Space, next []*model.Update) {
 	}
 }
 
-// End ends the current edit, if there is one.
+// end ends the current edit, if there is one.
 func (m *editMarker) end() {
 	if m.space == nil {
 		return
@@ -67,7 +67,7 @@ func (m *editMarker) end() {
 
 // A writeCache maps the hashes of recently written keys to their latest versions. It is
 // set-associative, and evicts the oldest write in a set. It stays empty until the first call to
-// Unsent that needs it.
+// [State.WroteAfter] that needs it.
 type writeCache struct {
 	replica clock.Replica
 	sets    [][writeCacheWays]cachedWrite
@@ -109,7 +109,8 @@ func (w *writeCache) version(hash uint64) clock.Version {
 	return 0
 }
 
-// WroteAfter implements [Engine.Unsent].
+// WroteAfter reports whether this incarnation wrote a key at a version higher than after. If the
+// model is not a [model.Finder], only recently written keys are known.
 func (st *State) WroteAfter(space string, key []byte, after clock.Version) bool {
 	if s := st.LookupSpace(space); s != nil && s.Finder != nil {
 		u := s.Finder.Find(key)
