@@ -8,6 +8,6 @@ func (st *State) CountQueued() int {
 	return st.collection.queues.tombstones.Len() + st.collection.queues.expired.Len()
 }
 
-// ForgethorizonState.base makes the next open hole cost as much as the first one; see
+// ForgetHorizonBase makes the next open hole cost as much as the first one; see
 // [State.RaiseHorizonTo].
 func (st *State) ForgetHorizonBase() { st.horizon.base = nil }
