@@ -37,3 +37,37 @@ func TestLargeValueCrossesOnceWithoutLink(t *testing.T) {
 		}
 	})
 }
+
+// A second bridge with a slightly faster connection gets a large value before the first bridge can
+// show any progress. That does not make it twice as fast, so it must not keep fetching copies.
+func TestSlightlyFasterBridgeBacksOff(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		const values, size = 5, 100 * kB
+		writer := w.addZone("a", 1)[0]
+		w.addZone("b", 2)
+		w.openLinks()
+		w.run(5 * time.Second)
+		first := w.firstBridge("b", writer)
+		w.rate = func(r route) int {
+			switch {
+			case !r.crossesZones():
+				return 0
+			case r.to == first:
+				return size / 10
+			}
+			return size / 6
+		}
+
+		crossed := w.countBytesInto("b")
+		for range values {
+			w.insert(writer, 1, size)
+			w.run(25 * time.Second)
+		}
+		w.converge(time.Minute)
+
+		if copies := float64(*crossed) / (values * size); copies > 1.6 {
+			t.Errorf("%.2f copies crossed between the zones, want at most 1.6", copies)
+		}
+	})
+}
