@@ -71,3 +71,36 @@ func TestSlightlyFasterBridgeBacksOff(t *testing.T) {
 		}
 	})
 }
+
+// A zone has missed a collection. Its bridge stays dirty while the writer overwrites keys faster
+// than the line carries them. The rest of the zone must still get what the bridge has fetched.
+func TestZoneResyncsFromDirtyBridge(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, collecting, func(t *testing.T, w *zonedWorld) {
+		const keys, size = 100, 2 * kB
+		writer := w.addZone("a", 3)[0]
+		far := w.addZone("b", 2)
+		w.run(3 * time.Second)
+		w.insert(writer, 1, size)
+		w.converge(time.Minute)
+
+		w.partition()
+		w.openLinks()
+		w.insert(writer, keys, size)
+		w.collectDelete(writer)
+		backlog := writer.e.Vector().Version(writer.e.Self())
+
+		w.limit(10*size, route.crossesZones)
+		w.heal()
+		for range 25 { // the line carries the backlog in 10 s
+			w.overwrite(writer, 15, size)
+			w.run(time.Second)
+		}
+
+		for _, n := range far {
+			if got := n.e.Vector().Version(writer.e.Self()); got < backlog {
+				t.Errorf("%s has %d of the writer's versions, want at least %d", n.name, got, backlog)
+			}
+		}
+	})
+}
