@@ -1,0 +1,37 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// Zone a writes faster than its line to b, so the catch-up from a never ends. It cannot close a gap
+// in the updates of zone c, which a does not reach.
+func TestEndlessCatchUpYieldsToThirdZone(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		const size = 2 * kB
+		a := w.addZone("a", 1)[0]
+		b := w.addZone("b", 1)[0]
+		c := w.addZone("c", 1)[0]
+		w.limit(10*size, func(r route) bool { return r.involves(a) })
+		w.cutRoutes(func(r route) bool { return !r.involves(b) })
+		w.insert(a, 300, size)
+		w.openLinks()
+		w.until(time.Minute, "the catch-up is flowing", func() bool { return b.e.CatchUp(w.now).Have > 0 })
+
+		w.insert(c, 1, 10)
+		w.replaceLink(b, c) // the update is lost
+		for range 25 {
+			w.insert(a, 15, size)
+			w.insert(c, 1, 10)
+			w.run(time.Second)
+		}
+
+		if got := b.lacks(c); got > 0 {
+			t.Errorf("b lacks the last %d updates of c, want none", got)
+		}
+	})
+}
