@@ -35,3 +35,36 @@ func TestEndlessCatchUpYieldsToThirdZone(t *testing.T) {
 		}
 	})
 }
+
+// A node that needs a resync is behind a slow line, so all of its peers seem slow. If it switched
+// between them, each would take a new snapshot, and the node would chase the writer.
+func TestResyncOnSlowLineKeepsItsSnapshot(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, collecting, func(t *testing.T, w *zonedWorld) {
+		const (
+			keys, size = 150, 2 * kB
+			perSecond  = 10 // the values that the line carries
+			limit      = keys/perSecond*time.Second + 3*time.Second
+		)
+		writer := w.addZone("a", 3)[0]
+		w.addZone("b", 1)
+		w.openLinks()
+		w.collectDelete(writer)
+		w.insert(writer, keys, size)
+		w.converge(time.Minute)
+
+		n := w.addZone("a", 1)[0]
+		w.limit(perSecond*size, func(r route) bool { return r.to == n })
+		w.openLinks()
+		began := w.now
+		isSynced := func() bool { return n.e.Clean() && len(n.models["s"].byKey) == keys }
+		for !isSynced() && w.now.Sub(began) < time.Minute {
+			w.overwrite(writer, perSecond*8/10, size)
+			w.run(time.Second)
+		}
+
+		if took := w.now.Sub(began); took > limit {
+			t.Errorf("the new node was not synced for %v, want at most %v", took, limit)
+		}
+	})
+}
