@@ -1,0 +1,44 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// A relay forgets its suspensions when its link breaks. The receiver must repeat them, or the live
+// updates that it discards leave no room for the backlog.
+func TestNewLinkIsSuspendedAgain(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		const (
+			backlog, size = 150, 2 * kB
+			perSecond     = 20               // the values that the line carries
+			limit         = 25 * time.Second // half of the line carries the backlog in 15 s
+		)
+		near := w.addZone("a", 2)
+		receiver := w.addZone("b", 1)[0]
+		relay, writer := near[0], near[1]
+		w.limit(perSecond*size, route.crossesZones)
+		w.cutRoutes(func(r route) bool { return r.crossesZones() && !r.involves(relay) })
+		w.insert(writer, backlog, size)
+		w.openLinks()
+		write := func() { // at half of the line's rate
+			w.insert(writer, perSecond/10, size)
+			w.run(time.Second / 5)
+		}
+
+		began := w.now
+		for w.now.Sub(began) < 3*time.Second {
+			write()
+		}
+		w.replaceLink(relay, receiver)
+		for receiver.lacks(writer) > perSecond/2 {
+			if w.now.Sub(began) > limit {
+				t.Fatalf("after %v, the receiver still lacks %d updates", limit, receiver.lacks(writer))
+			}
+			write()
+		}
+	})
+}
