@@ -42,3 +42,44 @@ func TestNewLinkIsSuspendedAgain(t *testing.T) {
 		}
 	})
 }
+
+// A transport drops a message if a queue is full, and the link stays up. If that message is the
+// GRAFT that ends a suspension, new updates must still arrive live, and not only in rounds.
+func TestLinkResumesAfterLostGraft(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		near := w.addZone("a", 2)
+		w.addZone("b", 1)
+		relay, writer := near[0], near[1]
+		w.limit(40*kB, route.crossesZones)
+		w.cutRoutes(func(r route) bool { return r.crossesZones() && !r.involves(relay) })
+		lost := 0
+		w.intercept = func(m *engine.Message, _ *delivery) bool {
+			resumes := m.Kind == engine.Graft && len(m.Digest.Entries) > 0 && m.Digest.Entries[0].Held
+			if resumes {
+				lost++
+			}
+			return !resumes
+		}
+
+		// The writer continues while zone b catches up.
+		w.insert(writer, 50, 2*kB)
+		w.openLinks()
+		for range 25 {
+			w.insert(writer, 1, 100)
+			w.run(time.Second / 5)
+		}
+		w.converge(time.Minute)
+		if lost == 0 {
+			t.Fatal("zone b sent no GRAFT")
+		}
+
+		const limit = 2 * remoteDelay
+		for range 5 {
+			w.insert(writer, 1, 100)
+			if took := w.converge(time.Minute); took > limit {
+				t.Fatalf("an update took %v to arrive, want at most %v", took, limit)
+			}
+		}
+	})
+}
