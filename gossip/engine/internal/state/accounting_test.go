@@ -59,7 +59,7 @@ func (f *fixture) entry(dot string) updates.Entry {
 	return en
 }
 
-func TestIsDead(t *testing.T) {
+func TestIsProvenDead(t *testing.T) {
 	history := []string{"a1 k=1", "a2 k=2", "a3 l=3"}
 	runStories(t, []story{
 		{"is false until some node may have collected", func(f *fixture) {

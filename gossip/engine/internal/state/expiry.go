@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/duequeue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -17,7 +17,7 @@ const maxExpirePerCall = 512
 
 // expiryState holds the updates that have yet to expire.
 type expiryState struct {
-	queue  collect.Queue[source] // the updates with a TTL, by expiry time
+	queue  duequeue.Queue[source] // the updates with a TTL, by expiry time
 	split  expirySplit
 	notice model.Update // reused by prepareForExpired
 }
@@ -81,7 +81,7 @@ func (st *State) ExpireDue(now time.Time, out *[]model.Change) {
 // expireThrough expires the updates that are due at or before at, and stops after about limit of them.
 // If it stops among updates that expire together, it returns their expiry time.
 func (st *State) expireThrough(at clock.Timestamp, limit int, out *[]model.Change) (cut clock.Timestamp) {
-	var last collect.Item[source]
+	var last duequeue.Item[source]
 	var written clock.Timestamp // the timestamp of the update of last
 	groupStart := 0
 	for n := 0; st.expiry.queue.Len() > 0 && st.expiry.queue.First().Time <= at; n++ {
@@ -107,7 +107,7 @@ func (st *State) expireThrough(at clock.Timestamp, limit int, out *[]model.Chang
 }
 
 // expire expires u, the update that item refers to. If out is nil, it reports no change.
-func (st *State) expire(item collect.Item[source], u *model.Update, out *[]model.Change) {
+func (st *State) expire(item duequeue.Item[source], u *model.Update, out *[]model.Change) {
 	s := st.spacesByName[u.Space]
 	if s.Expirer == nil || u.Expires != item.Time || u.IsTombstone() {
 		return

@@ -144,7 +144,7 @@ func (f *fixture) replica(node string) *Replica { return f.st.Lookup(idOf(node))
 // isDead calls IsDead for an update of a key in the map.
 func (f *fixture) isDead(dot, key string) bool {
 	d := parseDot(dot)
-	return f.st.IsDead(f.st.Lookup(d.Replica), d.Version, f.st.hasher.Key("map", []byte(key)))
+	return f.st.IsProvenDead(f.st.Lookup(d.Replica), d.Version, f.st.hasher.Key("map", []byte(key)))
 }
 
 func (f *fixture) check() {

@@ -89,7 +89,7 @@ func (st *State) SuspectBatch(b *message.Batch) {
 // resync.
 //
 // A clean node can afford to forget an update that deleted a value, because A covers the value, and
-// [State.IsDead] rejects it if it ever arrives again. While the node needs a resync, A does not
+// [State.IsProvenDead] rejects it if it ever arrives again. While the node needs a resync, A does not
 // advance. If the node drops the deleting update then, nothing here records that the value is dead,
 // and the resync itself may bring it back from a peer that missed the delete. The update that replaces
 // the dropped one is no protection: its context leaves out what all members had seen superseded, so

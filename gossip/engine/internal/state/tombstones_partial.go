@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/duequeue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
@@ -12,13 +12,13 @@ import (
 // updates take the most memory.
 
 // Kept holds the items that a partial collection has taken from the queues, but must not drop.
-type Kept []collect.Item[source]
+type Kept []duequeue.Item[source]
 
 // CollectWithin is like [State.Collect], but drops only the updates that a vector covers. It takes
 // the others out of the queues and adds them to kept, which the caller must pass to [State.Requeue]
 // when it is done.
 func (st *State) CollectWithin(cut Cutoffs, within *vector.Vector, kept *Kept) (more bool) {
-	isCovered := func(item collect.Item[source]) bool {
+	isCovered := func(item duequeue.Item[source]) bool {
 		return item.Version <= within.Version(item.Replica.ID)
 	}
 	_, more = st.collectMatching(cut, isCovered, kept)
@@ -27,7 +27,7 @@ func (st *State) CollectWithin(cut Cutoffs, within *vector.Vector, kept *Kept) (
 
 // collectMatching is like [State.CollectWithin], for the updates for which match is true. It also
 // reports whether it has dropped any.
-func (st *State) collectMatching(cut Cutoffs, match func(collect.Item[source]) bool, kept *Kept) (dropped, more bool) {
+func (st *State) collectMatching(cut Cutoffs, match func(duequeue.Item[source]) bool, kept *Kept) (dropped, more bool) {
 	for n := 0; ; n++ {
 		q := st.nextToCollect(cut)
 		if q == nil {
@@ -94,7 +94,7 @@ func (st *State) ContinueSweep(sw *Sweep) (dropped, more bool) {
 	return dropped, more
 }
 
-func (sw *Sweep) includes(item collect.Item[source]) bool {
+func (sw *Sweep) includes(item duequeue.Item[source]) bool {
 	en, ok := item.Replica.entry(item.Version)
 	if !ok || item.Version > sw.within.Version(item.Replica.ID) {
 		return false
