@@ -8,6 +8,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
+// This file has the API of List. The list_runs files hold its state, which Text shares, and package
+// sequence orders the elements.
+
 // List is a replicated collection of named lists that several nodes can edit concurrently.
 // Concurrent inserts are all kept, and elements that one node inserts at one position stay
 // together. A removal is final, except that a concurrent move wins over it. If two nodes move the

@@ -141,8 +141,8 @@ func (p *peer) attrs() peerAttrs { return peerAttrs{p.epoch, p.state, p.role} }
 // incarnation returns the incarnation of p that this node last heard from.
 func (p *peer) incarnation() clock.Replica { return clock.Replica{Node: p.name, Epoch: p.epoch} }
 
-// changePeer is the only way to change the epoch, state, or role of a peer. It informs every component
-// that depends on them.
+// changePeer is the only way to change the epoch, state, or role of a peer, short of dropping it. It
+// informs every component that depends on them.
 func (e *Engine) changePeer(now time.Time, p *peer, to peerAttrs) {
 	from := p.attrs()
 	if to == from {
