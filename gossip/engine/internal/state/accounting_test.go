@@ -113,7 +113,7 @@ func TestDropDead(t *testing.T) {
 		dead      string
 		accounted bool
 		want      string
-		isDead    bool // IsDead is true for a1, although A does not cover it yet
+		isDead    bool // IsProvenDead is true for a1, although A does not cover it yet
 	}{
 		{"a clean peer's verdict drops a value", "a1 k=x", "a1", true, dropped, false},
 		{"a dirty peer's verdict is also recorded", "a1 k=x", "a1", false, dropped, true},

@@ -141,7 +141,7 @@ func (f *fixture) merge(t message.Retirement, pinned uint64) bool {
 
 func (f *fixture) replica(node string) *Replica { return f.st.Lookup(idOf(node)) }
 
-// isDead calls IsDead for an update of a key in the map.
+// isDead calls IsProvenDead for an update of a key in the map.
 func (f *fixture) isDead(dot, key string) bool {
 	d := parseDot(dot)
 	return f.st.IsProvenDead(f.st.Lookup(d.Replica), d.Version, f.st.hasher.Key("map", []byte(key)))
