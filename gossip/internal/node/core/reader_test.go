@@ -119,7 +119,7 @@ func argumentLists(f reflect.Type, samples []any) [][]reflect.Value {
 
 // emptyCaches makes the engine's next cached lookup of any replica or space a write.
 func emptyCaches(e reflect.Value) {
-	for _, name := range []string{"lastLookup", "lastSpace"} {
+	for _, name := range []string{"lastReplica", "lastSpace"} {
 		cache := e.Elem().FieldByName("state").FieldByName(name)
 		reflect.NewAt(cache.Type(), cache.Addr().UnsafePointer()).Elem().SetZero()
 	}
