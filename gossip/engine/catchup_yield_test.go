@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Zone a writes faster than its line to b, so the catch-up from a never ends. It cannot close a gap
-// in the updates of zone c, which a does not reach.
+// Zone a writes faster than its line to b can carry, so the catch-up from a never ends. It cannot
+// close a gap in the updates of zone c, which a does not reach.
 func TestEndlessCatchUpYieldsToThirdZone(t *testing.T) {
 	t.Parallel()
 	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
@@ -43,7 +43,7 @@ func TestResyncOnSlowLineKeepsItsSnapshot(t *testing.T) {
 	forEachSeed(t, collecting, func(t *testing.T, w *zonedWorld) {
 		const (
 			keys, size = 150, 2 * kB
-			perSecond  = 10 // the values that the line carries
+			perSecond  = 10 // the number of values that the line carries
 			limit      = keys/perSecond*time.Second + 3*time.Second
 		)
 		writer := w.addZone("a", 3)[0]

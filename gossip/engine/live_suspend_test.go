@@ -14,7 +14,7 @@ func TestNewLinkIsSuspendedAgain(t *testing.T) {
 	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
 		const (
 			backlog, size = 150, 2 * kB
-			perSecond     = 20               // the values that the line carries
+			perSecond     = 20               // the number of values that the line carries
 			limit         = 25 * time.Second // half of the line carries the backlog in 15 s
 		)
 		near := w.addZone("a", 2)

@@ -25,20 +25,21 @@ const (
 // exchanges in progress. There may be thousands, so the fields are ordered to avoid padding.
 //
 // Any code may read a field, but each field has one owner that changes it. The owner is a type, and
-// its methods that do so are all in one file, which the field's comment or its heading names. A
-// mechanism that needs new state gets a part: a struct in the mechanism's file that owns itself.
-// TestArchitectureOwners enforces this.
+// the methods that change the field are all in one file, which is named in the field's comment or
+// in the heading above it. A mechanism that needs new state gets a part: a struct that is declared
+// in the mechanism's file, and is changed only by its own methods. TestArchitectureOwners enforces
+// this.
 //
-// A restart of the peer keeps a field unless its comment says otherwise; see
+// A field survives a restart of the peer unless its comment says otherwise; see
 // [Engine.forgetIncarnation].
 type peer struct {
-	// The identity, and what the peer table indexes and counts. The owner is peerTable, in
-	// peer_table.go.
+	// The peer's identity, and the attributes that the peer table indexes and counts. The owner is
+	// peerTable, in peer_table.go.
 	name            string
 	zone            string          // according to membership
 	epoch           uint64          // from its latest message
 	lastHeard       time.Time       // when that message arrived
-	hlc             clock.Timestamp // the highest that it has sent; a restart resets it
+	hlc             clock.Timestamp // the highest timestamp that it has sent; a restart resets it
 	maxUpdate       uint32          // from its latest message
 	state           PeerState       // PeerRemoved if membership does not list it; it is then only answered
 	role            role
@@ -49,7 +50,7 @@ type peer struct {
 	slowClock       bool   // its clock was more than MaxDrift behind this node's
 	joining         bool   // it is waiting for admission
 
-	// The parts of the mechanisms. Each is changed only by its own methods.
+	// The mechanisms' parts. Each is changed only by its own methods.
 	retireTries retirementTries // collect_retire.go
 	seatTries   seatTries       // collect_voters.go
 	idSkip      idSkip          // format.go
@@ -78,9 +79,9 @@ type peer struct {
 // fields have owners, like those of a [peer].
 type peerProblems struct {
 	// The owner is peerTable, in peer_table.go.
-	failedAt time.Time // when membership reported the failure; a restart keeps it
+	failedAt time.Time // when membership reported the failure; it survives a restart
 
-	// A restart of the peer keeps these parts.
+	// These parts survive a restart of the peer.
 	repairPace  repairPace    // repair_recovery.go
 	vainFetches vainFetches   // catchup_paging.go
 	pruned      prunedMention // core_step.go
@@ -141,8 +142,8 @@ func (p *peer) attrs() peerAttrs { return peerAttrs{p.epoch, p.state, p.role} }
 // incarnation returns the incarnation of p that this node last heard from.
 func (p *peer) incarnation() clock.Replica { return clock.Replica{Node: p.name, Epoch: p.epoch} }
 
-// changePeer is the only way to change the epoch, state, or role of a peer, short of dropping it. It
-// informs every component that depends on them.
+// changePeer is the only way to change the epoch, state, or role of a peer, short of dropping it.
+// It informs every component that depends on them.
 func (e *Engine) changePeer(now time.Time, p *peer, to peerAttrs) {
 	from := p.attrs()
 	if to == from {

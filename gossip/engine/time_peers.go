@@ -54,7 +54,7 @@ type streamClock struct {
 	isLoneServer bool // see engineapi.Engine.MarkLoneServer
 }
 
-// observe records whether the clock and the time in a message are within limit.
+// observe records whether the clock and the time in a message are no later than limit.
 func (c *streamClock) observe(m *Message, limit clock.Timestamp) {
 	c.isOnTime = max(m.Clock, m.Time) <= limit
 }

@@ -99,8 +99,8 @@ type Candidate struct {
 	From    clock.Version // the peer's version
 }
 
-// MissingFrom returns what a peer with the given vector lacks: for each replica, the updates above the
-// peer's version (paper, §3). It skips the replicas that the peer has marked as held.
+// MissingFrom returns what a peer with the given vector lacks: for each replica, the updates above
+// the peer's version (paper, §3). It skips the replicas that the peer has marked as held.
 func (st *State) MissingFrom(now time.Time, theirs *vector.Vector) []Candidate {
 	var all []Candidate
 	for d, own := range vector.Differences(theirs, st.Snapshot(now)) {
@@ -139,7 +139,7 @@ func (st *State) IsObsolete(c Candidate) bool {
 	return c.Replica.Pruned || st.Lookup(c.Replica.ID) != c.Replica || c.From >= c.Replica.Version
 }
 
-// ToPack returns the candidate as package pack needs it.
+// ToPack converts the candidate to the type that package pack uses.
 func (c Candidate) ToPack() pack.Candidate {
 	r := c.Replica
 	return pack.Candidate{
@@ -157,7 +157,7 @@ func (c Candidate) HasDeps() bool { return c.Replica.Log.LastDependent() > c.Fro
 type Target struct {
 	Want    *vector.Vector
 	Missing []message.DigestEntry // the entries of Want that this node did not cover
-	era     uint64                // State.Era at that time; within an era, this node keeps covering the rest
+	era     uint64                // State.Era when the target was made; within an era, this node keeps covering the rest
 }
 
 // NewTarget returns a target for the vector v.

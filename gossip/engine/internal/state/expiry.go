@@ -25,10 +25,10 @@ type expiryState struct {
 // An expirySplit is a group of updates with one expiry time, of which only some have expired.
 //
 // A model hides the whole group on the first call to its Expire method, but corrects its counts and
-// sums one update at a time. They are wrong until the last call, and would stay wrong if an update of
-// the group were superseded or discarded. So nothing else may change the model meanwhile. Local writes
-// and messages fail with engine.ErrExpiring, collection is postponed, and scrubbing does not verify the
-// model. The rare operations that cannot wait call [State.finishExpiry].
+// sums one update at a time. They are wrong until the last call, and would stay wrong if an update
+// of the group were superseded or discarded. So nothing else may change the model meanwhile. Local
+// writes and messages fail with engine.ErrExpiring, collection is postponed, and scrubbing does not
+// verify the model. The rare operations that cannot wait call [State.finishExpiry].
 type expirySplit struct {
 	at         clock.Timestamp // the expiry time, or 0 if no group is split
 	unreported []model.Change  // expiries from calls that return no Output; ExpireDue reports them
@@ -135,8 +135,9 @@ func (st *State) arrivesExpired(r *Replica, s *Space, u *model.Update) bool {
 	return ok && u.Expires <= at
 }
 
-// prepareForExpired must be called just before the model of s applies u, which arrives expired. Models expire updates
-// in order, so it first expires those that come before u; see [State.AwaitsExpiry].
+// prepareForExpired must be called just before the model of s applies u, which arrives expired.
+// Models expire updates in order, so it first expires those that come before u; see
+// [State.AwaitsExpiry].
 //
 // A model.Map has readers that take no lock, so it must hide u before applying it. A copy without a version tells it
 // to do so. For any other model, that copy is an ordinary hint.
@@ -165,8 +166,9 @@ func (st *State) markSplit(cut clock.Timestamp) {
 	}
 }
 
-// finishExpiry expires the rest of a split group at once, if s is in the middle of it. It must be called
-// before the model of s is changed. The space counts as expiring until the next call to ExpireDue.
+// finishExpiry expires the rest of a split group at once, if s is in the middle of it. It must be
+// called before the model of s is changed. The space counts as expiring until the next call to
+// ExpireDue.
 func (st *State) finishExpiry(s *Space, out *[]model.Change) {
 	if s.MidExpiry {
 		st.expireThrough(s.ExpiredThrough, math.MaxInt, out)
@@ -186,8 +188,9 @@ func (st *State) IsMidExpiry(name string) bool {
 	return s != nil && s.MidExpiry
 }
 
-// AwaitsExpiry reports whether a message has to wait for more calls of ExpireDue. That is so if it may change a model
-// that is in the middle of a split group, or has an expired update that would make all earlier ones expire at once.
+// AwaitsExpiry reports whether a message has to wait for more calls of ExpireDue. That is so if it
+// may change a model that is in the middle of a split group, or has an expired update that would
+// make all earlier ones expire at once.
 func (st *State) AwaitsExpiry(now time.Time, m *message.Message) bool {
 	if !st.cfg.SplitExpiry {
 		return false

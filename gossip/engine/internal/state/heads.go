@@ -93,8 +93,8 @@ func (st *State) ForgetHeads(nodes []string, isCurrent func(*Replica) bool) {
 	clear(st.heads.versions)
 }
 
-// TrimHeads applies the merged retirements to the replicas that are known only by their heads. It visits all of
-// those, so it runs once for all retirements of a message.
+// TrimHeads applies the merged retirements to the replicas that are known only by their heads. It
+// visits all of those, so it runs once for all retirements of a message.
 func (st *State) TrimHeads() {
 	if !st.heads.isOutdated {
 		return

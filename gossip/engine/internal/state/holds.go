@@ -120,7 +120,8 @@ func (st *State) trackFuture(now time.Time, r *Replica) {
 	}
 }
 
-// HeldUntil returns the timestamp because of which the next update of r is held, or 0.
+// HeldUntil returns the future timestamp that causes the next update of r to be held, or 0 if there
+// is none.
 func (st *State) HeldUntil(now time.Time, r *Replica) clock.Timestamp {
 	if t := r.futureTime(); t > st.time.MaxAccepted(now) && !r.acceptFuture {
 		return t
@@ -151,8 +152,8 @@ func (st *State) IsHeldBriefly(now time.Time, r *Replica) bool {
 	return st.HeldUntil(now, r) > 0 && st.time.UsesClusterTime() && !r.hold.Get().mustWait
 }
 
-// ReviewFuture decides again which held updates to accept although their timestamps are too far ahead.
-// One is accepted after two Timeouts, unless mustWait is true for its replica.
+// ReviewFuture decides again which held updates to accept although their timestamps are too far
+// ahead. One is accepted after two Timeouts, unless mustWait is true for its replica.
 func (st *State) ReviewFuture(now time.Time, mustWait func(clock.Replica) bool) {
 	if st.holds.futureSince.IsZero() {
 		return

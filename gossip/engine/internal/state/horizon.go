@@ -10,13 +10,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// horizonState holds what is derived from the horizons of all replicas.
+// horizonState holds the values that are derived from the horizons of all replicas.
 type horizonState struct {
 	behind     int                        // the number of replicas whose V is below H
 	lagging    ReplicaList                // those replicas, and some that have caught up since
 	dirtySince time.Time                  // meaningful while behind > 0
 	base       *vector.Vector             // a lower bound on H, or nil; see HorizonOf
-	raised     map[*Replica]clock.Version // how far H has risen since TrackRaises; nil if that is off
+	raised     map[*Replica]clock.Version // how far H has risen since TrackRaises; nil while not tracking
 }
 
 // CountBehind returns the number of replicas whose V is below H.
@@ -29,8 +29,8 @@ func (st *State) Lagging() ReplicaList { return st.horizon.lagging }
 // HorizonOf returns H of a replica.
 //
 // An open hole raises the horizon to its sender's whole vector, most of which this node already
-// covers. That part is kept in horizonState.base, instead of being written into each replica. It is not
-// stored, because it matters only if the vector falls, and then the node is dirty anyway.
+// covers. That part is kept in horizonState.base, instead of being written into each replica. It is
+// not stored, because it matters only if the vector falls, and then the node is dirty anyway.
 // Replica.Horizon is exact wherever it is above the vector.
 func (st *State) HorizonOf(r *Replica) clock.Version {
 	return max(r.Horizon, st.horizon.base.Version(r.ID))
@@ -153,7 +153,7 @@ func (st *State) TrackRaises() {
 	st.horizon.raised = map[*Replica]clock.Version{}
 }
 
-// ForgetRaises undoes [State.TrackRaises].
+// ForgetRaises stops the tracking that [State.TrackRaises] started, and discards its records.
 func (st *State) ForgetRaises() { st.horizon.raised = nil }
 
 // LowerHorizon lowers the horizon to where open holes have raised it since [State.TrackRaises]. The

@@ -99,8 +99,8 @@ func (st *State) integrate(r *Replica, s *Space, o updates.Hashed, out *[]model.
 	}
 }
 
-// FillHole integrates a copy of u, an update of r that V covers, but that is not retained. content
-// is its content hash.
+// FillHole integrates a copy of u, an update of r that V covers but this node does not retain.
+// content is its content hash.
 func (st *State) FillHole(r *Replica, s *Space, u *model.Update, content uint64, out *[]model.Change) {
 	kept := u.Clone()
 	kept.Replica, kept.Space = r.ID, s.Name // share the strings

@@ -35,8 +35,9 @@ func (st *State) MayLackUpdates() bool {
 // none may.
 func (st *State) SuspectHoles() *vector.Vector { return st.need.suspectHoles }
 
-// IsUninformed reports whether other nodes have permanently dropped updates that A does not cover. Those may have
-// been deletes. The members that took part in a collection were clean, so it is false for them.
+// IsUninformed reports whether other nodes have permanently dropped updates that A does not cover.
+// Those may have been deletes. The members that took part in a collection were clean, so it is
+// false for them.
 func (st *State) IsUninformed() bool {
 	belowFloor := func(r *Replica) bool { return r.Accounted < r.Floor }
 	return st.NeedsResync() && (st.need.missedDrops || slices.ContainsFunc(st.Replicas, belowFloor))
@@ -52,7 +53,8 @@ func (st *State) MarkUninformed() {
 // because exemptions last as long as the need for a resync, and earlier releases can read them.
 const uninformedMark = math.MaxUint64
 
-// MarkInformed records that this node has merged the state of a clean peer that knows of the same prunings.
+// MarkInformed records that this node has merged the state of a clean peer that knows of the same
+// prunings.
 func (st *State) MarkInformed() { st.need.missedDrops = false }
 
 // RequireResync records a new reason for a resync. Resyncs that have already compared don't settle
@@ -89,16 +91,16 @@ func (st *State) SuspectBatch(b *message.Batch) {
 // resync.
 //
 // A clean node can afford to forget an update that deleted a value, because A covers the value, and
-// [State.IsProvenDead] rejects it if it ever arrives again. While the node needs a resync, A does not
-// advance. If the node drops the deleting update then, nothing here records that the value is dead,
-// and the resync itself may bring it back from a peer that missed the delete. The update that replaces
-// the dropped one is no protection: its context leaves out what all members had seen superseded, so
-// the model takes the old value for a concurrent one, and shows both.
+// [State.IsProvenDead] rejects it if it ever arrives again. While the node needs a resync, A does
+// not advance. If the node drops the deleting update then, nothing here records that the value is
+// dead, and the resync itself may bring it back from a peer that missed the delete. The update that
+// replaces the dropped one is no protection: its context leaves out what all members had seen
+// superseded, so the model takes the old value for a concurrent one, and shows both.
 //
 // A shadow fills that gap. It is made wherever such an update is lost early: when it is superseded
-// ([State.dropSuperseded]), when it is redundant on arrival ([State.integrate]), and when its replica is
-// pruned ([State.DropPruned]). Shadows end with the need for a resync, because A then covers the
-// values. They are not stored.
+// ([State.dropSuperseded]), when it is redundant on arrival ([State.integrate]), and when its
+// replica is pruned ([State.DropPruned]). Shadows end with the need for a resync, because A then
+// covers the values. They are not stored.
 func (st *State) shadow(u *model.Update) {
 	if st.need.shadows == nil {
 		st.need.shadows = map[uint64][]*model.Update{}

@@ -8,8 +8,8 @@ import (
 )
 
 // [State.Collect] drops every dead update up to a time. The collections in this file drop only some
-// of those: a follower's is limited to its upstream's vector, and a sweep to the spaces whose dead
-// updates take the most memory.
+// of those: a follower's collection is limited to its upstream's vector, and a sweep is limited to
+// the spaces whose dead updates take the most memory.
 
 // Kept holds the items that a partial collection has taken from the queues, but must not drop.
 type Kept []duequeue.Item[source]
@@ -25,8 +25,8 @@ func (st *State) CollectWithin(cut Cutoffs, within *vector.Vector, kept *Kept) (
 	return more
 }
 
-// collectMatching is like [State.CollectWithin], for the updates for which match is true. It also
-// reports whether it has dropped any.
+// collectMatching is like [State.CollectWithin], but drops the updates for which match returns
+// true. It also reports whether it has dropped any.
 func (st *State) collectMatching(cut Cutoffs, match func(duequeue.Item[source]) bool, kept *Kept) (dropped, more bool) {
 	for n := 0; ; n++ {
 		q := st.nextToCollect(cut)
@@ -109,8 +109,9 @@ func (sw *Sweep) includes(item duequeue.Item[source]) bool {
 // them a resync, and lets a dead update hide their late writes. A node whose data is mostly dead stops waiting, and
 // collects expired values early (R10). Tombstones always stay for RemoveAfter.
 //
-// If the members in question have failed, the reports show what the majority has. If one is alive, it keeps the reports
-// from agreeing, so the node takes a poll instead; see the engine's collect_poll.go.
+// If the members in question have failed, the reports show what the majority has. If one is alive,
+// it keeps the reports from agreeing, so the node takes a poll instead; see the engine's
+// collect_poll.go.
 
 // retainedOverhead is the approximate memory in bytes that an update takes beyond its key and value, unless
 // it is packed. It applies to all updates, so that nodes agree on what is mostly dead.
