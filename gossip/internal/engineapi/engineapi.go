@@ -75,3 +75,7 @@ type ParentClock interface {
 	// parent's lone server.
 	ExpiryLag() time.Duration
 }
+
+// LiveCopies is the value of gossip.Live, which Engine.Inquire accepts as a number of copies. It is
+// far from Majority and All, so that other small negative numbers stay invalid.
+const LiveCopies = -1 << 30
