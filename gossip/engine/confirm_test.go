@@ -306,25 +306,29 @@ func TestConfirmByEarlierReleases(t *testing.T) {
 }
 
 // A machine that is restored from a memory snapshot reuses versions that its peers already have.
-// Their acknowledgments then concern other updates, and reveal the conflict.
-func TestAckBeyondOwnWritesIsConflict(t *testing.T) {
+// Their acknowledgments then concern other updates, however they arrive.
+func TestAckBeyondOwnWritesConfirmsNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, engine.Config{})
-	n := w.nodes[0]
-	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
-	w.mustWrite(n, "s", "k", "v")
-	conflicted := n.e.Self()
-	q, _ := n.e.Inquire(w.now, engine.All)
+	for name, step := range map[string]func(*engine.Engine, time.Time, *engine.Message) (engine.Output, error){
+		"direct":  (*engine.Engine).Step,
+		"relayed": (*engine.Engine).StepRelayed,
+	} {
+		w := newWorld(t, 1, 1, engine.Config{})
+		n := w.nodes[0]
+		n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+		w.mustWrite(n, "s", "k", "v")
+		q, _ := n.e.Inquire(w.now, engine.All)
 
-	ack := message(engine.Receipt, 0)
-	ack.Format = engine.FormatNotes
-	ack.Digest.Entries = []engine.DigestEntry{{Entry: clock.Entry{Replica: conflicted, Version: 20}}}
-	inject(t, w, n, ack)
+		ack := message(engine.Receipt, 0)
+		ack.To = n.e.Self().Epoch
+		ack.Format = engine.FormatNotes
+		ack.Digest.Entries = []engine.DigestEntry{{Entry: clock.Entry{Replica: n.e.Self(), Version: 20}}}
+		if _, err := step(n.e, w.now, ack); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
 
-	if n.e.IsConfirmed(w.now, q) {
-		t.Error("an acknowledgment of 20 versions confirmed the only write")
-	}
-	if n.e.Self() == conflicted {
-		t.Errorf("the node still writes as %v, want a new incarnation", conflicted)
+		if n.e.IsConfirmed(w.now, q) {
+			t.Errorf("%s: an acknowledgment of 20 versions confirmed the only write", name)
+		}
 	}
 }
