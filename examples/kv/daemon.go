@@ -43,8 +43,9 @@ type daemon struct {
 }
 
 // start opens both ports and joins the cluster. It opens the HTTP port first, so that a daemon that
-// cannot serve never joins, and so that /healthz answers while the store is loading.
-func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
+// cannot serve never joins, and so that /healthz answers while the store is loading. It
+// serves the given metrics along with those of the node and the process.
+func start(ctx context.Context, o options, log *slog.Logger, metrics ...prometheus.Collector) (*daemon, error) {
 	if len(o.env) > 0 {
 		log.Info("the environment sets flags", "variables", o.env.String())
 	}
@@ -64,6 +65,7 @@ func start(ctx context.Context, o options, log *slog.Logger) (*daemon, error) {
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
+	registry.MustRegister(metrics...)
 	gossipTLS, httpTLS, err := loadTLS(o, reload, registry, log)
 	if err != nil {
 		return nil, err

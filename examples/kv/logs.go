@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/wording"
 )
@@ -18,6 +22,27 @@ func (o *options) newLogger(w io.Writer) *slog.Logger {
 
 func jsonLogger(w io.Writer, level slog.Level) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: forOperator}))
+}
+
+// newLogQueue returns the queue for standard error. It reports dropped lines whatever the log
+// level, because they may have been errors.
+func (o *options) newLogQueue(stderr io.Writer) *lineQueue {
+	direct := o.newLogger(stderr).Handler()
+	report := func(lines int) error {
+		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped: standard error was full or too slow", 0)
+		r.Add("lines", lines)
+		return direct.Handle(context.Background(), r)
+	}
+	return &lineQueue{w: stderr, reportDropped: report}
+}
+
+// droppedLinesMetric returns the counter of the lines that the log's queue has dropped.
+func droppedLinesMetric(q *lineQueue) prometheus.Collector {
+	opts := prometheus.CounterOpts{
+		Name: "kv_log_lines_dropped_total",
+		Help: "Log lines that the daemon dropped because standard error was full or too slow.",
+	}
+	return prometheus.NewCounterFunc(opts, func() float64 { return float64(q.dropped.Load()) })
 }
 
 // forOperator makes messages and errors name flags. It also formats durations, which JSON would

@@ -77,12 +77,21 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 // runDaemon runs a daemon until ctx is done, and returns its exit status.
-func runDaemon(ctx context.Context, o options, stdout, stderr io.Writer) int {
+func runDaemon(ctx context.Context, o options, rawStdout, rawStderr io.Writer) int {
 	hangups := catchSignals()
+
+	// Either output can block, so the daemon writes only to queues. The last flush has no time
+	// limit, because operators need the line that reports the handoff. A second signal ends it.
+	stdout := &lineQueue{w: rawStdout}
+	defer stdout.Flush()
+	stderr := o.newLogQueue(rawStderr)
+	defer stderr.Flush()
+
 	log := o.newLogger(stderr)
 	slog.SetDefault(log) // for libraries that use package log
 	slog.SetLogLoggerLevel(slog.LevelWarn)
-	d, err := start(ctx, o, log)
+
+	d, err := start(ctx, o, log, droppedLinesMetric(stderr))
 	switch {
 	case ctx.Err() != nil && err != nil: // interrupted during startup
 		return 0
