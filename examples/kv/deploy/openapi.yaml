@@ -713,8 +713,10 @@ components:
     Confirm:
       name: confirm
       in: query
-      description: Respond once this many daemons have the write. It is a number, `majority`, or `all`.
-      schema: {type: string, pattern: "^([1-9][0-9]*|majority|all)$", default: "1"}
+      description: >-
+        Respond once this many daemons have the write. It is a number, `majority`, `live`, or `all`.
+        `live` is every daemon that this one lists as alive or suspect, provided that those are a majority.
+      schema: {type: string, pattern: "^([1-9][0-9]*|majority|live|all)$", default: "1"}
     WriteToken:
       name: X-Write-Token
       in: header

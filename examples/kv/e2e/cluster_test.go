@@ -150,15 +150,15 @@ func TestWatchAcrossDaemons(t *testing.T) {
 	c.Want("reset =", "set down=3")
 }
 
-// A write that all daemons confirmed is visible everywhere. Any other write is visible with its
-// token.
+// A write that all daemons, or all live ones, confirmed is visible everywhere. Any other write is
+// visible with its token.
 func TestConfirmAndTokens(t *testing.T) {
 	t.Parallel()
 	procs := startThree(t)
-	for i := range 60 {
+	for i := range 84 {
 		here, there := procs[i%3], procs[(i+1+i%2)%3]
 		path, token := fmt.Sprintf("/v1/kv/k%d", i), ""
-		confirm := []string{"", "?confirm=all", "?confirm=3"}[i%3]
+		confirm := []string{"", "?confirm=all", "?confirm=3", "?confirm=live"}[i/3%4]
 		code, body, header := kvtest.Do(t, "PUT", "http://"+here.http+path+confirm, []byte("v"))
 		if code != http.StatusNoContent {
 			t.Fatalf("PUT %s%s = %d %s, want 204", path, confirm, code, body)

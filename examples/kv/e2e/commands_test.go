@@ -120,6 +120,7 @@ func TestAnyKeyAndValue(t *testing.T) {
 	if got := mustRunJSON[entry](a, "get", "-json", "k"); got.Key != "k" || string(got.Value) != "\xff" || got.TTL != "" {
 		t.Errorf("get -json = %+v, want the key and value without a TTL", got)
 	}
+	a.mustRun("put", "-confirm", "live", "k", "v")
 	a.mustRun("put", "-ttl", "1h", "-confirm", "all", "k", "")
 	got := mustRunJSON[entry](a, "get", "k", "-json")
 	if ttl, err := time.ParseDuration(got.TTL); err != nil || ttl <= 0 || ttl > time.Hour || got.Value == nil {
@@ -168,7 +169,7 @@ func TestExitStatuses(t *testing.T) {
 		{[]string{"backup", "-http", down, filepath.Join(dir, "new")}, 1, down},
 		{[]string{"put", "k", "v"}, 1, "1 of at most 1 keys"},
 		{[]string{"put", "full", "v", "-ttl", "soon"}, 1, "ttl: "},
-		{[]string{"put", "full", "v", "-confirm", "none"}, 1, "want majority, all, or a number"},
+		{[]string{"put", "full", "v", "-confirm", "none"}, 1, "want majority, all, or a number of daemons (at least 1), or live"},
 		{[]string{"get", "k", "-http", a.gossip}, 1, "is that the -http address"},
 		{[]string{"get", "k", "-http", notFoundAddr}, 1, `returned "404 Not Found"`},
 		{[]string{"members", "-http", htmlAddr}, 1, "is that the -http address"},

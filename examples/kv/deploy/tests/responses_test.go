@@ -92,6 +92,7 @@ func checkKeys(c *contract, d *daemon) {
 		{request: "GET /v1/kv/binary", header: "If-Match: " + tag, want: 412},
 
 		{request: "DELETE /v1/kv/gone?confirm=majority", want: 204},
+		{request: "DELETE /v1/kv/gone?confirm=live", want: 204},
 		{request: "DELETE /v1/kv/k?confirm=0", want: 400},
 		{request: "DELETE /v1/kv/binary", header: "If-Match: " + tag, want: 412},
 

@@ -189,7 +189,7 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
 	}
 	if cmd.name == "put" || cmd.name == "delete" || cmd.name == "import" {
-		fs.StringVar(&c.confirm, "confirm", "", "wait until this many `nodes` have the write: a number, majority, or all")
+		fs.StringVar(&c.confirm, "confirm", "", "wait until this many `nodes` have the write: a number, majority, live, or all")
 	}
 	return fs
 }

@@ -130,12 +130,14 @@ func parseConfirm(r *http.Request) (gossip.Copies, error) {
 	switch asked := query.Get("confirm"); asked {
 	case "majority":
 		return gossip.Majority, nil
+	case "live":
+		return gossip.Live, nil
 	case "all":
 		return gossip.All, nil
 	default:
 		n, err := strconv.Atoi(asked)
 		if err != nil || n < 1 {
-			return 0, fmt.Errorf("confirm: want majority, all, or a number of daemons (at least 1), got %q", asked)
+			return 0, fmt.Errorf("confirm: want majority, all, or a number of daemons (at least 1), or live for every live daemon; got %q", asked)
 		}
 		return gossip.Copies(n), nil
 	}

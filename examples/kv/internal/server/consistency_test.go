@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -173,5 +174,23 @@ func TestWhyNotSynced(t *testing.T) {
 	const text = "cannot connect to b at x:1"
 	if got := whyNotSynced(gossip.Status{Problems: []transport.Problem{{Kind: transport.ProblemLink, Text: text}}}); !strings.Contains(got, text) {
 		t.Errorf("whyNotSynced = %q, want it to contain %q", got, text)
+	}
+}
+
+func TestParseConfirm(t *testing.T) {
+	for query, want := range map[string]gossip.Copies{
+		"": 1, "confirm=3": 3, "confirm=majority": gossip.Majority, "confirm=live": gossip.Live, "confirm=all": gossip.All,
+	} {
+		got, err := parseConfirm(httptest.NewRequest("PUT", "/v1/kv/k?"+query, nil))
+		if got != want || err != nil {
+			t.Errorf("parseConfirm(%q) = %d, %v; want %d", query, got, err, want)
+		}
+	}
+
+	for _, value := range []string{"alive", "Live", fmt.Sprint(int(gossip.Live))} {
+		_, err := parseConfirm(httptest.NewRequest("PUT", "/v1/kv/k?confirm="+value, nil))
+		if !kvtest.ErrorHas(err, "or live") {
+			t.Errorf("parseConfirm(%q) returned %v, want an error that offers live", value, err)
+		}
 	}
 }
