@@ -296,6 +296,7 @@ func (n *Node) metricsSnapshot() *metrics.Snapshot {
 		Members:     n.members(),
 		ReleaseOf:   releaseOf,
 		Replicas:    replicas,
+		CommitTime:  n.store.CommitTime(),
 		Traffic:     n.counters.Counts(),
 		Transport:   n.transportCounters(),
 		Refusals:    n.verifier.Refusals(),

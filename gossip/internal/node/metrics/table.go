@@ -25,6 +25,7 @@ type Snapshot struct {
 	Spaces                      []engine.SpaceStatus
 	CatchUp                     engine.CatchUp
 	Store                       persist.Status
+	CommitTime                  time.Duration // of the store
 	Clean, Synced               bool
 	Pending                     uint64
 	Links, Retired, FailedSeeds int
@@ -355,6 +356,8 @@ var storeMetrics = []metric{
 		func(s *Snapshot) uint64 { return s.Store.Bytes }),
 	counter("store_commits_total", "Disk writes to the store's log. One write can hold many changes.",
 		func(s *Snapshot) uint64 { return s.Store.Commits }),
+	family("store_commit_seconds_total", "Time spent writing and syncing the store's log, including the commit in progress.",
+		nil, func(s *Snapshot, emit emitFunc) { emit(s.CommitTime.Seconds()) }),
 	counter("store_snapshots_total", "Snapshots of the full state written to disk.",
 		func(s *Snapshot) uint64 { return s.Store.Snapshots }),
 }

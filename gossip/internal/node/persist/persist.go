@@ -317,6 +317,14 @@ func (s *Store) Status() Status {
 	return status
 }
 
+// CommitTime returns the time spent on commits, including the one in progress.
+func (s *Store) CommitTime() time.Duration {
+	if s.disk == nil {
+		return 0
+	}
+	return s.disk.Stats().CommitTime
+}
+
 // Close makes all changes durable and releases the directory. Later calls return the same result.
 func (s *Store) Close() error {
 	if s.disk == nil {

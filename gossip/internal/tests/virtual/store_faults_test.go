@@ -251,3 +251,34 @@ func TestConfirmStored(t *testing.T) {
 		}
 	})
 }
+
+// The time of a commit counts while the commit is still in progress, and only once.
+func TestCommitTimeMetric(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var disk fixture.Disk
+		registry := prometheus.NewPedanticRegistry()
+		n := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()), disk.Use, fixture.Metrics(registry))
+		n.Set(t, "k", "fast")
+		check := func(when string, want float64) {
+			t.Helper()
+			got, ok := fixture.Scrape(t, registry)[`scuttlebutt_store_commit_seconds_total{node="a"}`]
+			if !ok || got != want {
+				t.Errorf("%s: the metric is %v (present: %v), want %v", when, got, ok, want)
+			}
+		}
+		time.Sleep(time.Minute)
+		check("with a fast disk", 0)
+
+		disk.Hang()
+		result := make(chan error)
+		go func() { result <- n.Map.Set(t.Context(), "k", "slow") }()
+		time.Sleep(1500 * time.Millisecond)
+		check("during a commit", 1.5)
+
+		time.Sleep(500 * time.Millisecond)
+		disk.Resume()
+		fixture.Must(t, <-result)
+		time.Sleep(time.Minute)
+		check("after the commit", 2)
+	})
+}
