@@ -114,6 +114,7 @@ func (n *Node) attachHost(h *host, m model.Handle, cfg SpaceConfig) error {
 		if err := e.Attachable(space, m); err != nil { // check first, because Bind cannot be undone
 			return err
 		}
+		n.watchdog.NoteModel(m)
 		if err := m.Bind(h); err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bookkeeping"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/watchdog"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -57,6 +58,10 @@ type Core struct {
 	order    sync.Mutex
 	hasFresh bool     // a call produced updates for the links; guarded by order
 	onOrder  observer // guarded by order
+
+	// See stall.go.
+	ticks     *watchdog.Watch // used only by RunTimer
+	orderHold holdTimer       // guarded by order
 
 	// Guarded by Mu.
 	closed  error // why the engine accepts no more calls
@@ -117,16 +122,19 @@ func (c *Core) Call(f Func) (engine.Output, *record.Changes, error) {
 	if c.poll != nil {
 		c.runPoll(now)
 	}
-	if next := c.next(); next.Before(c.armed) {
+	next := c.next()
+	if next.Before(c.armed) {
 		c.armed = next
 		Signal(c.rearm)
 	}
+	c.timeHolders(next.Sub(now))
 	return out, c.engine.Changes(), err
 }
 
 // LockOrder takes the ordering lock. The caller must not hold Mu.
 func (c *Core) LockOrder() {
 	c.order.Lock()
+	c.orderHold.begin()
 	c.onOrder.tell(true)
 }
 
@@ -135,6 +143,7 @@ func (c *Core) UnlockOrder() {
 	fresh := c.hasFresh
 	c.hasFresh = false
 	c.onOrder.tell(false)
+	c.orderHold.end()
 	c.order.Unlock()
 	if fresh {
 		c.WakeFeeder()
@@ -180,17 +189,26 @@ func (c *Core) runPoll(now time.Time) {
 
 // RunTimer calls Do with tick whenever the engine's Tick is due, until the core is closed.
 func (c *Core) RunTimer(tick Func) {
+	c.ticks.Start()
 	timer := time.NewTimer(c.arm())
 	defer timer.Stop()
+	c.ticks.Stop()
+
 	for {
 		select {
 		case <-c.done:
+			c.ticks.Start()
+			c.Flush() // a holder of the ordering lock that closes the node waits for itself
+			c.ticks.Stop()
 			return
 		case <-c.rearm:
+			c.ticks.Start()
 		case <-timer.C:
+			c.ticks.Start()
 			_ = c.Do(tick) // the only error is ErrClosed
 		}
 		timer.Reset(c.arm())
+		c.ticks.Stop()
 	}
 }
 

@@ -25,6 +25,7 @@ type RWLock struct {
 	writing atomic.Bool  // a writer holds main
 	main    sync.RWMutex // held by the writer, or by the readers that had to wait for one
 	emptied sync.Cond    // tells the writer that a slot has no more readers
+	hold    holdTimer    // guarded by main
 }
 
 // An observer is told when a lock has been acquired, and when it is about to be released.
@@ -101,6 +102,7 @@ func (l *RWLock) wakeWriter() {
 // Lock locks l for writing.
 func (l *RWLock) Lock() {
 	l.main.Lock()
+	l.hold.begin()
 	l.writing.Store(true)
 	slots := l.slots
 	for i := range slots {
@@ -122,6 +124,7 @@ func (l *RWLock) awaitEmpty(s *slot) {
 // Unlock undoes a Lock call.
 func (l *RWLock) Unlock() {
 	l.onWrite.tell(false)
+	l.hold.end()
 	l.writing.Store(false)
 	l.main.Unlock()
 }

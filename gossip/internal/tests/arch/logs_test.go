@@ -42,10 +42,12 @@ var logSchema = map[string]string{
 	"bind": "string",
 	// The kind of a problem, and its causes.
 	"problem": "string", "causes": "string",
-	// Why a message was dropped, and the transport's counter for it.
+	// Why a message was dropped or a node is stuck, and the transport's counter for the message.
 	"reason": "string", "counter": "string",
 	// Why collection is blocked or waiting.
 	"reasons": "list",
+	// The function that a stuck node probably waits for, and the stacks of the likely goroutines.
+	"function": "string", "stack": "string",
 	// The transport channel of a message.
 	"channel": "string",
 	// The size of a message, the maximum size, and the number of dropped messages.
