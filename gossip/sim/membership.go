@@ -119,6 +119,16 @@ func (s *Sim) detect(at, peer *Node) {
 	}
 }
 
+// Lists returns the state of peer that the simulated membership last reported to n, and since when,
+// by [Node.Clock]. The state is [engine.PeerRemoved] if n has not been told about peer.
+func (n *Node) Lists(peer *Node) (state engine.PeerState, since time.Time) {
+	view, known := n.peers[peer]
+	if !known {
+		return engine.PeerRemoved, time.Time{}
+	}
+	return view.state, view.since
+}
+
 // isMember reports whether a node counts another as a member.
 func (s *Sim) isMember(at, peer *Node) bool {
 	b, known := at.peers[peer]

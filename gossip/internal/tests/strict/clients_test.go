@@ -51,10 +51,11 @@ func (c *cluster) moveClients() {
 }
 
 // connect opens a stream to a random server, or replaces the one that is open.
-func (c *cluster) connect(client *sim.Node) {
-	s := stream{c.randomUpServer(), client}
-	s.server.Sync(client, true)
-	s.server.Engine().Internal().MarkClient(client.Name())
+func (c *cluster) connect(client *sim.Node) { c.openStream(stream{c.randomUpServer(), client}) }
+
+func (c *cluster) openStream(s stream) {
+	s.server.Sync(s.client, true)
+	s.server.Engine().Internal().MarkClient(s.client.Name())
 	if !slices.Contains(c.streams, s) {
 		c.streams = append(c.streams, s)
 	}

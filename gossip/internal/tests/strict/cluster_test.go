@@ -37,7 +37,12 @@ type cluster struct {
 	delay    sim.Delay
 	relays   bool // nodes may start without some of their models
 
+	members  *members
+	callRand *rand.Rand // decides when nodes call Confirm
+	calls    []*call    // the calls of Confirm that are waiting
+
 	isCut      bool
+	paused     map[*sim.Node]bool
 	wrongName  string    // the name of wrongClock, which is chosen before the nodes start
 	wrongClock *sim.Node // the node whose clock is set, or nil
 
@@ -64,6 +69,7 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 		rng: rng, profile: p, relays: chance(rng, 3),
 		delay: sim.Uniform(0, between(rng, time.Millisecond, 150*time.Millisecond)),
 		types: chooseTypes(rng, p), oracle: new(oracle), counts: map[string]int{},
+		members: newMembers(), callRand: rand.New(rand.NewSource(^seed)), paused: map[*sim.Node]bool{},
 	}
 
 	size := 3 + rng.Intn(3)
@@ -116,7 +122,7 @@ func chooseTypes(rng *rand.Rand, p profile) (types []*dataType) {
 func (c *cluster) randomConfig(seed int64, defects engine.Unsafe, trace io.Writer) sim.Config {
 	rng, p := c.rng, c.profile
 	cfg := sim.Config{
-		Seed: seed, Check: sim.Off, Trace: trace, Models: c.newModels, Spaces: c.chooseSpaces,
+		Seed: seed, Check: sim.Off, Trace: trace, Models: c.newModels, Spaces: c.chooseSpaces, Tamper: c.noteDelivery,
 		Link:   sim.Link{Delay: c.delay, Loss: 0.15 * rng.Float64(), Duplicate: 0.1 * rng.Float64(), Late: 0.05 * rng.Float64()},
 		Disk:   &sim.Disk{Lag: 4}, // a node's own writes are synced immediately
 		Detect: 500 * time.Millisecond, InitialSync: chance(rng, 2), Pack: chance(rng, 2),
@@ -136,6 +142,14 @@ func (c *cluster) randomConfig(seed int64, defects engine.Unsafe, trace io.Write
 	if p.isBrief {
 		base.MaxDrift = 0 // the default; see bootFast
 	}
+	if p.replacesNodes {
+		base.RemoveAfter = time.Hour // crashed members remain for the whole run
+		base.ExcludeAfter = 0
+	}
+	c.members.removeAfter = base.RemoveAfter
+	c.members.excludeAfter = base.ExcludeAfter
+	c.members.hasClients = p.hasClients
+
 	cfg.EngineOf = func(node string) engine.Config {
 		e := base
 		if p.isMixed && node[len(node)-1]%2 == 0 {
@@ -183,8 +197,11 @@ func (c *cluster) elapsed() time.Duration { return c.Now().Sub(c.Start()) }
 // run makes changes under faults, ends the faults, and checks the rules.
 func (c *cluster) run() error {
 	disturb := c.disturb
-	if c.profile.isBrief {
+	switch {
+	case c.profile.isBrief:
 		disturb = c.disturbBriefly
+	case c.profile.replacesNodes:
+		disturb = c.replaceAndPartition
 	}
 	if err := disturb(); err != nil {
 		return err
@@ -204,6 +221,9 @@ func (c *cluster) run() error {
 		if err := c.workload.create(n, c.elapsed()); err != nil {
 			return fmt.Errorf("after the faults: %w", err)
 		}
+	}
+	if err := c.confirmEverywhere(); err != nil {
+		return err
 	}
 	return c.awaitLastChanges()
 }
@@ -225,7 +245,7 @@ func (c *cluster) disturb() error {
 		}
 	}
 	if c.wrongClock == nil {
-		return nil
+		return c.confirmWithoutCrashed()
 	}
 
 	// An early expiry is most likely to spread in a healthy cluster, which collects and prunes.
@@ -266,14 +286,8 @@ func (c *cluster) disturbBriefly() error {
 
 // step makes a few changes, lets time pass, and may inject a fault.
 func (c *cluster) step() error {
-	for range 1 + c.rng.Intn(5) {
-		writer := c.randomUpNode()
-		if c.wrongClock != nil && chance(c.rng, 3) {
-			writer = c.wrongClock
-		}
-		if err := c.workload.change(writer, c.elapsed()); err != nil {
-			return err
-		}
+	if err := c.changeSome(); err != nil {
+		return err
 	}
 	c.moveClients()
 	isAway := c.isCut || len(c.streams) < len(c.clients) || slices.ContainsFunc(c.Nodes(), func(n *sim.Node) bool { return !n.Up() })
@@ -286,6 +300,21 @@ func (c *cluster) step() error {
 	}
 	if chance(c.rng, 2) {
 		pick(c.rng, c.profile.faults...)(c)
+	}
+	return nil
+}
+
+// changeSome makes a few changes. Some writers then call Confirm.
+func (c *cluster) changeSome() error {
+	for range 1 + c.rng.Intn(5) {
+		writer := c.randomUpNode()
+		if c.wrongClock != nil && chance(c.rng, 3) {
+			writer = c.wrongClock
+		}
+		if err := c.workload.change(writer, c.elapsed()); err != nil {
+			return err
+		}
+		c.mayConfirm(writer)
 	}
 	return nil
 }
@@ -311,7 +340,7 @@ func (c *cluster) advance(d time.Duration) error {
 	}
 
 	for ; d > 0; d -= readInterval {
-		if err := c.Run(min(d, readInterval)); err != nil {
+		if err := c.runFor(min(d, readInterval)); err != nil {
 			return err
 		}
 		for _, n := range c.staying() {
@@ -338,8 +367,7 @@ func (c *cluster) endFaults() error {
 	if err := c.SetLink(sim.Link{Delay: c.delay}); err != nil {
 		return err
 	}
-	err := c.Until(5*time.Minute, "all handoffs end", func() bool { return !slices.ContainsFunc(c.Nodes(), (*sim.Node).Leaving) })
-	if err != nil {
+	if err := c.awaitHandoffs(); err != nil {
 		return err
 	}
 	for _, n := range c.Nodes() {
@@ -353,6 +381,15 @@ func (c *cluster) endFaults() error {
 	c.recallAll()
 	c.attachAll()
 	return nil
+}
+
+// awaitHandoffs returns once no node is leaving.
+func (c *cluster) awaitHandoffs() error {
+	hasEnded := func() bool { return !slices.ContainsFunc(c.Nodes(), (*sim.Node).Leaving) }
+	if ok, err := c.runUntil(5*time.Minute, hasEnded); ok || err != nil {
+		return err
+	}
+	return fmt.Errorf("at %v: a handoff has not ended", c.elapsed())
 }
 
 // awaitLastChanges returns nil once all nodes have shown the last change of every key for holdTime.

@@ -1,7 +1,8 @@
-// Package strict runs random simulations that are checked by two rules:
+// Package strict runs random simulations that are checked by three rules:
 //
 //   - Every node ends with the last change of every key.
 //   - No process stops showing a value before a call removes it or its TTL ends.
+//   - Confirm keeps the promise in the comment on gossip.Live.
 //
 // The oracle knows only the calls that succeeded and the faults, and reads only the models. If a
 // run fails, fix the engine. Narrow a scenario only to a limit that the manual states, and list it
@@ -16,6 +17,21 @@
 // The oracle reads the nodes twice per simulated second. The rules miss a deleted value that comes
 // back only for a while, and stalled collection. The recovery scripts and the other swarms cover
 // those.
+//
+// # Confirm
+//
+// Some writers call Confirm with Live, under all faults. Right after the event that lets a call
+// succeed, the oracle requires that:
+//
+//   - The caller is synced.
+//   - The caller's writes show on each running member that the simulated failure detector has
+//     reported to it as alive, unless the member has restarted since the caller last heard from it.
+//   - The caller is not alone among failed members that lack the writes. During the first
+//     partition, when the faults show which members cannot have been excluded, the caller is not
+//     on a side without a majority.
+//
+// Once the faults have ended, Confirm must succeed on every node, in some runs while crashed nodes
+// stay down. In the profile "replacements", they remain members and come to outnumber the others.
 //
 // # Uncertain results
 //
@@ -32,6 +48,9 @@
 //     ExcludeAfter"). All nodes must then do as the caller did.
 //   - The second rule leaves out presence, which is hidden while its writer is unreachable
 //     ("Presence"), and keys whose timestamps may be corrected (C1).
+//   - Other nodes may hide or delete a confirmed presence value if its writer has been unreachable
+//     ("Presence values"). After a partition with ExcludeAfter or Retire, a node may still show a
+//     value whose delete was confirmed ("Forgotten deletes").
 //
 // # Limits of the scenarios
 //
@@ -45,6 +64,8 @@
 //     servers use ExcludeAfter. If there are none, no node uses ExcludeAfter ("Exceptions for
 //     clocks", C4). Without TTLs, other nodes may adopt the wrong time, so only the creator of a
 //     key changes it ("Clock tolerance").
+//   - In a run with TTLs, a fast client does not restart while it is offline if the servers may
+//     have excluded each other by force ("Exceptions for clocks").
 //   - In a run with TTLs, a process that has received no updates restarts if its clock is set back
 //     ("Clocks", for a node that is alone).
 //   - Runs with clients have no presence types, because a node shows only the presence of its own

@@ -20,34 +20,39 @@ func (c *cluster) randomUpNode() *sim.Node { return pick(c.rng, c.staying()...) 
 
 // cut replaces the current partition with a new one.
 func (c *cluster) cut() {
-	c.Heal()
-	c.isCut = true
 	switch c.rng.Intn(4) {
 	case 0:
-		c.Cut(sim.OneWay(c.rng, c.Nodes()))
+		c.partition(sim.OneWay(c.rng, c.Nodes()))
 	case 1:
-		c.Cut(sim.Halves(c.rng, c.Nodes()))
+		c.partition(sim.Halves(c.rng, c.Nodes()))
 	default:
-		c.Cut(sim.Isolate(c.randomUpNode().Name()))
+		c.isolate(c.randomUpNode())
 	}
 }
 
 // isolate replaces the current partition with one that cuts off n.
-func (c *cluster) isolate(n *sim.Node) {
+func (c *cluster) isolate(n *sim.Node) { c.partition(sim.Isolate(n.Name())) }
+
+func (c *cluster) partition(cut sim.Cut) {
 	c.Heal()
 	c.isCut = true
-	c.Cut(sim.Isolate(n.Name()))
+	c.Cut(cut)
+	c.members.cut(cut, c.Nodes(), c.elapsed())
 }
 
 func (c *cluster) heal() {
 	c.Heal()
 	c.isCut = false
+	c.members.change()
 }
 
 // pause pauses one node, or resumes all.
 func (c *cluster) pause() {
 	if chance(c.rng, 2) {
-		c.Pause(c.randomUpNode())
+		n := c.randomUpNode()
+		c.Pause(n)
+		c.paused[n] = true
+		c.members.disturb(n, c.elapsed())
 	} else {
 		c.resumeAll()
 	}
@@ -57,6 +62,7 @@ func (c *cluster) resumeAll() {
 	for _, n := range c.Nodes() {
 		c.Resume(n)
 	}
+	clear(c.paused)
 }
 
 // forget makes one node remove another, or restores every node's membership.
@@ -66,6 +72,7 @@ func (c *cluster) forget() {
 		c.recallAll()
 	} else {
 		c.Forget(at, peer)
+		c.members.disturb(peer, c.elapsed())
 	}
 }
 
@@ -82,6 +89,7 @@ func (c *cluster) recallAll() {
 func (c *cluster) join() {
 	if n := len(servers(c.Nodes())); n < maxServers {
 		c.Join(fmt.Sprint("n", n))
+		c.members.join(c.elapsed())
 	}
 }
 
@@ -94,6 +102,7 @@ func (c *cluster) crash() {
 	if n := c.randomUpNode(); c.mayStop(n) {
 		c.breakStreams(n)
 		c.Crash(n)
+		c.members.disturb(n, c.elapsed())
 	}
 }
 
@@ -101,16 +110,37 @@ func (c *cluster) leave() {
 	if n := c.randomUpNode(); c.mayStop(n) {
 		c.endStreams(n)
 		c.Leave(n)
+		c.members.leave(n, c.elapsed())
 	}
 }
 
-func (c *cluster) restartAny() { c.restart(c.randomNode()) }
+func (c *cluster) restartAny() {
+	if n := c.randomNode(); c.mayRestart(n) {
+		c.restart(n)
+	}
+}
+
+// mayRestart reports whether n may restart now. A fast client can be the only voter after the
+// servers have excluded each other. It then collects live values while it is offline, and a restart
+// would spread that loss.
+func (c *cluster) mayRestart(n *sim.Node) bool {
+	isFastClient := c.profile.clock == outvotedClock && c.profile.hasClients && c.oracle.lead(n) > 0
+	isOnline := slices.ContainsFunc(c.streams, func(s stream) bool { return s.client == n })
+	return !isFastClient || isOnline || !c.members.mayHaveForced(c.elapsed())
+}
 
 // restart starts a new process from the node's disk, after crashing the current one.
 func (c *cluster) restart(n *sim.Node) {
 	c.oracle.endProcess(n.Name(), c.elapsed())
+	c.startProcess(n, true)
+}
+
+// startProcess replaces the process of a node, with or without its disk.
+func (c *cluster) startProcess(n *sim.Node, keepsDisk bool) {
 	c.breakStreams(n)
-	c.Restart(n, true)
+	c.Restart(n, keepsDisk)
+	delete(c.paused, n)
+	c.members.disturb(n, c.elapsed())
 }
 
 // loseDisk restarts a node without its state.
@@ -118,15 +148,17 @@ func (c *cluster) loseDisk() {
 	n := c.randomNode()
 	c.oracle.loseDisk(n.Name())
 	c.oracle.endProcess(n.Name(), c.elapsed())
-	c.breakStreams(n)
-	c.Restart(n, false)
+	c.startProcess(n, false)
 }
 
 // retire makes one node declare another lost, although it will return, or is only cut off.
 func (c *cluster) retire() {
 	at, lost := c.randomUpServer(), c.randomNode()
-	if at != lost && c.mayRetire(at.Name()) {
-		_ = c.Retire(at, lost) // it refuses a node that it regards as alive
+	if at == lost || !c.mayRetire(at.Name()) {
+		return
+	}
+	if err := c.Retire(at, lost); err == nil { // it refuses a node that it regards as alive
+		c.members.retire(lost, c.elapsed())
 	}
 }
 

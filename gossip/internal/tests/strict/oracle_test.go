@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// A violation of either rule in the package comment wraps one of these errors.
+// A violation of the first two rules in the package comment wraps one of these errors.
 var (
 	errWrong   = errors.New("a node lacks the last change of a key")
 	errDropped = errors.New("a node dropped a value before its time")
@@ -36,6 +36,7 @@ type change struct {
 
 	isShared    bool // another node has shown its effect
 	isForgotten bool // its node has lost its disk since
+	isImplied   bool // it is the end of a process, and not a call
 }
 
 // A key records the changes of one key. It never gets the same value twice.
@@ -157,7 +158,7 @@ func (o *oracle) endProcess(node string, now time.Duration) {
 	for _, k := range o.keys {
 		delete(k.shown, node)
 		if k.perProcess && k.creator == node {
-			o.record(k, change{at: now, node: node, what: "restart", removed: k.want})
+			o.record(k, change{at: now, node: node, what: "restart", removed: k.want, isImplied: true})
 		}
 	}
 }

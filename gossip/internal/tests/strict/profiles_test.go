@@ -21,6 +21,10 @@ type profile struct {
 	// isBrief selects a short run in which early expiry is nearly certain to happen, and has the
 	// best chance to spread. A few seeds of the other profiles would often miss that.
 	isBrief bool
+
+	// replacesNodes selects a short run in which crashed servers remain members, as they do with
+	// the default RemoveAfter. The other profiles remove them after a second.
+	replacesNodes bool
 }
 
 // A clockFault says whether one node's clock is set wrong, and under which conditions.
@@ -53,6 +57,9 @@ func (p profile) draw(rng *rand.Rand) profile {
 		p.isMixed = chance(rng, 3)
 		p.losesDisk = !chance(rng, 3)
 	}
+	if p.replacesNodes {
+		p.hasClients = chance(rng, 4)
+	}
 	return p
 }
 
@@ -79,6 +86,7 @@ var profiles = []profile{
 	{name: "clients", hasClients: true, faults: allFaults},
 	{name: "clients_expiry", hasClients: true, faults: outages, clock: outvotedClock},
 	{name: "combined", faults: allFaults, isCombined: true},
+	{name: "replacements", faults: outages, replacesNodes: true},
 	{name: "fast_member", faults: reboots, clock: outvotedClock, isBrief: true},
 	{name: "fast_client", hasClients: true, faults: reboots, clock: outvotedClock, isBrief: true},
 }

@@ -33,6 +33,13 @@ const (
 	writeAfterExpiry    = "write after an expiry"
 	expiryKept          = "write that keeps an expiry time"
 	eventTruncated      = "log event truncated"
+
+	confirmed            = "Live confirmed"
+	confirmedWithFailed  = "Live confirmed while a failed member lacked the writes"
+	confirmedByFew       = "Live confirmed by no majority of all members"
+	confirmedAfterSync   = "Live confirmed after waiting for the initial sync"
+	blockedWhileOutvoted = "Live waited on the smaller side of a partition"
+	blockedWhileAlone    = "Live waited on a node that was alone"
 )
 
 func (cov *coverage) add(c *cluster) {
@@ -63,6 +70,8 @@ func (cov *coverage) check(t *testing.T) {
 	for _, event := range []string{
 		"retire", "replica vanished", "exclusion without a majority", "late attach", "update expired", "dead update removed",
 		writeAfterDelete, writeAfterExpiry, expiryKept, eventTruncated,
+		confirmed, confirmedWithFailed, confirmedByFew, confirmedAfterSync,
+		blockedWhileOutvoted, blockedWhileAlone,
 	} {
 		if cov.events[event] == 0 {
 			t.Errorf("no run had the event %q", event)
