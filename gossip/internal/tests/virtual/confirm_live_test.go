@@ -129,3 +129,54 @@ func TestLiveWaitsUntilSynced(t *testing.T) {
 		wantLive(t, 5*time.Second, c, nodes[0], nodes[1])
 	})
 }
+
+// Devices vote, so they help a server that is cut off to exclude the other servers. It must not
+// confirm by itself, even after a restart.
+func TestLiveIgnoresVotesOfDevices(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, _ := startLive(t, "b", "c")
+		dir := fixture.Dir(t.TempDir())
+		a := fixture.Start(t, net, "a", dir)
+		for _, name := range []string{"phone", "tablet"} {
+			device := fixture.StartAlone(t, name)
+			connect(t.Context(), a, gossip.SyncConfig{Live: true, Client: true}, device, gossip.SyncConfig{Live: true}, 0)
+		}
+		time.Sleep(time.Minute)
+
+		net.Partition([]string{"a"})
+		wantNoLive(t, a, "b", "c")
+
+		fixture.Must(t, a.Close())
+		a = fixture.Start(t, net, "a", dir)
+		wantNoLive(t, a, "b", "c")
+
+		net.Heal()
+		wantLive(t, time.Minute, a)
+	})
+}
+
+// A node confirms by itself if it is alone for another reason than a failure of a working member.
+func TestLiveOnLastMember(t *testing.T) {
+	t.Run("others crashed and left", func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
+			_, nodes := startLive(t, "a", "b", "c")
+			fixture.Must(t, nodes[2].Close())
+			time.Sleep(3 * liveDetection)
+
+			fixture.Must(t, nodes[1].Leave(t.Context()))
+			wantLive(t, time.Second, nodes[0])
+		})
+	})
+
+	t.Run("other never synced", func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
+			net, nodes := startLive(t, "a")
+			net.SetFaults(memnet.Faults{Loss: 1})
+			b := fixture.Start(t, net, "b")
+			time.Sleep(time.Second)
+
+			fixture.Must(t, b.Close())
+			wantLive(t, 2*liveDetection, nodes[0])
+		})
+	})
+}
