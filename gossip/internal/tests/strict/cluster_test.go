@@ -73,6 +73,9 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 	}
 
 	size := 3 + rng.Intn(3)
+	if p.replacesNodes {
+		size = pick(rng, 3, 4) // leaves room for three replacements
+	}
 	if p.hasClients {
 		size = 3 // the clients are added next, and more servers join later
 	}

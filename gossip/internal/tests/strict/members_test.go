@@ -112,7 +112,7 @@ func (m *members) mayBeOverdue(now time.Duration) bool {
 	return m.excludeAfter > 0 && m.hasFaults && now-m.firstFault >= m.excludeAfter
 }
 
-// mayHaveForced reports whether a partition may have had a majority on each side, restored by force.
+// mayHaveForced reports whether a side of a partition may have restored its majority by force.
 func (m *members) mayHaveForced(now time.Duration) bool {
 	return m.hasBeenCut && (m.hasRetired || m.mayBeOverdue(now))
 }

@@ -88,7 +88,7 @@ func (c *cluster) checkShows(n *sim.Node, call *call) error {
 }
 
 // mayHide reports whether n may have received the value of a write without showing it, because it
-// has been replaced or has expired. Other nodes hide and delete the presence of an unreachable node.
+// has been replaced or has expired. Nodes hide and delete the presence of an unreachable node.
 func (c *cluster) mayHide(n *sim.Node, w write) bool {
 	ch := w.change()
 	removesIt := func(later change) bool { return slices.Contains(later.removed, ch.added) }

@@ -30,8 +30,8 @@ func (c *cluster) replaceAndPartition() error {
 	if err := c.changeAndWait(); err != nil {
 		return err
 	}
-	c.cut()
-	if err := c.changeAndWait(); err != nil {
+	c.cutInHalf()
+	if err := c.writeAndConfirm(c.staying()...); err != nil {
 		return err
 	}
 
@@ -80,11 +80,28 @@ func (c *cluster) isolateWithClients() error {
 
 	isolate := sim.Isolate(server.Name())
 	c.partition(func(from, to string) bool { return areServers(from, to) && isolate(from, to) })
-	if err := c.workload.change(server, c.elapsed()); err != nil {
-		return err
+	return c.writeAndConfirm(server)
+}
+
+// cutInHalf splits the running nodes as evenly as possible.
+func (c *cluster) cutInHalf() {
+	nodes := c.staying()
+	isInHalf := map[string]bool{}
+	for _, i := range c.rng.Perm(len(nodes))[:len(nodes)/2] {
+		isInHalf[nodes[i].Name()] = true
 	}
-	c.confirm(server, 2*voteTime)
-	return c.advance(2 * voteTime)
+	c.partition(func(from, to string) bool { return isInHalf[from] != isInHalf[to] })
+}
+
+// writeAndConfirm makes each node write and call Confirm, and waits until the calls have ended.
+func (c *cluster) writeAndConfirm(nodes ...*sim.Node) error {
+	for _, n := range nodes {
+		if err := c.workload.change(n, c.elapsed()); err != nil {
+			return err
+		}
+		c.confirm(n, voteTime)
+	}
+	return c.advance(voteTime + readInterval)
 }
 
 // changeAndWait makes a few changes, and lets voteTime pass.
