@@ -53,8 +53,9 @@ func New(c *core.Core, cluster string) *Set { return &Set{core: c, cluster: clus
 // core.Mu must be held.
 func (s *Set) Check(now time.Time, e *engine.Engine, m *engine.Message) {
 	if len(s.awaits) > 0 {
+		named := namedNodes{cluster: s.cluster, message: m}
 		s.awaits = slices.DeleteFunc(s.awaits, func(a *awaitCall) bool {
-			done := s.advance(a, m == nil)
+			done := s.advance(a, &named)
 			if done {
 				close(a.done)
 			}
@@ -199,8 +200,21 @@ type awaitCall struct {
 type target struct {
 	tokenEntry
 	replica  clock.Replica // zero until the engine knows it
-	searched uint64        // Engine.Named at the time of the last search
+	searched uint64        // Engine.Named at the time of the last search, or 0 before the first
 	isLatest bool          // it is the token's last incarnation
+}
+
+// needsSearch reports whether to look for the replica of t now. A search is slow, and thousands of
+// calls may be blocked, so a failed one is repeated only if the latest event may change its result.
+func (t *target) needsSearch(e core.Reader, named *namedNodes) bool {
+	switch {
+	case t.replica != clock.Replica{}:
+		return false
+	case t.searched == 0:
+		return true
+	default:
+		return t.searched != e.Named() && named.mayInclude(t.nodeHash)
+	}
 }
 
 // Await waits until the engine has seen the writes that the tokens cover.
@@ -219,7 +233,7 @@ func (s *Set) Await(ctx context.Context, tokens ...string) error {
 		return err
 	}
 	reader := s.core.Mu.RLock() // usually the writes have arrived, and a read lock is enough
-	done := s.advance(a, true)
+	done := s.advance(a, &namedNodes{})
 	s.core.Mu.RUnlock(reader)
 	if done {
 		return a.err
@@ -247,21 +261,20 @@ func (s *Set) Await(ctx context.Context, tokens ...string) error {
 func (s *Set) addAwait(a *awaitCall) (added bool) {
 	s.core.Mu.Lock()
 	defer s.core.Mu.Unlock()
-	if s.advance(a, true) {
+	if s.advance(a, &namedNodes{}) {
 		return false
 	}
 	s.awaits = append(s.awaits, a)
 	return true
 }
 
-// advance drops the targets that the engine has seen, and reports whether the call can return. It
-// looks for unknown replicas only if search is set, because that is slow and the result changes
-// only with the membership. core.Mu is held, at least for reading.
-func (s *Set) advance(a *awaitCall, search bool) (done bool) {
+// advance drops the targets that the engine has seen, and reports whether the call can return.
+// core.Mu is held, at least for reading.
+func (s *Set) advance(a *awaitCall, named *namedNodes) (done bool) {
 	e := s.core.Engine
 	for ; len(a.pending) > 0; a.pending = a.pending[1:] {
 		t := &a.pending[0]
-		if t.replica == (clock.Replica{}) && search && t.searched != e.Named() {
+		if t.needsSearch(e, named) {
 			t.searched = e.Named()
 			t.replica, _ = e.FindLife(t.epoch, func(name string) bool { return string(nodeHash(s.cluster, name)) == t.nodeHash })
 		}

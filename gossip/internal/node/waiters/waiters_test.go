@@ -3,9 +3,11 @@ package waiters
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -140,4 +142,134 @@ func TestToken(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A writer is an unconnected engine whose messages a test delivers by hand, so no tick intervenes.
+type writer struct {
+	*coretest.Engine
+	set *Set
+}
+
+// newWriter returns a writer that has made one write.
+func newWriter(t *testing.T, name string) writer {
+	e, s := newSet(t, name)
+	e.Set(t, name, "v")
+	return writer{e, s}
+}
+
+// deliver passes the writer's updates to reader, in a live message from a third node.
+func (w writer) deliver(t *testing.T, reader *coretest.Engine) {
+	t.Helper()
+	inner := w.Core.Lock()
+	batch := message.Batch{Replica: inner.Self(), Through: inner.LastVersion(), Updates: inner.RetainedAfter(clock.Dot{}, 10)}
+	w.Core.Unlock()
+	relay(t, reader, &message.Message{Kind: message.Live, Batches: []message.Batch{batch}})
+}
+
+// relay passes m to reader as a message from a third node, and lets the released calls return.
+func relay(t *testing.T, reader *coretest.Engine, m *message.Message) {
+	t.Helper()
+	m.Format = message.FormatBase
+	m.From = clock.Replica{Node: "relay", Epoch: 1}
+	m.Exchange = 1
+	m.MaxUpdate = 1 << 10
+	inner := reader.Core.Lock()
+	m.HLC = inner.Now(time.Now())
+	reader.Core.Unlock()
+
+	if err := reader.Apply(m); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
+}
+
+// startAwait calls Await, and returns a channel for its result once it has returned or is blocked.
+func startAwait(t *testing.T, s *Set, tokens ...string) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- s.Await(t.Context(), tokens...) }()
+	synctest.Wait()
+	return result
+}
+
+// Await returns with the message that brings the last write, even if the reader has never heard of
+// the writers, and in whatever order the writes arrive.
+func TestAwaitReturnsOnArrival(t *testing.T) {
+	for _, tt := range []struct {
+		name          string
+		before, after []int // the writes that arrive before and after the call, by the position of their tokens
+	}{
+		{"first write", nil, []int{0}},
+		{"new token first", []int{1}, []int{0}},
+		{"new token last", []int{0}, []int{1}},
+		{"in order", nil, []int{0, 1, 2}},
+		{"in reverse", nil, []int{2, 1, 0}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				reader, s := newSet(t, "reader")
+				var writers []writer
+				var tokens []string
+				for i := range len(tt.before) + len(tt.after) {
+					writers = append(writers, newWriter(t, fmt.Sprint("w", i)))
+					tokens = append(tokens, writers[i].set.Token())
+				}
+				for _, i := range tt.before {
+					writers[i].deliver(t, reader)
+				}
+
+				result := startAwait(t, s, tokens...)
+				for _, i := range tt.after {
+					if len(result) > 0 {
+						t.Fatalf("Await = %v before write %d has arrived", <-result, i)
+					}
+					writers[i].deliver(t, reader)
+				}
+
+				if len(result) == 0 {
+					t.Fatal("Await is still blocked after the last write has arrived")
+				}
+				if err := <-result; err != nil {
+					t.Errorf("Await = %v, want nil", err)
+				}
+			})
+		})
+	}
+}
+
+// Await fails with the message that says that an unknown writer has ended without its write.
+func TestAwaitReturnsOnRetirement(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		reader, s := newSet(t, "reader")
+		lost := newWriter(t, "lost")
+		result := startAwait(t, s, lost.set.Token())
+
+		retirement := message.Retirement{Node: "lost", Gone: lost.Core.Engine.Self().Epoch}
+		relay(t, reader, &message.Message{Kind: message.Fin, To: reader.Core.Engine.Self().Epoch, Retired: []message.Retirement{retirement}})
+
+		if len(result) == 0 {
+			t.Fatal("Await is still blocked after the retirement has arrived")
+		}
+		if err := <-result; !errors.Is(err, ErrLost) {
+			t.Errorf("Await = %v, want ErrLost", err)
+		}
+	})
+}
+
+// The first write of one node does not make the calls that wait for another search again.
+func TestAwaitSearchesOnlyForNamedWriter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		reader, s := newSet(t, "reader")
+		startAwait(t, s, newWriter(t, "awaited").set.Token())
+		blocked := &s.awaits[0].pending[0]
+		searched := blocked.searched
+
+		newWriter(t, "other").deliver(t, reader)
+
+		if reader.Core.Engine.Named() == searched {
+			t.Fatal("the reader has not learned of the other writer")
+		}
+		if blocked.searched != searched {
+			t.Error("the blocked call has repeated its search")
+		}
+	})
 }
