@@ -58,6 +58,7 @@ type Service struct {
 	handlers sync.WaitGroup
 	turns    chan struct{} // has an element for each request that is being answered
 	flights  flights
+	watches  incarnationWatches
 
 	mu      sync.Mutex
 	lastID  uint64
@@ -87,19 +88,36 @@ func New(c *core.Core, sender Sender, answer func(request []byte) []byte) *Servi
 func (s *Service) Ask(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	id, response := s.register()
 	defer s.unregister(id)
+	watch := s.watches.add(peer)
+	defer s.watches.remove(peer, watch)
 	retry := time.NewTicker(reminderInterval)
 	defer retry.Stop()
-	var sent time.Time
+
+	var (
+		addressee    clock.Replica // of the latest request
+		sent, polled time.Time
+	)
 	for {
-		if time.Since(sent) < retryInterval {
-			s.sender.KeepWaiting(peer)
-		} else if to, ok := s.replicaOf(peer); ok {
-			s.sendTo(to, message.Ask, id, request, !sent.IsZero())
+		c := s.contact(peer)
+		switch {
+		case !c.ReadsAsk:
+		case c.Life.Epoch == 0: // a request must name the incarnation
+			if time.Since(polled) >= retryInterval {
+				s.poll(peer)
+				polled = time.Now()
+			}
+		case c.Life != addressee || time.Since(sent) >= retryInterval:
+			s.sendTo(c.Life, message.Ask, id, request, c.Life == addressee)
+			addressee = c.Life
 			sent = time.Now()
+		default:
+			s.sender.KeepWaiting(peer)
 		}
+
 		select {
 		case b := <-response:
 			return b, nil
+		case <-watch.changed:
 		case <-retry.C:
 		case <-ctx.Done():
 			return nil, noAnswer(ctx, peer)
@@ -132,19 +150,22 @@ func (s *Service) unregister(id uint64) chan<- []byte {
 	return c
 }
 
-// replicaOf returns a peer's current incarnation, if it is known and supports requests.
-func (s *Service) replicaOf(peer string) (clock.Replica, bool) {
+// contact returns what the engine knows of a peer, which is zero if it is unknown.
+func (s *Service) contact(peer string) engine.Contact {
 	defer s.core.Mu.RUnlock(s.core.Mu.RLock())
-	c, ok := s.core.Engine.Contact(peer)
-	return c.Life, ok && c.Format >= message.FormatNotes
+	c, _ := s.core.Engine.Contact(peer)
+	return c
+}
+
+func (s *Service) self() clock.Replica {
+	defer s.core.Mu.RUnlock(s.core.Mu.RLock())
+	return s.core.Engine.Self()
 }
 
 // sendTo sends a message on the stream channel. If isLate is set, bulk data may be holding up that channel, so a
 // short message goes as a datagram too.
 func (s *Service) sendTo(to clock.Replica, kind message.Kind, id uint64, body []byte, isLate bool) {
-	reader := s.core.Mu.RLock()
-	self := s.core.Engine.Self()
-	s.core.Mu.RUnlock(reader)
+	self := s.self()
 	m := &engine.Message{Format: message.FormatNotes, Kind: kind, From: self, To: to.Epoch, Exchange: id, Note: body}
 	s.sender.Send(engine.Envelope{To: to.Node, Stream: true, Message: m})
 	if isLate && len(self.Node)+len(body) <= maxShort {
@@ -193,6 +214,11 @@ func (s *Service) Handle(m *engine.Message) {
 		}
 		return
 	}
+	if m.To < s.self().Epoch {
+		s.poll(from.Node) // the peer then repeats its request to this incarnation
+		return
+	}
+
 	defer s.core.Mu.RUnlock(s.core.Mu.RLock()) // no handler starts after the core is closed
 	if s.core.IsClosed() || m.To != s.core.Engine.Self().Epoch {
 		return
