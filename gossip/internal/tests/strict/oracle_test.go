@@ -37,6 +37,7 @@ type change struct {
 	isShared    bool // another node has shown its effect
 	isForgotten bool // its node has lost its disk since
 	isImplied   bool // it is the end of a process, and not a call
+	followsTTL  bool // the removed values had expired, so the call did not remove them
 }
 
 // A key records the changes of one key. It never gets the same value twice.

@@ -78,7 +78,8 @@ func (c *cluster) checkShows(n *sim.Node, call *call) error {
 		got := k.read(m, k)
 		ch := w.change()
 		mayBeForgotten := ch.added == 0 && c.members.mayHaveForced(c.elapsed())
-		showsRemoved := len(without(ch.removed, got)) < len(ch.removed) && !mayBeForgotten
+		mustRemove := !ch.followsTTL && !mayBeForgotten
+		showsRemoved := mustRemove && len(without(ch.removed, got)) < len(ch.removed)
 		lacksAdded := ch.added != 0 && !slices.Contains(got, ch.added) && !c.mayHide(n, w)
 		if showsRemoved || lacksAdded {
 			return fmt.Errorf("%w (%s at %v): %s", errStale, ch.what, ch.at, k.describe(n, got, k.want))

@@ -138,6 +138,7 @@ func (w *workload) apply(n *sim.Node, k *key, now time.Duration) error {
 		w.counts[writeAfterDelete]++
 	}
 
+	ch.followsTTL = k.history != nil && k.hasExpired(now)
 	ch.at = now
 	ch.node = n.Name()
 	w.oracle.record(k, ch)
