@@ -43,8 +43,8 @@ type daemon struct {
 }
 
 // start opens both ports and joins the cluster. It opens the HTTP port first, so that a daemon that
-// cannot serve never joins, and so that /healthz answers while the store is loading. It
-// serves the given metrics along with those of the node and the process.
+// cannot serve never joins, and so that /healthz answers while the store is loading. It serves
+// the given metrics along with those of the node and the process.
 func start(ctx context.Context, o options, log *slog.Logger, metrics ...prometheus.Collector) (*daemon, error) {
 	if len(o.env) > 0 {
 		log.Info("the environment sets flags", "variables", o.env.String())

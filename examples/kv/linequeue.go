@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxQueuedBytes limits the lines that wait in a lineQueue. As many again can be on their way
-	// to the writer.
+	// maxQueuedBytes limits the total size of the lines that wait in a lineQueue. The batch that is
+	// being written can hold the same amount in addition.
 	maxQueuedBytes = 512 << 10
 
 	// The callers of a lineQueue together wait for at most maxLineWait in each lineWaitPeriod. A
@@ -38,7 +38,7 @@ type lineQueue struct {
 	size       int           // of lines, in bytes
 	unreported int           // dropped lines that reportDropped has yet to report
 	drained    chan struct{} // closed when all lines are written; nil if they already are
-	stalled    bool          // a caller has given up on drained
+	stalled    bool          // a caller's wait for drained has timed out
 	periodEnd  time.Time     // of the current lineWaitPeriod
 	waited     time.Duration // by all callers in that period
 }

@@ -30,8 +30,8 @@ func (p *fullPipe) Write(line []byte) (int, error) {
 	return n, err
 }
 
-// A daemon whose outputs are not being read starts, serves, and leaves with a handoff. It counts the
-// lines that it drops, and keeps the last ones. The test uses the default logger, which every
+// A daemon whose outputs are not being read starts, serves, and leaves with a handoff. It counts
+// the lines that it drops, and keeps the last ones. The test uses the default logger, which every
 // daemon replaces, so it is not parallel.
 func TestStalledOutputs(t *testing.T) {
 	peer, keys := kvtest.StartNode(t, gossip.Config{Name: "peer", Cluster: "kv"})

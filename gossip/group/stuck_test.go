@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
-// An idle group ticks only every 30 seconds, but reports a stall as soon as any other node.
+// An idle group ticks only every 30 seconds, but reports a stall as quickly as any other node.
 func TestStuckGroupIsReported(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var log fixture.Log

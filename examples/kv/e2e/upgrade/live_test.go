@@ -10,7 +10,8 @@ import (
 )
 
 // A write with confirm=live waits for members of an earlier release, but for a crashed one only
-// until it is declared failed. Earlier daemons may not know the value, so only a current one writes.
+// until it is declared failed. Earlier daemons may not know the value, so only a current one
+// writes.
 func TestLiveBesideEarlierRelease(t *testing.T) { forEachRelease(t, testLiveBesideEarlierRelease) }
 
 func testLiveBesideEarlierRelease(t *testing.T, earlier release) {

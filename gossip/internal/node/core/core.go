@@ -198,7 +198,7 @@ func (c *Core) RunTimer(tick Func) {
 		select {
 		case <-c.done:
 			c.ticks.Start()
-			c.Flush() // a holder of the ordering lock that closes the node waits for itself
+			c.Flush() // so that the watchdog reports a Close that deadlocks under the ordering lock
 			c.ticks.Stop()
 			return
 		case <-c.rearm:

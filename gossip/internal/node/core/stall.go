@@ -10,9 +10,9 @@ import (
 //
 // Every tick needs both locks, so it is enough to time the ticks, and other calls pay nothing. But
 // an idle group may not tick for half a minute. While the next tick is that far away, the holders
-// of the locks are timed too. A write brings the next tick forward, so only the first one after a
-// pause is timed. Readers are never timed: one that does not return is noticed through the first
-// call that waits for it.
+// of the locks are timed too. A write brings the next tick forward, so normally only the first
+// write after a pause is timed. Readers are never timed: one that does not return is noticed
+// through the first call that waits for it.
 
 // maxUntimed is the longest time to the next tick for which holders are not timed. With the
 // watchdog's 10 seconds, a stall is logged within 15. It is also the default MaxInterval.

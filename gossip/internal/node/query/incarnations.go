@@ -9,8 +9,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// A request names its recipient's incarnation, which the engine learns from that node's messages. In a
-// large cluster, two members may exchange none for many rounds. This file spares a request that wait.
+// A request names its recipient's incarnation, which the engine learns from that node's messages.
+// In a large cluster, two members may exchange none for many rounds. The code in this file lets a
+// request learn the incarnation without waiting for a round.
 
 // poll exchanges two short messages with a member, so that each learns the other's incarnation.
 func (s *Service) poll(peer string) {
@@ -23,8 +24,9 @@ func (s *Service) poll(peer string) {
 	})
 }
 
-// NoteSender wakes the requests to a peer, if they may not know this incarnation of it. Call it after
-// the engine has handled a message from that incarnation. It does not block.
+// NoteSender wakes the pending requests to a peer that have not yet been told of the given
+// incarnation. Call it after the engine has handled a message from that incarnation. It does not
+// block.
 func (s *Service) NoteSender(from clock.Replica) { s.watches.notify(from) }
 
 // An incarnationWatch tells one request about the incarnations of its recipient.

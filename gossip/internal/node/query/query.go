@@ -150,7 +150,7 @@ func (s *Service) unregister(id uint64) chan<- []byte {
 	return c
 }
 
-// contact returns what the engine knows of a peer, which is zero if it is unknown.
+// contact returns what the engine knows of a peer, or the zero value if the peer is unknown.
 func (s *Service) contact(peer string) engine.Contact {
 	defer s.core.Mu.RUnlock(s.core.Mu.RLock())
 	c, _ := s.core.Engine.Contact(peer)

@@ -2,8 +2,9 @@ package verify
 
 import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/watchdog"
 
-// Timed returns functions that call sign and verify, and report to d if a call does not return. Both
-// usually run without the node's locks, but still hold up its messages. Any argument may be nil.
+// Timed returns functions that call sign and verify, and report to d if a call does not return.
+// Both usually run without the node's locks, but still hold up its messages. Any argument may be
+// nil.
 func Timed(d *watchdog.Watchdog, sign func([]byte) []byte, verify Func) (func([]byte) []byte, Func) {
 	timedSign, timedVerify := sign, verify
 	if d != nil && sign != nil {

@@ -2,9 +2,9 @@ package waiters
 
 import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 
-// namedNodes tells which nodes one event may have made known to the engine. A message does so for
-// the writers of its batches, and for the nodes that it retires. Any other event, such as a change of
-// membership, may do so for every node, and so does the zero value.
+// namedNodes is the set of nodes that the engine may have learned of from one event. For a message,
+// those are the writers of its batches and the nodes that it retires. For any other event, such as
+// a change of membership, the set includes every node, as the zero value does.
 type namedNodes struct {
 	cluster string
 	message *engine.Message // nil for any other event

@@ -25,11 +25,11 @@ const (
 	reasonUnknown   = "the node's lock has not been released; check that custom models call RUnlock"
 )
 
-// corePackage begins the names of the functions in which goroutines wait for a node's locks.
+// corePackage is the name prefix of the functions in which goroutines wait for a node's locks.
 const corePackage = library + "gossip/internal/node/core."
 
-// blockers begin the names of the functions whose callees hold up a node. A missing entry only
-// lowers the rank of a stack.
+// blockers lists the name prefixes of the functions that block a node until their callees return. A
+// missing entry only lowers the rank of a stack.
 var blockers = []string{
 	corePackage,
 	library + "gossip/engine.",
@@ -90,8 +90,9 @@ func diagnose(stacks []stack, models []string) diagnosis {
 	return diagnosis{reason: first.reason(), function: function, stacks: format(suspects)}
 }
 
-// compareSuspects puts the more likely cause first. A running goroutine may only be passing through
-// another node. One that waits for a lock, or shares its stack with many others, may be a victim.
+// compareSuspects puts the more likely cause first. A goroutine that is running may just be making
+// a brief call on another node. One that waits for a lock, or shares its stack with many others,
+// may be a victim of the stall rather than its cause.
 func compareSuspects(a, b suspect) int {
 	return cmp.Or(
 		cmp.Compare(b.rank, a.rank),
@@ -162,8 +163,8 @@ func evaluate(s stack, models []string) suspect {
 
 func (f frame) isBlocker() bool { return hasAnyPrefix(f.function, blockers...) }
 
-// isLoopBody reports whether f is the body of a loop over a function, such as a watch. The library
-// holds no lock for those.
+// isLoopBody reports whether f is the body of a range loop over an iterator, such as a watch. The
+// library holds no lock while such a body runs.
 func (f frame) isLoopBody() bool { return strings.Contains(f.function, "-range") }
 
 func (f frame) isMethodOf(types []string) bool {

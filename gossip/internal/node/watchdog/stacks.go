@@ -41,7 +41,8 @@ const (
 // a profile takes time and memory for each goroutine.
 var process sampler
 
-// A sampler takes one goroutine profile at a time, for all callers that were waiting when it began.
+// A sampler takes one goroutine profile at a time, and shares it among all callers that were
+// waiting when the profile began.
 type sampler struct {
 	callers atomic.Int64
 	begun   atomic.Int64 // the number of profiles
@@ -69,8 +70,8 @@ func (s *sampler) stacks() []stack {
 	return stacks
 }
 
-// profile reads the goroutine profile. Unlike runtime.Stack, that does not stop the process while it
-// visits the goroutines, and it merges equal stacks.
+// profile reads the goroutine profile. Unlike runtime.Stack, that does not stop the process while
+// it visits the goroutines, and it merges equal stacks.
 func profile() []stack {
 	var text strings.Builder
 	_ = pprof.Lookup("goroutine").WriteTo(&text, 1) // a Builder cannot fail

@@ -50,7 +50,8 @@ func New(log *logqueue.Queue) *Watchdog {
 }
 
 // NoteModel records the type of an attached model. A method of a custom model can hold the read
-// lock without any frame of the library on its stack, so only its name gives it away.
+// lock without any frame of the library on its stack, so it can be recognized only by the name of
+// its type.
 func (d *Watchdog) NoteModel(model any) {
 	if d == nil {
 		return
@@ -64,8 +65,8 @@ func (d *Watchdog) NoteModel(model any) {
 	}
 }
 
-// Time calls f, and reports a stall if f does not return. It is for the functions of a program on
-// which replication depends, but which run without the node's locks.
+// Time calls f, and reports a stall if f does not return. It is for user functions that run without
+// the node's locks, but can still block replication.
 func (d *Watchdog) Time(f func()) {
 	if d == nil {
 		f()

@@ -48,7 +48,7 @@ func wantLive(t *testing.T, limit time.Duration, nodes ...*fixture.Node) {
 	}
 }
 
-// wantNoLive writes on n, and checks that Live times out for want of the given failed members.
+// wantNoLive writes on n, and checks that Live times out because it needs the given failed members.
 func wantNoLive(t *testing.T, n *fixture.Node, failed ...string) {
 	t.Helper()
 	n.Set(t, "k", "unconfirmed")
@@ -59,7 +59,8 @@ func wantNoLive(t *testing.T, n *fixture.Node, failed ...string) {
 	}
 }
 
-// A crash blocks Live only until it is detected, even after the crashed members outnumber the live ones.
+// A crash blocks Live only until it is detected, even after the crashed members outnumber the live
+// ones.
 func TestLiveSurvivesReplacements(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, nodes := startLive(t, "a", "b", "c")
@@ -155,7 +156,7 @@ func TestLiveIgnoresVotesOfDevices(t *testing.T) {
 	})
 }
 
-// A node confirms by itself if it is alone for another reason than a failure of a working member.
+// A node confirms by itself if it is alone for a reason other than the failure of a working member.
 func TestLiveOnLastMember(t *testing.T) {
 	t.Run("others crashed and left", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {

@@ -45,8 +45,8 @@ func (c *cluster) openBlobs(n *node) (store *blob.Store) {
 
 // putBlob stores a new blob with two copies.
 func (c *cluster) putBlob(store *blob.Store) (ref blob.Ref) {
-	// The node calls an owner, which calls back for the index and the content. A call takes four round
-	// trips. The name of the blob is a confirmed write.
+	// The node calls an owner, which calls back for the index and the content. A call takes four
+	// round trips. The name of the blob is a confirmed write.
 	bound := c.trips(20) + c.confirmation()
 	name := c.unique("blob")
 	c.within("blob: Put", bound, func(ctx context.Context) (err error) {
@@ -58,8 +58,8 @@ func (c *cluster) putBlob(store *blob.Store) (ref blob.Ref) {
 
 // getBlob reads a blob that other members have.
 func (c *cluster) getBlob(store *blob.Store, ref blob.Ref) {
-	// A call takes four round trips. The node looks for holders in up to four rounds of calls, and then
-	// makes up to three calls to fetch the blob.
+	// A call takes four round trips. The node looks for holders in up to four rounds of calls, and
+	// then makes up to three calls to fetch the blob.
 	c.within("blob: Get", c.trips(4*(4+3)), func(ctx context.Context) error {
 		r, err := store.Get(ctx, ref)
 		if err != nil {

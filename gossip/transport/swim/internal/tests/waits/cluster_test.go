@@ -123,7 +123,7 @@ func (c *cluster) pause() {
 	c.sleepUpTo(2 * tick)
 }
 
-// settle waits until the members agree on who they are, and have had time to connect.
+// settle waits until the members agree on the member list, and have had time to connect.
 func (c *cluster) settle() {
 	c.t.Helper()
 	c.awaitNews("all members are listed", c.until(c.members, c.listsMembers))

@@ -2,11 +2,12 @@
 //
 // The rule is that a call waits for a few round trips, never for the next tick. Each run starts
 // default nodes with the real transport in virtual time, where computing takes no time. The seed
-// chooses the size of the cluster, the round trip, the load, and the pauses between the calls, which
-// decide the phase of the timers. Each wait has a bound that is computed from the scenario alone.
+// chooses the size of the cluster, the round trip, the load, and the pauses between the calls,
+// which decide the phase of the timers. Each wait has a bound that is computed from the scenario
+// alone.
 //
-// The exceptions are the waits for news of a join or a departure, which memberlist spreads on a
-// timer, and to random members. They only have to end.
+// The exceptions are the waits for news of a join or a departure, which memberlist sends to random
+// members on a timer. Those waits only have to end.
 //
 // This command runs more scenarios, and prints the longest time of each wait:
 //

@@ -67,8 +67,8 @@ func (c *cluster) openGroups(parent *node) (host *group.Host) {
 
 // joinGroup joins the group, and waits until it is synced.
 func (c *cluster) joinGroup(host *group.Host, parent *node) (g *group.Group, n *node) {
-	// The parent announces the node with a confirmed write. The node then connects to its peers, and
-	// runs an exchange with each.
+	// The parent announces the node with a confirmed write. The node then connects to its peers,
+	// and runs an exchange with each.
 	bound := c.confirmation() + c.trips(8) + 2*c.batching()
 	c.within("group: Join and Synced", bound, func(ctx context.Context) (err error) {
 		g, err = host.Join(ctx, "group", group.Config{Stored: c.stored})

@@ -126,7 +126,8 @@ func playDepartures(c *cluster) {
 			c.within("Leave after HandOff", c.departure(), n.Leave)
 		},
 		func(n *node) {
-			// Each makes a write, and confirms it. Drain first waits for any batch of membership changes.
+			// Each makes a write, and confirms it. Drain first waits for any batch of membership
+			// changes.
 			c.within("Withdraw", c.confirmation(), n.Withdraw)
 			c.within("Withdraw is seen", 0, c.until(c.members, not(showsPresence(n))))
 			c.within("Drain", c.batching()+c.confirmation(), n.Drain)

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// tick is the default Config.Interval. Every bound is shorter, and most are a small fraction of it.
+	// tick is the default Config.Interval. Every bound is shorter, and most are a small fraction of
+	// it.
 	tick = time.Second
 
 	// fastTick is the default Config.MinInterval, the time between the rounds of a departing node.

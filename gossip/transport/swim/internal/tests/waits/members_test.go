@@ -38,7 +38,8 @@ func playMembers(c *cluster) {
 	}
 }
 
-// checkBusyConfirms checks calls of Confirm that have no write, a large one, or company.
+// checkBusyConfirms checks calls of Confirm that cover no write, cover a large one, or run
+// concurrently.
 func (c *cluster) checkBusyConfirms(a, _ *node) {
 	c.within("Confirm without a new write", c.confirmation(), confirm(a, gossip.All))
 
@@ -153,8 +154,8 @@ func (c *cluster) checkLateAttach(a, b *node) {
 func (c *cluster) checkQueries(where string, linking time.Duration, a, b *node) {
 	request := c.trips(1)
 	if !c.isFullyLinked() {
-		// Connecting takes two more. A request to a member that has restarted unnoticed takes another,
-		// as does finding out the incarnation of one that has never sent a message here.
+		// Connecting takes two more. A request to a member that has restarted unnoticed takes
+		// another, as does finding out the incarnation of one that has never sent a message here.
 		request = c.trips(4)
 	}
 

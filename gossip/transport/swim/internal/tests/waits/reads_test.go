@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// This file has the ways to read a write on another node. Every suite uses them.
+// This file has the checks for reading a write on another node. Every suite uses them.
 
 // checkWatch checks that the readers' watches report a new write within bound.
 func (c *cluster) checkWatch(where string, bound time.Duration, writer *node, readers []*node) {
