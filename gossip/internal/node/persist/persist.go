@@ -322,7 +322,7 @@ func (s *Store) CommitTime() time.Duration {
 	if s.disk == nil {
 		return 0
 	}
-	return s.disk.Stats().CommitTime
+	return s.disk.CommitTime()
 }
 
 // Close makes all changes durable and releases the directory. Later calls return the same result.
