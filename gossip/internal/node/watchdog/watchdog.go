@@ -98,7 +98,7 @@ func (d *Watchdog) beginStall() bool {
 	d.reported = time.Now()
 
 	found := diagnose(process.stacks(), d.models)
-	d.log.Log(slog.LevelError, "the node is stuck, and may be serving old values",
+	d.log.Log(slog.LevelWarn, "the node is stuck, and may be serving old values",
 		"reason", found.reason, "function", found.function, "stack", found.stacks)
 	return true
 }

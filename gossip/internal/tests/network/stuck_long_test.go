@@ -26,10 +26,20 @@ const stuckEnv = "GOSSIP_TEST_STUCK"
 
 func init() { childMains[stuckEnv] = runStuck }
 
-// runStuck logs to standard output, and makes an Update whose function behaves as mode says.
+// A stallPrinter copies the log lines about stalls to standard output, and drops all others.
+type stallPrinter struct{}
+
+func (stallPrinter) Write(line []byte) (int, error) {
+	if !strings.Contains(string(line), "stuck") {
+		return len(line), nil
+	}
+	return os.Stdout.Write(line)
+}
+
+// runStuck prints its stalls, and makes an Update whose function behaves as mode says.
 func runStuck(mode string) error {
 	ctx := context.Background()
-	logger := slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelError}))
+	logger := slog.New(slog.NewTextHandler(stallPrinter{}, nil))
 	n, err := gossip.Start(ctx, gossip.Config{Name: "a", Bind: "127.0.0.1:0", Interval: 50 * time.Millisecond, Logger: logger})
 	if err != nil {
 		return err
