@@ -63,14 +63,14 @@ func TestRequestToUnknownIncarnation(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := &quietNetwork{t: t}
 		s := net.start("a", "b")
-		ask := func(when string, trips time.Duration) {
+		ask := func(when string, trips int) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 
 			began := time.Now()
 			_, err := s.Ask(ctx, "b", nil)
-			if took, want := time.Since(began), trips*quietRoundTrip; err != nil || took != want {
+			if took, want := time.Since(began), time.Duration(trips)*quietRoundTrip; err != nil || took != want {
 				t.Errorf("%s, Ask = %v after %v, want nil after %v", when, err, took, want)
 			}
 		}

@@ -52,7 +52,7 @@ func randomScenario(seed uint64) scenario {
 		seed:   seed,
 		suite:  suites[seed%uint64(len(suites))],
 		size:   pick(rng, []int{3, 3, 4, 5, 5, 8, 16, 20, 30}),
-		rtt:    pick(rng, []time.Duration{1, 2, 2, 5, 10, 20}) * time.Millisecond,
+		rtt:    time.Duration(pick(rng, []int{1, 2, 2, 5, 10, 20})) * time.Millisecond,
 		load:   pick(rng, []int{0, 0, 1, 10}),
 		stored: rng.IntN(4) == 0,
 	}
