@@ -22,7 +22,7 @@ const (
 	reasonCallsNode = "a function that runs under the node's lock has called the node or one of its models, which deadlocks"
 	reasonBlocked   = "a function that the node waits for, such as one passed to Update, has not returned"
 	reasonLibrary   = "a call into the library is taking a long time"
-	reasonUnknown   = "the node's lock has not been released; check that custom models call RUnlock"
+	reasonUnknown   = "the node's lock has not been released; check that custom models release their read locks"
 )
 
 // corePackage is the name prefix of the functions in which goroutines wait for a node's locks.
