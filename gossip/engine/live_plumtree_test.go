@@ -241,3 +241,63 @@ func TestFirstBatchDuringJoinsBuildsNoTree(t *testing.T) {
 		}
 	}
 }
+
+// A first batch that builds no tree leaves nothing to repair, however it arrived, so the links that
+// later joins replace cause no GRAFT.
+func TestReplacedLinksAfterFloodCauseNoGraft(t *testing.T) {
+	t.Parallel()
+	for _, early := range []string{"no node", "a neighbor", "a distant node"} {
+		w := newWorld(t, 1, 20, noRounds) // the joins count as recent for one Interval
+		w.skipChecks = true               // for speed
+		w.connect()
+		w.advance(time.Minute)
+		sent := w.countSent()
+		replaceLinks := func() {
+			for _, a := range w.nodes {
+				for _, b := range w.nodes {
+					if a.name < b.name && w.pipe(a, b) != nil {
+						w.reconnect(a, b)
+					}
+				}
+			}
+			w.advance(time.Second)
+		}
+
+		writer := w.nodes[0]
+		w.faults.delay = 10 * time.Millisecond
+		w.mustWrite(writer, "s", "first", "v")
+		w.faults.delay = 0 // the exchange overtakes the links
+		if early != "no node" {
+			n := w.nodes[1+slices.IndexFunc(w.nodes[1:], func(n *node) bool {
+				return (w.pipe(writer, n) != nil) == (early == "a neighbor")
+			})]
+			w.send(n, n.e.Meet(w.clock(n), writer.name))
+		}
+		w.advance(time.Second)
+		replaceLinks()
+		if got := sent[engine.Graft]; got > 0 {
+			t.Errorf("%s got the first batch in an exchange: got %d GRAFTs, want none", early, got)
+		}
+
+		before := w.liveApplied()
+		w.mustWrite(writer, "s", "second", "v")
+		w.advance(time.Second)
+		if got, want := w.liveApplied()-before, uint64(len(w.nodes)-1); got != want {
+			t.Errorf("the second batch came over links to %d nodes, want %d", got, want)
+		}
+		replaceLinks()
+		if sent[engine.Graft] == 0 {
+			t.Error("the loss of the second batch's tree caused no GRAFT")
+		}
+	}
+}
+
+// countSent counts the messages that nodes send from now on, by kind, except for live updates.
+func (w *world) countSent() map[engine.Kind]int {
+	sent := map[engine.Kind]int{}
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		sent[m.Kind]++
+		return true
+	}
+	return sent
+}

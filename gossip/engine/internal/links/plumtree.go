@@ -137,6 +137,18 @@ func (ls *Links) RecordFirst(r *Replica, peer string) {
 	ls.setRoute(r, rt)
 }
 
+// RecordFlood is like [Links.RecordFirst], for updates whose duplicates will not be pruned. While
+// all links carry r, it needs no source, and the loss of a link then causes no GRAFT.
+func (ls *Links) RecordFlood(r *Replica, peer string) {
+	rt := ls.route(r)
+	hasTree := rt.source != "" || rt.prunedOut|rt.prunedIn != 0
+	if hasTree {
+		ls.RecordFirst(r, peer)
+		return
+	}
+	ls.setRoute(r, route{unproven: rt.unproven})
+}
+
 // RecordDirect makes the writer of r its source, because no route is shorter.
 func (ls *Links) RecordDirect(r *Replica, peer string) {
 	rt := ls.route(r)
