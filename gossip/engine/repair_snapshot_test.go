@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -328,6 +329,53 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("size %d: got %v, want %v", size, got, want)
 		}
+	}
+}
+
+// measuringCodec counts the calls of UpdateSize.
+type measuringCodec struct {
+	*wire.Codec
+	calls int
+}
+
+func (c *measuringCodec) UpdateSize(u *model.Update) int {
+	c.calls++
+	return c.Codec.UpdateSize(u)
+}
+
+// The work of sending a large write from a snapshot is proportional to its size.
+func TestSnapshotMeasuresLargeWriteOnce(t *testing.T) {
+	t.Parallel()
+	const count = 1000
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	codec := &measuringCodec{Codec: w.codec}
+	n.cfg.Codec = codec
+	var err error
+	if n.e, err = engine.New(w.now, n.cfg); err != nil {
+		t.Fatal(err)
+	}
+
+	var write []*model.Update
+	for v := range clock.Version(count) {
+		u := update(v+1, fmt.Sprint(v))
+		u.Time = clock.TimestampOf(startTime)
+		u.Value = make([]byte, 500)
+		write = append(write, u)
+	}
+	inject(t, w, n, message(engine.Push, 1, batch(writer, write...)))
+
+	codec.calls = 0
+	ask := syn(2)
+	ask.Cleaning = true
+	sent := 0
+	for _, env := range inject(t, w, n, ask).Send {
+		for _, b := range env.Message.Batches {
+			sent += len(b.Updates)
+		}
+	}
+	if sent != count || codec.calls > 3*count {
+		t.Errorf("sent %d updates with %d measurements, want %d with at most three each", sent, codec.calls, count)
 	}
 }
 

@@ -166,6 +166,7 @@ func (p *Builder) run(t *turn, limit int) bool {
 	}
 	before := *p
 	b := p.moveToEnd(t, limit)
+	var write WriteSizer
 	for en := range t.Log.Lend(t.sent, &p.packer.lent) {
 		if en.Update.Version > t.end() {
 			break
@@ -178,7 +179,7 @@ func (p *Builder) run(t *turn, limit int) bool {
 			p.damaged = append(p.damaged, en)
 			continue
 		}
-		if !p.add(b, en.Update, limit) {
+		if !p.add(b, en.Update, limit, &write) {
 			p.removeWrite(b, en.Update)
 			if p.updates == before.updates {
 				p.restore(before)
@@ -229,9 +230,9 @@ func (p *Builder) moveToEnd(t *turn, limit int) *message.Batch {
 }
 
 // add adds u to b, the last batch, if it fits or its write is the only one in the message (R2).
-func (p *Builder) add(b *message.Batch, u *model.Update, limit int) bool {
+func (p *Builder) add(b *message.Batch, u *model.Update, limit int, write *WriteSizer) bool {
 	n := p.sizer.Add(u)
-	if n > limit && !(p.isAlone(b, u) && p.fits(n, WriteSize(p.packer.Codec, b.Updates, u))) {
+	if n > limit && !(p.isAlone(b, u) && p.fits(n, write.Size(p.packer.Codec, b.Updates, u))) {
 		p.sizer.Undo()
 		return false
 	}
@@ -252,13 +253,20 @@ func (p *Builder) restore(before Builder) {
 // such updates share a timestamp.
 func IsJoined(a, b *model.Update) bool { return a.Time == b.Time }
 
-// WriteSize returns an upper bound on the encoded size of a write that consists of before and u.
-func WriteSize(codec message.Codec, before []*model.Update, u *model.Update) int {
-	size := codec.UpdateSize(u)
-	for _, u := range before {
-		size += codec.UpdateSize(u)
+// A WriteSizer keeps the running total of a write's size. The zero value is ready to use.
+type WriteSizer struct {
+	updates int // the number of updates in bytes
+	bytes   int
+}
+
+// Size returns an upper bound on the encoded size of a write that consists of before and u. From
+// one call to the next, before may only grow.
+func (w *WriteSizer) Size(codec message.Codec, before []*model.Update, u *model.Update) int {
+	for _, earlier := range before[w.updates:] {
+		w.bytes += codec.UpdateSize(earlier)
 	}
-	return size
+	w.updates = len(before)
+	return w.bytes + codec.UpdateSize(u)
 }
 
 // WholeBefore returns how many of a replica's updates can be sent without next, the update that

@@ -111,6 +111,37 @@ func TestOversizedWriteIsSplit(t *testing.T) {
 	}
 }
 
+// measuringCodec counts the calls of UpdateSize.
+type measuringCodec struct {
+	message.Codec
+	calls int
+}
+
+func (c *measuringCodec) UpdateSize(u *model.Update) int {
+	c.calls++
+	return c.Codec.UpdateSize(u)
+}
+
+// The work of packing a write that exceeds the budget is proportional to its size.
+func TestLargeWriteIsMeasuredOnce(t *testing.T) {
+	t.Parallel()
+	const count = 500
+	s := newFixture(1 << 20)
+	codec := &measuringCodec{Codec: s.codec}
+	s.Codec = codec
+	w := s.add("r")
+	for i := range count {
+		s.write(w, &model.Update{Time: 1, Space: "a", Key: fmt.Append(nil, i)})
+	}
+	s.candidates = []pack.Candidate{w.candidate(0)}
+
+	m := newMessage()
+	s.pack(1, m, 100)
+	if got := len(m.Batches[0].Updates); got != count || codec.calls > 2*count {
+		t.Errorf("packed %d updates with %d measurements, want %d with at most two each", got, codec.calls, count)
+	}
+}
+
 // A batch from Gapless never splits a write.
 func TestGaplessIsWhole(t *testing.T) {
 	t.Parallel()
