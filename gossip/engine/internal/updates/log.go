@@ -221,6 +221,9 @@ func (l *Log) LastDependent() clock.Version {
 	return 0
 }
 
+// NeedsTimeOrder reports whether u has a context, or depends on another replica.
+func NeedsTimeOrder(u *model.Update) bool { return u.Context.Len() > 0 || dependsOnOthers(u) }
+
 func dependsOnOthers(u *model.Update) bool {
 	for _, d := range u.Deps.All() {
 		if d.Replica != u.Replica {
@@ -286,7 +289,7 @@ func (l *Log) CheckSums(id clock.Replica, h *Hasher) error {
 		return nil
 	}
 	for _, c := range l.chunks.list {
-		if !slices.Equal(c.sums, l.chunks.origins.sumsOf(c.entries, h)) {
+		if !slices.EqualFunc(c.sums, l.chunks.origins.sumsOf(c.entries, h), spaceSum.covers) {
 			return fmt.Errorf("engine: updates of %v from version %d on have the wrong checksum", id, c.entries[0].stored.Version())
 		}
 	}

@@ -101,6 +101,7 @@ func TestLogAgainstSlice(t *testing.T) {
 			if err := errors.Join(l.Check(clock.Replica{}, top), l.CheckSums(clock.Replica{}, h)); err != nil {
 				t.Fatal(err)
 			}
+			checkSpaces(t, &l, 3)
 			var all []chunk
 			if l.chunks != nil {
 				all = l.chunks.list
@@ -128,11 +129,15 @@ func TestSnapshotOfSkipsOtherSpaces(t *testing.T) {
 		l.Insert(h.HashEntry(Entry{Update: u}), h)
 	}
 	for space, want := range map[string]int{"common": n, "rare": ChunkLen, "empty": 0} {
-		if got := len(slices.Collect(l.SnapshotOf(space).After(0))); got != want {
+		got := 0
+		for _, part := range l.SnapshotOf(space, n).parts {
+			got += len(part.entries)
+		}
+		if got != want {
 			t.Errorf("the snapshot of %q has %d entries, want %d", space, got, want)
 		}
 	}
-	if l.Remove(rare, h); !l.SnapshotOf("rare").IsEmpty() {
+	if l.Remove(rare, h); len(l.SnapshotOf("rare", n).parts) > 0 {
 		t.Error("the snapshot of a space whose only update was removed is not empty")
 	}
 }

@@ -47,15 +47,21 @@ func (all *origins) slotOf(o *Hashed) slot {
 	return slot{o.Packed, o.Content}
 }
 
+// indexOf returns the index of a packed record's origin.
+func (all origins) indexOf(record *model.Stored) int {
+	i, ok := all.search(record.Origin())
+	if !ok {
+		return 0 // the record is damaged; if this guess is wrong, the content hash reveals it
+	}
+	return i
+}
+
 // entry is the inverse of slotOf. The pool may be nil.
 func (all origins) entry(s slot, pool *Pool) Entry {
 	if !s.stored.IsPacked() {
 		return Entry{s.stored.Update(), s.content}
 	}
-	i, ok := all.search(s.stored.Origin())
-	if !ok {
-		i = 0 // the record is damaged; if this guess is wrong, the content hash reveals it
-	}
+	i := all.indexOf(s.stored)
 	u := pool.get()
 	s.stored.Unpack(u, all[i].replica, all[i].space)
 	return Entry{u, s.content}

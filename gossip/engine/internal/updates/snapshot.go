@@ -31,71 +31,11 @@ func (l *Log) Snapshot(version clock.Version) (s Snapshot) {
 	return s
 }
 
-// SnapshotOf returns the entries of the chunks that have updates in a space. Those chunks may have
-// updates in other spaces too. It takes O(chunks).
-func (l *Log) SnapshotOf(space string) (s Snapshot) {
-	if l.chunks == nil {
-		if u := l.single.Update; u != nil && u.Space == space {
-			s.parts = [][]slot{{{l.single.Update.Stored(), l.single.Content}}}
-		}
-		return s
-	}
-
-	// Growing the slice would allocate several times its final size.
-	count := 0
-	for i := range l.chunks.list {
-		if _, ok := l.chunks.list[i].sums.search(space); ok {
-			count++
-		}
-	}
-	s.parts = make([][]slot, 0, count)
-
-	s.origins = l.chunks.origins
-	for i := range l.chunks.list {
-		c := &l.chunks.list[i]
-		if _, ok := c.sums.search(space); ok {
-			s.add(c, 0)
-		}
-	}
-	return s
-}
-
 // add appends the entries of c from index j on.
 func (s *Snapshot) add(c *chunk, j int) {
 	c.shared = true
 	s.parts = append(s.parts, c.entries[j:])
 }
-
-// NeedsTimeOrder reports whether an update of a space has a context, or depends on another replica.
-func (s Snapshot) NeedsTimeOrder(space string) bool {
-	for _, part := range s.parts {
-		for _, en := range part {
-			u := en.stored.Update() // nil for a packed update, which has neither
-			if u != nil && (u.Context.Len() > 0 || dependsOnOthers(u)) && u.Space == space {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// TakeChunk removes the first chunk from s, which must not be empty, and appends its updates in a space to all.
-// They may be lent by the pool. Copies of s become invalid.
-func (s *Snapshot) TakeChunk(all []*model.Update, space string, pool *Pool) []*model.Update {
-	for _, en := range s.parts[0] {
-		if u := s.origins.entry(en, pool).Update; u.Space == space {
-			all = append(all, u)
-		} else {
-			pool.Return(u)
-		}
-	}
-	s.parts[0] = nil
-	s.parts = s.parts[1:]
-	return all
-}
-
-// IsEmpty reports whether s has no entries.
-func (s Snapshot) IsEmpty() bool { return len(s.parts) == 0 }
 
 // Next returns the first update with a larger version, or nil.
 func (s Snapshot) Next(version clock.Version) *model.Update {

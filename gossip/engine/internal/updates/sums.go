@@ -16,7 +16,25 @@ type Sums []spaceSum
 type spaceSum struct {
 	space string
 	hash  message.Hash
-	count int
+	count int32
+	marks marks // of the updates, and perhaps of some that have been removed
+}
+
+// marks is a Bloom filter of content hashes, with two bits for each. A chunk holds those hashes
+// itself, so the filter rules out most updates of other spaces without a cache miss.
+type marks uint32
+
+const allMarks = ^marks(0)
+
+func marksOf(content uint64) marks { return 1<<(content%32) | 1<<(content/32%32) }
+
+// mayHave reports false if no update in the filter has this content hash.
+func (m marks) mayHave(content uint64) bool { return marksOf(content)&^m == 0 }
+
+// covers reports whether s is a valid sum for the updates from which exact was computed.
+func (s spaceSum) covers(exact spaceSum) bool {
+	s.marks &= exact.marks
+	return s == exact
 }
 
 // search returns the index at which the sum of a space is, or would be inserted.
@@ -35,9 +53,10 @@ func (s Sums) only(space string) *spaceSum {
 func (s *Sums) add(o *Hashed) {
 	if sum := s.only(o.Update.Space); sum != nil {
 		sum.hash, sum.count = sum.hash.Plus(o.Member), sum.count+1
+		sum.marks |= marksOf(o.Content)
 		return
 	}
-	s.include(spaceSum{o.Update.Space, o.Member, 1})
+	s.include(spaceSum{o.Update.Space, o.Member, 1, marksOf(o.Content)})
 }
 
 // include adds the updates that another sum covers.
@@ -49,6 +68,7 @@ func (s *Sums) include(more spaceSum) {
 	}
 	sum := &(*s)[i]
 	sum.hash, sum.count = sum.hash.Plus(more.hash), sum.count+more.count
+	sum.marks |= more.marks
 }
 
 func (s *Sums) remove(o *Hashed) {

@@ -1,0 +1,107 @@
+package updates
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// interleave returns a log in which the spaces "0", "1", and so on take turns, and its updates.
+func interleave(h *Hasher, spaces, count int, packed bool) (*Log, []*model.Update) {
+	l := new(Log)
+	var all []*model.Update
+	for i := range count {
+		d := model.Draft{Key: fmt.Append(nil, i), Value: []byte("v")}
+		o := h.Hash(d.Update(clock.Dot{Version: clock.Version(i + 1)}, 1, fmt.Sprint(i%spaces)))
+		if packed {
+			o.Packed = new(model.Packer).Pack(o.Update)
+		}
+		l.Insert(o, h)
+		all = append(all, o.Update)
+	}
+	return l, all
+}
+
+func versionsIn(l *Log, space string) (all []clock.Version) {
+	s := l.SnapshotOf(space, l.Len())
+	for u := range s.All() {
+		all = append(all, u.Version)
+	}
+	return all
+}
+
+// checkSpaces fails unless the snapshot of each space has the updates that the log assigns to it.
+func checkSpaces(t interface{ Fatalf(string, ...any) }, l *Log, spaces int) {
+	want := map[string][]clock.Version{}
+	for en := range l.After(0) {
+		want[en.Update.Space] = append(want[en.Update.Space], en.Update.Version)
+	}
+	for i := range spaces {
+		space := fmt.Sprint(i)
+		if got := versionsIn(l, space); !slices.Equal(got, want[space]) {
+			t.Fatalf("the snapshot of space %s has the versions %v, want %v", space, got, want[space])
+		}
+	}
+}
+
+func TestSnapshotOfReadsFewOtherUpdates(t *testing.T) {
+	t.Parallel()
+	const count = 20 * ChunkLen
+	l, all := interleave(NewHasher("test"), 100, count, false)
+	for _, u := range all {
+		u.Space = "7" // so that the snapshot returns every update that it reads
+	}
+	if read := len(versionsIn(l, "7")); read < count/100 || read > count/20 {
+		t.Errorf("one of 100 spaces read %d of %d updates, want from a hundredth to a twentieth", read, count)
+	}
+}
+
+func TestSnapshotOfUnpacksOnlyItsSpace(t *testing.T) {
+	const spaces, each = 100, 50
+	l, _ := interleave(NewHasher("test"), spaces, spaces*each, true)
+	checkSpaces(t, l, spaces)
+	if got := testing.AllocsPerRun(5, func() { versionsIn(l, "7") }); got > 2*each {
+		t.Errorf("reading %d updates took %v allocations, want at most two for each", each, got)
+	}
+}
+
+// A damaged entry stays in the space in which the scrubber will find it.
+func TestSnapshotOfKeepsDamagedEntries(t *testing.T) {
+	t.Parallel()
+	h := NewHasher("test")
+	const spaces = 3
+	damages := map[string]func(*slot){
+		"content hash": func(s *slot) { s.content = ^s.content },
+		"origin": func(s *slot) {
+			u := new(model.Update)
+			s.stored.Unpack(u, clock.Replica{}, "unknown")
+			s.stored = new(model.Packer).Pack(u)
+		},
+	}
+	for name, damage := range damages {
+		t.Run(name, func(t *testing.T) {
+			l, _ := interleave(h, spaces, 2*spaces, true)
+			entries := l.chunks.list[0].entries
+			i := slices.IndexFunc(entries, func(s slot) bool { return s.stored.IsPacked() && l.chunks.origins.indexOf(s.stored) == 0 })
+			damage(&entries[i])
+			checkSpaces(t, l, spaces)
+		})
+	}
+}
+
+// A record with a damaged origin that is assigned to the wrong space counts as damaged.
+func TestDamagedOriginIsDetected(t *testing.T) {
+	t.Parallel()
+	h := NewHasher("test")
+	l, all := interleave(h, 2, 4, true)
+	entries := l.chunks.list[0].entries
+	i := slices.IndexFunc(entries, func(s slot) bool { return s.stored.IsPacked() && l.chunks.origins.indexOf(s.stored) == 1 })
+	all[i].Space = "unknown"
+	entries[i].stored = new(model.Packer).Pack(all[i])
+	if en, ok := l.Get(all[i].Version); !ok || !h.IsDamaged(en) {
+		t.Errorf("the log has the record: %t; want it retained and damaged", ok)
+	}
+}
