@@ -1,0 +1,63 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+)
+
+// The sender resets a link that its peer still trusts, as after a full queue. The update that the
+// link has lost must not wait until that trust ends.
+func TestLinkResetAtOneEnd(t *testing.T) {
+	t.Parallel()
+	w := newLinkedWorld(t, 1, 2, engine.Config{})
+	a, b := w.nodes[0], w.nodes[1]
+	w.mustWrite(a, "s", "delivered", "v")
+	w.advance(10 * time.Millisecond)
+
+	w.pipe(a, b).busy = true
+	w.mustWrite(a, "s", "unsent", "v")
+	w.link(a, b, true)
+	w.pipe(a, b).busy = false
+
+	w.advance(10 * time.Millisecond)
+	if !w.equal() {
+		t.Error("the peer lacks the update that the link lost")
+	}
+}
+
+// A relay replaces a writer's first update, and so can only announce it. Each node on the rest of
+// the path fetches it, and passes the announcement on. None waits for a round.
+func TestReplacedWriteCrossesTree(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 6, engine.Config{Interval: time.Hour, MinInterval: time.Hour, Mesh: 2})
+	w.advance(10 * time.Second)
+	loser, winner, relay := w.nodes[0], w.nodes[1], w.nodes[2]
+	edges := [][2]*node{{loser, relay}, {winner, relay}, {relay, w.nodes[3]}, {w.nodes[3], w.nodes[4]}, {w.nodes[4], w.nodes[5]}}
+	w.pipes = map[[2]string]*pipe{}
+	for _, edge := range edges {
+		a, b := edge[0], edge[1]
+		w.pipes[[2]string{a.name, b.name}] = &pipe{from: a.name, to: b.name}
+		w.pipes[[2]string{b.name, a.name}] = &pipe{from: b.name, to: a.name}
+		w.link(a, b, true)
+		w.link(b, a, true)
+	}
+	w.advance(10 * time.Second)
+
+	w.pipe(loser, relay).busy = true
+	w.mustWrite(loser, "s", "shared", "earlier")
+	w.advance(time.Millisecond)
+	w.mustWrite(winner, "s", "shared", "later")
+	w.pipe(relay, loser).busy = true
+	w.advance(100 * time.Millisecond)
+
+	w.pipe(loser, relay).busy = false
+	w.feed(loser)
+	w.advance(100 * time.Millisecond)
+	for _, n := range w.nodes {
+		if got := w.vector(n).Version(loser.e.Self()); got != 1 {
+			t.Errorf("%s has version %d of the replaced writer, want 1", n.name, got)
+		}
+	}
+}
