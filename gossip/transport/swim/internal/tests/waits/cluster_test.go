@@ -31,6 +31,8 @@ type node struct {
 	name string
 	addr netip.AddrPort
 
+	firstWrite time.Duration // bounds the wait of the next write; zero once the node has written
+
 	data     model.Map[string]
 	load     model.Map[int]
 	presence model.Presence[string]
@@ -274,6 +276,7 @@ func (c *cluster) shuffled(nodes []*node) []*node {
 func (c *cluster) write(n *node) string {
 	c.t.Helper()
 	key := c.unique("k")
-	c.within("Set", 0, func(ctx context.Context) error { return n.data.Set(ctx, key, "v") })
+	c.within("Set", n.firstWrite, func(ctx context.Context) error { return n.data.Set(ctx, key, "v") })
+	n.firstWrite = 0
 	return key
 }

@@ -78,5 +78,9 @@ func (c *cluster) joinGroup(host *group.Host, parent *node) (g *group.Group, n *
 		n = c.observe(parent.name, g.Node)
 		return g.Synced(ctx)
 	})
+
+	// A peer can send its data before the parent's write has told it of the node. The node's first
+	// write waits for that news, and for the exchange of the next fast round.
+	n.firstWrite = c.spread() + c.batching() + fastTick + c.trips(1)
 	return g, n
 }
