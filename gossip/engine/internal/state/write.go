@@ -19,6 +19,17 @@ func (st *State) ApplyOwn(self *Replica, s *Space, all []*model.Update, out *[]m
 	}
 }
 
+// IssueCollected uses the next version of self, this node's replica, for a tombstone that has
+// already been collected. It stands for collected deletes whose own versions no longer count. A peer
+// gets past it only in a resync, which finds the values that they deleted (R9).
+func (st *State) IssueCollected(self *Replica) {
+	version := self.Version + 1
+	st.advance(self, version)
+	st.setAccounted(self, version)
+	self.NoteHole(version)
+	st.LiftFloor(self, version)
+}
+
 // ApplyNext advances V of r to next[0], an update of s that originates on this node, and integrates
 // that update. The rest of next holds the updates that follow it. The caller must call
 // [State.EndEdit] after the last update.
