@@ -79,6 +79,9 @@ func newCluster(p profile, seed int64, defects engine.Unsafe, trace io.Writer) (
 	if p.hasClients {
 		size = 3 // the clients are added next, and more servers join later
 	}
+	if p.isSparse {
+		size = minSparseServers + rng.Intn(2)
+	}
 	switch {
 	case p.clock == rightClocks:
 	case p.hasClients && (p.clock == outvotedClock || chance(rng, 2)):
@@ -132,6 +135,10 @@ func (c *cluster) randomConfig(seed int64, defects engine.Unsafe, trace io.Write
 	}
 	if chance(rng, 3) {
 		cfg.Live = sim.Uniform(0, 50*time.Millisecond)
+	}
+	if p.isSparse {
+		cfg.Live = sim.Uniform(0, between(rng, time.Millisecond, 50*time.Millisecond))
+		cfg.Detect = pick(rng, cfg.Detect, 3*time.Second) // how long a silent host stays a member
 	}
 	if p.hasClients {
 		cfg.Knows = areServers
@@ -228,15 +235,29 @@ func (c *cluster) run() error {
 	if err := c.confirmEverywhere(); err != nil {
 		return err
 	}
-	return c.awaitLastChanges()
+	if err := c.awaitLastChanges(); err != nil {
+		return err
+	}
+	return c.awaitCollection()
 }
 
 // disturb makes changes under the faults of the profile.
 func (c *cluster) disturb() error {
+	length := steps
+	if c.profile.isSparse {
+		length = sparseSteps
+	}
+
 	// A clock is set only once (D10), and only one disk is lost (W1).
-	clockStep := c.rng.Intn(steps * 2 / 3)
-	diskStep := c.rng.Intn(steps)
-	for i := range steps {
+	clockStep := c.rng.Intn(length * 2 / 3)
+	diskStep := c.rng.Intn(length)
+	episodes := c.planEpisodes()
+	for i := range length {
+		if run := episodes[i]; run != nil {
+			if err := run(); err != nil {
+				return err
+			}
+		}
 		if i == clockStep && c.wrongClock != nil {
 			c.setClock()
 		}
@@ -365,11 +386,16 @@ func (c *cluster) runHealthy(d time.Duration) error {
 
 // endFaults makes all nodes run, reach each other, and attach all spaces.
 func (c *cluster) endFaults() error {
-	c.heal()
-	c.resumeAll()
 	if err := c.SetLink(sim.Link{Delay: c.delay}); err != nil {
 		return err
 	}
+	return c.reunite()
+}
+
+// reunite is like endFaults, but the network goes on losing and delaying some messages.
+func (c *cluster) reunite() error {
+	c.heal()
+	c.resumeAll()
 	if err := c.awaitHandoffs(); err != nil {
 		return err
 	}
@@ -413,4 +439,28 @@ func (c *cluster) awaitLastChanges() error {
 		}
 	}
 	return nil
+}
+
+// awaitCollection returns nil once no node retains a tombstone. After a write from the future, that
+// can take as long as the clock was ahead.
+func (c *cluster) awaitCollection() error {
+	if c.profile.clock != rightClocks {
+		return nil
+	}
+
+	hasTombstones := func(s engine.SpaceStatus) bool { return s.Tombstones > 0 }
+	retains := func(n *sim.Node) bool { return slices.ContainsFunc(n.Engine().Spaces(), hasTombstones) }
+	deadline := c.elapsed() + settleTime
+	for {
+		i := slices.IndexFunc(c.Nodes(), retains)
+		if i < 0 {
+			return nil
+		}
+		if c.elapsed() > deadline {
+			return fmt.Errorf("at %v: %w: %s", c.elapsed(), errRetained, c.Nodes()[i].Name())
+		}
+		if err := c.advance(time.Second); err != nil {
+			return err
+		}
+	}
 }

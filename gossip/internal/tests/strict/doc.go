@@ -1,12 +1,14 @@
-// Package strict runs random simulations that are checked by three rules:
+// Package strict runs random simulations that are checked by four rules:
 //
 //   - Every node ends with the last change of every key.
 //   - No process stops showing a value before a call removes it or its TTL ends.
 //   - Confirm keeps the promise in the comment on gossip.Live.
+//   - Once the faults have ended, every node collects all of its tombstones.
 //
-// The oracle knows only the calls that succeeded and the faults, and reads only the models. If a
-// run fails, fix the engine. Narrow a scenario only to a limit that the manual states, and list it
-// here. Codes and titles refer to gossip/design/exceptions.md and gossip/docs/guarantees.md.
+// The oracle knows only the calls that succeeded and the faults, and reads only the models and the
+// number of tombstones. If a run fails, fix the engine. Narrow a scenario only to a limit that the
+// manual states, and list it here. Codes and titles refer to gossip/design/exceptions.md and
+// gossip/docs/guarantees.md.
 //
 // The workload uses all data types of package model, with TTLs, map writes that keep an expiry
 // time, truncated logs, and keys that are written again after a delete or an expiry. The profiles
@@ -15,8 +17,21 @@
 // Most runs collect tombstones while a node is away.
 //
 // The oracle reads the nodes twice per simulated second. The rules miss a deleted value that comes
-// back only for a while, and stalled collection. The recovery scripts and the other swarms cover
-// those.
+// back only for a while, and collection that stalls only while a node is away. The recovery scripts
+// and the other swarms cover those.
+//
+// # Sparse links
+//
+// TestStrictSwarm has up to seven servers, which form a full mesh. TestSparseSwarm has 18 to 21, so
+// that nodes with the default Config.Mesh have a few links each, and relay updates along trees. It
+// has no clients. Besides random faults, each of its runs has these episodes, in a random order:
+//
+//   - A host goes silent while other nodes write. Its links stay open, and the failure detector may
+//     take seconds to report it. It later resumes, or restarts without the messages sent to it.
+//   - A writer leaves without a handoff.
+//   - All nodes crash or leave, and then restart.
+//
+// A run fails if it misses one of them, or if its nodes neither relay updates nor prune links.
 //
 // # Confirm
 //
@@ -54,6 +69,7 @@
 //
 // # Limits of the scenarios
 //
+//   - The last rule applies only if no clock was wrong ("After a write from the future").
 //   - Every node returns in the end, and at most one disk is lost (W1, D2).
 //   - A node changes an existing key only if it shows the key's last change (D5).
 //   - One clock is set wrong, once, and is corrected before the final check ("Clocks", D10). No

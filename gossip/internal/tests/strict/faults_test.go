@@ -49,13 +49,16 @@ func (c *cluster) heal() {
 // pause pauses one node, or resumes all.
 func (c *cluster) pause() {
 	if chance(c.rng, 2) {
-		n := c.randomUpNode()
-		c.Pause(n)
-		c.paused[n] = true
-		c.members.disturb(n, c.elapsed())
+		c.pauseNode(c.randomUpNode())
 	} else {
 		c.resumeAll()
 	}
+}
+
+func (c *cluster) pauseNode(n *sim.Node) {
+	c.Pause(n)
+	c.paused[n] = true
+	c.members.disturb(n, c.elapsed())
 }
 
 func (c *cluster) resumeAll() {
@@ -87,7 +90,11 @@ func (c *cluster) recallAll() {
 }
 
 func (c *cluster) join() {
-	if n := len(servers(c.Nodes())); n < maxServers {
+	limit := maxServers
+	if c.profile.isSparse {
+		limit = maxSparseServers
+	}
+	if n := len(servers(c.Nodes())); n < limit {
 		c.Join(fmt.Sprint("n", n))
 		c.members.join(c.elapsed())
 	}

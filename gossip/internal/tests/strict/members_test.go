@@ -139,6 +139,8 @@ func (m *members) hasMissedRestart(n, peer *sim.Node) bool {
 
 // noteDelivery records that a message is arriving at a node.
 func (c *cluster) noteDelivery(to *sim.Node, m *engine.Message) {
+	c.countRelayed(m)
+
 	from := c.Node(m.From.Node)
 	key := contact{processOf(to), from}
 	if m.From == from.Engine().Self() {

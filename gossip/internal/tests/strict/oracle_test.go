@@ -17,6 +17,9 @@ var (
 	errDropped = errors.New("a node dropped a value before its time")
 )
 
+// errRetained is a violation of the last rule.
+var errRetained = errors.New("a node has not collected its tombstones")
+
 // A span is a range of true times, measured from the start of the run.
 type span struct{ earliest, latest time.Duration }
 

@@ -25,6 +25,9 @@ type profile struct {
 	// replacesNodes selects a short run in which crashed servers remain members, as they do with
 	// the default RemoveAfter. The other profiles remove them after a second.
 	replacesNodes bool
+
+	// isSparse selects a short run of a cluster that is too large for a full mesh.
+	isSparse bool
 }
 
 // A clockFault says whether one node's clock is set wrong, and under which conditions.
@@ -56,6 +59,11 @@ func (p profile) draw(rng *rand.Rand) profile {
 		p.hasClients = chance(rng, 2)
 		p.isMixed = chance(rng, 3)
 		p.losesDisk = !chance(rng, 3)
+	}
+	if p.isSparse {
+		p.clock = pick(rng, rightClocks, rightClocks, rightClocks, anyClock)
+		p.isMixed = chance(rng, 4)
+		p.losesDisk = chance(rng, 4)
 	}
 	if p.replacesNodes {
 		p.hasClients = chance(rng, 4)
@@ -89,4 +97,10 @@ var profiles = []profile{
 	{name: "replacements", faults: outages, replacesNodes: true},
 	{name: "fast_member", faults: reboots, clock: outvotedClock, isBrief: true},
 	{name: "fast_client", hasClients: true, faults: reboots, clock: outvotedClock, isBrief: true},
+}
+
+// sparse has a test of its own, because each run costs as much as one of every other profile.
+var sparse = profile{
+	name: "sparse", isSparse: true,
+	faults: slices.Concat(allFaults, []fault{(*cluster).silence, (*cluster).silence, (*cluster).leaveInHaste, (*cluster).leaveInHaste}),
 }

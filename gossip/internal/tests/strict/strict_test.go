@@ -79,28 +79,54 @@ func (cov *coverage) check(t *testing.T) {
 	}
 }
 
+// sweep runs the seeds of a profile in parallel, and calls done after each run.
+func sweep(t *testing.T, p profile, done func(*testing.T, *cluster)) {
+	test := t.Name()
+	for seed := *firstSeed; seed < *firstSeed+p.seeds(); seed++ {
+		t.Run(fmt.Sprint(p.name, "-", seed), func(t *testing.T) {
+			t.Parallel()
+			var trace io.Writer
+			if *showTrace {
+				trace = os.Stdout
+			}
+			c, err := newCluster(p, seed, engine.Unsafe{}, trace)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			if err := c.run(); err != nil {
+				t.Error(err)
+			}
+			done(t, c)
+			if t.Failed() {
+				t.Logf("replay: go test ./gossip/internal/tests/strict -run '%s$/^%s-' -first %d -seeds 1", test, p.name, seed)
+			}
+		})
+	}
+}
+
 func TestStrictSwarm(t *testing.T) {
 	cov := &coverage{events: map[string]int{}}
 	t.Cleanup(func() { cov.check(t) })
 	for _, p := range profiles {
-		for seed := *firstSeed; seed < *firstSeed+p.seeds(); seed++ {
-			t.Run(fmt.Sprint(p.name, "-", seed), func(t *testing.T) {
-				t.Parallel()
-				var trace io.Writer
-				if *showTrace {
-					trace = os.Stdout
-				}
-				c, err := newCluster(p, seed, engine.Unsafe{}, trace)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if err := c.run(); err != nil {
-					t.Errorf("%v\nreplay: go test ./gossip/internal/tests/strict -run 'TestStrictSwarm$/^%s-' -first %d -seeds 1", err, p.name, seed)
-				}
-				cov.add(c)
-			})
-		}
+		sweep(t, p, func(_ *testing.T, c *cluster) { cov.add(c) })
 	}
+}
+
+// The rules also hold in clusters whose updates travel along broadcast trees.
+func TestSparseSwarm(t *testing.T) {
+	t.Parallel()
+	sweep(t, sparse, func(t *testing.T, c *cluster) {
+		if t.Failed() {
+			return // the run has ended early
+		}
+		simulated := c.Counts()
+		for _, event := range sparseEvents {
+			if c.counts[event] == 0 && simulated[event] == 0 {
+				t.Errorf("the run lacks the event %q", event)
+			}
+		}
+	})
 }
 
 func breaksRule(err error) bool { return errors.Is(err, errWrong) || errors.Is(err, errDropped) }
