@@ -10,6 +10,7 @@
 //	go run ./bench catchup               # time for a new node to fetch 100,000 keys
 //	go run ./bench latency -rate 16000   # time until a write is visible on all 8 nodes
 //	go run ./bench maxrate -quick        # highest write rate that 8 nodes sustain
+//	go run ./bench shapes                # cost of replicating data, by how it was written
 //	go run ./bench store                 # writes with the state on disk
 //	go run ./bench confirm               # latency of confirmed writes
 //	go run ./bench holds -size 1000000   # longest time for which each call locks the node
@@ -43,6 +44,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/paper"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/reads"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/shapes"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/text"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/throttle"
@@ -61,6 +63,7 @@ var commands = []cli.Command{
 	{Name: "throttle", Summary: "flow control on real sockets, with every node writing as fast as allowed", Run: throttle.Run},
 	{Name: "limit", Summary: "upper bounds for this machine: codec, loopback TCP, map, engine", Run: compare.Limit.Run},
 	{Name: "catchup", Summary: "time for a new node to fetch all data, compared with memberlist", Run: compare.Catchup.Run},
+	{Name: "shapes", Summary: "cost of replicating data in many shapes, compared with plain keys", Run: shapes.Run},
 	{Name: "store", Summary: "cost of keeping the state on disk, compared with bbolt", Run: store.Run},
 	{Name: "confirm", Summary: "time until other nodes confirm a write", Run: store.RunConfirm},
 	{Name: "holds", Summary: "longest time for which each call of the data types locks the node", Run: holds.Run},
@@ -82,5 +85,6 @@ var program = cli.Program{Name: "bench", About: about, Commands: commands}
 
 func main() {
 	compare.ServeTrial()
+	shapes.ServeWorker()
 	program.Main()
 }

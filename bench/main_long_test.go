@@ -25,3 +25,16 @@ func TestNoTargetsByDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestShapes(t *testing.T) {
+	for args, want := range map[string]string{
+		"shapes -n 1000 -run ^group$": "marked",
+		"shapes -n 1000 -processes":   "showed all keys",
+	} {
+		var stdout, stderr strings.Builder
+		code := program.Run(t.Context(), strings.Fields(args), &stdout, &stderr)
+		if code != 0 || !strings.Contains(stdout.String(), want) {
+			t.Errorf("bench %s = %d, want 0 and %q\nstdout:\n%s\nstderr:\n%s", args, code, want, &stdout, &stderr)
+		}
+	}
+}

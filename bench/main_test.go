@@ -12,10 +12,12 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/shapes"
 )
 
 func TestMain(m *testing.M) {
 	compare.ServeTrial()
+	shapes.ServeWorker()
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
@@ -61,6 +63,8 @@ func TestUsageErrors(t *testing.T) {
 		{"blobs", "more"}, {"blobs", "-mib", "0"}, {"blobs", "-mib", "65537"}, {"blobs", "-runs", "0"}, {"blobs", "-duration", "0s"},
 		{"blobs", "-dir", file}, {"blobs", "-cpuprofile", filepath.Join(file, "below")},
 		{"reads", "more"}, {"reads", "-n", "9"}, {"reads", "-readers", "1"}, {"reads", "-runs", "0"}, {"reads", "-duration", "0s"},
+		{"shapes", "more"}, {"shapes", "-n", "999"}, {"shapes", "-runs", "0"}, {"shapes", "-run", "("}, {"shapes", "-run", "nonsense"},
+		{"shapes", "-processes", "-run", "edit"}, {"shapes", "-profiles", filepath.Join(file, "below")},
 		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
 		{"text"}, {"text", file}, {"text", "-trace", file}, {"text", "-trace", filepath.Join(file, "below")},
 		{"wan", "more"}, {"wan", "-cases", ""}, {"wan", "-cases", "far,near"}, {"wan", "-nodes", "5"}, {"wan", "-duration", "0s"},
@@ -97,6 +101,7 @@ func TestHelp(t *testing.T) {
 		{"versus -h", []string{"usage: bench versus", "-release", "-run", "-rounds", "-n ", "-json"}},
 		{"groups -h", []string{"usage: bench groups", "-n ", "-stored", "-cases", "-quick"}},
 		{"blobs -h", []string{"usage: bench blobs", "-mib", "-runs", "-dir", "-quick"}},
+		{"shapes -h", []string{"usage: bench shapes", "-n ", "-run regexp", "-processes"}},
 		{"text -h", []string{"usage: bench text", "-trace file"}},
 		{"wan -h", []string{"usage: bench wan", "-cases", "-far path", "150ms,100Mbit", "-quick", "-json"}},
 	} {
@@ -135,6 +140,7 @@ func TestInterrupted(t *testing.T) {
 		{[]string{"blobs", "-targets", "-quick", "-duration", "1h", "-dir", out}, "run 1 of 1"},
 		{[]string{"holds", "-targets"}, "holds: Map"},
 		{[]string{"reconcile", "-quick", "-chart", filepath.Join(out, "chart.svg")}, "partition"},
+		{[]string{"shapes"}, "fixed costs"},
 		{[]string{"scale"}, "simulated nodes"},
 		{[]string{"wan", "-targets", "-cases", "zones", "-duration", "10m"}, "wan: zones"},
 	} {
