@@ -113,8 +113,10 @@ func (st *State) expire(item duequeue.Item[source], u *model.Update, out *[]mode
 		return
 	}
 	s.ExpiredThrough = item.Time
+	st.attached.add(s, -1)
 	s.Expiring--
 	s.Expired++
+	st.attached.add(s, +1)
 	s.DeadBytes += BytesOf(u)
 	st.counts.Expired++
 	st.enqueue(item.Replica.Replica, u)
@@ -218,12 +220,4 @@ func (s *Space) hasExpired(u *model.Update) bool {
 }
 
 // CountExpiring counts the updates that will expire, in attached spaces.
-func (st *State) CountExpiring() int {
-	n := 0
-	for _, s := range st.Spaces {
-		if s.Expirer != nil {
-			n += s.Expiring
-		}
-	}
-	return n
-}
+func (st *State) CountExpiring() int { return st.attached.expiring }

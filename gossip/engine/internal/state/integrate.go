@@ -81,7 +81,7 @@ func (st *State) integrate(r *Replica, s *Space, o updates.Hashed, out *[]model.
 	r.Log.Insert(o, st.hasher)
 	st.journal.add(&o)
 	r.notifyCensus(st.census)
-	s.count(o, +1)
+	st.count(s, &o, +1)
 	if s.Model == nil {
 		st.relayed++
 		s.LastWriter = r.ID.Node
@@ -166,7 +166,7 @@ func (st *State) removeFromLog(s *Space, r *Replica, u *model.Update) {
 		panic(fmt.Sprintf("engine: update %v of %q is not retained", u.Dot, u.Space))
 	}
 	st.journal.drop(u.Dot)
-	s.count(o, -1)
+	st.count(s, &o, -1)
 	if s.Model == nil {
 		st.relayed--
 	}
