@@ -1,10 +1,12 @@
 package engine_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
@@ -66,5 +68,110 @@ func TestOfferWithReportsStaysOnStream(t *testing.T) {
 	ack := inject(t, w, n, request).Send[0]
 	if !ack.Message.IsOffer() || !ack.Stream {
 		t.Errorf("the ACK is an offer: %t, and on the stream channel: %t; want both", ack.Message.IsOffer(), ack.Stream)
+	}
+}
+
+// newLargeWorld returns an idle cluster that collects tombstones, and is too large for a full mesh.
+func newLargeWorld(t *testing.T, nodes int) *world {
+	w := newWorld(t, 1, nodes, collecting)
+	w.skipChecks = true // for speed
+	w.connect()
+	w.advance(4 * time.Second) // until rounds are rare
+	return w
+}
+
+// neighborOf returns a node that has a link to n.
+func (w *world) neighborOf(n *node) *node {
+	return w.nodes[slices.IndexFunc(w.nodes, func(o *node) bool { return w.pipe(n, o) != nil })]
+}
+
+// exchange runs one exchange that a starts with b, while time stands still.
+func (w *world) exchange(a, b *node) {
+	w.send(a, a.e.StartExchange(w.clock(a), b.name))
+	w.drain()
+}
+
+func TestReportCrossesEachLinkOnce(t *testing.T) {
+	t.Parallel()
+	w := newLargeWorld(t, 20)
+
+	type crossing struct {
+		link    [2]string
+		author  clock.Replica
+		written clock.Timestamp
+	}
+	crossed, copies := map[crossing]bool{}, 0
+	w.intercept = func(m *engine.Message, d *delivery) bool {
+		link := [2]string{min(m.From.Node, d.to), max(m.From.Node, d.to)}
+		if w.pipes[link] == nil {
+			return true
+		}
+		for _, r := range m.Reports {
+			crossed[crossing{link, r.Member, r.HLC}] = true
+			copies++
+		}
+		return true
+	}
+
+	w.mustWrite(w.nodes[0], "s", "k", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+	if limit := len(crossed) * 21 / 20; copies == 0 || copies > limit { // two exchanges may overlap
+		t.Errorf("links carried %d copies of reports, want %d to %d", copies, len(crossed), limit)
+	}
+}
+
+// A feed counts a report as sent even if its message is lost. The hashes then reveal the loss.
+func TestNeighborRepeatsLostReports(t *testing.T) {
+	t.Parallel()
+	w := newLargeWorld(t, 20)
+	a := w.nodes[0]
+	b := w.neighborOf(a)
+	w.exchange(a, b)
+	w.isolate(a)
+	w.mustWrite(a, "s", "k", "")
+	w.until(time.Minute, "the writer has reported", func() bool { return a.e.Stats().Reports > 0 })
+	w.connectOnly(a, b)
+
+	sent := 0
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
+		isOwn := func(r engine.Report) bool { return r.Member.Node == a.name }
+		if m.From.Node != a.name || !slices.ContainsFunc(m.Reports, isOwn) {
+			return true
+		}
+		sent++
+		return sent > 1
+	}
+	for range 3 {
+		w.exchange(a, b)
+	}
+	if sent != 2 {
+		t.Errorf("three exchanges carried the report %d times, want one lost copy and one more", sent)
+	}
+}
+
+// Reports are not stored, so a neighbor that has restarted needs those that it had before.
+func TestRestartedNeighborGetsAllReports(t *testing.T) {
+	t.Parallel()
+	const size = 36 // more than gossip puts in one message
+	w := newLargeWorld(t, size)
+	a := w.nodes[0]
+	b := w.neighborOf(a)
+	w.mustWrite(a, "s", "k", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+	w.exchange(b, a)
+
+	b = w.restart(b, b.e.Self().Epoch+1)
+	w.setPeerState(a, engine.PeerAlive, b)
+	w.connectOnly(a, b)
+	received := 0
+	w.intercept = func(m *engine.Message, d *delivery) bool {
+		if d.to == b.name {
+			received += len(m.Reports)
+		}
+		return true
+	}
+	w.exchange(b, a)
+	if received != size {
+		t.Errorf("the first exchange brought %d reports, want %d", received, size)
 	}
 }

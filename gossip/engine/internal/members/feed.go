@@ -7,8 +7,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// maxFeedReports limits the number of reports that a [Feed] puts in a message.
-const maxFeedReports = 256
+const (
+	// maxFeedReports limits the number of reports that a [Feed] puts in a message.
+	maxFeedReports = 256
+	// maxSources is the number of senders that a node remembers for each report.
+	maxSources = 8
+)
 
 // A Feed tracks which reports one peer has been sent, so that each is normally sent once. It only
 // saves traffic: the hashes still decide whether two nodes have the same reports. The zero value
@@ -20,9 +24,15 @@ type Feed struct {
 
 // Received records that the peer has sent r, so that it is not sent back. Call it after merging r.
 func (f *Feed) Received(rs *Reports, r *message.Report) {
-	if s := rs.slot(r.Member.Node); s != nil && s.Report == *r {
-		s.source = f
+	s := rs.slot(r.Member.Node)
+	if s == nil || s.Report != *r || slices.Contains(s.sources, f) {
+		return
 	}
+
+	if len(s.sources) == maxSources {
+		s.sources = slices.Delete(s.sources, 0, 1)
+	}
+	s.sources = append(s.sources, f)
 }
 
 // Compare reports whether the peer's hash, theirs, shows that it has the same reports. If so, they
@@ -80,7 +90,7 @@ func (f *Feed) unsent(rs *Reports) (slots []*reportSlot) {
 		if s.serial <= f.sent {
 			break
 		}
-		if s.source != f {
+		if !slices.Contains(s.sources, f) {
 			slots = append(slots, s)
 		}
 	}

@@ -57,3 +57,17 @@ func TestFeed(t *testing.T) {
 	expect("with equal hashes", rs.Sum(), "[]")
 	expect("after equal hashes", 6, "[]")
 }
+
+func TestFeedsSkipAllSendersOfReport(t *testing.T) {
+	var rs Reports
+	var first, second, other Feed
+	r := &message.Report{Member: clock.Replica{Node: "a", Epoch: 1}, HLC: 1}
+	rs.Merge(updates.NewHasher(""), time.Time{}, r)
+	first.Received(&rs, r)
+	second.Received(&rs, r)
+
+	got := [3]bool{first.HasUnsent(&rs), second.HasUnsent(&rs), other.HasUnsent(&rs)}
+	if want := [3]bool{false, false, true}; got != want {
+		t.Errorf("HasUnsent for two senders and another peer = %v, want %v", got, want)
+	}
+}

@@ -31,7 +31,7 @@ type reportSlot struct {
 	arrived time.Time       // when this node received it, by the local clock
 	goneAt  clock.Timestamp // when membership last said that the node is gone
 	serial  uint64          // Reports.serial when it was stored
-	source  *Feed           // the feed of the peer that last sent it, or nil
+	sources []*Feed         // the feeds of the latest peers that have sent it
 }
 
 // Closing returns a report that replaces last, and says that its author is no longer a member. It
@@ -87,7 +87,7 @@ func (rs *Reports) Merge(h *updates.Hasher, now time.Time, r *message.Report) bo
 	s.arrived = now
 	rs.serial++
 	s.serial = rs.serial
-	s.source = nil
+	s.sources = slices.Delete(s.sources, 0, len(s.sources))
 	s.element = rs.recent.touch(s, s.element)
 	rs.sum += h.Report(r)
 	return true
