@@ -71,8 +71,8 @@ func TestOfferWithReportsStaysOnStream(t *testing.T) {
 	}
 }
 
-// newLargeWorld returns an idle cluster that collects tombstones, and is too large for a full mesh.
-func newLargeWorld(t *testing.T, nodes int) *world {
+// newCollectingWorld returns an idle cluster with links that collects tombstones. It checks no invariants.
+func newCollectingWorld(t *testing.T, nodes int) *world {
 	w := newWorld(t, 1, nodes, collecting)
 	w.skipChecks = true // for speed
 	w.connect()
@@ -93,7 +93,7 @@ func (w *world) exchange(a, b *node) {
 
 func TestReportCrossesEachLinkOnce(t *testing.T) {
 	t.Parallel()
-	w := newLargeWorld(t, 20)
+	w := newCollectingWorld(t, 20)
 
 	type crossing struct {
 		link    [2]string
@@ -123,7 +123,7 @@ func TestReportCrossesEachLinkOnce(t *testing.T) {
 // A feed counts a report as sent even if its message is lost. The hashes then reveal the loss.
 func TestNeighborRepeatsLostReports(t *testing.T) {
 	t.Parallel()
-	w := newLargeWorld(t, 20)
+	w := newCollectingWorld(t, 20)
 	a := w.nodes[0]
 	b := w.neighborOf(a)
 	w.exchange(a, b)
@@ -153,7 +153,7 @@ func TestNeighborRepeatsLostReports(t *testing.T) {
 func TestRestartedNeighborGetsAllReports(t *testing.T) {
 	t.Parallel()
 	const size = 36 // more than gossip puts in one message
-	w := newLargeWorld(t, size)
+	w := newCollectingWorld(t, size)
 	a := w.nodes[0]
 	b := w.neighborOf(a)
 	w.mustWrite(a, "s", "k", "")

@@ -126,6 +126,9 @@ func (e *Engine) SetPeer(now time.Time, name string, s PeerState) {
 		if e.voters.former[name] > 0 {
 			e.onVoterRemoved(now)
 		}
+		if id := p.incarnation(); e.Head(id) > e.state.VersionOf(id) {
+			e.Hurry(now) // only other peers can now supply its last updates
+		}
 	}
 	e.dropPeer(name)
 }

@@ -155,7 +155,7 @@ type Message struct {
 	// RetiredSum is a hash of all the sender's retirement records, in a SYN or ACK.
 	RetiredSum uint64
 	// Retired holds retirement records that the receiver may lack, in an ACK, a FIN, or a page.
-	// The SYN or ACK of a departing node also has its own retirement.
+	// A departing node also puts its own retirement in each SYN and ACK, and in an empty LIVE.
 	Retired []Retirement
 	// SeatSum is a hash of the sender's seats, in an ACK. It is 0 before [FormatJoin].
 	SeatSum uint64
