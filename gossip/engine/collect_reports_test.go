@@ -175,3 +175,79 @@ func TestRestartedNeighborGetsAllReports(t *testing.T) {
 		t.Errorf("the first exchange brought %d reports, want %d", received, size)
 	}
 }
+
+// countRounds runs the rounds of n alone for the duration d, with no time for answers, and counts them.
+func (w *world) countRounds(n *node, d time.Duration) (rounds int) {
+	for end := w.now.Add(d); n.due().Before(end); rounds++ {
+		w.now = n.due()
+		n.e.Tick(w.now)
+	}
+	return rounds
+}
+
+func TestRoundsThatReportHurries(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name         string
+		size         int
+		changesSeats bool
+		want         int
+	}{
+		{"full mesh", 16, false, 10},
+		{"large cluster", 20, false, 7},
+		{"seat change in a large cluster", 20, true, 11},
+	} {
+		w := newCollectingWorld(t, tt.size)
+		n := w.nodes[0]
+		w.isolate(n)
+		if tt.changesSeats {
+			isUnlinked := func(o *node) bool { return o != n && w.pipe(n, o) == nil }
+			w.setPeerState(w.nodes[slices.IndexFunc(w.nodes, isUnlinked)], engine.PeerFailed, n)
+		}
+		w.mustWrite(n, "s", "k", "")
+		w.advance(3 * time.Second) // until only reports hurry the node
+		before := n.e.Stats().Reports
+		w.until(time.Minute, "the node reports again", func() bool { return n.e.Stats().Reports > before })
+
+		if got := w.countRounds(n, 900*time.Millisecond); got != tt.want {
+			t.Errorf("%s: %d rounds followed the report, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestHurriedRoundsFavorNeighborsThatLackReports(t *testing.T) {
+	t.Parallel()
+	w := newCollectingWorld(t, 20)
+	n := w.nodes[0]
+	w.isolate(n)
+	w.mustWrite(n, "s", "k", "")
+	w.until(time.Minute, "the node has reported", func() bool { return n.e.Stats().Reports > 0 })
+
+	// Send the report to every other neighbor.
+	w.cut = nil
+	lacks, neighbors, lacking := map[string]bool{}, 0, 0
+	for _, o := range w.nodes {
+		if w.pipe(n, o) == nil {
+			continue
+		}
+		neighbors++
+		if neighbors%2 == 0 {
+			w.exchange(n, o)
+			continue
+		}
+		lacks[o.name] = true
+		lacking++
+	}
+
+	const draws = 1000
+	later := w.now.Add(time.Minute) // no exchange is in progress
+	hits := 0
+	for range draws {
+		if lacks[n.e.LinkedPartner(later)] {
+			hits++
+		}
+	}
+	if even := draws * lacking / neighbors; hits < even+draws/10 || hits == draws {
+		t.Errorf("%d of %d rounds chose a neighbor that lacks the report, want well over %d, but not all", hits, draws, even)
+	}
+}

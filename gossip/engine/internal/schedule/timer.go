@@ -47,8 +47,18 @@ func (t *Timer) Start(now time.Time, alone bool) {
 
 // Hurry brings the next round forward, because peers may lack something. The minimum interval then
 // applies to as many rounds as an epidemic needs to reach nearly all of the given number of peers.
-func (t *Timer) Hurry(now time.Time, peers int) {
-	t.interval, t.eager = t.min, bits.Len(uint(peers))+2
+func (t *Timer) Hurry(now time.Time, peers int) { t.hurry(now, epidemicRounds(peers)) }
+
+// HurryBriefly is like [Timer.Hurry], with half as many rounds at the minimum interval. It does not
+// shorten a hurry that is in progress.
+func (t *Timer) HurryBriefly(now time.Time, peers int) {
+	t.hurry(now, max(t.eager, epidemicRounds(peers)/2))
+}
+
+func epidemicRounds(peers int) int { return bits.Len(uint(peers)) + 2 }
+
+func (t *Timer) hurry(now time.Time, eager int) {
+	t.interval, t.eager = t.min, eager
 	soon := t.last.Add(t.interval)
 	if soon.Before(now) {
 		soon = now

@@ -45,3 +45,25 @@ func TestWakeSoon(t *testing.T) {
 		}
 	}
 }
+
+func TestBriefHurryKeepsLongerOne(t *testing.T) {
+	for _, tt := range []struct {
+		isHurried bool
+		want      int
+	}{{false, 4}, {true, 9}} {
+		var now time.Time
+		timer := NewTimer(now, 0, time.Millisecond, time.Second, time.Minute)
+		if tt.isHurried {
+			timer.Hurry(now, 100)
+		}
+		timer.HurryBriefly(now, 100)
+
+		rounds := 0
+		for ; timer.IsEager(); rounds++ {
+			timer.Start(timer.Next(), false)
+		}
+		if rounds != tt.want {
+			t.Errorf("after a full hurry: %t; got %d eager rounds, want %d", tt.isHurried, rounds, tt.want)
+		}
+	}
+}
