@@ -134,7 +134,7 @@ func (t *trial) replicate(ctx context.Context) (err error) {
 		path    path
 		receive func() (*node, error)
 	}{
-		{joinPath, func() (*node, error) { return t.join(ctx, writer) }},
+		{joinPath, func() (*node, error) { return t.join(ctx, writer, peer) }},
 		{streamPath, func() (*node, error) { return t.stream(ctx, writer) }},
 		{backupPath, func() (*node, error) { return t.backup(ctx, writer) }},
 		{restartPath, func() (*node, error) { return t.restart(ctx, writer, peer) }},
@@ -188,8 +188,10 @@ func (t *trial) write(ctx context.Context, writer, peer *node) (want []record, e
 	return want, peer.data.check(want)
 }
 
-func (t *trial) join(ctx context.Context, writer *node) (n *node, err error) {
-	cfg := gossip.Config{Name: "joiner", Join: writer.seeds()}
+// join has both members as seeds. Otherwise the new node would keep retrying until the other one had
+// heard of it, and that wait would add CPU time.
+func (t *trial) join(ctx context.Context, writer, peer *node) (n *node, err error) {
+	cfg := gossip.Config{Name: "joiner", Join: append(writer.seeds(), peer.seeds()...)}
 	err = t.measure(joinPath, func() (err error) {
 		if n, err = start(ctx, t.shape, cfg); err != nil {
 			return err
