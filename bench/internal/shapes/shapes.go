@@ -52,7 +52,7 @@ type options struct {
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) (err error) {
 	o := options{progress: stderr}
 	fs := flag.NewFlagSet("shapes", flag.ContinueOnError)
-	fs.IntVar(&o.items, "n", 100_000, "number of items, each of 120 bytes")
+	fs.IntVar(&o.items, "n", 50_000, "number of items, each of 120 bytes")
 	fs.IntVar(&o.runs, "runs", 1, "number of times to measure each shape")
 	fs.StringVar(&o.profiles, "profiles", "", "write a CPU profile of each shape and path to this `directory`")
 	pattern := fs.String("run", "", "measure only plain keys and the shapes that match this `regexp`")
