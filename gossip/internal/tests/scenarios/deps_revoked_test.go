@@ -66,3 +66,31 @@ func TestDepsBehindRevokedWriter(t *testing.T) {
 		})
 	})
 }
+
+// A device must not ask again for a backlog just because the server has its dependency. The device
+// rejects that dependency, so it would discard the backlog once more.
+func TestBacklogBehindRevokedWriterIsFetchedOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startOpCluster(t, 3, trustAllBut(""))
+		writeInTurns(t, c.logs[2:], 1, opSize, onLast)
+		c.logs[0].wantInOrder(t, 1)
+		writeInTurns(t, c.logs[:1], opCount, opSize, onLast)
+		must(t, c.nodes[2].Leave(t.Context()))
+		time.Sleep(time.Minute)
+
+		device := fixture.StartAlone(t, "device", trustAllBut("n2"))
+		l := attachOpLog(t, device.Node)
+		received := syncOnce(t, device, c.nodes[0], gossip.SyncConfig{ReadOnly: true}).Load()
+
+		defer l.host.RUnlock(l.host.RLock())
+		if got := len(l.applied); got != opCount {
+			t.Errorf("the device has %d operations, want %d", got, opCount)
+		}
+
+		// The first reply is discarded, because the device does not yet know that it must wait.
+		const values = opCount * opSize
+		if received > values*16/10 {
+			t.Errorf("received %d bytes for %d bytes of values, want at most 1.6 times as many", received, values)
+		}
+	})
+}
