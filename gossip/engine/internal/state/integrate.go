@@ -61,6 +61,10 @@ func (st *State) integrate(r *Replica, s *Space, o updates.Hashed, out *[]model.
 			return
 		}
 
+		if len(effect.Superseded) == 0 {
+			s.checkFind(u)
+		}
+
 		// The model has dropped what u supersedes. Make the logs agree, and tell the watches.
 		for _, d := range effect.Superseded {
 			st.dropSuperseded(s, d, r, u)
