@@ -355,8 +355,8 @@ func (o *options) checkName(fs *flag.FlagSet) error {
 
 // parseListener parses an address to listen on. It needs a port unless its host is an IP address or
 // localhost, because any other single word is more likely a mistake than a host or an interface.
-func parseListener(text string) (parse.Address, error) {
-	a, err := parse.Addr(text, 0)
+func parseListener(text string, parseAddr func(string, int) (parse.Address, error)) (parse.Address, error) {
+	a, err := parseAddr(text, 0)
 	if err == nil && a.Scheme == "" && a.Port == "" && a.Host != "localhost" && !parse.IsIP(a.Host) {
 		err = fmt.Errorf("%q is not host:port", text)
 	}
@@ -365,7 +365,7 @@ func parseListener(text string) (parse.Address, error) {
 
 // parseHTTP converts a daemon's -http to host:port.
 func (o *options) parseHTTP() error {
-	a, err := parseListener(o.http)
+	a, err := parseListener(o.http, parse.Addr)
 	switch {
 	case err != nil:
 		return fmt.Errorf("-http: %w", err)
@@ -380,14 +380,14 @@ func (o *options) parseHTTP() error {
 
 // parseGossipAddrs converts -bind, -advertise, and the seeds of -join to host:port.
 func (o *options) parseGossipAddrs(seeds []string) error {
-	bind, err := parseListener(o.bind)
+	bind, err := parseListener(o.bind, parse.LocalAddr)
 	if err != nil {
 		return fmt.Errorf("-bind: %w", err)
 	}
 	o.bind = o.gossipAddr("bind", bind, defaultGossipPort)
 	port := cmp.Or(bind.Port, defaultGossipPort)
 	if o.advertise != "" {
-		a, err := parse.Addr(o.advertise, 1)
+		a, err := parse.LocalAddr(o.advertise, 1)
 		if err != nil {
 			return fmt.Errorf("-advertise: %w", err)
 		}

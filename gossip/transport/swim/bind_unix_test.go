@@ -44,10 +44,12 @@ func TestHostNameWinsOverInterface(t *testing.T) {
 }
 
 func TestNeitherHostNorInterface(t *testing.T) {
-	cfg := realConfig("a")
-	cfg.Bind = "missing0.100:0"
-	_, err := swim.Start(t.Context(), cfg)
-	if !errors.As(err, new(*net.DNSError)) || !strings.Contains(err.Error(), "no network interface") {
-		t.Errorf("got %v, want a DNSError that also mentions interfaces", err)
+	for _, name := range []string{"missing0.100", "Missing 2"} {
+		cfg := realConfig("a")
+		cfg.Bind = name + ":0"
+		_, err := swim.Start(t.Context(), cfg)
+		if !errors.As(err, new(*net.DNSError)) || !strings.Contains(err.Error(), "no network interface") {
+			t.Errorf("%q: got %v, want a DNSError that also mentions interfaces", name, err)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -141,12 +142,19 @@ type Address struct {
 
 // Addr parses a host, a host:port whose port is at least minPort, or an HTTP or HTTPS URL
 // without a path. It does not resolve host names.
-func Addr(text string, minPort int) (Address, error) {
+func Addr(text string, minPort int) (Address, error) { return parseAddr(text, minPort, isHost) }
+
+// LocalAddr is like Addr, but the host may also be the name of a network interface.
+func LocalAddr(text string, minPort int) (Address, error) {
+	return parseAddr(text, minPort, func(host string) bool { return isHost(host) || isAdapterName(host) })
+}
+
+func parseAddr(text string, minPort int, isValidHost func(string) bool) (Address, error) {
 	text = strings.TrimSpace(text)
 	if strings.Contains(text, "@") { // do not repeat a password
 		return Address{}, errors.New("an address cannot contain a user name or password")
 	}
-	a, err := splitAddr(text, minPort)
+	a, err := splitAddr(text, minPort, isValidHost)
 	if err != nil {
 		return a, cmp.Or(checkPunctuation(text), err)
 	}
@@ -168,7 +176,7 @@ func checkPunctuation(text string) error {
 	return nil
 }
 
-func splitAddr(text string, minPort int) (a Address, err error) {
+func splitAddr(text string, minPort int, isValidHost func(string) bool) (a Address, err error) {
 	hostPort := text
 	if strings.Contains(text, "://") {
 		u, err := url.Parse(text)
@@ -183,7 +191,7 @@ func splitAddr(text string, minPort int) (a Address, err error) {
 	}
 	if a.Host, a.Port, err = net.SplitHostPort(hostPort); err != nil {
 		a.Host = Unbracket(hostPort)
-		if !isHost(a.Host) {
+		if !isValidHost(a.Host) {
 			return a, fmt.Errorf("%q is not host:port", text)
 		}
 		return a, nil
@@ -191,7 +199,7 @@ func splitAddr(text string, minPort int) (a Address, err error) {
 	if n, err := strconv.ParseUint(a.Port, 10, 16); err != nil || int(n) < minPort {
 		return a, fmt.Errorf("%q: the port must be a number from %d to 65535", text, minPort)
 	}
-	if a.Host != "" && !isHost(a.Host) {
+	if a.Host != "" && !isValidHost(a.Host) {
 		return a, fmt.Errorf("%q: %q is neither an IP address nor a host name", text, a.Host)
 	}
 	return a, nil
@@ -245,4 +253,14 @@ func isHost(text string) bool {
 	}
 	numeric := strings.Trim(text, "0123456789.") == ""
 	return !numeric && !strings.ContainsAny(text, ` /\:,[]*?#"'`) && IsPrintable(text)
+}
+
+// isAdapterName reports whether text has several words, and could be the name of a network interface
+// on Windows, such as "Ethernet 2" or "Local Area Connection* 2".
+func isAdapterName(text string) bool {
+	words := strings.Split(text, " ")
+	if len(words) < 2 || slices.Contains(words, "") || slices.ContainsFunc(words, IsIP) {
+		return false
+	}
+	return !strings.ContainsAny(text, `/\:,[]"'`) && IsPrintable(text)
 }

@@ -34,7 +34,7 @@ func Check(bind, advertise string, join []string) (field string, err error) {
 	} {
 		_, _, err := net.SplitHostPort(f.addr)
 		if err == nil {
-			err = checkAddress(f.addr, f.check)
+			err = checkAddress(f.addr, splitLocal, f.check)
 		}
 		if err != nil {
 			return f.name, withHint(f.addr, err)
@@ -48,10 +48,10 @@ func Check(bind, advertise string, join []string) (field string, err error) {
 	return "", nil
 }
 
-// checkAddress validates a host or host:port. If the host is an IP address, it must also pass
-// check.
-func checkAddress(hostport string, check func(netip.Addr) error) error {
-	host, _, err := split(hostport)
+// checkAddress validates a host or host:port with parse. If the host is an IP address, it must also
+// pass check.
+func checkAddress(hostport string, parse func(string) (string, uint16, error), check func(netip.Addr) error) error {
+	host, _, err := parse(hostport)
 	if err != nil {
 		return err
 	}
@@ -82,6 +82,16 @@ func checkZone(ip netip.Addr) error {
 // split parses a host or host:port, ignoring surrounding space. An IPv6 address without a port may
 // have brackets. The port is 0 if there is none.
 func split(hostport string) (host string, port uint16, err error) {
+	return splitWith(hostport, isHostName)
+}
+
+// splitLocal is like split, but the host may also be the name of a network interface.
+func splitLocal(hostport string) (host string, port uint16, err error) {
+	return splitWith(hostport, isLocalName)
+}
+
+// splitWith implements split. A host that is not an IP address must satisfy isName.
+func splitWith(hostport string, isName func(string) bool) (host string, port uint16, err error) {
 	hostport = strings.TrimSpace(hostport)
 	host, number, err := net.SplitHostPort(hostport)
 	if err != nil {
@@ -102,11 +112,25 @@ func split(hostport string) (host string, port uint16, err error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return host, port, nil
 	}
-	looksLikeIPv4 := strings.Count(host, ".") == 3 && strings.Trim(host, "0123456789.") == ""
-	if looksLikeIPv4 || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/\@:%,[]`, r) }) {
+	if !isName(host) {
 		return "", 0, fmt.Errorf("%q: %q is neither an IP address nor a host name", hostport, host)
 	}
 	return host, port, nil
+}
+
+// isHostName reports whether text is empty or could be a host name.
+func isHostName(text string) bool {
+	looksLikeIPv4 := strings.Count(text, ".") == 3 && strings.Trim(text, "0123456789.") == ""
+	isForbidden := func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/\@:%,[]`, r) }
+	return !looksLikeIPv4 && !strings.ContainsFunc(text, isForbidden)
+}
+
+// isLocalName is like isHostName, but also accepts several words, because Windows gives its network
+// interfaces names such as "Ethernet 2".
+func isLocalName(text string) bool {
+	isPadded := strings.Trim(text, " ") != text
+	hasInvalidWord := slices.ContainsFunc(strings.Split(text, " "), func(w string) bool { return !isHostName(w) })
+	return !isPadded && !hasInvalidWord
 }
 
 // lookupHost returns all addresses of a host, without zones. An empty host stands for the loopback
@@ -126,7 +150,7 @@ func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 // value, with which [Listen] uses every IP version that the machine has. A host that does not
 // resolve may be the name of a network interface.
 func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
-	host, port, err := split(hostport)
+	host, port, err := splitLocal(hostport)
 	if err != nil || host == "" || isIPv6Wildcard(host) {
 		return netip.AddrPortFrom(netip.Addr{}, port), err
 	}

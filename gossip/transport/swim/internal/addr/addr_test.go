@@ -10,6 +10,9 @@ func TestCheck(t *testing.T) {
 	for _, tt := range []struct{ bind, advertise, seed, field, cause string }{
 		{":0", "", " [::1] ", "", ""},
 		{"0.0.0.0:1", "node.example:0", ":1", "", ""},
+		{"Ethernet 2:1", "Ethernet 2:1", "a", "", ""},
+		{":0", "", "Ethernet 2:1", "Join", "neither an IP address"},
+		{":0", "", "srv://a b", "Join", "must be followed by a DNS name"},
 		{"localhost", "", "a", "Bind", "missing port"},
 		{"[fe80::1]:1", "", "a", "Bind", "link-local"},
 		{":0", "0.0.0.0:1", "a", "Advertise", "wildcard"},

@@ -23,7 +23,7 @@ type Guess struct {
 // NewGuess returns a Guess for the address that [Advertised] has derived from advertise and bound.
 // It returns nil if either of those names a specific host.
 func NewGuess(advertise string, bound, advertised netip.AddrPort, log *slog.Logger) *Guess {
-	host, _, _ := split(advertise)
+	host, _, _ := splitLocal(advertise)
 	if host != "" || !bound.Addr().Unmap().IsUnspecified() {
 		return nil
 	}

@@ -19,6 +19,7 @@ func TestOnlyUnconfiguredHostIsGuess(t *testing.T) {
 		{"", "10.0.0.1:7946", false},
 		{"10.0.0.1:0", "[::]:7946", false},
 		{"eth0:0", "[::]:7946", false},
+		{"Ethernet 2:0", "[::]:7946", false},
 	} {
 		g := NewGuess(tt.advertise, netip.MustParseAddrPort(tt.bound), advertised, nil)
 		if got := g != nil; got != tt.want {

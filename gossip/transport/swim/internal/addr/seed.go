@@ -27,7 +27,7 @@ func checkSeed(seed string) error {
 	if strings.Contains(seed, "://") {
 		return fmt.Errorf("%q is neither an IP address nor a host name, and the only supported scheme is %s", seed, srvScheme)
 	}
-	if err := checkAddress(seed, checkZone); err != nil {
+	if err := checkAddress(seed, split, checkZone); err != nil {
 		return err
 	}
 	if host, port, _ := split(seed); host == "" && port == 0 {
