@@ -95,8 +95,10 @@
 //
 // The [manual] covers the rest. These pages are the most useful at first:
 //
+//   - [How it works]: how a write spreads, which write wins, and what a delete promises.
 //   - [Getting started]: build a feature-flag service.
 //   - [Consistency]: reads, confirmed writes, deletes, clocks, and expiry.
+//   - [Production checklist]: what to set before you deploy.
 //   - [Guarantees]: what is promised, and the known exceptions.
 //   - [Membership]: joining, leaving, restarts, node names, and key ownership.
 //   - [Services]: requests between members, with [Node.Listen], [Node.Dial], and [Node.ReadyOwners].
@@ -105,8 +107,10 @@
 //   - [Errors] and [Limits]: reference tables.
 //
 // [manual]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/README.md
+// [How it works]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/how-it-works.md
 // [Getting started]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/getting-started.md
 // [Consistency]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/consistency.md
+// [Production checklist]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/checklist.md
 // [Guarantees]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/guarantees.md
 // [Membership]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/membership.md
 // [Services]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/services.md

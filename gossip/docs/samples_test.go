@@ -174,6 +174,7 @@ func TestSamplesMatchTestedCode(t *testing.T) {
 	pages, sources := readPages(t), readFiles(t, ".go")
 	for _, tc := range []struct{ page, sampleFunc, file, testedFunc string }{
 		{"README.md", "main", "gossip/example_test.go", "ExampleStart"},
+		{guideDir + "/how-it-works.md", "writeApart", guideDir + "/conflict_test.go", "writeApart"},
 		{guideDir + "/testing.md", "TestFlagsReachAllNodes", "gossip/gossiptest/readme_test.go", "TestFlagsReachAllNodes"},
 		{guideDir + "/streams.md", "startDevice", "examples/device/device.go", "startDevice"},
 		{guideDir + "/custom-models.md", "recordsConfig", "model/example_custom_test.go", "recordsConfig"},
