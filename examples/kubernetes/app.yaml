@@ -7,7 +7,8 @@ spec:
   publishNotReadyAddresses: true # pods must find each other to become ready
   selector: {app: app}
   ports:
-    - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp, protocol: TCP}
+    # appProtocol keeps a service mesh from guessing the protocol.
+    - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp, protocol: TCP, appProtocol: tcp}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
 ---
 apiVersion: policy/v1

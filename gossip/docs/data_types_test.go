@@ -1,7 +1,7 @@
 package docs
 
 import (
-	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,55 +40,56 @@ func TestSplitRecordIsWholeOrMissing(t *testing.T) {
 	})
 }
 
-func TestSketchIsWrittenOnlyWhenItGrows(t *testing.T) {
+func TestStartedWatchSeesOnlyLaterChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, c := t.Context(), gossiptest.Start(t, "a", "b")
-		var a, b model.Register[Sketch]
-		must(t, c.Node("a").Attach("s", &a), c.Node("b").Attach("s", &b))
+		ctx, node := t.Context(), gossiptest.Start(t, "a").Node("a")
+		var m, unattached model.Map[string]
+		must(t, node.Attach("s", &m), m.Set(ctx, "earlier", "v"))
 
-		c.Partition([]string{"a"}, []string{"b"})
-		must(t, flushSketch(ctx, &a, "k", Sketch{3, 1}), flushSketch(ctx, &b, "k", Sketch{1, 2}))
-		c.Heal()
-		c.Agree()
-
-		// A write would replace the two siblings.
-		must(t, flushSketch(ctx, &a, "k", Sketch{3, 2}))
-		if got := len(a.Values("k")); got != 2 {
-			t.Errorf("a flush that adds nothing leaves %d siblings, want 2", got)
+		var seen []string
+		record := func(c model.MapChange[string]) { seen = append(seen, c.Key) }
+		must(t, startWatch(ctx, &m, record))
+		must(t, m.Set(ctx, "later", "v"))
+		synctest.Wait()
+		if want := []string{"later"}; !slices.Equal(seen, want) {
+			t.Errorf("the watch saw %q, want %q", seen, want)
 		}
 
-		must(t, flushSketch(ctx, &a, "k", Sketch{0, 0, 5}))
-		c.Agree()
-		if got, want := readSketch(&b, "k"), (Sketch{3, 2, 5}); got != want {
-			t.Errorf("the sketch starts with %v, want %v", got[:3], want[:3])
+		if startWatch(ctx, &unattached, record) == nil {
+			t.Error("a watch of a map that is not attached began")
 		}
 	})
 }
 
-func TestHistogramsCountEachSampleOnce(t *testing.T) {
+func TestResetExpiringCounterLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const ttl = time.Minute
 		ctx, c := t.Context(), gossiptest.Start(t, "a", "b")
-		var a, b, restarted model.Map[Histogram]
+		var a, b model.Counter
 		must(t, c.Node("a").Attach("s", &a), c.Node("b").Attach("s", &b))
-		flushB := histogramFlusher(&b)
-		check := func(when string, flush func(context.Context, Histogram) error, own, want Histogram) {
+		must(t, b.AddTTL(ctx, "k", 5, ttl))
+		c.Agree()
+		want := func(when string, value int64) {
 			t.Helper()
-			must(t, flush(ctx, own), flushB(ctx, Histogram{0, 7}))
-			c.Agree()
-			if got := sumHistograms(&b); got != want {
-				t.Errorf("%s, the sum is %v, want %v", when, got, want)
+			if got := b.Value("k"); got != value {
+				t.Errorf("%s, the counter is %d, want %d", when, got, value)
 			}
 		}
 
-		flushA := histogramFlusher(&a)
-		check("at first", flushA, Histogram{1}, Histogram{1, 7})
-		check("after more samples", flushA, Histogram{2, 1}, Histogram{2, 8})
+		time.Sleep(ttl / 2)
+		must(t, resetExpiring(ctx, &a, "k", ttl))
+		c.Agree()
+		want("after the reset", 0)
 
-		must(t, c.Node("a").Close(), c.Join("a").Attach("s", &restarted))
-		flushA = histogramFlusher(&restarted)
-		check("after a restart", flushA, Histogram{10}, Histogram{12, 8})
+		time.Sleep(3 * ttl / 4)
+		want("after the other total has expired", -5) // as the manual warns
 
-		time.Sleep(11 * time.Minute)
-		check("after the TTL", flushA, Histogram{10}, Histogram{10, 7})
+		time.Sleep(5 * time.Minute)
+		want("in the end", 0)
+		for _, s := range c.Node("b").Status().Spaces {
+			if s.Space == "s" && s.Updates > 0 {
+				t.Errorf("%d updates remain, want none", s.Updates)
+			}
+		}
 	})
 }

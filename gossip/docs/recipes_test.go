@@ -3,7 +3,6 @@ package docs
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -30,7 +29,7 @@ func TestRecipesMatchManual(t *testing.T) {
 	for start, name := range map[string]string{
 		"type Entry": "memberlist.md", "calls :=": "services.md", "isCache :=": "services.md",
 		"func backUp": "persistence.md", "func recoverFlags": "persistence.md", "const day": "data-types.md",
-		"func readServer": "data-types.md", "type Sketch": "data-types.md", "type Histogram": "data-types.md",
+		"func readServer": "data-types.md", "func startWatch": "data-types.md", "func resetExpiring": "data-types.md",
 	} {
 		if !slices.ContainsFunc(pages[guideDir+"/"+name].samples, func(s sample) bool {
 			return strings.HasPrefix(s.code, start) && strings.Contains(squeeze(string(source)), squeeze(s.code))
@@ -169,47 +168,29 @@ func reportLoad(ctx context.Context, parts *model.Map[string], name, addr, load 
 	})
 }
 
-type Sketch [4096]byte // such as the buckets of a HyperLogLog
-
-func mergeSketches(all ...Sketch) (merged Sketch) {
-	for _, s := range all {
-		for i := range s {
-			merged[i] = max(merged[i], s[i])
+func startWatch(ctx context.Context, m *model.Map[string], handle func(model.MapChange[string])) error {
+	began, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		hasBegun := false
+		for c := range m.Watch(ctx, model.WatchConfig{State: true, StateEnd: true}) {
+			if c.StateEnd {
+				hasBegun = true
+				close(began)
+			} else if hasBegun {
+				handle(c)
+			}
 		}
-	}
-	return merged
-}
+	}()
 
-func readSketch(sketches *model.Register[Sketch], key string) (merged Sketch) {
-	for _, sibling := range sketches.Values(key) {
-		merged = mergeSketches(merged, sibling.Value)
-	}
-	return merged
-}
-
-func flushSketch(ctx context.Context, sketches *model.Register[Sketch], key string, local Sketch) error {
-	if known := readSketch(sketches, key); mergeSketches(known, local) == known {
-		return nil // nothing is new
-	}
-	return sketches.Update(ctx, key, func(siblings []Sketch) Sketch {
-		return mergeSketches(append(siblings, local)...)
-	})
-}
-
-type Histogram [32]int64 // the number of samples in each bucket
-
-func histogramFlusher(latency *model.Map[Histogram]) func(context.Context, Histogram) error {
-	key := rand.Text() // not the node's name, or a restart would overwrite the earlier samples
-	return func(ctx context.Context, sinceStart Histogram) error {
-		return latency.SetTTL(ctx, key, sinceStart, 10*time.Minute)
+	select {
+	case <-began:
+		return nil // handle will see every key that changes from now on
+	case <-ended:
+		return errors.New("the watch has ended")
 	}
 }
 
-func sumHistograms(latency *model.Map[Histogram]) (sum Histogram) {
-	for _, h := range latency.All() {
-		for i := range h {
-			sum[i] += h[i]
-		}
-	}
-	return sum
+func resetExpiring(ctx context.Context, c *model.Counter, name string, ttl time.Duration) error {
+	return c.AddTTL(ctx, name, -c.Value(name), ttl)
 }

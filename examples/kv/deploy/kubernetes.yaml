@@ -19,6 +19,7 @@ spec:
       port: 7946
       targetPort: gossip-tcp
       protocol: TCP
+      appProtocol: tcp # keeps a service mesh from guessing the protocol
     - name: gossip-udp
       port: 7946
       targetPort: gossip-udp

@@ -23,7 +23,7 @@ type object struct {
 		// Of a Service.
 		ClusterIP                string
 		PublishNotReadyAddresses bool
-		Ports                    []struct{ TargetPort, Protocol string }
+		Ports                    []struct{ TargetPort, Protocol, AppProtocol string }
 
 		// Of a StatefulSet or a Deployment.
 		ServiceName          string

@@ -63,6 +63,16 @@ func publishService(hosts []*host) {
 	publish(hosts, func(*host) string { return "app-peers" })
 }
 
+// A service mesh would otherwise have to guess the protocol of the gossip connections.
+func TestManifestsDeclareGossipProtocol(t *testing.T) {
+	t.Parallel()
+	for _, peers := range []object{readManifests(t)["Service/kv-peers"], serviceManifests(t)["Service/app-peers"]} {
+		if p := peers.Spec.Ports[0]; p.Protocol != "TCP" || p.AppProtocol != "tcp" {
+			t.Errorf("%s: the first port is %+v, want TCP with appProtocol tcp", peers.Metadata.Name, p)
+		}
+	}
+}
+
 func TestServiceManifest(t *testing.T) {
 	t.Parallel()
 	code := readServiceFile(t, "main.go")
