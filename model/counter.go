@@ -359,6 +359,9 @@ func (m *Counter) AddIf(ctx context.Context, name string, n int64, ttl time.Dura
 // Reset sets the named counter to 0 by subtracting every addition that this node has seen.
 // Concurrent additions on other nodes still count. Reset writes nothing if nothing was added since
 // the last reset. It blocks and fails as [Map.Set] does.
+//
+// Reset can keep an expiring counter in memory permanently. For such a counter, subtract its value
+// with [Counter.AddTTL] instead.
 func (m *Counter) Reset(ctx context.Context, name string) error {
 	return m.reset(ctx, name, (*counterState).hasAdditions, false)
 }

@@ -30,7 +30,8 @@ type MapChange[V any] struct {
 }
 
 // Watch returns an iterator over local and remote changes to the map. Each range loop over the
-// iterator starts a separate watch. The loop body may block and may write to m:
+// iterator starts a separate watch, which begins with the loop, not when Watch returns. The loop
+// body may block and may write to m:
 //
 //	for c := range colors.Watch(ctx, model.WatchConfig{State: true}) {
 //		if c.Deleted {

@@ -51,8 +51,8 @@ func (e *Engine) Time(now time.Time) time.Time { return e.time.ClusterTime(now) 
 
 // CertainTime is like [Engine.Time], but ok is false just after this node's clock has jumped, while
 // no member has shown whether that much time has passed. It is also false while the time comes from
-// a later clock that the remaining members may yet outvote. It must not run concurrently with
-// readers.
+// a later clock that the remaining members may yet outvote. Groups use it, so that they don't
+// follow a time that their parent may still correct. It must not run concurrently with readers.
 func (e *Engine) CertainTime(now time.Time) (_ time.Time, ok bool) {
 	e.time.Read(now)
 	c := e.time.Clocks(now)

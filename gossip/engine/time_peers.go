@@ -63,7 +63,8 @@ func (c *streamClock) markLoneServer() { c.isLoneServer = true }
 
 // observeTime records the time by which the sender of a message expires values. Most SYN and LIVE
 // messages carry only the hybrid clock, which is no evidence, because this node may have pushed it
-// ahead.
+// ahead. The time of a client or follower does not count, because one with a slow clock would stop
+// its server from collecting expired values.
 func (e *Engine) observeTime(now time.Time, p *peer, m *Message) {
 	if p.isStreamPeer() && m.Clock != 0 {
 		limit := clock.TimestampOf(e.Time(now).Add(clock.Tolerance))
@@ -141,8 +142,9 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 	}
 
 	// A write from the far future is held so that its writer can correct it. A lone server cannot
-	// outvote the writer's clock, so it accepts the write at once. But a client whose clock has
-	// only just jumped still corrects its write.
+	// outvote the writer's clock, so it accepts the write at once. Otherwise, it would hold a fast
+	// client's last writes until after its Leave. But a client whose clock has only just jumped still
+	// corrects its write.
 	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.MaxAccepted(now)
 	keepsOwnTime := feature.SendsClocks(p.format) && !p.stream.Ptr.clock.isOnTime
 	if wouldBeHeld && keepsOwnTime && e.peers.countClocks() == 0 {
@@ -169,7 +171,8 @@ func (pt *peerTable) countClocks() int {
 }
 
 // isGroupOnDevice reports whether this node compares no clocks, and has only a server as its peer.
-// Nothing corrects the time of such a node.
+// Nothing corrects the time of such a node. If its clock is fast, it would consider its server's
+// reports stale, and stall collection.
 func (vs *voters) isGroupOnDevice() bool {
 	if !vs.cfg.TrustClock || len(vs.peers.alive) != 1 || len(vs.peers.failed) > 0 {
 		return false

@@ -9,6 +9,21 @@
 // to the time that a peer last reported. While it is cut off, it estimates that time from how long
 // it has been running. A node that is ahead of its peer can also use the peer's time for reports
 // and failures; see [Clocks.Shared] and [Clocks.Failure].
+//
+// In a tie, the known clocks disagree, and neither side has a majority. The tie is open while some
+// member's clock is unknown, because that clock may break it. A lone server has clients, whose clocks
+// it ignores, but no other members. A group compares no clocks, and follows its parent node.
+//
+// Only package timekeeper writes the rule's inputs, which TestArchitectureOwners enforces. Code
+// outside the engine, such as Explain and the debug page, asks the engine whether a value has
+// expired, and does not compare its expiry time with a clock.
+//
+// # Special cases
+//
+// These functions of package engine also allow for wrong clocks, and their comments say why:
+// observeTime, observeClientTime, isGroupOnDevice, CertainTime, rememberServers,
+// awaitsExcludedServer, ExcludeClient, latestExpiryAt, limitSafeTimes, publishReport, and
+// mayBeHeldBy. Before you add a special case, try to express it as an input of the rule.
 package timerule
 
 import (
