@@ -38,7 +38,8 @@ func thinEach(records []record, step int, remove func(at int, r record) error) (
 	return kept, nil
 }
 
-// checkEach implements collection.check for a data type of the given length that can look up a record.
+// checkEach implements collection.check for a data type of the given length that can look up a
+// record.
 func checkEach(want []record, length int, has func(record) bool) error {
 	if length != len(want) {
 		return fmt.Errorf("the node has %d records, want %d", length, len(want))

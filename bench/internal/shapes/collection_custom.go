@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// customMap is a last-writer-wins map, written as a program would write its own model. It implements
-// none of the optional interfaces.
+// customMap is a last-writer-wins map, written as a program would write its own model. It
+// implements none of the optional interfaces.
 type customMap struct {
 	host   model.Host
 	latest map[string]*model.Update

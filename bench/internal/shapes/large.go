@@ -14,22 +14,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// A largeRun is the run with separate processes. A sender loads the keys, and a receiver joins it and
-// then restarts. Both have a store.
+// A largeRun is the run with separate processes. A sender loads the keys, and a receiver joins it
+// and then restarts. Both have a store.
 type largeRun struct {
 	keys     int
 	dir      string
 	progress io.Writer
 
-	sender *worker
-	seeds  []string
-	writes int // the number of timed writes so far
-	table  report.Table
+	sender       *worker
+	senderAddr   string
+	receiverAddr string // kept across the restart, which would otherwise wait to rule out a name conflict
+	writes       int    // the number of timed writes so far
+	table        report.Table
 }
 
 // runLarge makes the run with separate processes, and prints its results.
 func runLarge(ctx context.Context, keys int, dir string, stdout, stderr io.Writer) (err error) {
-	r := &largeRun{keys: keys, dir: dir, progress: stderr}
+	r := &largeRun{keys: keys, dir: dir, progress: stderr, receiverAddr: anyPort}
 	r.table = report.Table{
 		Title:       report.Fixed(keys, 0) + " keys, in separate processes with stores",
 		Header:      []string{"phase", "process", "time (s)", "peak\nmemory (MB)", "sender's\nwrites", "p50 (ms)", "p99 (ms)", "max (ms)"},
@@ -64,11 +65,11 @@ func (w *worker) step(s largeStep) (reply largeReply, err error) {
 
 func (r *largeRun) load() error {
 	fmt.Fprintln(r.progress, "shapes: load")
-	started, err := r.sender.step(largeStep{Action: startNode, Name: "sender", Dir: filepath.Join(r.dir, "sender")})
+	started, err := r.sender.step(largeStep{Action: startNode, Name: "sender", Bind: anyPort, Dir: filepath.Join(r.dir, "sender")})
 	if err != nil {
 		return err
 	}
-	r.seeds = started.Seeds
+	r.senderAddr = started.Addr
 
 	began := time.Now()
 	loaded, err := r.sender.step(largeStep{Action: loadKeys, Keys: r.keys})
@@ -79,8 +80,8 @@ func (r *largeRun) load() error {
 	return nil
 }
 
-// receive starts the receiver in a new process, and stops it once it has all data. The first time, it
-// joins. The second time, it restarts from its store.
+// receive starts the receiver in a new process, and stops it once it has all data. The first time,
+// it joins. The second time, it restarts from its store.
 func (r *largeRun) receive(ctx context.Context, p path) (err error) {
 	fmt.Fprintln(r.progress, "shapes:", p)
 	receiver, err := startWorker(ctx)
@@ -91,12 +92,20 @@ func (r *largeRun) receive(ctx context.Context, p path) (err error) {
 
 	var started largeReply
 	took, writes, err := r.whileWriting(func() (err error) {
-		started, err = receiver.step(largeStep{Action: startNode, Name: "receiver", Dir: filepath.Join(r.dir, "receiver"), Seeds: r.seeds})
+		started, err = receiver.step(largeStep{
+			Action: startNode,
+			Name:   "receiver",
+			Dir:    filepath.Join(r.dir, "receiver"),
+			Bind:   r.receiverAddr,
+			Seeds:  []string{r.senderAddr},
+		})
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	r.receiverAddr = started.Addr
+
 	if p == restartPath {
 		if started.Loaded != r.keys {
 			return fmt.Errorf("the store had %d keys, want %d", started.Loaded, r.keys)
@@ -125,7 +134,8 @@ func (r *largeRun) rest(ctx context.Context) error {
 	return nil
 }
 
-// whileWriting times f while the sender writes. It also returns the sender's report of those writes.
+// whileWriting times f while the sender writes. It also returns the sender's report of those
+// writes.
 func (r *largeRun) whileWriting(f func() error) (took time.Duration, writes largeReply, err error) {
 	if _, err := r.sender.step(largeStep{Action: beginWrites}); err != nil {
 		return 0, writes, err

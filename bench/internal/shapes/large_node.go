@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// importBatch is the number of keys per edit with which the sender loads its data, as in kv import.
+	// importBatch is the number of keys per edit with which the sender loads its data, as in kv
+	// import.
 	importBatch = 1000
 	// writeInterval is the time between the sender's timed writes.
 	writeInterval = 10 * time.Millisecond
@@ -30,7 +31,7 @@ const (
 type action string
 
 const (
-	startNode   action = "start" // start a node with Config, and wait until it is synced
+	startNode   action = "start" // start a node, and wait until it is synced
 	loadKeys    action = "load"  // write Keys keys
 	beginWrites action = "begin" // begin the timed writes
 	endWrites   action = "end"   // end them, and return their latencies
@@ -39,15 +40,15 @@ const (
 
 // A largeStep is a request to the node of a worker process, in the run with separate processes.
 type largeStep struct {
-	Action       action
-	Name, Dir    string
-	Seeds        []string
-	Keys, Writes int
+	Action          action
+	Name, Dir, Bind string
+	Seeds           []string
+	Keys, Writes    int
 }
 
 // A largeReply is the result of a largeStep.
 type largeReply struct {
-	Seeds     []string      // for joining the node
+	Addr      string        // of the node
 	Loaded    int           // after startNode, the number of keys that the node had before it waited to be synced
 	LoadTime  time.Duration // after startNode, how long it took to show those keys
 	Latencies []float64     // after endWrites, in milliseconds
@@ -84,14 +85,14 @@ func (l *largeNode) do(ctx context.Context, step largeStep) (reply largeReply, e
 		return reply, err
 	}
 
-	reply.Seeds = []string{l.node.Status().Addr}
+	reply.Addr = l.node.Status().Addr
 	reply.PeakBytes = peakMemory()
 	return reply, nil
 }
 
 func (l *largeNode) start(ctx context.Context, step largeStep) (reply largeReply, err error) {
 	began := time.Now()
-	l.node, err = gossip.Start(ctx, gossip.Config{Name: step.Name, Bind: "127.0.0.1:0", Join: step.Seeds, Dir: step.Dir})
+	l.node, err = gossip.Start(ctx, gossip.Config{Name: step.Name, Bind: step.Bind, Join: step.Seeds, Dir: step.Dir})
 	if err != nil {
 		return reply, err
 	}
@@ -141,8 +142,8 @@ func (l *largeNode) beginWrites(ctx context.Context) {
 	go func() { l.written <- l.writeOnSchedule(ctx) }()
 }
 
-// writeOnSchedule makes the first write, and every other that is due before the end. It times each from
-// when it was due until it returns, so a stall counts for all writes that it delays.
+// writeOnSchedule makes the first write, and every other that is due before the end. It times each
+// from when it was due until it returns, so a stall counts for all writes that it delays.
 func (l *largeNode) writeOnSchedule(ctx context.Context) error {
 	count, _ := l.counter.Get(counterKey)
 	var end time.Time
@@ -182,7 +183,8 @@ func (l *largeNode) close() error {
 	return l.node.Close()
 }
 
-// peakMemory returns the peak resident memory of this process in bytes. It returns 0 except on Linux.
+// peakMemory returns the peak resident memory of this process in bytes. It returns 0 except on
+// Linux.
 func peakMemory() float64 {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {

@@ -11,6 +11,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
 )
 
+// anyPort is the address of a node that takes any free port.
+const anyPort = "127.0.0.1:0"
+
 // A node is a running node with the collection of a shape.
 type node struct {
 	*gossip.Node              // has the data
@@ -22,11 +25,11 @@ type node struct {
 	closed       bool
 }
 
-// start starts a node with cfg, to which it adds the shape's settings and a loopback address. It does
-// not wait for the node to catch up.
+// start starts a node with cfg, to which it adds the shape's settings and a loopback address. It
+// does not wait for the node to catch up.
 func start(ctx context.Context, s shape, cfg gossip.Config) (*node, error) {
 	if cfg.Transport == nil {
-		cfg.Bind = "127.0.0.1:0"
+		cfg.Bind = anyPort
 	}
 	if s.configure != nil {
 		s.configure(&cfg)

@@ -26,8 +26,9 @@ type layout struct{ key, value int }
 
 var plainLayout = layout{cluster.KeySize, cluster.ValueSize}
 
-// record returns the record with the given number. It consists of random hexadecimal digits, so it is
-// valid text, and compresses to about half its size. Keys are distinct, and in no particular order.
+// record returns the record with the given number. It consists of random hexadecimal digits, so it
+// is valid text, and compresses to about half its size. Keys are distinct, and in no particular
+// order.
 func (l layout) record(number int) record {
 	const oddMultiplier = 0x9e3779b97f4a7c15 // maps distinct numbers to distinct products
 	size := (l.key + l.value) / 2

@@ -15,8 +15,8 @@ type results struct {
 	fixed  []costs            // of plain keys, with almost no data
 }
 
-// fixedSeconds returns the CPU time that a path takes without data, for example to start a node. Left in,
-// it would shrink the ratios, or inflate them for a shape with fewer items.
+// fixedSeconds returns the CPU time that a path takes without data, for example to start a node.
+// Left in, it would shrink the ratios, or inflate them for a shape with fewer items.
 func (r results) fixedSeconds(p path) float64 {
 	var values []float64
 	for _, c := range r.fixed {
@@ -25,8 +25,8 @@ func (r results) fixedSeconds(p path) float64 {
 	return report.Quantile(values, 0.5)
 }
 
-// quantile returns a quantile of a path's CPU time in microseconds per item, without the fixed cost. It
-// returns NaN if the shape does not have that path.
+// quantile returns a quantile of a path's CPU time in microseconds per item, without the fixed
+// cost. It returns NaN if the shape does not have that path.
 func (r results) quantile(name string, p path, q float64) float64 {
 	var values []float64
 	for _, c := range r.trials[name] {
@@ -37,8 +37,8 @@ func (r results) quantile(name string, p path, q float64) float64 {
 	return report.Quantile(values, q)
 }
 
-// ratio returns the median cost of a shape's path, relative to that of plain keys. It is rounded as it
-// is printed.
+// ratio returns the median cost of a shape's path, relative to that of plain keys. It is rounded as
+// it is printed.
 func (r results) ratio(name string, p path) float64 {
 	return math.Round(10*r.quantile(name, p, 0.5)/r.quantile(plain.name, p, 0.5)) / 10
 }

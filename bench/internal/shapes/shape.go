@@ -67,7 +67,7 @@ var shapes = []shape{
 
 	{name: "signed", configure: sign},
 	{name: "signed-edit", configure: sign, batch: 2048},
-	{name: "signed-singly", configure: sign, history: confirmEach, shrink: 50},
+	{name: "signed-singly", configure: sign, history: confirmEach, shrink: 10},
 	{name: "sealed", attach: attachSealed},
 	{name: "group", inGroup: true},
 	{name: "compressed", configure: compress, paths: memberPaths},
@@ -135,7 +135,8 @@ func writeBackward(ctx context.Context, s shape, n *node, records []record) ([]r
 	return records, writes, err
 }
 
-// confirmEach waits for the peer after each write, so that no two writes share a message or a signature.
+// confirmEach waits for the peer after each write, so that no two writes share a message or a
+// signature.
 func confirmEach(ctx context.Context, _ shape, n *node, records []record) ([]record, int, error) {
 	for one := range slices.Chunk(records, 1) {
 		if err := n.data.put(ctx, one); err != nil {
@@ -148,7 +149,8 @@ func confirmEach(ctx context.Context, _ shape, n *node, records []record) ([]rec
 	return records, len(records), nil
 }
 
-// overwrite writes each key, and then makes as many writes to random keys. The log is left with gaps.
+// overwrite writes each key, and then makes as many writes to random keys. The log is left with
+// gaps.
 func overwrite(ctx context.Context, s shape, n *node, records []record) ([]record, int, error) {
 	if _, _, err := writeOnce(ctx, s, n, records); err != nil {
 		return nil, 0, err

@@ -1,5 +1,5 @@
-// Package shapes implements the shapes subcommand, which measures whether the cost of replicating data
-// depends on how the data was written.
+// Package shapes implements the shapes subcommand, which measures whether the cost of replicating
+// data depends on how the data was written.
 package shapes
 
 import (
@@ -115,8 +115,8 @@ func selectShapes(pattern string) ([]string, error) {
 	return selected, nil
 }
 
-// compare measures the shapes. Because every ratio depends on plain keys, and a machine's speed varies,
-// it measures those first, last, and in between.
+// compare measures the shapes. Because every ratio depends on plain keys, and a machine's speed
+// varies, it measures those first, last, and in between.
 func (o options) compare(ctx context.Context) (results, error) {
 	schedule := []string{plain.name}
 	for some := range slices.Chunk(slices.Repeat(o.shapes, o.runs), plainEvery) {
@@ -145,7 +145,8 @@ func (o options) compare(ctx context.Context) (results, error) {
 	return all, nil
 }
 
-// measure runs a trial in a new process, so that its garbage collection does not depend on earlier ones.
+// measure runs a trial in a new process, so that its garbage collection does not depend on earlier
+// ones.
 func (o options) measure(ctx context.Context, name string, items int) (c costs, err error) {
 	dir, err := os.MkdirTemp(o.dir, "")
 	if err != nil {

@@ -188,8 +188,8 @@ func (t *trial) write(ctx context.Context, writer, peer *node) (want []record, e
 	return want, peer.data.check(want)
 }
 
-// join has both members as seeds. Otherwise the new node would keep retrying until the other one had
-// heard of it, and that wait would add CPU time.
+// join has both members as seeds. Otherwise the new node would keep retrying until the other one
+// had heard of it, and that wait would add CPU time.
 func (t *trial) join(ctx context.Context, writer, peer *node) (n *node, err error) {
 	cfg := gossip.Config{Name: "joiner", Join: append(writer.seeds(), peer.seeds()...)}
 	err = t.measure(joinPath, func() (err error) {
@@ -241,8 +241,8 @@ func (t *trial) restart(ctx context.Context, writer, peer *node) (n *node, err e
 	return n, err
 }
 
-// resync measures the return of a node that has missed deletes, whose tombstones are gone. That node
-// only receives, over a stream, so collection does not wait for it.
+// resync measures the return of a node that has missed deletes, whose tombstones are gone. That
+// node only receives, over a stream, so collection does not wait for it.
 func (t *trial) resync(ctx context.Context) (err error) {
 	writer, err := start(ctx, t.shape, gossip.Config{Name: "writer", ReportInterval: quickReports})
 	if err != nil {
