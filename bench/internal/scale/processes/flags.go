@@ -41,6 +41,7 @@ type Options struct {
 	phases  []string
 	rate    float64
 	window  time.Duration
+	load    time.Duration
 	hold    time.Duration
 	timeout time.Duration
 }
@@ -61,12 +62,13 @@ func DefineFlags(fs *flag.FlagSet) *Flags {
 		listOf(&o.systems, "tree", "release", "memberlist"))
 	fs.Func("key", "with -processes, comma-separated encryption `settings`: on, off (default: both)",
 		listOf(&o.keys, "on", "off"))
-	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, starve (default: start and idle; -tags adds restart, and -overload adds starve)",
-		listOf(&o.phases, "start", "idle", "restart", "starve"))
+	fs.Func("phases", "with -processes, comma-separated `phases`: start, idle, restart, starve, deploy, deletes, silence (default: start and idle; -tags adds restart, and -overload adds starve)",
+		listOf(&o.phases, "start", "idle", "restart", "starve", "deploy", "deletes", "silence"))
 	fs.Float64Var(&o.rate, "rate", 10, "with -processes, `nodes` to start per second")
-	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long to keep counting costs after the scheduled end of the starts, restarts, or CPU shortage")
+	fs.DurationVar(&o.window, "window", 20*time.Second, "with -processes, how long to keep counting costs after the scheduled end of the starts, restarts, CPU shortage, or deploy")
+	fs.DurationVar(&o.load, "load", time.Minute, "with -processes, how long the deletes and silence phases are measured")
 	fs.DurationVar(&o.hold, "hold", 10*time.Second, "with -processes, how long every node's member list must stay complete for the cluster to count as settled")
-	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "with -processes, how long to wait until every node's member list is complete")
+	fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "with -processes, how long to wait until every node's member list is complete, writes have arrived, or tombstones are collected")
 	return f
 }
 
@@ -86,7 +88,7 @@ func listOf(list *[]string, choices ...string) func(string) error {
 // Options validates the parsed flags, and fills in the defaults.
 func (f *Flags) Options(shared Shared) (Options, error) {
 	if !cli.Given(f.set, "processes") {
-		return Options{}, f.reject("needs -processes", "against", "systems", "key", "phases", "rate", "window", "hold", "timeout")
+		return Options{}, f.reject("needs -processes", "against", "systems", "key", "phases", "rate", "window", "load", "hold", "timeout")
 	}
 	if err := f.reject("does not apply to -processes", "nodes", "real", "digests", "writers", "cpuprofile", "quick"); err != nil {
 		return Options{}, err
@@ -147,8 +149,10 @@ func (o Options) validate() error {
 		return errors.New("-phases: restart needs -tags, because only its tag shows that a node has restarted")
 	case !o.selected("starve") && o.shared.Overload > 0:
 		return errors.New("-overload needs starve in -phases")
+	case o.selected("deletes") && o.load < deleteInterval:
+		return fmt.Errorf("-load: %v, want at least %v for deletes", o.load, deleteInterval)
 	}
-	return cmp.Or(checkWait("window", o.window), checkWait("hold", o.hold), checkWait("timeout", o.timeout))
+	return cmp.Or(checkWait("window", o.window), checkWait("load", o.load), checkWait("hold", o.hold), checkWait("timeout", o.timeout))
 }
 
 func checkWait(name string, d time.Duration) error {

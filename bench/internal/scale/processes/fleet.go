@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,25 +25,59 @@ const port = 17946
 // the goroutine of [inNetwork].
 type fleet struct {
 	program string
+	hasData bool // the program accepts writes
 	keyed   bool
 	subnet  int // keeps concurrent runs apart if they share a network
 	views   *views
 
 	running   []*process    // nil for a node that is not running
-	killedCPU time.Duration // total of the processes that have been killed
+	killedCPU time.Duration // total of the processes that have ended
+	keys      int           // how many have been used
 }
 
 // A process is a running node.
 type process struct {
 	cmd       *exec.Cmd
+	stdin     io.Writer
 	stderr    bytes.Buffer  // may be read after cmd.Wait
 	listening chan struct{} // closed at the first event
 	ended     chan struct{} // closed when no more events are read
 	err       error         // the reason; set before ended is closed
+
+	mu         sync.Mutex
+	dataEvents []node.Event // all but those about members
 }
 
-func newFleet(program string, nodes int, keyed, tagged bool) *fleet {
-	return &fleet{program: program, keyed: keyed, subnet: 1 + rand.IntN(250), views: newViews(nodes, tagged), running: make([]*process, nodes)}
+func newFleet(s system, nodes int, keyed, tagged bool) *fleet {
+	return &fleet{
+		program: s.program, hasData: s.hasData, keyed: keyed, subnet: 1 + rand.IntN(250),
+		views: newViews(nodes, tagged), running: make([]*process, nodes),
+	}
+}
+
+// members returns the indexes of the nodes that have a process, in the order of their first start.
+func (f *fleet) members() []int {
+	var indexes []int
+	for index, p := range f.running {
+		if p != nil {
+			indexes = append(indexes, index)
+		}
+	}
+	return indexes
+}
+
+func (f *fleet) processes(indexes []int) []*process {
+	var list []*process
+	for _, index := range indexes {
+		list = append(list, f.running[index])
+	}
+	return list
+}
+
+// newKeys reserves the numbers of count unused keys, and returns the first.
+func (f *fleet) newKeys(count int) int {
+	f.keys += count
+	return f.keys - count
 }
 
 func (f *fleet) address(index int) string {
@@ -74,9 +109,11 @@ func (f *fleet) start(ctx context.Context, index int) error {
 	p.cmd.Stderr = &p.stderr
 
 	// The command keeps this pipe open. If the benchmark dies, the node reads EOF and exits.
-	if _, err := p.cmd.StdinPipe(); err != nil {
+	stdin, err := p.cmd.StdinPipe()
+	if err != nil {
 		return err
 	}
+	p.stdin = stdin
 	stdout, err := p.cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -110,6 +147,10 @@ func (p *process) readEvents(r io.Reader, v *views, index int) error {
 		if err != nil {
 			return err
 		}
+		if e.Kind != node.MemberChanged {
+			p.record(e)
+			continue
+		}
 		if err := v.apply(index, e); err != nil {
 			return err
 		}
@@ -117,10 +158,61 @@ func (p *process) readEvents(r io.Reader, v *views, index int) error {
 	}
 }
 
+func (p *process) record(e node.Event) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dataEvents = append(p.dataEvents, e)
+}
+
+// reported returns the node's events of one kind, which must not be MemberChanged.
+func (p *process) reported(kind node.Kind) []node.Event {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(p.dataEvents), func(e node.Event) bool { return e.Kind != kind })
+}
+
+// send sends a command, and does not wait for its effect.
+func (p *process) send(op node.Op, key int) error {
+	return node.WriteCommand(p.stdin, node.Command{Op: op, Key: uint32(key)})
+}
+
+// replace lets a node leave, and then starts one with a new name and address.
+func (f *fleet) replace(ctx context.Context, index int) error {
+	p := f.running[index]
+	f.views.remove(index)
+	if err := p.send(node.Leave, 0); err != nil {
+		return f.failure(index)
+	}
+	select {
+	case <-p.ended: // its output ends only when it exits
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	f.kill(index)
+	if !p.cmd.ProcessState.Success() {
+		return p.failure(index)
+	}
+
+	f.views.add()
+	f.running = append(f.running, nil)
+	return f.start(ctx, len(f.running)-1)
+}
+
+// suspend stops a node's process for good, but leaves its sockets open.
+func (f *fleet) suspend(index int) error {
+	f.views.remove(index)
+	return suspend(f.running[index].cmd.Process)
+}
+
 // failure cleans up after a node whose events have ended, and returns the cause.
 func (f *fleet) failure(index int) error {
 	p := f.running[index]
 	f.kill(index)
+	return p.failure(index)
+}
+
+// failure describes the end of a process that has been waited for.
+func (p *process) failure(index int) error {
 	if message := strings.TrimSpace(p.stderr.String()); message != "" {
 		return fmt.Errorf("%s stopped (%v): %s", node.Name(index), p.cmd.ProcessState, message)
 	}

@@ -50,6 +50,10 @@ func cpuTime(pid int) (time.Duration, error) {
 // interrupt then reaches only the benchmark.
 func setOwnGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
+// suspend stops a process. If the benchmark dies, the process's group is orphaned, and the kernel
+// ends it with SIGHUP.
+func suspend(p *os.Process) error { return p.Signal(syscall.SIGSTOP) }
+
 // lowerPriority gives all threads of a process group the lowest priority. Restoring it works only
 // for root, but makes little difference on an otherwise idle machine.
 func lowerPriority(group int) (restore func(), err error) {

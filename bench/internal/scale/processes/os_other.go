@@ -4,6 +4,7 @@ package processes
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"time"
 )
@@ -13,4 +14,5 @@ import (
 func isolateThread() (bool, error)       { return false, errors.ErrUnsupported }
 func cpuTime(int) (time.Duration, error) { return 0, errors.ErrUnsupported }
 func setOwnGroup(*exec.Cmd)              {}
+func suspend(*os.Process) error          { return errors.ErrUnsupported }
 func lowerPriority(int) (func(), error)  { return nil, errors.ErrUnsupported }

@@ -25,6 +25,8 @@ type phase struct {
 	steps    int
 	interval time.Duration
 	step     func(ctx context.Context, i int) error
+
+	load load // nil if the data does not change
 }
 
 // plan returns the selected phases. The start phase is always included, because the others need it.
@@ -38,19 +40,27 @@ func (o Options) plan(f *fleet) []phase {
 	// The restarted nodes are spread evenly over the start order, and never include the seed.
 	restart := phase{name: "restart", steps: min(maxRestarts, o.Nodes-1), interval: restartInterval}
 	restart.window = restart.due(restart.steps-1) + o.window
+	target := func(i int) int { return 1 + i*(o.Nodes-1)/restart.steps }
 	restart.step = func(ctx context.Context, i int) error {
-		index := 1 + i*(o.Nodes-1)/restart.steps
-		f.kill(index)
-		return f.start(ctx, index)
+		f.kill(target(i))
+		return f.start(ctx, target(i))
 	}
 
 	starvation := cmp.Or(o.shared.Overload, defaultStarvation)
 	starve := phase{name: "starve", steps: 1, window: starvation + o.window}
 	starve.step = func(ctx context.Context, _ int) error { return f.starve(ctx, starvation) }
 
+	// A deploy replaces the nodes that the restart phase kills, on the same schedule.
+	deploy := restart
+	deploy.name = "deploy"
+	deploy.pause = o.shared.Settle
+	deploy.step = func(ctx context.Context, i int) error { return f.replace(ctx, target(i)) }
+
+	// The order matters: deletes needs an empty map, and a silent node would delay collection.
 	phases := []phase{start}
-	for _, p := range []phase{idle, restart, starve} {
-		if o.selected(p.name) {
+	for _, p := range []phase{idle, restart, starve, deploy, o.deletesPhase(f), o.silencePhase(f)} {
+		possible := p.load == nil || f.hasData
+		if o.selected(p.name) && possible {
 			phases = append(phases, p)
 		}
 	}
@@ -160,6 +170,7 @@ func (m *meter) setCosts(r *result) {
 	r.CPU = seconds(end.cpu - begin.cpu)
 	r.MeanCPU = end.coresSince(begin) / report.Number(r.Nodes)
 	r.Bytes = end.traffic.bytes - begin.traffic.bytes
+	r.ByteRate = report.Number(r.Bytes) / r.Window / report.Number(r.Nodes)
 	r.Packets = end.traffic.packets - begin.traffic.packets
 	r.Connections = end.traffic.connections - begin.traffic.connections
 

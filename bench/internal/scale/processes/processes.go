@@ -21,7 +21,10 @@ import (
 const nodeDir = "bench/internal/scale/processes/node"
 
 // A system is a node program that has been built.
-type system struct{ name, program string }
+type system struct {
+	name, program string
+	hasData       bool // plain memberlist has none
+}
 
 // Run measures each system, and prints the results. If it fails or is interrupted, it still prints
 // the finished phases. It leaves no processes or files behind.
@@ -46,12 +49,13 @@ func (o Options) Run(ctx context.Context, stdout, progress io.Writer) (err error
 	}
 
 	var rows []result
-	defer func() { o.printTable(stdout, rows) }()
+	defer func() { o.printTables(stdout, rows) }()
 	emit := func(r result) error {
 		if o.shared.JSON {
 			return json.NewEncoder(stdout).Encode(r)
 		}
 		rows = append(rows, r)
+		fmt.Fprintf(progress, "scale:   %s\n", o.summary(r))
 		return nil
 	}
 	for _, key := range o.keys {
@@ -90,7 +94,7 @@ func (o Options) buildSystems(ctx context.Context, tmp string, progress io.Write
 		if err != nil {
 			return nil, fmt.Errorf("building %s: %w", s.name, err)
 		}
-		systems = append(systems, system{s.name, program})
+		systems = append(systems, system{name: s.name, program: program, hasData: kind != "memberlist"})
 	}
 	return systems, nil
 }
@@ -109,13 +113,17 @@ func (o Options) extractRelease(ctx context.Context, repo checkout.Repository, d
 // measureCluster takes a new cluster through the phases, and emits each result.
 func (o Options) measureCluster(ctx context.Context, s system, key string, emit func(result) error, progress io.Writer) error {
 	return inNetwork(func(isolated bool) error {
-		f := newFleet(s.program, o.Nodes, key == "on", o.shared.Tags)
+		f := newFleet(s, o.Nodes, key == "on", o.shared.Tags)
 		defer f.close()
 
 		for _, p := range o.plan(f) {
 			fmt.Fprintf(progress, "scale: %d processes, %s, key %s: %s\n", o.Nodes, s.name, key, p.name)
 			r := result{Case: "processes", Phase: p.name, System: s.name, Nodes: o.Nodes, Key: key == "on", Tags: o.shared.Tags, Isolated: isolated}
-			if err := o.measure(ctx, f, p, &r); err != nil {
+			measure := o.measure
+			if p.load != nil {
+				measure = o.measureUnderLoad
+			}
+			if err := measure(ctx, f, p, &r); err != nil {
 				return fmt.Errorf("%s: %w", p.name, err)
 			}
 

@@ -40,6 +40,8 @@ func TestInvalidFlags(t *testing.T) {
 		"-processes 3 -phases restart":          "restart needs -tags",
 		"-processes 3 -systems release":         "release needs -against",
 		"-processes 3 -systems tree -against v": "-against needs release",
+		"-processes 3 -load 0s":                 "-load: 0s",
+		"-processes 3 -phases deletes -load 1s": "want at least 2s",
 		"-processes 3 -window 0s":               "-window: 0s",
 	} {
 		if _, err := parse(args, Shared{}); err == nil || !strings.Contains(err.Error(), want) {
@@ -90,6 +92,89 @@ func TestViews(t *testing.T) {
 	check("new tag", true, 0)
 	see(0, 1, 0, false)
 	check("failure of the new process", false, 1)
+}
+
+// A view is complete only without the nodes that are gone, and dropping them is no false failure.
+func TestViewsOfReplacement(t *testing.T) {
+	v := newViews(2, false)
+	see := func(observer int, member uint16, live bool) {
+		must(t, v.apply(observer, node.Event{Member: member, Live: live}))
+	}
+	check := func(step string, want bool) {
+		t.Helper()
+		_, complete := v.completeSince()
+		if failures, _ := v.takeFailures(); complete != want || failures != 0 {
+			t.Errorf("%s: complete = %t with %d false failures, want %t with none", step, complete, failures, want)
+		}
+	}
+
+	v.started(0)
+	v.started(1)
+	see(0, 0, true)
+	see(0, 1, true)
+	see(1, 0, true)
+	v.remove(1)
+	see(1, 0, false)
+	check("unnoticed departure", false)
+	see(0, 1, false)
+	check("departure", true)
+
+	v.add()
+	v.started(2)
+	see(2, 0, true)
+	see(2, 2, true)
+	check("unnoticed replacement", false)
+	see(0, 2, true)
+	check("replacement", true)
+}
+
+// at returns the time that is ms milliseconds after the epoch.
+func at(ms int64) time.Time { return time.UnixMilli(ms) }
+
+func event(ms int64, number uint32) node.Event {
+	return node.Event{UnixNano: at(ms).UnixNano(), Number: number}
+}
+
+func TestSummarizeCollection(t *testing.T) {
+	deleted := []time.Time{at(2000), at(4000), at(6000)} // the first is part of the warm-up
+	counts := [][]node.Event{
+		{event(0, 1), event(500, 3), event(14_000, 1), event(26_000, 0)}, // waits of 10 s and 20 s
+		{event(500, 3), event(10_000, 2), event(34_000, 1)},              // 30 s, and at least 40 s
+	}
+	got := *summarizeCollection(deleted, counts, at(3000), at(46_000))
+	want := collection{Deletes: 2, MeanWait: 25, LongestWait: 40, Uncollected: 1}
+	if got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestSummarizeDelivery(t *testing.T) {
+	const firstKey = 7
+	lost := []time.Time{at(1000), at(16_000)}
+	var written []time.Time
+	var prompt, slow []node.Event
+	for i, w := range []struct{ at, delay int64 }{
+		{0, 9000},      // before the first loss
+		{1100, 500},    // on time
+		{5000, 1000},   // late
+		{5001, 2000},   // still late
+		{17_000, 3000}, // late after the second loss
+		{21_000, -1},   // missing, and therefore still late
+	} {
+		key := uint32(firstKey + i)
+		written = append(written, at(w.at))
+		prompt = append(prompt, event(w.at+1, key))
+		if w.delay >= 0 {
+			slow = append(slow, event(w.at+w.delay, key))
+		}
+	}
+
+	arrivals := []map[int]time.Time{arrivalTimes(slow, firstKey), arrivalTimes(prompt, firstKey)}
+	got := *summarizeDelivery(written, lost, arrivals, at(29_000))
+	want := delivery{Losses: 2, Writes: 5, Late: 4, StillLate: 2, Median: 2, Slowest: 8, Missing: 1}
+	if got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }
 
 func TestJudge(t *testing.T) {

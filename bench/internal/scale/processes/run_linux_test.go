@@ -52,6 +52,37 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// The run does not wait for collection or for the failure detector, which take too long.
+func TestRunChanges(t *testing.T) {
+	var out strings.Builder
+	must(t, run(t.Context(), t, "-phases deploy,deletes,silence -load 2s -timeout 4s", &out, io.Discard))
+
+	var phases []string
+	for line := range strings.Lines(out.String()) {
+		var r result
+		must(t, json.Unmarshal([]byte(line), &r))
+		name := r.System + " " + r.Phase
+		phases = append(phases, name)
+
+		ok := r.Bytes > 0
+		switch name {
+		case "tree deploy", "memberlist deploy":
+			ok = ok && r.Settled
+		case "tree deletes":
+			ok = ok && r.Collection != nil && r.Collection.Deletes > 0 && r.Collection.MeanWait > 0
+		case "tree silence":
+			ok = ok && r.Delivery != nil && r.Delivery.Writes > 0 && r.Delivery.Missing == 0
+		}
+		if !ok {
+			t.Errorf("got %s, want the figures of that phase", line)
+		}
+	}
+	const want = "tree deploy, tree deletes, tree silence, memberlist deploy, memberlist silence"
+	if got := strings.Join(phases, ", "); got != want {
+		t.Errorf("phases = %s, want %s", got, want)
+	}
+}
+
 // cancelWhenIdle is a progress writer that cancels a context when the idle phase begins.
 type cancelWhenIdle context.CancelFunc
 

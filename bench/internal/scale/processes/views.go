@@ -15,6 +15,7 @@ type views struct {
 
 	mu          sync.Mutex
 	generations []uint16       // how often each node has started
+	gone        []bool         // the node has been told to leave, or is suspended
 	entries     [][]entry      // by observer, then by member
 	failures    map[uint16]int // false failures, by accused member
 }
@@ -28,11 +29,31 @@ type entry struct {
 }
 
 func newViews(nodes int, tagged bool) *views {
-	v := &views{tagged: tagged, generations: make([]uint16, nodes), failures: map[uint16]int{}}
+	v := &views{tagged: tagged, failures: map[uint16]int{}}
 	for range nodes {
-		v.entries = append(v.entries, make([]entry, nodes))
+		v.add()
 	}
 	return v
+}
+
+// add makes room for one more node.
+func (v *views) add() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for observer := range v.entries {
+		v.entries[observer] = append(v.entries[observer], entry{})
+	}
+	v.entries = append(v.entries, make([]entry, len(v.entries)+1))
+	v.generations = append(v.generations, 0)
+	v.gone = append(v.gone, false)
+}
+
+// remove records that a node is gone for good. Its own view no longer counts, and the others must
+// drop it.
+func (v *views) remove(index int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.gone[index] = true
 }
 
 // started records that a node has a new process, which knows no members yet, and returns its
@@ -62,7 +83,8 @@ func (v *views) apply(observer int, e node.Event) error {
 	running := v.generations[e.Member]
 	aboutRunning := running == 1 || old.newest == running
 	dropped := old.live && !e.Live
-	if dropped && aboutRunning {
+	bothPresent := !v.gone[observer] && !v.gone[e.Member]
+	if dropped && aboutRunning && bothPresent {
 		v.failures[e.Member]++
 	}
 
@@ -71,15 +93,19 @@ func (v *views) apply(observer int, e node.Event) error {
 }
 
 // completeSince reports whether every node lists every node as live and with its current tag, and
-// since when.
+// since when. Nodes that are gone must not be listed as live.
 func (v *views) completeSince() (time.Time, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var latest int64
-	for _, entries := range v.entries {
+	for observer, entries := range v.entries {
+		if v.gone[observer] {
+			continue
+		}
 		for member, e := range entries {
-			lacksTag := v.tagged && e.generation != v.generations[member]
-			if !e.live || lacksTag {
+			present := !v.gone[member]
+			lacksTag := present && v.tagged && e.generation != v.generations[member]
+			if e.live != present || lacksTag {
 				return time.Time{}, false
 			}
 			latest = max(latest, e.changed)

@@ -1,4 +1,4 @@
-// Package node has the command line and the reports that the node programs of bench scale share.
+// Package node has the flags, commands, and reports that the node programs of bench scale share.
 //
 // This directory is also built against earlier releases, so it must not import the rest of bench.
 // This package must not import the library either, because the memberlist program links it.
@@ -26,22 +26,43 @@ const namePrefix = "node-"
 // Name returns the name of the node with the given index.
 func Name(index int) string { return namePrefix + strconv.Itoa(index) }
 
-// Config holds the flags of a node program.
+// Key returns the 20-byte key with the given number.
+func Key(number uint32) string { return fmt.Sprintf("%020d", number) }
+
+// Config holds the flags and the input of a node program.
 type Config struct {
 	Name  string
 	Bind  netip.AddrPort
 	Seeds []string // empty for the first node
 	Key   []byte   // nil for no encryption
 	Tag   string   // the generation in decimal, or empty for no tag
+
+	Commands <-chan Command
 }
 
-// An Event is a node's new view of one member.
+// A Kind says what an event is about.
+type Kind uint8
+
+const (
+	MemberChanged Kind = iota // the node has a new view of one member
+	Arrived                   // the node shows the key with the event's Number
+	Counted                   // the node retains Number updates, including tombstones
+)
+
+// An Event is something that a node has observed.
 type Event struct {
-	UnixNano   int64
+	UnixNano int64
+	Kind     Kind
+	Number   uint32
+
+	// The remaining fields are for MemberChanged.
 	Member     uint16 // index
 	Generation uint16 // from the member's tag, which counts its starts; 0 if it shows no tag
 	Live       bool
 }
+
+// Time returns the time of the observation.
+func (e Event) Time() time.Time { return time.Unix(0, e.UnixNano) }
 
 // ReadEvent reads the next event from a node's standard output.
 func ReadEvent(r io.Reader) (Event, error) {
@@ -64,7 +85,24 @@ func (r *Reporter) Report(name, tag string, live bool) {
 	if tag != "" {
 		e.Generation = number(tag)
 	}
+	r.add(e)
+}
 
+// ReportArrival records that the node shows a key. It ends the process unless the key is from [Key].
+func (r *Reporter) ReportArrival(key string) {
+	n, err := strconv.ParseUint(key, 10, 32)
+	if err != nil {
+		fail(fmt.Errorf("unexpected key: %w", err))
+	}
+	r.add(Event{UnixNano: time.Now().UnixNano(), Kind: Arrived, Number: uint32(n)})
+}
+
+// ReportCount records how many updates the node retains.
+func (r *Reporter) ReportCount(updates int) {
+	r.add(Event{UnixNano: time.Now().UnixNano(), Kind: Counted, Number: uint32(updates)})
+}
+
+func (r *Reporter) add(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.pending) == 0 {
@@ -90,8 +128,8 @@ func number(s string) uint16 {
 	return uint16(n)
 }
 
-// Main parses the flags and calls run, which returns only if the node fails. The process exits when
-// its standard input ends, so that it cannot outlive the benchmark.
+// Main parses the flags and calls run, which returns when the node has left or failed. The process
+// also exits when its standard input ends, so that it cannot outlive the benchmark.
 func Main(run func(Config, *Reporter) error) {
 	var c Config
 	flag.StringVar(&c.Name, "name", Name(0), "the node's name")
@@ -107,11 +145,12 @@ func Main(run func(Config, *Reporter) error) {
 		c.Key = []byte(*key)
 	}
 
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // an error also ends the input
-		os.Exit(0)
-	}()
-	fail(run(c, new(Reporter)))
+	commands := make(chan Command, 1000) // a blocked write must not hide the end of the input
+	c.Commands = commands
+	go readCommands(commands)
+	if err := run(c, new(Reporter)); err != nil {
+		fail(err)
+	}
 }
 
 func fail(err error) {
