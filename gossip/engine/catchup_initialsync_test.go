@@ -164,3 +164,22 @@ func TestLostQueryIsRepeated(t *testing.T) {
 		}
 	}
 }
+
+// A node that finds a member just after it has started asks that member at once.
+func TestFirstRequestWaitsForNoRound(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	e := w.nodes[0].e
+	e.SetStarting(true)
+
+	now := w.now.Add(time.Millisecond)
+	e.SetPeer(now, "peer", engine.PeerAlive)
+	e.Await(now)
+
+	if next := e.Next(); next.After(now) {
+		t.Fatalf("the next Tick is due in %v, want now", next.Sub(now))
+	}
+	if sent := e.Tick(now).Send; len(sent) != 1 || sent[0].Message.Kind != engine.Syn {
+		t.Errorf("Tick sent %v, want one SYN", sent)
+	}
+}

@@ -66,6 +66,9 @@ func (t *Timer) hurry(now time.Time, eager int) {
 	t.advanceTo(soon)
 }
 
+// RunNow makes the next round due, however recent the last one was.
+func (t *Timer) RunNow(now time.Time) { t.advanceTo(now) }
+
 // Wake undoes [Timer.Relax], because there may be something to repair.
 func (t *Timer) Wake() {
 	if t.interval > t.normal {
