@@ -13,7 +13,7 @@
 // Each cluster goes through the selected -phases in this order:
 //
 //   - start: The nodes start at -rate per second, each with a tag if you pass -tags.
-//   - idle: None. After -settle, the cluster is measured for -rest.
+//   - idle: After -settle, the cluster is measured for -rest.
 //   - restart: Up to ten nodes other than the seed are killed, one every 2 s. Each returns at once
 //     with the same name and address, and a new tag. This phase needs -tags.
 //   - starve: Eight busy processes per core run for -overload (30 s by default), while the nodes
