@@ -175,7 +175,7 @@ func (l *largeNode) endWrites() error {
 // close stops the node, if there is one. The context of the steps must be done.
 func (l *largeNode) close() error {
 	if l.stopWrites != nil {
-		<-l.written
+		_ = l.endWrites() // fails because the context is done
 	}
 	if l.node == nil {
 		return nil

@@ -169,7 +169,7 @@ func (t *trial) write(ctx context.Context, writer, peer *node) (want []record, e
 		if want, writes, err = t.shape.history(ctx, t.shape, writer, t.records); err != nil {
 			return err
 		}
-		return gossip.Await(ctx, peer.Node, gossip.Token(writer.Node))
+		return peer.Await(ctx, writer.Token())
 	})
 	if err != nil {
 		return nil, err
