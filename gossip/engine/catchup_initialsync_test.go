@@ -183,3 +183,21 @@ func TestFirstRequestWaitsForNoRound(t *testing.T) {
 		t.Errorf("Tick sent %v, want one SYN", sent)
 	}
 }
+
+// An exchange that is in progress delays a newcomer's claim only until that exchange ends.
+func TestClaimFollowsExchange(t *testing.T) {
+	t.Parallel()
+	w := newLinkedWorld(t, 1, 2, engine.Config{})
+	n, member := w.nodes[0], w.nodes[1]
+	n.e.DeferVote()
+	w.lag = func(string, string, bool) time.Duration { return time.Millisecond }
+
+	w.link(n, member, true) // starts an exchange
+	if ok, _ := n.e.ClaimVote(w.now); ok {
+		t.Fatal("the claim is complete before the member has answered")
+	}
+	w.advance(5 * time.Millisecond)
+	if ok, _ := n.e.ClaimVote(w.now); !ok {
+		t.Error("the claim is incomplete after two round trips")
+	}
+}

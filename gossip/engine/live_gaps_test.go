@@ -61,3 +61,25 @@ func TestReplacedWriteCrossesTree(t *testing.T) {
 		}
 	}
 }
+
+// The link comes up at one end first, and that node's exchange ends just before the other writes.
+func TestWriteBetweenExchangeAndLink(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, engine.Config{Interval: time.Hour, MinInterval: time.Hour})
+	w.advance(10 * time.Second)
+	a, b := w.nodes[0], w.nodes[1]
+	w.pipes = map[[2]string]*pipe{
+		{a.name, b.name}: {from: a.name, to: b.name},
+		{b.name, a.name}: {from: b.name, to: a.name},
+	}
+
+	w.link(a, b, true)
+	w.advance(time.Millisecond)
+	w.mustWrite(b, "s", "k", "v")
+	w.link(b, a, true)
+
+	w.advance(10 * time.Millisecond)
+	if !w.equal() {
+		t.Error("the peer lacks the write")
+	}
+}
