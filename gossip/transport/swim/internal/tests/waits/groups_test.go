@@ -3,6 +3,7 @@ package waits
 import (
 	"context"
 	"path/filepath"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/group"
@@ -32,6 +33,7 @@ func playGroups(c *cluster) {
 			c.checkConfirms("group, after Join", confirmation, n)
 		}
 		c.checkWatch("group, after Join", spread, nodes[0], nodes)
+		time.Sleep(c.spread()) // a node that has not heard of the group would create an empty one
 		c.pause()
 	}
 
