@@ -36,8 +36,8 @@ type Comparer struct {
 // hashOf returns the hash of the updates of r in (from, through] that belong to the space. n counts
 // the updates in that range, in all spaces.
 func (c *Comparer) hashOf(r *Replica, from, through clock.Version) (sum message.Hash, n int) {
-	for part := range r.Log.Segments(from, through, c.Hasher) {
-		sum = sum.Plus(part.Sums.Of(c.Space))
+	for part := range r.Log.Segments(c.Space, from, through, c.Hasher) {
+		sum = sum.Plus(part.Hash)
 		n += part.Len
 	}
 	return sum, n
@@ -97,14 +97,14 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts, shor
 func (c *Comparer) split(parts []message.ReplicaHash, r *Replica, from, through clock.Version, n int) []message.ReplicaHash {
 	part, left := message.ReplicaHash{Replica: r.ID, From: from, Floor: r.Floor}, (n+fanout-1)/fanout
 	seen := 0
-	for segment := range r.Log.Segments(from, through, c.Hasher) {
+	for segment := range r.Log.Segments(c.Space, from, through, c.Hasher) {
 		seen += segment.Len
 		wouldBeWhole := part.From == from && seen == n // not the first segment, because n exceeds a chunk
 		if left <= 0 || wouldBeWhole {
 			parts = append(parts, part)
 			part, left = message.ReplicaHash{Replica: r.ID, From: part.Through, Floor: r.Floor}, (n+fanout-1)/fanout
 		}
-		part.Hash = part.Hash.Plus(segment.Sums.Of(c.Space))
+		part.Hash = part.Hash.Plus(segment.Hash)
 		part.Through = segment.Last
 		left -= segment.Len
 	}

@@ -234,6 +234,7 @@ func TestSurplus(t *testing.T) {
 	for name, tt := range map[string]struct {
 		onlyOurs, onlyTheirs, want versions
 		forked, damaged, large     clock.Version
+		largeOther                 bool // another space has an update that is too large to check
 	}{
 		"equal":                {},
 		"one":                  {onlyOurs: versions{7}, want: versions{7}},
@@ -246,6 +247,7 @@ func TestSurplus(t *testing.T) {
 		"beside damage":        {onlyOurs: versions{7}, damaged: 8},
 		"damaged":              {onlyOurs: versions{7}, damaged: 7},
 		"too large to check":   {onlyOurs: versions{7}, large: 8},
+		"beside a large other": {onlyOurs: versions{7}, largeOther: true, want: versions{7}},
 		"one in another space": {onlyOurs: versions{7, 10}, want: versions{7}},
 	} {
 		a, b := newSide("s"), newSide("s")
@@ -254,6 +256,9 @@ func TestSurplus(t *testing.T) {
 			switch v {
 			case 10:
 				ours.Space = "other"
+				if tt.largeOther {
+					ours.Value = make([]byte, 1000)
+				}
 			case tt.large:
 				ours.Value = make([]byte, 1000)
 			}

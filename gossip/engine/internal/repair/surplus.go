@@ -2,7 +2,6 @@ package repair
 
 import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -34,6 +33,9 @@ func (c *Comparer) Surplus(theirs message.ReplicaHash, maxBytes int) []*model.Up
 	for _, t := range terms {
 		own = own.Plus(t.hash)
 	}
+	if stored, _ := c.hashOf(&r, theirs.From, theirs.Through); stored != own {
+		return nil // damage has moved an update to another space
+	}
 
 	var surplus []*model.Update
 	for _, version := range findSum(terms, own.Minus(theirs.Hash)) {
@@ -43,25 +45,17 @@ func (c *Comparer) Surplus(theirs message.ReplicaHash, maxBytes int) []*model.Up
 	return surplus
 }
 
-// intactTerms returns the terms of the space's hash of a range. It returns nil if an update in the
-// range is damaged, or if their keys and values exceed the given bytes.
+// intactTerms returns the terms of the space's hash of a range. It returns nil if one of those updates
+// is damaged, or if their keys and values exceed the given bytes.
 func (c *Comparer) intactTerms(r *Replica, rng message.Range, bytes int) []term {
-	terms := make([]term, 0, min(r.Log.Len(), maxListed))
-	var pool updates.Pool
-	for en := range r.Log.Lend(rng.From, &pool) {
+	var terms []term
+	for en := range r.Log.ScanSpace(c.Space, rng.From, rng.Through) {
 		u := en.Update
-		if u.Version > rng.Through {
-			break
-		}
-
 		bytes -= len(u.Key) + len(u.Value)
 		if bytes < 0 || c.Hasher.IsDamaged(en) {
 			return nil
 		}
-		if u.Space == c.Space {
-			terms = append(terms, term{u.Version, c.Hasher.Member(u.Dot, en.Content)})
-		}
-		pool.Return(u)
+		terms = append(terms, term{u.Version, c.Hasher.Member(u.Dot, en.Content)})
 	}
 	return terms
 }

@@ -4,16 +4,15 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A SpaceSnapshot is like a [Snapshot], but gives only the updates of one space. It skips the chunks
 // that have none, and in the other chunks, it reads few updates of other spaces.
 type SpaceSnapshot struct {
-	parts   []spacePart
-	space   string
-	origins origins
-	origin  int // the index of the space in origins, or -1
+	parts    []spacePart
+	selector selector
 }
 
 // A spacePart is a chunk that has updates in the space, and may have others.
@@ -26,7 +25,7 @@ type spacePart struct {
 // SnapshotOf returns the updates in a space. It takes O(chunks). The log should have at most limit
 // such updates, which only sizes the result.
 func (l *Log) SnapshotOf(space string, limit int) SpaceSnapshot {
-	s := SpaceSnapshot{space: space}
+	s := SpaceSnapshot{selector: selector{space: space}}
 	if l.chunks == nil {
 		if u := l.single.Update; u != nil && u.Space == space {
 			s.parts = []spacePart{{[]slot{{u.Stored(), l.single.Content}}, 1, allMarks}}
@@ -36,7 +35,7 @@ func (l *Log) SnapshotOf(space string, limit int) SpaceSnapshot {
 
 	for i := range l.chunks.list {
 		c := &l.chunks.list[i]
-		j, ok := c.sums.search(space)
+		part, ok := c.partOf(space)
 		if !ok {
 			continue
 		}
@@ -44,12 +43,11 @@ func (l *Log) SnapshotOf(space string, limit int) SpaceSnapshot {
 			s.parts = make([]spacePart, 0, min(len(l.chunks.list)-i, max(limit, 1)))
 		}
 		c.shared = true
-		s.parts = append(s.parts, spacePart{c.entries, c.sums[j].count, c.sums[j].marks})
+		s.parts = append(s.parts, part)
 	}
 
 	if !s.IsEmpty() {
-		s.origins = l.chunks.origins
-		s.origin = slices.IndexFunc(s.origins, func(o origin) bool { return o.space == space })
+		s.selector = l.chunks.selectorOf(space)
 	}
 	return s
 }
@@ -83,25 +81,89 @@ func (s *SpaceSnapshot) All() iter.Seq[*model.Update] {
 
 // appendPart appends the updates of a part to all.
 func (s *SpaceSnapshot) appendPart(all []*model.Update, part spacePart, pool *Pool) []*model.Update {
-	found := s.appendMarked(all, part.entries, part.marks, pool)
-	if len(found)-len(all) < int(part.count) { // a content hash may be damaged, and so have other marks
-		return s.appendMarked(all, part.entries, allMarks, pool)
-	}
-	return found
-}
-
-// appendMarked appends the entries that are in the space, and pass the filter, to all.
-func (s *SpaceSnapshot) appendMarked(all []*model.Update, entries []slot, wanted marks, pool *Pool) []*model.Update {
-	for _, en := range entries {
-		if wanted.mayHave(en.content) && s.isInSpace(en.stored) {
-			all = append(all, s.origins.entry(en, pool).Update)
-		}
+	var buffer [ChunkLen]uint8
+	for _, i := range s.selector.find(buffer[:0], part) {
+		all = append(all, s.selector.origins.entry(part.entries[i], pool).Update)
 	}
 	return all
 }
 
-// isInSpace reports whether [origins.entry] would return an update in the space, without unpacking it.
-func (s *SpaceSnapshot) isInSpace(stored *model.Stored) bool {
+// ScanSpace iterates over the entries of a space in (from, through], in order. Each update is valid
+// only until the loop body returns. The log must not change meanwhile.
+func (l *Log) ScanSpace(space string, from, through clock.Version) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		if l.chunks == nil {
+			if l.countSingle(from) > l.countSingle(through) && l.single.Update.Space == space {
+				yield(l.single)
+			}
+			return
+		}
+
+		var pool Pool
+		var buffer [ChunkLen]uint8
+		sel := l.chunks.selectorOf(space)
+		i, begin := l.chunks.above(from)
+		for ; i < len(l.chunks.list) && l.chunks.list[i].first <= through; i, begin = i+1, 0 {
+			part, ok := l.chunks.list[i].partOf(space)
+			if !ok {
+				continue
+			}
+			for _, j := range sel.find(buffer[:0], part) {
+				if int(j) < begin {
+					continue
+				}
+				en := sel.origins.entry(part.entries[j], &pool)
+				if en.Update.Version > through || !yield(en) {
+					return
+				}
+				pool.Return(en.Update)
+			}
+		}
+	}
+}
+
+// partOf returns the part of c for a space, if c has updates in it.
+func (c *chunk) partOf(space string) (spacePart, bool) {
+	i, ok := c.sums.search(space)
+	if !ok {
+		return spacePart{}, false
+	}
+	return spacePart{c.entries, c.sums[i].count, c.sums[i].marks}, true
+}
+
+// A selector finds the entries of one space in the chunks of a log, without unpacking them.
+type selector struct {
+	space   string
+	origins origins
+	origin  int // the index of the space in origins, or -1
+}
+
+func (l *chunks) selectorOf(space string) selector {
+	return selector{space, l.origins, slices.IndexFunc(l.origins, func(o origin) bool { return o.space == space })}
+}
+
+// find returns the indexes of the entries of a part that are in the space. It uses the memory of
+// buffer, which must be empty.
+func (s *selector) find(buffer []uint8, part spacePart) []uint8 {
+	found := s.appendMarked(buffer, part.entries, part.marks)
+	if len(found) < int(part.count) { // a content hash may be damaged, and so have other marks
+		return s.appendMarked(buffer, part.entries, allMarks)
+	}
+	return found
+}
+
+// appendMarked appends the indexes of the entries that pass the filter and are in the space.
+func (s *selector) appendMarked(found []uint8, entries []slot, filter marks) []uint8 {
+	for i, en := range entries {
+		if filter.mayHave(en.content) && s.matches(en.stored) {
+			found = append(found, uint8(i))
+		}
+	}
+	return found
+}
+
+// matches reports whether [origins.entry] would return an update in the space.
+func (s *selector) matches(stored *model.Stored) bool {
 	switch {
 	case !stored.IsPacked():
 		return stored.Update().Space == s.space

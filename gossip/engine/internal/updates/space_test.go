@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -44,6 +45,45 @@ func checkSpaces(t interface{ Fatalf(string, ...any) }, l *Log, spaces int) {
 		if got := versionsIn(l, space); !slices.Equal(got, want[space]) {
 			t.Fatalf("the snapshot of space %s has the versions %v, want %v", space, got, want[space])
 		}
+		checkRange(t, l, space, want[space])
+	}
+}
+
+// checkRange checks ScanSpace and Segments for the middle of a space that has the given versions.
+func checkRange(t interface{ Fatalf(string, ...any) }, l *Log, space string, versions []clock.Version) {
+	if len(versions) < 4 {
+		return
+	}
+	first, last := len(versions)/4, len(versions)*3/4
+	from, through, want := versions[first], versions[last], versions[first+1:last+1]
+
+	h := NewHasher("test")
+	var got []clock.Version
+	var sum message.Hash
+	for en := range l.ScanSpace(space, from, through) {
+		got = append(got, en.Update.Version)
+		sum = sum.Plus(h.HashEntry(en).Member)
+	}
+	for s := range l.Segments(space, from, through, h) {
+		sum = sum.Minus(s.Hash)
+	}
+	if !slices.Equal(got, want) || sum != (message.Hash{}) {
+		t.Fatalf("space %s has %v in (%d, %d], want %v; its segments differ by %v", space, got, from, through, want, sum)
+	}
+}
+
+func TestSegmentsUnpackOnlyTheirSpace(t *testing.T) {
+	h := NewHasher("test")
+	l, _ := interleave(h, 100, 2*ChunkLen, true)
+	count := 0
+	allocs := testing.AllocsPerRun(5, func() {
+		count = 0
+		for s := range l.Segments("7", 10, 2*ChunkLen-10, h) {
+			count += s.Len
+		}
+	})
+	if count != 2*ChunkLen-20 || allocs > 20 {
+		t.Errorf("the segments have %d entries and took %v allocations, want %d and at most 20", count, allocs, 2*ChunkLen-20)
 	}
 }
 

@@ -103,20 +103,24 @@ func (all origins) sumsOf(entries []slot, h *Hasher) Sums {
 
 // A Segment is the part of one chunk that lies in a range of versions.
 type Segment struct {
-	Len  int           // the number of entries
-	Sums Sums          // of the entries
+	Len  int           // the number of entries, in all spaces
+	Hash message.Hash  // the sum of the entries in one space
 	Last clock.Version // of the last entry
 }
 
-// Segments iterates over the updates in (from, through]. For whole chunks it uses the stored sums,
-// without visiting the updates.
-func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment] {
+// Segments iterates over the updates in (from, through], with their sums in a space. For whole
+// chunks it uses the stored sums, without visiting the updates.
+func (l *Log) Segments(space string, from, through clock.Version, h *Hasher) iter.Seq[Segment] {
+	sumOf := func(from, through clock.Version) (sum message.Hash) {
+		for en := range l.ScanSpace(space, from, through) {
+			sum = sum.Plus(h.HashEntry(en).Member)
+		}
+		return sum
+	}
 	return func(yield func(Segment) bool) {
 		if l.chunks == nil {
 			if l.countSingle(from) > l.countSingle(through) {
-				var sums Sums
-				sums.add(new(h.HashEntry(l.single)))
-				yield(Segment{1, sums, l.single.Update.Version})
+				yield(Segment{1, sumOf(from, through), l.single.Update.Version})
 			}
 			return
 		}
@@ -128,10 +132,10 @@ func (l *Log) Segments(from, through clock.Version, h *Hasher) iter.Seq[Segment]
 			if i == last {
 				all = all[:end]
 			}
-			s := Segment{len(all) - begin, c.sums, c.last}
+			s := Segment{len(all) - begin, c.sums.Of(space), c.last}
 			if begin > 0 || i == last {
-				s.Sums = l.chunks.origins.sumsOf(all[begin:], h)
 				s.Last = all[len(all)-1].stored.Version()
+				s.Hash = sumOf(max(from, c.first-1), s.Last)
 			}
 			if !yield(s) {
 				return
