@@ -18,6 +18,16 @@ type Source struct {
 	Next func(clock.Version) *model.Update
 }
 
+// SourcesOf returns a source for each candidate.
+func SourcesOf(all []Candidate) []Source {
+	sources := make([]Source, len(all))
+	for i := range all {
+		c := &all[i]
+		sources[i] = Source{Replica: c.Replica, From: c.From, Through: c.Version, Floor: c.Floor, Next: c.Log.Next}
+	}
+	return sources
+}
+
 // CausalCut returns the version at which each source's batch must end, so that m holds the oldest
 // writes of all sources. An update is later than its dependencies, so it is never sent before them.
 //
@@ -59,13 +69,7 @@ func (p *Packer) CausalCut(m *message.Message, sources []Source, limit, maxUpdat
 // AddOldest fills an empty message with a [Packer.CausalCut] of the candidates, whose batches take
 // at most room bytes. It returns each candidate's last version that the message covers.
 func (p *Builder) AddOldest(all []Candidate, maxUpdates, room int) []clock.Version {
-	sources := make([]Source, len(all))
-	for i := range all {
-		c := &all[i]
-		sources[i] = Source{Replica: c.Replica, From: c.From, Through: c.Version, Floor: c.Floor, Next: c.Log.Next}
-	}
-
-	ends := p.packer.CausalCut(p.m, sources, min(p.base+room, p.packer.MaxMessage), maxUpdates)
+	ends := p.packer.CausalCut(p.m, SourcesOf(all), min(p.base+room, p.packer.MaxMessage), maxUpdates)
 	for i, c := range all {
 		if ends[i] > c.From {
 			c.Version = ends[i]
