@@ -40,7 +40,8 @@ func (n *Node) Backup(ctx context.Context, w io.Writer) error {
 
 // writeBackup writes a backup or a dump, which have the same format.
 func (n *Node) writeBackup(ctx context.Context, w io.Writer) error {
-	return n.store.Backup(ctx, w, func(records []byte) ([]byte, error) { return verify.SignRecords(n.author, records) })
+	signer := verify.RecordSigner{Author: n.author}
+	return n.store.Backup(ctx, w, signer.Sign)
 }
 
 // Restore reads a backup and writes it to cfg.Dir, creating the directory if necessary. After it returns

@@ -70,24 +70,32 @@ func (s *salt) current() uint64 {
 	return s.value
 }
 
-// SignRecords returns store records in which each of the author's updates has its signature, so
-// that other nodes can accept them from a backup. It returns records unchanged if author is nil.
-func SignRecords(author *proof.Author, records []byte) ([]byte, error) {
-	if author == nil {
+// A RecordSigner signs the parts of a backup, and reuses its buffers from one part to the next. It is
+// not safe for concurrent use.
+type RecordSigner struct {
+	Author *proof.Author // nil if the node does not sign
+
+	encoder record.Encoder
+	signed  []byte
+}
+
+// Sign returns store records in which each of the author's updates has its signature, so that other
+// nodes can accept them from a backup. The result is valid until the next call.
+func (s *RecordSigner) Sign(records []byte) ([]byte, error) {
+	if s.Author == nil {
 		return records, nil
 	}
-	var encoder record.Encoder
-	var signed []byte
+	s.signed = s.signed[:0]
 	err := record.Decode(records, func(c *record.Changes) error {
 		var own []*model.Update
 		for _, u := range c.Came {
-			if u.ProofSize() == 0 && author.Proves(u) {
+			if u.ProofSize() == 0 && s.Author.Proves(u) {
 				own = append(own, u)
 			}
 		}
-		author.ProveEach(own)
-		signed = encoder.Append(signed, c)
+		s.Author.ProveEach(own)
+		s.signed = s.encoder.Append(s.signed, c)
 		return nil
 	})
-	return signed, err
+	return s.signed, err
 }

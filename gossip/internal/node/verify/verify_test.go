@@ -13,6 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core/coretest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -110,5 +111,27 @@ func TestRules(t *testing.T) {
 		if got := rules.Permit(tt.node, tt.space, time.Now()); got != tt.want {
 			t.Errorf("Permit(%q, %q) = %v, want %v", tt.node, tt.space, got, tt.want)
 		}
+	}
+}
+
+// Each part of a backup is encoded in the memory of the one before it.
+func TestRecordSignerReusesItsBuffer(t *testing.T) {
+	author, err := NewAuthor(coretest.Cluster, "amy", sign, onlyAmy)
+	if err != nil {
+		t.Fatal(err)
+	}
+	signer := RecordSigner{Author: author}
+	signPart := func(space string) []byte {
+		part := new(record.Encoder).Append(nil, &record.Changes{Spaces: []record.Space{{Name: space}}})
+		signed, err := signer.Sign(part)
+		if err != nil || string(signed) != string(part) {
+			t.Fatalf("Sign(%q) = %q, %v; want it unchanged", part, signed, err)
+		}
+		return signed
+	}
+
+	first, second := signPart("a"), signPart("b")
+	if &first[0] != &second[0] {
+		t.Error("the second part has a new buffer")
 	}
 }
