@@ -34,6 +34,7 @@
 // A receiver discards an update that overtakes its dependency, and the rest of that batch. So if a
 // pending update depends on another replica, the configured order is ignored. The message gets the
 // oldest writes of all replicas instead, still as one batch per replica; see [Packer.CausalCut].
+// A long transfer of many replicas first divides them into [Stages].
 //
 // # Holes
 //

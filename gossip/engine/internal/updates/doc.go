@@ -5,7 +5,8 @@
 //
 // Each chunk keeps one sum per space, which is a hash of the set of its updates. Two nodes can
 // therefore compare large logs without visiting every update ([Log.Segments]), and a node can find
-// the updates of one space ([Log.SnapshotOf]). A [Snapshot] shares chunks with the log until they change.
+// the updates of one space while reading few others ([Log.SnapshotOf], [Log.ScanSpace]). A
+// [Snapshot] shares chunks with the log until they change.
 //
 // A log may hold an update in packed form, and then returns a new *model.Update for it each time. Callers
 // therefore identify updates by their dots, and never by their addresses.
