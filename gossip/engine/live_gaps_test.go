@@ -7,6 +7,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
+// addLink opens a link between a and b.
+func (w *world) addLink(a, b *node) {
+	w.pipes[[2]string{a.name, b.name}] = &pipe{from: a.name, to: b.name}
+	w.pipes[[2]string{b.name, a.name}] = &pipe{from: b.name, to: a.name}
+	w.link(a, b, true)
+	w.link(b, a, true)
+}
+
 // The sender resets a link that its peer still trusts, as after a full queue. The update that the
 // link has lost must not wait until that trust ends.
 func TestLinkResetAtOneEnd(t *testing.T) {
@@ -37,11 +45,7 @@ func TestReplacedWriteCrossesTree(t *testing.T) {
 	edges := [][2]*node{{loser, relay}, {winner, relay}, {relay, w.nodes[3]}, {w.nodes[3], w.nodes[4]}, {w.nodes[4], w.nodes[5]}}
 	w.pipes = map[[2]string]*pipe{}
 	for _, edge := range edges {
-		a, b := edge[0], edge[1]
-		w.pipes[[2]string{a.name, b.name}] = &pipe{from: a.name, to: b.name}
-		w.pipes[[2]string{b.name, a.name}] = &pipe{from: b.name, to: a.name}
-		w.link(a, b, true)
-		w.link(b, a, true)
+		w.addLink(edge[0], edge[1])
 	}
 	w.advance(10 * time.Second)
 
@@ -81,5 +85,34 @@ func TestWriteBetweenExchangeAndLink(t *testing.T) {
 	w.advance(10 * time.Millisecond)
 	if !w.equal() {
 		t.Error("the peer lacks the write")
+	}
+}
+
+// Two of three members have so many stream peers that they prune duplicates. The third relays
+// nothing, so the tree of its writes does not work for a device's first write.
+func TestFirstWriteOfDeviceReachesMesh(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, engine.Config{Interval: time.Hour, MinInterval: time.Hour, Mesh: 3})
+	w.connect()
+	plain := w.nodes[2]
+	var device *node
+	for _, server := range w.nodes[:2] {
+		device = w.add("device-of-" + server.name)
+		server.e.SetGuest(w.now, device.name, true)
+		device.e.SetGuest(w.now, server.name, true)
+		w.addLink(server, device)
+	}
+	w.advance(10 * time.Second)
+
+	for _, key := range []string{"first", "second", "third"} {
+		w.mustWrite(plain, "s", key, "v")
+		w.advance(100 * time.Millisecond)
+	}
+	w.mustWrite(device, "s", "k", "v")
+	w.advance(100 * time.Millisecond)
+	for _, n := range w.nodes {
+		if got := w.vector(n).Version(device.e.Self()); got != 1 {
+			t.Errorf("%s has version %d of the device, want 1", n.name, got)
+		}
 	}
 }
