@@ -119,6 +119,36 @@ func TestRetirementTakesLinkIfThereIsOne(t *testing.T) {
 	}
 }
 
+// A group sends every message over a connection, so it would have to dial each member that has no link.
+func TestRetirementInGroupTakesOnlyLinks(t *testing.T) {
+	t.Parallel()
+	cfg := collecting
+	cfg.SharedLinks = true
+	w := newWorld(t, 1, 20, cfg)
+	w.skipChecks = true // for speed
+	w.connect()
+	w.advance(4 * time.Second)
+
+	leaver := w.nodes[0]
+	notices := map[string]bool{}
+	w.intercept = func(m *engine.Message, d *delivery) bool {
+		notices[d.to] = notices[d.to] || isRetirementNotice(m)
+		return true
+	}
+	w.retire(leaver)
+	for _, n := range w.nodes[1:] {
+		if hasLink := w.pipe(leaver, n) != nil; notices[n.name] != hasLink {
+			t.Errorf("%s was sent the retirement: %t, want %t", n.name, notices[n.name], hasLink)
+		}
+	}
+
+	w.quit(leaver)
+	w.advance(5 * time.Second)
+	if got := w.reports(); got > 0 {
+		t.Errorf("the members wrote %d reports, want none", got)
+	}
+}
+
 // A full mesh relays nothing, so only a round can bring the updates that a link has not delivered.
 func TestMemberFetchesLastUpdatesOfDepartedNode(t *testing.T) {
 	t.Parallel()
