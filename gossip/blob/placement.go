@@ -92,6 +92,7 @@ func (all members) place(ctx context.Context, n int, try func(member) error) (pl
 		}
 		r := <-results
 		if r.err == nil {
+			s.markStore(r.member)
 			continue
 		}
 		s.drop(r.member)
@@ -125,6 +126,15 @@ func (s *selection) take() member {
 	m.isLast = len(s.left) == 0
 	s.chosen = append(s.chosen, m)
 	return m
+}
+
+// markStore records that a chosen member has a store. Otherwise, a later selection would prefer the
+// stores that have become known since, and would send them the blob too.
+func (s *selection) markStore(m member) {
+	if m.tier == unknownStore {
+		i := slices.IndexFunc(s.chosen, m.is)
+		s.chosen[i].tier = knownStore
+	}
 }
 
 // drop removes a member that has failed from chosen.
