@@ -135,7 +135,7 @@ func (t *trial) replicate(ctx context.Context) (err error) {
 		receive func() (*node, error)
 	}{
 		{joinPath, func() (*node, error) { return t.join(ctx, writer, peer) }},
-		{streamPath, func() (*node, error) { return t.stream(ctx, writer) }},
+		{streamPath, func() (*node, error) { return t.stream(ctx, peer) }},
 		{backupPath, func() (*node, error) { return t.backup(ctx, writer) }},
 		{restartPath, func() (*node, error) { return t.restart(ctx, writer, peer) }},
 	} {
@@ -201,13 +201,15 @@ func (t *trial) join(ctx context.Context, writer, peer *node) (n *node, err erro
 	return n, err
 }
 
-func (t *trial) stream(ctx context.Context, writer *node) (*node, error) {
+// stream takes the data from the peer. Unlike the writer, the peer cannot sign it again in large
+// batches, and must pass on the signatures that it has received.
+func (t *trial) stream(ctx context.Context, peer *node) (*node, error) {
 	n, err := start(ctx, t.shape, gossip.Config{Name: "client"})
 	if err != nil {
 		return nil, err
 	}
 	return n, t.measure(streamPath, func() error {
-		return stream(ctx, writer, n, gossip.SyncConfig{}, gossip.SyncConfig{})
+		return stream(ctx, peer, n, gossip.SyncConfig{}, gossip.SyncConfig{})
 	})
 }
 
