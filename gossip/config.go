@@ -95,8 +95,8 @@ type Config struct {
 	//
 	// A longer timeout also protects seeds that restart together. If all seeds answer but no member is
 	// synced, the node then waits five more seconds, within the timeout, for running members to find it.
-	// But if a whole cluster restarts without one of its seeds or stored members, every node waits for
-	// the whole timeout. One minute is a good choice for a service that must not start empty.
+	// But if a whole cluster restarts without one of its seeds or stored members, every node waits
+	// for the whole timeout. One minute is a good choice for a service that must not start empty.
 	JoinTimeout time.Duration
 
 	// Detector sets how quickly the node declares an unresponsive member failed. The default is

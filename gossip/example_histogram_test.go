@@ -11,12 +11,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A Histogram has the number of samples in each bucket.
+// A Histogram holds the number of samples in each bucket.
 type Histogram [32]int64
 
 // histogramFlusher returns a function that publishes the samples of this process. Create one in
-// each process, and call it every few seconds, even without new samples. A stopped process's samples
-// leave the sum when its key expires.
+// each process, and call it every few seconds, even without new samples. A stopped process's
+// samples leave the sum when its key expires.
 func histogramFlusher(latency *model.Map[Histogram]) func(context.Context, Histogram) error {
 	key := rand.Text() // not the node's name, or a restart would overwrite the earlier samples
 	return func(ctx context.Context, sinceStart Histogram) error {

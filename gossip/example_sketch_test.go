@@ -39,9 +39,9 @@ func flushSketch(ctx context.Context, sketches *model.Register[Sketch], key stri
 	})
 }
 
-// This example replicates a sketch that merges by maximum or union, such as a HyperLogLog or a Bloom
-// filter. Every write sends the whole sketch. So add events to a sketch in memory, and flush it about
-// once a second, and before the node stops. A crash loses the events since the last flush.
+// This example replicates a sketch that merges by maximum or union, such as a HyperLogLog or a
+// Bloom filter. Every write sends the whole sketch. So add events to a sketch in memory, and flush
+// it about once a second, and before the node stops. A crash loses the events since the last flush.
 func Example_sketch() {
 	ctx := context.Background()
 	check := func(err error) {

@@ -66,7 +66,8 @@ func TestRetirementPrecedesDeparture(t *testing.T) {
 	}
 }
 
-// A member that misses the retirement gets it in its next rounds, and asks for no reports meanwhile.
+// A member that misses the retirement gets it in its next rounds, and asks for no reports
+// meanwhile.
 func TestLostRetirementCausesNoReports(t *testing.T) {
 	t.Parallel()
 	cfg := collecting
@@ -96,8 +97,8 @@ func TestDepartureWithoutRetirementIsExcludedSoon(t *testing.T) {
 	}
 }
 
-// A member refuses the updates of a retired node, so the retirement must not overtake them. It is not
-// worth a new connection.
+// A member refuses the updates of a retired node, so the retirement must not overtake them. But the
+// retirement is not worth a new connection.
 func TestRetirementTakesLinkIfThereIsOne(t *testing.T) {
 	t.Parallel()
 	w := newCollectingWorld(t, 20)
@@ -119,7 +120,8 @@ func TestRetirementTakesLinkIfThereIsOne(t *testing.T) {
 	}
 }
 
-// A group sends every message over a connection, so it would have to dial each member that has no link.
+// A group sends every message over a connection, so it would have to dial each member that has no
+// link.
 func TestRetirementInGroupTakesOnlyLinks(t *testing.T) {
 	t.Parallel()
 	cfg := collecting

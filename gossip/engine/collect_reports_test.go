@@ -71,7 +71,8 @@ func TestOfferWithReportsStaysOnStream(t *testing.T) {
 	}
 }
 
-// newCollectingWorld returns an idle cluster with links that collects tombstones. It checks no invariants.
+// newCollectingWorld returns an idle cluster with links that collects tombstones. It checks no
+// invariants.
 func newCollectingWorld(t *testing.T, nodes int) *world {
 	w := newWorld(t, 1, nodes, collecting)
 	w.skipChecks = true // for speed
@@ -176,7 +177,8 @@ func TestRestartedNeighborGetsAllReports(t *testing.T) {
 	}
 }
 
-// countRounds runs the rounds of n alone for the duration d, with no time for answers, and counts them.
+// countRounds runs the rounds of n alone for the duration d, with no time for answers, and counts
+// them.
 func (w *world) countRounds(n *node, d time.Duration) (rounds int) {
 	for end := w.now.Add(d); n.due().Before(end); rounds++ {
 		w.now = n.due()
@@ -223,7 +225,7 @@ func TestHurriedRoundsFavorNeighborsThatLackReports(t *testing.T) {
 	w.mustWrite(n, "s", "k", "")
 	w.until(time.Minute, "the node has reported", func() bool { return n.e.Stats().Reports > 0 })
 
-	// Send the report to every other neighbor.
+	// Send the report to every second neighbor.
 	w.cut = nil
 	lacks, neighbors, lacking := map[string]bool{}, 0, 0
 	for _, o := range w.nodes {

@@ -242,8 +242,8 @@ func TestFirstBatchDuringJoinsBuildsNoTree(t *testing.T) {
 	}
 }
 
-// A first batch that builds no tree leaves nothing to repair, however it arrived, so the links that
-// later joins replace cause no GRAFT.
+// A first batch that builds no tree leaves nothing to repair, however it arrived. So there is no
+// GRAFT when later joins replace links.
 func TestReplacedLinksAfterFloodCauseNoGraft(t *testing.T) {
 	t.Parallel()
 	for _, early := range []string{"no node", "a neighbor", "a distant node"} {

@@ -121,7 +121,7 @@ func (w *treeWorld) wantPrompt() {
 	}
 }
 
-// forEachSkew runs f in a world with right clocks, and in worlds in which one clock is wrong.
+// forEachSkew runs f in a world with correct clocks, and in worlds in which one clock is wrong.
 func forEachSkew(t *testing.T, f func(*treeWorld)) {
 	t.Run("right clocks", func(t *testing.T) { f(newTreeWorld(t, nil)) })
 	for _, skew := range []time.Duration{5 * time.Second, -5 * time.Second, 3 * time.Hour, -3 * time.Hour} {

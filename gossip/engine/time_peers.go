@@ -143,8 +143,8 @@ func (e *Engine) observeClientTime(now time.Time, p *peer, m *Message) {
 
 	// A write from the far future is held so that its writer can correct it. A lone server cannot
 	// outvote the writer's clock, so it accepts the write at once. Otherwise, it would hold a fast
-	// client's last writes until after its Leave. But a client whose clock has only just jumped still
-	// corrects its write.
+	// client's last writes until after its Leave. But a client whose clock has only just jumped
+	// still corrects its write.
 	wouldBeHeld := len(m.Batches) > 0 && m.HLC > e.time.MaxAccepted(now)
 	keepsOwnTime := feature.SendsClocks(p.format) && !p.stream.Ptr.clock.isOnTime
 	if wouldBeHeld && keepsOwnTime && e.peers.countClocks() == 0 {

@@ -12,8 +12,8 @@ type collection interface {
 	// put writes the records with one call. Unless the data type has batches, there is only one.
 	put(ctx context.Context, records []record) error
 
-	// thin deletes one in every step of the records, which must be all that the collection has. It
-	// returns the others.
+	// thin deletes one record in every step, and returns the others. The given records must be the
+	// collection's whole contents.
 	thin(ctx context.Context, records []record, step int) ([]record, error)
 
 	// check returns an error unless the collection has exactly the given records.

@@ -142,8 +142,9 @@ func (l *largeNode) beginWrites(ctx context.Context) {
 	go func() { l.written <- l.writeOnSchedule(ctx) }()
 }
 
-// writeOnSchedule makes the first write, and every other that is due before the end. It times each
-// from when it was due until it returns, so a stall counts for all writes that it delays.
+// writeOnSchedule makes the first write, and all later ones that are due before the end. It times
+// each write from when it was due until it returns, so a stall counts for all writes that it
+// delays.
 func (l *largeNode) writeOnSchedule(ctx context.Context) error {
 	count, _ := l.counter.Get(counterKey)
 	var end time.Time

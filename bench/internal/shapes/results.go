@@ -16,7 +16,8 @@ type results struct {
 }
 
 // fixedSeconds returns the CPU time that a path takes without data, for example to start a node.
-// Left in, it would shrink the ratios, or inflate them for a shape with fewer items.
+// If it were not subtracted, it would shrink the ratios, or inflate them for a shape with fewer
+// items.
 func (r results) fixedSeconds(p path) float64 {
 	var values []float64
 	for _, c := range r.fixed {

@@ -188,8 +188,8 @@ func (t *trial) write(ctx context.Context, writer, peer *node) (want []record, e
 	return want, peer.data.check(want)
 }
 
-// join has both members as seeds. Otherwise the new node would keep retrying until the other one
-// had heard of it, and that wait would add CPU time.
+// join starts a node with both members as its seeds. Otherwise the new node would keep retrying
+// until the other one had heard of it, and that wait would add CPU time.
 func (t *trial) join(ctx context.Context, writer, peer *node) (n *node, err error) {
 	cfg := gossip.Config{Name: "joiner", Join: append(writer.seeds(), peer.seeds()...)}
 	err = t.measure(joinPath, func() (err error) {

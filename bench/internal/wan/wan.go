@@ -8,27 +8,27 @@
 //
 // In the case named shared, two zones of four nodes share a line of 2 Mbit/s, with a round trip of
 // 40 ms. The nodes of one zone take turns inserting records of 10 kB, which use 40% of the line.
-// After 10 s, either the line is down for 20 s, or the load rises to twice the line's rate for 30 s.
-// The steady load continues for another 90 s or 160 s, respectively. The nodes have the default
-// configuration, apart from Config.Zone. The scenario is fixed: -quick, -nodes, and -duration do not
-// change it. These are its figures:
+// After 10 s, either the line is down for 20 s, or the load rises to twice the line's rate for
+// 30 s. The steady load continues for another 90 s or 160 s, respectively. The nodes have the
+// default configuration, apart from Config.Zone. The scenario is fixed: -quick, -nodes, and
+// -duration do not change it. These are its figures:
 //
 //   - Staleness is the age of the oldest record that some far node lacks, found by calling Get and
 //     comparing values every 100 ms. Age runs from when the write was due, so it includes any wait
 //     for flow control.
 //   - The time to recover runs from the end of the event until staleness stays within 1 s for the
 //     rest of the run.
-//   - Copies are all bytes sent to the far zone, divided by the bytes of the records that reached all
-//     of its nodes. Both count from the end of the outage, or the start of the overload, until
+//   - Copies are all bytes sent to the far zone, divided by the bytes of the records that reached
+//     all of its nodes. Both count from the end of the outage, or the start of the overload, until
 //     recovery or the end of the run.
-//   - Goodput is the bytes of the records that reached all far nodes during the overload, as a share
-//     of the line's capacity.
-//   - The ideal queue is the line's limit: a computed queue that sends each record once, in order, at
-//     the line's rate, without overhead.
+//   - Goodput is the bytes of the records that reached all far nodes during the overload, as a
+//     share of the line's capacity.
+//   - The ideal queue is the line's limit: a computed queue that sends each record once, in order,
+//     at the line's rate, without overhead.
 //
-// The modeled network notices the end of an outage at once. TestZoneRecovers runs a similar scenario
-// with real kv processes on shaped kernel sockets. It needs Linux, iproute2, and either root or
-// unprivileged user namespaces:
+// The modeled network notices the end of an outage at once. TestZoneRecovers runs a similar
+// scenario with real kv processes on shaped kernel sockets. It needs Linux, iproute2, and either
+// root or unprivileged user namespaces:
 //
 //	go test -count=1 -tags system,soak ./examples/kv/e2e/faults -run '^TestZoneRecovers$' -v
 package wan

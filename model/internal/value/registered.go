@@ -21,22 +21,24 @@ import (
 // registration may take effect only in part.
 //
 // A codec for a type that the program declares is used for both writing and reading. To detect one
-// for a time, a duration, or a predeclared or unnamed type, such as *T or []int64, the handle encodes
-// and decodes sample values. So codecs should have no side effects. Neither should the marshal
-// methods of arrays and their elements, which may be called with a zero value. These limits apply:
+// for a time, a duration, or a predeclared or unnamed type, such as *T or []int64, the handle
+// encodes and decodes sample values. So codecs should have no side effects. Neither should the
+// marshal methods of arrays and their elements, which may be called with a zero value. These limits
+// apply:
 //
 //   - In a simple type (see the package comment), a codec that leaves one small sample unchanged is
 //     skipped, for both writing and reading. The stored bytes don't record that, so values can be
 //     misread after a field is added or removed.
 //   - In other types, a decoder for an unnamed pointer, slice, or map is skipped if it fills its
-//     destination in place and acts like the built-in one on several samples. Its encoder still runs.
-//   - A write can succeed even if a codec changes the value. Only the types that are slower to write
-//     are checked. That check misses a decoder for a time, a duration, or a predeclared or unnamed
-//     type if the decoder acts like the built-in one on the samples.
+//     destination in place and acts like the built-in one on several samples. Its encoder still
+//     runs.
+//   - A write can succeed even if a codec changes the value. Only the types that are slower to
+//     write are checked. That check misses a decoder for a time, a duration, or a predeclared or
+//     unnamed type if the decoder acts like the built-in one on the samples.
 //   - The msgpack package itself runs only the encoder or only the decoder of some codecs. It skips
-//     the decoder for a value in an any, and for a whole value such as a []string. It skips the
-//     encoders for the keys and elements of a map[string]bool. The handle then skips the decoder for
-//     the keys too, unless it changes the sample string.
+//     the decoder for a value that is stored in an interface of type any, and for a whole value
+//     such as a []string. It skips the encoders for the keys and elements of a map[string]bool. The
+//     handle then skips the decoder for the keys too, unless it changes the sample string.
 
 // isUnregistered reports whether the struct t is known to have no registered encoder or decoder.
 // The msgpack package inlines only such a struct where it is embedded.

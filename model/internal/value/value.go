@@ -32,25 +32,27 @@
 // # Cost of writes
 //
 // Types that contain interfaces, marshal methods (except those of time.Time), or embedded pointers
-// are slower to write, because each write checks that the value reads back. The check usually decodes
-// only three kinds of fields: types with marshal methods, named types other than structs, and
-// interfaces that hold more than JSON-like data. It compares the other fields directly with their
-// encoded bytes. It decodes the whole value if the type contains msgpack methods, embedded pointers,
-// repeated field names, or a struct with only unexported fields.
+// are slower to write, because each write checks that the value reads back. The check usually
+// decodes only three kinds of fields: types with marshal methods, named types other than structs,
+// and interfaces that hold more than JSON-like data. It compares the other fields directly with
+// their encoded bytes. It decodes the whole value if the type contains msgpack methods, embedded
+// pointers, repeated field names, or a struct with only unexported fields.
 //
 // # Cost of reads
 //
 // Reads are fastest for simple types, which have a direct plan. These consist of structs, pointers,
 // slices, arrays, predeclared types other than interfaces, time.Time, time.Duration,
-// map[string]string, and map[string]bool, and have no marshal methods, embedded pointers, or recursion.
+// map[string]string, and map[string]bool, and have no marshal methods, embedded pointers, or
+// recursion.
 //
 // In other types, such as a struct with an enum, and in values with unknown fields, the msgpack
-// package reads most fields, one at a time. That costs most for long slices of numbers or times, for
-// named slice and map types, and for maps with named key types. So []User reads much faster than a
-// type Users []User.
+// package reads most fields, one at a time. That costs most for long slices of numbers or times,
+// for named slice and map types, and for maps with named key types. So []User reads much faster
+// than a type Users []User.
 //
-// Reads are slowest for the fields that follow one with a DecodeMsgpack method, and for values whose
-// fields are reordered, read by an alias, or interned. An unmarshal method may then run twice.
+// Reads are slowest for the fields that follow one with a DecodeMsgpack method, and for values
+// whose fields are reordered, read by an alias, or interned. An unmarshal method may then run
+// twice.
 package value
 
 import (

@@ -26,7 +26,7 @@ type deletes struct {
 	observers []*process
 }
 
-// A collection describes how long tombstones waited. Each counts once for each observer.
+// A collection describes how long tombstones waited. Each tombstone counts once per observer.
 type collection struct {
 	Deletes     int           `json:"deletes"`
 	MeanWait    report.Number `json:"mean_wait_s"`
@@ -93,7 +93,8 @@ func (d *deletes) finish(ctx context.Context, sent []time.Time, windowStart time
 }
 
 // summarizeCollection computes the waits from the times of all deletes, and each observer's Counted
-// events. It leaves out the deletes before from. A tombstone that remains counts with its age at now.
+// events. It leaves out the deletes before from. A tombstone that remains counts with its age at
+// now.
 func summarizeCollection(deleted []time.Time, counts [][]node.Event, from, now time.Time) *collection {
 	c := new(collection)
 	var waits []float64

@@ -69,7 +69,7 @@ func (o Options) measureUnderLoad(ctx context.Context, f *fleet, p phase, r *res
 	return p.load.finish(ctx, sent, windowStart, r)
 }
 
-// await polls until done returns true or the timeout has passed, and reports whether it did return
+// await polls until done returns true or the timeout has passed, and reports whether done returned
 // true. It fails if a node stops by itself.
 func (f *fleet) await(ctx context.Context, timeout time.Duration, done func() bool) (bool, error) {
 	deadline := time.Now().Add(timeout)

@@ -253,7 +253,8 @@ func (c *largeCluster) awaitMembers() {
 	c.await("the member lists are right", func(d *daemon) error { return d.checkLive(want) })
 }
 
-// checkLive returns an error unless the daemon lists exactly these sorted names as alive or suspect.
+// checkLive returns an error unless the daemon lists exactly these sorted names as alive or
+// suspect.
 func (d *daemon) checkLive(want []string) error {
 	body, err := d.do("GET", "/v1/members", "")
 	if err != nil {

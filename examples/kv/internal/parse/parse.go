@@ -255,8 +255,8 @@ func isHost(text string) bool {
 	return !numeric && !strings.ContainsAny(text, ` /\:,[]*?#"'`) && IsPrintable(text)
 }
 
-// isAdapterName reports whether text has several words, and could be the name of a network interface
-// on Windows, such as "Ethernet 2" or "Local Area Connection* 2".
+// isAdapterName reports whether text has several words, and could be the name of a network
+// interface on Windows, such as "Ethernet 2" or "Local Area Connection* 2".
 func isAdapterName(text string) bool {
 	words := strings.Split(text, " ")
 	if len(words) < 2 || slices.Contains(words, "") || slices.ContainsFunc(words, IsIP) {

@@ -138,7 +138,7 @@ func (ls *Links) RecordFirst(r *Replica, peer string) {
 }
 
 // RecordFlood is like [Links.RecordFirst], for updates whose duplicates will not be pruned. While
-// all links carry r, it needs no source, and the loss of a link then causes no GRAFT.
+// all links carry r, r needs no source, and the loss of a link then causes no GRAFT.
 func (ls *Links) RecordFlood(r *Replica, peer string) {
 	rt := ls.route(r)
 	hasTree := rt.source != "" || rt.prunedOut|rt.prunedIn != 0

@@ -255,7 +255,7 @@ func IsJoined(a, b *model.Update) bool { return a.Time == b.Time }
 
 // A WriteSizer keeps the running total of a write's size. The zero value is ready to use.
 type WriteSizer struct {
-	updates int // the number of updates in bytes
+	updates int // the number of updates that bytes includes
 	bytes   int
 }
 

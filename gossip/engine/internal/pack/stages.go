@@ -7,13 +7,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// A [Packer.CausalCut] examines every source, which for thousands of them costs far more than the
-// message that it fills. A long transfer therefore sorts their oldest updates into stages, once for
-// many messages, and cuts each message from the sources of one stage. Versions never change, so the
-// order stays valid when updates are superseded meanwhile.
+// A [Packer.CausalCut] examines every source. With thousands of sources, that costs far more than
+// the message that it fills. A long transfer therefore sorts the oldest updates into stages, once
+// for many messages, and cuts each message from the sources of one stage. Versions never change, so
+// the order stays valid when updates are superseded meanwhile.
 
 const (
-	// maxUnstaged is the number of sources up to which they form a single stage.
+	// maxUnstaged is the largest number of sources that form a single stage.
 	maxUnstaged = 256
 	// stageUpdates is the number of updates in a stage, except that writes are not split.
 	stageUpdates = 2048
@@ -62,8 +62,8 @@ func stageOf(steps []step) Stage {
 	return stage
 }
 
-// Current drops the parts for which isDone returns true, until it finds a stage with others. It
-// returns that stage, or nil if there is none.
+// Current drops the parts for which isDone returns true, until it finds a stage with an unfinished
+// part. It returns that stage, or nil if there is none.
 func (all *Stages) Current(isDone func(Part) bool) Stage {
 	for len(*all) > 0 {
 		stage := slices.DeleteFunc((*all)[0], isDone)

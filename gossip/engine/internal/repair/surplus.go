@@ -45,8 +45,8 @@ func (c *Comparer) Surplus(theirs message.ReplicaHash, maxBytes int) []*model.Up
 	return surplus
 }
 
-// intactTerms returns the terms of the space's hash of a range. It returns nil if one of those updates
-// is damaged, or if their keys and values exceed the given bytes.
+// intactTerms returns a hash term for each of the space's updates in a range. It returns nil if one
+// of those updates is damaged, or if their keys and values exceed the given bytes.
 func (c *Comparer) intactTerms(r *Replica, rng message.Range, bytes int) []term {
 	var terms []term
 	for en := range r.Log.ScanSpace(c.Space, rng.From, rng.Through) {

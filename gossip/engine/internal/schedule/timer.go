@@ -50,7 +50,7 @@ func (t *Timer) Start(now time.Time, alone bool) {
 func (t *Timer) Hurry(now time.Time, peers int) { t.hurry(now, epidemicRounds(peers)) }
 
 // HurryBriefly is like [Timer.Hurry], with half as many rounds at the minimum interval. It does not
-// shorten a hurry that is in progress.
+// reduce the number of such rounds that remain from an earlier call.
 func (t *Timer) HurryBriefly(now time.Time, peers int) {
 	t.hurry(now, max(t.eager, epidemicRounds(peers)/2))
 }

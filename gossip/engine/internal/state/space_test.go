@@ -6,7 +6,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
 )
 
-// The calls that accompany each write take no pass over the spaces, also after a restart.
+// The calls that accompany each write don't iterate over the spaces, even after a restart.
 func TestWriteVisitsNoOtherSpace(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

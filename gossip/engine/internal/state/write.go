@@ -20,8 +20,8 @@ func (st *State) ApplyOwn(self *Replica, s *Space, all []*model.Update, out *[]m
 }
 
 // IssueCollected uses the next version of self, this node's replica, for a tombstone that has
-// already been collected. It stands for collected deletes whose own versions no longer count. A peer
-// gets past it only in a resync, which finds the values that they deleted (R9).
+// already been collected. It stands for collected deletes whose own versions no longer count. A
+// peer advances past this version only in a resync, which finds the deleted values (R9).
 func (st *State) IssueCollected(self *Replica) {
 	version := self.Version + 1
 	st.advance(self, version)

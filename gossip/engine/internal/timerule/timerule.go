@@ -11,8 +11,8 @@
 // and failures; see [Clocks.Shared] and [Clocks.Failure].
 //
 // In a tie, the known clocks disagree, and neither side has a majority. The tie is open while some
-// member's clock is unknown, because that clock may break it. A lone server has clients, whose clocks
-// it ignores, but no other members. A group compares no clocks, and follows its parent node.
+// member's clock is unknown, because that clock may break it. A lone server has clients, whose
+// clocks it ignores, but no other members. A group compares no clocks, and follows its parent node.
 //
 // Only package timekeeper writes the rule's inputs, which TestArchitectureOwners enforces. Code
 // outside the engine, such as Explain and the debug page, asks the engine whether a value has

@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A SpaceSnapshot is like a [Snapshot], but gives only the updates of one space. It skips the chunks
-// that have none, and in the other chunks, it reads few updates of other spaces.
+// A SpaceSnapshot is like a [Snapshot], but gives only the updates of one space. It skips the
+// chunks that have none, and in the other chunks, it reads few updates of other spaces.
 type SpaceSnapshot struct {
 	parts    []spacePart
 	selector selector
@@ -22,8 +22,8 @@ type spacePart struct {
 	marks   marks // of those updates
 }
 
-// SnapshotOf returns the updates in a space. It takes O(chunks). The log should have at most limit
-// such updates, which only sizes the result.
+// SnapshotOf returns the updates in a space. It takes O(chunks) time. limit is an upper bound on
+// the number of those updates, and is used only to allocate the result.
 func (l *Log) SnapshotOf(space string, limit int) SpaceSnapshot {
 	s := SpaceSnapshot{selector: selector{space: space}}
 	if l.chunks == nil {
@@ -55,8 +55,8 @@ func (l *Log) SnapshotOf(space string, limit int) SpaceSnapshot {
 // IsEmpty reports whether s has no chunks.
 func (s *SpaceSnapshot) IsEmpty() bool { return len(s.parts) == 0 }
 
-// TakeChunk removes the first chunk from s, which must not be empty, and appends its updates to all.
-// They may be lent by the pool. Copies of s become invalid.
+// TakeChunk removes the first chunk from s, which must not be empty, and appends its updates to
+// all. They may be lent by the pool. Copies of s become invalid.
 func (s *SpaceSnapshot) TakeChunk(all []*model.Update, pool *Pool) []*model.Update {
 	all = s.appendPart(all, s.parts[0], pool)
 	s.parts[0] = spacePart{}

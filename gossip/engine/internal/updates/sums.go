@@ -28,7 +28,7 @@ const allMarks = ^marks(0)
 
 func marksOf(content uint64) marks { return 1<<(content%32) | 1<<(content/32%32) }
 
-// mayHave reports false if no update in the filter has this content hash.
+// mayHave reports whether an update in the filter may have this content hash.
 func (m marks) mayHave(content uint64) bool { return marksOf(content)&^m == 0 }
 
 // covers reports whether s is a valid sum for the updates from which exact was computed.

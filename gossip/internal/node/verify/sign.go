@@ -70,8 +70,8 @@ func (s *salt) current() uint64 {
 	return s.value
 }
 
-// A RecordSigner signs the parts of a backup, and reuses its buffers from one part to the next. It is
-// not safe for concurrent use.
+// A RecordSigner signs the parts of a backup, and reuses its buffers from one part to the next. It
+// is not safe for concurrent use.
 type RecordSigner struct {
 	Author *proof.Author // nil if the node does not sign
 

@@ -156,8 +156,9 @@ func (c *cluster) leaveWithWrites() error {
 	return nil
 }
 
-// restartCluster stops all nodes, and starts them again. Either happens at once, or in a random
-// order over a few seconds. The nodes all crash, all leave, or do some of each.
+// restartCluster stops all nodes, and starts them again. Each of these steps happens either to all
+// nodes at once, or in a random order over a few seconds. The nodes all crash, all leave, or do
+// some of each.
 func (c *cluster) restartCluster() error {
 	c.resumeAll()
 	crashShare := pick(c.rng, 0, 0, 0.3, 1)

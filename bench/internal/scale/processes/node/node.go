@@ -88,7 +88,8 @@ func (r *Reporter) Report(name, tag string, live bool) {
 	r.add(e)
 }
 
-// ReportArrival records that the node shows a key. It ends the process unless the key is from [Key].
+// ReportArrival records that the node shows a key. It ends the process unless the key is from
+// [Key].
 func (r *Reporter) ReportArrival(key string) {
 	n, err := strconv.ParseUint(key, 10, 32)
 	if err != nil {

@@ -82,7 +82,8 @@ func (c *cluster) joinGroup(host *group.Host, parent *node) (g *group.Group, n *
 	})
 
 	// A peer can send its data before the parent's write has told it of the node. The node's first
-	// write waits for that news, and for the exchange of the next fast round.
+	// write waits until the peer has learned of the node, and for the exchange of the next fast
+	// round.
 	n.firstWrite = c.spread() + c.batching() + fastTick + c.trips(1)
 	return g, n
 }
