@@ -201,8 +201,8 @@ func (t *trial) join(ctx context.Context, writer, peer *node) (n *node, err erro
 	return n, err
 }
 
-// stream takes the data from the peer. Unlike the writer, the peer cannot sign it again in large
-// batches, and must pass on the signatures that it has received.
+// stream takes the data from the peer. Unlike the writer, the peer cannot sign the data again in
+// large batches, and must pass on the signatures that it has received.
 func (t *trial) stream(ctx context.Context, peer *node) (*node, error) {
 	n, err := start(ctx, t.shape, gossip.Config{Name: "client"})
 	if err != nil {
