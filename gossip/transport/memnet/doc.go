@@ -39,7 +39,8 @@
 // faults were enabled.
 //
 // [Network.SetBandwidth] puts a node behind a slow line, and [Network.SetSharedBandwidth] puts
-// several nodes behind the same one.
+// several nodes behind the same one. [Network.SetBandwidthBetween] gives two sites a line of
+// their own.
 //
 // [Network.Tap] observes every message, and [Network.Inject] delivers a forged or replayed one.
 //

@@ -394,31 +394,54 @@ func TestBandwidth(t *testing.T) {
 	})
 }
 
+// A timedMessage is a stream message, and the time in milliseconds at which it should arrive.
+type timedMessage struct {
+	from, to *memnet.Endpoint
+	size, ms int
+}
+
+// checkArrivals sends all messages at once. They must be listed in the order of their arrival.
+func checkArrivals(t *testing.T, messages []timedMessage) {
+	t.Helper()
+	start := time.Now()
+	for _, m := range messages {
+		if err := m.from.Send(m.to.Name(), transport.Stream, make([]byte, m.size)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for _, want := range messages {
+		p := <-want.to.Receive()
+		if got := int(time.Since(start).Milliseconds()); len(p.Bytes) != want.size || got != want.ms {
+			t.Errorf("got %d bytes after %d ms, want %d after %d", len(p.Bytes), got, want.size, want.ms)
+		}
+	}
+}
+
 func TestSharedBandwidth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(memnet.Config{})
 		n.SetSharedBandwidth([]string{"b", "c"}, 8000) // one byte per millisecond
 		ends := join(t, n, "a", "b", "c")
 		a, b, c := ends[0], ends[1], ends[2]
+		checkArrivals(t, []timedMessage{{b, c, 900, 0}, {b, a, 100, 100}, {c, a, 200, 300}, {a, b, 400, 400}, {a, c, 500, 900}})
+	})
+}
 
-		// The messages are listed in the order of their arrival.
-		messages := []struct {
-			from, to *memnet.Endpoint
-			size, ms int
-		}{{b, c, 900, 0}, {b, a, 100, 100}, {c, a, 200, 300}, {a, b, 400, 400}, {a, c, 500, 900}}
-		start := time.Now()
-		for _, m := range messages {
-			if err := m.from.Send(m.to.Name(), transport.Stream, make([]byte, m.size)); err != nil {
-				t.Fatal(err)
-			}
-		}
+func TestBandwidthBetween(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnet.New(memnet.Config{})
+		n.SetBandwidthBetween([]string{"a"}, []string{"b", "c"}, 8000) // one byte per millisecond
+		ends := join(t, n, "a", "b", "c", "d")
+		a, b, c, d := ends[0], ends[1], ends[2], ends[3]
+		checkArrivals(t, []timedMessage{
+			{b, c, 900, 0}, {a, d, 900, 0}, // not on the line
+			{b, a, 100, 100}, {c, a, 200, 300},
+			{a, b, 400, 400}, {a, c, 500, 900},
+		})
 
-		for _, want := range messages {
-			p := <-want.to.Receive()
-			if got := int(time.Since(start).Milliseconds()); len(p.Bytes) != want.size || got != want.ms {
-				t.Errorf("got %d bytes after %d ms, want %d after %d", len(p.Bytes), got, want.size, want.ms)
-			}
-		}
+		n.SetBandwidthBetween([]string{"b"}, []string{"a"}, 0)
+		checkArrivals(t, []timedMessage{{a, b, 400, 0}, {a, c, 500, 500}})
 	})
 }
 

@@ -16,6 +16,7 @@ type paths struct {
 	overrides map[direction]Faults // set by SetLink
 	up, down  map[string]*line     // by node; set by SetBandwidth
 	sites     map[string]*site     // by node; set by SetSharedBandwidth
+	between   map[direction]*line  // set by SetBandwidthBetween
 }
 
 // A site is a set of nodes that share one connection to the rest of the network.
@@ -28,6 +29,7 @@ func newPaths(f Faults) *paths {
 		up:        map[string]*line{},
 		down:      map[string]*line{},
 		sites:     map[string]*site{},
+		between:   map[direction]*line{},
 	}
 }
 
@@ -104,9 +106,34 @@ func (n *Network) SetSharedBandwidth(names []string, bitsPerSecond int64) {
 	}
 }
 
+// SetBandwidthBetween is like [Network.SetBandwidth], but connects two sets of nodes with a line of
+// their own, as between two sites. The limit applies in each direction to the combined traffic
+// between the sets, and replaces any that an earlier call set between the same nodes. The limits of
+// SetBandwidth and [Network.SetSharedBandwidth] still apply.
+func (n *Network) SetBandwidthBetween(a, b []string, bitsPerSecond int64) {
+	if bitsPerSecond < 0 {
+		panic(fmt.Errorf("memnet: bandwidth is negative: %d", bitsPerSecond))
+	}
+	var forward, back *line
+	if bitsPerSecond > 0 {
+		forward = &line{bitsPerSecond: bitsPerSecond}
+		back = &line{bitsPerSecond: bitsPerSecond}
+	}
+
+	p := n.paths
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, from := range a {
+		for _, to := range b {
+			p.between[direction{from, to}] = forward
+			p.between[direction{to, from}] = back
+		}
+	}
+}
+
 // linesBetween returns the lines on the path from one node to another. Those without a limit are
 // nil. The caller holds p.mu.
-func (p *paths) linesBetween(from, to string) [4]*line {
+func (p *paths) linesBetween(from, to string) [5]*line {
 	var out, in *line
 	source, target := p.sites[from], p.sites[to]
 	if source != nil && source != target {
@@ -115,7 +142,7 @@ func (p *paths) linesBetween(from, to string) [4]*line {
 	if target != nil && source != target {
 		in = &target.down
 	}
-	return [4]*line{p.up[from], out, in, p.down[to]}
+	return [5]*line{p.up[from], out, p.between[direction{from, to}], in, p.down[to]}
 }
 
 func (p *paths) faultsOf(from, to string) Faults {
