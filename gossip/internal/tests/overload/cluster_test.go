@@ -122,6 +122,13 @@ func (c *cluster) removeAfter() time.Duration {
 // setCapacity limits all lines. See [scenario].
 func (c *cluster) setCapacity(capacity int) {
 	bits := 8 * int64(capacity)
+	if c.pairLines {
+		for zone, names := range c.names {
+			next := c.names[(zone+1)%len(c.names)]
+			c.net.SetBandwidthBetween(names, next, bits*2/3)
+		}
+		return
+	}
 	if !c.isZoned() {
 		for _, name := range c.names[0] {
 			c.net.SetBandwidth(name, bits*int64(c.copies()))

@@ -17,6 +17,9 @@ const (
 	// steadyTime. The slack is one round.
 	slack      = time.Second
 	steadyTime = 10 * time.Second
+	// detourDelay replaces slack if three zones have a line for each pair. It is the delay that
+	// zones.md gives for writes that still arrive through the third zone.
+	detourDelay = 5 * time.Second
 	// maxSteadyStaleness is the staleness that the steady load alone may cause.
 	maxSteadyStaleness = 3 * time.Second
 )
@@ -34,11 +37,24 @@ func (c *cluster) play(nodes []*node) {
 // startLoad starts the steady writers on random nodes among the given ones. It returns the highest
 // staleness in the second half of the warm-up.
 func (c *cluster) startLoad(nodes []*node) (level time.Duration) {
-	for _, i := range c.rng.Perm(len(nodes))[:c.scenario.writers] {
-		c.startWriter(nodes[i], c.mix, math.MaxInt, c.pause())
+	for _, n := range c.pickWriters(nodes) {
+		c.startWriter(n, c.mix, math.MaxInt, c.pause())
 	}
 	time.Sleep(warmUp / 2)
 	return c.worstStaleness(c.readers(), warmUp/2)
+}
+
+// pickWriters returns random nodes for the steady writers. With pairLines, each zone gets one.
+func (c *cluster) pickWriters(nodes []*node) (picked []*node) {
+	for _, i := range c.rng.Perm(len(nodes)) {
+		n := nodes[i]
+		isInZone := func(other *node) bool { return zoneOf(other.name) == zoneOf(n.name) }
+		if c.pairLines && slices.ContainsFunc(picked, isInZone) {
+			continue
+		}
+		picked = append(picked, n)
+	}
+	return picked[:c.scenario.writers]
 }
 
 // worstStaleness returns the highest staleness of the nodes during the given time.
@@ -116,6 +132,11 @@ func (c *cluster) checkRecovery(level time.Duration) {
 	defer calls.Wait()
 	c.startCalls(&calls, allowed)
 
+	target := level + slack
+	if c.pairLines {
+		target = level + detourDelay
+	}
+
 	began := time.Now()
 	steadySince := began
 	written := c.steadyWrites()
@@ -126,7 +147,7 @@ func (c *cluster) checkRecovery(level time.Duration) {
 		// A cluster has not recovered if it keeps up only by holding back its writers.
 		due := int(time.Since(steadySince)*9/10/c.pause()) * c.scenario.writers
 		isThrottled := c.steadyWrites()-written < due-c.scenario.writers
-		if staleness <= level+slack && !isThrottled && !c.isImporting() {
+		if staleness <= target && !isThrottled && !c.isImporting() {
 			continue
 		}
 		if time.Since(began) > allowed {

@@ -44,6 +44,10 @@ type mix struct{ inserts, overwrites, deletes, ttls int }
 // With several zones, each zone has one line, which its nodes share. With one, each node has its
 // own line. A line that must send several copies of an update is that many times faster than
 // capacity.
+//
+// With pairLines, three zones have a line for each pair instead, and one writer each. As the manual
+// requires, a line is sized for the writes of two zones, so its bandwidth is two thirds of capacity.
+// At the highest load, each zone's writes then take a quarter of a line.
 type scenario struct {
 	seed     uint64
 	zones    []int   // the number of nodes in each
@@ -55,6 +59,8 @@ type scenario struct {
 	mix      mix
 	group    bool // the data is in a group, which all nodes join
 	device   bool // two new devices sync after the event, each over a line of its own
+
+	pairLines bool
 
 	event  event
 	length time.Duration // how long the event lasts, or an import would take on idle lines
@@ -102,6 +108,15 @@ func randomScenario(seed uint64) scenario {
 	if s.event == longOutage {
 		s.length += 3 * shortRemoveAfter
 		s.mix.deletes = 1
+	}
+
+	// With a line for each pair, a repair takes so long that a new device can record doubts, which
+	// block Await and Confirm; see "Forgotten deletes" in exceptions.md.
+	deviceMeetsRepair := s.device && s.event == longOutage
+	hasBystanders := nodes >= 5 // some events need two nodes that don't write
+	if len(s.zones) == 3 && hasBystanders && !deviceMeetsRepair && rng.IntN(2) == 0 {
+		s.pairLines = true
+		s.writers = 3
 	}
 	return s
 }
