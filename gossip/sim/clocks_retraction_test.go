@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// newCollectingCluster returns three nodes that collect within seconds, even when they are alone. Each has a map
-// and a register.
+// newCollectingCluster returns three nodes that collect within seconds, even when they are alone. Each has a map,
+// a register, and a counter.
 func newCollectingCluster(t *testing.T, seed int64) mapCluster {
 	t.Helper()
 	s := start(t, sim.Config{
@@ -20,7 +20,9 @@ func newCollectingCluster(t *testing.T, seed int64) mapCluster {
 			RemoveAfter: time.Second, ExcludeAfter: time.Second, Collect: true,
 		},
 		Models: func() map[string]model.Model {
-			return map[string]model.Model{"s": new(model.Map[string]), "register": new(model.Register[string])}
+			return map[string]model.Model{
+				"s": new(model.Map[string]), "register": new(model.Register[string]), "counter": new(model.Counter),
+			}
 		},
 	})
 	return mapCluster{s, t}
@@ -89,6 +91,45 @@ func checkSiblingStaysDead(t *testing.T, c mapCluster) {
 	for _, n := range c.Nodes() {
 		if got := register(n).Values("k"); len(got) != 1 || got[0].Value != "last" {
 			t.Errorf("%s has the values %v, want only the last", n.Name(), got)
+		}
+	}
+}
+
+// A corrected addition does not bring back the additions that a collected delete had erased.
+func TestCorrectionKeepsCounterDeleted(t *testing.T) {
+	t.Parallel()
+	for seed := range int64(10) { // the first exchanges after the partition can happen in any order
+		checkCounterStaysDeleted(t, newCollectingCluster(t, seed))
+	}
+}
+
+func checkCounterStaysDeleted(t *testing.T, c mapCluster) {
+	t.Helper()
+	writer := c.Node("n0")
+	counter := func(n *sim.Node) *model.Counter { return n.Model("counter").(*model.Counter) }
+	must(t, counter(writer).Add(t.Context(), "k", 1))
+	c.set(0, "other", "keeps this incarnation from being pruned")
+	c.run(5 * time.Second)
+
+	// Both sides collect a delete, so that each needs a resync afterward.
+	c.Cut(sim.Isolate(writer.Name()))
+	c.set(1, "temporary", "value")
+	must(t, c.m(1).Delete(t.Context(), "temporary"))
+	must(t, counter(writer).Delete(t.Context(), "k"))
+	c.run(10 * time.Second)
+
+	writer.SetClock(24 * time.Hour)
+	must(t, counter(writer).Add(t.Context(), "k", 10))
+	c.run(10 * time.Second)
+	c.Heal()
+	c.run(20 * time.Second)
+
+	if writer.Engine().Stats().Redated == 0 {
+		t.Fatal("the writer has corrected no timestamp")
+	}
+	for _, n := range c.Nodes() {
+		if got := counter(n).Value("k"); got != 10 {
+			t.Errorf("%s has the value %d, want 10", n.Name(), got)
 		}
 	}
 }
