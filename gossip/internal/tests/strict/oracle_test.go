@@ -171,11 +171,13 @@ func (o *oracle) endProcess(node string, now time.Duration) {
 func (o *oracle) loseDisk(node string) {
 	for _, k := range o.keys {
 		for i, ch := range k.history {
-			if ch.node != node || k.perProcess {
+			if ch.node != node {
 				continue
 			}
 			k.history[i].isForgotten = true
-			k.mayBeLost = k.mayBeLost || !ch.isShared
+			if !ch.isShared && !k.perProcess { // presence ends with its process anyway
+				k.mayBeLost = true
+			}
 		}
 	}
 }
