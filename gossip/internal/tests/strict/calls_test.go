@@ -28,7 +28,7 @@ type call struct {
 // without, because ack requests could hide a fault of ordinary replication.
 func (c *cluster) mayConfirm(n *sim.Node) {
 	isLikely := c.profile.replacesNodes || n.Starting()
-	if !c.paused[n] && (isLikely || chance(c.callRand, 4)) {
+	if !c.paused[n] && (isLikely || chance(c.callRand, 4)) && !c.members.mayAbandonRepair() {
 		c.confirm(n, between(c.callRand, 0, 5*time.Second))
 	}
 }
@@ -67,6 +67,9 @@ func (c *cluster) confirmWithoutCrashed() error {
 	if len(c.staying()) == len(c.Nodes()) || chance(c.callRand, 2) {
 		return nil
 	}
+	if !slices.ContainsFunc(servers(c.staying()), isUpToDate) || c.members.mayAbandonRepair() {
+		return nil
+	}
 
 	c.heal()
 	c.resumeAll()
@@ -76,6 +79,9 @@ func (c *cluster) confirmWithoutCrashed() error {
 	}
 	return c.confirmEverywhere()
 }
+
+// isUpToDate reports whether n is neither starting nor being repaired.
+func isUpToDate(n *sim.Node) bool { return !n.Starting() && n.Engine().Clean() }
 
 // runFor lets d pass, and checks the calls that return meanwhile.
 func (c *cluster) runFor(d time.Duration) error {

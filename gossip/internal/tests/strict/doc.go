@@ -84,6 +84,10 @@
 //     have excluded each other by force ("Exceptions for clocks").
 //   - In a run with TTLs, a process that has received no updates restarts if its clock is set back
 //     ("Clocks", for a node that is alone).
+//   - With ExcludeAfter or Retire, once a partition has interrupted a repair, no node calls Confirm
+//     until all nodes have returned and agree ("Forgotten deletes").
+//   - Confirm must succeed while crashed nodes stay down only if some running server is synced and
+//     clean ("Total outage", and the comment on gossip.Live).
 //   - Runs with clients have no presence types, because a node shows only the presence of its own
 //     members ("Presence").
 package strict
