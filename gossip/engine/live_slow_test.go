@@ -66,3 +66,62 @@ func TestSlowLinkClosesSmallGap(t *testing.T) {
 	report(20)
 	wantSent(0, "the peer has refused the update")
 }
+
+// A link that skips the writer's updates carries no requests for receipts. The writer polls instead,
+// but only while it writes and the gap lasts.
+func TestSlowLinkPollsDuringGap(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
+	inject(t, w, n, syn(1))
+
+	written := 0
+	write := func() {
+		written++
+		draft := model.Draft{Key: []byte(keyNumbered(written)), Value: []byte("v")}
+		if _, err := n.e.Write(w.now, "s", []model.Draft{draft}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	report := func(version int) {
+		receipt := message(engine.Receipt, 1)
+		receipt.Format = wiremsg.FormatPrunings
+		receipt.Digest.Entries = []engine.DigestEntry{entry(n.e.Self(), clock.Version(version))}
+		inject(t, w, n, receipt)
+	}
+	// countPolls lets 20 seconds pass, and calls each ten times per second.
+	countPolls := func(each func()) (polls int) {
+		for range 200 {
+			w.now = w.now.Add(100 * time.Millisecond)
+			each()
+			n.e.Feed(w.now, []string{"peer"})
+			for _, env := range n.e.Tick(w.now).Send {
+				if env.Message.Kind == engine.Live && env.Message.WantsReceipt() {
+					polls++
+				}
+			}
+		}
+		return polls
+	}
+
+	// The peer misses the first update, and still lacks it when the link counts as slow.
+	write()
+	n.e.SetLink(w.now, "peer", true)
+	report(0)
+	w.now = w.now.Add(3 * time.Second)
+	report(0)
+	if got := countPolls(write); got < 5 || got > 20 {
+		t.Errorf("while writing, the node sent %d polls in 20 s, want 5 to 20", got)
+	}
+
+	countPolls(func() {})
+	if got := countPolls(func() {}); got != 0 {
+		t.Errorf("while idle, the node sent %d polls, want none", got)
+	}
+
+	report(written)
+	if got := countPolls(write); got != 0 {
+		t.Errorf("after the gap had closed, the node sent %d polls, want none", got)
+	}
+}

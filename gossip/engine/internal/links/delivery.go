@@ -154,6 +154,17 @@ func (l *Link) CloseGap(own *Replica, log *updates.Log, version clock.Version) b
 	return true
 }
 
+// ProbeGap reports whether to ask the peer for its version of own, so that CloseGap can run. That is
+// due once per interval while a slow link skips the updates. A full link is left to Probe.
+func (l *Link) ProbeGap(now time.Time, own *Replica, interval time.Duration) bool {
+	isSkipping := l.HasSlowGap(own) && l.carries(own)
+	if !isSkipping || l.IsFull() || now.Sub(l.probedAt) < interval {
+		return false
+	}
+	l.probedAt = now
+	return true
+}
+
 // IsSlowlyDelivering reports whether the link is slow, and is busy sending all that its peer lacks of this
 // node's updates.
 func (l *Link) IsSlowlyDelivering(own *Replica) bool {

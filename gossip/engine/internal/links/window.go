@@ -79,7 +79,7 @@ type window struct {
 	lateThrough   uint64        // the newest message in flight when receipts became late; 0 if they are on time
 	shrunkThrough uint64        // the newest message in flight when the window last shrank
 	progressAt    time.Time     // when the window last had room, or a receipt arrived
-	probedAt      time.Time     // see Probe
+	probedAt      time.Time     // see Probe and Link.ProbeGap
 	heardAt       time.Time     // when the peer last sent a digest or a receipt
 	delay         time.Duration // the average delay of receipts for mostly superseded messages
 	baseAt        time.Time     // when the base RTT was last taken from exchanges
