@@ -18,7 +18,7 @@ func TestEvenSplitAfterJoiningTogether(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, scenario{zones: []int{8, 8}, capacity: 100 * mbit, delay: 50 * time.Millisecond, group: true, event: longOutage})
-		time.Sleep(5 * time.Second) // with the wait in newCluster, the ten seconds that the manual allows
+		time.Sleep(5 * time.Second) // with the wait in newCluster, the ten seconds of design/exceptions.md
 
 		c.net.Partition(c.names[1])
 		time.Sleep(2 * shortRemoveAfter)
