@@ -65,6 +65,7 @@ func TestWrappedMapMissesDelete(t *testing.T) {
 func TestWrappedMapDuringClockCorrection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := gossiptest.Start(t, "a", "b")
+		time.Sleep(5 * time.Second) // a member that has not compared clocks with the other may adopt the fast one
 		c.Partition([]string{"fast"})
 		cfg := gossip.Config{Name: "fast"}
 		testhook.SetClock(&cfg, skewedClock(2*time.Hour))
