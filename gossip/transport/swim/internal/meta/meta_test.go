@@ -73,6 +73,7 @@ func TestRelease(t *testing.T) {
 		{with(10, 9), "0.10", 8},
 		{with(11, 9), "0.11", 8},
 		{with(12, 9), "0.12", 8},
+		{with(13, 9), "0.13", 8},
 		{with(release.Serial+1, 9), ">" + release.Current, 8},
 		{Encode(incarnation, 0), release.Current, 0},
 		{Encode(incarnation, 7), release.Current, 7},
