@@ -38,6 +38,8 @@ var logSchema = map[string]string{
 	"count": "number",
 	// A network address, and a seed as it was configured.
 	"addr": "string", "seed": "string",
+	// The configured seeds that have not answered.
+	"seeds": "list",
 	// The address on which the node listens.
 	"bind": "string",
 	// The kind of a problem, and its causes.
