@@ -17,13 +17,15 @@ const (
 	maxStallLogged = 20               // names, and reasons, in one warning
 )
 
-// NoteTick checks the limits, the majority, and the dead data, and starts to monitor collection if the engine has tombstones.
-// Call it after each of the engine's ticks, with core.Mu held for writing.
+// NoteTick checks the limits, the majority, repairs, and the dead data, and starts to monitor
+// collection if the engine has tombstones. Call it after each of the engine's ticks, with core.Mu
+// held for writing.
 func (m *Monitor) NoteTick(e *engine.Engine) {
 	now := time.Now()
 	m.limits = e.AppendLimits(m.limits[:0])
 	m.logLimits(now, m.limits)
 	m.checkMajority(now, e)
+	m.checkRepair(now, e)
 	m.checkDeadData(now, e)
 	if !m.hasTombstones && e.OldestDead() > 0 {
 		m.hasTombstones = true
