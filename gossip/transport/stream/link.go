@@ -31,6 +31,7 @@ type link struct {
 	failed  uint64        // number of failed dials
 	backoff time.Duration // after the last failed dial
 	retry   time.Time     // earliest time of the next dial
+	delay   *time.Timer   // the latest dial waits for it; may be nil
 	wake    chan struct{} // capacity 1; tells the writer that conn or failed has changed
 }
 

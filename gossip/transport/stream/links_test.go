@@ -159,6 +159,34 @@ func TestRestartedPeer(t *testing.T) {
 	b.expectNothing()
 }
 
+// A peer that has restarted is dialed at once, however long the backoff has grown.
+func TestEndBackoff(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		var dials atomic.Int64
+		links, err := stream.New(stream.Config{
+			Name: "a", RetryMin: time.Minute, RetryMax: time.Minute, Deliver: func([]byte) {},
+			Dial: func(context.Context, string) (net.Conn, error) {
+				dials.Add(1)
+				return nil, errors.New("down")
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer links.Close()
+		links.Keep([]string{"b"})
+		synctest.Wait()
+
+		links.EndBackoff("unknown")
+		links.EndBackoff("b")
+		time.Sleep(time.Second) // virtual time
+		if got := dials.Load(); got != 2 {
+			t.Errorf("%d dials within a second, want 2", got)
+		}
+	})
+}
+
 // Failed dials back off, messages do not pile up, and the peer is reached once it returns.
 func TestBackOff(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,7 @@ func playBlobs(c *cluster) {
 
 	ref := c.putBlob(stores[pick(c.rng, c.members)])
 	newcomer := c.join()
-	c.awaitNews("Owners lists a newcomer", c.until(c.members, c.listsMembers))
+	c.within("Owners lists a newcomer", 0, c.until(c.members, c.listsMembers))
 	store := c.openBlobs(newcomer)
 	c.getBlob(store, ref)
 	c.putBlob(store)

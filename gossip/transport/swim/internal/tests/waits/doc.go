@@ -6,8 +6,8 @@
 // which decide the phase of the timers. Each wait has a bound that is computed from the scenario
 // alone.
 //
-// The exceptions are the waits for news of a join or a departure, which memberlist sends to random
-// members on a timer. Those waits only have to end.
+// The exceptions are the waits for news of a departure, or of nodes that start together, which
+// memberlist sends to random members on a timer. Those waits only have to end.
 //
 // This command runs more scenarios, and prints the longest time of each wait:
 //

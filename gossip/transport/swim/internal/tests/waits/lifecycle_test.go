@@ -44,26 +44,29 @@ func (c *cluster) replace(old *node, way string) *node {
 		n = c.start(name, addr, c.seeds())
 		return n.Synced(ctx)
 	}
-	if len(c.members) <= seedCount && way != "crash" {
-		// The node tells every member itself. It connects and exchanges member lists, connects and
-		// greets again for messages, and then runs an exchange.
-		c.within("Synced among seeds, after a "+way, c.trips(10)+2*c.batching(), start)
-	} else {
-		c.awaitNews("Synced", start)
-	}
+	c.within("Start and Synced, after a "+way, c.joining(), start)
 	c.add(n)
 	return n
 }
 
-// answersForSync is the largest number of members whose answers Synced waits for.
-const answersForSync = 16
+// joining bounds Start and Synced. The node connects and exchanges member lists, announces itself,
+// connects and greets again for messages, runs an exchange, and says that it has synced.
+func (s scenario) joining() time.Duration {
+	trips := 10.0
+	if s.secure != nil {
+		trips += 4 // the handshakes of the three kinds of connection
+	}
+	return s.trips(trips) + 2*s.batching()
+}
+
+// resync bounds the comparison that a new node needs once its cluster has collected. The node
+// starts a round, fetches, compares, and asks for the peer's vector.
+func (s scenario) resync() time.Duration { return fastTick + s.trips(4) }
 
 // checkNewcomer checks the first calls of a member that has just synced, and those of its peers.
 func (c *cluster) checkNewcomer(where string, n *node) {
-	if len(c.members)-1 > answersForSync {
-		c.awaitNews("Owners lists a newcomer", c.until(c.members, c.listsMembers))
-	}
 	c.within(where+": Owners", 0, c.until(c.members, c.listsMembers))
+	c.within(where+": Members", 0, c.until(c.members, listsProcess(n)))
 
 	// Links to the newcomer may still be opening, which takes two round trips.
 	linking := c.trips(2) + c.batching()
@@ -78,11 +81,7 @@ func (c *cluster) checkNewcomer(where string, n *node) {
 		func() { c.checkWatch(where+", a peer's write", spread, peer, c.members) },
 		func() { c.checkAwait(where+", a peer's write", spread, peer, n) },
 		func() { c.checkConfirms(where+", a peer's write", confirmation, peer) },
-		func() {
-			// A call is addressed to a process, so it fails until the caller knows of a restart.
-			c.awaitNews("a peer lists a new process", c.until([]*node{peer}, listsProcess(n)))
-			c.checkCall(peer, n)
-		},
+		func() { c.checkCall(peer, n) },
 		func() { c.checkQueries(where+", its request", linking, n, peer) },
 		func() { c.checkQueries(where+", a peer's request", linking, peer, n) },
 	}
