@@ -190,6 +190,18 @@ tests:
             exp_annotations:
               summary: 80% of the limit on names is used
               description: See "Near a limit" in gossip/docs/limits.md.
+  - name: a node that has no room for updates
+    interval: 1m
+    input_series:
+      - {series: 'scuttlebutt_problems{node="a",kind="incomplete"}', values: "1x10"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: NodeHasProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a, kind: incomplete}
+            exp_annotations:
+              summary: a has a problem of the kind incomplete
+              description: Its log, status, and debug page name the address and the cause.
   # A crash raises an alert only if the member is not replaced.
   - interval: 1m
     input_series:

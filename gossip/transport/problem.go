@@ -53,3 +53,7 @@ const (
 // ProblemLimit means that the node has used at least 80% of a limit that a cluster can reach as it ages.
 // The node reports it, not the transport.
 const ProblemLimit ProblemKind = "limit"
+
+// ProblemIncomplete means that the node refuses other nodes' updates, because it has no room for
+// further spaces or replicas. The node reports it, not the transport.
+const ProblemIncomplete ProblemKind = "incomplete"

@@ -63,7 +63,7 @@ const lacksMajority = node => node.MajorityLost || (node.Waiting || []).some(rea
 
 // problemNames holds the short names of the kinds in View.Problems.
 const problemNames = new Map(Object.entries({
-  alone: 'Failed to join', isolated: 'Isolated', limit: 'Near a limit', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', refill: 'Missing data', seed: 'Seed missing'
+  alone: 'Failed to join', incomplete: 'Incomplete', isolated: 'Isolated', limit: 'Near a limit', link: 'Cannot connect', loopback: 'Loopback address', name: 'Duplicate name', refill: 'Missing data', seed: 'Seed missing'
 }))
 
 // findProblems returns the current faults, most urgent first. Each has a level, a short name for its

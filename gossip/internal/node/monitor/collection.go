@@ -24,6 +24,7 @@ func (m *Monitor) NoteTick(e *engine.Engine) {
 	now := time.Now()
 	m.limits = e.AppendLimits(m.limits[:0])
 	m.logLimits(now, m.limits)
+	m.checkIncomplete(now, e)
 	m.checkMajority(now, e)
 	m.checkRepair(now, e)
 	m.checkDeadData(now, e)

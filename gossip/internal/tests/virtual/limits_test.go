@@ -26,6 +26,10 @@ func used(p *fixture.Node, name string) int {
 	return limits[slices.IndexFunc(limits, func(l gossip.Limit) bool { return l.Name == name })].Used
 }
 
+func isIncomplete(p *fixture.Node) bool {
+	return slices.ContainsFunc(p.Status().Problems, func(p transport.Problem) bool { return p.Kind == transport.ProblemIncomplete })
+}
+
 // startPod starts a node that writes a key twice, so that its updates have a hole.
 func startPod(t *testing.T, network *memnet.Network, name, key string, opts ...fixture.Option) *fixture.Node {
 	t.Helper()
@@ -86,6 +90,9 @@ func TestReplicaLimit(t *testing.T) {
 		if !errors.Is(err, gossip.ErrStalled) || !strings.Contains(err.Error(), "limit on replicas") {
 			t.Errorf("Synced = %v with %d keys, want ErrStalled that names the limit", err, late.Map.Len())
 		}
+		if !isIncomplete(late) {
+			t.Errorf("the problems are %q, want one of the kind incomplete", late.Status().Problems)
+		}
 		fixture.Must(t, late.Close())
 
 		near, far := net.Pipe()
@@ -102,6 +109,7 @@ func TestReplicaLimit(t *testing.T) {
 			a.Set(t, key, "v")
 		}
 		fixture.Eventually(t, time.Minute, "the past replicas are pruned", func() bool { return used(a, "replicas") == 2 })
+		fixture.Eventually(t, time.Minute, "a is complete", func() bool { return !isIncomplete(a) })
 		if got := startPod(t, network, "late", "a", limitOfTen, collectQuickly).Map.Len(); got != 10 {
 			t.Errorf("a new node has %d keys, want 10", got)
 		}
