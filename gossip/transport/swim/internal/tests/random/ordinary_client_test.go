@@ -1,0 +1,136 @@
+//go:build long
+
+package random
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+// A client uses all servers that are synced, including those that are cut off.
+type client struct {
+	d      *deployment
+	rand   *rand.Rand
+	serial int
+	live   []string // the keys that it has set, and not deleted
+	paused bool     // it only probes
+}
+
+// step makes one second's calls.
+func (c *client) step() {
+	servers := c.d.in(serving)
+	if len(servers) == 0 {
+		return
+	}
+	c.probe(servers)
+	if c.paused {
+		return
+	}
+
+	if len(c.live) > 10 {
+		c.delete(c.pickServer(servers), pick(c.rand, c.live))
+	}
+	key := c.newKey("k")
+	if c.set(c.pickServer(servers), key) {
+		c.live = append(c.live, key)
+	}
+	c.setTTL(c.pickServer(servers), "token")
+}
+
+// pickServer gives each island the same share of the calls, however small it is.
+func (c *client) pickServer(servers []*server) *server {
+	var islands []*island
+	for _, s := range servers {
+		if !slices.Contains(islands, s.island) {
+			islands = append(islands, s.island)
+		}
+	}
+	chosen := pick(c.rand, islands)
+	return pick(c.rand, slices.DeleteFunc(slices.Clone(servers), func(s *server) bool { return s.island != chosen }))
+}
+
+func (c *client) newKey(prefix string) string {
+	c.serial++
+	return fmt.Sprint(prefix, c.serial)
+}
+
+// write makes a call that must succeed, and reports whether it did.
+func (c *client) write(s *server, call func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	err := call(ctx)
+	if err != nil {
+		c.d.oracle.failf(failedCall, "a write on %s: %v", s, err)
+	}
+	return err == nil
+}
+
+func (c *client) set(s *server, key string) bool {
+	ok := c.write(s, func(ctx context.Context) error { return s.data.Set(ctx, key, "v") })
+	if ok {
+		c.d.oracle.onSet(s, key)
+		c.trace("%s sets %s", s, key)
+	}
+	return ok
+}
+
+func (c *client) setTTL(s *server, value string) {
+	key := c.newKey("session")
+	c.write(s, func(ctx context.Context) error { return s.data.SetTTL(ctx, key, value, 10*time.Second) })
+}
+
+func (c *client) delete(s *server, key string) {
+	c.live = slices.DeleteFunc(c.live, func(k string) bool { return k == key })
+	c.d.oracle.onDelete(s, key, s.shows(key))
+	c.trace("%s deletes %s", s, key)
+	if c.write(s, func(ctx context.Context) error { return s.data.Delete(ctx, key) }) {
+		c.set(s, receiptOf(key))
+	}
+}
+
+func (c *client) trace(format string, args ...any) {
+	if *historyFlag {
+		c.d.history.notef("  "+format, args...)
+	}
+}
+
+// burst writes more than Config.DeadMargin of values that soon expire.
+func (c *client) burst(s *server) {
+	c.d.history.notef("%s writes a burst of values with a TTL", s)
+	c.d.oracle.onBurst()
+	for range 6 {
+		c.setTTL(s, strings.Repeat("x", 200_000))
+	}
+}
+
+// probe starts a probe between two servers, if they belong to a connected majority.
+func (c *client) probe(servers []*server) {
+	pair := some(c.rand, servers, 2)
+	if len(pair) < 2 || !c.d.oracle.hasMajority(pair[0], pair[1]) {
+		return
+	}
+
+	p := c.d.oracle.beginProbe(pair[0], pair[1])
+	c.d.background(func() func() {
+		err := confirmAndAwait(pair[0], pair[1])
+		return func() { c.d.oracle.endProbe(p, err) }
+	})
+}
+
+// confirmAndAwait makes a write, waits until a majority has it, and waits for it on the reader.
+func confirmAndAwait(writer, reader *server) error {
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	if err := writer.data.Set(ctx, "probe", "v"); err != nil {
+		return err
+	}
+	token := writer.node.Token()
+	return errors.Join(writer.node.Confirm(ctx, gossip.Majority), reader.node.Await(ctx, token))
+}

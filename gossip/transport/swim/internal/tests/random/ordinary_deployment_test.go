@@ -1,0 +1,428 @@
+//go:build long
+
+package random
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// These are the settings of the production checklist.
+const (
+	checklistJoinTimeout = time.Minute
+	checklistRemoveAfter = time.Hour
+	checklistLeave       = 20 * time.Second
+	checklistSeeds       = 3
+)
+
+// A setup holds the choices that the checklist leaves to the user.
+type setup struct {
+	size       int
+	stored     bool // servers have Config.Dir
+	discovers  bool // servers use Config.Discover, instead of the addresses of the first three
+	autoscaled bool // each process has a new name, and Config.ExcludeAfter is set
+}
+
+// A machine is a node's name, address, and directory. It runs one server at a time.
+type machine struct {
+	name   string
+	addr   netip.AddrPort
+	dir    string
+	server *server // the latest one
+	gone   bool    // it will run no further server
+}
+
+// A phase is a stage in the life of a server.
+type phase int
+
+const (
+	starting phase = iota // Synced has not returned
+	serving
+	leaving
+	stopped
+)
+
+// A server is one process of a user's service.
+type server struct {
+	machine *machine
+	host    *host
+	phase   phase
+	node    *gossip.Node // nil until Start has returned
+	data    model.Map[string]
+	log     fixture.Log
+	cancel  context.CancelFunc // interrupts Start and Synced
+
+	left   bool    // all other servers could see it leave
+	island *island // nil until it is synced
+}
+
+func (s *server) String() string { return s.machine.name }
+
+// livePeers returns the names of the other members that s lists as live.
+func (s *server) livePeers() (names []string) {
+	for _, m := range s.node.Members() {
+		if isLive(m) && !m.Self {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// A deployment runs the servers of a service, and causes faults. It makes no random choices. Only
+// the test's goroutine uses it: slow calls run in the background, and report back through results.
+type deployment struct {
+	setup
+	t        *testing.T
+	history  *history
+	net      *network
+	dir      string
+	oracle   *outcomes
+	machines []*machine
+	servers  []*server // including those that have stopped
+
+	seeds          []*machine
+	discovered     atomic.Pointer[[]string] // nil while discovery fails
+	discoveryFails bool
+	cutOff         map[string]bool // the machines on the far side of the partition
+
+	pending int         // background calls that have not reported
+	results chan func() // what they report
+	onStep  func()      // runs once per second
+}
+
+func newDeployment(t *testing.T, seed uint64, s setup) *deployment {
+	d := &deployment{
+		setup:   s,
+		t:       t,
+		history: &history{begin: time.Now()},
+		net:     newNetwork(seed),
+		dir:     t.TempDir(),
+		results: make(chan func()),
+		onStep:  func() {},
+	}
+	d.oracle = newOutcomes(d)
+	d.history.notef("%+v", s)
+
+	for range s.size {
+		d.addMachine(false)
+	}
+	d.seeds = d.machines[:checklistSeeds:checklistSeeds]
+	return d
+}
+
+// background runs a slow call, and later runs the function that it returns on the test's goroutine.
+func (d *deployment) background(call func() func()) {
+	d.pending++
+	go func() { d.results <- call() }()
+}
+
+// wait lets time pass, and handles the results of background calls as they arrive.
+func (d *deployment) wait(duration time.Duration) {
+	for range max(duration/time.Second, 1) {
+		for step := time.After(time.Second); step != nil; {
+			select {
+			case handle := <-d.results:
+				d.pending--
+				handle()
+			case <-step:
+				step = nil
+			}
+		}
+		d.onStep()
+	}
+}
+
+// waitUntil waits for a condition, and reports whether it came true within the timeout.
+func (d *deployment) waitUntil(timeout time.Duration, cond func() bool) bool {
+	for deadline := time.Now().Add(timeout); !cond(); d.wait(time.Second) {
+		if time.Now().After(deadline) {
+			return false
+		}
+	}
+	return true
+}
+
+// in returns the servers that are in one of the given phases.
+func (d *deployment) in(phases ...phase) []*server {
+	return slices.DeleteFunc(slices.Clone(d.servers), func(s *server) bool { return !slices.Contains(phases, s.phase) })
+}
+
+// reaches reports whether no partition separates two machines.
+func (d *deployment) reaches(a, b *machine) bool { return d.cutOff[a.name] == d.cutOff[b.name] }
+
+// addMachine adds a machine on one side of the partition, if there is one.
+func (d *deployment) addMachine(isCutOff bool) *machine {
+	m := &machine{name: fmt.Sprint("n", len(d.machines)), addr: d.net.newAddr()}
+	if d.stored {
+		m.dir = filepath.Join(d.dir, m.name)
+	}
+	d.machines = append(d.machines, m)
+
+	if isCutOff {
+		d.partition(m)
+	}
+	return m
+}
+
+// partition moves machines to the far side of the partition.
+func (d *deployment) partition(machines ...*machine) {
+	side := map[string]bool{}
+	maps.Copy(side, d.cutOff)
+	for _, m := range machines {
+		side[m.name] = true
+	}
+	d.history.notef("%v are cut off", slices.Sorted(maps.Keys(side)))
+	d.setSides(side)
+}
+
+func (d *deployment) heal() {
+	if d.cutOff != nil {
+		d.history.notef("the partition ends")
+		d.setSides(nil)
+	}
+}
+
+func (d *deployment) setSides(cutOff map[string]bool) {
+	d.cutOff = cutOff
+	d.net.change(func() { d.net.cutOff = cutOff })
+}
+
+func (d *deployment) setDiscoveryFails(fails bool) {
+	if fails != d.discoveryFails {
+		d.history.notef("discovery fails: %t", fails)
+	}
+	d.discoveryFails = fails
+	d.updateDiscovery()
+}
+
+// updateDiscovery lists the running servers on both sides of the partition.
+func (d *deployment) updateDiscovery() {
+	if d.discoveryFails {
+		d.discovered.Store(nil)
+		return
+	}
+
+	var addrs []string
+	for _, s := range d.in(starting, serving, leaving) {
+		addrs = append(addrs, s.machine.addr.String())
+	}
+	d.discovered.Store(&addrs)
+}
+
+func (d *deployment) discover(context.Context) ([]string, error) {
+	if addrs := d.discovered.Load(); addrs != nil {
+		return *addrs, nil
+	}
+	return nil, errors.New("discovery is down")
+}
+
+// start starts servers at the same time, and does not wait for them.
+func (d *deployment) start(machines ...*machine) (started []*server) {
+	for _, m := range machines {
+		d.history.notef("%s starts", m.name)
+		m.server = &server{machine: m, host: &host{net: d.net, name: m.name, onClose: func() {}}}
+		started = append(started, m.server)
+	}
+	d.servers = append(d.servers, started...)
+	d.updateDiscovery() // before any of them looks for the others
+
+	for _, s := range started {
+		ctx, cancel := context.WithCancel(d.t.Context())
+		s.cancel = cancel
+		d.background(func() func() {
+			node, err := d.startNode(ctx, s)
+			return func() { d.onStarted(ctx, s, node, err) }
+		})
+	}
+	return started
+}
+
+// startNode starts a node with the checklist's settings.
+func (d *deployment) startNode(ctx context.Context, s *server) (*gossip.Node, error) {
+	m := s.machine
+	logger := slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	if *historyFlag {
+		logger = slog.New(slog.NewTextHandler(io.MultiWriter(&s.log, serverLog{d.history}), nil))
+	}
+
+	swimConfig := swim.Config{
+		Name: m.name, Bind: m.addr.String(), Key: bytes.Repeat([]byte{7}, 32), RemoveAfter: checklistRemoveAfter,
+		Format: uint8(message.Formats - 1), MaxStream: 16 << 20, Logger: logger.With("node", m.name),
+	}
+	if d.discovers {
+		swimConfig.Discover = d.discover
+	} else {
+		for _, seed := range d.seeds {
+			swimConfig.Join = append(swimConfig.Join, seed.addr.String())
+		}
+	}
+	hooks := testhook.HooksOf(&swimConfig)
+	hooks.Listen = s.host.listen
+	hooks.Dial = s.host.dial
+	tr, err := swim.Start(ctx, swimConfig)
+	if err != nil {
+		return nil, err
+	}
+
+	config := gossip.Config{
+		Name: m.name, Transport: tr, Dir: m.dir, Logger: logger,
+		JoinTimeout: checklistJoinTimeout, RemoveAfter: checklistRemoveAfter,
+	}
+	if d.autoscaled {
+		config.ExcludeAfter = checklistRemoveAfter
+	}
+	return gossip.Start(context.Background(), config)
+}
+
+// A serverLog adds log lines to a history.
+type serverLog struct{ history *history }
+
+func (l serverLog) Write(line []byte) (int, error) {
+	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
+	l.history.notef("    %s", text)
+	return len(line), nil
+}
+
+// onStarted attaches the data of a server whose Start has returned, and waits for its sync.
+func (d *deployment) onStarted(ctx context.Context, s *server, node *gossip.Node, err error) {
+	if err != nil {
+		d.oracle.failf(failedCall, "Start of %s: %v", s, err)
+		s.phase = stopped
+		return
+	}
+	s.node = node
+	fixture.Must(d.t, node.Attach("data", &s.data))
+
+	d.background(func() func() {
+		err := node.Synced(ctx)
+		for errors.Is(err, gossip.ErrStalled) {
+			d.history.notef("Synced of %s: %v", s, err)
+			err = node.Synced(ctx)
+		}
+		return func() {
+			if err == nil && s.phase == starting {
+				s.phase = serving
+				d.oracle.onSynced(s)
+			}
+		}
+	})
+}
+
+// awaitStart waits until Start has returned, because a server cannot be stopped before that.
+func (d *deployment) awaitStart(s *server) {
+	d.waitUntil(time.Minute, func() bool { return s.node != nil || s.phase == stopped })
+}
+
+// crash kills a server. If its machine is unplugged too, peers get no errors on their connections.
+func (d *deployment) crash(s *server, unplug bool) {
+	d.awaitStart(s)
+	if s.phase == stopped {
+		return
+	}
+
+	d.history.notef("%s crashes (unplugged: %t)", s, unplug)
+	d.net.change(func() {
+		s.host.killed = true
+		s.host.unplugged = unplug
+	})
+	d.onStopped(s, false)
+}
+
+// leave stops servers as on SIGTERM, all at the same time, and waits for them. A server whose
+// machine is gone also gives up its directory.
+func (d *deployment) leave(servers ...*server) {
+	for _, s := range servers {
+		d.awaitStart(s)
+	}
+
+	for _, s := range servers {
+		if s.phase == stopped {
+			continue
+		}
+		stop := s.node.Leave
+		if s.machine.gone && d.stored {
+			stop = s.node.Decommission
+		}
+		d.history.notef("%s leaves (for good: %t)", s, s.machine.gone)
+		s.phase = leaving
+		d.background(func() func() {
+			ctx, cancel := context.WithTimeout(context.Background(), checklistLeave)
+			defer cancel()
+			err := stop(ctx)
+			return func() {
+				d.history.notef("%s has left: %v", s, err)
+				d.onStopped(s, err == nil)
+			}
+		})
+	}
+
+	if !d.waitUntil(2*checklistLeave, func() bool { return len(d.in(leaving)) == 0 }) {
+		d.oracle.failf(failedCall, "%v are still leaving", d.in(leaving))
+	}
+}
+
+func (d *deployment) onStopped(s *server, hasLeft bool) {
+	s.cancel()
+	_ = s.node.Close() // it may have stopped already
+	s.phase = stopped
+	d.updateDiscovery()
+	d.oracle.onStopped(s, hasLeft)
+}
+
+// awaitSync waits for the sync of servers, as an orchestrator waits for readiness.
+func (d *deployment) awaitSync(servers ...*server) bool {
+	return d.waitUntil(checklistJoinTimeout+20*time.Second, func() bool {
+		return !slices.ContainsFunc(servers, func(s *server) bool { return s.phase == starting })
+	})
+}
+
+// successorOf returns the machine for the process that replaces a stopped one.
+func (d *deployment) successorOf(m *machine) *machine {
+	if !d.autoscaled {
+		return m
+	}
+	m.gone = true
+	return d.addMachine(d.cutOff[m.name])
+}
+
+// close ends all servers and background calls.
+func (d *deployment) close() {
+	d.onStep = func() {}
+	for _, s := range d.servers {
+		d.awaitStart(s)
+	}
+
+	d.net.change(func() {
+		for _, s := range d.servers {
+			s.host.killed = true
+		}
+	})
+	for _, s := range d.servers {
+		s.cancel()
+		s.phase = stopped
+		if s.node != nil {
+			_ = s.node.Close()
+		}
+	}
+	for ; d.pending > 0; d.pending-- {
+		<-d.results
+	}
+}

@@ -1,0 +1,281 @@
+//go:build long
+
+package random
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// This file allows the outcomes under "What can go wrong" in gossip/docs/guarantees.md, and no
+// others. It knows the operator's actions and the client's calls. From the nodes, it reads only
+// their data and their member lists. No fault lasts as long as Config.RemoveAfter.
+
+const (
+	lostWrite   rule = "lost write"
+	lostDelete  rule = "lost delete"
+	lostHandoff rule = "lost handoff"
+	stalledCall rule = "stalled call"
+	failedCall  rule = "failed call"
+)
+
+// callTimeout bounds a write followed by Confirm and Await, within a connected majority.
+const callTimeout = 10 * time.Second
+
+// An island is a set of servers that have synced with each other. A server that syncs without
+// reaching a synced one founds a new island.
+type island struct {
+	founder    *server
+	missedSeed bool // the founder could not reach all of its seeds, so it must expect another island
+}
+
+// An entry is what the client has done with one key. It sets each key once.
+type entry struct {
+	writer    *island
+	mayBeLost bool // all servers that showed the key have lost their state
+
+	// The client follows each delete with a write of a receipt, on the same server. So a cluster
+	// that has the receipt has received the delete.
+	isDeleted bool
+	deleter   *island
+	wasUnseen bool // the deleting server did not show the key
+	mayReturn bool // the manual allows the write to beat the delete
+}
+
+func receiptOf(key string) string { return "deleted/" + key }
+
+// outcomes is the oracle of a deployment.
+type outcomes struct {
+	d       *deployment
+	entries map[string]*entry
+	disks   map[*machine]map[string]string // what each stored machine showed when it last stopped
+	main    *island                        // the island of all servers before the current outage
+
+	// These describe the current outage.
+	holdEnded     bool // a founder that missed a seed has stopped, and left its island to others
+	bothCollected bool // each side may have collected what the other has not seen
+}
+
+func newOutcomes(d *deployment) *outcomes {
+	return &outcomes{d: d, entries: map[string]*entry{}, disks: map[*machine]map[string]string{}}
+}
+
+func (o *outcomes) failf(r rule, format string, args ...any) {
+	o.d.history.failf(r, o.d.history.now(), "", format, args...)
+}
+
+// peersOf returns the servers in the given phases that s lists as live, and can reach.
+func (o *outcomes) peersOf(s *server, phases ...phase) []*server {
+	live := s.livePeers()
+	return slices.DeleteFunc(o.d.in(phases...), func(peer *server) bool {
+		return !slices.Contains(live, peer.machine.name) || !o.d.reaches(s.machine, peer.machine)
+	})
+}
+
+// onSynced assigns a server to an island.
+func (o *outcomes) onSynced(s *server) {
+	for _, peer := range o.peersOf(s, serving, leaving) {
+		if s.island == nil || (peer.island != nil && peer.island == o.main) {
+			s.island = peer.island
+		}
+	}
+	if s.island != nil {
+		o.d.history.notef("%s is synced, on the island of %s", s, s.island.founder)
+		return
+	}
+
+	s.island = &island{founder: s, missedSeed: o.missesSeed(s)}
+	o.d.history.notef("%s is synced, and founds an island (missed a seed: %t)", s, s.island.missedSeed)
+	hasRival := slices.ContainsFunc(o.d.in(serving, leaving), func(other *server) bool { return other != s })
+	if hasRival && !s.island.missedSeed {
+		o.bothCollected = true // all seeds have restarted together
+	}
+}
+
+// missesSeed reports whether some seed of s has been out of its reach since it started.
+func (o *outcomes) missesSeed(s *server) bool {
+	d := o.d
+	isMissing := func(m *machine) bool {
+		return !d.reaches(s.machine, m) || m.server == nil || m.server.phase == stopped
+	}
+	if !d.discovers {
+		return slices.ContainsFunc(d.seeds, isMissing)
+	}
+	isCutOff := func(other *server) bool { return isMissing(other.machine) }
+	return d.discoveryFails || slices.ContainsFunc(d.in(starting, serving, leaving), isCutOff)
+}
+
+// onStopped accounts for the state of a server that has stopped. hasLeft reports whether Leave or
+// Decommission returned nil.
+func (o *outcomes) onStopped(s *server, hasLeft bool) {
+	d := o.d
+	others := d.in(starting, serving, leaving)
+	isApart := func(other *server) bool { return !d.reaches(s.machine, other.machine) || other.island != s.island }
+	s.left = hasLeft && !slices.ContainsFunc(others, isApart)
+
+	isFounder := s.island != nil && s.island.founder == s && s.island != o.main
+	if isFounder && slices.ContainsFunc(others, func(other *server) bool { return other.island == s.island }) {
+		o.holdEnded = true
+		o.bothCollected = true
+	}
+
+	o.disks[s.machine] = maps.Collect(s.data.All())
+	if !d.stored || s.machine.gone {
+		hasReceiver := slices.ContainsFunc(d.in(serving), func(other *server) bool { return !isApart(other) })
+		o.discard(s.machine, hasLeft && hasReceiver)
+	}
+}
+
+// discard accounts for the loss of a stopped machine's state.
+func (o *outcomes) discard(m *machine, wasHandedOff bool) {
+	shown := o.disks[m]
+	delete(o.disks, m)
+	running := o.d.in(starting, serving, leaving)
+	for key := range shown {
+		e := o.entries[key]
+		if e == nil || e.isDeleted || e.mayBeLost || o.hasCopy(running, key) {
+			continue
+		}
+		if wasHandedOff {
+			o.failf(lostHandoff, "%s has left without an error, but no other server has %s", m.name, key)
+		}
+		e.mayBeLost = true
+	}
+}
+
+func (o *outcomes) hasCopy(running []*server, key string) bool {
+	for _, s := range running {
+		if s.node != nil && s.shows(key) {
+			return true
+		}
+	}
+	for _, disk := range o.disks {
+		if _, ok := disk[key]; ok {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *server) shows(key string) bool {
+	_, ok := s.data.Get(key)
+	return ok
+}
+
+func (o *outcomes) onSet(s *server, key string) { o.entries[key] = &entry{writer: s.island} }
+
+func (o *outcomes) onDelete(s *server, key string, wasShown bool) {
+	e := o.entries[key]
+	e.isDeleted = true
+	e.deleter = s.island
+	e.wasUnseen = !wasShown
+}
+
+// onBurst records that more than Config.DeadMargin will expire during an outage.
+func (o *outcomes) onBurst() { o.bothCollected = true }
+
+// hasMajority reports whether two servers belong to a connected majority of all names that count.
+func (o *outcomes) hasMajority(a, b *server) bool {
+	isWithA := func(s *server) bool {
+		return s != nil && s.phase == serving && s.island == o.main && o.d.reaches(a.machine, s.machine)
+	}
+	connected, all := 0, 0
+	for _, m := range o.d.machines {
+		if isWithA(m.server) {
+			connected++
+		}
+		if m.server != nil && !m.server.left {
+			all++
+		}
+	}
+	return isWithA(a) && isWithA(b) && 2*connected > all
+}
+
+// unreachableFrom returns the names that may still count as voters, but that s cannot reach.
+func (o *outcomes) unreachableFrom(s *server) (names []string) {
+	for _, m := range o.d.machines {
+		if m.server != nil && !m.server.left && (m.server.phase != serving || !o.d.reaches(s.machine, m)) {
+			names = append(names, m.name)
+		}
+	}
+	return names
+}
+
+// A probe is a write followed by Confirm, and by Await on another server.
+type probe struct {
+	writer, reader *server
+	hadMajority    bool
+	unreachable    []string
+}
+
+func (o *outcomes) beginProbe(writer, reader *server) probe {
+	return probe{writer, reader, o.hasMajority(writer, reader), o.unreachableFrom(writer)}
+}
+
+// endProbe checks the result of a probe. One stall is allowed: both sides have collected, and a
+// voter is unreachable.
+func (o *outcomes) endProbe(p probe, err error) {
+	if err == nil || !p.hadMajority || !o.hasMajority(p.writer, p.reader) {
+		return
+	}
+
+	missesVoter := len(p.unreachable)+len(o.unreachableFrom(p.writer)) > 0
+	if o.bothCollected && missesVoter {
+		o.d.history.notef("allowed stall from %s to %s: %q", p.writer, p.reader, err)
+		return
+	}
+	o.failf(stalledCall, "from %s to %s, within a connected majority: %q", p.writer, p.reader, err)
+}
+
+// disagreement returns a server whose data differs from that of the first, or nil.
+func (o *outcomes) disagreement() *server {
+	servers := o.d.in(serving)
+	first := maps.Collect(servers[0].data.Prefix("k"))
+	receipts := maps.Collect(servers[0].data.Prefix("deleted/"))
+	for _, s := range servers {
+		isEqual := maps.Equal(first, maps.Collect(s.data.Prefix("k"))) && maps.Equal(receipts, maps.Collect(s.data.Prefix("deleted/")))
+		if !isEqual || len(s.livePeers()) != len(servers)-1 || !s.node.Status().Clean {
+			return s
+		}
+	}
+	return nil
+}
+
+// endOutage checks the data once all servers agree, and then treats them as one island.
+func (o *outcomes) endOutage() {
+	servers := o.d.in(serving)
+	for _, key := range slices.Sorted(maps.Keys(o.entries)) {
+		o.checkEntry(servers[0], key)
+	}
+
+	o.main = &island{founder: servers[0]}
+	for _, s := range servers {
+		s.island = o.main
+	}
+	for _, e := range o.entries {
+		e.writer = o.main
+	}
+	clear(o.disks)
+	o.holdEnded = false
+	o.bothCollected = false
+}
+
+func (o *outcomes) checkEntry(s *server, key string) {
+	e := o.entries[key]
+	if !e.isDeleted {
+		if !e.mayBeLost && !s.shows(key) {
+			o.failf(lostWrite, "%s is gone, although a server that had it kept its state", key)
+		}
+		return
+	}
+
+	// A delete need not beat a write that it has not seen, if its island had no reason to expect
+	// the writer's. A missing seed stands only for the main island.
+	expectsMain := e.deleter.missedSeed && !o.holdEnded
+	isUnexpected := e.deleter != e.writer && (e.writer != o.main || !expectsMain)
+	e.mayReturn = e.mayReturn || (e.wasUnseen && isUnexpected)
+	if s.shows(key) && s.shows(receiptOf(key)) && !e.mayReturn {
+		o.failf(lostDelete, "%s is back (unseen by the deleter, on the island of %s: %t)", key, e.deleter.founder, e.wasUnseen)
+	}
+}
