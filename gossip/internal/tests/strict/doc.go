@@ -87,7 +87,7 @@
 //   - With ExcludeAfter or Retire, once a partition has interrupted a repair, no node calls Confirm
 //     until all nodes have returned and agree ("Forgotten deletes").
 //   - Confirm must succeed while crashed nodes stay down only if some running server is synced and
-//     clean ("Total outage", and the comment on gossip.Live).
+//     clean ("Blocked resync", and the comment on gossip.Live).
 //   - Runs with clients have no presence types, because a node shows only the presence of its own
 //     members ("Presence").
 package strict
