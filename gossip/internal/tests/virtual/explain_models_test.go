@@ -51,6 +51,13 @@ func TestExplainPresence(t *testing.T) {
 		c.net.Crash("b")
 		time.Sleep(time.Minute)
 	}
+	// Otherwise, a tombstone can be collected within two seconds, and nothing is left to explain.
+	holdCollection := func(c cluster) {
+		fixture.StartBare(c.t, c.net, "witness")
+		time.Sleep(5 * time.Second)
+		c.net.Crash("witness")
+		time.Sleep(5 * time.Second)
+	}
 	for _, tt := range []struct {
 		name  string
 		do    func(c cluster)
@@ -67,8 +74,12 @@ func TestExplainPresence(t *testing.T) {
 			crash(c)
 			startExplained(c.t, c.net, "b").register(c.t)
 		}, gossip.CauseShown, "a shows it"},
-		{"left", func(c cluster) { fixture.Must(c.t, c.b.Leave(c.t.Context())) }, gossip.CauseDeleted, "a freed the value of b"},
+		{"left", func(c cluster) {
+			holdCollection(c)
+			fixture.Must(c.t, c.b.Leave(c.t.Context()))
+		}, gossip.CauseDeleted, "a freed the value of b"},
 		{"deleted", func(c cluster) {
+			holdCollection(c)
 			fixture.Must(c.t, c.b.one.Delete(c.t.Context()))
 			fixture.Must(c.t, c.b.many.Delete(c.t.Context(), "k"))
 		}, gossip.CauseDeleted, "b deleted its value"},
