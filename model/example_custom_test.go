@@ -33,6 +33,7 @@ func (r *Records) Bind(h model.Host) error {
 // Enter records n under name. It writes nothing unless n beats the current record.
 func (r *Records) Enter(ctx context.Context, name string, n int) error {
 	return r.host.Write(ctx, true, func(tx *model.Tx) error {
+		tx.RelyOn([]byte(name))
 		if best := r.best[name]; best == nil || n > score(best) {
 			tx.Put(model.Draft{Key: []byte(name), Value: strconv.AppendInt(nil, int64(n), 10)})
 		}
