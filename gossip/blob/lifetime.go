@@ -2,6 +2,8 @@ package blob
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"sync"
 
@@ -56,7 +58,18 @@ func (l *lifetime) do(ctx context.Context, f func(context.Context) error) error 
 	defer l.exit()
 	ctx, release := l.bind(ctx)
 	defer release()
-	return f(ctx)
+	return withCause(ctx, f(ctx))
+}
+
+// withCause adds gossip.ErrClosed to the error of an operation that the store has canceled. The
+// caller's own context may still be running.
+func withCause(ctx context.Context, err error) error {
+	hasClosed := errors.Is(context.Cause(ctx), gossip.ErrClosed)
+	saysOnlyCanceled := errors.Is(err, context.Canceled) && !errors.Is(err, gossip.ErrClosed)
+	if hasClosed && saysOnlyCanceled {
+		return fmt.Errorf("%w: %w", gossip.ErrClosed, err)
+	}
+	return err
 }
 
 // detach calls f and returns its error, or returns the context's cause as soon as ctx ends. Nothing can interrupt
@@ -83,7 +96,7 @@ func (l *lifetime) doReading(ctx context.Context, r io.Reader, f func(context.Co
 	defer outside.exit()
 	ctx, release := l.bind(ctx)
 	defer release()
-	return f(ctx, outside)
+	return withCause(ctx, f(ctx, outside))
 }
 
 // An outsideReader wraps the program's reader, so that Close does not wait for a blocked read.
