@@ -76,6 +76,16 @@ func ConfigOf(hello *tls.ClientHelloInfo) *tls.Config {
 	return *field[*tls.Config](hello, "config")
 }
 
+// Redirect returns a copy of hello that the configuration c appears to have received.
+func Redirect(hello *tls.ClientHelloInfo, c *tls.Config) *tls.ClientHelloInfo {
+	if hello == nil {
+		return nil
+	}
+	redirected := *hello
+	*field[*tls.Config](&redirected, "config") = c
+	return &redirected
+}
+
 // field returns the address of the named field of the struct that p points to. If there is no such
 // field of type T, it returns the address of a new zero value.
 func field[T any](p any, name string) *T {
