@@ -303,3 +303,25 @@ func TestRefusedWatch(t *testing.T) {
 		t.Error("a browser would repeat an invalid request forever")
 	}
 }
+
+// A client that got only the reset event has no keys, so both daemons must send them again.
+func TestWatchAfterOnlyReset(t *testing.T) {
+	t.Parallel()
+	first, _ := serve(t)
+	second, _ := serve(t)
+	kvtest.Do(t, "PUT", first+"/v1/kv/k", []byte("1"))
+	kvtest.Do(t, "PUT", second+"/v1/kv/k", []byte("2"))
+	before := kvtest.OpenWatch(t, first, "", "")
+	before.Want("set k=1")
+	before.Close()
+
+	moved := kvtest.OpenWatch(t, second, "", before.LastID)
+	moved.Want("reset =")
+	moved.Close()
+	if moved.LastID == before.LastID {
+		t.Fatalf("after the reset, the last ID is still %s", before.LastID)
+	}
+
+	kvtest.OpenWatch(t, first, "", moved.LastID).Want("reset =", "set k=1")
+	kvtest.OpenWatch(t, second, "", moved.LastID).Want("set k=2")
+}
