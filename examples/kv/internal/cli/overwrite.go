@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// maxEmptyBackup is the size above which a backup is assumed to have keys, without loading it.
+const maxEmptyBackup = 4 << 20
+
+// checkNoLoss fails if the file next, which is about to replace the file name, lacks keys only
+// because the daemon has not found its cluster. Such a daemon serves alone, and its backups and
+// exports are valid.
+func (c *caller) checkNoLoss(ctx context.Context, name, next string) error {
+	if !mayHaveKeys(ctx, name) || mayHaveKeys(ctx, next) {
+		return ctx.Err() // an interrupted load proves nothing
+	}
+
+	var s debug.Status
+	body, _, err := c.fetch(ctx, "/v1/status")
+	if err == nil {
+		err = c.decode(body, hasFields("spaces"), &s)
+	}
+	switch statusOf(err) {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
+		report(c.stderr, "kv: warning: replacing %s with a file that has no keys, without knowing whether %s has found its cluster: %v", name, c.addr, err)
+		return nil // a proxy may forward only some routes
+	}
+	if err != nil {
+		return fmt.Errorf("keeping %s, because %s sent no keys, and then no status: %w", name, c.addr, err)
+	}
+
+	seeds := unreachedSeeds(s)
+	hasOtherKeys := c.only != "" && s.Spaces[api.Space].Keys > 0
+	if len(seeds) == 0 || hasOtherKeys || c.hasSharedWrites(ctx, s) {
+		return nil
+	}
+	return fmt.Errorf("keeping %s, because %s has no keys and has not reached its -join addresses (%s); use another daemon, or name a new file",
+		name, c.addr, strings.Join(seeds, "; "))
+}
+
+// unreachedSeeds describes the seeds that do not answer a daemon.
+func unreachedSeeds(s debug.Status) []string {
+	seeds := s.FailedSeeds
+	for _, p := range s.Problems {
+		if p.Kind == string(transport.ProblemSeed) { // it has peers, which may be as empty as it is
+			seeds = append(seeds, p.Text)
+		}
+	}
+	return seeds
+}
+
+// hasSharedWrites reports whether a daemon has been in a cluster that had keys. If it has none now,
+// they were deleted or have expired.
+func (c *caller) hasSharedWrites(ctx context.Context, s debug.Status) bool {
+	for replica := range s.Vector {
+		if !strings.HasPrefix(replica, s.Name+"/") {
+			return true
+		}
+	}
+	if len(s.Vector) == 0 {
+		return false
+	}
+
+	// The daemon made all writes itself.
+	var members []debug.Member
+	body, _, err := c.fetch(ctx, "/v1/members")
+	if err == nil {
+		err = c.decode(body, isMemberList, &members)
+	}
+	return err == nil && len(members) > 1
+}
+
+// mayHaveKeys returns true unless the named file is missing, empty, or a backup without keys.
+func mayHaveKeys(ctx context.Context, name string) bool {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return !errors.Is(err, fs.ErrNotExist)
+	case info.Size() == 0:
+		return false
+	case info.Size() > maxEmptyBackup:
+		return true
+	}
+
+	file, err := os.Open(name)
+	if err != nil {
+		return true
+	}
+	defer file.Close()
+	backup, err := gossip.OpenBackup(ctx, file)
+	if err != nil {
+		return true // it may be an export
+	}
+	defer func() { _ = backup.Close() }() // nothing was written to it
+
+	var keys model.Map[[]byte]
+	return backup.Attach(api.Space, &keys) != nil || keys.Len() > 0
+}

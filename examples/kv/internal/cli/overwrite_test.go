@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/server"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+)
+
+// serveNode serves the API of a new node with the given seeds, and returns the node and its URL.
+func serveNode(t *testing.T, name string, join ...string) (*gossip.Node, string) {
+	t.Helper()
+	node, keys := kvtest.StartNode(t, gossip.Config{Name: name, Join: join, JoinTimeout: 50 * time.Millisecond})
+	s := server.New(server.Config{Node: node, Keys: keys, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Heartbeat: time.Hour})
+	l := kvtest.Listen(t)
+	go s.Serve(l)
+	t.Cleanup(func() { s.Shutdown() })
+	return node, "http://" + l.Addr().String()
+}
+
+// refusingAddr returns an address that refuses connections, and that no other test can bind.
+func refusingAddr(t *testing.T) string {
+	t.Helper()
+	return kvtest.Dial(t, kvtest.Listen(t).Addr().String()).LocalAddr().String()
+}
+
+func mustRun(t *testing.T, url, command string, args ...string) {
+	t.Helper()
+	if _, stderr, code := runCommand(t, append([]string{command, "-http", url}, args...)...); code != 0 {
+		t.Fatalf("kv %s %q: status %d, %s", command, args, code, stderr)
+	}
+}
+
+// Only a daemon that is empty and has not found its cluster may not replace a file that has keys.
+func TestFileWithKeysIsKept(t *testing.T) {
+	t.Parallel()
+	full := serve(t)
+	mustRun(t, full, "put", "saved", "v")
+	stranded := func(t *testing.T) string {
+		_, url := serveNode(t, "a", refusingAddr(t))
+		return url
+	}
+
+	for name, tt := range map[string]struct {
+		daemon   func(t *testing.T) (url string)
+		wantKept bool
+	}{
+		"no seeds":     {daemon: serve},
+		"seed is down": {daemon: stranded, wantKept: true},
+		"seed is down, and a key was deleted": {wantKept: true, daemon: func(t *testing.T) string {
+			url := stranded(t)
+			mustRun(t, url, "put", "probe", "v")
+			mustRun(t, url, "delete", "probe")
+			return url
+		}},
+		"seed is down, but there are keys": {daemon: func(t *testing.T) string {
+			url := stranded(t)
+			mustRun(t, url, "put", "own", "v")
+			return url
+		}},
+		"seed has left an emptied cluster": {daemon: func(t *testing.T) string {
+			seed, _ := serveNode(t, "seed")
+			node, url := serveNode(t, "a", seed.Status().Addr)
+			mustRun(t, url, "put", "k", "v")
+			mustRun(t, url, "delete", "k")
+			if err := seed.Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			gossiptest.Eventually(t, "the seed fails", func() error {
+				if len(node.Status().FailedSeeds) == 0 {
+					return errors.New("no seed has failed")
+				}
+				return nil
+			})
+			return url
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			url := tt.daemon(t)
+			for _, command := range []string{"backup", "export"} {
+				dir := t.TempDir()
+				file := filepath.Join(dir, "file")
+				mustRun(t, url, command, "-")
+				mustRun(t, url, command, file) // a new file
+				mustRun(t, url, command, file) // one that is no better
+				mustRun(t, full, command, file)
+				before := readFile(t, file)
+
+				_, stderr, code := runCommand(t, command, "-http", url, file)
+				isKept := readFile(t, file) == before
+				isRefused := code != 0 && strings.Contains(stderr, "-join")
+				if isKept != tt.wantKept || isRefused != tt.wantKept {
+					t.Errorf("kv %s: status %d, %q, kept the file: %v; want it kept and refused: %v", command, code, stderr, isKept, tt.wantKept)
+				}
+				if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
+					t.Errorf("kv %s left %v, %v, want only its file", command, left, err)
+				}
+			}
+		})
+	}
+}
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
