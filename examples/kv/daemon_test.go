@@ -99,6 +99,7 @@ func TestWarnIfExposed(t *testing.T) {
 		{options{bind: "[::1]:1", http: "127.0.0.1:1"}, nil},
 		{options{bind: ":1", http: "0.0.0.0:1"}, []string{"set -key-file", "set -access"}},
 		{options{bind: "10.0.0.1:1", http: "kv.example:1", keys: [][]byte{{1}}, access: "f"}, []string{"tokens and values are sent unencrypted"}},
+		{options{bind: ":1", http: "localhost:1", keys: [][]byte{{1}, nil}}, []string{"can join"}},
 		{options{bind: ":1", http: ":1", tls: certs, access: "f"}, nil},
 	} {
 		var log bytes.Buffer
