@@ -2,12 +2,19 @@ package server
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // sendConditional sends a request with an optional header line, such as "If-Match: *".
@@ -115,4 +122,34 @@ func TestConditionalWritesAreAtomic(t *testing.T) {
 			t.Errorf("%q has %d writes of client %d, want %d", got, n, c, rounds)
 		}
 	}
+}
+
+// After status 504, a conditional write cannot be repeated as it is. A condition on the new value
+// makes the daemon write again, and wait for the confirmation.
+func TestConditionalWriteAfterTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		node, keys := kvtest.StartMemoryNode(t, gossip.SpaceConfig{})
+		s := New(Config{Node: node, Keys: keys, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Heartbeat: time.Hour})
+		defer s.Shutdown()
+		check := func(want int, method, header, tag string) {
+			t.Helper()
+			// There is no second daemon.
+			r := httptest.NewRequestWithContext(t.Context(), method, "/v1/kv/k?confirm=2", strings.NewReader("v"))
+			r.Header.Set(header, tag)
+			w := httptest.NewRecorder()
+			s.handler.ServeHTTP(w, r)
+			if w.Code != want {
+				t.Errorf("%s with %s: %s = %d, want %d", method, header, tag, w.Code, want)
+			}
+		}
+
+		check(504, "PUT", "If-None-Match", "*")
+		check(412, "PUT", "If-None-Match", "*")
+		check(504, "PUT", "If-Match", etagOf([]byte("v")))
+
+		check(504, "DELETE", "If-Match", "*")
+		check(412, "DELETE", "If-Match", "*")
+		check(504, "DELETE", "If-None-Match", "*")
+	})
 }
