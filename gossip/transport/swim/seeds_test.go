@@ -159,3 +159,19 @@ func TestJoinAddsNoSeeds(t *testing.T) {
 		}
 	})
 }
+
+// A node that has stopped waiting names a silent seed, although the exchange has not timed out.
+func TestSilentSeedFailsWhenTheWaitEnds(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		seed := nw.silent()
+		a := start(t, nw.defaults("a", seed))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		<-a.AwaitSeeds(ctx)
+
+		if got := a.FailedSeeds(); len(got) != 1 || got[0].Seed != seed {
+			t.Errorf("FailedSeeds = %v, want %s", got, seed)
+		}
+	})
+}
