@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
@@ -187,5 +189,25 @@ func TestFlagWarnings(t *testing.T) {
 	}
 	if want := "counter: warning: -join has an empty value\ncounter: warning: -name is given more than once; only the last value is used\n"; stderr.String() != want {
 		t.Errorf("warnings = %q, want %q", &stderr, want)
+	}
+}
+
+func TestReportAfterSignal(t *testing.T) {
+	for _, tt := range []struct {
+		err     error
+		status  int
+		printed bool
+	}{
+		{nil, 0, false},
+		{context.Canceled, 0, false},
+		{context.DeadlineExceeded, 0, true},
+		{errors.Join(gossip.ErrNotHandedOver, context.Canceled), 1, true},
+		{gossip.ErrNotDurable, 1, true},
+		{gossip.ErrClosed, 1, true},
+	} {
+		var stderr bytes.Buffer
+		if status := report(&stderr, tt.err, true); status != tt.status || (stderr.Len() > 0) != tt.printed {
+			t.Errorf("%v: status %d and %q, want %d and output: %v", tt.err, status, &stderr, tt.status, tt.printed)
+		}
 	}
 }

@@ -84,7 +84,7 @@ func (s *server) serve(ctx context.Context) error {
 	go func() { failed <- s.http.Serve(s.listener) }()
 	select {
 	case err := <-failed:
-		return cmp.Or(fmt.Errorf("http: %w", err), s.node.Close())
+		return errors.Join(fmt.Errorf("http: %w", err), s.leave())
 	case <-s.node.Done(): // the node stopped itself, for example because its name is taken
 		return cmp.Or(s.node.Err(), s.http.Close(), <-failed)
 	case <-ctx.Done():
@@ -98,9 +98,14 @@ func (s *server) serve(ctx context.Context) error {
 	if served := <-failed; !errors.Is(served, http.ErrServerClosed) {
 		err = cmp.Or(err, served)
 	}
-	leave, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	return errors.Join(err, s.leave())
+}
+
+// leave hands off the visits that only this server has, and closes the node.
+func (s *server) leave() error {
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
-	return cmp.Or(s.node.Leave(leave), err)
+	return s.node.Leave(ctx)
 }
 
 // visit counts a visit and responds with the page's total.

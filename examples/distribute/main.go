@@ -56,10 +56,17 @@ func main() {
 	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	if err := run(ctx, cfg, o); err != nil && !errors.Is(err, context.Canceled) {
+	if err := run(ctx, cfg, o); isFailure(err) {
 		fmt.Fprintln(os.Stderr, "distribute:", err)
 		os.Exit(1)
 	}
+}
+
+// isFailure reports whether err is more than the interruption of a call by a signal.
+func isFailure(err error) bool {
+	mayLoseData := errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, gossip.ErrNotDurable)
+	isInterruption := errors.Is(err, context.Canceled) && !mayLoseData
+	return err != nil && !isInterruption
 }
 
 // run publishes and downloads until ctx ends or the node fails.
@@ -89,7 +96,7 @@ func run(ctx context.Context, cfg gossip.Config, o options) error {
 	if err == nil {
 		d.follow(ctx, &files)
 		fmt.Printf("stopping; fetched %d bytes from other nodes\n", store.Status().Fetched)
-	} else if ctx.Err() != nil {
+	} else if !isFailure(err) {
 		err = nil
 	}
 

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/blob"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -36,6 +38,21 @@ func TestPublishWithFullStore(t *testing.T) {
 		}
 		if ref, _ := files.Get("file"); ref.Size != 1 {
 			t.Errorf("after version %d, the announced file has %d bytes, want 1", i+1, ref.Size)
+		}
+	}
+}
+
+// A signal is no failure, but it must not hide one.
+func TestIsFailure(t *testing.T) {
+	for err, want := range map[error]bool{
+		nil:                      false,
+		context.Canceled:         false,
+		context.DeadlineExceeded: true,
+		errors.Join(context.Canceled, gossip.ErrNotHandedOver): true,
+		errors.Join(context.Canceled, gossip.ErrNotDurable):    true,
+	} {
+		if got := isFailure(err); got != want {
+			t.Errorf("isFailure(%v) = %v, want %v", err, got, want)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -78,12 +79,17 @@ func (a *agent) reportLoad(ctx context.Context, me service) {
 	}
 }
 
+var errLeave = errors.New("could not leave the cluster gracefully")
+
 // leave leaves the cluster gracefully.
 func (a *agent) leave() error {
 	a.stopReporter()
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
-	return a.node.Leave(ctx)
+	if err := a.node.Leave(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errLeave, err)
+	}
+	return nil
 }
 
 // crash stops the node without notifying the cluster.

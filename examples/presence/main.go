@@ -79,9 +79,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if o.config.Name == "" {
 		runMode = runCluster
 	}
-	if err := runMode(ctx, o, newView(stdout)); err != nil && ctx.Err() == nil {
+	err = runMode(ctx, o, newView(stdout))
+	switch {
+	case err == nil:
+	case ctx.Err() == nil:
 		fmt.Fprintf(stderr, "presence: %v\n", err)
 		return 1
+	case errors.Is(err, errLeave): // nothing is lost, because a node's entry ends with it
+		fmt.Fprintf(stderr, "presence: warning: %v\n", err)
 	}
 	return 0
 }

@@ -105,12 +105,17 @@ func run(ctx context.Context, cfg gossip.Config, addr, dir string) error {
 	}
 	stopPlacement()
 
-	leave := node.Leave
-	if ctx.Err() == nil { // placement has given each partition to both of its new owners
-		leave = node.Decommission
+	err = errors.Join(step(node.Drain), step(front.Shutdown), step(back.Shutdown))
+	switch {
+	case !a.decommissioned.Load():
+		return errors.Join(err, step(node.Leave))
+	case len(host.Stored()) > 0: // status 0 would tell the operator to delete the directory
+		return errors.Join(err, step(node.Leave), errUnfinished)
 	}
-	return errors.Join(step(node.Drain), step(front.Shutdown), step(back.Shutdown), step(leave))
+	return errors.Join(err, step(node.Decommission)) // each partition is with both of its new owners
 }
+
+var errUnfinished = errors.New("stopped before all partitions were handed off: keep -dir, start the node again, and repeat POST /decommission")
 
 // step gives one step of a shutdown its own deadline, so that a slow step takes no time from the next.
 func step(f func(context.Context) error) error {

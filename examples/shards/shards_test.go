@@ -323,3 +323,17 @@ func TestOtherSiteCannotDecommission(t *testing.T) {
 		t.Errorf("a decommission from another site = %s, want 403", resp.Status)
 	}
 }
+
+// Status 0 after a decommission means that the directory can be deleted.
+func TestInterruptedDecommissionFails(t *testing.T) {
+	t.Parallel()
+	a := start(t, "a")
+	b := start(t, "b", a)
+	awaitPlacement(t, a, b)
+
+	b.Signal(syscall.SIGSTOP)
+	a.expect(t, "POST", "/decommission", "", http.StatusAccepted, "")
+	if status := a.Stop(syscall.SIGTERM); status != 1 || !strings.Contains(a.Stderr.String(), "keep -dir") {
+		t.Errorf("exit status %d with the partitions %v, want 1 and the advice to keep them", status, a.stored(t))
+	}
+}
