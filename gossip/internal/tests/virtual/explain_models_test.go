@@ -51,7 +51,8 @@ func TestExplainPresence(t *testing.T) {
 		c.net.Crash("b")
 		time.Sleep(time.Minute)
 	}
-	// Otherwise, a tombstone can be collected within two seconds, and nothing is left to explain.
+	// A failed member delays collection. Without one, a tombstone can be collected within two
+	// seconds, and nothing is left to explain.
 	holdCollection := func(c cluster) {
 		fixture.StartBare(c.t, c.net, "witness")
 		time.Sleep(5 * time.Second)

@@ -115,7 +115,8 @@ func dial(ctx context.Context, n *node) error {
 	return nil
 }
 
-// retire asks for a live member, because a call that retires one is not more likely to wait.
+// retire names a live member, so Retire refuses. A successful call would not wait for anything
+// more.
 func retire(ctx context.Context, n *node) error {
 	err := n.Retire(ctx, n.other.name)
 	if errors.Is(err, gossip.ErrAlive) {

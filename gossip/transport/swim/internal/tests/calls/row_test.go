@@ -15,7 +15,7 @@ type row struct {
 	call    func(ctx context.Context, n *node) error
 
 	healthy error // on a healthy cluster
-	again   error // instead of any other result, once another call has taken effect
+	again   error // also allowed once another call has taken effect
 	hung    error // while the node's disk hangs
 	silent  error // while the other node does not answer
 	stopped error // on a node that has stopped
@@ -66,8 +66,8 @@ func (s subject) write(name string, call func(context.Context, *node) error, opt
 	return r
 }
 
-// wait returns the row of a call that changes no data. It waits for neither the disk nor other
-// nodes, unless the options say so.
+// wait returns the row of a call whose effect on the state is not checked. It waits for neither the
+// disk nor other nodes, unless the options say so.
 func (s subject) wait(name string, call func(context.Context, *node) error, options ...option) row {
 	s.state = nil
 	return s.write(name, call, append([]option{hung(nil)}, options...)...)

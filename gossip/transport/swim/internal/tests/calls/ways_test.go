@@ -31,7 +31,8 @@ var ways = []way{
 	{name: "own stop", run: func(t *trial) { t.stopped((*node).stopByItself) }},
 }
 
-// TestCalls runs each row in every way. With -short, the rows take turns among the ways.
+// TestCalls runs each row in every way that applies to it. With -short, the rows take turns among
+// the ways.
 func TestCalls(t *testing.T) {
 	for i, r := range table {
 		chosen := slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w.only != nil && !w.only(r) })
