@@ -30,6 +30,32 @@ func TestConfirmIncludesQueueing(t *testing.T) {
 	}
 }
 
+func TestCrowdCountsEveryWrite(t *testing.T) {
+	for _, tt := range []struct {
+		arrive int // the writes that arrive, all after 10 ms
+		want   []float64
+	}{
+		{3, []float64{10, 8, 6}},
+		{1, []float64{10, 1004, 1002}},
+		{0, []float64{1006, 1004, 1002}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := schedule{began: time.Now(), writes: 3}
+			r, err := s.observe(t.Context(), func() int {
+				if time.Since(s.began) < 10*time.Millisecond {
+					return 0
+				}
+				return tt.arrive
+			})
+
+			missing := s.writes - tt.arrive
+			if err != nil || !slices.Equal(r.staleness, tt.want) || r.missing != missing {
+				t.Errorf("%d writes arrive: got %v, %d missing, %v; want %v, %d missing", tt.arrive, r.staleness, r.missing, err, tt.want, missing)
+			}
+		})
+	}
+}
+
 // A slowBackend takes a second per write, and records the times in the values.
 type slowBackend struct{ times []time.Duration }
 

@@ -1,5 +1,5 @@
-// Package store implements the store and confirm subcommands, which measure the cost of waiting
-// until a write is on disk or on other nodes.
+// Package store implements the store, confirm, and crowd subcommands, which measure the wait until
+// a write is on disk or on other nodes.
 package store
 
 import (

@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -50,6 +51,23 @@ func TestConfirm(t *testing.T) {
 	for _, row := range []string{"at once", "when 2 nodes have it", "when a majority has it", "when all have it", "when the next node shows it"} {
 		if got := strings.Count(out, row); got != 2 {
 			t.Errorf("output has %d rows %q, want 2 (with and without stores):\n%s", got, row, out)
+		}
+	}
+}
+
+func TestCrowd(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	if err := RunCrowd(t.Context(), []string{"-callers", "2", "-duration", "1ms"}, &out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, call := range []string{"Set", "Set and Confirm", "Watch"} {
+		for _, called := range []string{"measured", "control"} {
+			row := regexp.MustCompile(`(?m)^` + call + ` +` + called + `( +[\d,.]+){5}$`)
+			if !row.MatchString(out.String()) {
+				t.Errorf("output has no row that matches %q:\n%s", row, &out)
+			}
 		}
 	}
 }
