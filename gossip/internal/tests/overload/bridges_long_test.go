@@ -88,3 +88,25 @@ func TestZoneHelpsItsBridge(t *testing.T) {
 		}
 	})
 }
+
+// After an outage, the other zone discards the writer's live updates until it has fetched the gap.
+// If the writer is the bridge, and sends them anyway, the two copies fill the line.
+func TestWritingBridgeSendsOnce(t *testing.T) {
+	const limit = 10 * time.Second
+	for _, length := range []time.Duration{1200 * time.Millisecond, 1400 * time.Millisecond, 1600 * time.Millisecond} {
+		s := twoZones(2, 3, outage, length)
+		s.load = 0.495
+		s.size = 60 * kB
+		runParallel(t, length.String(), s, func(t *testing.T, c *cluster) {
+			bridge := c.findBridge("a")
+			time.Sleep(10 * time.Second) // the search has left a backlog
+			level := c.startLoad([]*node{bridge})
+			c.causeEvent()
+
+			time.Sleep(limit)
+			if got, want := c.worstStaleness(c.members, steadyTime), level+slack/2; got > want {
+				t.Errorf("%v after the outage, staleness is %v, want at most %v", limit, got, want)
+			}
+		})
+	}
+}
