@@ -1,6 +1,7 @@
 package gossiptest_test
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"strings"
@@ -209,4 +210,30 @@ func TestJoinWithRejectsBadConfig(t *testing.T) {
 		c.Join("b")
 		c.Agree()
 	})
+}
+
+// A cut-off node counts the others for as long as its RemoveAfter says, as it would in production.
+func TestRemoveAfter(t *testing.T) {
+	for _, removeAfter := range []time.Duration{time.Minute, time.Hour} {
+		bubble.Test(t, func(t *testing.T) {
+			cluster := gossiptest.StartWith(t, func(string) gossip.Config { return gossip.Config{RemoveAfter: removeAfter} }, "a", "b", "c")
+			a := cluster.Node("a")
+			cluster.Partition([]string{"a"})
+			if err := a.SetMetadata(t.Context(), []byte("new")); err != nil {
+				t.Fatal(err)
+			}
+
+			time.Sleep(removeAfter * 3 / 4)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := a.Confirm(ctx, gossip.All); err == nil {
+				t.Errorf("before a RemoveAfter of %v, Confirm(All) = nil, want an error", removeAfter)
+			}
+
+			time.Sleep(removeAfter / 2)
+			if members := a.Members(); len(members) != 1 {
+				t.Errorf("after a RemoveAfter of %v, the node lists %d members, want 1", removeAfter, len(members))
+			}
+		})
+	}
 }
