@@ -3,8 +3,12 @@ package calls
 import (
 	"bytes"
 	"context"
+	"io"
 	"slices"
+	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -64,11 +68,28 @@ func TestDepartureClosesStoppedNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(_ *testing.T, c *cluster) {
 				c.a.failTransport()
-				c.wantError(name, depart(c.a.Node, c.limited()), gossip.ErrClosed)
+				c.wantError(name, depart(c.a.Node, ended()), gossip.ErrClosed)
 				c.start(c.a.name, c.a.dir) // fails if the directory is still locked
 			})
 		})
 	}
+}
+
+func TestLeaveReportsDiskOfStoppedNode(t *testing.T) {
+	inCluster(t, func(_ *testing.T, c *cluster) {
+		c.a.disk.Fail(syscall.ENOSPC)
+		c.wantError("Set", c.a.m.Set(background, "k", "new"), gossip.ErrNotDurable)
+		c.a.failTransport()
+		c.wantError("Leave", c.a.Leave(background), gossip.ErrNotDurable)
+	}, mapSubject)
+}
+
+func TestHandOffKeepsFilesOfStoppedNode(t *testing.T) {
+	inCluster(t, func(_ *testing.T, c *cluster) {
+		c.a.failTransport()
+		c.wantError("HandOff", c.a.HandOff(background), gossip.ErrClosed)
+		c.wantError("Flush", c.a.Flush(background), nil)
+	})
 }
 
 func TestBackupAfterFailedHandOff(t *testing.T) {
@@ -104,6 +125,23 @@ func TestJoinWhileGroupStops(t *testing.T) {
 		_, err := c.a.host.Join(c.limited(), "joined", group.Config{})
 		c.wantError("Join", err, nil)
 		c.wantError("Leave", <-left, nil)
+	}, groupSubject)
+}
+
+func TestWaitingJoinEndsWithHost(t *testing.T) {
+	inCluster(t, func(_ *testing.T, c *cluster) {
+		stalled, source := io.Pipe()
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		defer source.Close()
+		calls.Go(func() { _ = c.a.host.Restore(background, "new", stalled) }) // it fails once the pipe is closed
+		synctest.Wait()
+
+		joined := make(chan error, 1)
+		calls.Go(func() { joined <- joinGroup(c.limited(), c.a) })
+		synctest.Wait()
+		calls.Go(c.a.stopWithClose)
+		c.wantError("Join", <-joined, gossip.ErrClosed)
 	}, groupSubject)
 }
 

@@ -74,3 +74,6 @@ func (s subject) wait(name string, call func(context.Context, *node) error, opti
 }
 
 func (r row) isWrite() bool { return r.subject.state != nil }
+
+// isLocalWrite reports whether the row is a write that needs no other node.
+func (r row) isLocalWrite() bool { return r.isWrite() && r.silent == nil }

@@ -112,3 +112,19 @@ func TestUnchangedLargeEdit(t *testing.T) {
 		c.wantError("repeated", c.a.m.Edit(c.limited(), deleteAll), gossip.ErrNotDurable)
 	}, mapSubject)
 }
+
+// One node also truncates the events of the nodes that are gone.
+func TestUnchangedTruncationOfRemovedNode(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.a.must(c.a.log.Truncate(background, 0))
+		c.b.must(c.b.Leave(background))
+		time.Sleep(25 * time.Minute)
+		if got := c.a.log.Len(); got != 1 {
+			t.Fatalf("the log has %d events, want that of the other node", got)
+		}
+
+		c.a.disk.Hang()
+		c.wantError("first", c.a.log.Truncate(c.limited(), 0), gossip.ErrNotDurable)
+		c.wantError("repeated", c.a.log.Truncate(c.limited(), 0), gossip.ErrNotDurable)
+	}, logSubject)
+}

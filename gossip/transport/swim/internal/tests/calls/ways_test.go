@@ -23,6 +23,7 @@ type way struct {
 var ways = []way{
 	{name: "twice at once", run: (*trial).twiceAtOnce},
 	{name: "after a timeout", run: (*trial).afterTimeout},
+	{name: "alone after a timeout", run: (*trial).aloneAfterTimeout, only: row.isLocalWrite},
 	{name: "after another node", run: (*trial).afterAnotherNode, only: row.isWrite},
 	{name: "failed", run: (*trial).failed, only: row.isWrite},
 	{name: "silent peer", run: (*trial).silentPeer},
@@ -198,6 +199,15 @@ func (t *trial) afterTimeout() {
 	}
 }
 
+// aloneAfterTimeout is afterTimeout on a node without members, which collects its tombstones at
+// once, even before it has stored them.
+func (t *trial) aloneAfterTimeout() {
+	t.b.must(t.b.Leave(background))
+	time.Sleep(5 * time.Second)
+	t.before = t.state(t.a)
+	t.afterTimeout()
+}
+
 // afterAnotherNode makes a change that the node has already received, but not stored.
 func (t *trial) afterAnotherNode() {
 	t.a.disk.Hang()
@@ -220,6 +230,7 @@ func (t *trial) failed() {
 	t.a.disk.Fail(syscall.EIO)
 	err = t.end("first failure", t.begin(t.a), 0)
 	t.want("first failure", err, gossip.ErrNotDurable, gossip.ErrStore)
+	t.want("the cause", err, syscall.EIO)
 	t.wantTruth("first failure", err, t.before)
 
 	between := t.state(t.a)
