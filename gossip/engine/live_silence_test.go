@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// pollTimeout is how long a source may take to answer a poll on a fast network.
-const pollTimeout = 250 * time.Millisecond
+// probeTimeout is how long a source may take to answer a probe on a fast network.
+const probeTimeout = 250 * time.Millisecond
 
 // A treeWorld has no rounds, and these links. The trees of both writers reach child through relay,
 // so the link from detour is pruned.
@@ -22,8 +22,8 @@ type treeWorld struct {
 	*world
 	a, b, relay, side, detour, child, leaf *node
 
-	polls, grafts int // the messages that were sent since the trees were built
-	keys          int
+	probes, grafts int // the messages that were sent since the trees were built
+	keys           int
 }
 
 // newTreeWorld returns a world whose trees are built. prepare may be nil, and runs before that.
@@ -62,8 +62,8 @@ func newTreeWorld(t *testing.T, prepare func(*treeWorld)) *treeWorld {
 
 	w.intercept = func(m *engine.Message, _ *delivery) bool {
 		switch {
-		case isPoll(m):
-			w.polls++
+		case isProbe(m):
+			w.probes++
 		case m.Kind == engine.Graft:
 			w.grafts++
 		}
@@ -72,7 +72,7 @@ func newTreeWorld(t *testing.T, prepare func(*treeWorld)) *treeWorld {
 	return w
 }
 
-func isPoll(m *engine.Message) bool { return m.Kind == engine.Live && m.Exchange == 1<<62 }
+func isProbe(m *engine.Message) bool { return m.Kind == engine.Live && m.Exchange == 1<<62 }
 
 func (w *treeWorld) addLink(a, b *node) {
 	w.pipes[[2]string{a.name, b.name}] = &pipe{from: a.name, to: b.name}
@@ -103,10 +103,10 @@ func (w *treeWorld) tickAfter(d time.Duration) {
 	w.advance(time.Millisecond)
 }
 
-func (w *treeWorld) wantSent(polls, grafts int) {
+func (w *treeWorld) wantSent(probes, grafts int) {
 	w.t.Helper()
-	if w.polls != polls || w.grafts != grafts {
-		w.t.Errorf("got %d polls and %d GRAFTs, want %d and %d", w.polls, w.grafts, polls, grafts)
+	if w.probes != probes || w.grafts != grafts {
+		w.t.Errorf("got %d probes and %d GRAFTs, want %d and %d", w.probes, w.grafts, probes, grafts)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestSilentRelayIsReplaced(t *testing.T) {
 		w.crash(w.relay)
 		w.writeBy(w.a)
 		w.meet(w.child, w.side)
-		w.tickAfter(pollTimeout - 10*time.Millisecond)
+		w.tickAfter(probeTimeout - 10*time.Millisecond)
 		w.wantSent(1, 0)
 
 		w.tickAfter(10 * time.Millisecond)
@@ -158,24 +158,24 @@ func TestExchangeOfChildRevealsSilentRelay(t *testing.T) {
 	w.crash(w.relay)
 	w.writeBy(w.a)
 	w.meet(w.leaf, w.side)
-	w.wantSent(2, 0) // leaf polls child, and child polls relay
+	w.wantSent(2, 0) // leaf probes child, and child probes relay
 
 	for _, n := range []*node{w.leaf, w.child, w.leaf} { // leaf is first three times in all
 		w.writeBy(w.a)
 		w.meet(n, w.side)
 	}
-	w.tickAfter(pollTimeout)
+	w.tickAfter(probeTimeout)
 	w.wantPrompt()
 }
 
-// Any message ends an overdue poll, so a node does not wait for its next round.
-func TestMessageEndsPoll(t *testing.T) {
+// Any message ends an overdue probe, so a node does not wait for its next round.
+func TestMessageEndsProbe(t *testing.T) {
 	t.Parallel()
 	w := newTreeWorld(t, nil)
 	w.crash(w.relay)
 	w.writeBy(w.a)
 	w.meet(w.child, w.side)
-	w.advance(pollTimeout)
+	w.advance(probeTimeout)
 	w.meet(w.leaf, w.child)
 	w.wantSent(1, 1)
 }
@@ -193,9 +193,9 @@ func TestSlowWriterCausesNoGraft(t *testing.T) {
 	})
 }
 
-// A writer whose line is so slow that it could not answer is not polled, because no other route
+// A writer whose line is so slow that it could not answer is not probed, because no other route
 // avoids that line.
-func TestWriterIsNotPolled(t *testing.T) {
+func TestWriterIsNotProbed(t *testing.T) {
 	t.Parallel()
 	w := newTreeWorld(t, nil)
 	w.addLink(w.side, w.relay)
@@ -212,7 +212,7 @@ func TestWriterIsNotPolled(t *testing.T) {
 func TestLateAnswerCausesNoGraft(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ roundTrip, stall time.Duration }{
-		{0, pollTimeout - 20*time.Millisecond},
+		{0, probeTimeout - 20*time.Millisecond},
 		{200 * time.Millisecond, 700 * time.Millisecond},
 	} {
 		w := newTreeWorld(t, nil)
@@ -235,7 +235,7 @@ func TestLateAnswerCausesNoGraft(t *testing.T) {
 	}
 }
 
-// Exchanges between healthy nodes cause no polls, unless they overtake a tree, and never a GRAFT.
+// Exchanges between healthy nodes cause no probes, unless they overtake a tree, and never a GRAFT.
 func TestHealthyTreeCausesNoGraft(t *testing.T) {
 	t.Parallel()
 	forEachSkew(t, func(w *treeWorld) {
@@ -279,7 +279,7 @@ func TestSilentRelaysInZones(t *testing.T) {
 		})
 		w.crash(busiest(relays))
 	}
-	var polls, crossings, copies int
+	var probes, crossings, copies int
 	w.onSend = func(r route, d *delivery) {
 		m, err := w.codec.Decode(slices.Clone(d.bytes))
 		if err != nil {
@@ -290,10 +290,10 @@ func TestSilentRelaysInZones(t *testing.T) {
 		})
 		switch {
 		case !r.crossesZones():
-			if isPoll(m) {
-				polls++
+			if isProbe(m) {
+				probes++
 			}
-		case isPoll(m), isTreeGraft:
+		case isProbe(m), isTreeGraft:
 			crossings++
 		case m.Kind == engine.Live:
 			for i := range m.Batches {
@@ -302,9 +302,9 @@ func TestSilentRelaysInZones(t *testing.T) {
 		}
 	}
 	writes := writeFor(9 * time.Second) // a node that gets no other messages needs two relaxed rounds
-	if polls == 0 || crossings > 0 || copies != writes {
-		t.Errorf("got %d polls within zones, want some; between zones, got %d polls and GRAFTs, want 0, and %d updates, want %d",
-			polls, crossings, copies, writes)
+	if probes == 0 || crossings > 0 || copies != writes {
+		t.Errorf("got %d probes within zones, want some; between zones, got %d probes and GRAFTs, want 0, and %d updates, want %d",
+			probes, crossings, copies, writes)
 	}
 	before := w.liveApplied()
 	writes = writeFor(time.Second)
@@ -318,8 +318,8 @@ func busiest(nodes []*node) *node {
 	return slices.MaxFunc(nodes, func(a, b *node) int { return cmp.Compare(a.e.Stats().LiveSent, b.e.Stats().LiveSent) })
 }
 
-// More rounds would add to the load on a slow writer, so a poll leaves relaxed rounds as they are.
-func TestPollHurriesNoRound(t *testing.T) {
+// More rounds would add to the load on a slow writer, so a probe leaves relaxed rounds as they are.
+func TestProbeHurriesNoRound(t *testing.T) {
 	t.Parallel()
 	w := newLinkedWorld(t, 1, 20, engine.Config{MaxInterval: time.Hour})
 	w.skipChecks = true // for speed
@@ -336,10 +336,10 @@ func TestPollHurriesNoRound(t *testing.T) {
 	}
 	w.mustWrite(writer, "s", "late", "v")
 
-	polls := 0
+	probes := 0
 	w.intercept = func(m *engine.Message, _ *delivery) bool {
-		if isPoll(m) {
-			polls++
+		if isProbe(m) {
+			probes++
 		}
 		return true
 	}
@@ -347,7 +347,7 @@ func TestPollHurriesNoRound(t *testing.T) {
 	due := far.due()
 	w.send(far, far.e.Meet(w.clock(far), writer.name))
 	w.advance(time.Millisecond)
-	if polls == 0 || far.due().Before(due) {
-		t.Errorf("got %d polls, want some; the next round moved by %v, want 0", polls, far.due().Sub(due))
+	if probes == 0 || far.due().Before(due) {
+		t.Errorf("got %d probes, want some; the next round moved by %v, want 0", probes, far.due().Sub(due))
 	}
 }

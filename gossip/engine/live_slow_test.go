@@ -67,9 +67,9 @@ func TestSlowLinkClosesSmallGap(t *testing.T) {
 	wantSent(0, "the peer has refused the update")
 }
 
-// A link that skips the writer's updates carries no requests for receipts. The writer polls instead,
+// A link that skips the writer's updates carries no requests for receipts. The writer probes instead,
 // but only while it writes and the gap lasts.
-func TestSlowLinkPollsDuringGap(t *testing.T) {
+func TestSlowLinkProbesDuringGap(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
@@ -90,19 +90,19 @@ func TestSlowLinkPollsDuringGap(t *testing.T) {
 		receipt.Digest.Entries = []engine.DigestEntry{entry(n.e.Self(), clock.Version(version))}
 		inject(t, w, n, receipt)
 	}
-	// countPolls lets 20 seconds pass, and calls each ten times per second.
-	countPolls := func(each func()) (polls int) {
+	// countProbes lets 20 seconds pass, and calls each ten times per second.
+	countProbes := func(each func()) (probes int) {
 		for range 200 {
 			w.now = w.now.Add(100 * time.Millisecond)
 			each()
 			n.e.Feed(w.now, []string{"peer"})
 			for _, env := range n.e.Tick(w.now).Send {
 				if env.Message.Kind == engine.Live && env.Message.WantsReceipt() {
-					polls++
+					probes++
 				}
 			}
 		}
-		return polls
+		return probes
 	}
 
 	// The peer misses the first update, and still lacks it when the link counts as slow.
@@ -111,17 +111,17 @@ func TestSlowLinkPollsDuringGap(t *testing.T) {
 	report(0)
 	w.now = w.now.Add(3 * time.Second)
 	report(0)
-	if got := countPolls(write); got < 5 || got > 20 {
-		t.Errorf("while writing, the node sent %d polls in 20 s, want 5 to 20", got)
+	if got := countProbes(write); got < 5 || got > 20 {
+		t.Errorf("while writing, the node sent %d probes in 20 s, want 5 to 20", got)
 	}
 
-	countPolls(func() {})
-	if got := countPolls(func() {}); got != 0 {
-		t.Errorf("while idle, the node sent %d polls, want none", got)
+	countProbes(func() {})
+	if got := countProbes(func() {}); got != 0 {
+		t.Errorf("while idle, the node sent %d probes, want none", got)
 	}
 
 	report(written)
-	if got := countPolls(write); got != 0 {
-		t.Errorf("after the gap had closed, the node sent %d polls, want none", got)
+	if got := countProbes(write); got != 0 {
+		t.Errorf("after the gap had closed, the node sent %d probes, want none", got)
 	}
 }

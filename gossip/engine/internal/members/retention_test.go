@@ -24,7 +24,7 @@ func TestHold(t *testing.T) {
 		{"not excluded yet", message.Seat{Node: "d"}, forever},
 		{"excluded", exclusion(-20 * time.Second), 40 * time.Second},
 		{"excluded long ago", exclusion(-time.Hour), 0},
-		{"excluded by force", WithoutHold(exclusion(0)), 0},
+		{"excluded by force", WithoutRetention(exclusion(0)), 0},
 		{"excluded after a wrong clock", exclusion(1000 * time.Hour), time.Minute},
 	} {
 		k := newCluster()
