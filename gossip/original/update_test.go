@@ -1,6 +1,7 @@
 package original
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -30,7 +31,7 @@ func TestCompareStringsFollowsUTF16(t *testing.T) {
 // and that no value written by another node causes a panic.
 func FuzzUpdate(f *testing.F) {
 	for _, line := range []string{
-		`[["k",{"a":[1,"]"]}],1795359957870.001,"A"]`, `[["k\"\\",null],1,"\u00e9","signature"]`, "[ [1 , 2 ], -1e3 , \"X\" ]\r", `[]`, `[[]]`, `{"id":1}`, `"`, `[ ]`, `[1,2,"]`,
+		`[["k",{"a":[1,"]"]}],1795359957870.001,"A"]`, `[["k\"\\",null],1,"\u00e9","signature"]`, "[ [1 , 2 ], -1e3 , \"X\" ]\r", `[ ["a \" b\\" , 1] , 1, "X"]`, `[]`, `[[]]`, `{"id":1}`, `"`, `[ ]`, `[1,2,"]`,
 		`[["\ud83d",{"\ud83d\ude00":"\\u00e9"}],1,"\ude00\ud83d\n"]`,
 	} {
 		f.Add([]byte(line))
@@ -44,6 +45,10 @@ func FuzzUpdate(f *testing.F) {
 		u, err := parsePeerLine(line)
 		if err != nil {
 			return
+		}
+		var want bytes.Buffer
+		if err := json.Compact(&want, line); err != nil || !bytes.Equal(compact(line), want.Bytes()) {
+			t.Errorf("compact(%q) = %q, want %q, %v", line, compact(line), want.Bytes(), err)
 		}
 		var sent, kept, forwarded any
 		if json.Unmarshal(line, &sent) == nil {
