@@ -32,3 +32,15 @@ jobs:
         with:
           go-version: stable # the newest memberlist may need it
       - run: .ci/soak 1s release-memberlist
+
+  newest: # the newest Go and dependencies, and BoringCrypto
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - run: .ci/soak 1s '^release-(go|fips)$'
