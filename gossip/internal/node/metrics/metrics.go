@@ -198,6 +198,16 @@ func perPeer(name, help string, peers func(*Snapshot) []string, value func(s *Sn
 	})
 }
 
+// CountConflicts returns the number of spaces to which a peer has attached another type of model.
+func CountConflicts(spaces []engine.SpaceStatus) (n int) {
+	for i := range spaces {
+		if spaces[i].Conflict != "" {
+			n++
+		}
+	}
+	return n
+}
+
 func oneIf(ok bool) float64 {
 	if ok {
 		return 1

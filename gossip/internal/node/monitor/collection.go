@@ -2,6 +2,8 @@ package monitor
 
 import (
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -48,10 +50,11 @@ func (m *Monitor) checkCollection() {
 	}
 
 	// A majority keeps tombstones for a failed node until RemoveAfter has passed. That wait is expected, so it causes no
-	// warning.
+	// warning. Neither does a follower's wait, because it collects when its upstream does.
 	var held, blocking []string
 	for _, name := range awaited {
-		if e.IsAbsent(name) && !m.majority.isLost() {
+		mayReturn := e.IsAbsent(name) && !m.majority.isLost()
+		if mayReturn || m.isOfflineClient(name) || m.follows {
 			held = append(held, name)
 		} else {
 			blocking = append(blocking, name)
@@ -59,12 +62,29 @@ func (m *Monitor) checkCollection() {
 	}
 	now := time.Now()
 	if m.holds.observe(now, oldest, held) {
-		m.logAwaited(slog.LevelInfo, "keeping deleted keys for Config.RemoveAfter, in case failed members return", held)
+		text := "keeping deleted keys for Config.RemoveAfter, in case failed members return"
+		if m.follows {
+			text = "keeping deleted keys until the upstream collects them"
+		}
+		m.logAwaited(slog.LevelInfo, text, held)
 	}
 	if m.stalls.observe(now, oldest, blocking) {
 		text := m.withGroupAdvice("collection of deleted keys is blocked")
-		m.logAwaited(slog.LevelWarn, m.withClientAdvice(text), awaited)
+		text = m.withFollowerAdvice(m.withClientAdvice(text))
+		m.logAwaited(slog.LevelWarn, text, slices.DeleteFunc(awaited, m.isOfflineClient))
 	}
+}
+
+// withFollowerAdvice adds the likely cause to a warning if members keep reporting different versions
+// of writers outside the cluster. That happens while an upstream keeps writing, and only a member
+// with a stream can then collect, by repeating the upstream's collections. core.Mu must be held.
+func (m *Monitor) withFollowerAdvice(text string) string {
+	_, reasons := m.core.Engine.Stable()
+	differsOutside := func(reason string) bool { return strings.HasSuffix(reason, "other updates of former members") }
+	if m.InGroup || !slices.ContainsFunc(reasons, differsOutside) {
+		return text
+	}
+	return text + "; if this cluster follows another, give each member its own stream, and don't restart or retire any"
 }
 
 func (m *Monitor) logAwaited(level slog.Level, text string, awaited []string) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/node/core"
 )
 
 const (
@@ -52,11 +51,7 @@ func (m *Monitor) checkRepair(now time.Time, e *engine.Engine) {
 
 	l.warned = append(l.warned, unnamed...)
 	slices.Sort(l.warned)
-	remedy := "use Retire for those that are gone for good"
-	if m.InGroup {
-		remedy = core.ForgetAdvice
-	}
 	text := "Confirm and Await must wait for unreachable nodes, which may know of deletes that this node has missed: " +
-		"bring them back, or " + remedy
+		"bring them back, or " + m.lossAdvice()
 	m.logNames(slog.LevelWarn, text, blockers)
 }
