@@ -79,14 +79,15 @@ function findProblems (nodes) {
   const minority = here.filter(lacksMajority).map(n => n.Name)
   if (minority.length) {
     const text = `The majority is lost on ${listNames(minority)}, so deleted keys are not collected. ` +
-      'Bring the missing nodes back or, if they are gone for good, call RetireUnreachable (kv retire -unreachable). ' +
+      'Bring the missing nodes back, or call Retire (kv retire NAME) for each that is gone for good. If a retired node returns, ' +
+      'deleted keys can come back, and RetireUnreachable also retires offline clients. ' +
       'Config.ExcludeAfter (kv -exclude-after), if set, excludes them automatically.'
     all.push({ level: 'bad', kind: 'Majority lost', names: minority, text })
   }
   for (const node of nodes) {
     const name = node.Name
     const say = (level, kind, text) => all.push({ level, kind, names: [name], text })
-    if (node.State === 'failed' && !node.Retired) say('bad', 'Down', `${name} is down or unreachable, which can delay tombstone collection. If it is permanently lost, retire it.`)
+    if (node.State === 'failed' && !node.Retired) say('bad', 'Down', `${name} is down or unreachable, which can delay tombstone collection. Retire it only if it is permanently lost, or deleted keys can come back.`)
     if (!isHere(node)) continue
     if (node.Error) {
       say('bad', 'Not responding', `${name} is not responding: ${unreached.has(name) ? 'other nodes cannot connect to it.' : node.Error}`)
@@ -116,7 +117,7 @@ function findProblems (nodes) {
     all.push({ level: 'bad', kind: 'Cannot reach peers', names, text: `${listNames(names)} cannot reach ${listNames(same[0].away)}. Check the network between them.` })
   }
   for (const name of new Set(here.flatMap(n => n.WaitingFor || []))) {
-    if (!listed.has(name)) all.push({ level: 'wait', kind: 'Blocking collection', names: [name], text: `Tombstone collection is waiting for ${name}, which is not in the member list. If it is permanently lost, retire it.` })
+    if (!listed.has(name)) all.push({ level: 'wait', kind: 'Blocking collection', names: [name], text: `Tombstone collection is waiting for ${name}, which is not in the member list. An offline client needs no action. Retire a node only if it is permanently lost, or deleted keys can come back.` })
   }
   return all.sort(byLevel)
 }
