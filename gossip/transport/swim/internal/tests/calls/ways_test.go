@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -18,33 +17,44 @@ type way struct {
 	name string
 	run  func(*trial)
 	only func(row) bool // nil for all rows
+
+	isShared bool // the local writes hardly differ in it
 }
 
 var ways = []way{
-	{name: "twice at once", run: (*trial).twiceAtOnce},
+	{name: "twice at once", run: (*trial).twiceAtOnce, isShared: true},
 	{name: "after a timeout", run: (*trial).afterTimeout},
-	{name: "alone after a timeout", run: (*trial).aloneAfterTimeout, only: row.isLocalWrite},
+	{name: "alone after a timeout", run: (*trial).aloneAfterTimeout, only: row.isLocalWrite, isShared: true},
 	{name: "after another node", run: (*trial).afterAnotherNode, only: row.isWrite},
 	{name: "failed", run: (*trial).failed, only: row.isWrite},
-	{name: "silent peer", run: (*trial).silentPeer},
-	{name: "Close", run: func(t *trial) { t.stopped((*node).stopWithClose) }},
-	{name: "Leave", run: func(t *trial) { t.stopped((*node).stopWithLeave) }},
-	{name: "own stop", run: func(t *trial) { t.stopped((*node).stopByItself) }},
+	{name: "silent peer", run: (*trial).silentPeer, isShared: true},
+	{name: "Close", run: func(t *trial) { t.stopped((*node).stopWithClose) }, isShared: true},
+	{name: "Leave", run: func(t *trial) { t.stopped((*node).stopWithLeave) }, isShared: true},
+	{name: "own stop", run: func(t *trial) { t.stopped((*node).stopByItself) }, isShared: true},
 }
 
-// TestCalls runs each row in every way that applies to it. With -short, the rows take turns among
-// the ways.
+// TestCalls runs each row in the ways that apply to it. The local writes share most of their code,
+// so they take turns among the ways that test only that code. The tag long adds the rest.
 func TestCalls(t *testing.T) {
-	for i, r := range table {
-		chosen := slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w.only != nil && !w.only(r) })
-		if testing.Short() {
-			chosen = chosen[i%len(chosen):][:1]
-		}
+	playAll(t, isPlayedByDefault)
+}
 
+func isPlayedByDefault(r row, w way, turn int) bool {
+	if testing.Short() {
+		return turn%len(ways) == 0
+	}
+	return !r.isLocalWrite() || !w.isShared || turn%3 == 0
+}
+
+func playAll(t *testing.T, isPlayed func(r row, w way, turn int) bool) {
+	for i, r := range table {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			for _, w := range chosen {
-				t.Run(w.name, func(t *testing.T) { play(t, r, w) })
+			for j, w := range ways {
+				applies := w.only == nil || w.only(r)
+				if applies && isPlayed(r, w, i+j) {
+					t.Run(w.name, func(t *testing.T) { play(t, r, w) })
+				}
 			}
 		})
 	}
