@@ -17,8 +17,8 @@ import (
 // that peer sends nothing at all in time, the node replaces it in all trees, as if the link had
 // broken. The rule reads no timestamps, so it does not depend on the clocks of other nodes.
 //
-// A probe has no timer: the next message or tick ends it. Nor does it bring a round forward, because
-// more rounds would add to the load on a slow writer.
+// A probe has no timer: the next message or tick ends it. Nor does it bring a round forward,
+// because more rounds would add to the load on a slow writer.
 
 // These times apply however short the round trips are.
 const (
@@ -45,7 +45,8 @@ func (s *silentSources) isProbed(name string) bool {
 	return slices.ContainsFunc(s.probes, func(o sourceProbe) bool { return o.peer.name == name })
 }
 
-// onBypassed records that an update has bypassed its source, and reports whether to probe that peer.
+// onBypassed records that an update has bypassed its source, and reports whether to probe that
+// peer.
 func (s *silentSources) onBypassed(now time.Time, source *peer, replyDelay time.Duration) bool {
 	isQuiet := now.Sub(source.lastHeard) >= max(minQuiet, 4*replyDelay)
 	if !isQuiet || s.isProbed(source.name) {

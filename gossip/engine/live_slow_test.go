@@ -67,8 +67,8 @@ func TestSlowLinkClosesSmallGap(t *testing.T) {
 	wantSent(0, "the peer has refused the update")
 }
 
-// A link that skips the writer's updates carries no requests for receipts. The writer probes instead,
-// but only while it writes and the gap lasts.
+// A link that skips the writer's updates carries no requests for receipts. The writer probes
+// instead, but only while it writes and the gap lasts.
 func TestSlowLinkProbesDuringGap(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})

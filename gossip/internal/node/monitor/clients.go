@@ -27,17 +27,17 @@ func (m *Monitor) withClientAdvice(text string) string {
 	return text
 }
 
-// isOfflineClient reports whether a node is away without needing attention: membership does not list
-// it, and it has no vote. Tombstones wait for it only until RemoveAfter has passed, and retiring it
-// could bring deleted keys back, so warnings don't name it. core.Mu must be held.
+// isOfflineClient reports whether a node is away without needing attention: membership does not
+// list it, and it has no vote. Tombstones wait for it only until RemoveAfter has passed, and
+// retiring it could bring deleted keys back, so warnings don't name it. core.Mu must be held.
 func (m *Monitor) isOfflineClient(name string) bool {
 	e := m.core.Engine
 	c, _ := e.Contact(name)
 	return !m.InGroup && !c.Member && e.IsGone(name) && e.IsAbsent(name)
 }
 
-// hasOfflineClients reports whether any offline client has written, or holds up collection. It takes
-// O(nodes). core.Mu must be held for writing.
+// hasOfflineClients reports whether any offline client has written, or holds up collection. It
+// takes O(nodes). core.Mu must be held for writing.
 func (m *Monitor) hasOfflineClients(e *engine.Engine) bool {
 	isOffline := func(id clock.Replica) bool { return m.isOfflineClient(id.Node) }
 	return slices.ContainsFunc(e.Writers(true), isOffline) || slices.ContainsFunc(e.Awaited(), m.isOfflineClient)

@@ -75,9 +75,10 @@ func (m *Monitor) checkCollection() {
 	}
 }
 
-// withFollowerAdvice adds the likely cause to a warning if members keep reporting different versions
-// of writers outside the cluster. That happens while an upstream keeps writing, and only a member
-// with a stream can then collect, by repeating the upstream's collections. core.Mu must be held.
+// withFollowerAdvice adds the likely cause to a warning if members keep reporting different
+// versions of writers outside the cluster. That happens while an upstream keeps writing, and only a
+// member with a stream can then collect, by repeating the upstream's collections. core.Mu must be
+// held.
 func (m *Monitor) withFollowerAdvice(text string) string {
 	_, reasons := m.core.Engine.Stable()
 	differsOutside := func(reason string) bool { return strings.HasSuffix(reason, "other updates of former members") }

@@ -10,7 +10,8 @@
 // Scenarios that involve seeds, keys, certificates, or firewalls use the real transport. The others
 // use memnet, which is faster, and can limit bandwidth.
 //
-// The tests need promtool in the PATH. With -full, a device stays offline for days instead of hours.
+// The tests need promtool in the PATH. With -full, a device stays offline for days instead of
+// hours.
 //
 //	go test -tags system ./gossip/transport/swim/internal/tests/alerts
 package alerts

@@ -13,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A ledger records the confirmed writes and deletes of one map. Each key is written once, and deleted
-// at most once.
+// A ledger records the confirmed writes and deletes of one map. Each key is written once, and
+// deleted at most once.
 type ledger struct {
 	mu     sync.Mutex
 	keys   int

@@ -27,7 +27,8 @@ func (r *recording) last() int { return len(r.scrapes) - 1 }
 // beginScrape starts the next minute.
 func (r *recording) beginScrape() { r.scrapes = append(r.scrapes, map[string]float64{}) }
 
-// scrape adds the series of one target to the current minute. A nil registry is a target that is down.
+// scrape adds the series of one target to the current minute. A nil registry is a target that is
+// down.
 func (r *recording) scrape(job, instance string, registry *prometheus.Registry) error {
 	samples := r.scrapes[r.last()]
 	target := fmt.Sprintf("job=%q,instance=%q", job, instance)
@@ -69,7 +70,8 @@ type inputSeries struct {
 	Values string `json:"values"`
 }
 
-// series returns the whole recording. As in Prometheus, a series becomes stale when a scrape lacks it.
+// series returns the whole recording. As in Prometheus, a series becomes stale when a scrape lacks
+// it.
 func (r *recording) series() (all []inputSeries) {
 	names := map[string]float64{}
 	for _, samples := range r.scrapes {
