@@ -42,7 +42,7 @@ func TestPublishWithFullStore(t *testing.T) {
 	}
 }
 
-// A signal is no failure, but it must not hide one.
+// A signal is not a failure, but it must not hide one.
 func TestIsFailure(t *testing.T) {
 	for err, want := range map[error]bool{
 		nil:                      false,

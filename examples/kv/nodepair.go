@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// nodePair makes HTTPS ignore the renewals that the node ignores, and reports. A certificate from
+// nodePair makes HTTPS keep its certificate whenever the node refuses a renewal. A certificate from
 // the wrong template is unlikely to suit the daemon's clients either.
 type nodePair struct {
 	name       string

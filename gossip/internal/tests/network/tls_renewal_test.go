@@ -118,7 +118,7 @@ func TestRefusedRenewalKeepsLatestPair(t *testing.T) {
 	wantConnected(t, a, b.Node)
 }
 
-// One node's name does not bind the other users of its configuration.
+// A renewal that one node refuses still reaches the other users of its configuration.
 func TestRenewalForAnotherUser(t *testing.T) {
 	t.Parallel()
 	files, next := newTLSFixture(t, callCA, "old"), newTLSFixture(t, callCA, "new")

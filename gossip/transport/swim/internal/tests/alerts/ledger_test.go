@@ -18,7 +18,7 @@ import (
 type ledger struct {
 	mu     sync.Mutex
 	keys   int
-	exists map[string]bool // lacks the keys whose latest change was not confirmed
+	exists map[string]bool // omits the keys whose latest change was not confirmed
 
 	// copies are the maps to audit, besides those of the clusters that use this ledger.
 	copies map[string]*model.Map[string]

@@ -18,7 +18,7 @@ type way struct {
 	run  func(*trial)
 	only func(row) bool // nil for all rows
 
-	isShared bool // the local writes hardly differ in it
+	isShared bool // it tests only code that all local writes share
 }
 
 var ways = []way{
