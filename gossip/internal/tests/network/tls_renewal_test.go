@@ -9,8 +9,10 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"io"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -134,6 +136,41 @@ func TestRenewalForAnotherUser(t *testing.T) {
 	fixture.Must(t, err)
 	if !bytes.Equal(served.Certificates[0].Certificate[0], next.config().Certificates[0].Certificate[0]) {
 		t.Error("another server with the configuration does not get the new certificate")
+	}
+}
+
+// A server with a clone of the transport's configuration keeps its own checks of clients.
+func TestCloneOfMemberTLS(t *testing.T) {
+	t.Parallel()
+	files := newTLSFixture(t, callCA, "a")
+	tr, err := swim.Start(t.Context(), swim.Config{Name: "a", Bind: "127.0.0.1:0", TLS: files.config()})
+	fixture.Must(t, err)
+	defer tr.Close(t.Context())
+
+	errRefused := errors.New("the server's own check")
+	server := tr.MemberTLS().Clone()
+	server.VerifyConnection = func(tls.ConnectionState) error { return errRefused }
+	listener, err := tls.Listen("tcp", "127.0.0.1:0", server)
+	fixture.Must(t, err)
+	defer listener.Close()
+
+	client := callCA.Config("b")
+	client.ServerName = "a"
+	var dialing sync.WaitGroup
+	defer dialing.Wait()
+	dialing.Go(func() {
+		dialer := tls.Dialer{Config: client}
+		if conn, err := dialer.DialContext(t.Context(), "tcp", listener.Addr().String()); err == nil {
+			_, _ = io.Copy(io.Discard, conn) // until the server closes it
+			conn.Close()
+		}
+	})
+
+	conn, err := listener.Accept()
+	fixture.Must(t, err)
+	defer conn.Close()
+	if err := conn.(*tls.Conn).HandshakeContext(t.Context()); !errors.Is(err, errRefused) {
+		t.Errorf("the handshake returned %v, want %q", err, errRefused)
 	}
 }
 
