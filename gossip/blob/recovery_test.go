@@ -94,6 +94,27 @@ func TestForeignCopyIsRecovered(t *testing.T) {
 	})
 }
 
+// A recovered blob has a key for each lost name, and they need not fit in one write.
+func TestUnpinBlobWithManyLostNames(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.options = append(c.options, func(cfg *gossip.Config) { cfg.MaxUpdate = 4096 })
+		a := c.start("a")
+		var ref blob.Ref
+		for i := range 60 {
+			ref = a.put(fmt.Sprint("name-", i), content(1, 100), 1)
+		}
+		a.crash()
+
+		a = c.start("a")
+		name := "recovered/" + ref.String()
+		a.mustReadName(name, content(1, 100))
+		fixture.Must(t, a.Unpin(t.Context(), name))
+		if _, ok := a.Lookup(name); ok {
+			t.Errorf("%s is still pinned", name)
+		}
+	})
+}
+
 // The pins are lost together with a store that had no chance to close, and whose journal is in some state.
 func TestJournalAfterCrash(t *testing.T) {
 	for name, edit := range map[string]func([]byte) []byte{
