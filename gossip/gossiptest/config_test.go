@@ -3,6 +3,7 @@ package gossiptest_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"runtime"
 	"strings"
 	"testing"
@@ -236,4 +237,15 @@ func TestRemoveAfter(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRemoveAfterForever(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		cluster := gossiptest.StartWith(t, func(string) gossip.Config { return gossip.Config{RemoveAfter: math.MaxInt64} }, "a", "b")
+		cluster.Network.Crash("b")
+		time.Sleep(time.Hour)
+		if members := cluster.Node("a").Members(); len(members) != 2 {
+			t.Errorf("the node lists %d members, want the failed one too", len(members))
+		}
+	})
 }
