@@ -85,7 +85,7 @@ func (m *Monitor) withFollowerAdvice(text string) string {
 	if m.InGroup || !slices.ContainsFunc(reasons, differsOutside) {
 		return text
 	}
-	return text + "; if this cluster follows another, give each member its own stream, and don't restart or retire any"
+	return text + "; if this cluster follows another, give each member its own stream instead of restarting or retiring running members"
 }
 
 func (m *Monitor) logAwaited(level slog.Level, text string, awaited []string) {
