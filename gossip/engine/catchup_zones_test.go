@@ -38,6 +38,41 @@ func TestLargeValueCrossesOnceWithoutLink(t *testing.T) {
 	})
 }
 
+// Exchanges that an outage has left unanswered don't count against a connection once the peer has
+// offered updates on it. Otherwise, the receiver would soon probe with a datagram-only exchange,
+// whose answer overtakes the value.
+func TestLargeValueCrossesOnceAfterUnansweredExchange(t *testing.T) {
+	t.Parallel()
+	forEachSeed(t, engine.Config{}, func(t *testing.T, w *zonedWorld) {
+		const values, size = 2, 100 * kB
+		near := w.addZone("a", 4)
+		receiver := w.addZone("b", 1)[0]
+		isNoBridge := func(n *node) bool { return !slices.Contains(receiver.e.Neighbours(), n.name) }
+		source := near[slices.IndexFunc(near, isNoBridge)]
+
+		// The receiver's exchanges with the source go unanswered.
+		w.cutRoutes(route.crossesZones)
+		w.openLinks()
+		w.insert(source, values, size)
+		w.send(receiver, receiver.e.StartExchange(w.now, source.name))
+		w.run(time.Second)
+		w.send(receiver, receiver.e.StartExchange(w.now, source.name)) // ends the first one
+
+		// The source starts the exchange in which it makes its offer. A value takes 1.8 seconds.
+		w.limit(size*10/18, route.crossesZones)
+		crossed := w.countBytesInto("b")
+		w.cutRoutes(func(r route) bool { return r.crossesZones() && !r.involves(source) })
+		w.send(source, source.e.StartExchange(w.now, receiver.name))
+		w.until(time.Second, "the catch-up has begun", receiver.e.IsCatchingUp)
+		w.heal()
+		w.converge(time.Minute)
+
+		if copies := float64(*crossed) / (values * size); copies > 1.2 {
+			t.Errorf("%.2f copies crossed between the zones, want at most 1.2", copies)
+		}
+	})
+}
+
 // A second bridge with a slightly faster connection gets a large value before the first bridge can
 // show any progress. That does not make it twice as fast, so it must not keep fetching copies.
 func TestSlightlyFasterBridgeBacksOff(t *testing.T) {
