@@ -20,7 +20,6 @@ func TestFaultyBridgeDoesNotHoldBackZone(t *testing.T) {
 // testFaultyBridge makes the bridge of each zone slow or dead. The line needs two seconds for the
 // backlog, whereas the slow bridge cannot even carry the steady load.
 func testFaultyBridge(t *testing.T, perZone int, e event) {
-	const limit = 8 * time.Second
 	s := twoZones(perZone, perZone, e, 2*time.Second)
 	s.capacity = 20 * mbit
 	s.load = 0.05
@@ -46,7 +45,15 @@ func testFaultyBridge(t *testing.T, perZone int, e event) {
 					c.causeEvent()
 				}
 
-				time.Sleep(c.allowance(c.backlog()))
+				wait, limit := c.allowance(c.backlog()), 8*time.Second
+				if perZone == largeZone && e == outage && name == "slow" && zone == "a" {
+					// See "Exceptions for bridges" in design/exceptions.md. If no node bypassed
+					// the bridge, the zone would be a minute behind after this wait.
+					wait += 5 * largeZone * time.Second
+					limit = 2 * largeZone * time.Second
+				}
+
+				time.Sleep(wait)
 				got := c.worstStaleness(c.members, steadyTime)
 				t.Logf("the other nodes are up to %v behind", got)
 				if got > limit {
