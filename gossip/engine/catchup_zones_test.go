@@ -58,7 +58,8 @@ func TestLargeValueCrossesOnceAfterUnansweredExchange(t *testing.T) {
 		w.run(time.Second)
 		w.send(receiver, receiver.e.StartExchange(w.now, source.name)) // ends the first one
 
-		// The source starts the exchange in which it makes its offer. A value takes 1.8 seconds.
+		// The source starts the exchange in which it makes its offer. Each value takes 1.8 seconds
+		// to cross between the zones.
 		w.limit(size*10/18, route.crossesZones)
 		crossed := w.countBytesInto("b")
 		w.cutRoutes(func(r route) bool { return r.crossesZones() && !r.involves(source) })
