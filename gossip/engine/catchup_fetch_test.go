@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -37,14 +38,14 @@ func newCatchUpWorld(t *testing.T, servers, others int) (w *world, seeded, joine
 }
 
 // catchUpPull returns a PULL that asks for a catch-up from the given digest.
-func catchUpPull(exchange uint64, credit uint32, entries ...engine.DigestEntry) *engine.Message {
-	m := message(engine.Pull, exchange)
+func catchUpPull(exchange uint64, credit uint32, entries ...message.DigestEntry) *message.Message {
+	m := newMessage(message.Pull, exchange)
 	m.CatchUp, m.Credit, m.Digest.Entries = true, credit, entries
 	return m
 }
 
 // batchBytes returns the encoded size of a message's batches.
-func (w *world) batchBytes(m *engine.Message) int {
+func (w *world) batchBytes(m *message.Message) int {
 	alone := *m
 	alone.Batches = nil
 	return w.codec.Size(m) - w.codec.Size(&alone)
@@ -61,13 +62,13 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 	w, seeded, joiners := newCatchUpWorld(t, 1, 1)
 	inFlight, peak, pushes := 0, 0, 0
 	exchanges := map[uint64]bool{}
-	w.intercept = func(m *engine.Message, d *delivery) bool {
-		if m.Kind == engine.Push {
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		if m.Kind == message.Push {
 			inFlight += w.batchBytes(m)
 			peak = max(peak, inFlight)
 			pushes++
 			exchanges[m.Exchange] = true
-		} else if m.Kind == engine.Pull { // earlier messages are no longer in flight
+		} else if m.Kind == message.Pull { // earlier messages are no longer in flight
 			got := joiners[0].e.Stats().UpdatesApplied
 			inFlight = int(seeded[0].e.Stats().UpdatesSent-got) * catchUpUpdateSize
 		}
@@ -96,7 +97,7 @@ func TestSynDoesNotOvertakeCatchUp(t *testing.T) {
 	w.until(time.Minute, "the catch-up has begun", func() bool { return joiner.e.Stats().CatchUps > 0 })
 	w.connect()
 	sent := joiner.e.StartExchange(w.now.Add(3*time.Second), source.name).Send
-	if len(sent) != 1 || sent[0].Message.Kind != engine.Syn || !sent[0].Stream {
+	if len(sent) != 1 || sent[0].Message.Kind != message.Syn || !sent[0].Stream {
 		t.Errorf("sent %+v, want one SYN on the link", sent)
 	}
 }
@@ -132,11 +133,11 @@ func TestCatchUpAfterALoss(t *testing.T) {
 		t.Run(fmt.Sprint(lost), func(t *testing.T) {
 			w, _, joiners := newCatchUpWorld(t, 1, 1)
 			pushes := 0
-			w.intercept = func(m *engine.Message, d *delivery) bool {
-				if m.Kind == engine.Push {
+			w.intercept = func(m *message.Message, d *delivery) bool {
+				if m.Kind == message.Push {
 					pushes++
 				}
-				return m.Kind != engine.Push || pushes != lost+1
+				return m.Kind != message.Push || pushes != lost+1
 			}
 			w.announce()
 			start := w.now
@@ -199,11 +200,11 @@ func TestCatchUpBesideRounds(t *testing.T) {
 			server, n := seeded[0].e, joiners[0].e
 			pulls := map[uint64]bool{} // exchanges in which the newcomer caught up
 			slow := false
-			w.intercept = func(m *engine.Message, d *delivery) bool {
-				if slow = m.Kind == engine.Pull && m.CatchUp && len(pulls) == 0; slow {
+			w.intercept = func(m *message.Message, d *delivery) bool {
+				if slow = m.Kind == message.Pull && m.CatchUp && len(pulls) == 0; slow {
 					server.Hurry(w.now)
 				}
-				if m.Kind == engine.Pull && m.CatchUp {
+				if m.Kind == message.Pull && m.CatchUp {
 					pulls[m.Exchange] = true
 				}
 				return true
@@ -273,7 +274,7 @@ func TestCatchUpSendsOneMessagePerCall(t *testing.T) {
 			t.Fatalf("one call sent %d messages, want 1", len(out.Send))
 		}
 		m := out.Send[0].Message
-		if sent++; m.Kind != engine.Push || len(m.Batches) == 0 {
+		if sent++; m.Kind != message.Push || len(m.Batches) == 0 {
 			t.Fatalf("got %v with %d batches, want a PUSH with updates", m.Kind, len(m.Batches))
 		}
 		if !m.CatchUp {
@@ -294,9 +295,9 @@ func TestCatchUpSendsOneMessagePerCall(t *testing.T) {
 func TestCatchUpYieldsToLiveUpdates(t *testing.T) {
 	t.Parallel()
 	live := func(t *testing.T, w *world, from string) {
-		m := message(engine.Live, 1)
+		m := newMessage(message.Live, 1)
 		m.From.Node = from
-		m.Batches = []engine.Batch{batch(m.From, updateOf(m.From, 1, "live"))}
+		m.Batches = []message.Batch{batch(m.From, updateOf(m.From, 1, "live"))}
 		inject(t, w, w.nodes[0], m)
 	}
 	whole, small := []int{2048, 2048, 904}, []int{1024, 1024, 1024, 1024, 904}
@@ -325,7 +326,7 @@ func TestCatchUpYieldsToLiveUpdates(t *testing.T) {
 			begun := w.now
 			for out, more := inject(t, w, n, pull), true; more; out = n.e.Tick(w.now) {
 				for _, env := range out.Send {
-					if m := env.Message; m.Kind == engine.Push {
+					if m := env.Message; m.Kind == message.Push {
 						got = append(got, len(m.Batches[0].Updates))
 						more = m.CatchUp
 					}
@@ -451,19 +452,19 @@ func TestCatchUpReusesMessages(t *testing.T) {
 func TestCatchUpFollowedByAnother(t *testing.T) {
 	t.Parallel()
 	w, seeded, _ := newCatchUpWorld(t, 1, 0)
-	granted := func(m *engine.Message) uint32 {
+	granted := func(m *message.Message) uint32 {
 		t.Helper()
 		out := inject(t, w, seeded[0], m)
-		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull || !out.Send[0].Message.CatchUp {
+		if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Pull || !out.Send[0].Message.CatchUp {
 			t.Fatalf("answers to a %v = %+v, want one PULL for a catch-up", m.Kind, out.Send)
 		}
 		return out.Send[0].Message.Credit
 	}
 	inject(t, w, seeded[0], syn(1, entry(writer, 2)))
-	sent := granted(fin(1, engine.Batch{Replica: writer})) + 100 // the FIN is an offer; the server exceeds the grant by 100 bytes
+	sent := granted(fin(1, message.Batch{Replica: writer})) + 100 // the FIN is an offer; the server exceeds the grant by 100 bytes
 
-	last := message(engine.Push, 1, batch(writer, update(1, "i"), update(2, "j")))
-	last.Credit, last.Digest = sent, engine.Digest{Base: 1, Entries: []engine.DigestEntry{entry(writer, 1000)}}
+	last := newMessage(message.Push, 1, batch(writer, update(1, "i"), update(2, "j")))
+	last.Credit, last.Digest = sent, message.Digest{Base: 1, Entries: []message.DigestEntry{entry(writer, 1000)}}
 	if got, want := granted(last), sent+catchUpWindow; got != want {
 		t.Errorf("granted a total of %d bytes after %d were sent, want %d", got, sent, want)
 	}
@@ -474,7 +475,7 @@ func TestCatchUpInvalidRequests(t *testing.T) {
 	t.Parallel()
 	w, seeded, _ := newCatchUpWorld(t, 1, 0)
 	n := seeded[0]
-	pull := func(exchange uint64, credit uint32, entries ...engine.DigestEntry) engine.Output {
+	pull := func(exchange uint64, credit uint32, entries ...message.DigestEntry) engine.Output {
 		return inject(t, w, n, catchUpPull(exchange, credit, entries...))
 	}
 	all := entry(n.e.Self(), 0)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -19,14 +20,14 @@ func TestCatchUpSkipsReplicaPrunedMeanwhile(t *testing.T) {
 			w := newWorld(t, 1, 1, collecting)
 			n := w.nodes[0]
 			gone, last := clock.Replica{Node: "x", Epoch: 1}, clock.Replica{Node: "y", Epoch: 1}
-			batches := []engine.Batch{ // in the order of their timestamps, which the catch-up follows
+			batches := []message.Batch{ // in the order of their timestamps, which the catch-up follows
 				batch(writer, update(1, "first")), batch(gone, updateOf(gone, 1, "k")), batch(last, updateOf(last, 1, "last")),
 			}
 			for i, b := range batches {
 				b.Updates[0].Time += clock.Timestamp(i)
 				w.recordUpdate(b.Updates[0])
 			}
-			inject(t, w, n, message(engine.Push, 1, batches...))
+			inject(t, w, n, newMessage(message.Push, 1, batches...))
 
 			var sent []clock.Replica
 			record := func(out engine.Output) {
@@ -36,8 +37,8 @@ func TestCatchUpSkipsReplicaPrunedMeanwhile(t *testing.T) {
 					}
 				}
 			}
-			grant := func(credit uint32, wanted ...engine.DigestEntry) {
-				m := message(engine.Pull, 2)
+			grant := func(credit uint32, wanted ...message.DigestEntry) {
+				m := newMessage(message.Pull, 2)
 				m.CatchUp, m.Credit, m.Digest.Entries = true, credit, wanted
 				record(inject(t, w, n, m))
 			}
@@ -49,11 +50,11 @@ func TestCatchUpSkipsReplicaPrunedMeanwhile(t *testing.T) {
 			if superseded {
 				newer := updateOf(last, 2, "k")
 				newer.Time += clock.Timestamp(len(batches))
-				inject(t, w, n, message(engine.Push, 1, engine.Batch{Replica: last, From: 1, Through: 2, Updates: []*model.Update{newer}}))
+				inject(t, w, n, newMessage(message.Push, 1, message.Batch{Replica: last, From: 1, Through: 2, Updates: []*model.Update{newer}}))
 			}
-			news := message(engine.Push, 1)
+			news := newMessage(message.Push, 1)
 			news.From.Node = "other"
-			news.Retired = []engine.Retirement{{Node: gone.Node, Gone: gone.Epoch, Final: 1, Vanished: []uint64{gone.Epoch}}}
+			news.Retired = []message.Retirement{{Node: gone.Node, Gone: gone.Epoch, Final: 1, Vanished: []uint64{gone.Epoch}}}
 			inject(t, w, n, news)
 
 			grant(1 << 20)

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // An initial sync is stranded if no live member is synced, and it waits for a node that is gone, either directly or
@@ -93,7 +95,7 @@ func (is *initialSync) strandedFor(now time.Time) time.Duration {
 }
 
 // observeStranded adopts the wait in a peer's ACK, if it began before this node's.
-func (is *initialSync) observeStranded(now time.Time, g *goal, ack *Message) {
+func (is *initialSync) observeStranded(now time.Time, g *goal, ack *message.Message) {
 	g.observeAck(ack)
 	if !g.stranded {
 		return

@@ -6,13 +6,14 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // longChain returns a batch for each writer, in which every update depends on the one before it.
 // Groups of three writers take turns, and some of their updates overwrite others.
-func longChain(writers []clock.Replica, each int) []engine.Batch {
-	batches := make([]engine.Batch, len(writers))
+func longChain(writers []clock.Replica, each int) []message.Batch {
+	batches := make([]message.Batch, len(writers))
 	var last *model.Update
 	for i := range len(writers) * each {
 		w := len(writers) - 1 - (i/(3*each)*3 + i%3)
@@ -34,7 +35,7 @@ func longChain(writers []clock.Replica, each int) []engine.Batch {
 }
 
 // receiveInOrder adds the batches of m to have, and fails if they leave a gap or lack a dependency.
-func receiveInOrder(t *testing.T, have map[clock.Replica]clock.Version, m *engine.Message) {
+func receiveInOrder(t *testing.T, have map[clock.Replica]clock.Version, m *message.Message) {
 	t.Helper()
 	for _, b := range m.Batches {
 		if b.From != have[b.Replica] {
@@ -69,7 +70,7 @@ func TestCatchUpOfManyDependentWriters(t *testing.T) {
 			w := newWorld(t, 1, 1, engine.Config{Window: 1 << 20})
 			n := w.nodes[0]
 			n.e.SetPeer(w.now, "peer", engine.PeerAlive)
-			inject(t, w, n, message(engine.Push, 1, longChain(writers, each)...))
+			inject(t, w, n, newMessage(message.Push, 1, longChain(writers, each)...))
 			request := syn(2)
 			request.SetRequestsResync(isResync)
 			inject(t, w, n, request)

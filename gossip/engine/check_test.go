@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -34,7 +35,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 			u.Value = []byte{'v'}
 			us = append(us, u)
 		}
-		inject(t, w, n, message(engine.Push, 1, batch(writer, us...)))
+		inject(t, w, n, newMessage(message.Push, 1, batch(writer, us...)))
 		n.e.Break(writer, invariant)
 		if err := n.e.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: Check returns %v, want %q", invariant, err, want)

@@ -5,8 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	msg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -45,10 +44,10 @@ func TestContextKeepsRevivableUpdate(t *testing.T) {
 	w.skipChecks = true
 	n := w.nodes[0]
 	shadowRegister(t, n)
-	m := message(engine.Push, 1)
-	m.Format = msg.FormatPrunings
-	m.Retired = []engine.Retirement{{
-		Node: writer.Node, Vanished: []uint64{writer.Epoch}, Prunings: []msg.Pruning{{Epoch: writer.Epoch, Version: 1}},
+	m := newMessage(message.Push, 1)
+	m.Format = message.FormatPrunings
+	m.Retired = []message.Retirement{{
+		Node: writer.Node, Vanished: []uint64{writer.Epoch}, Prunings: []message.Pruning{{Epoch: writer.Epoch, Version: 1}},
 	}}
 	inject(t, w, n, m)
 	w.run(2 * time.Minute)

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // isRetirementNotice reports whether a leaving node has sent m only for the sake of its retirement.
-func isRetirementNotice(m *engine.Message) bool { return m.Kind == engine.Live && len(m.Retired) > 0 }
+func isRetirementNotice(m *message.Message) bool { return m.Kind == message.Live && len(m.Retired) > 0 }
 
 // retire makes n retire itself, and runs the world until n may stop.
 func (w *world) retire(n *node) {
@@ -34,11 +34,11 @@ func TestRetirementPrecedesDeparture(t *testing.T) {
 			w := newCollectingWorld(t, size)
 			leaver, others := w.nodes[0], w.nodes[1:]
 			notices, answers := map[string]int{}, 0
-			w.intercept = func(m *engine.Message, d *delivery) bool {
+			w.intercept = func(m *message.Message, d *delivery) bool {
 				if isRetirementNotice(m) {
 					notices[d.to]++
 				}
-				if m.Kind == engine.Receipt {
+				if m.Kind == message.Receipt {
 					answers++
 				}
 				return true
@@ -73,7 +73,7 @@ func TestLostRetirementCausesNoReports(t *testing.T) {
 	cfg := collecting
 	cfg.ReportInterval = time.Millisecond // every round may report
 	w := newLinkedWorld(t, 1, 5, cfg)
-	w.intercept = func(m *engine.Message, _ *delivery) bool { return !isRetirementNotice(m) }
+	w.intercept = func(m *message.Message, _ *delivery) bool { return !isRetirementNotice(m) }
 	w.retire(w.nodes[0])
 	w.quit(w.nodes[0])
 	w.advance(5 * time.Second)
@@ -133,7 +133,7 @@ func TestRetirementInGroupTakesOnlyLinks(t *testing.T) {
 
 	leaver := w.nodes[0]
 	notices := map[string]bool{}
-	w.intercept = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *message.Message, d *delivery) bool {
 		notices[d.to] = notices[d.to] || isRetirementNotice(m)
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A departing node names its retirement in each SYN and ACK, even if it has more records than it
@@ -15,13 +16,13 @@ import (
 func TestDepartingNodeNamesItsRetirement(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, tinyMessages)
-	n := w.add(strings.Repeat("n", engine.MaxName))
+	n := w.add(strings.Repeat("n", message.MaxName))
 	w.mustWrite(n, "s", "k", "v")
 
 	history := syn(1)
-	past := engine.Retirement{Node: n.name}
+	past := message.Retirement{Node: n.name}
 	for i := range uint64(100) {
-		history.Retired = append(history.Retired, engine.Retirement{Node: fmt.Sprint("old", i), Gone: 1})
+		history.Retired = append(history.Retired, message.Retirement{Node: fmt.Sprint("old", i), Gone: 1})
 		past.Vanished = append(past.Vanished, n.e.Self().Epoch-100+i)
 	}
 	history.Retired = append(history.Retired, past)
@@ -32,10 +33,10 @@ func TestDepartingNodeNamesItsRetirement(t *testing.T) {
 	sent := slices.Clone(inject(t, w, n, syn(2)).Send)
 	sent = append(sent, n.e.Tick(w.now.Add(time.Minute)).Send...)
 
-	isOwn := func(r engine.Retirement) bool {
+	isOwn := func(r message.Retirement) bool {
 		return r.Node == n.name && r.Gone == n.e.Self().Epoch && r.Final == 1
 	}
-	named := map[engine.Kind]bool{}
+	named := map[message.Kind]bool{}
 	for _, env := range sent {
 		m := env.Message
 		if slices.ContainsFunc(m.Retired, isOwn) {
@@ -49,7 +50,7 @@ func TestDepartingNodeNamesItsRetirement(t *testing.T) {
 			t.Errorf("a %v has %d bytes, want at most %d", m.Kind, size, limit)
 		}
 	}
-	if !named[engine.Syn] || !named[engine.Ack] {
+	if !named[message.Syn] || !named[message.Ack] {
 		t.Errorf("the retirement is in %v, want it in the SYN and the ACK", named)
 	}
 }

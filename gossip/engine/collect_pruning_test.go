@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -15,8 +16,8 @@ import (
 func pruneAnnounce(t *testing.T, w *world, id clock.Replica, final clock.Version, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		m := message(engine.Push, 0)
-		m.Retired = []engine.Retirement{{Node: id.Node, Gone: id.Epoch, Final: final, Vanished: []uint64{id.Epoch}, Proof: 1}}
+		m := newMessage(message.Push, 0)
+		m.Retired = []message.Retirement{{Node: id.Node, Gone: id.Epoch, Final: final, Vanished: []uint64{id.Epoch}, Proof: 1}}
 		if inject(t, w, n, m); !n.e.IsVanished(id) {
 			t.Fatalf("%s has not pruned %v", n.name, id)
 		}
@@ -80,19 +81,19 @@ func TestHoleLaterInExchangeThatNamedPrunedReplica(t *testing.T) {
 			w.converge(time.Minute)
 			w.isolate(n)
 			w.mustWrite(author, "s", "k", "value")
-			digest := []engine.DigestEntry{entry(author.e.Self(), 1), entry(writer, 2)}
+			digest := []message.DigestEntry{entry(author.e.Self(), 1), entry(writer, 2)}
 
 			exchange := n.e.StartExchange(w.now, "peer").Send[0].Message.Exchange
-			ack := message(engine.Ack, exchange)
-			ack.Digest = engine.Digest{Full: true, Base: 1, Entries: digest}
+			ack := newMessage(message.Ack, exchange)
+			ack.Digest = message.Digest{Full: true, Base: 1, Entries: digest}
 			out := inject(t, w, n, ack)
-			if !slices.ContainsFunc(out.Send, func(env engine.Envelope) bool { return env.Message.Kind == engine.Pull }) {
+			if !slices.ContainsFunc(out.Send, func(env engine.Envelope) bool { return env.Message.Kind == message.Pull }) {
 				t.Fatalf("the node answered the ACK with %+v, want a PULL", out.Send)
 			}
 			if peerStartsExchange {
 				inject(t, w, n, syn(exchange+1, digest...))
 			}
-			push := message(engine.Push, exchange, engine.Batch{Replica: author.e.Self(), Through: 1})
+			push := newMessage(message.Push, exchange, message.Batch{Replica: author.e.Self(), Through: 1})
 			push.Digest.Base = ack.Digest.Base
 			inject(t, w, n, push)
 
@@ -205,7 +206,7 @@ func TestHoleWithExceptionForPrunedReplica(t *testing.T) {
 	newcomer := w.add("newcomer")
 	w.announce()
 	inject(t, w, newcomer, syn(1, entry(author.e.Self(), 1), entry(writer, 2))) // from a peer with the late update
-	inject(t, w, newcomer, fin(1, engine.Batch{Replica: author.e.Self(), Through: 1}))
+	inject(t, w, newcomer, fin(1, message.Batch{Replica: author.e.Self(), Through: 1}))
 
 	w.connectOnly(n, newcomer)
 	w.send(n, n.e.StartExchange(w.now, newcomer.name))

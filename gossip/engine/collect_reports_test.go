@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // Reports alone are not worth a connection to a member without a link. Tombstones are collected
@@ -20,12 +21,12 @@ func TestReportsOpenNoConnections(t *testing.T) {
 	w := newLinkedWorld(t, 1, 20, cfg)
 	w.skipChecks = true // for speed
 
-	var sending *engine.Message
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
+	var sending *message.Message
+	w.intercept = func(m *message.Message, _ *delivery) bool {
 		sending = m
 		return true
 	}
-	datagrams, streamed := map[engine.Kind]int{}, map[engine.Kind]int{}
+	datagrams, streamed := map[message.Kind]int{}, map[message.Kind]int{}
 	w.lag = func(from, to string, stream bool) time.Duration {
 		switch isLinked := w.pipes[[2]string{from, to}] != nil; {
 		case isLinked || len(sending.Reports) == 0:
@@ -39,7 +40,7 @@ func TestReportsOpenNoConnections(t *testing.T) {
 
 	w.mustWrite(w.nodes[0], "s", "k", "")
 	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
-	for _, kind := range []engine.Kind{engine.Ack, engine.Fin} {
+	for _, kind := range []message.Kind{message.Ack, message.Fin} {
 		if streamed[kind] > 0 || datagrams[kind] == 0 {
 			t.Errorf("%v with reports to unlinked members: %d on streams and %d in datagrams, want only datagrams",
 				kind, streamed[kind], datagrams[kind])
@@ -63,7 +64,7 @@ func TestOfferWithReportsStaysOnStream(t *testing.T) {
 	peer := w.start("peer", 1, cfg)
 	peer.e.SetPeer(w.now, n.name, engine.PeerAlive)
 	request := peer.e.Meet(w.now, n.name).Send[0].Message
-	request.Digest = engine.Digest{Full: true, Base: request.Exchange}
+	request.Digest = message.Digest{Full: true, Base: request.Exchange}
 	request.SetTakesOffers(true)
 	ack := inject(t, w, n, request).Send[0]
 	if !ack.Message.IsOffer() || !ack.Stream {
@@ -102,7 +103,7 @@ func TestReportCrossesEachLinkOnce(t *testing.T) {
 		written clock.Timestamp
 	}
 	crossed, copies := map[crossing]bool{}, 0
-	w.intercept = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *message.Message, d *delivery) bool {
 		link := [2]string{min(m.From.Node, d.to), max(m.From.Node, d.to)}
 		if w.pipes[link] == nil {
 			return true
@@ -134,8 +135,8 @@ func TestNeighborRepeatsLostReports(t *testing.T) {
 	w.connectOnly(a, b)
 
 	sent := 0
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
-		isOwn := func(r engine.Report) bool { return r.Member.Node == a.name }
+	w.intercept = func(m *message.Message, _ *delivery) bool {
+		isOwn := func(r message.Report) bool { return r.Member.Node == a.name }
 		if m.From.Node != a.name || !slices.ContainsFunc(m.Reports, isOwn) {
 			return true
 		}
@@ -165,7 +166,7 @@ func TestRestartedNeighborGetsAllReports(t *testing.T) {
 	w.setPeerState(a, engine.PeerAlive, b)
 	w.connectOnly(a, b)
 	received := 0
-	w.intercept = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *message.Message, d *delivery) bool {
 		if d.to == b.name {
 			received += len(m.Reports)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 )
 
@@ -16,7 +17,7 @@ func TestConfigValidate(t *testing.T) {
 	if err := good.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	long := strings.Repeat("x", engine.MaxName+1)
+	long := strings.Repeat("x", message.MaxName+1)
 	for _, tt := range []struct {
 		field  string
 		mutate func(*engine.Config)

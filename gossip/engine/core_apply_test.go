@@ -9,7 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -18,7 +18,7 @@ func TestBatchRules(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	send := func(m *engine.Message) engine.Output {
+	send := func(m *message.Message) engine.Output {
 		t.Helper()
 		return inject(t, w, n, m)
 	}
@@ -35,31 +35,31 @@ func TestBatchRules(t *testing.T) {
 		return all
 	}
 	// A gapless batch is applied without an exchange.
-	send(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
+	send(newMessage(message.Push, 99, message.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
 	wantVersion(2)
 	// A duplicate has no effect.
-	send(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
+	send(newMessage(message.Push, 99, message.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
 	wantVersion(2)
 	// If a batch starts below the vector, the known part is skipped.
-	send(message(engine.Push, 99, engine.Batch{Replica: writer, From: 1, Through: 3, Updates: u(2, 3)}))
+	send(newMessage(message.Push, 99, message.Batch{Replica: writer, From: 1, Through: 3, Updates: u(2, 3)}))
 	wantVersion(3)
 	// A batch that starts above the vector triggers one PULL, and no other while that is in flight.
-	out := send(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)}))
+	out := send(newMessage(message.Push, 99, message.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)}))
 	wantVersion(3)
-	if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull || out.Send[0].Message.Digest.Entries[0].Version != 3 {
+	if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Pull || out.Send[0].Message.Digest.Entries[0].Version != 3 {
 		t.Fatalf("a gap was answered with %+v, want one pull from 3 on", out.Send)
 	}
-	if out := send(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)})); len(out.Send) != 0 {
+	if out := send(newMessage(message.Push, 99, message.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)})); len(out.Send) != 0 {
 		t.Fatalf("got a second PULL %+v, want none", out.Send)
 	}
 	// An open hole in an unknown exchange is refused, because the sender's vector is unknown (R4).
-	send(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Updates: u(6)}))
+	send(newMessage(message.Fin, 98, message.Batch{Replica: writer, From: 3, Through: 6, Updates: u(6)}))
 	wantVersion(3)
 	if s := n.e.Stats(); s.BatchesRefused != 1 || s.Gaps != 2 || s.Pulls != 1 {
 		t.Fatalf("Stats = %+v, want 1 refused batch, 2 gaps, and 1 pull", s)
 	}
 	// A closed hole is accepted and leaves the node clean.
-	send(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Closed: true, Updates: u(6)}))
+	send(newMessage(message.Fin, 98, message.Batch{Replica: writer, From: 3, Through: 6, Closed: true, Updates: u(6)}))
 	wantVersion(6)
 	if !n.e.Clean() {
 		t.Fatal("the node is dirty after a closed hole, want clean")
@@ -73,11 +73,11 @@ func TestManyGaps(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	n.e.SetPeer(w.now, "peer", engine.PeerFailed) // otherwise the peer and its pulls are forgotten
-	gaps := func() *engine.Message {
-		m := message(engine.Push, 1)
+	gaps := func() *message.Message {
+		m := newMessage(message.Push, 1)
 		for i := range 300 {
 			r := clock.Replica{Node: fmt.Sprintf("r%03d", 299-i), Epoch: 1}
-			m.Batches = append(m.Batches, engine.Batch{Replica: r, From: 5, Through: 6, Updates: []*model.Update{updateOf(r, 6, "k")}})
+			m.Batches = append(m.Batches, message.Batch{Replica: r, From: 5, Through: 6, Updates: []*model.Update{updateOf(r, 6, "k")}})
 		}
 		return m
 	}
@@ -90,8 +90,8 @@ func TestManyGaps(t *testing.T) {
 			continue
 		}
 		m := out.Send[0].Message
-		sorted := slices.IsSortedFunc(m.Digest.Entries, func(a, b engine.DigestEntry) int { return a.Replica.Compare(b.Replica) })
-		if m.Kind != engine.Pull || len(m.Digest.Entries) != 256 || !sorted {
+		sorted := slices.IsSortedFunc(m.Digest.Entries, func(a, b message.DigestEntry) int { return a.Replica.Compare(b.Replica) })
+		if m.Kind != message.Pull || len(m.Digest.Entries) != 256 || !sorted {
 			t.Errorf("got %v for %d replicas, sorted %t; want a sorted PULL for 256", m.Kind, len(m.Digest.Entries), sorted)
 		}
 	}
@@ -111,7 +111,7 @@ func TestWaitingUpdateStopsJustBeforeIt(t *testing.T) {
 	t.Parallel()
 	r1, r2 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}
 	after := func(u *model.Update, d ...clock.Dot) *model.Update { u.Deps = clock.NewDots(d); return u }
-	for name, batches := range map[string][]engine.Batch{
+	for name, batches := range map[string][]message.Batch{
 		"own":    {batch(r1, after(updateOf(r1, 2, "k"), clock.Dot{Replica: r1, Version: 1}))},
 		"mutual": {batch(r1, after(updateOf(r1, 4, "k"), clock.Dot{Replica: r2, Version: 1})), batch(r2, after(updateOf(r2, 2, "j"), clock.Dot{Replica: r1, Version: 3}))},
 	} {
@@ -138,11 +138,11 @@ func TestWaitingUpdateMakesRoom(t *testing.T) {
 	first, then := clock.Replica{Node: "first"}, clock.Replica{Node: "then"}
 	waits := []*model.Update{updateOf(then, 1, "k1"), updateOf(then, 2, "k2"), updateOf(then, 3, "k3")}
 	waits[0].Deps = clock.NewDots([]clock.Dot{{Replica: first, Version: 1}})
-	for _, b := range []engine.Batch{batch(first, updateOf(first, 1, "j")), batch(then, waits...)} {
+	for _, b := range []message.Batch{batch(first, updateOf(first, 1, "j")), batch(then, waits...)} {
 		for _, u := range b.Updates {
 			w.recordUpdate(u)
 		}
-		inject(t, w, a, message(engine.Push, 1, b))
+		inject(t, w, a, newMessage(message.Push, 1, b))
 	}
 	w.add("b")
 	w.announce()
@@ -160,11 +160,11 @@ func TestDependencyTimeoutIsPerUpdate(t *testing.T) {
 	one, two := updateOf(r, 1, "k1"), updateOf(r, 2, "k2")
 	one.Deps, two.Deps = clock.NewDots([]clock.Dot{{Replica: living, Version: 1}}), clock.NewDots([]clock.Dot{{Replica: retired, Version: 1}})
 	exchange := uint64(0)
-	wantVersion := func(want clock.Version, why string, batches ...engine.Batch) {
+	wantVersion := func(want clock.Version, why string, batches ...message.Batch) {
 		t.Helper()
 		exchange++
-		m := message(engine.Push, exchange, batches...)
-		m.Retired = []engine.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
+		m := newMessage(message.Push, exchange, batches...)
+		m.Retired = []message.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
 		inject(t, w, n, m)
 		if got := n.e.Vector().Version(r); got != want {
 			t.Fatalf("%s: got version %d, want %d", why, got, want)
@@ -192,10 +192,10 @@ func TestDependencyTimeoutRestartsAfterArrival(t *testing.T) {
 	first.Deps = clock.NewDots([]clock.Dot{{Replica: retired, Version: 1}})
 	second := updateOf(r, 2, "k")
 	second.Deps = clock.NewDots([]clock.Dot{{Replica: retired, Version: 2}})
-	overwrite := engine.Batch{Replica: r, Through: 2, Closed: true, Updates: []*model.Update{second}}
+	overwrite := message.Batch{Replica: r, Through: 2, Closed: true, Updates: []*model.Update{second}}
 
 	for i, step := range []struct {
-		batch engine.Batch
+		batch message.Batch
 		want  clock.Version
 	}{
 		{batch(r, first), 0},
@@ -203,8 +203,8 @@ func TestDependencyTimeoutRestartsAfterArrival(t *testing.T) {
 		{overwrite, 1},
 		{overwrite, 2},
 	} {
-		m := message(engine.Push, uint64(i+1), step.batch)
-		m.Retired = []engine.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
+		m := newMessage(message.Push, uint64(i+1), step.batch)
+		m.Retired = []message.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
 		inject(t, w, n, m)
 		if got := n.e.Vector().Version(r); got != step.want {
 			t.Fatalf("after message %d: got version %d, want %d", i+1, got, step.want)
@@ -225,7 +225,7 @@ func TestDependencyOnPrunedIncarnation(t *testing.T) {
 	}{
 		{"within the pruning", 1, 0, false},
 		{"late", 2, 0, true},
-		{"late and sealed", 2, wiremsg.Sealed, false},
+		{"late and sealed", 2, message.Sealed, false},
 	} {
 		w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
 		n := w.nodes[0]
@@ -233,10 +233,10 @@ func TestDependencyOnPrunedIncarnation(t *testing.T) {
 		u := updateOf(clock.Replica{Node: "r"}, 1, "k")
 		u.Deps = clock.NewDots([]clock.Dot{{Replica: pruned, Version: tt.dependency}})
 		for i, want := range []bool{!tt.waits, true} {
-			m := message(engine.Push, uint64(i+1), batch(u.Replica, u))
-			m.Format = wiremsg.FormatPrunings
-			m.Retired = []engine.Retirement{{
-				Node: pruned.Node, Vanished: []uint64{pruned.Epoch}, Prunings: []wiremsg.Pruning{{Epoch: pruned.Epoch, Version: 1, Turn: tt.turn}},
+			m := newMessage(message.Push, uint64(i+1), batch(u.Replica, u))
+			m.Format = message.FormatPrunings
+			m.Retired = []message.Retirement{{
+				Node: pruned.Node, Vanished: []uint64{pruned.Epoch}, Prunings: []message.Pruning{{Epoch: pruned.Epoch, Version: 1, Turn: tt.turn}},
 			}}
 			inject(t, w, n, m)
 			if got := n.e.Vector().Covers(u.Dot); got != want {
@@ -293,11 +293,11 @@ func TestMaxSpacesBlocksOnlyOneReplica(t *testing.T) {
 func TestRefusedBatchCausesNoPullLoop(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, collecting)
-	refused := engine.Batch{Replica: writer, Through: 2} // an open hole, outside any exchange
-	afterGap := engine.Batch{Replica: writer, From: 2, Through: 3}
+	refused := message.Batch{Replica: writer, Through: 2} // an open hole, outside any exchange
+	afterGap := message.Batch{Replica: writer, From: 2, Through: 3}
 	pulls := func() uint64 {
-		inject(t, w, w.nodes[0], message(engine.Push, 1, refused))
-		inject(t, w, w.nodes[0], message(engine.Push, 1, afterGap))
+		inject(t, w, w.nodes[0], newMessage(message.Push, 1, refused))
+		inject(t, w, w.nodes[0], newMessage(message.Push, 1, afterGap))
 		return w.nodes[0].e.Stats().Pulls
 	}
 	if first, total := pulls(), pulls(); first != 1 || total != 1 {

@@ -8,10 +8,11 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // synPart returns part i of a SYN from "peer" whose digest has the given number of parts.
-func synPart(exchange uint64, i, of int, entries ...engine.DigestEntry) *engine.Message {
+func synPart(exchange uint64, i, of int, entries ...message.DigestEntry) *message.Message {
 	m := syn(exchange, entries...)
 	m.Digest.Part, m.Digest.Parts = uint16(i), uint16(of)
 	return m
@@ -25,16 +26,16 @@ func TestDigestAssembly(t *testing.T) {
 	other := synPart(7, 1, 3, entry(b, 2))
 	other.Digest.Base++
 	for name, tt := range map[string]struct {
-		parts []*engine.Message
+		parts []*message.Message
 		want  int // index of the part that is answered, or len(parts) if none is
 	}{
-		"in order":             {[]*engine.Message{synPart(7, 0, 3, entry(a, 1)), synPart(7, 1, 3, entry(b, 2)), synPart(7, 2, 3)}, 2},
-		"backwards":            {[]*engine.Message{synPart(7, 2, 3), synPart(7, 1, 3, entry(b, 2)), synPart(7, 0, 3, entry(a, 1))}, 2},
-		"twice each":           {[]*engine.Message{synPart(7, 0, 2, entry(a, 1)), synPart(7, 0, 2, entry(a, 1)), synPart(7, 1, 2), synPart(7, 1, 2)}, 2},
-		"of another snapshot":  {[]*engine.Message{synPart(7, 0, 3, entry(a, 1)), other, synPart(7, 2, 3)}, 3},
-		"of another number":    {[]*engine.Message{synPart(7, 0, 3, entry(a, 1)), synPart(7, 1, 2)}, 2},
-		"of another exchange":  {[]*engine.Message{synPart(7, 0, 2, entry(a, 1)), synPart(8, 1, 2)}, 2},
-		"not in replica order": {[]*engine.Message{synPart(7, 0, 3, entry(b, 1)), synPart(7, 1, 3, entry(a, 2)), synPart(7, 2, 3)}, 3},
+		"in order":             {[]*message.Message{synPart(7, 0, 3, entry(a, 1)), synPart(7, 1, 3, entry(b, 2)), synPart(7, 2, 3)}, 2},
+		"backwards":            {[]*message.Message{synPart(7, 2, 3), synPart(7, 1, 3, entry(b, 2)), synPart(7, 0, 3, entry(a, 1))}, 2},
+		"twice each":           {[]*message.Message{synPart(7, 0, 2, entry(a, 1)), synPart(7, 0, 2, entry(a, 1)), synPart(7, 1, 2), synPart(7, 1, 2)}, 2},
+		"of another snapshot":  {[]*message.Message{synPart(7, 0, 3, entry(a, 1)), other, synPart(7, 2, 3)}, 3},
+		"of another number":    {[]*message.Message{synPart(7, 0, 3, entry(a, 1)), synPart(7, 1, 2)}, 2},
+		"of another exchange":  {[]*message.Message{synPart(7, 0, 2, entry(a, 1)), synPart(8, 1, 2)}, 2},
+		"not in replica order": {[]*message.Message{synPart(7, 0, 3, entry(b, 1)), synPart(7, 1, 3, entry(a, 2)), synPart(7, 2, 3)}, 3},
 	} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
@@ -44,7 +45,7 @@ func TestDigestAssembly(t *testing.T) {
 			if len(out.Send) == 0 {
 				continue
 			}
-			if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Ack || answered < i {
+			if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Ack || answered < i {
 				t.Errorf("%s: message %d was answered with %+v, want one ACK in all", name, i, out.Send)
 			}
 			answered = i
@@ -84,7 +85,7 @@ func TestTickBetweenParts(t *testing.T) {
 	w.now = n.e.Next()
 	n.e.Tick(w.now)
 	w.now = w.now.Add(time.Millisecond)
-	if out := inject(t, w, n, synPart(7, 1, 2)); len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Ack {
+	if out := inject(t, w, n, synPart(7, 1, 2)); len(out.Send) != 1 || out.Send[0].Message.Kind != message.Ack {
 		t.Errorf("the whole digest was answered by %+v, want an ACK", out.Send)
 	}
 }
@@ -97,7 +98,7 @@ func TestDigestAssemblyIsBounded(t *testing.T) {
 	const limit = 10
 	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: limit})
 	n := w.nodes[0]
-	part := func(exchange uint64, i, of, entries int) *engine.Message {
+	part := func(exchange uint64, i, of, entries int) *message.Message {
 		m := syn(exchange)
 		for k := range entries {
 			m.Digest.Entries = append(m.Digest.Entries, entry(clock.Replica{Node: fmt.Sprintf("r%02d-%d", i, k)}, 1))
@@ -119,7 +120,7 @@ func TestDigestAssemblyIsBounded(t *testing.T) {
 		t.Errorf("parts of two digests were answered with %+v, want no answer", out.Send)
 	}
 	answer := part(9, 0, 2, 1)
-	answer.Kind = engine.Ack
+	answer.Kind = message.Ack
 	inject(t, w, n, answer)
 	if out := inject(t, w, n, part(4, 1, 2, 0)); len(out.Send) != 1 {
 		t.Errorf("got %d answers to a complete digest, want 1", len(out.Send))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A peer may answer one SYN twice, and split the same vector at different points. The parts of the
@@ -22,19 +23,19 @@ func TestPartsOfTwoAnswersAreNotCombined(t *testing.T) {
 
 	// Version 1 of b has superseded version 1 of a.
 	a, b, c := clock.Replica{Node: "a", Epoch: 1}, clock.Replica{Node: "b", Epoch: 1}, clock.Replica{Node: "c", Epoch: 1}
-	entries := []engine.DigestEntry{entry(a, 2), entry(b, 1), entry(c, 1)}
-	answer := func(sent time.Time, split int) (parts []*engine.Message) {
-		for i, some := range [][]engine.DigestEntry{entries[:split], entries[split:], nil} {
-			m := message(engine.Ack, exchange)
+	entries := []message.DigestEntry{entry(a, 2), entry(b, 1), entry(c, 1)}
+	answer := func(sent time.Time, split int) (parts []*message.Message) {
+		for i, some := range [][]message.DigestEntry{entries[:split], entries[split:], nil} {
+			m := newMessage(message.Ack, exchange)
 			m.HLC = clock.TimestampOf(sent)
-			m.Digest = engine.Digest{Full: true, Base: 1, Entries: some, Part: uint16(i), Parts: 3}
+			m.Digest = message.Digest{Full: true, Base: 1, Entries: some, Part: uint16(i), Parts: 3}
 			parts = append(parts, m)
 		}
-		parts[2].Batches = []engine.Batch{batch(a, updateOf(a, 2, "j")), batch(c, updateOf(c, 1, "k"))}
+		parts[2].Batches = []message.Batch{batch(a, updateOf(a, 2, "j")), batch(c, updateOf(c, 1, "k"))}
 		return parts
 	}
 	first, second := answer(w.now, 1), answer(w.now.Add(time.Millisecond), 2)
-	for _, m := range []*engine.Message{first[0], second[1], second[2], second[0]} {
+	for _, m := range []*message.Message{first[0], second[1], second[2], second[0]} {
 		inject(t, w, n, m)
 	}
 	if got := n.e.Vector().Version(a); got != 2 {
@@ -62,7 +63,7 @@ func TestManyExceptionsReplaceSketchWithVector(t *testing.T) {
 
 			// A node sends an open hole, and dies with the updates of many other replicas.
 			all := replicas(40)
-			var digest []engine.DigestEntry
+			var digest []message.DigestEntry
 			for _, r := range all {
 				digest = append(digest, entry(r, 2))
 			}
@@ -72,8 +73,8 @@ func TestManyExceptionsReplaceSketchWithVector(t *testing.T) {
 			inject(t, w, dirty, fin(1, batch(all[0], u)))
 			w.mustWrite(dirty, "s", "k", "value")
 
-			var sent []*engine.Message
-			w.intercept = func(m *engine.Message, _ *delivery) bool {
+			var sent []*message.Message
+			w.intercept = func(m *message.Message, _ *delivery) bool {
 				sent = append(sent, m)
 				return true
 			}
@@ -83,7 +84,7 @@ func TestManyExceptionsReplaceSketchWithVector(t *testing.T) {
 				w.send(other, other.e.StartExchange(w.now, dirty.name))
 			}
 			w.drain()
-			if !slices.ContainsFunc(sent, func(m *engine.Message) bool { return m.Digest.Parts > 1 }) {
+			if !slices.ContainsFunc(sent, func(m *message.Message) bool { return m.Digest.Parts > 1 }) {
 				t.Fatal("no digest was sent in parts")
 			}
 			if got := other.valueOf("k"); got != "value" {

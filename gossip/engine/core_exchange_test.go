@@ -10,6 +10,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -28,7 +29,7 @@ func TestExchangeIDsDifferWithSameSeed(t *testing.T) {
 		}
 		e.SetPeer(now, peer, engine.PeerAlive)
 		out := e.Tick(e.Next())
-		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
+		if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Syn {
 			t.Fatalf("%s begins with %v, want a SYN", self, out.Send)
 		}
 		return out.Send[0].Message.Exchange
@@ -96,7 +97,7 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 		w.faults.loss, w.faults.delay = loss, 2*time.Millisecond
 		datagrams, streams := 0, 0
 		lost := true
-		w.intercept = func(m *engine.Message, d *delivery) bool {
+		w.intercept = func(m *message.Message, d *delivery) bool {
 			if len(d.bytes) <= 1400 {
 				datagrams++
 				return true
@@ -145,10 +146,10 @@ func TestRefusedUpdateComesFromAnotherPeer(t *testing.T) {
 			w.mustWrite(author, "s", "key", "genuine")
 			w.converge(5 * time.Second)
 			w.crash(author)
-			w.intercept = func(m *engine.Message, d *delivery) bool {
+			w.intercept = func(m *message.Message, d *delivery) bool {
 				if m.From.Node == forger.name && len(m.Batches) > 0 { // as if its updates had been refused
 					honest := *m
-					honest.Batches = slices.DeleteFunc(slices.Clone(m.Batches), func(b engine.Batch) bool { return b.Replica == author.e.Self() })
+					honest.Batches = slices.DeleteFunc(slices.Clone(m.Batches), func(b message.Batch) bool { return b.Replica == author.e.Self() })
 					d.bytes = w.codec.Encode(&honest)
 				}
 				return true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -21,7 +22,7 @@ func TestClosedHoles(t *testing.T) {
 	w.mustWrite(n, "s", "k", "2")
 	w.mustWrite(n, "s", "j", "3")
 	w.mustWrite(n, "s", "k", "4")
-	ask := func(exchange uint64, digest ...engine.DigestEntry) []engine.Batch {
+	ask := func(exchange uint64, digest ...message.DigestEntry) []message.Batch {
 		t.Helper()
 		return ackFor(t, w, n, exchange, digest...).Batches
 	}
@@ -32,7 +33,7 @@ func TestClosedHoles(t *testing.T) {
 	// receiver's digest.
 	other := update(1, "j")
 	other.Time = clock.TimestampOf(w.now.Add(time.Second))
-	if _, err := n.e.Step(w.now, message(engine.Push, 1, engine.Batch{Replica: writer, Through: 1, Updates: []*model.Update{other}})); err != nil {
+	if _, err := n.e.Step(w.now, newMessage(message.Push, 1, message.Batch{Replica: writer, Through: 1, Updates: []*model.Update{other}})); err != nil {
 		t.Fatal(err)
 	}
 	for _, b := range ask(2) {
@@ -53,9 +54,9 @@ func TestClosedHoleWithoutItsSuccessor(t *testing.T) {
 	other := clock.Replica{Node: "other", Epoch: 1}
 	successor := update(9, "k1")
 	successor.Replica = other
-	m := message(engine.Push, 1,
-		engine.Batch{Replica: writer, Through: 2, Closed: true, Updates: []*model.Update{update(2, "k2")}},
-		engine.Batch{Replica: other, From: 8, Through: 9, Updates: []*model.Update{successor}}) // a gap
+	m := newMessage(message.Push, 1,
+		message.Batch{Replica: writer, Through: 2, Closed: true, Updates: []*model.Update{update(2, "k2")}},
+		message.Batch{Replica: other, From: 8, Through: 9, Updates: []*model.Update{successor}}) // a gap
 	if _, err := n.e.Step(w.now, m); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func TestClosedHoleWhoseSuccessorHasNoRoom(t *testing.T) {
 		w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 3})
 		n := w.nodes[0]
 		r1, r2, r3 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}, clock.Replica{Node: "r3"}
-		inject(t, w, n, message(engine.Push, 1, batch(r2, updateOf(r2, 1, "z"))))
+		inject(t, w, n, newMessage(message.Push, 1, batch(r2, updateOf(r2, 1, "z"))))
 		if inExchange {
 			inject(t, w, n, syn(1, entry(r1, 2), entry(r2, 1), entry(r3, 9)))
 		}
@@ -96,7 +97,7 @@ func TestClosedHoleWhoseSuccessorWasLost(t *testing.T) {
 	n := w.nodes[0]
 	r1, r2 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}
 	inject(t, w, n, syn(1, entry(r1, 2), entry(r2, 2)))
-	hole, next := batch(r1, updateOf(r1, 2, "j")), engine.Batch{Replica: r2, From: 1, Through: 2} // r2:1 overwrote r1's key, and r2:2 is a hole
+	hole, next := batch(r1, updateOf(r1, 2, "j")), message.Batch{Replica: r2, From: 1, Through: 2} // r2:1 overwrote r1's key, and r2:2 is a hole
 	hole.Closed = true
 	inject(t, w, n, fin(1, hole, next))
 	if v := n.e.Vector(); v.Version(r1) != 2 || v.Version(r2) != 0 || n.e.Clean() {
@@ -197,22 +198,22 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 	inject(t, w, n, asked)
 	lost, found := clock.Replica{Node: "a", Epoch: 1}, clock.Replica{Node: "b", Epoch: 1}
 	many := replicas(100)
-	digest := []engine.DigestEntry{entry(lost, 2)}
+	digest := []message.DigestEntry{entry(lost, 2)}
 	for _, r := range many {
 		digest = append(digest, entry(r, 9))
 	}
-	for _, m := range []*engine.Message{syn(1, digest...), fin(1, batch(lost, updateOf(lost, 2, "i"))), message(engine.Push, 2, batch(found, updateOf(found, 1, "h")))} {
+	for _, m := range []*message.Message{syn(1, digest...), fin(1, batch(lost, updateOf(lost, 2, "i"))), newMessage(message.Push, 2, batch(found, updateOf(found, 1, "h")))} {
 		m.From.Node = "dead"
 		inject(t, w, n, m)
 	}
 	if n.e.Clean() {
 		t.Fatal("the node is clean after an open hole, want dirty")
 	}
-	pull := func() *engine.Message {
-		m := message(engine.Pull, 7)
-		m.Digest.Entries = []engine.DigestEntry{entry(lost, 0), entry(found, 0), entry(self, 0)}
+	pull := func() *message.Message {
+		m := newMessage(message.Pull, 7)
+		m.Digest.Entries = []message.DigestEntry{entry(lost, 0), entry(found, 0), entry(self, 0)}
 		out := inject(t, w, n, m)
-		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Push {
+		if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Push {
 			t.Fatalf("PULL was answered with %+v, want one PUSH", out.Send)
 		}
 		push := out.Send[0].Message
@@ -231,7 +232,7 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 		}
 	}
 	for i, r := range many { // change many entries of the vector as well
-		inject(t, w, n, message(engine.Push, 3, batch(r, updateOf(r, 1, string(rune('A'+i))))))
+		inject(t, w, n, newMessage(message.Push, 3, batch(r, updateOf(r, 1, string(rune('A'+i))))))
 	}
 	if push := pull(); len(push.Batches) != 0 {
 		t.Errorf("PUSH has batches %+v, want none, because the digest fills it", push.Batches)
@@ -247,11 +248,11 @@ func TestExceptionsAreSentOnce(t *testing.T) {
 	w.mustWrite(n, "s", "k", "v")
 	all := replicas(60)
 	addExceptions := func(exchange uint64, hole clock.Replica, lost []clock.Replica, version clock.Version) {
-		digest := []engine.DigestEntry{entry(hole, 2)}
+		digest := []message.DigestEntry{entry(hole, 2)}
 		for _, r := range lost {
 			digest = append(digest, entry(r, version))
 		}
-		for _, m := range []*engine.Message{syn(exchange, digest...), fin(exchange, batch(hole, updateOf(hole, 2, hole.Node)))} {
+		for _, m := range []*message.Message{syn(exchange, digest...), fin(exchange, batch(hole, updateOf(hole, 2, hole.Node)))} {
 			m.From.Node = "dead"
 			inject(t, w, n, m)
 		}
@@ -269,8 +270,8 @@ func TestExceptionsAreSentOnce(t *testing.T) {
 		t.Errorf("ACK has %d exceptions, the first at version %d; want 50 and 9", len(sent), sent[all[0]])
 	}
 	addExceptions(2, clock.Replica{Node: "b", Epoch: 1}, []clock.Replica{all[0], all[1], all[55]}, 10)
-	pull := message(engine.Pull, 7)
-	pull.Digest.Entries = []engine.DigestEntry{entry(n.e.Self(), 0)}
+	pull := newMessage(message.Pull, 7)
+	pull.Digest.Entries = []message.DigestEntry{entry(n.e.Self(), 0)}
 	push := inject(t, w, n, pull).Send[0].Message
 	want := []clock.Entry{{Replica: all[0], Version: 10}, {Replica: all[1], Version: 10}, {Replica: all[55], Version: 10}}
 	if !slices.Equal(push.Exceptions, want) || len(push.Batches) != 1 {
@@ -304,11 +305,11 @@ func newManyExceptionsWorld(t *testing.T) (w *world, x, p *node) {
 	w = newWorld(t, 1, 2, smallMessages)
 	x, p = w.nodes[0], w.nodes[1]
 	first := clock.Replica{Node: "a", Epoch: 1}
-	digest := []engine.DigestEntry{entry(first, 2)}
+	digest := []message.DigestEntry{entry(first, 2)}
 	for i := range 100 {
 		digest = append(digest, entry(clock.Replica{Node: fmt.Sprintf("r%04d", i), Epoch: 1_700_000_000_000}, 9))
 	}
-	for _, m := range []*engine.Message{syn(7, digest...), fin(7, batch(first, updateOf(first, 2, "j")))} {
+	for _, m := range []*message.Message{syn(7, digest...), fin(7, batch(first, updateOf(first, 2, "j")))} {
 		m.From.Node = "dead"
 		inject(t, w, x, m)
 	}

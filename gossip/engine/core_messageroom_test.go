@@ -6,13 +6,13 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	gossipmessage "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // sendsUpdateOf reports whether some message of an output carries an update of r.
 func sendsUpdateOf(out engine.Output, r clock.Replica) bool {
 	return slices.ContainsFunc(out.Send, func(env engine.Envelope) bool {
-		return slices.ContainsFunc(env.Message.Batches, func(b engine.Batch) bool { return b.Replica == r && len(b.Updates) > 0 })
+		return slices.ContainsFunc(env.Message.Batches, func(b message.Batch) bool { return b.Replica == r && len(b.Updates) > 0 })
 	})
 }
 
@@ -20,11 +20,11 @@ func sendsUpdateOf(out engine.Output, r clock.Replica) bool {
 // dies with the updates of other replicas. Each of those becomes an exception of n.
 func injectHoleAndExceptions(t *testing.T, w *world, n *node, exceptions int) {
 	t.Helper()
-	var digest []engine.DigestEntry
+	var digest []message.DigestEntry
 	for _, r := range replicas(exceptions) {
 		digest = append(digest, entry(r, 1))
 	}
-	for _, m := range []*engine.Message{syn(1, append(digest, entry(writer, 2))...), fin(1, batch(writer, update(2, "j")))} {
+	for _, m := range []*message.Message{syn(1, append(digest, entry(writer, 2))...), fin(1, batch(writer, update(2, "j")))} {
 		m.From.Node = "dead"
 		inject(t, w, n, m)
 	}
@@ -47,13 +47,13 @@ func TestEmptyBatchesCountTowardMessageLimit(t *testing.T) {
 				n := w.nodes[0]
 				// The other replicas have more versions and sort earlier, so they are packed first.
 				// The only update of writer supersedes all of their updates.
-				var batches []engine.Batch
+				var batches []message.Batch
 				for _, r := range replicas(count) {
 					batches = append(batches, batch(r, updateOf(r, 1, "k"), updateOf(r, 2, "k")))
 				}
 				u := update(1, "k")
 				u.Time, u.Value = u.Time+2, make([]byte, 100)
-				inject(t, w, n, message(engine.Push, 1, append(batches, batch(writer, u))...))
+				inject(t, w, n, newMessage(message.Push, 1, append(batches, batch(writer, u))...))
 
 				m := syn(2)
 				m.Cleaning = resync
@@ -74,7 +74,7 @@ func TestReportsMakeRoomForExceptions(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, smallMessages)
 	n := w.nodes[0]
-	reports := message(engine.Push, 1)
+	reports := newMessage(message.Push, 1)
 	for _, r := range replicas(30) {
 		n.e.SetPeer(w.now, r.Node, engine.PeerAlive)
 		reports.Reports = append(reports.Reports, n.e.Report(w.now, r))
@@ -85,7 +85,7 @@ func TestReportsMakeRoomForExceptions(t *testing.T) {
 	}
 	injectHoleAndExceptions(t, w, n, 5)
 	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
-	ack := message(engine.Ack, n.e.StartExchange(w.now, "peer").Send[0].Message.Exchange)
+	ack := newMessage(message.Ack, n.e.StartExchange(w.now, "peer").Send[0].Message.Exchange)
 	ack.Digest.Full = true
 	if out := inject(t, w, n, ack); !sendsUpdateOf(out, writer) {
 		t.Errorf("the FIN lacks the update of %v that follows a hole", writer)
@@ -107,8 +107,8 @@ func TestCutBatchesDoNotUseBudget(t *testing.T) {
 	injectHoleAndExceptions(t, w, n, 40) // too late to be sent with the digest
 
 	pull := func(r clock.Replica) engine.Output {
-		m := message(engine.Pull, 1)
-		m.Digest.Entries = []engine.DigestEntry{entry(r, 0)}
+		m := newMessage(message.Pull, 1)
+		m.Digest.Entries = []message.DigestEntry{entry(r, 0)}
 		return inject(t, w, n, m)
 	}
 	if sendsUpdateOf(pull(writer), writer) {
@@ -135,13 +135,13 @@ func TestLongDatagramStaysOffLink(t *testing.T) {
 	// The peer starts a datagram-only exchange, in which the node has many replicas to ask for.
 	all := replicas(100)
 	start := syn(1)
-	start.Credit = gossipmessage.CreditNarrow
+	start.Credit = message.CreditNarrow
 	for _, r := range all {
 		start.Digest.Entries = append(start.Digest.Entries, entry(r, 1))
 	}
 	inject(t, w, n, start)
 	out := inject(t, w, n, fin(1, batch(all[0], updateOf(all[0], 1, "k"))))
-	if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull {
+	if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Pull {
 		t.Fatalf("sent %v, want one PULL", out.Send)
 	}
 	size := len(w.codec.Encode(out.Send[0].Message))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -28,7 +29,7 @@ func TestBudgetIsFilled(t *testing.T) {
 			u.Value = make([]byte, v*37%150)
 			us = append(us, u)
 		}
-		inject(t, w, n, message(engine.Push, 1, batch(id, us...)))
+		inject(t, w, n, newMessage(message.Push, 1, batch(id, us...)))
 		first = append(n.e.Retained(id), first...)
 	}
 	for budget := 1; budget < limit+200; budget += 1 + budget/50 {
@@ -69,16 +70,16 @@ func TestVersionsFarApart(t *testing.T) {
 	for _, cleaning := range []bool{false, true} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
-		const far = engine.MaxSpan + 5
+		const far = message.MaxSpan + 5
 		near, last := update(1, "j"), update(far, "k")
 		inject(t, w, n, syn(1, entry(writer, far)))
 		inject(t, w, n, fin(1,
-			engine.Batch{Replica: writer, Through: engine.MaxSpan, Updates: []*model.Update{near}},
-			engine.Batch{Replica: writer, From: engine.MaxSpan, Through: far, Updates: []*model.Update{last}}))
+			message.Batch{Replica: writer, Through: message.MaxSpan, Updates: []*model.Update{near}},
+			message.Batch{Replica: writer, From: message.MaxSpan, Through: far, Updates: []*model.Update{last}}))
 		for i, want := range []struct {
 			from, through clock.Version
 			update        *model.Update
-		}{{0, engine.MaxSpan, near}, {engine.MaxSpan, far, last}} {
+		}{{0, message.MaxSpan, near}, {message.MaxSpan, far, last}} {
 			asked := syn(uint64(2+i), entry(writer, want.from))
 			asked.Cleaning = cleaning
 			ack := inject(t, w, n, asked).Send[0].Message
@@ -124,7 +125,7 @@ func TestSmallMessages(t *testing.T) {
 		for _, u := range b.Updates {
 			pulls.recordUpdate(u)
 		}
-		inject(t, pulls, pulls.nodes[0], message(engine.Push, 1, b))
+		inject(t, pulls, pulls.nodes[0], newMessage(message.Push, 1, b))
 	}
 	pulls.converge(time.Minute)
 
@@ -257,7 +258,7 @@ func skewedStaleness(t *testing.T, skew time.Duration, part float64) (wrong, oth
 	for s := range seconds {
 		w.now = start.Add(time.Duration(s+1) * time.Second)
 		for r := range replicas {
-			b := engine.Batch{Replica: id(r), From: clock.Version(s * rate), Through: clock.Version((s + 1) * rate)}
+			b := message.Batch{Replica: id(r), From: clock.Version(s * rate), Through: clock.Version((s + 1) * rate)}
 			for i := range rate {
 				at := start.Add(time.Duration(s)*time.Second + time.Duration(i)*time.Second/rate)
 				if r == 0 {
@@ -268,11 +269,11 @@ func skewedStaleness(t *testing.T, skew time.Duration, part float64) (wrong, oth
 					Space: "s", Key: fmt.Appendf(nil, "%d-%d-%d", r, s, i), Value: make([]byte, 64),
 				})
 			}
-			if _, err := e.Step(w.now, message(engine.Push, 1, b)); err != nil {
+			if _, err := e.Step(w.now, newMessage(message.Push, 1, b)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		syn := message(engine.Syn, uint64(s+2))
+		syn := newMessage(message.Syn, uint64(s+2))
 		syn.Digest.Full = true
 		for r, v := range received {
 			if v > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -17,22 +18,24 @@ func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 500})
 	e := w.nodes[0].e
-	for name, mutate := range map[string]func(*engine.Message){
-		"no sender":     func(m *engine.Message) { m.From.Node = "" },
-		"long sender":   func(m *engine.Message) { m.From.Node = strings.Repeat("x", engine.MaxName+1) },
-		"own name":      func(m *engine.Message) { m.From.Node = "n00" },
-		"kind":          func(m *engine.Message) { m.Kind = 77 },
-		"partial syn":   func(m *engine.Message) { m.Kind = engine.Syn },
-		"part of push":  func(m *engine.Message) { m.Digest.Parts = 2 },
-		"part too high": func(m *engine.Message) { m.Kind, m.Digest = engine.Syn, engine.Digest{Full: true, Part: 2, Parts: 2} },
-		"part of many": func(m *engine.Message) {
-			m.Kind, m.Batches = engine.Syn, nil
+	for name, mutate := range map[string]func(*message.Message){
+		"no sender":    func(m *message.Message) { m.From.Node = "" },
+		"long sender":  func(m *message.Message) { m.From.Node = strings.Repeat("x", message.MaxName+1) },
+		"own name":     func(m *message.Message) { m.From.Node = "n00" },
+		"kind":         func(m *message.Message) { m.Kind = 77 },
+		"partial syn":  func(m *message.Message) { m.Kind = message.Syn },
+		"part of push": func(m *message.Message) { m.Digest.Parts = 2 },
+		"part too high": func(m *message.Message) {
+			m.Kind, m.Digest = message.Syn, message.Digest{Full: true, Part: 2, Parts: 2}
+		},
+		"part of many": func(m *message.Message) {
+			m.Kind, m.Batches = message.Syn, nil
 			m.Digest.Full, m.Digest.Parts = true, 2_000
 		},
-		"updates in a part, not the last one": func(m *engine.Message) { m.Kind, m.Digest = engine.Syn, engine.Digest{Full: true, Parts: 2} },
-		"no repair step":                      func(m *engine.Message) { m.Kind = engine.Repair },
+		"updates in a part, not the last one": func(m *message.Message) { m.Kind, m.Digest = message.Syn, message.Digest{Full: true, Parts: 2} },
+		"no repair step":                      func(m *message.Message) { m.Kind = message.Repair },
 	} {
-		m := message(engine.Push, 1, engine.Batch{Replica: writer, Through: 1, Updates: []*model.Update{update(1, "k")}})
+		m := newMessage(message.Push, 1, message.Batch{Replica: writer, Through: 1, Updates: []*model.Update{update(1, "k")}})
 		mutate(m)
 		if out, err := e.Step(w.now, m); !errors.Is(err, engine.ErrMessage) || len(out.Send) > 0 {
 			t.Errorf("%s: got %v, sends %v; want ErrMessage", name, err, out.Send)
@@ -49,11 +52,11 @@ func TestLimits(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{MaxPeers: 3, MaxReplicas: 4, MaxSpaces: 2})
 	e := w.nodes[0].e
 	for i := range 10 {
-		m := message(engine.Push, 1)
+		m := newMessage(message.Push, 1)
 		m.From.Node = fmt.Sprint("peer", i%4)
 		u := update(1, "k")
 		u.Replica.Node, u.Space = fmt.Sprint("writer", i), fmt.Sprint("space", i)
-		m.Batches = []engine.Batch{{Replica: u.Replica, Through: 1, Updates: []*model.Update{u}}}
+		m.Batches = []message.Batch{{Replica: u.Replica, Through: 1, Updates: []*model.Update{u}}}
 		_, err := e.Step(w.now, m)
 		if got, want := err != nil, i%4 == 3; got != want {
 			t.Errorf("message %d: Step = %v, want an error: %t", i, err, want)
@@ -78,10 +81,10 @@ func TestInventedReplicas(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: limit})
 	n := w.nodes[0]
 	good := clock.Replica{Node: "good"}
-	inject(t, w, n, message(engine.Push, 1, batch(good, updateOf(good, 1, "first"))))
+	inject(t, w, n, newMessage(message.Push, 1, batch(good, updateOf(good, 1, "first"))))
 	for i := range 5000 {
 		r := clock.Replica{Node: fmt.Sprint("invented-", i)}
-		inject(t, w, n, message(engine.Push, uint64(i+2), batch(r, updateOf(r, 1, "k"))))
+		inject(t, w, n, newMessage(message.Push, uint64(i+2), batch(r, updateOf(r, 1, "k"))))
 	}
 	if got := n.e.Vector().Len(); got > limit {
 		t.Errorf("%d replicas, want at most %d", got, limit)
@@ -89,7 +92,7 @@ func TestInventedReplicas(t *testing.T) {
 	if n.e.Stats().BatchesRefused == 0 {
 		t.Error("BatchesRefused = 0, want more")
 	}
-	inject(t, w, n, message(engine.Push, 6000, batch(good, updateOf(good, 2, "second"))))
+	inject(t, w, n, newMessage(message.Push, 6000, batch(good, updateOf(good, 2, "second"))))
 	if got := n.e.Vector().Version(good); got != 2 {
 		t.Errorf("the known replica is at version %d, want 2", got)
 	}
@@ -140,9 +143,9 @@ func TestIntake(t *testing.T) {
 	dead := updateOf(r, 2, "dead")
 	dead.Kind, dead.Value = model.Tombstone, nil
 	first := fin(1, batch(r, updateOf(r, 1, "a"), dead), batch(o, updateOf(o, 1, "b"), updateOf(o, 2, "c")))
-	second := fin(2, engine.Batch{Replica: r, From: 2, Through: 4, Updates: []*model.Update{updateOf(r, 3, "d"), updateOf(r, 4, "e")}})
-	for _, m := range []*engine.Message{first, second} {
-		m.Kind, m.CatchUp = engine.Push, true
+	second := fin(2, message.Batch{Replica: r, From: 2, Through: 4, Updates: []*model.Update{updateOf(r, 3, "d"), updateOf(r, 4, "e")}})
+	for _, m := range []*message.Message{first, second} {
+		m.Kind, m.CatchUp = message.Push, true
 		for i := range m.Batches {
 			for _, u := range m.Batches[i].Updates {
 				w.recordUpdate(u)
@@ -151,7 +154,7 @@ func TestIntake(t *testing.T) {
 	}
 	plain, prepared := w.nodes[0], w.nodes[1]
 	intake, decoder := prepared.e.Intake(), w.codec.Decoder()
-	for i, m := range []*engine.Message{first, second} {
+	for i, m := range []*message.Message{first, second} {
 		inject(t, w, plain, syn(m.Exchange))
 		inject(t, w, plain, m)
 		encoded := w.codec.Encode(m)

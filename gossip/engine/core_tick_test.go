@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // In each round, every node contacts one peer and is contacted by one, which triples the number of
@@ -134,7 +135,7 @@ func TestHurry(t *testing.T) {
 	if got := n.e.Next(); got != w.now {
 		t.Errorf("after Hurry the next round is in %v, want now", got.Sub(w.now))
 	}
-	if out := n.e.Tick(w.now); len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
+	if out := n.e.Tick(w.now); len(out.Send) != 1 || out.Send[0].Message.Kind != message.Syn {
 		t.Errorf("then Tick sent %v, want a SYN", out.Send)
 	}
 }

@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // flowRecorder is a Flow that records the exchanges reported to it.
 type flowRecorder struct {
-	rates     engine.Rates
+	rates     message.Rates
 	exchanges []engine.Exchanged
 }
 
-func (l *flowRecorder) Rates(time.Time) engine.Rates { return l.rates }
+func (l *flowRecorder) Rates(time.Time) message.Rates { return l.rates }
 func (l *flowRecorder) Exchanged(_ time.Time, x engine.Exchanged) {
 	l.exchanges = append(l.exchanges, x)
 }
@@ -26,7 +27,7 @@ func TestExchangesCarryRates(t *testing.T) {
 	w := newWorld(t, 1, 0, engine.Config{Budget: 100})
 	var flows []*flowRecorder
 	for i := range 2 {
-		l := &flowRecorder{rates: engine.Rates{Desired: float64(10 * i), Maximum: 5 + float64(i), Capacity: 100}}
+		l := &flowRecorder{rates: message.Rates{Desired: float64(10 * i), Maximum: 5 + float64(i), Capacity: 100}}
 		flows = append(flows, l)
 		w.cfg.Flow = l
 		w.add(fmt.Sprint("n", i))
@@ -72,7 +73,7 @@ func TestExchangesCarryRates(t *testing.T) {
 func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 1000})
-	l := &flowRecorder{rates: engine.Rates{Maximum: 5, Capacity: 100}}
+	l := &flowRecorder{rates: message.Rates{Maximum: 5, Capacity: 100}}
 	w.cfg.Flow = l
 	n := w.add("n")
 	w.cfg.Flow = nil
@@ -97,13 +98,13 @@ func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 func TestPeerWithoutFlow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
-	l := &flowRecorder{rates: engine.Rates{Maximum: 5, Capacity: 100}}
+	l := &flowRecorder{rates: message.Rates{Maximum: 5, Capacity: 100}}
 	w.cfg.Flow = l
 	w.add("with")
 	w.announce()
 	w.run(10 * time.Second)
 	for _, x := range l.exchanges {
-		if x.Theirs != (engine.Rates{}) {
+		if x.Theirs != (message.Rates{}) {
 			t.Fatalf("recorded %+v, want zero rates for the peer", x)
 		}
 	}

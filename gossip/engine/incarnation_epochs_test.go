@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // Node b restarts with an earlier epoch and retires node a. Then a takes b for an outdated
@@ -21,7 +22,7 @@ func TestRetirementFromOutdatedIncarnation(t *testing.T) {
 
 	w.queue = nil
 	b = w.restart(b, b.e.Self().Epoch-1000)
-	hello := message(engine.Push, 1) // tells b the epoch of a, and nothing else
+	hello := newMessage(message.Push, 1) // tells b the epoch of a, and nothing else
 	hello.From = a.e.Self()
 	inject(t, w, b, hello)
 	w.setPeerState(a, engine.PeerFailed, b)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A node leaves just as a member returns that has missed a collected delete. The leaving node stops as
@@ -70,8 +71,8 @@ func TestHandoffProgressesDuringResync(t *testing.T) {
 	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
 	n.e.BeginHandoff(w.now)
 	progresses := func(exchange uint64) bool {
-		before, m := n.e.Handoff().Progress, message(engine.Repair, exchange)
-		m.Repair = &engine.RepairStep{Phase: engine.RepairAsk, Space: "s"}
+		before, m := n.e.Handoff().Progress, newMessage(message.Repair, exchange)
+		m.Repair = &message.RepairStep{Phase: message.RepairAsk, Space: "s"}
 		inject(t, w, n, m)
 		return n.e.Handoff().Progress > before
 	}
@@ -134,8 +135,8 @@ func TestHandoffWaitsUntilReceiverIsInformed(t *testing.T) {
 
 	// The leaving node becomes clean, but the next resync is delayed.
 	resumeAt := w.now.Add(3 * time.Second)
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
-		return m.Kind != engine.Syn || m.From != fresh.e.Self() || w.now.After(resumeAt)
+	w.intercept = func(m *message.Message, _ *delivery) bool {
+		return m.Kind != message.Syn || m.From != fresh.e.Self() || w.now.After(resumeAt)
 	}
 	w.mustWrite(fresh, "s", "other", "value")
 	leaver.e.Hurry(w.now)
@@ -199,7 +200,7 @@ func TestHandoffBetweenUninformedNodes(t *testing.T) {
 	leaver = w.restart(leaver, leaver.e.Self().Epoch+1)
 	receiver = w.restart(receiver, receiver.e.Self().Epoch+1)
 	w.announce()
-	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	w.intercept = func(m *message.Message, _ *delivery) bool { return m.Kind != message.Repair }
 	informed.e.RaiseHorizon(w.now, clock.Dot{Replica: receiver.e.Self(), Version: 1})
 	w.until(time.Minute, "both need a resync", func() bool { return leaver.e.IsUnsure() && receiver.e.IsUnsure() })
 	w.isolate(informed)
@@ -227,7 +228,7 @@ func TestHandoffWithoutCollectedDeletes(t *testing.T) {
 	// The receiver refuses a hole below the floor, and is cut off before its resync.
 	leaver = w.restart(leaver, leaver.e.Self().Epoch+1)
 	receiver = w.restart(receiver, receiver.e.Self().Epoch+1)
-	w.intercept = func(m *engine.Message, _ *delivery) bool { return !m.Cleaning }
+	w.intercept = func(m *message.Message, _ *delivery) bool { return !m.Cleaning }
 	w.isolate(leaver)
 	w.announce()
 	w.until(time.Minute, "the receiver needs a resync", receiver.e.IsUnsure)

@@ -5,17 +5,18 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A node may have to wait before it starts a new incarnation. It must then start one even if no
 // further message arrives, because it can confirm nothing until then.
 func TestRenewalNeedsNoMessage(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(*node) *engine.Message{
-		"conflict": func(n *node) *engine.Message { return syn(2, entry(n.e.Self(), 9)) },
-		"retirement": func(n *node) *engine.Message {
+	for name, end := range map[string]func(*node) *message.Message{
+		"conflict": func(n *node) *message.Message { return syn(2, entry(n.e.Self(), 9)) },
+		"retirement": func(n *node) *message.Message {
 			m := syn(2)
-			m.Retired = []engine.Retirement{{Node: n.name, Gone: n.e.Self().Epoch}}
+			m.Retired = []message.Retirement{{Node: n.name, Gone: n.e.Self().Epoch}}
 			return m
 		},
 	} {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // If there is no room for another replica, a node keeps its current replica ID and its writes (R1).
@@ -37,7 +38,7 @@ func TestOneNewEpochPerTimeout(t *testing.T) {
 		w.mustWrite(n, "s", "k", "v")
 	}
 	w.mustWrite(n, "s", "j", "v")
-	var incarnations []engine.DigestEntry
+	var incarnations []message.DigestEntry
 	last := self
 	for range 300 {
 		last.Epoch += 5
@@ -80,7 +81,7 @@ func TestReplicaIDConflictMakesNodeDirty(t *testing.T) {
 	if n.e.Clean() || n.e.Self() == old {
 		t.Fatalf("clean %t as %v after a replica ID conflict, want dirty with a new epoch", n.e.Clean(), n.e.Self())
 	}
-	inject(t, w, n, message(engine.Push, 9, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
+	inject(t, w, n, newMessage(message.Push, 9, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if v := n.e.Vector(); v.Version(old) != 2 || v.Version(old) < n.e.Horizon().Version(old) || !n.e.IsUnsure() {
 		t.Errorf("IsUnsure = %t at %v, want true with both updates of the other writer", n.e.IsUnsure(), v)
 	}
@@ -96,13 +97,13 @@ func TestReplicaIDConflictClosesNoHole(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	old := n.e.Self()
-	inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, "k"))))
+	inject(t, w, n, newMessage(message.Push, 1, batch(writer, update(1, "k"))))
 	w.mustWrite(n, "s", "k", "mine") // supersedes writer:1
-	more := message(engine.Push, 1, batch(writer, update(2, "j")))
+	more := newMessage(message.Push, 1, batch(writer, update(2, "j")))
 	more.Batches[0].From = 1
 	inject(t, w, n, more)
 	inject(t, w, n, syn(5, entry(old, 2)))
-	inject(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
+	inject(t, w, n, newMessage(message.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if got := n.e.Vector().Version(old); got != 2 {
 		t.Fatalf("got version %d of the old replica, want 2", got)
 	}
@@ -125,7 +126,7 @@ func TestWriterSeesItsFork(t *testing.T) {
 		n := w.nodes[0]
 		w.mustWrite(n, "s", "k", "one")
 		old := n.e.Self()
-		inject(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, key))))
+		inject(t, w, n, newMessage(message.Push, 1, batch(old, updateOf(old, 1, key))))
 		if n.e.Self() == old || n.e.Stats().Forks != 1 {
 			t.Fatalf("Self = %v (was %v) with %d forks, want a new epoch and 1 fork", n.e.Self(), old, n.e.Stats().Forks)
 		}
@@ -213,9 +214,9 @@ func TestMessageForEarlierIncarnation(t *testing.T) {
 	w.mustWrite(b, "s", "k", "second") // supersedes a:1
 	w.mustWrite(a, "s", "j", "other")
 	equal()
-	inject(t, w, x, message(engine.Push, 1, batch(b.e.Self(), b.e.Retained(b.e.Self())...)))
+	inject(t, w, x, newMessage(message.Push, 1, batch(b.e.Self(), b.e.Retained(b.e.Self())...)))
 	var late []delivery
-	w.intercept = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *message.Message, d *delivery) bool {
 		for _, batch := range m.Batches {
 			if d.to == "x" && batch.Closed {
 				late = append(late, *d)
@@ -248,7 +249,7 @@ func TestLateMessageForEarlierIncarnation(t *testing.T) {
 		to   uint64
 		want clock.Version
 	}{{n.e.Self().Epoch - 1, 0}, {n.e.Self().Epoch, 1}} {
-		m := message(engine.Push, 1, engine.Batch{Replica: r, Through: 1, Closed: true})
+		m := newMessage(message.Push, 1, message.Batch{Replica: r, Through: 1, Closed: true})
 		m.To = tt.to
 		if _, err := n.e.Step(w.now, m); err != nil {
 			t.Fatal(err)
@@ -267,7 +268,7 @@ func TestReplicaIDConflictInBatch(t *testing.T) {
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "k", "mine")
 	old := n.e.Self()
-	inject(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
+	inject(t, w, n, newMessage(message.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if n.e.Self() == old || n.e.Stats().Epochs != 1 {
 		t.Fatalf("Self = %v (was %v) after %d new epochs, want 1", n.e.Self(), old, n.e.Stats().Epochs)
 	}
@@ -286,8 +287,8 @@ func TestForkWinnerIsDeterministic(t *testing.T) {
 	for _, keys := range [][]string{{"a", "b"}, {"b", "a"}} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
-		inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[0]))))
-		out := inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[1]))))
+		inject(t, w, n, newMessage(message.Push, 1, batch(writer, update(1, keys[0]))))
+		out := inject(t, w, n, newMessage(message.Push, 1, batch(writer, update(1, keys[1]))))
 		if got := n.e.Stats().Forks; got != 1 {
 			t.Errorf("order %v: got %d forks, want 1", keys, got)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // probeTimeout is how long a source may take to answer a probe on a fast network.
@@ -60,11 +61,11 @@ func newTreeWorld(t *testing.T, prepare func(*treeWorld)) *treeWorld {
 		t.Fatal("the writes that build the trees have not reached all nodes")
 	}
 
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
+	w.intercept = func(m *message.Message, _ *delivery) bool {
 		switch {
 		case isProbe(m):
 			w.probes++
-		case m.Kind == engine.Graft:
+		case m.Kind == message.Graft:
 			w.grafts++
 		}
 		return true
@@ -72,7 +73,7 @@ func newTreeWorld(t *testing.T, prepare func(*treeWorld)) *treeWorld {
 	return w
 }
 
-func isProbe(m *engine.Message) bool { return m.Kind == engine.Live && m.Exchange == 1<<62 }
+func isProbe(m *message.Message) bool { return m.Kind == message.Live && m.Exchange == 1<<62 }
 
 func (w *treeWorld) addLink(a, b *node) {
 	w.pipes[[2]string{a.name, b.name}] = &pipe{from: a.name, to: b.name}
@@ -285,7 +286,7 @@ func TestSilentRelaysInZones(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		isTreeGraft := m.Kind == engine.Graft && slices.ContainsFunc(m.Digest.Entries, func(d engine.DigestEntry) bool {
+		isTreeGraft := m.Kind == message.Graft && slices.ContainsFunc(m.Digest.Entries, func(d message.DigestEntry) bool {
 			return d.Replica.Epoch != 0 // unlike a bridge's claim
 		})
 		switch {
@@ -295,7 +296,7 @@ func TestSilentRelaysInZones(t *testing.T) {
 			}
 		case isProbe(m), isTreeGraft:
 			crossings++
-		case m.Kind == engine.Live:
+		case m.Kind == message.Live:
 			for i := range m.Batches {
 				copies += len(m.Batches[i].Updates)
 			}
@@ -337,7 +338,7 @@ func TestProbeHurriesNoRound(t *testing.T) {
 	w.mustWrite(writer, "s", "late", "v")
 
 	probes := 0
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
+	w.intercept = func(m *message.Message, _ *delivery) bool {
 		if isProbe(m) {
 			probes++
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -30,9 +30,9 @@ func TestSlowLinkClosesSmallGap(t *testing.T) {
 	lastLive := uint64(1)
 	report := func(version clock.Version) {
 		w.now = w.now.Add(3 * time.Second)
-		receipt := message(engine.Receipt, lastLive)
-		receipt.Format = wiremsg.FormatPrunings
-		receipt.Digest.Entries = []engine.DigestEntry{entry(n.e.Self(), version)}
+		receipt := newMessage(message.Receipt, lastLive)
+		receipt.Format = message.FormatPrunings
+		receipt.Digest.Entries = []message.DigestEntry{entry(n.e.Self(), version)}
 		inject(t, w, n, receipt)
 	}
 	wantSent := func(want int, why string) {
@@ -85,9 +85,9 @@ func TestSlowLinkProbesDuringGap(t *testing.T) {
 		}
 	}
 	report := func(version int) {
-		receipt := message(engine.Receipt, 1)
-		receipt.Format = wiremsg.FormatPrunings
-		receipt.Digest.Entries = []engine.DigestEntry{entry(n.e.Self(), clock.Version(version))}
+		receipt := newMessage(message.Receipt, 1)
+		receipt.Format = message.FormatPrunings
+		receipt.Digest.Entries = []message.DigestEntry{entry(n.e.Self(), clock.Version(version))}
 		inject(t, w, n, receipt)
 	}
 	// countProbes lets 20 seconds pass, and calls each ten times per second.
@@ -97,7 +97,7 @@ func TestSlowLinkProbesDuringGap(t *testing.T) {
 			each()
 			n.e.Feed(w.now, []string{"peer"})
 			for _, env := range n.e.Tick(w.now).Send {
-				if env.Message.Kind == engine.Live && env.Message.WantsReceipt() {
+				if env.Message.Kind == message.Live && env.Message.WantsReceipt() {
 					probes++
 				}
 			}

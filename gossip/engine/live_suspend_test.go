@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A relay forgets its suspensions when its link breaks. The receiver must repeat them, or the live
@@ -54,8 +55,8 @@ func TestLinkResumesAfterLostGraft(t *testing.T) {
 		w.limit(40*kB, route.crossesZones)
 		w.cutRoutes(func(r route) bool { return r.crossesZones() && !r.involves(relay) })
 		lost := 0
-		w.intercept = func(m *engine.Message, _ *delivery) bool {
-			resumes := m.Kind == engine.Graft && len(m.Digest.Entries) > 0 && m.Digest.Entries[0].Held
+		w.intercept = func(m *message.Message, _ *delivery) bool {
+			resumes := m.Kind == message.Graft && len(m.Digest.Entries) > 0 && m.Digest.Entries[0].Held
 			if resumes {
 				lost++
 			}

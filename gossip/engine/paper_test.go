@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -67,7 +68,7 @@ func TestPaperDeltaHasOnlyNewerVersions(t *testing.T) {
 	w.converge(time.Minute)
 	n := w.nodes[0]
 	for exchange := range uint64(20) {
-		var digest []engine.DigestEntry
+		var digest []message.DigestEntry
 		var want []clock.Dot
 		for _, o := range w.nodes {
 			from := clock.Version(w.rng.Intn(21))

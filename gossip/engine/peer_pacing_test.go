@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // newIgnoredNode returns a node without links in a large cluster whose other members never answer.
@@ -24,7 +25,7 @@ func hurriedPartners(w *world, n *node, d time.Duration) (names []string) {
 	for end := w.now.Add(d); w.now.Before(end); w.now = w.now.Add(10 * time.Millisecond) {
 		n.e.Hurry(w.now)
 		for _, env := range n.e.Tick(w.now).Send {
-			if env.Message.Kind == engine.Syn {
+			if env.Message.Kind == message.Syn {
 				names = append(names, env.To)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/lazy"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/state"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // In a large cluster, each node keeps a peer and a replica for every other node, so both must stay
@@ -62,9 +63,9 @@ func TestTypesOfAPeerAreLimited(t *testing.T) {
 	e := &Engine{}
 	e.cfg.MaxSpaces = 100
 	p := &peer{}
-	var hashes []SpaceHash
+	var hashes []message.SpaceHash
 	for i := range 10_000 {
-		hashes = append(hashes, SpaceHash{Space: fmt.Sprint(i), Type: "map"})
+		hashes = append(hashes, message.SpaceHash{Space: fmt.Sprint(i), Type: "map"})
 	}
 	if e.checkModelTypes(p, hashes); len(p.problems.Get().models.types) != 100 {
 		t.Errorf("%d types are kept, want 100", len(p.problems.Get().models.types))

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -46,12 +46,12 @@ func TestResyncFindsDeletesFromHashes(t *testing.T) {
 
 			lists := 0
 			losesVerdict := tt.lostVerdict
-			w.intercept = func(m *engine.Message, _ *delivery) bool {
+			w.intercept = func(m *message.Message, _ *delivery) bool {
 				switch {
-				case m.Kind != engine.Repair:
-				case m.Repair.Phase == engine.RepairAsk && m.From == away.e.Self():
+				case m.Kind != message.Repair:
+				case m.Repair.Phase == message.RepairAsk && m.From == away.e.Self():
 					lists++
-				case m.Repair.Phase == engine.RepairVerdict && losesVerdict:
+				case m.Repair.Phase == message.RepairVerdict && losesVerdict:
 					losesVerdict = false
 					return false
 				}
@@ -114,8 +114,8 @@ func TestAuditWaitsForResync(t *testing.T) {
 	// Without batches, the returning node does not learn of the floor, and stays clean.
 	dropsBatches := true
 	answers := 0
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
-		if m.Kind == engine.Repair && m.Repair.Phase == engine.RepairDiffer && m.From == away.e.Self() {
+	w.intercept = func(m *message.Message, _ *delivery) bool {
+		if m.Kind == message.Repair && m.Repair.Phase == message.RepairDiffer && m.From == away.e.Self() {
 			answers++
 		}
 		return !dropsBatches || len(m.Batches) == 0

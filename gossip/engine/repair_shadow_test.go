@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -61,7 +61,7 @@ func shadowPush(t *testing.T, w *world, n *node, all ...*model.Update) {
 	for _, u := range all {
 		b := batch(u.Replica, u)
 		b.From = u.Version - 1
-		inject(t, w, n, message(engine.Push, 1, b))
+		inject(t, w, n, newMessage(message.Push, 1, b))
 	}
 }
 
@@ -100,7 +100,7 @@ func TestShadowRejectsValueFromRelay(t *testing.T) {
 	shadowPush(t, w, n, deleted, tombstone, replacement)
 	withHole := batch(shadowDeleter, replacement)
 	withHole.Closed = true
-	inject(t, w, relay, message(engine.Push, 1, withHole, batch(writer, deleted)))
+	inject(t, w, relay, newMessage(message.Push, 1, withHole, batch(writer, deleted)))
 	wantSameVector(t, n, relay)
 
 	w.until(time.Minute, "the node has resynced with the relay", func() bool { return n.e.Stats().Rebased > 0 })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -38,8 +39,8 @@ func newOverloadedWorld(t testing.TB, seed int64, n, thin int, cfg engine.Config
 // countSnapshots returns a counter of the snapshots that are served from now on.
 func (w *world) countSnapshots() *int {
 	served := new(int)
-	w.intercept = func(m *engine.Message, _ *delivery) bool {
-		if m.Kind == engine.Ack && m.Cleaning && m.Digest.Part+1 >= m.Digest.Parts { // the last part
+	w.intercept = func(m *message.Message, _ *delivery) bool {
+		if m.Kind == message.Ack && m.Cleaning && m.Digest.Part+1 >= m.Digest.Parts { // the last part
 			*served++
 		}
 		return true
@@ -85,12 +86,12 @@ func newDirtyWorld(t *testing.T, d time.Duration, updates int, cfg engine.Config
 	first, second := update(1, "i"), update(2, "j")
 	w.recordUpdate(first)
 	w.recordUpdate(second)
-	inject(t, w, p, message(engine.Push, 1, batch(writer, first, second)))
+	inject(t, w, p, newMessage(message.Push, 1, batch(writer, first, second)))
 	w.mustWrite(p, "s", "i", "supersedes the first")
 	w.mustWriteDrafts(p, "s", drafts(updates-1, func(i int) model.Draft {
 		return draft(fmt.Sprint("k", i), strings.Repeat("v", 100))
 	})...)
-	for _, m := range []*engine.Message{syn(1, entry(p.e.Self(), clock.Version(updates)), entry(writer, 2)), fin(1, batch(writer, second))} {
+	for _, m := range []*message.Message{syn(1, entry(p.e.Self(), clock.Version(updates)), entry(writer, 2)), fin(1, batch(writer, second))} {
 		m.From.Node = "dead"
 		inject(t, w, x, m)
 	}
@@ -112,8 +113,8 @@ func TestSnapshotIsConsistent(t *testing.T) {
 	self := p.e.Self()
 	overwritten, served, pushed := false, w.countSnapshots(), 0
 	count := w.intercept
-	w.intercept = func(m *engine.Message, d *delivery) bool {
-		if m.Kind == engine.Push {
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		if m.Kind == message.Push {
 			pushed++
 			for _, b := range m.Batches {
 				if b.Replica == self && b.Through > updates {
@@ -147,19 +148,19 @@ func TestSnapshotBlocksOtherOpenHoles(t *testing.T) {
 	n := w.nodes[0]
 	makeDirty(t, w, n, writer, update(2, "j"))
 	r := clock.Replica{Node: "r", Epoch: 1}
-	hole := func(from string, kind engine.Kind, exchange uint64, first, last clock.Version) {
+	hole := func(from string, kind message.Kind, exchange uint64, first, last clock.Version) {
 		t.Helper()
-		m := message(kind, exchange, engine.Batch{Replica: r, From: first, Through: last, Updates: []*model.Update{updateOf(r, last, fmt.Sprint("k", last))}})
+		m := newMessage(kind, exchange, message.Batch{Replica: r, From: first, Through: last, Updates: []*model.Update{updateOf(r, last, fmt.Sprint("k", last))}})
 		m.From.Node, m.Digest.Base = from, exchange
 		inject(t, w, n, m)
 	}
-	exchange := func() *engine.Message { // returns the next round's SYN
+	exchange := func() *message.Message { // returns the next round's SYN
 		t.Helper()
 		if next := n.e.Next(); next.After(w.now) {
 			w.now = next
 		}
 		out := n.e.Tick(w.now)
-		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
+		if len(out.Send) != 1 || out.Send[0].Message.Kind != message.Syn {
 			t.Fatalf("the round sent %+v, want one SYN", out.Send)
 		}
 		return out.Send[0].Message
@@ -179,31 +180,31 @@ func TestSnapshotBlocksOtherOpenHoles(t *testing.T) {
 	if !ask.Cleaning {
 		t.Fatal("the node did not request a snapshot after three seconds of being dirty")
 	}
-	ack := message(engine.Ack, ask.Exchange, engine.Batch{Replica: r, Through: 3, Updates: []*model.Update{updateOf(r, 3, "k3")}})
-	ack.From.Node, ack.Cleaning, ack.Digest = "server", true, engine.Digest{Full: true, Base: ask.Exchange, Entries: []engine.DigestEntry{entry(r, 9), entry(writer, 2)}}
+	ack := newMessage(message.Ack, ask.Exchange, message.Batch{Replica: r, Through: 3, Updates: []*model.Update{updateOf(r, 3, "k3")}})
+	ack.From.Node, ack.Cleaning, ack.Digest = "server", true, message.Digest{Full: true, Base: ask.Exchange, Entries: []message.DigestEntry{entry(r, 9), entry(writer, 2)}}
 	inject(t, w, n, ack)
 	wantVersion(3)
 	other := syn(77, entry(r, 20), entry(writer, 2))
 	other.From.Node = "other"
 	inject(t, w, n, other)
-	hole("other", engine.Fin, 77, 3, 20)
+	hole("other", message.Fin, 77, 3, 20)
 	wantVersion(3)
 	inject(t, w, n, syn(78, entry(r, 20), entry(writer, 2))) // any other exchange is refused too
-	hole("peer", engine.Fin, 78, 3, 20)
+	hole("peer", message.Fin, 78, 3, 20)
 	wantVersion(3)
-	hole("server", engine.Push, ask.Exchange, 3, 6)
+	hole("server", message.Push, ask.Exchange, 3, 6)
 	wantVersion(6)
 	w.now = w.now.Add(900 * time.Millisecond)
 	other = syn(79, entry(r, 20), entry(writer, 2))
 	other.From.Node = "other"
 	inject(t, w, n, other)
-	hole("other", engine.Fin, 79, 6, 20)
+	hole("other", message.Fin, 79, 6, 20)
 	wantVersion(6)
 	w.now = w.now.Add(200 * time.Millisecond) // the server is silent
 	other = syn(80, entry(r, 20), entry(writer, 2))
 	other.From.Node = "other"
 	inject(t, w, n, other)
-	hole("other", engine.Fin, 80, 6, 20)
+	hole("other", message.Fin, 80, 6, 20)
 	wantVersion(20)
 	n.e.SetPeer(w.now, "server", engine.PeerRemoved)
 	n.e.SetPeer(w.now, "other", engine.PeerAlive)
@@ -223,8 +224,8 @@ func TestSnapshotServerDies(t *testing.T) {
 	w.until(time.Minute, "q has caught up with p", func() bool { return sameVector(q, p) && q.e.Clean() })
 	w.cut, w.queue = nil, nil
 	servers := map[string]int{}
-	w.intercept = func(m *engine.Message, d *delivery) bool {
-		if m.Kind == engine.Ack && m.Cleaning {
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		if m.Kind == message.Ack && m.Cleaning {
 			servers[m.From.Node]++
 		}
 		return true
@@ -257,7 +258,7 @@ func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 		if dirty {
 			makeDirty(t, w, n, writer, update(2, "j"))
 		} else {
-			inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, "i"), update(2, "j"))))
+			inject(t, w, n, newMessage(message.Push, 1, batch(writer, update(1, "i"), update(2, "j"))))
 		}
 		ask := syn(5)
 		ask.Cleaning = true
@@ -292,10 +293,10 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 				us = append(us, u)
 				want = append(want, u.Dot)
 			}
-			inject(t, w, n, message(engine.Push, 1, batch(r, us...)))
+			inject(t, w, n, newMessage(message.Push, 1, batch(r, us...)))
 		}
 		var have clock.Vector
-		digest := func() (all []engine.DigestEntry) {
+		digest := func() (all []message.DigestEntry) {
 			for _, r := range replicas(8) {
 				all = append(all, entry(r, have.Version(r)))
 			}
@@ -322,7 +323,7 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 					}
 				}
 			}
-			m = message(engine.Pull, 2)
+			m = newMessage(message.Pull, 2)
 			m.Digest.Entries = digest()
 		}
 		slices.SortFunc(got, clock.Dot.Compare)
@@ -363,7 +364,7 @@ func TestSnapshotMeasuresLargeWriteOnce(t *testing.T) {
 		u.Value = make([]byte, 500)
 		write = append(write, u)
 	}
-	inject(t, w, n, message(engine.Push, 1, batch(writer, write...)))
+	inject(t, w, n, newMessage(message.Push, 1, batch(writer, write...)))
 
 	codec.calls = 0
 	ask := syn(2)
@@ -410,7 +411,7 @@ func TestSnapshotOfManyReplicas(t *testing.T) {
 		for _, u := range b.Updates {
 			w.recordUpdate(u)
 		}
-		inject(t, w, p, message(engine.Push, 1, b))
+		inject(t, w, p, newMessage(message.Push, 1, b))
 	}
 	p.e.SetPeer(w.now, "x", engine.PeerRemoved)
 	x.e.SetPeer(w.now, "p", engine.PeerAlive)

@@ -3,8 +3,7 @@ package engine_test
 import (
 	"testing"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	msg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A node that prunes a replica during a peer's trim still says that it lacks the replica's updates.
@@ -14,17 +13,17 @@ func TestTrimIsAnsweredForPrunedReplica(t *testing.T) {
 	w := newWorld(t, 1, 1, collecting)
 	n := w.nodes[0]
 	inject(t, w, n, syn(1))
-	pruning := message(engine.Push, 0)
+	pruning := newMessage(message.Push, 0)
 	pruning.From.Node = "pruner"
-	pruning.Format = msg.FormatPrunings
-	pruning.Retired = []engine.Retirement{{
-		Node: writer.Node, Vanished: []uint64{writer.Epoch}, Prunings: []msg.Pruning{{Epoch: writer.Epoch, Version: 1}},
+	pruning.Format = message.FormatPrunings
+	pruning.Retired = []message.Retirement{{
+		Node: writer.Node, Vanished: []uint64{writer.Epoch}, Prunings: []message.Pruning{{Epoch: writer.Epoch, Version: 1}},
 	}}
 	inject(t, w, n, pruning)
 
-	request := message(engine.Repair, 1)
-	request.Repair = &engine.RepairStep{
-		Phase: engine.RepairHashes, Space: "s", Hashes: []engine.ReplicaHash{{Replica: writer, Through: 1, Hash: engine.Hash{Lo: 1}}},
+	request := newMessage(message.Repair, 1)
+	request.Repair = &message.RepairStep{
+		Phase: message.RepairHashes, Space: "s", Hashes: []message.ReplicaHash{{Replica: writer, Through: 1, Hash: message.Hash{Lo: 1}}},
 	}
 	for _, sent := range inject(t, w, n, request).Send {
 		if step := sent.Message.Repair; step != nil && len(step.Hashes) == 1 {

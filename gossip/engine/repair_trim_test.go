@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -48,7 +48,7 @@ func TestRelayKeepsTombstoneOfPrunedIncarnation(t *testing.T) {
 	w.skipChecks = true // the oracle does not know the deletes of a pruned replica
 	author, deleter, relay := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.detach(relay)
-	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	w.intercept = func(m *message.Message, _ *delivery) bool { return m.Kind != message.Repair }
 	w.mustWrite(author, "s", "k", "value")
 	w.converge(time.Minute)
 	w.mustWrite(deleter, "s", "k", "")
@@ -77,7 +77,7 @@ func TestTrimEndsIfPeerPrunes(t *testing.T) {
 	w := newWorld(t, 1, 3, collecting)
 	author, deleter, relay := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.detach(relay)
-	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Repair }
+	w.intercept = func(m *message.Message, _ *delivery) bool { return m.Kind != message.Repair }
 	w.mustWrite(author, "s", "k", "value")
 	w.converge(time.Minute)
 	w.mustWrite(deleter, "s", "k", "")
@@ -85,11 +85,11 @@ func TestTrimEndsIfPeerPrunes(t *testing.T) {
 	w.advance(10 * time.Second)
 
 	pruned := false
-	w.intercept = func(m *engine.Message, d *delivery) bool {
-		if m.Kind == engine.Repair && m.Repair.Phase == engine.RepairDiffer {
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		if m.Kind == message.Repair && m.Repair.Phase == message.RepairDiffer {
 			pruned = true
-			m.Repair.Hashes = slices.DeleteFunc(m.Repair.Hashes, func(h engine.ReplicaHash) bool { return h.Replica == author.e.Self() })
-		} else if pruned && m.Kind == engine.Ack && m.From != relay.e.Self() {
+			m.Repair.Hashes = slices.DeleteFunc(m.Repair.Hashes, func(h message.ReplicaHash) bool { return h.Replica == author.e.Self() })
+		} else if pruned && m.Kind == message.Ack && m.From != relay.e.Self() {
 			m.RetiredSum++
 		}
 		d.bytes = w.codec.Encode(m)
@@ -127,13 +127,13 @@ func TestRelayedChainInAnyOrder(t *testing.T) {
 	first, second, third := shadowHistory()
 	second.Kind, second.Value = first.Kind, []byte("second")
 	third.Dot = clock.Dot{Replica: clock.Replica{Node: "third", Epoch: 1}, Version: 1}
-	all := []engine.Batch{batch(first.Replica, first), batch(second.Replica, second), batch(third.Replica, third)}
+	all := []message.Batch{batch(first.Replica, first), batch(second.Replica, second), batch(third.Replica, third)}
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		w := newWorld(t, 1, 1, collecting)
 		n := w.nodes[0]
 		values := shadowRegister(t, n)
 		for _, i := range order {
-			m := message(engine.Push, 1, all[i])
+			m := newMessage(message.Push, 1, all[i])
 			m.Relays = true
 			inject(t, w, n, m)
 		}
@@ -154,11 +154,11 @@ func (w *world) startRelaying(n *node) {
 func (w *world) trimAround(relay, peer *node, event func()) {
 	w.t.Helper()
 	var held []delivery
-	w.intercept = func(m *engine.Message, d *delivery) bool {
-		if m.Kind == engine.Repair {
+	w.intercept = func(m *message.Message, d *delivery) bool {
+		if m.Kind == message.Repair {
 			held = append(held, *d)
 		}
-		return m.Kind != engine.Repair
+		return m.Kind != message.Repair
 	}
 	if w.syncOnce(relay, peer); len(held) == 0 {
 		w.t.Fatal("the relay has not started a trim")

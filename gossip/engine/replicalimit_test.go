@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A node retracts the writes that it made while its clock was far ahead, and reissues them under a
@@ -16,7 +17,7 @@ func TestFutureWritesSurviveAtReplicaLimit(t *testing.T) {
 	full := w.nodes[0]
 	u := update(1, "other")
 	w.recordUpdate(u)
-	inject(t, w, full, message(engine.Push, 1, batch(writer, u)))
+	inject(t, w, full, newMessage(message.Push, 1, batch(writer, u)))
 
 	full.skew = time.Hour
 	w.run(time.Minute) // the node is alone, so it comes to trust its clock
@@ -45,7 +46,7 @@ func TestSurveyAtReplicaLimit(t *testing.T) {
 	first, second := update(1, "i"), update(2, "j")
 	w.recordUpdate(first)
 	w.recordUpdate(second)
-	inject(t, w, n, message(engine.Push, 1, batch(writer, first, second)))
+	inject(t, w, n, newMessage(message.Push, 1, batch(writer, first, second)))
 	makeDirty(t, w, peer, writer, second)
 	peer.e.SetPeer(w.now, "silent", engine.PeerAlive) // so that the peer cannot finish its own survey
 	n.e.RequireResync()

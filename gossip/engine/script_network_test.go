@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 const (
@@ -127,7 +128,7 @@ func (s *script) push(from, to *process) {
 	own := from.engine.Retained(self)
 	b := batch(self, own[len(own)-1])
 	b.From = b.Through - 1
-	m := message(engine.Push, 1, b)
+	m := newMessage(message.Push, 1, b)
 	m.From = self
 	m.To = to.engine.Self().Epoch
 	s.deliver(from, []engine.Envelope{{To: to.name(), Message: m}}, math.MaxInt)

@@ -7,15 +7,14 @@ import (
 	"strings"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
-	wiremsg "github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A traceTopic describes the parts of a message that concern one mechanism. A script prints only the topics that it
 // is about, so a change to another mechanism leaves its output alone.
-type traceTopic func(*scriptPrinter, *engine.Message) []string
+type traceTopic func(*scriptPrinter, *message.Message) []string
 
 var traceTopics = map[string]traceTopic{
 	"updates":     (*scriptPrinter).updates,
@@ -43,7 +42,7 @@ func (pr *scriptPrinter) trace(names []string) error {
 }
 
 // message prints the selected topics of a message, if it has any. It leaves out repetitions within a block.
-func (pr *scriptPrinter) message(from, to *process, m *engine.Message) {
+func (pr *scriptPrinter) message(from, to *process, m *message.Message) {
 	var parts []string
 	for _, topic := range pr.topics {
 		parts = append(parts, topic(pr, m)...)
@@ -55,9 +54,9 @@ func (pr *scriptPrinter) message(from, to *process, m *engine.Message) {
 	}
 }
 
-func (pr *scriptPrinter) updates(m *engine.Message) (parts []string) {
+func (pr *scriptPrinter) updates(m *message.Message) (parts []string) {
 	batches := slices.Clone(m.Batches)
-	slices.SortStableFunc(batches, func(a, b engine.Batch) int { return a.Replica.Compare(b.Replica) })
+	slices.SortStableFunc(batches, func(a, b message.Batch) int { return a.Replica.Compare(b.Replica) })
 	for _, b := range batches {
 		for v := b.From + 1; v <= b.Through; v++ {
 			if i := slices.IndexFunc(b.Updates, func(u *model.Update) bool { return u.Version == v }); i >= 0 {
@@ -81,17 +80,17 @@ func (pr *scriptPrinter) updates(m *engine.Message) (parts []string) {
 	return parts
 }
 
-func (*scriptPrinter) resyncs(m *engine.Message) []string {
+func (*scriptPrinter) resyncs(m *message.Message) []string {
 	switch {
 	case !m.Cleaning:
 		return nil
-	case m.Kind == engine.Syn:
+	case m.Kind == message.Syn:
 		return []string{"resync?"}
 	}
 	return []string{"snapshot"}
 }
 
-func (pr *scriptPrinter) comparisons(m *engine.Message) []string {
+func (pr *scriptPrinter) comparisons(m *message.Message) []string {
 	step := m.Repair
 	if step == nil {
 		return nil
@@ -105,22 +104,22 @@ func (pr *scriptPrinter) comparisons(m *engine.Message) []string {
 	}
 	list := func(all []string) string { return cmp.Or(strings.Join(all, " "), "nothing") }
 	switch step.Phase {
-	case engine.RepairHashes:
+	case message.RepairHashes:
 		return []string{"hashes of " + list(ranges)}
-	case engine.RepairDiffer:
+	case message.RepairDiffer:
 		return []string{list(ranges) + " differs"}
-	case engine.RepairAsk:
+	case message.RepairAsk:
 		return []string{"which updates of " + pr.replica(step.Range.Replica) + "?"}
-	case engine.RepairDots:
+	case message.RepairDots:
 		return []string{"retains " + list(dots)}
-	case engine.RepairJudge:
+	case message.RepairJudge:
 		return []string{"is " + list(dots) + " dead?"}
 	}
 	return nil
 }
 
-func (pr *scriptPrinter) verdicts(m *engine.Message) (parts []string) {
-	if m.Repair == nil || m.Repair.Phase != engine.RepairVerdict {
+func (pr *scriptPrinter) verdicts(m *message.Message) (parts []string) {
+	if m.Repair == nil || m.Repair.Phase != message.RepairVerdict {
 		return nil
 	}
 	for _, d := range m.Repair.Dots {
@@ -134,7 +133,7 @@ func (pr *scriptPrinter) verdicts(m *engine.Message) (parts []string) {
 }
 
 // reports describes only the sender's own report.
-func (pr *scriptPrinter) reports(m *engine.Message) (parts []string) {
+func (pr *scriptPrinter) reports(m *message.Message) (parts []string) {
 	for _, r := range m.Reports {
 		if r.Member != m.From {
 			continue
@@ -148,7 +147,7 @@ func (pr *scriptPrinter) reports(m *engine.Message) (parts []string) {
 	return parts
 }
 
-func (*scriptPrinter) seats(m *engine.Message) (parts []string) {
+func (*scriptPrinter) seats(m *message.Message) (parts []string) {
 	phases := []string{"a voter", "leaving", "excluded", "returning"}
 	for _, seat := range m.Seats {
 		parts = append(parts, seat.Node+" is "+phases[seat.Turn%uint64(len(phases))])
@@ -157,13 +156,13 @@ func (*scriptPrinter) seats(m *engine.Message) (parts []string) {
 	return parts
 }
 
-func (pr *scriptPrinter) prunings(m *engine.Message) (parts []string) {
+func (pr *scriptPrinter) prunings(m *message.Message) (parts []string) {
 	for _, t := range m.Retired {
 		for _, epoch := range pr.epochs[t.Node] {
 			name := pr.replica(clock.Replica{Node: t.Node, Epoch: epoch})
 			switch p, ok := members.PruningOf(&t, epoch); {
 			case !ok:
-			case p.Turn == wiremsg.Sealed:
+			case p.Turn == message.Sealed:
 				parts = append(parts, name+" is pruned and sealed")
 			case p.IsRevived():
 				parts = append(parts, name+" is revived")
@@ -176,17 +175,17 @@ func (pr *scriptPrinter) prunings(m *engine.Message) (parts []string) {
 	return parts
 }
 
-func (*scriptPrinter) pages(m *engine.Message) []string {
+func (*scriptPrinter) pages(m *message.Message) []string {
 	switch {
-	case m.Page == nil || m.Page.Table != wiremsg.RetirementTable:
+	case m.Page == nil || m.Page.Table != message.RetirementTable:
 		return nil
-	case m.Kind == engine.Pull:
+	case m.Kind == message.Pull:
 		return []string{"retirements?"}
 	}
 	return []string{"page of retirements"}
 }
 
-func (*scriptPrinter) checkpoints(m *engine.Message) []string {
+func (*scriptPrinter) checkpoints(m *message.Message) []string {
 	if len(m.Checkpoint) == 0 {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -27,7 +28,7 @@ func TestSplitExpiry(t *testing.T) {
 	push := func(s scene, space string) error {
 		u := update(1, last)
 		u.Space, u.Time = space, clock.TimestampOf(s.w.now)
-		m := message(engine.Push, 1, batch(writer, u))
+		m := newMessage(message.Push, 1, batch(writer, u))
 		m.HLC = u.Time
 		out, err := s.e.Step(s.w.now, m)
 		s.handle(out)

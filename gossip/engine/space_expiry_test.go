@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -83,19 +84,19 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 		return u
 	}
 	second := clock.Replica{Node: "second", Epoch: 1}
-	out := inject(t, w, n, message(engine.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
+	out := inject(t, w, n, newMessage(message.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
 	if got := changes(out); got != "+l " {
 		t.Errorf("an expired and an unexpired update: got changes %q, want +l", got)
 	}
-	out = inject(t, w, n, message(engine.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
+	out = inject(t, w, n, newMessage(message.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
 	if got := changes(out); got != "" {
 		t.Errorf("an update that expired even earlier: got changes %q, want none", got)
 	}
-	out = inject(t, w, n, message(engine.Push, 3, batch(second, at(second, 1, "k", now-2000, 0), at(second, 2, "m", now-2000, 0))))
+	out = inject(t, w, n, newMessage(message.Push, 3, batch(second, at(second, 1, "k", now-2000, 0), at(second, 2, "m", now-2000, 0))))
 	if got := changes(out); got != "" {
 		t.Errorf("older writes: got changes %q, want none", got)
 	}
-	out = inject(t, w, n, message(engine.Push, 4, batch(second, at(second, 3, "k", now-10, 0), at(second, 4, "m", now-10, 0))))
+	out = inject(t, w, n, newMessage(message.Push, 4, batch(second, at(second, 3, "k", now-10, 0), at(second, 4, "m", now-10, 0))))
 	if got := changes(out); got != "+k +m " {
 		t.Errorf("newer writes: got changes %q, want +k +m", got)
 	}
@@ -203,7 +204,7 @@ func TestRepairRemovesWriteHiddenByExpiry(t *testing.T) {
 	late := updateOf(writer, 1, "k")
 	late.Time = u.Time - 1
 	for _, n := range w.nodes {
-		inject(t, w, n, message(engine.Push, 1, batch(writer, late)))
+		inject(t, w, n, newMessage(message.Push, 1, batch(writer, late)))
 	}
 	if a.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"].Dot != u.Dot {
 		t.Fatal("want the late write visible on a, and hidden by the expired update on b")
@@ -292,8 +293,8 @@ func TestExpiredArrivalWaitsForBacklog(t *testing.T) {
 		u.Expires = now.Add(time.Second + time.Duration(v)*time.Millisecond)
 		all = append(all, u)
 	}
-	inject(t, w, n, message(engine.Push, 1, batch(writer, all[:many]...)))
-	late := message(engine.Push, 2, batch(writer, all[many]))
+	inject(t, w, n, newMessage(message.Push, 1, batch(writer, all[:many]...)))
+	late := newMessage(message.Push, 2, batch(writer, all[many]))
 	late.To = n.e.Self().Epoch
 	late.MaxUpdate = 1 << 20
 	expired := 0

@@ -5,6 +5,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // Lag describes how far a node is behind another one.
@@ -27,8 +28,8 @@ type Comparison struct {
 
 // Compare compares this node's vector with the one in a SYN or ACK that [Engine.Step] has just handled.
 // It returns false for other messages, and for those that Step ignored or that no member sent.
-func (e *Engine) Compare(now time.Time, m *Message) (c Comparison, ok bool) {
-	if m.Kind != Syn && m.Kind != Ack {
+func (e *Engine) Compare(now time.Time, m *message.Message) (c Comparison, ok bool) {
+	if m.Kind != message.Syn && m.Kind != message.Ack {
 		return c, false
 	}
 	p := e.peers.byName[m.From.Node]

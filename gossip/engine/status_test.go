@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 func TestKindString(t *testing.T) {
 	t.Parallel()
-	var all []engine.Kind
-	for k := range engine.Graft + 4 {
+	var all []message.Kind
+	for k := range message.Graft + 4 {
 		all = append(all, k)
 	}
 	if got, want := fmt.Sprint(all), "[unknown syn ack fin pull push repair live receipt prune graft ask answer unknown]"; got != want {
@@ -30,9 +31,9 @@ func TestPublished(t *testing.T) {
 		w.mustWrite(n, "s", "k", "v")
 	}
 	for i, tt := range []struct {
-		digest []engine.DigestEntry
+		digest []message.DigestEntry
 		want   uint64
-	}{{nil, 0}, {[]engine.DigestEntry{entry(self, 2)}, 2}, {[]engine.DigestEntry{entry(self, 1)}, 2}, {[]engine.DigestEntry{entry(self, 3)}, 3}} {
+	}{{nil, 0}, {[]message.DigestEntry{entry(self, 2)}, 2}, {[]message.DigestEntry{entry(self, 1)}, 2}, {[]message.DigestEntry{entry(self, 3)}, 3}} {
 		inject(t, w, n, syn(uint64(i+1), tt.digest...))
 		if got := uint64(n.e.Published()); got != tt.want {
 			t.Errorf("after %v: published %d, want %d", tt.digest, got, tt.want)
@@ -60,13 +61,13 @@ func TestPending(t *testing.T) {
 	n := w.nodes[0]
 	for i, tt := range []struct {
 		from   string
-		digest []engine.DigestEntry
+		digest []message.DigestEntry
 		want   uint64
 	}{
 		{"p", nil, 0},
-		{"p", []engine.DigestEntry{entry(writer, 5)}, 5},
-		{"q", []engine.DigestEntry{entry(writer, 3)}, 5},
-		{"p", []engine.DigestEntry{entry(writer, 1)}, 3},
+		{"p", []message.DigestEntry{entry(writer, 5)}, 5},
+		{"q", []message.DigestEntry{entry(writer, 3)}, 5},
+		{"p", []message.DigestEntry{entry(writer, 1)}, 3},
 	} {
 		m := syn(uint64(i+1), tt.digest...)
 		m.From.Node = tt.from
@@ -75,7 +76,7 @@ func TestPending(t *testing.T) {
 			t.Errorf("after %s showed %v: %d pending, want %d", tt.from, tt.digest, got, tt.want)
 		}
 	}
-	push := message(engine.Push, 3, batch(writer, update(1, "i"), update(2, "j"), update(3, "k")))
+	push := newMessage(message.Push, 3, batch(writer, update(1, "i"), update(2, "j"), update(3, "k")))
 	push.From.Node, push.Digest.Base = "q", 3
 	inject(t, w, n, push)
 	if got := n.e.Pending(); got > 1 {

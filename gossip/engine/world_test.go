@@ -12,6 +12,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -72,8 +73,8 @@ type world struct {
 	cut        func(from, to string) bool
 	lag        func(from, to string, stream bool) time.Duration // added to faults.delay
 	served     map[string]delivery                              // the server's state when it took a snapshot (R5), by exchange
-	intercept  func(m *engine.Message, d *delivery) bool        // sees every message, and drops it by returning false
-	parts      map[string][]engine.Batch                        // batches of multipart messages, by receiver and exchange
+	intercept  func(m *message.Message, d *delivery) bool       // sees every message, and drops it by returning false
+	parts      map[string][]message.Batch                       // batches of multipart messages, by receiver and exchange
 	written    map[clock.Dot]*model.Update                      // every update ever written; see recordUpdate
 	agreed     map[string]cleanState                            // hashes of clean nodes, by vector
 	events     int
@@ -90,7 +91,7 @@ func newWorld(t testing.TB, seed int64, n int, cfg engine.Config) *world {
 	w := &world{
 		t: t, rng: rand.New(rand.NewSource(seed)), now: startTime, cfg: cfg,
 		codec: wire.New("test"), saw: map[clock.Dot]clock.Vector{}, written: map[clock.Dot]*model.Update{}, spaces: []string{"s"},
-		served: map[string]delivery{}, parts: map[string][]engine.Batch{}, agreed: map[string]cleanState{},
+		served: map[string]delivery{}, parts: map[string][]message.Batch{}, agreed: map[string]cleanState{},
 	}
 	for i := range n {
 		w.add(fmt.Sprintf("n%02d", i))
@@ -224,9 +225,9 @@ func (w *world) send(n *node, out engine.Output) {
 			fmt.Fprintf(w.trace, "%d %s>%s %x\n", w.now.UnixNano(), n.name, env.To, b)
 		}
 		d := delivery{to: env.To, bytes: b, vector: vector, horizon: horizon}
-		if m := env.Message; m.Kind == engine.Ack && m.Cleaning {
+		if m := env.Message; m.Kind == message.Ack && m.Cleaning {
 			w.served[snapshotID(m.From, env.To, m.Exchange)] = d
-		} else if m.Kind == engine.Push {
+		} else if m.Kind == message.Push {
 			if taken, ok := w.served[snapshotID(m.From, env.To, m.Exchange)]; ok {
 				d.vector, d.horizon = taken.vector, taken.horizon // the message belongs to the snapshot (R5)
 			}
@@ -277,11 +278,11 @@ func (w *world) deliver(d delivery) {
 	}
 	before, holes := w.vector(n), n.e.Stats().OpenHoles
 	var horizon clock.Vector
-	if m.Kind == engine.Live {
+	if m.Kind == message.Live {
 		horizon = n.e.Horizon()
 	}
 	out, err := n.e.Step(w.clock(n), m)
-	if m.Kind == engine.Live {
+	if m.Kind == message.Live {
 		w.checkLive(n, horizon)
 	}
 	if err != nil && !errors.Is(err, engine.ErrMessage) {
@@ -744,11 +745,11 @@ type nodeSummary struct {
 // cleanState holds the state hashes of a clean node.
 type cleanState struct {
 	by     string
-	spaces map[string]engine.Hash // attached spaces only
+	spaces map[string]message.Hash // attached spaces only
 }
 
 // finishEvent sends the output of an event on n, and checks n.
-func (w *world) finishEvent(n *node, before clock.Vector, m *engine.Message, out engine.Output) {
+func (w *world) finishEvent(n *node, before clock.Vector, m *message.Message, out engine.Output) {
 	w.send(n, out)
 	if out.Fresh {
 		w.feed(n)
@@ -778,7 +779,7 @@ func (w *world) finishEvent(n *node, before clock.Vector, m *engine.Message, out
 // the replica was pruned, or its writes after its retirement were removed (R13).
 func (n *node) fellByRetirement(before, now clock.Vector) bool {
 	for id, version := range before.All() {
-		gone := n.e.IsVanished(id) || slices.ContainsFunc(n.e.Retired(), func(t engine.Retirement) bool {
+		gone := n.e.IsVanished(id) || slices.ContainsFunc(n.e.Retired(), func(t message.Retirement) bool {
 			return t.Node == id.Node && t.Gone == id.Epoch && now.Version(id) >= t.Final
 		})
 		if now.Version(id) < version && !gone {
@@ -810,7 +811,7 @@ func (w *world) checkNode(n *node, v clock.Vector) {
 }
 
 // checkBatches checks that a batch accounts for every advance of the vector (I8).
-func (w *world) checkBatches(n *node, before, now clock.Vector, m *engine.Message) {
+func (w *world) checkBatches(n *node, before, now clock.Vector, m *message.Message) {
 	batches := m.Batches
 	if m.Digest.Parts > 1 { // the batches may have been in an earlier part
 		id := fmt.Sprintf("%p %v %v %d", n, m.From, m.Kind, m.Exchange) // the pointer identifies the incarnation
@@ -822,7 +823,7 @@ func (w *world) checkBatches(n *node, before, now clock.Vector, m *engine.Messag
 		if r == n.e.Self() || version <= old {
 			continue
 		}
-		continues := func(b engine.Batch) bool {
+		continues := func(b message.Batch) bool {
 			return b.Replica == r && b.From <= old && old < b.Through
 		}
 		if !slices.ContainsFunc(batches, continues) {
@@ -930,7 +931,7 @@ func (w *world) checkAgreed(n *node, v clock.Vector) {
 	}
 	s, ok := w.agreed[string(id)]
 	if !ok {
-		s = cleanState{n.name, map[string]engine.Hash{}}
+		s = cleanState{n.name, map[string]message.Hash{}}
 		w.agreed[string(id)] = s
 	}
 	for _, sp := range n.e.Spaces() {

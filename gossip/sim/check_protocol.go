@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -42,14 +41,14 @@ func (c *checker) markWithdrawn(id clock.Replica, from, through clock.Version) {
 
 // checkBatches checks that a batch accounts for every advance of a node's vector (I8). It also
 // counts the batches with closed holes.
-func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batch) {
+func (c *checker) checkBatches(n *Node, before priorState, batches []message.Batch) {
 	for r, version := range n.observed.vector.All() {
 		old := before.vector.Version(r)
 		own := r.Node == n.name && r.Epoch >= before.epoch // one event may both write and start a new incarnation
 		if version <= old || r == n.engine.Self() || own || n.engine.IsVanished(r) {
 			continue
 		}
-		i := slices.IndexFunc(batches, func(b engine.Batch) bool {
+		i := slices.IndexFunc(batches, func(b message.Batch) bool {
 			return b.Replica == r && b.From <= old && old < b.Through && version <= b.Through
 		})
 		if i < 0 {
@@ -172,7 +171,7 @@ type depWait struct {
 
 // recordDepWaits records which replicas are waiting for a dependency after a message. If a later
 // update replaces the one that was waiting, the wait does not restart.
-func (c *checker) recordDepWaits(n *Node, batches []engine.Batch) {
+func (c *checker) recordDepWaits(n *Node, batches []message.Batch) {
 	for i := range batches {
 		id := batches[i].Replica
 		reach := n.engine.Reach(n.Clock(), id)
@@ -185,7 +184,7 @@ func (c *checker) recordDepWaits(n *Node, batches []engine.Batch) {
 }
 
 // assembleParts returns the batches of all the parts of m received so far.
-func (c *checker) assembleParts(n *Node, m *engine.Message) []engine.Batch {
+func (c *checker) assembleParts(n *Node, m *message.Message) []message.Batch {
 	parts := n.observed.parts
 	key := multipartKey{m.From, m.Kind, m.Exchange}
 	a := parts[key]
@@ -208,7 +207,7 @@ func (c *checker) assembleParts(n *Node, m *engine.Message) []engine.Batch {
 // checkHorizon checks that, after a node has applied an open hole, its horizon covers the sender's
 // vector and horizon at the time of sending (I5). A dirty sender may have heard of updates that
 // arrived after the other nodes had pruned their replica. No node waits for those.
-func (c *checker) checkHorizon(n *Node, p *packet, m *engine.Message) {
+func (c *checker) checkHorizon(n *Node, p *packet, m *message.Message) {
 	if p.sender == nil {
 		return
 	}
@@ -243,8 +242,8 @@ func (n *Node) advertisedHorizon() clock.Vector {
 
 // checkRepeated is called when a message has changed a node. It reports a violation if the message
 // contained nothing new (I13).
-func (c *checker) checkRepeated(n *Node, before priorState, m *engine.Message) {
-	if m.Kind == engine.Repair || m.Digest.Parts > 1 || len(m.Retired) > 0 || before.epoch != n.observed.epoch {
+func (c *checker) checkRepeated(n *Node, before priorState, m *message.Message) {
+	if m.Kind == message.Repair || m.Digest.Parts > 1 || len(m.Retired) > 0 || before.epoch != n.observed.epoch {
 		return
 	}
 	for i := range m.Batches {
@@ -257,7 +256,7 @@ func (c *checker) checkRepeated(n *Node, before priorState, m *engine.Message) {
 
 // senderState returns the state of n as it sends m, for checkHorizon. It returns nil if the state
 // is no longer available.
-func (c *checker) senderState(n *Node, to string, m *engine.Message) *senderState {
+func (c *checker) senderState(n *Node, to string, m *message.Message) *senderState {
 	w := &n.observed
 	if w.sender == nil {
 		w.sender = &senderState{vector: n.engine.Vector(), surveyed: w.surveyed}
@@ -271,12 +270,12 @@ func (c *checker) senderState(n *Node, to string, m *engine.Message) *senderStat
 	}
 	key := snapshotKey{m.From.Epoch, to, m.Exchange}
 	switch {
-	case m.Kind == engine.Ack && m.Cleaning:
+	case m.Kind == message.Ack && m.Cleaning:
 		c.expireSnapshots(w)
 		snapshot := *k
 		snapshot.lastUsed = c.sim.now
 		w.snapshots[key] = &snapshot
-	case m.Kind == engine.Push && len(w.snapshots) > 0:
+	case m.Kind == message.Push && len(w.snapshots) > 0:
 		if snapshot := w.snapshots[key]; snapshot != nil {
 			snapshot.lastUsed = c.sim.now
 			return snapshot // a snapshot reflects the state at the time of its ACK
@@ -296,8 +295,8 @@ func (c *checker) expireSnapshots(w *observation) {
 
 // checkSize checks that a message fits its channel (I11). It also counts the digests that hold a
 // replica back.
-func (c *checker) checkSize(n *Node, p *packet, m *engine.Message) {
-	c.sim.counts.addIf(countHeld, slices.ContainsFunc(m.Digest.Entries, func(d engine.DigestEntry) bool { return d.Held }))
+func (c *checker) checkSize(n *Node, p *packet, m *message.Message) {
+	c.sim.counts.addIf(countHeld, slices.ContainsFunc(m.Digest.Entries, func(d message.DigestEntry) bool { return d.Held }))
 	size := len(p.bytes)
 	if n.encoder == nil {
 		size = n.codec.Size(m)

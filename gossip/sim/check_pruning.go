@@ -85,7 +85,7 @@ func (c *checker) refreshPruned(n *Node) {
 
 // prunedEpochs returns the epochs that t prunes. Of those that it only summarizes, it returns the ones
 // that have written.
-func (c *checker) prunedEpochs(t *engine.Retirement) []uint64 {
+func (c *checker) prunedEpochs(t *message.Retirement) []uint64 {
 	if t.Before == 0 {
 		return t.Vanished
 	}
@@ -100,7 +100,7 @@ func (c *checker) prunedEpochs(t *engine.Retirement) []uint64 {
 }
 
 // prunes reports whether t prunes a replica.
-func prunes(t *engine.Retirement, id clock.Replica) bool {
+func prunes(t *message.Retirement, id clock.Replica) bool {
 	if t.Node != id.Node {
 		return false
 	}
@@ -109,7 +109,7 @@ func prunes(t *engine.Retirement, id clock.Replica) bool {
 }
 
 // pruningIn returns the record of an epoch that t prunes.
-func pruningIn(t *engine.Retirement, epoch uint64) message.Pruning {
+func pruningIn(t *message.Retirement, epoch uint64) message.Pruning {
 	if i := slices.IndexFunc(t.Prunings, func(p message.Pruning) bool { return p.Epoch == epoch }); i >= 0 {
 		return t.Prunings[i]
 	}
@@ -128,7 +128,7 @@ func (c *checker) prunedVersion(n *Node, id clock.Replica, p message.Pruning) cl
 	w := &n.observed
 	own := w.vector.Version(id)
 	_, known := w.pruned.records[id]
-	told := w.incoming != nil && slices.ContainsFunc(w.incoming.Retired, func(t engine.Retirement) bool { return prunes(&t, id) })
+	told := w.incoming != nil && slices.ContainsFunc(w.incoming.Retired, func(t message.Retirement) bool { return prunes(&t, id) })
 	decidedHere := !known && !told && own > 0
 	if c.prunings[id] == nil || decidedHere {
 		c.checkPruned(n, id, own)
@@ -217,7 +217,7 @@ func (c *checker) hasHeard(n, p *Node) bool {
 
 // isRetired reports whether a node knows that an incarnation has ended.
 func (c *checker) isRetired(n *Node, id clock.Replica) bool {
-	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
+	return slices.ContainsFunc(n.engine.Retired(), func(t message.Retirement) bool {
 		return t.Node == id.Node && id.Epoch <= t.Gone
 	})
 }
@@ -225,7 +225,7 @@ func (c *checker) isRetired(n *Node, id clock.Replica) bool {
 // isTruncated reports whether a node knows that a replica was retired, and has none of its updates
 // after the final version.
 func (c *checker) isTruncated(n *Node, id clock.Replica) bool {
-	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
+	return slices.ContainsFunc(n.engine.Retired(), func(t message.Retirement) bool {
 		return t.Node == id.Node && t.Gone == id.Epoch && n.engine.Vector().Version(id) <= t.Final
 	})
 }

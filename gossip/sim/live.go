@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // liveConn is one direction of a live link. It carries one message at a time, in order, except that
@@ -105,7 +105,7 @@ func (s *Sim) feed(n *Node) {
 }
 
 // sendLive sends a message over a live link.
-func (s *Sim) sendLive(n, to *Node, m *engine.Message) {
+func (s *Sim) sendLive(n, to *Node, m *message.Message) {
 	pkt := &packet{from: n, to: to, stream: true}
 	if n.encoder == nil {
 		pkt.message = m

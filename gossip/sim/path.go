@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // linkBetween returns the network from one node to another.
@@ -23,7 +23,7 @@ func (s *Sim) isQueueFull(p *packet, link *Link) bool {
 
 // transmit puts a packet with the message m on its path. It returns the time that the packet spends
 // waiting for bandwidth and being transmitted, and the time that it then takes to cross between zones.
-func (s *Sim) transmit(p *packet, m *engine.Message, link *Link) (sending, crossing time.Duration) {
+func (s *Sim) transmit(p *packet, m *message.Message, link *Link) (sending, crossing time.Duration) {
 	if link.Bandwidth > 0 {
 		size := len(p.bytes)
 		if p.message != nil {

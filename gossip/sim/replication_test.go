@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -126,7 +127,7 @@ func TestWritesAreAtomic(t *testing.T) {
 }
 
 // contend makes nodes write concurrently to a few keys while their live links break.
-func contend(seed int64, tamper func(to *sim.Node, m *engine.Message)) error {
+func contend(seed int64, tamper func(to *sim.Node, m *message.Message)) error {
 	s, err := sim.New(sim.Config{
 		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond},
 		Live: sim.Uniform(0, 60*time.Millisecond), Tamper: tamper,
@@ -154,8 +155,8 @@ func TestLiveDigestClosesHoles(t *testing.T) {
 		if err := contend(seed, nil); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		err := contend(seed, func(_ *sim.Node, m *engine.Message) {
-			if m.Kind == engine.Live {
+		err := contend(seed, func(_ *sim.Node, m *message.Message) {
+			if m.Kind == message.Live {
 				m.Digest.Entries = nil
 			}
 		})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -39,7 +40,7 @@ func TestConfig(t *testing.T) {
 	if err := s.SetLink(sim.Link{Loss: 2}); err == nil {
 		t.Error("SetLink with a loss of 2 succeeded, want an error")
 	}
-	if n := s.Join(strings.Repeat("x", engine.MaxName+1)); n != nil || s.Step() == nil {
+	if n := s.Join(strings.Repeat("x", message.MaxName+1)); n != nil || s.Step() == nil {
 		t.Errorf("Join with a name that is too long = %v, want nil and an error from Step", n)
 	}
 }
@@ -307,7 +308,7 @@ func TestHandles(t *testing.T) {
 
 // A trace has a line for each kind of event, whether or not messages are encoded.
 func TestTrace(t *testing.T) {
-	for _, codec := range []engine.Codec{nil, new(sim.CountUpdates)} {
+	for _, codec := range []message.Codec{nil, new(sim.CountUpdates)} {
 		var b bytes.Buffer
 		s := start(t, sim.Config{Seed: 1, Nodes: 2, Engine: engine.Config{Codec: codec}, Link: sim.Link{Loss: 0.3, Duplicate: 0.3, Late: 0.1}, Trace: &b})
 		s.Load(sim.Load{Rate: 5, Draft: byteKey})

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -71,7 +71,7 @@ func (t *tracer) outcome(s *Sim, kind string, p *packet) {
 }
 
 // describe appends a summary of a message that is not encoded.
-func (t *tracer) describe(m *engine.Message) {
+func (t *tracer) describe(m *message.Message) {
 	t.buf = fmt.Appendf(t.buf, "%v %d digest", m.Kind, m.Exchange)
 	for _, d := range m.Digest.Entries {
 		t.buf = fmt.Appendf(t.buf, " %v:%d", d.Replica, d.Version)

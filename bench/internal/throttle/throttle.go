@@ -25,7 +25,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -121,8 +121,8 @@ func (o options) updateSize() int {
 		})
 	}
 	size := func(n int) int {
-		b := engine.Batch{Replica: r, Through: clock.Version(n), Updates: updates[:n]}
-		return wire.New(cluster.Name).Size(&engine.Message{Kind: engine.Push, From: r, Batches: []engine.Batch{b}})
+		b := message.Batch{Replica: r, Through: clock.Version(n), Updates: updates[:n]}
+		return wire.New(cluster.Name).Size(&message.Message{Kind: message.Push, From: r, Batches: []message.Batch{b}})
 	}
 	return size(2) - size(1)
 }

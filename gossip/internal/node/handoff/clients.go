@@ -18,6 +18,6 @@ func (h *Handoff) ShareExclusions(ctx context.Context) {
 	defer cancel()
 
 	h.gossipUntil(ctx, func(_ time.Time, e *engine.Engine) bool {
-		return e.Internal().HasHandedOffSeats() || e.Handoff().AllLeaving
+		return e.HasHandedOffSeats() || e.Handoff().AllLeaving
 	})
 }

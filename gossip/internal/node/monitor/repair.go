@@ -36,7 +36,7 @@ func (m *Monitor) checkRepair(now time.Time, e *engine.Engine) {
 	}
 	l.sampledAt = now
 
-	blockers := e.Internal().RepairBlockers(now)
+	blockers := e.RepairBlockers(now)
 	if len(blockers) == 0 {
 		l.blockedSince = time.Time{}
 		return

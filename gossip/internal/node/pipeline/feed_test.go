@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -44,7 +44,7 @@ func TestBatchingSchedule(t *testing.T) {
 }
 
 func TestCountUpdates(t *testing.T) {
-	m := &engine.Message{Batches: []engine.Batch{{Updates: make([]*model.Update, 2)}, {}, {Updates: make([]*model.Update, 3)}}}
+	m := &message.Message{Batches: []message.Batch{{Updates: make([]*model.Update, 2)}, {}, {Updates: make([]*model.Update, 3)}}}
 	if n := countUpdates(m); n != 5 {
 		t.Errorf("countUpdates = %d, want 5", n)
 	}

@@ -18,7 +18,7 @@ func (s *Service) poll(peer string) {
 	// The only error is ErrClosed.
 	_ = s.core.Do(func(now time.Time, e *engine.Engine) (out engine.Output, _ error) {
 		if c, _ := e.Contact(peer); c.Member {
-			e.Internal().AskVersion(now, peer, &out)
+			e.AskVersion(now, peer, &out)
 		}
 		return out, nil
 	})

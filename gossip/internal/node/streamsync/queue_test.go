@@ -5,11 +5,11 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 func TestQueueFreesTakenFrames(t *testing.T) {
-	q, m := newFrameQueue(func() {}), new(engine.Message)
+	q, m := newFrameQueue(func() {}), new(message.Message)
 	taken := weak.Make(m)
 	if err := q.push(frame{kind: messageFrame, message: m}); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 const (
@@ -41,7 +42,7 @@ func (l *laggards) filter(now time.Time, x engine.Exchanged) engine.Exchanged {
 	}
 	l.behind = append(l.behind, laggard{x.Peer, now})
 	if wasBehind && len(l.behind) <= toleratedLaggards(x.Peers) {
-		x.Pending, x.Theirs = l.pending, engine.Rates{}
+		x.Pending, x.Theirs = l.pending, message.Rates{}
 	}
 	return x
 }

@@ -1,13 +1,15 @@
 package waiters
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
 
 // namedNodes is the set of nodes that the engine may have learned of from one event. For a message,
 // those are the writers of its batches and the nodes that it retires. For any other event, such as
 // a change of membership, the set includes every node, as the zero value does.
 type namedNodes struct {
 	cluster string
-	message *engine.Message // nil for any other event
+	message *message.Message // nil for any other event
 
 	hashes map[string]bool // of the names in message; computed on first use, for all blocked calls
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // A summary stands for the incarnations that a token has no room to list. The reader computes the same
@@ -23,7 +24,7 @@ type summary struct {
 // summarize returns the summary of h, the history of the given range of epochs.
 func summarize(h engine.History, from, through uint64) summary {
 	s := summary{from: from, through: through, sealed: h.Sealed}
-	for _, list := range [][]engine.DigestEntry{h.Unpruned, h.Pruned} {
+	for _, list := range [][]message.DigestEntry{h.Unpruned, h.Pruned} {
 		for _, d := range list {
 			s.total += uint64(d.Version)
 			s.hash += hashEntry(d.Replica.Epoch, d.Version)
@@ -70,7 +71,7 @@ func (s summary) compare(h engine.History) coverage {
 		return behind
 	}
 	surplus := clock.Version(own.total - s.total)
-	hasSurplus := func(d engine.DigestEntry) bool {
+	hasSurplus := func(d message.DigestEntry) bool {
 		others := own.hash - hashEntry(d.Replica.Epoch, d.Version)
 		return d.Version >= surplus && others+hashEntry(d.Replica.Epoch, d.Version-surplus) == s.hash
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
@@ -152,9 +152,9 @@ func requestEverything(t *testing.T, tr *swim.Transport, node string, pause *syn
 	every(t, 500*time.Millisecond, func() {
 		pause.Lock()
 		defer pause.Unlock()
-		_ = tr.Send(node, transport.Datagram, codec.Encode(&engine.Message{
-			Kind: engine.Syn, From: clock.Replica{Node: "deaf", Epoch: 1}, Exchange: sent.Add(1),
-			HLC: clock.TimestampOf(time.Now()), MaxUpdate: maxUpdate, Credit: 1 << 30, Digest: engine.Digest{Full: true, Base: 1},
+		_ = tr.Send(node, transport.Datagram, codec.Encode(&message.Message{
+			Kind: message.Syn, From: clock.Replica{Node: "deaf", Epoch: 1}, Exchange: sent.Add(1),
+			HLC: clock.TimestampOf(time.Now()), MaxUpdate: maxUpdate, Credit: 1 << 30, Digest: message.Digest{Full: true, Base: 1},
 		}))
 	})
 	return sent

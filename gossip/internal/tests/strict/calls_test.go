@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/engineapi"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
@@ -35,7 +34,7 @@ func (c *cluster) mayConfirm(n *sim.Node) {
 
 // confirm makes n call Confirm.
 func (c *cluster) confirm(n *sim.Node, timeout time.Duration) {
-	inquiry, out := n.Engine().Inquire(n.Clock(), engineapi.LiveCopies)
+	inquiry, out := n.Engine().Inquire(n.Clock(), engine.AllLive)
 	for _, env := range out.Send {
 		c.Send(n, env.To, env.Stream, env.Message)
 	}

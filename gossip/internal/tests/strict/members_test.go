@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
@@ -150,7 +151,7 @@ func (m *members) hasMissedRestart(n, peer *sim.Node) bool {
 }
 
 // noteDelivery records that a message is arriving at a node.
-func (c *cluster) noteDelivery(to *sim.Node, m *engine.Message) {
+func (c *cluster) noteDelivery(to *sim.Node, m *message.Message) {
 	c.countRelayed(m)
 
 	from := c.Node(m.From.Node)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
@@ -198,9 +198,9 @@ func (c *cluster) inTurn(do func(*sim.Node)) error {
 }
 
 // countRelayed counts a live message that carries the updates of a node other than its sender.
-func (c *cluster) countRelayed(m *engine.Message) {
-	isRelayed := func(b engine.Batch) bool { return b.Replica.Node != m.From.Node && len(b.Updates) > 0 }
-	if m.Kind == engine.Live && slices.ContainsFunc(m.Batches, isRelayed) {
+func (c *cluster) countRelayed(m *message.Message) {
+	isRelayed := func(b message.Batch) bool { return b.Replica.Node != m.From.Node && len(b.Updates) > 0 }
+	if m.Kind == message.Live && slices.ContainsFunc(m.Batches, isRelayed) {
 		c.counts[updateRelayed]++
 	}
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -438,14 +437,14 @@ func TestInvalidRelayPackets(t *testing.T) {
 			{"ping", b, []string{"b", "a", "c", "a"}, nil},
 			{"search", b, []string{"b", "a"}, nil},
 			{"message", b, []string{"b", "a", "c"}, []byte("junk")},
-			{"message", b, []string{"b", "a"}, codec.Encode(&engine.Message{Kind: message.Prune, From: b})},
-			{"message", b, []string{"b", "a"}, codec.Encode(&engine.Message{Kind: message.Receipt, From: w.nodes["c"].Status().Self})},
+			{"message", b, []string{"b", "a"}, codec.Encode(&message.Message{Kind: message.Prune, From: b})},
+			{"message", b, []string{"b", "a"}, codec.Encode(&message.Message{Kind: message.Receipt, From: w.nodes["c"].Status().Self})},
 		}
 		asks := w.countAsks()
 		for _, p := range packets {
 			note, err := json.Marshal(p)
 			fixture.Must(t, err)
-			w.Inject("a", transport.Stream, codec.Encode(&engine.Message{Format: message.FormatNotes, Kind: message.Ask, From: b, Note: note}))
+			w.Inject("a", transport.Stream, codec.Encode(&message.Message{Format: message.FormatNotes, Kind: message.Ask, From: b, Note: note}))
 		}
 		synctest.Wait()
 		if got := fixture.Sum(t, w.registry, "scuttlebutt_dropped_total", `node="a"`); got != float64(len(packets)) || asks.Load() > 0 {
