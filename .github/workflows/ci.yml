@@ -28,14 +28,14 @@ jobs:
           - format vet lint
           - demo test
           - browser alerts walkthrough
-          - api upgrade
+          - upgrade
           - growth faults deploy
           - long seeds
           - race
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the compatibility checks build earlier releases
+          fetch-depth: 0 # the compatibility checks build the previous release
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:

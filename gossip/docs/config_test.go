@@ -37,7 +37,7 @@ func TestConfigPageListsEveryField(t *testing.T) {
 func configFields(t *testing.T) []string {
 	t.Helper()
 	const file = "gossip/config.go"
-	source, err := fs.ReadFile(repository, file)
+	source, err := fs.ReadFile(repository(), file)
 	if err != nil {
 		t.Fatal(err)
 	}

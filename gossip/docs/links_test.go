@@ -42,7 +42,7 @@ func checkLink(pages map[string]page, from, target string) error {
 	if file != "" {
 		name = path.Join(path.Dir(from), file)
 	}
-	if _, err := fs.Stat(repository, name); err != nil {
+	if _, err := fs.Stat(repository(), name); err != nil {
 		return fmt.Errorf("link to %s: %w", target, err)
 	}
 	if anchor != "" && !pages[name].hasAnchor(anchor) {

@@ -2,6 +2,7 @@
 package docs
 
 import (
+	"flag"
 	"io/fs"
 	"os"
 	"path"
@@ -16,20 +17,23 @@ const (
 	designDir = "gossip/design"
 )
 
-var repository = os.DirFS("../..")
+var root = flag.String("root", "../..", "check the files in this `directory`, such as the source of a release")
+
+// repository returns the files to check. Their samples always compile against the current packages.
+func repository() fs.FS { return os.DirFS(*root) }
 
 // readFiles returns the contents of the repository's files that have the given extension, by path.
 func readFiles(t *testing.T, ext string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	err := fs.WalkDir(repository, ".", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(repository(), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case name == ".git" && d.IsDir(), name == ".ci/bin", d.Name() == "node_modules" && d.IsDir():
 			return fs.SkipDir
 		case path.Ext(name) == ext:
-			data, err := fs.ReadFile(repository, name)
+			data, err := fs.ReadFile(repository(), name)
 			files[name] = strings.ReplaceAll(string(data), "\r\n", "\n")
 			return err
 		}

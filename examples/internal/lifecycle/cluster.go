@@ -23,6 +23,7 @@ type Cluster struct {
 	Members []*Member // the running ones, oldest first
 
 	t      *testing.T
+	flags  func(name string) []string
 	want   state
 	blobs  map[string]command // the last Put of each pinned name
 	serial int                // makes keys and values unique
@@ -47,7 +48,18 @@ type command struct {
 // New returns a cluster with one member for each program. All of them have the initial data.
 func New(t *testing.T, programs ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, want: state{"node": {}, "memory": {}, "stored": {}, "pins": {}, "stores": {}}, blobs: map[string]command{}}
+	return NewWithFlags(t, func(string) []string { return nil }, programs...)
+}
+
+// NewWithFlags is like New, but each start of a member gets the flags for that member's name.
+func NewWithFlags(t *testing.T, flags func(name string) []string, programs ...string) *Cluster {
+	t.Helper()
+	c := &Cluster{
+		t:     t,
+		flags: flags,
+		want:  state{"node": {}, "memory": {}, "stored": {}, "pins": {}, "stores": {}},
+		blobs: map[string]command{},
+	}
 	for _, program := range programs {
 		c.Add(program)
 	}
@@ -66,7 +78,7 @@ func (c *Cluster) Add(program string) {
 // Start starts a member that is not running, with the same name, address, and directory.
 func (c *Cluster) Start(m *Member, program string) {
 	c.t.Helper()
-	args := []string{m.name, m.dir, m.gossip}
+	args := append(c.flags(m.name), m.name, m.dir, m.gossip)
 	for _, seed := range c.Members {
 		args = append(args, seed.gossip)
 	}
@@ -75,26 +87,24 @@ func (c *Cluster) Start(m *Member, program string) {
 	c.Members, c.want["stores"][m.name] = append(c.Members, m), "open"
 }
 
-// Stop has a member drain, write and delete keys, and make the given calls immediately afterward. It kills the
-// process as soon as the last call has returned.
-func (c *Cluster) Stop(m *Member, calls ...string) {
+// Stop has a member drain, write and delete keys, and make the given call immediately afterward. It
+// kills the process as soon as the call has returned.
+func (c *Cluster) Stop(m *Member, call string) {
 	c.t.Helper()
 	commands := append([]command{{Op: "Drain"}}, c.planWrites(m)...)
-	for _, call := range calls {
-		commands = append(commands, command{Op: call})
-	}
+	commands = append(commands, command{Op: call})
 	began := time.Now()
 	c.do(m, nil, commands...)
 	m.process.Kill()
-	c.t.Logf("%s: the last writes and %v took %v", m.name, calls, time.Since(began))
+	c.t.Logf("%s: the last writes and %s took %v", m.name, call, time.Since(began))
 	c.Members = slices.DeleteFunc(c.Members, func(other *Member) bool { return other == m })
 	delete(c.want["stores"], m.name)
 }
 
 // Remove calls Stop, and then deletes the member's directory.
-func (c *Cluster) Remove(m *Member, calls ...string) {
+func (c *Cluster) Remove(m *Member, call string) {
 	c.t.Helper()
-	c.Stop(m, calls...)
+	c.Stop(m, call)
 	if err := os.RemoveAll(m.dir); err != nil {
 		c.t.Fatal(err)
 	}

@@ -1,9 +1,9 @@
 //go:build long || system
 
 // Command member runs a node with a map, an in-memory group, a stored group, and a blob store, and lets
-// package lifecycle control it. It must compile with every release from 0.4 on.
+// package lifecycle control it. The upgrade test also compiles this file with the previous release.
 //
-//	member NAME DIRECTORY BIND [SEED...]
+//	member [-key KEY | -tls-cert FILE -tls-key FILE -tls-ca FILE] NAME DIRECTORY BIND [SEED...]
 package main
 
 import (
@@ -11,6 +11,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log"
@@ -18,7 +19,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -39,7 +39,11 @@ type member struct {
 }
 
 func main() {
-	m, err := start(os.Args[1], os.Args[2], os.Args[3], os.Args[4:])
+	cfg, dir, err := parseArgs()
+	if err != nil {
+		log.Fatal(err)
+	}
+	m, err := start(cfg, dir)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -47,15 +51,35 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Printf("serving name=%s gossip=%s http=%s\n", os.Args[1], m.node.Status().Addr, l.Addr())
+	fmt.Printf("serving name=%s gossip=%s http=%s\n", cfg.Name, m.node.Status().Addr, l.Addr())
 	log.Fatal((&http.Server{Handler: m, ReadHeaderTimeout: timeout}).Serve(l))
 }
 
-func start(name, dir, bind string, seeds []string) (m *member, err error) {
+// parseArgs returns the node's configuration, and the directory for all of the member's files.
+func parseArgs() (cfg gossip.Config, dir string, err error) {
+	var files gossip.TLSFiles
+	flag.StringVar(&files.Cert, "tls-cert", "", "the `file` with the node's certificate")
+	flag.StringVar(&files.Key, "tls-key", "", "the `file` with the certificate's key")
+	flag.StringVar(&files.CA, "tls-ca", "", "the `file` with the CA's certificate")
+	key := flag.String("key", "", "the shared `key`, of 16 bytes")
+	flag.Parse()
+
+	args := flag.Args()
+	dir = args[1]
+	cfg = gossip.Config{Name: args[0], Bind: args[2], Join: args[3:], Dir: filepath.Join(dir, "node"), Logger: slog.Default()}
+	if *key != "" {
+		cfg.Key = []byte(*key)
+	}
+	if files.Cert != "" {
+		cfg.TLS, err = files.Config()
+	}
+	return cfg, dir, err
+}
+
+func start(cfg gossip.Config, dir string) (m *member, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	m = &member{maps: map[string]*model.Map[string]{"node": {}, "memory": {}, "stored": {}}}
-	cfg := gossip.Config{Name: name, Bind: bind, Join: seeds, Dir: filepath.Join(dir, "node"), Logger: slog.Default()}
 	if m.node, err = gossip.Start(ctx, cfg); err != nil {
 		return nil, err
 	}
@@ -127,22 +151,10 @@ func (m *member) run(ctx context.Context, c command) (any, error) {
 		return io.ReadAll(r)
 	case "Drain":
 		return nil, m.node.Drain(ctx)
-	case "Group.Leave":
-		return nil, errors.Join(m.host.Group("memory").Leave(ctx), m.host.Group("stored").Leave(ctx))
-	case "MemoryGroup.Leave":
-		return nil, m.host.Group("memory").Leave(ctx)
-	case "Host.Close":
-		return nil, m.host.Close()
-	case "Store.Leave":
-		return nil, m.store.Leave(ctx)
-	case "Store.Close":
-		return nil, m.store.Close()
 	case "Leave":
 		return nil, m.node.Leave(ctx)
 	case "Decommission":
-		if n, ok := any(m.node).(interface{ Decommission(context.Context) error }); ok {
-			return nil, n.Decommission(ctx)
-		}
+		return nil, m.node.Decommission(ctx)
 	}
 	return nil, errors.ErrUnsupported
 }

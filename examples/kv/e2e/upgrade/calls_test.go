@@ -10,14 +10,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// A call to a release without calls fails with a clear error, and both nodes stay members.
-func TestCallsToTwoReleases(t *testing.T) { forEachRelease(t, testCallsToTwoReleases) }
-
-func testCallsToTwoReleases(t *testing.T, earlier release) {
+// Both releases answer a call to a service that they lack, and the caller stays a member.
+func TestCallsToTwoReleases(t *testing.T) {
+	t.Parallel()
 	old, now := newDaemon(t, "old"), newDaemon(t, "now")
-	old.start(earlier, nil)
+	old.start(previous, nil)
 	now.start(current, []string{old.gossip})
-	// The seed is the earlier release, which must pass on the other daemon's flag.
+	// The seed is the previous release, which must pass on the other daemon's flag.
 	caller, err := gossip.Start(t.Context(), gossip.Config{
 		Name: "caller", Cluster: "kv", Bind: "127.0.0.1:0", Key: []byte("0123456789abcdef"), Join: []string{old.gossip},
 	})
@@ -27,12 +26,8 @@ func testCallsToTwoReleases(t *testing.T, earlier release) {
 	defer caller.Close()
 	gossiptest.Eventually(t, "the caller knows both daemons", func() bool { return caller.Status().Peers == 2 })
 	for _, d := range []*daemon{old, now} {
-		want := errors.ErrUnsupported
-		if d.release.calls {
-			want = gossip.ErrNoService
-		}
-		if _, err := caller.Dial(t.Context(), d.name, "no such service"); !errors.Is(err, want) {
-			t.Errorf("call to %s: got %v, want %v", d.release.name, err, want)
+		if _, err := caller.Dial(t.Context(), d.name, "no such service"); !errors.Is(err, gossip.ErrNoService) {
+			t.Errorf("call to %s: got %v, want %v", d.release.name, err, gossip.ErrNoService)
 		}
 		gossiptest.Eventually(t, "the caller is a member", func() error { return d.checkLists(member{"caller", caller.Status().Addr, "alive"}) })
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// A daemon is a kv node with a fixed name and addresses, which can be restarted with any release.
+// A daemon is a kv node with a fixed name and addresses, which can be restarted with either release.
 type daemon struct {
 	*proctest.Process // of the latest start
 
@@ -49,14 +49,20 @@ func newDaemon(t *testing.T, name string) *daemon {
 // for gossip, and serves its API over HTTPS.
 func (d *daemon) useCertificate(ca *gossiptest.Authority) {
 	d.t.Helper()
-	files, err := ca.Write(d.t.TempDir(), d.name, ca.Issue(time.Now().Add(time.Hour), d.name))
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.credentials = []string{"-tls-cert", files.Cert, "-tls-key", files.Key, "-tls-ca", files.CA}
+	d.credentials = certificateFlags(d.t, ca, d.name)
 	d.scheme = "https"
 	d.client.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool(), ServerName: d.name}}
 	d.t.Cleanup(d.client.CloseIdleConnections)
+}
+
+// certificateFlags issues a certificate for a node, and returns the flags that name its files.
+func certificateFlags(t *testing.T, ca *gossiptest.Authority, name string) []string {
+	t.Helper()
+	files, err := ca.Write(t.TempDir(), name, ca.Issue(time.Now().Add(time.Hour), name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []string{"-tls-cert", files.Cert, "-tls-key", files.Key, "-tls-ca", files.CA}
 }
 
 // start runs the given release, and waits until it is serving.
@@ -200,25 +206,23 @@ func (w *writer) converge(t *testing.T, what string) {
 	})
 }
 
-// A cluster is upgraded one daemon at a time, and then downgraded, while keys are written and
+// A cluster is upgraded one daemon at a time, and then rolled back, while keys are written and
 // deleted. With every mix of releases, all daemons must show exactly the latest writes.
-func TestRollingUpgrade(t *testing.T) { forEachRelease(t, testRollingUpgrade) }
+func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
+	t.Run("in memory", func(t *testing.T) { upgradeAndRollBack(t, func(*daemon) {}) })
+	t.Run("on disk", func(t *testing.T) {
+		upgradeAndRollBack(t, func(d *daemon) { d.flags = []string{"-data", t.TempDir(), "-sync", "interval"} })
+	})
 
-func testRollingUpgrade(t *testing.T, earlier release) {
-	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, earlier, func(*daemon) {}, current, earlier) })
-	if earlier.durable {
-		t.Run("on disk", func(t *testing.T) {
-			rollingUpgrade(t, earlier, func(d *daemon) { d.flags = []string{"-data", t.TempDir(), "-sync", "interval"} }, current, earlier)
-		})
-	}
-	if earlier.certificates {
-		// The daemons keep no data on disk, so each new process must fetch everything over TLS.
-		t.Run("with certificates", func(t *testing.T) {
-			ca := gossiptest.NewAuthority()
-			daemons := rollingUpgrade(t, earlier, func(d *daemon) { d.useCertificate(ca) }, current)
-			checkRejectsOutsider(t, daemons[0])
-		})
-	}
+	// The daemons keep no data on disk, so each new process must fetch everything over TLS.
+	t.Run("with certificates", func(t *testing.T) {
+		ca := gossiptest.NewAuthority()
+		daemons := upgradeAndRollBack(t, func(d *daemon) { d.useCertificate(ca) })
+		daemons[0].Stop(syscall.SIGTERM)
+		daemons[0].start(current, []string{daemons[1].gossip})
+		checkRejectsOutsider(t, daemons[0])
+	})
 }
 
 // checkRejectsOutsider checks that a daemon without credentials cannot join through seed, which
@@ -245,9 +249,9 @@ func checkRejectsOutsider(t *testing.T, seed *daemon) {
 	})
 }
 
-// rollingUpgrade starts three daemons of the earlier release, and moves them to each of the given
-// releases in turn. It calls configure before a daemon's first start, and returns the running daemons.
-func rollingUpgrade(t *testing.T, earlier release, configure func(*daemon), releases ...release) []*daemon {
+// upgradeAndRollBack starts three daemons of the previous release, and moves them to the current
+// code and back. It calls configure before a daemon's first start, and returns the running daemons.
+func upgradeAndRollBack(t *testing.T, configure func(*daemon)) []*daemon {
 	t.Parallel() // the clusters mostly wait
 	w := &writer{want: map[string]string{}}
 	others := func(d *daemon) (join []string) {
@@ -261,7 +265,7 @@ func rollingUpgrade(t *testing.T, earlier release, configure func(*daemon), rele
 	for _, name := range []string{"a", "b", "c"} {
 		d := newDaemon(t, name)
 		configure(d)
-		d.start(earlier, others(d))
+		d.start(previous, others(d))
 		w.daemons = append(w.daemons, d)
 	}
 	for i := range 100 { // give restarted daemons a lot to fetch
@@ -271,7 +275,7 @@ func rollingUpgrade(t *testing.T, earlier release, configure func(*daemon), rele
 		}
 		w.want[key] = value
 	}
-	for _, r := range releases {
+	for _, r := range []release{current, previous} {
 		for i, d := range w.daemons {
 			if i == 1 { // crash one daemon, while the others have all its writes
 				d.Stop(syscall.SIGKILL)

@@ -50,23 +50,15 @@ type (
 
 // An engineProcess is a running engine of some release.
 type engineProcess struct {
-	name        string
-	release     release
-	incarnation int
-	maxUpdate   int // 0 means the default
-	in          *json.Encoder
-	out         *json.Decoder
-	stop        func()
-	state       state
-	values      map[string][]byte // from the latest response, if the request was "values"
+	name      string
+	release   release
+	maxUpdate int // 0 means the default
+	in        *json.Encoder
+	out       *json.Decoder
+	stop      func()
+	state     state
+	values    map[string][]byte // from the latest response, if the request was "values"
 }
-
-// The first release accepts messages of up to maxMessageSize bytes, because its MaxUpdate is at
-// most 1 MiB here. Later releases also accept the larger updates of other nodes.
-const (
-	firstRelease   = "a77ffdc"
-	maxMessageSize = 4 << 20
-)
 
 // A random write goes to one of writtenKeys keys, and to at most maxMore keys derived from it.
 const (
@@ -74,23 +66,14 @@ const (
 	maxMore     = 5
 )
 
-// A packet is a message in flight.
-type packet struct {
-	envelope
-	incarnation     int // the receiver's incarnation, as far as the sender could know
-	from            *engineProcess
-	fromIncarnation int
-}
-
-// A cluster runs engines of several releases on a virtual clock and network.
+// A cluster runs engines of both releases on a virtual clock and network.
 type cluster struct {
 	t        *testing.T
 	rng      *rand.Rand
 	now      int64
 	nodes    []*engineProcess
-	packets  []packet
+	packets  []envelope
 	loss     float64
-	starting bool // the nodes may not know each other's MaxUpdate yet
 	multiKey bool // some writes have several keys
 }
 
@@ -117,7 +100,6 @@ func (c *cluster) start(n *engineProcess, r release, joins bool) {
 		n.stop()
 	}
 	n.release, n.in, n.out = r, json.NewEncoder(in), json.NewDecoder(out)
-	n.incarnation++
 	n.stop = func() {
 		in.Close()
 		cmd.Wait()
@@ -147,7 +129,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	}
 	for _, e := range a.Send {
 		if c.rng.Float64() >= c.loss {
-			c.packets = append(c.packets, packet{e, c.node(e.To).incarnation, n, n.incarnation})
+			c.packets = append(c.packets, e)
 		}
 	}
 	if a.State.Vector != "" {
@@ -180,21 +162,7 @@ func (c *cluster) advance(steps, writeEvery int) {
 		c.packets = nil
 		for _, p := range due {
 			n := c.node(p.To)
-			if n.release.name == firstRelease && len(p.Message) > maxMessageSize {
-				c.t.Fatalf("%s (%s) was sent a message of %d bytes, want at most %d", n.name, n.release.name, len(p.Message), maxMessageSize)
-			}
-			// A message for an earlier incarnation may have a format that this release cannot read.
-			sent := len(c.packets)
-			err := c.try(n, request{Do: "step", Message: p.Message})
-			for i := sent; i < len(c.packets); i++ {
-				if reply := &c.packets[i]; reply.To == p.from.name {
-					reply.incarnation = p.fromIncarnation
-				}
-			}
-			if c.starting && err != nil && strings.Contains(err.Error(), "has MaxUpdate") {
-				continue // the sender does not know the receiver's MaxUpdate yet
-			}
-			if err != nil && p.incarnation == n.incarnation {
+			if err := c.try(n, request{Do: "step", Message: p.Message}); err != nil {
 				c.t.Fatalf("%s (%s): %v", n.name, n.release.name, err)
 			}
 		}
@@ -247,14 +215,14 @@ func (c *cluster) values(n *engineProcess) map[string][]byte {
 	return n.values
 }
 
-// checkRepair damages one update at n with the request "flip" or "drop", and checks that n gets
-// the update back from its peers. The cluster must have converged.
-func (c *cluster) checkRepair(n *engineProcess, damage string) {
+// checkRepair flips a bit of one update at n, and checks that n gets the update back from its
+// peers. The cluster must have converged.
+func (c *cluster) checkRepair(n *engineProcess) {
 	c.t.Helper()
 	want, before := c.values(n), n.state.Repaired
-	c.call(n, request{Do: damage})
+	c.call(n, request{Do: "flip"})
 	if maps.EqualFunc(c.values(n), want, bytes.Equal) {
-		c.t.Fatalf("a %s at %s (%s) changed no value, want one", damage, n.name, n.release.name)
+		c.t.Fatalf("a flip at %s (%s) changed no value, want one", n.name, n.release.name)
 	}
 	// A flipped bit changes no state hash, so the nodes look converged until a scrub finds it.
 	for range 1000 {
@@ -265,7 +233,7 @@ func (c *cluster) checkRepair(n *engineProcess, damage string) {
 			break
 		}
 	}
-	when := fmt.Sprintf("after a %s at %s (%s)", damage, n.name, n.release.name)
+	when := fmt.Sprintf("after a flip at %s (%s)", n.name, n.release.name)
 	c.converge(when)
 	if n.state.Repaired == before {
 		c.t.Errorf("%s repaired no updates %s, want some", n.name, when)
@@ -279,11 +247,10 @@ func (c *cluster) checkRepair(n *engineProcess, damage string) {
 
 // Engines of two releases replicate over a lossy network. This covers exchanges, live updates,
 // catch-up, tombstone collection, and the repair of damaged state.
-func TestEnginesOfTwoReleases(t *testing.T) { forEachRelease(t, testEnginesOfTwoReleases) }
-
-func testEnginesOfTwoReleases(t *testing.T, earlier release) {
+func TestEnginesOfTwoReleases(t *testing.T) {
+	t.Parallel()
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000, multiKey: true}
-	for i, r := range []release{earlier, current, earlier, current} {
+	for i, r := range []release{previous, current, previous, current} {
 		n := &engineProcess{name: fmt.Sprint("n", i)}
 		c.nodes = append(c.nodes, n)
 		c.start(n, r, false)
@@ -298,15 +265,10 @@ func testEnginesOfTwoReleases(t *testing.T, earlier release) {
 		if n.state.Live == 0 {
 			t.Errorf("%s (%s) applied no live updates, want some", n.name, n.release.name)
 		}
-		c.checkRepair(n, "flip")
-		// Between nodes that give repair verdicts, an update that vanishes without a trace looks
-		// like a delete (W3 in gossip/design/exceptions.md). Any other cluster restores it.
-		if !earlier.verdicts {
-			c.checkRepair(n, "drop")
-		}
+		c.checkRepair(n)
 	}
 	for i, n := range c.nodes { // restart each node, empty, with the other release
-		r := earlier
+		r := previous
 		if i%2 == 0 {
 			r = current
 		}
@@ -317,44 +279,30 @@ func testEnginesOfTwoReleases(t *testing.T, earlier release) {
 	}
 }
 
-// Current nodes may differ in MaxUpdate from each other and from the earlier release. An update
-// that is too large for some nodes must not delay the updates of other writers.
-func TestMaxUpdateOfTwoReleases(t *testing.T) { forEachRelease(t, testMaxUpdateOfTwoReleases) }
-
-func testMaxUpdateOfTwoReleases(t *testing.T, earlier release) {
+// Current nodes may differ in MaxUpdate from each other and from the previous release. Every node
+// accepts the larger updates of the others.
+func TestMaxUpdateOfTwoReleases(t *testing.T) {
+	t.Parallel()
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000}
-	for i, n := range []*engineProcess{{release: earlier}, {release: current, maxUpdate: 2000}, {release: earlier}, {release: current, maxUpdate: 8 << 20}} {
+	for i, n := range []*engineProcess{{release: previous}, {release: current, maxUpdate: 2000}, {release: previous}, {release: current, maxUpdate: 8 << 20}} {
 		n.name = fmt.Sprint("n", i)
 		c.nodes = append(c.nodes, n)
 		c.start(n, n.release, false)
 		t.Cleanup(func() { n.stop() })
 		c.introduce(n)
 	}
-	c.starting = true
-	c.advance(50, 2)
-	c.starting = false
 	c.advance(300, 2)
 	c.converge("after writes")
 	write := func(n *engineProcess, key string, size int) {
 		c.call(n, request{Do: "write", Key: key, Value: strings.Repeat("v", size)})
 	}
-	small, large := c.nodes[1], c.nodes[3]
+	large := c.nodes[3]
 	write(large, "large", 1<<20)
-	write(c.nodes[0], "large from the earlier release", 1<<19)
+	write(c.nodes[0], "large from the previous release", 1<<19)
 	c.converge("after a value that exceeds the MaxUpdate of some nodes")
 	write(large, "large", 5<<20)
 	for i, n := range c.nodes[:3] {
 		write(n, fmt.Sprint("small ", i), 100)
 	}
-	c.advance(300, 0)
-	if small.state.Hash != large.state.Hash {
-		t.Errorf("the current nodes have the states %+v and %+v, want equal hashes", small.state, large.state)
-	}
-	for _, n := range c.nodes[:3] {
-		if n.state.Keys != small.state.Keys {
-			t.Errorf("%s (%s) has %d keys, want %d", n.name, n.release.name, n.state.Keys, small.state.Keys)
-		}
-	}
-	write(large, "large", 100)
-	c.converge("after the oversized value was replaced")
+	c.converge("after a value that exceeds the default MaxUpdate")
 }

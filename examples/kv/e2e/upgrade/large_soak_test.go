@@ -17,13 +17,12 @@ import (
 )
 
 // A cluster that is too large for every pair of daemons to have a link relays updates and reports
-// through other daemons. Half of them run the last of the selected releases, and half of each kind
-// have a disk. After each disturbance, every daemon must show exactly the acknowledged writes, and
-// collect all tombstones long before -remove-after has passed.
+// through other daemons. Half of them run the previous release, and half of each kind have a disk.
+// After each disturbance, every daemon must show exactly the acknowledged writes, and collect all
+// tombstones long before -remove-after has passed.
 func TestLargeMixedCluster(t *testing.T) {
 	const size = 30
-	earlier := earlierReleases[len(earlierReleases)-1]
-	kinds := []kind{{earlier, false}, {current, false}, {earlier, true}, {current, true}}
+	kinds := []kind{{previous, false}, {current, false}, {previous, true}, {current, true}}
 	c := &largeCluster{t: t, began: time.Now(), want: map[string]string{}, onDisk: map[*daemon]bool{}}
 
 	for i := range size {
@@ -85,7 +84,7 @@ func TestLargeMixedCluster(t *testing.T) {
 
 	c.whileWriting(func() {
 		for _, d := range slices.Clone(c.serving) {
-			if d.release == earlier {
+			if d.release == previous {
 				c.leave(d)
 				c.start(d, current)
 			}

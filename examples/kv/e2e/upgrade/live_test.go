@@ -9,15 +9,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// A write with confirm=live waits for members of an earlier release, but for a crashed one only
-// until it is declared failed. Earlier daemons may not know the value, so only a current one
-// writes.
-func TestLiveBesideEarlierRelease(t *testing.T) { forEachRelease(t, testLiveBesideEarlierRelease) }
-
-func testLiveBesideEarlierRelease(t *testing.T, earlier release) {
+// A write with confirm=live waits for members of the previous release, but for a crashed one only
+// until it is declared failed.
+func TestLiveBesideEarlierRelease(t *testing.T) {
+	t.Parallel()
 	old, crashing, now := newDaemon(t, "old"), newDaemon(t, "crashing"), newDaemon(t, "now")
-	old.start(earlier, nil)
-	crashing.start(earlier, []string{old.gossip})
+	old.start(previous, nil)
+	crashing.start(previous, []string{old.gossip})
 	now.start(current, []string{old.gossip, crashing.gossip})
 	for _, d := range []*daemon{old, crashing} {
 		gossiptest.Eventually(t, "the writer knows the member", func() error {

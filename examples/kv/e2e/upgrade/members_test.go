@@ -29,11 +29,10 @@ func (d *daemon) checkLists(want member) error {
 }
 
 // Daemons of both releases follow a name as it moves between addresses and releases.
-func TestMovesOfTwoReleases(t *testing.T) { forEachRelease(t, testMovesOfTwoReleases) }
-
-func testMovesOfTwoReleases(t *testing.T, earlier release) {
+func TestMovesOfTwoReleases(t *testing.T) {
+	t.Parallel()
 	old, now := newDaemon(t, "old"), newDaemon(t, "now")
-	old.start(earlier, nil)
+	old.start(previous, nil)
 	now.start(current, []string{old.gossip})
 	await := func(want member) {
 		t.Helper()
@@ -46,10 +45,10 @@ func testMovesOfTwoReleases(t *testing.T, earlier release) {
 		seed    *daemon
 		end     syscall.Signal
 	}{
-		{earlier, now, syscall.SIGKILL},
+		{previous, now, syscall.SIGKILL},
 		{current, now, syscall.SIGTERM},
 		{current, old, syscall.SIGKILL},
-		{earlier, old, syscall.SIGTERM},
+		{previous, old, syscall.SIGTERM},
 	} {
 		x := newDaemon(t, "x")
 		x.start(step.release, []string{step.seed.gossip})

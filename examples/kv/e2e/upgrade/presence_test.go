@@ -39,27 +39,25 @@ func awaitValues(want string, processes ...presenceProcess) {
 func freeAddr() string { return net.JoinHostPort(proctest.LoopbackHost(), "0") }
 
 // Nodes of both releases show each other's values, also while a name moves between the releases.
-func TestPresenceOfTwoReleases(t *testing.T) { forEachRelease(t, testPresenceOfTwoReleases) }
-
-func testPresenceOfTwoReleases(t *testing.T, earlier release) {
-	old := startPresence(t, earlier, "old", freeAddr(), "db")
+func TestPresenceOfTwoReleases(t *testing.T) {
+	t.Parallel()
+	old := startPresence(t, previous, "old", freeAddr(), "db")
 	now := startPresence(t, current, "now", freeAddr(), "web", old.addr)
 	addr := freeAddr()
-	for i, r := range []release{earlier, current, earlier, current} {
+	for i, r := range []release{previous, current, previous, current} {
 		x := startPresence(t, r, "x", addr, fmt.Sprint(i), now.addr, old.addr)
 		awaitValues(fmt.Sprintf("map[now:web old:db x:%d]", i), old, now, x)
 		addr = x.addr
 		x.Kill()
 	}
-	// This process withdraws nothing, so only the current code hides the value of its predecessor.
+	// This process withdraws nothing, so the others must hide the value of its predecessor.
 	startPresence(t, current, "x", addr, "", now.addr, old.addr)
-	awaitValues("map[now:web old:db]", now)
+	awaitValues("map[now:web old:db]", old, now)
 }
 
-// An earlier release relays the space of a PresenceMap, even if it does not know the type.
-func TestPresenceMapIsRelayed(t *testing.T) { forEachRelease(t, testPresenceMapIsRelayed) }
-
-func testPresenceMapIsRelayed(t *testing.T, earlier release) {
+// The previous release relays the space of a PresenceMap, although it has not attached it.
+func TestPresenceMapIsRelayed(t *testing.T) {
+	t.Parallel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -67,7 +65,7 @@ func testPresenceMapIsRelayed(t *testing.T, earlier release) {
 		}
 	}
 	ctx := t.Context()
-	old := startPresence(t, earlier, "old", freeAddr(), "")
+	old := startPresence(t, previous, "old", freeAddr(), "")
 	// Without this rule, the reader would free the entries of the departed writer before the test has seen them.
 	mayWrite := func(node, space string, _ time.Time) bool { return node != "reader" || space != "services" }
 	start := func(name string) (*gossip.Node, *model.PresenceMap[string]) {
@@ -93,7 +91,7 @@ func testPresenceMapIsRelayed(t *testing.T, earlier release) {
 	must(witness.Leave(ctx))
 	must(writer.Leave(ctx))
 
-	// Only the earlier release has the updates now. They are hidden, because their writer has left.
+	// Only the previous release has the updates now. They are hidden, because their writer has left.
 	reader, read := start("reader")
 	gossiptest.Eventually(t, "the reader has the writer's updates", func() error {
 		if got := stateOfSpace(reader, "services"); got != wantState {

@@ -12,11 +12,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-func TestMembersShowTheirReleases(t *testing.T) { forEachRelease(t, testMembersShowTheirReleases) }
-
-func testMembersShowTheirReleases(t *testing.T, earlier release) {
+func TestMembersShowTheirReleases(t *testing.T) {
+	t.Parallel()
 	old := newDaemon(t, "old")
-	old.start(earlier, nil)
+	old.start(previous, nil)
 	node, err := gossip.Start(t.Context(), gossip.Config{
 		Name: "now", Cluster: "kv", Bind: "127.0.0.1:0", Key: []byte("0123456789abcdef"), Join: []string{old.gossip},
 	})
@@ -24,7 +23,7 @@ func testMembersShowTheirReleases(t *testing.T, earlier release) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	want := map[string]string{"old": earlier.number, "now": gossip.Release}
+	want := map[string]string{"old": previous.name, "now": gossip.Release}
 	gossiptest.Eventually(t, "the members have their releases", func() error {
 		got := map[string]string{}
 		for _, m := range node.Members() {
@@ -35,12 +34,10 @@ func testMembersShowTheirReleases(t *testing.T, earlier release) {
 		}
 		return nil
 	})
-	if !earlier.listsReleases {
-		return
-	}
+
 	// A release cannot know the numbers of its successors.
-	want["now"] = ">" + earlier.number
-	gossiptest.Eventually(t, "the earlier release lists a later one", func() error {
+	want["now"] = ">" + previous.name
+	gossiptest.Eventually(t, "the previous release lists a later one", func() error {
 		var members []struct{ Name, Release string }
 		body, err := old.do("GET", "/v1/members", "")
 		if err == nil {

@@ -11,67 +11,62 @@ import (
 	"testing"
 )
 
-// The current daemon opens everything that a daemon of the earlier release has stored: its data
-// directory, after an orderly stop or a crash, and its backups. A release without a disk format
-// keeps its data in memory, and hands it to a current daemon, which stores it.
-func TestStoredData(t *testing.T) { forEachRelease(t, testStoredData) }
-
-func testStoredData(t *testing.T, earlier release) {
+// The current daemon opens everything that a daemon of the previous release has stored: its data
+// directory, after an orderly stop or a crash, and its backups. The previous release also restores
+// the current daemon's backups.
+func TestStoredData(t *testing.T) {
+	t.Parallel()
 	for _, stop := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(stop.String(), func(t *testing.T) {
 			d := newDaemon(t, "a")
 			d.flags = []string{"-data", t.TempDir()}
-			var w *writer
-			if earlier.durable {
-				d.start(earlier, nil)
-				w = fill(t, d)
-			} else {
-				old := newDaemon(t, "old")
-				old.start(earlier, nil)
-				w = fill(t, old)
-				d.start(current, []string{old.gossip})
-				w.daemons = append(w.daemons, d)
-				w.converge(t, "the current daemon has the data")
-				old.Stop(syscall.SIGTERM)
-			}
-			backup, err := d.do("GET", "/v1/backup", "")
-			if err != nil {
-				t.Fatal(err)
-			}
+			d.start(previous, nil)
+			w := fill(t, d)
+			oldBackup := d.backUp()
 			d.Stop(stop)
 
 			d.start(current, nil)
 			if err := d.checkKeys(w.want); err != nil {
 				t.Errorf("from the directory: %v", err)
 			}
-			d.Stop(syscall.SIGKILL)
 
-			file := filepath.Join(t.TempDir(), "backup")
-			if err := os.WriteFile(file, backup, 0o600); err != nil {
-				t.Fatal(err)
+			restore := func(r release, backup string) {
+				d.Stop(syscall.SIGKILL)
+				d.flags = []string{"-data", t.TempDir(), "-restore", backup}
+				d.start(r, nil)
+				if err := d.checkKeys(w.want); err != nil {
+					t.Errorf("%s, from the other release's backup: %v", r.name, err)
+				}
 			}
-			d.flags = []string{"-data", t.TempDir(), "-restore", file}
-			d.start(current, nil)
-			if err := d.checkKeys(w.want); err != nil {
-				t.Errorf("from the backup: %v", err)
-			}
+			restore(current, oldBackup)
+			restore(previous, d.backUp())
 		})
 	}
 }
 
-// An earlier release with a disk format continues a directory whose logs have grown in steps, and
-// the current daemon continues after it. Each of them crashes.
-func TestGrownLogs(t *testing.T) { forEachRelease(t, testGrownLogs) }
-
-func testGrownLogs(t *testing.T, earlier release) {
-	releases := []release{current, current}
-	if earlier.durable {
-		releases = []release{current, earlier, current}
+// backUp writes a backup of the daemon to a new file, and returns the file's path.
+func (d *daemon) backUp() string {
+	d.t.Helper()
+	backup, err := d.do("GET", "/v1/backup", "")
+	if err != nil {
+		d.t.Fatal(err)
 	}
+
+	file := filepath.Join(d.t.TempDir(), "backup")
+	if err := os.WriteFile(file, backup, 0o600); err != nil {
+		d.t.Fatal(err)
+	}
+	return file
+}
+
+// The previous release continues a directory whose logs have grown in steps, and the current daemon
+// continues after it. Each of them crashes.
+func TestGrownLogs(t *testing.T) {
+	t.Parallel()
 	d := newDaemon(t, "a")
 	d.flags = []string{"-data", t.TempDir()}
 	want := map[string]string{}
-	for i, r := range releases {
+	for i, r := range []release{current, previous, current} {
 		d.start(r, nil)
 		if err := d.checkKeys(want); err != nil {
 			t.Errorf("start %d, %s: %v", i, r.name, err)

@@ -4,7 +4,8 @@
 // releases. It reads one JSON Request per line from standard input, and writes a Response for each
 // to standard output. The test controls time and message delivery.
 //
-// It must compile against every supported release, so it uses only the API of the oldest one.
+// The test builds each release's own copy of this command, so Request and Response must stay
+// compatible with the previous release's.
 package main
 
 import (
@@ -13,7 +14,6 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
-	"reflect"
 	"slices"
 	"time"
 
@@ -25,13 +25,13 @@ import (
 
 // A Request is one call to the engine.
 type Request struct {
-	Do         string // start, tick, step, write, peer, link, flip, drop, or values
+	Do         string // start, tick, step, write, peer, link, flip, or values
 	Now        int64  // Unix milliseconds
 	Name       string // of this node, or of a peer
 	Up         bool   // start: whether there is a cluster to join; peer, link: whether it is up
 	Message    []byte
 	Key, Value string   // an empty value deletes the key
-	More       int      // write: number of additional keys, written atomically if the release supports it
+	More       int      // write: number of additional keys, written atomically
 	MaxUpdate  int      // start: Config.MaxUpdate
 	Keys       []string // values: the keys to read
 }
@@ -121,9 +121,9 @@ func (n *node) do(r Request) (resp Response, err error) {
 		}
 		out = n.SetLink(now, r.Name, r.Up)
 	case "flip":
-		err = n.damage(engine.CorruptFlip)
-	case "drop":
-		err = n.damage(engine.CorruptDrop)
+		if _, ok := n.Corrupt(engine.CorruptFlip, n.rand); !ok {
+			err = errors.New("nothing to damage")
+		}
 	case "values":
 		resp.Values = map[string][]byte{}
 		for _, key := range r.Keys { // Map.All needs a host that supports watches
@@ -151,13 +151,6 @@ func (n *node) do(r Request) (resp Response, err error) {
 	return resp, n.Check()
 }
 
-func (n *node) damage(how engine.Corruption) error {
-	if _, ok := n.Corrupt(how, n.rand); !ok {
-		return errors.New("nothing to damage")
-	}
-	return nil
-}
-
 func (r *Request) drafts() []model.Draft {
 	all := make([]model.Draft, 1+r.More)
 	for i := range all {
@@ -169,9 +162,7 @@ func (r *Request) drafts() []model.Draft {
 		}
 		if i > 0 {
 			d.Key = fmt.Appendf(d.Key, " %d", i)
-			if joined := reflect.ValueOf(d).Elem().FieldByName("Joined"); joined.IsValid() {
-				joined.SetBool(true)
-			}
+			d.Joined = true
 		}
 	}
 	return all

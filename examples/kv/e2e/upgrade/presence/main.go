@@ -3,8 +3,6 @@
 // Command presence runs a node that sets a value in a Presence. It prints its address, and then all
 // values whenever they change. Its arguments are its name, address, value, and seeds. With an empty
 // value, it does not attach the space.
-//
-// It must compile against every supported release, so it uses only the API of the oldest one.
 package main
 
 import (
